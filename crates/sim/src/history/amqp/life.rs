@@ -50,6 +50,8 @@ pub(crate) struct Life {
     pub(crate) owners: BTreeMap<u64, Owner>,
     /// Consumers that it may have, by connection and tag.
     pub(crate) takers: BTreeMap<(u64, String), Taker>,
+    /// When a client last heard that one of them has ended.
+    pub(crate) taker_left: u64,
     /// It does not expire before; `None` while nothing runs that could let it expire.
     pub(crate) sure_until: Option<Millis>,
     /// Since when it is surely there, if it is.
@@ -246,7 +248,10 @@ impl Amqp {
         queue.life.made = tick;
         queue.use_since(asked.at);
         let is_over = queue.life.sure_until.is_some_and(|until| until <= now);
-        let may_go = queue.draw.auto_delete && !queue.life.takers.is_empty();
+        // Answers on different connections overtake each other: a consumer whose end was heard of
+        // while this was under way may have ended after it, and taken the queue along.
+        let had_taker = !queue.life.takers.is_empty() || queue.life.taker_left > asked.tick;
+        let may_go = queue.draw.auto_delete && had_taker;
         let mut is_new = false;
         if let Some(owner) = queue.life.owners.get_mut(&asked.conn) {
             is_new = owner.proven.is_none();
@@ -376,9 +381,11 @@ impl Amqp {
 
     /// A consumer has ended as its client wished.
     pub(crate) fn on_consumed(&mut self, name: &str, tag: &str, asked: Asked) {
+        let tick = self.tick();
         let Some(queue) = self.mortal(name) else {
             return;
         };
+        queue.life.taker_left = tick;
         let taker = queue.life.takers.remove(&(asked.conn, tag.to_owned()));
         let was_there = taker.is_some_and(|taker| taker.started.is_some());
         let is_last = queue.draw.auto_delete && queue.life.takers.is_empty();
