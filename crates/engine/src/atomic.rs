@@ -7,10 +7,11 @@
 //! has been appended. Owns that; refuses to know what the records say.
 
 use crate::engine::{Cx, Engine};
+use crate::incoming::Incoming;
 use crate::queue::entries::Slot;
-use crate::queues::QueueIndex;
+use crate::queues::{QueueIndex, Queues};
 use crate::record::{Kind, begin};
-use crate::{ContentRead, Journal, Lsn, PageSlot, QueueId};
+use crate::{ContentRead, Journal, Lsn, PageSlot, PublishError, QueueId};
 
 /// The bit of a position that says that it is the distance from the beginning of the `Atomic`
 /// record that it is in. The log's own positions, and those of cold segments, never have it.
@@ -19,6 +20,41 @@ const RELATIVE: u64 = 1 << 62;
 /// Bytes of a record's header, and of the length before each record within.
 const HEADER: usize = 26;
 const LENGTH: usize = 4;
+
+/// What a message takes of a record in one queue, beside its content and keys, at most: it may be a
+/// record of its own, with every field. Its settlement takes no more.
+const MESSAGE_BYTES_MAX: usize = 160;
+
+/// What is left of the record of one atomic step, in bytes. The log fails at a record that is too
+/// long, so whoever lets a peer decide how much a step does takes it from here first.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Room(usize);
+
+impl Room {
+    /// Takes room for so many settlements.
+    pub(crate) fn take_settlements(&mut self, count: usize) -> Result<(), PublishError> {
+        self.take(count.saturating_mul(MESSAGE_BYTES_MAX))
+    }
+
+    /// Takes room for a message in these queues: its content once, its keys for each.
+    pub(crate) fn take_message(
+        &mut self,
+        new: &Incoming<'_>,
+        queues: &Queues,
+        targets: impl IntoIterator<Item = QueueIndex>,
+    ) -> Result<(), PublishError> {
+        self.take(new.content.len() + new.attributes.len())?;
+        targets.into_iter().try_for_each(|index| {
+            let keys = queues.at(index).fairness_key(new).len() + new.idempotency_key.len();
+            self.take(MESSAGE_BYTES_MAX + keys)
+        })
+    }
+
+    fn take(&mut self, bytes: usize) -> Result<(), PublishError> {
+        self.0 = self.0.checked_sub(bytes).ok_or(PublishError::TooLarge)?;
+        Ok(())
+    }
+}
 
 /// Contents and queues that the atomic step under way concerns.
 #[derive(Debug, Default)]
@@ -126,8 +162,13 @@ impl Journal for Gather<'_> {
 }
 
 impl Engine {
+    /// All the room of one atomic step.
+    pub(crate) const fn atomic_room(&self) -> Room {
+        Room(self.config.limits.atomic_bytes_max)
+    }
+
     /// Does a step whose records are all or nothing after a crash. What it stores must fit into
-    /// one record of the log (256 MiB).
+    /// its [`Room`].
     ///
     /// Inside of it no message leaves that it stored: queues drop what is over their length after
     /// it. Queues other than those that get messages are told with [`Atomic::note_touched`].

@@ -92,8 +92,11 @@ impl Default for Defaults {
 pub struct Limits {
     /// Queues, dead-letter queues not counted.
     pub queues_max: u32,
-    /// A message's headers and body.
+    /// A message's body. All else of it has [`Limits::HEADERS_BYTES_MAX`] on top of that.
     pub message_bytes_max: u32,
+    /// What one atomic step (a transaction, a message for several queues, a dead letter) may store,
+    /// in bytes of its record. Must stay below the largest record of the log.
+    pub atomic_bytes_max: usize,
     /// A fairness key's weight counts as this when it is larger. It bounds how long others wait for
     /// their turn.
     pub weight_max: u32,
@@ -143,11 +146,17 @@ pub struct Limits {
     pub keys_max: u32,
 }
 
+impl Limits {
+    /// By how much a message with its headers may be larger than the largest body.
+    pub const HEADERS_BYTES_MAX: usize = 16 << 20;
+}
+
 impl Default for Limits {
     fn default() -> Self {
         Self {
             queues_max: 100_000,
             message_bytes_max: 128 << 20,
+            atomic_bytes_max: 240 << 20,
             weight_max: 1_000_000,
             key_parts_max: 16,
             throttles_max: 16,

@@ -8,9 +8,10 @@ use crate::key::{Properties, WHOLE_QUEUE, idempotency_hash, key_hash};
 use crate::queue::Unclassified;
 use crate::queue::parking::NextTry;
 use crate::queues::QueueIndex;
+use crate::record::StoredContent;
 use crate::{
-    Form, KeyKind, KeyPart, MessageId, MissingOrderingKey, Ordering, Overflow, PublishError,
-    PublishItem,
+    Content, Form, KeyKind, KeyPart, Limits, Lsn, MessageId, MissingOrderingKey, Ordering,
+    Overflow, PublishError, PublishItem,
 };
 
 /// A message's properties, out of the bytes it came in, or as a script has it.
@@ -66,6 +67,21 @@ impl<'a> Incoming<'a> {
             priority: item.priority,
             transient: item.transient,
             parked: None,
+        }
+    }
+
+    /// How a record names its content of `len` bytes, which is at `body` if the log has it already.
+    pub(crate) const fn stored_content(&self, body: Option<Lsn>, len: u32) -> StoredContent<'a> {
+        match body {
+            Some(at) => StoredContent::Elsewhere {
+                at,
+                len,
+                has_attributes: !self.attributes.is_empty(),
+            },
+            None => StoredContent::Here {
+                content: self.content,
+                attributes: self.attributes,
+            },
         }
     }
 
@@ -143,7 +159,12 @@ impl Engine {
         let max = self.config.limits.message_bytes_max as usize;
         // A dead letter was taken once, and has grown by its history since.
         let is_dead_letter = new.attributes == DeadLetter::ATTRIBUTES;
-        if new.content.len() > max && !is_dead_letter {
+        if new.content.len() <= max || is_dead_letter {
+            return Ok(());
+        }
+        let body = Content::new(new.form, new.content).payload();
+        let has_fitting_body = body.is_ok_and(|body| body.len() <= max);
+        if !has_fitting_body || new.content.len() - max > Limits::HEADERS_BYTES_MAX {
             return Err(PublishError::TooLarge);
         }
         Ok(())

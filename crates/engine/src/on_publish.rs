@@ -7,7 +7,7 @@ use crate::incoming::{Incoming, Keys};
 use crate::queue::entries::{Flags, Slot};
 use crate::queue::{NewMessage, Queue, Weighs};
 use crate::queues::QueueIndex;
-use crate::record::{StoredContent, StoredFields, add_stored, begin_stored};
+use crate::record::{StoredFields, add_stored, begin_stored};
 use crate::script::{NewAnswer, UNDECIDED};
 use crate::store::{RECORD_BYTES, StoredAt};
 use crate::topology::LastRoute;
@@ -126,6 +126,8 @@ impl Engine {
         }
         targets.sort_unstable_by_key(|(index, _)| *index);
         targets.dedup_by_key(|(index, _)| *index);
+        let mut room = self.atomic_room();
+        room.take_message(&incoming, &self.queues, targets.iter().map(|it| it.0))?;
         // One record, so that the second queue's content is where the first one's is wherever a
         // start moves it.
         self.atomically(cx, |engine, cx| {
@@ -270,13 +272,7 @@ impl Engine {
             expires,
             form: new.form,
         };
-        let content = match body {
-            Some(at) => StoredContent::Elsewhere { at, len },
-            None => StoredContent::Here {
-                content: new.content,
-                attributes: new.attributes,
-            },
-        };
+        let content = new.stored_content(body, len);
         let offset = add_stored(&mut store.record, &fields, content);
         let at = body.map_or(StoredAt::Here(offset), StoredAt::Log);
         store.count += 1;
@@ -375,19 +371,14 @@ impl Queue {
     }
 
     /// A message's fairness key: its own, or the value of the header that the queue names.
-    fn fairness_key<'a>(&self, new: &Incoming<'a>) -> Cow<'a, str> {
-        let policy = self.config.amqp.as_ref();
-        let Some(name) = policy.and_then(|policy| policy.fairness_key.as_ref()) else {
-            return Cow::Borrowed(new.key);
-        };
-        if !new.key.is_empty() {
-            return Cow::Borrowed(new.key);
-        }
-        let header = Content::new(new.form, new.content).header(name.as_bytes());
-        let key = match header {
+    pub(crate) fn fairness_key<'a>(&self, new: &Incoming<'a>) -> Cow<'a, str> {
+        let policy = self.config.amqp.as_ref().filter(|_| new.key.is_empty());
+        let name = policy.and_then(|policy| policy.fairness_key.as_ref());
+        let content = Content::new(new.form, new.content);
+        let key = match name.and_then(|name| content.header(name.as_bytes())) {
             Some(Cow::Borrowed(value)) => String::from_utf8_lossy(value),
             Some(Cow::Owned(value)) => String::from_utf8_lossy(&value).into_owned().into(),
-            None => Cow::Borrowed(""),
+            None => Cow::Borrowed(new.key),
         };
         // Headers may be longer than a key can be; those that differ only behind that share a turn.
         let len = key.floor_char_boundary(FAIRNESS_KEY_BYTES_MAX);

@@ -125,7 +125,7 @@ pub enum PublishError {
     Forbidden,
     /// No value for the queue's ordering key, and the queue rejects such messages.
     OrderingKeyMissing,
-    /// The body is over `limits.max_message`.
+    /// The body is over `limits.max_message`, or what is to be stored at once fits no record.
     TooLarge,
     /// The queue is at its maximum length and rejects what comes on top.
     QueueFull,

@@ -115,6 +115,10 @@ impl Engine {
         new: (&PublishItem, &PublishBatch, usize),
         answer: &mut NewAnswer,
     ) -> Result<PublishResult, PublishError> {
+        let (item, batch, _) = new;
+        let incoming = Incoming::new(item, &batch.data);
+        let mut room = self.atomic_room();
+        room.take_message(&incoming, &self.queues, queues.iter().copied())?;
         // One record: a start may move the newest records, and what points from one into another
         // would then point nowhere.
         self.atomically(cx, |engine, cx| {

@@ -231,7 +231,11 @@ pub(crate) enum StoredContent<'a> {
         attributes: &'a [u8],
     },
     /// In an earlier record.
-    Elsewhere { at: Lsn, len: u32 },
+    Elsewhere {
+        at: Lsn,
+        len: u32,
+        has_attributes: bool,
+    },
 }
 
 /// Appends one message to a `Stored` record; returns the offset of its content in the record.
@@ -279,7 +283,7 @@ pub(crate) fn add_stored(
             out.extend_from_slice(attributes);
             start
         }
-        StoredContent::Elsewhere { at, len } => {
+        StoredContent::Elsewhere { at, len, .. } => {
             flags |= stored::ELSEWHERE;
             out.extend_from_slice(&len.to_be_bytes());
             out.extend_from_slice(&at.0.to_be_bytes());
@@ -296,7 +300,7 @@ pub(crate) fn add_stored(
 fn add_more(out: &mut Vec<u8>, fields: &StoredFields<'_>, content: StoredContent<'_>) -> u8 {
     let has_attributes = match content {
         StoredContent::Here { attributes, .. } => !attributes.is_empty(),
-        StoredContent::Elsewhere { .. } => false,
+        StoredContent::Elsewhere { has_attributes, .. } => has_attributes,
     };
     let flags = [
         (has_attributes, more::ATTRIBUTES),

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::atomic::Room;
 use crate::engine::{Cx, Engine};
 use crate::incoming::Incoming;
 use crate::on_publish::{LastTarget, routes_of};
@@ -19,10 +20,6 @@ use crate::{
     PublishTarget, ReplyTo, SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult,
     Settlement,
 };
-
-/// Bytes of contents in one transaction: they are one record of the log, which takes no more than
-/// 256 MiB.
-const BYTES_MAX: usize = 192 << 20;
 
 /// Stands for messages of a transaction that was refused for something else.
 const NOT_STORED: PublishResult = PublishResult::Stored(MessageId::NIL);
@@ -43,7 +40,12 @@ impl Engine {
         (publish, settle): (&PublishBatch, &SettleBatch),
     ) {
         self.finish_store(cx);
-        let checked = self.check_publishes(cx, publish);
+        let mut room = self.atomic_room();
+        let checked = match room.take_settlements(settle.items.len()) {
+            Ok(()) => self.check_publishes(cx, publish, &mut room),
+            // Also of a transaction without messages: a refusal is told by a message's result.
+            Err(error) => vec![Err(error)],
+        };
         let settled = self.check_settlements(settle);
         let is_refused = checked.iter().any(Result::is_err) || settled.iter().any(is_refusal);
         let (published, settled, after) = if is_refused {
@@ -55,7 +57,7 @@ impl Engine {
         } else {
             let (published, settled) = self.atomically(cx, |engine, cx| {
                 let published = engine.publish_checked(cx, publish, checked);
-                (published, engine.settle_checked(cx, settle))
+                (published, engine.settle_checked(cx, settle, &mut room))
             });
             (published, settled, cx.journal.end())
         };
@@ -68,18 +70,23 @@ impl Engine {
         cx.emit(reply.conn, after, event);
     }
 
-    fn check_publishes(&mut self, cx: &mut Cx<'_>, batch: &PublishBatch) -> Vec<Checked> {
-        let lens = batch.items.iter().map(|item| item.content.len as usize);
-        if lens.sum::<usize>() > BYTES_MAX {
-            let refused = batch.items.iter();
-            return refused.map(|_| Err(PublishError::TooLarge)).collect();
-        }
+    fn check_publishes(
+        &mut self,
+        cx: &mut Cx<'_>,
+        batch: &PublishBatch,
+        room: &mut Room,
+    ) -> Vec<Checked> {
         let mut last = LastTarget::default();
         let mut coming = BTreeMap::new();
-        let items = batch.items.iter();
-        items
-            .map(|item| self.check_publish(cx, (item, batch), &mut last, &mut coming))
-            .collect()
+        let mut checked: Vec<Checked> = Vec::with_capacity(batch.items.len());
+        for item in &batch.items {
+            checked.push(match checked.last() {
+                // Routing the rest would only keep others waiting.
+                Some(Err(PublishError::TooLarge)) => Err(PublishError::TooLarge),
+                _ => self.check_publish(cx, (item, batch), &mut last, &mut coming, room),
+            });
+        }
+        checked
     }
 
     fn check_publish(
@@ -88,10 +95,12 @@ impl Engine {
         (item, batch): (&PublishItem, &PublishBatch),
         last: &mut LastTarget,
         coming: &mut BTreeMap<QueueIndex, u64>,
+        room: &mut Room,
     ) -> Checked {
         let mut route = LastRoute::default();
         let indexes = self.transaction_targets(item, batch, (last, &mut route))?;
         let new = Incoming::new(item, &batch.data);
+        room.take_message(&new, &self.queues, indexes.iter().copied())?;
         let targets = indexes.into_iter().map(|index| {
             let target = self.target(cx, index, &new)?;
             // Those of the same transaction are not in the queue yet.
@@ -195,7 +204,12 @@ impl Engine {
         results.collect()
     }
 
-    fn settle_checked(&mut self, cx: &mut Cx<'_>, batch: &SettleBatch) -> Vec<SettleResult> {
+    fn settle_checked(
+        &mut self,
+        cx: &mut Cx<'_>,
+        batch: &SettleBatch,
+        room: &mut Room,
+    ) -> Vec<SettleResult> {
         let mut results = Vec::with_capacity(batch.items.len());
         let mut scratch = core::mem::take(&mut self.pass.settle);
         let items = batch.items.iter();
@@ -214,7 +228,7 @@ impl Engine {
             }
             self.finish_settle(cx, *index, &mut scratch);
             self.atomic.note_touched(*index);
-            self.send_within(cx, *index);
+            self.send_within(cx, *index, room);
             if let Some(dead_letters) = self.dead_letters_of(*index) {
                 self.atomic.note_touched(dead_letters);
             }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::{DeadLetter, Death, Reason};
+use crate::atomic::Room;
 use crate::engine::{Cx, Engine};
 use crate::incoming::Incoming;
 use crate::placing::Target;
@@ -57,7 +58,7 @@ pub(crate) struct Departures {
 pub(crate) struct RefusedMessage {
     queue: QueueId,
     form: Form,
-    content: Vec<u8>,
+    content: bytes::Bytes,
     transient: bool,
     priority: u8,
 }
@@ -160,7 +161,7 @@ impl Engine {
             && bytes > 0
             && let Some(index) = self.departing.front().copied()
         {
-            match self.send_next(cx, index) {
+            match self.send_next(cx, index, &mut self.atomic_room()) {
                 Some(len) => {
                     messages -= 1;
                     bytes = bytes.saturating_sub(len);
@@ -172,10 +173,10 @@ impl Engine {
 
     /// Within a transaction: what died by it goes on its way with the rest of it. What is too much
     /// for one record goes later.
-    pub(crate) fn send_within(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+    pub(crate) fn send_within(&mut self, cx: &mut Cx<'_>, index: QueueIndex, room: &mut Room) {
         let mut bytes = PASS_BYTES;
         while bytes > 0
-            && let Some(len) = self.send_next(cx, index)
+            && let Some(len) = self.send_next(cx, index, room)
         {
             bytes = bytes.saturating_sub(len);
         }
@@ -184,19 +185,19 @@ impl Engine {
     /// Before a queue is deleted: what waits for its turn goes on its way. What waits for another
     /// try goes with the queue.
     pub(crate) fn send_all(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        while self.send_next(cx, index).is_some() {}
+        while self.send_next(cx, index, &mut self.atomic_room()).is_some() {}
     }
 
     /// Sends the next message of a queue on its way; says how long its content is. `None` when
     /// there is none.
-    fn send_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
+    fn send_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex, room: &mut Room) -> Option<usize> {
         let queue = self.queues.get_mut(index)?;
         let Some((slot, reason)) = queue.departures.line.pop_front() else {
             queue.departures.listed = false;
             return None;
         };
         let len = queue.entries.at(slot).len;
-        if self.send(cx, index, slot, reason) == Sent::Later {
+        if self.send(cx, index, slot, reason, room) == Sent::Later {
             let at = cx.now.after_ms(RETRY_MS);
             let departures = &mut self.queues.at_mut(index).departures;
             departures.later.push_back((at, slot, reason));
@@ -206,7 +207,14 @@ impl Engine {
     }
 
     /// Sends one message on its way.
-    fn send(&mut self, cx: &mut Cx<'_>, index: QueueIndex, slot: Slot, reason: Reason) -> Sent {
+    fn send(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        slot: Slot,
+        reason: Reason,
+        room: &mut Room,
+    ) -> Sent {
         self.finish_store(cx);
         let Some(bytes) = self.content_of(cx, index, slot) else {
             return Sent::Later;
@@ -222,7 +230,7 @@ impl Engine {
             transient: is_transient && !queue.is_transient(),
             priority: queue.lanes.priority(entry.lane),
         };
-        let Ok((letter, targets)) = self.address(cx, &source, reason) else {
+        let Ok((letter, targets)) = self.address(cx, &source, reason, room) else {
             return Sent::Later;
         };
         self.queues.at_mut(index).dead_lettered += 1;
@@ -244,12 +252,13 @@ impl Engine {
     /// do not get it, and neither do those where it would go round in a circle.
     ///
     /// # Errors
-    /// `Storage` when none can be stored.
+    /// `Storage` when none can be stored, `TooLarge` when there is no `room` for it.
     fn address(
         &mut self,
         cx: &mut Cx<'_>,
         source: &Source<'_>,
         reason: Reason,
+        room: &mut Room,
     ) -> Result<(DeadLetter, Vec<Target>), PublishError> {
         let queue = self.queues.at(source.index);
         let vhost = queue.identity.vhost;
@@ -278,6 +287,8 @@ impl Engine {
             &mut found,
         );
         let new = source.incoming(&letter);
+        room.take_settlements(1)?;
+        room.take_message(&new, &self.queues, found.iter().copied())?;
         let mut targets = Vec::with_capacity(found.len());
         for index in found {
             let queue = self.queues.at(index);
@@ -321,10 +332,15 @@ impl Engine {
         if error != PublishError::QueueFull || !takes {
             return;
         }
+        // A message that many queues refuse is kept once.
+        let last = self.refused.back().map(|it| &it.content);
+        let same = last.filter(|it| it.strip_suffix(new.attributes) == Some(new.content));
+        let copy = || [new.content, new.attributes].concat().into();
+        let content = same.cloned().unwrap_or_else(copy);
         self.refused.push_back(RefusedMessage {
             queue: queue.identity.id,
             form: new.form,
-            content: [new.content, new.attributes].concat(),
+            content,
             transient: new.transient,
             priority: new.priority,
         });
@@ -343,7 +359,8 @@ impl Engine {
             transient: refused.transient,
             priority: refused.priority,
         };
-        if let Ok((letter, targets)) = self.address(cx, &source, Reason::MaxLength) {
+        let room = &mut self.atomic_room();
+        if let Ok((letter, targets)) = self.address(cx, &source, Reason::MaxLength, room) {
             self.queues.at_mut(index).dead_lettered += 1;
             let new = source.incoming(&letter);
             self.atomically(cx, |engine, cx| engine.put_in_all(cx, &new, targets));

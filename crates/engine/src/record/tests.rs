@@ -133,6 +133,7 @@ fn records_cut_anywhere_are_errors() {
     let elsewhere = StoredContent::Elsewhere {
         at: Lsn(12),
         len: 3,
+        has_attributes: true,
     };
     add_stored(&mut out, &StoredFields::default(), elsewhere);
     finish_stored(&mut out, 11, MessageId(12), 2);
@@ -144,7 +145,9 @@ fn records_cut_anywhere_are_errors() {
         let m = reader.stored_message()?;
         let more = (m.attributes, m.unclassified == Some(known()));
         let first = (m.key.len(), m.weight, m.due, m.content, more);
-        let second = reader.stored_message().map(|m| (m.len, m.content))?;
+        let second = reader
+            .stored_message()
+            .map(|m| (m.len, m.content, m.attributes))?;
         Ok::<_, crate::ReplayError>((header, head, first, second))
     };
     let header = Header {
@@ -153,7 +156,12 @@ fn records_cut_anywhere_are_errors() {
         time: Millis(9),
     };
     let first = (6, 5, Some(Millis(77)), Ok(start), (true, true));
-    let whole = (header, (11, MessageId(12), 2), first, (3, Err(Lsn(12))));
+    let whole = (
+        header,
+        (11, MessageId(12), 2),
+        first,
+        (3, Err(Lsn(12)), true),
+    );
     assert_eq!(read(&out), Ok(whole));
     for cut in 0..out.len() {
         assert!(read(&out[..cut]).is_err(), "cut at {cut}");

@@ -15,4 +15,5 @@ mod harness;
 mod hops;
 mod limits;
 mod random;
+mod sizes;
 mod world;

@@ -237,7 +237,7 @@ options! {
     limits_max_frame: ByteSize = "limits.max_frame", "16MiB", "64KiB" ..= "1GiB";
     /// Largest request put together from continuation frames.
     limits_max_body: ByteSize = "limits.max_body", "256MiB", "64KiB" ..= "1GiB";
-    /// Largest message, headers included.
+    /// Largest body of a message.
     limits_max_message: ByteSize = "limits.max_message", "128MiB", "1KiB" ..= "192MiB";
     /// Requests of one connection of which only some continuation frames have come.
     limits_unfinished_max: u32 = "limits.unfinished_max", "16", "1" ..= "1024";
@@ -328,6 +328,8 @@ options! {
 
 #[cfg(test)]
 mod tests {
+    use tanda_engine::Limits;
+
     use super::*;
 
     #[test]
@@ -339,6 +341,9 @@ mod tests {
             .find(|option| option.key == "limits.max_message")
             .unwrap();
         let largest = ByteSize::parse(option.range.unwrap().1).unwrap();
-        assert!(largest.0 + OTHERS_BYTES <= tanda_wal::RECORD_BYTES_MAX as u64);
+        let largest = largest.0 + Limits::HEADERS_BYTES_MAX as u64;
+        let at_once = Limits::default().atomic_bytes_max as u64;
+        assert!(largest + OTHERS_BYTES <= at_once);
+        assert!(at_once + OTHERS_BYTES <= tanda_wal::RECORD_BYTES_MAX as u64);
     }
 }

@@ -107,6 +107,7 @@ fn silent_fault(error: PublishError, told: bool) -> Option<Fault> {
         _ if told => return None,
         PublishError::Storage => "storage is full or failed",
         PublishError::Overloaded => "too much waits for the script of its queue",
+        PublishError::TooLarge => "with its keys it is too large for so many queues",
         PublishError::ReservedQueueName => "dead-letter queues take no messages from outside",
         PublishError::QueueNotFound
         | PublishError::ExchangeNotFound
@@ -115,7 +116,6 @@ fn silent_fault(error: PublishError, told: bool) -> Option<Fault> {
         | PublishError::TooManyExchanges
         | PublishError::Forbidden
         | PublishError::OrderingKeyMissing
-        | PublishError::TooLarge
         | PublishError::QueueFull
         | PublishError::ScriptFailed
         | PublishError::ScriptTimedOut => return None,

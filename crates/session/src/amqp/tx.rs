@@ -148,5 +148,9 @@ impl Open {
 }
 
 fn partial_commit(error: PublishError) -> Fault {
+    if error == PublishError::TooLarge {
+        let text = "the transaction is too large for the queues it goes to: commit less at a time";
+        return Fault::precondition(text);
+    }
     Fault::precondition(format!("partial tx completion: {error:?}"))
 }

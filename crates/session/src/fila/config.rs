@@ -15,7 +15,7 @@ pub struct SessionConfig {
     pub max_body_bytes: usize,
     /// Bodies under reassembly.
     pub unfinished_max: usize,
-    /// A message's headers and payload as they stand in its frame, in bytes.
+    /// A message's body (`limits.max_message`), in bytes.
     pub max_message_bytes: u32,
     /// Items of one batch. It bounds what a batch of empty messages makes the server allocate.
     pub batch_items_max: usize,

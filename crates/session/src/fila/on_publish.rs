@@ -62,7 +62,7 @@ fn decode_items(
 #[inline]
 fn item(message: &EnqueueMessage<'_>, max_message_bytes: u32) -> PublishItem {
     let content = span(message.content_start, message.content.len());
-    let target = if content.len > max_message_bytes {
+    let target = if message.payload.len() > max_message_bytes as usize {
         PublishTarget::Refused(PublishError::TooLarge)
     } else {
         PublishTarget::Name(span(message.queue_start, message.queue.len()))

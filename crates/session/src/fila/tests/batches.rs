@@ -161,10 +161,8 @@ fn too_much_waiting_for_a_script_is_channel_full_for_the_batch() {
 #[test]
 fn a_message_over_the_limit_is_refused_alone() {
     let payload = [0; 100];
-    let largest = content(&payload).len();
-    let max_message_bytes = u32::try_from(largest).unwrap();
     let limits = SessionConfig {
-        max_message_bytes,
+        max_message_bytes: 100,
         ..config()
     };
     let mut peer = Peer::open_with(limits, Capabilities::NONE);

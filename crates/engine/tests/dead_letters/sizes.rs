@@ -1,0 +1,146 @@
+//! However large a client makes a message, its keys or a transaction, the log gets records that it
+//! takes and that a start can read.
+
+use tanda_engine::{
+    EngineConfig, Event, Limits, PublishBatch, PublishError, PublishResult, ReplyTo, Request,
+    SettleBatch, Span,
+};
+use tanda_wire::amqp::Value;
+
+use crate::harness::CONN;
+use crate::world::{Msg, REJECT, World, publish_batch, settle_batch};
+
+const RECORD_BYTES_MAX: usize = 8_000;
+const BODY_BYTES_MAX: u32 = 3_000;
+const TOO_LARGE: PublishResult = PublishResult::Refused(PublishError::TooLarge);
+const QUEUES: [&str; 4] = ["a", "b", "c", "d"];
+
+/// [`QUEUES`] behind the exchange `all`, which also gets the dead letters of `in`.
+fn fanned_out() -> World {
+    let mut w = World::with(EngineConfig {
+        limits: Limits {
+            message_bytes_max: BODY_BYTES_MAX,
+            atomic_bytes_max: RECORD_BYTES_MAX,
+            ..Limits::default()
+        },
+        ..EngineConfig::default()
+    });
+    w.exchange("all", "fanout");
+    w.queue("in", &[("x-dead-letter-exchange", Value::text("all"))]);
+    for queue in QUEUES {
+        w.queue(queue, &[]);
+        w.bind("all", queue, "");
+    }
+    w
+}
+
+/// One message with a fairness key, and with every other field that a record can have of it.
+fn keyed(msg: &Msg<'_>, key: &str) -> PublishBatch {
+    let mut batch = publish_batch(msg);
+    let item = &mut batch.items[0];
+    item.fairness_key = Span {
+        start: u32::try_from(batch.data.len()).unwrap(),
+        len: u32::try_from(key.len()).unwrap(),
+    };
+    (item.weight, item.delay_ms, item.ttl_ms) = (2, 1, Some(60_000));
+    batch.data = [&batch.data[..], key.as_bytes()].concat().into();
+    batch
+}
+
+fn to_all() -> Msg<'static> {
+    Msg {
+        exchange: "all",
+        ..Msg::to("", "body")
+    }
+}
+
+/// Whether the request was taken; the only refusal is that it is too large.
+fn is_taken(w: &mut World, request: impl FnOnce(ReplyTo) -> Request) -> bool {
+    let token = w.h.token();
+    let out = w.h.handle(request(ReplyTo { conn: CONN, token }));
+    match &out[0].event {
+        Event::Published { results, .. } => !results.contains(&TOO_LARGE),
+        Event::Committed { published, .. } => !published.contains(&TOO_LARGE),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn commits(w: &mut World, publish: PublishBatch, settle: SettleBatch) -> bool {
+    is_taken(w, |reply| Request::Transaction {
+        reply,
+        publish,
+        settle,
+    })
+}
+
+fn assert_kept(w: &mut World, depth: u64) {
+    let longest = w.h.journal.records.iter().map(|it| it.1.len()).max();
+    assert!(longest <= Some(RECORD_BYTES_MAX), "{longest:?}");
+    w.h.restart(0);
+    assert_eq!(w.depths(QUEUES), [depth; 4]);
+}
+
+#[test]
+fn the_limit_of_a_message_is_that_of_its_body() {
+    let mut w = fanned_out();
+    let body = "x".repeat(BODY_BYTES_MAX as usize);
+    w.send(&Msg::to("a", &body));
+    assert_eq!(w.publish(&Msg::to("a", &(body + "x"))).0, TOO_LARGE);
+}
+
+#[test]
+fn a_key_that_is_too_long_is_cut_between_characters() {
+    let mut w = World::new();
+    w.queue("a", &[]);
+    for shift in 0..4 {
+        let key = "x".repeat(shift) + &"\u{1F600}".repeat(20_000);
+        let batch = keyed(&Msg::to("a", "body"), &key);
+        assert!(is_taken(&mut w, |reply| Request::Publish { reply, batch }));
+    }
+    w.h.restart(0);
+    assert_eq!(w.depths(["a"]), [4]);
+}
+
+#[test]
+fn a_message_whose_keys_fill_a_record_is_in_all_queues_or_none() {
+    let mut w = fanned_out();
+    let mut taken = 0;
+    for key_bytes in (1_500..2_500).step_by(20) {
+        let batch = keyed(&to_all(), &"k".repeat(key_bytes));
+        taken += u64::from(is_taken(&mut w, |reply| Request::Publish { reply, batch }));
+    }
+    assert!((1..50).contains(&taken), "{taken}");
+    assert_kept(&mut w, taken);
+}
+
+#[test]
+fn a_transaction_is_as_large_as_its_messages_times_their_queues() {
+    let mut w = fanned_out();
+    let mut taken = 0;
+    for count in 1..40 {
+        let mut publish = keyed(&to_all(), "k");
+        publish.items = vec![publish.items.remove(0); count];
+        if commits(&mut w, publish, SettleBatch::default()) {
+            taken += count as u64;
+        }
+    }
+    assert!((10..200).contains(&taken), "{taken}");
+    assert_kept(&mut w, taken);
+}
+
+#[test]
+fn dead_letters_that_do_not_fit_their_transaction_follow_it() {
+    let mut w = fanned_out();
+    w.consume("in");
+    let mut settle = SettleBatch::default();
+    for name in ["1", "2", "3", "4", "5"].map(|it| it.repeat(2_500)) {
+        w.send(&Msg::to("in", &name));
+        settle
+            .items
+            .extend(settle_batch(w.newest(&name), REJECT).items);
+    }
+    assert!(commits(&mut w, PublishBatch::default(), settle));
+    w.advance(5_000);
+    assert_kept(&mut w, 5);
+    assert_eq!(w.depths(["in"]), [0]);
+}
