@@ -313,10 +313,13 @@ impl fmt::Display for Trouble {
     }
 }
 
-/// The path of a queue of a virtual host.
-pub(crate) fn queue_path(vhost: &str, name: &str) -> String {
-    let (vhost, name) = (segment(vhost), segment(name));
-    format!("/api/tanda/vhosts/{vhost}/queues/{name}")
+/// The path of a queue of a virtual host, or of the one that Fila serves.
+pub(crate) fn queue_path(vhost: Option<&str>, name: &str) -> String {
+    let name = segment(name);
+    match vhost.map(segment) {
+        Some(vhost) => format!("/api/tanda/vhosts/{vhost}/queues/{name}"),
+        None => format!("/api/tanda/queues/{name}"),
+    }
 }
 
 /// A name as one segment of a path, percent-encoded (RFC 3986, section 2).
@@ -366,8 +369,8 @@ mod tests {
     #[test]
     fn names_are_encoded_into_one_path_segment() {
         let path = "/api/tanda/vhosts/%2F/queues/a.b-c";
-        assert_eq!(queue_path("/", "a.b-c"), path);
+        assert_eq!(queue_path(Some("/"), "a.b-c"), path);
         let path = "/api/tanda/vhosts/v%201/queues/a%2Fb%20%C3%BC%3F";
-        assert_eq!(queue_path("v 1", "a/b ü?"), path);
+        assert_eq!(queue_path(Some("v 1"), "a/b ü?"), path);
     }
 }

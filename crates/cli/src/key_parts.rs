@@ -65,6 +65,21 @@ pub(crate) fn json(key: &PropertyKey) -> Value {
     key.parts.iter().map(part).collect()
 }
 
+/// Reads the key of a throttle as the HTTP door tells it.
+pub(crate) fn throttle_key_of(json: &Value) -> Option<PropertyKey> {
+    let part = |it: &Value| {
+        let name = it.get("name")?.as_str()?.to_owned();
+        match it.get("kind")?.as_str()? {
+            "header" => Some(KeyPart::Header(name)),
+            "attribute" => Some(KeyPart::Attribute(name)),
+            "fairness_key" => Some(KeyPart::FairnessKey),
+            _ => None,
+        }
+    };
+    let parts: Option<Vec<_>> = json.as_array()?.iter().map(part).collect();
+    parts.map(PropertyKey::of)
+}
+
 fn kind_and_name(part: &KeyPart) -> (&'static str, &str) {
     match part {
         KeyPart::Header(name) => ("header", name),

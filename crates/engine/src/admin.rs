@@ -74,8 +74,8 @@ pub enum AdminRequest {
         /// The values of the key.
         values: Vec<String>,
     },
-    /// All queues of the default virtual host.
-    ListQueues,
+    /// All queues of a virtual host, with their counters.
+    ListQueues(VhostId),
     /// Move dead letters back to the queue they came from.
     Redrive {
         /// Its virtual host.
@@ -285,7 +285,7 @@ impl AdminRequest {
             | Self::ListExchanges { .. }
             | Self::ListBindings { .. }
             | Self::ListQueuesOf { .. }
-            | Self::ListQueues
+            | Self::ListQueues(_)
             | Self::RemoveOwnQueues
             | Self::SetRebalancing(_)
             | Self::ClusterStatus

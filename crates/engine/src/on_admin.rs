@@ -69,7 +69,7 @@ impl Engine {
             AdminRequest::InspectQueue { vhost, name } => {
                 AdminReply::Inspected(self.inspect((vhost, &name)))
             }
-            AdminRequest::ListQueues => return self.list(cx, to),
+            AdminRequest::ListQueues(vhost) => return self.list(cx, to, vhost),
             AdminRequest::SetConfig { key, value } => {
                 AdminReply::ConfigSet(self.set_config(cx, key, value))
             }

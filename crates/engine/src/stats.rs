@@ -22,6 +22,7 @@ pub(crate) struct KeyWalk {
 /// How far a list of the queues has come.
 #[derive(Debug, Default)]
 pub(crate) struct QueueWalk {
+    vhost: VhostId,
     next: QueueIndex,
     queues: Vec<QueueSummary>,
 }
@@ -89,11 +90,14 @@ impl Engine {
         );
     }
 
-    pub(crate) fn list(&mut self, cx: &mut Cx<'_>, to: ReplyTo) {
+    pub(crate) fn list(&mut self, cx: &mut Cx<'_>, to: ReplyTo, vhost: VhostId) {
         let job = Job {
             reply: to,
             queue: None,
-            work: Work::List(QueueWalk::default()),
+            work: Work::List(QueueWalk {
+                vhost,
+                ..QueueWalk::default()
+            }),
         };
         self.start_job(cx, job);
     }
@@ -157,8 +161,7 @@ impl Engine {
             .min(self.queues.end());
         for index in walk.next..end {
             let found = self.queues.get(index);
-            // Names of other virtual hosts mean nothing where this list is shown.
-            let Some(queue) = found.filter(|it| it.identity.vhost == VhostId::DEFAULT) else {
+            let Some(queue) = found.filter(|it| it.identity.vhost == walk.vhost) else {
                 continue;
             };
             walk.queues.push(QueueSummary {

@@ -656,7 +656,7 @@ type Of<'a> = (Option<&'a str>, &'a BTreeMap<Lsn, Lsn>);
 
 /// What the throttles of an engine have counted.
 fn observe_throttles(h: &mut Harness) -> Vec<String> {
-    let AdminReply::Queues(queues) = h.admin(AdminRequest::ListQueues) else {
+    let AdminReply::Queues(queues) = h.admin(AdminRequest::ListQueues(VhostId::DEFAULT)) else {
         panic!("a list of queues");
     };
     let names = queues.into_iter().map(|queue| queue.name);
@@ -717,7 +717,7 @@ fn observe(h: &mut Harness, ids: &[MessageId], of: Of<'_>) -> Vec<String> {
         h.admin(AdminRequest::ListConfig { prefix })
     ));
     seen.push(format!("{:?}", h.admin(AdminRequest::ClusterStatus)));
-    let AdminReply::Queues(queues) = h.admin(AdminRequest::ListQueues) else {
+    let AdminReply::Queues(queues) = h.admin(AdminRequest::ListQueues(VhostId::DEFAULT)) else {
         panic!("a list of queues");
     };
     for queue in &queues {

@@ -400,7 +400,7 @@ fn see(h: &mut Harness, step: &Step) -> Seen {
     let delivered = delivered.collect();
     let items = batches.iter().flat_map(|(_, batch)| describe(batch));
     let items = items.collect();
-    let AdminReply::Queues(queues) = h.admin(AdminRequest::ListQueues) else {
+    let AdminReply::Queues(queues) = h.admin(AdminRequest::ListQueues(VhostId::DEFAULT)) else {
         panic!("a list of queues");
     };
     Seen {

@@ -340,7 +340,8 @@ impl World {
 
     /// What clients can see of all queues, whatever is leased.
     fn totals(&mut self) -> Vec<(String, u64)> {
-        let AdminReply::Queues(queues) = self.h.admin(AdminRequest::ListQueues) else {
+        let AdminReply::Queues(queues) = self.h.admin(AdminRequest::ListQueues(VhostId::DEFAULT))
+        else {
             panic!("a list of queues");
         };
         queues

@@ -4,6 +4,7 @@ mod sockets;
 
 use std::{fmt, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
+use tanda_engine::VhostId;
 use tanda_node::{Node, OpenError};
 use tanda_session::fila::Authentication;
 use tanda_wal::Disk as _;
@@ -81,6 +82,8 @@ pub enum StartError {
     Tls(TlsFileError),
     /// The users of the configuration cannot be made, for this reason.
     Users(String),
+    /// The virtual host that Fila is to serve cannot be made, for this reason.
+    FilaVhost(String),
     /// The file of definitions cannot be loaded.
     Definitions {
         /// The file.
@@ -149,8 +152,11 @@ impl Server {
             .spawn(users::write_hashes(hashes, asker.clone()));
         let principals = server.shard.principals();
         let authenticator = Authenticator::new(principals, clock, rules, rehash);
+        let fila_vhost = definitions::make_vhost(&config.fila_vhost, &asker).await;
+        let fila_vhost = fila_vhost.map_err(StartError::FilaVhost)?;
         load_objects(&config, (&asker, &authenticator)).await?;
         let inside = Inside {
+            fila_vhost,
             clock,
             authentication,
             authenticator: Arc::new(authenticator),
@@ -175,6 +181,7 @@ impl Server {
 
     fn open(&mut self, config: Arc<Config>, inside: Inside, sockets: Sockets) {
         let Inside {
+            fila_vhost,
             clock,
             authentication,
             authenticator,
@@ -195,12 +202,9 @@ impl Server {
         let places = (&connections, "limits.connections_max");
         let of = |sockets| (sockets, places, &commons);
         let [fila, amqp, firemq, amaquet, http] = sockets.by_door();
+        let session = |addr| settings::session(&config, addr, authentication, fila_vhost);
         self.listen_all(&config, of(fila), |socket| door::Fila {
-            config: Arc::new(settings::session(
-                &config,
-                socket.addr.to_string(),
-                authentication,
-            )),
+            config: Arc::new(session(socket.addr.to_string())),
         });
         let session = Arc::new(settings::amqp(&config));
         self.listen_all(&config, of(amqp), |_| door::Amqp {
@@ -238,6 +242,7 @@ impl Server {
             authentication,
             audit,
             fila: connections,
+            fila_vhost,
             connections: places,
             listeners,
             disk,
@@ -361,6 +366,7 @@ pub(crate) async fn is_set(stop: &mut watch::Receiver<bool>) {
 
 /// What doors need beside their sockets.
 struct Inside {
+    fila_vhost: VhostId,
     clock: Clock,
     authentication: Authentication,
     authenticator: Arc<Authenticator>,
@@ -405,6 +411,7 @@ impl fmt::Display for StartError {
                 Ok(())
             }
             Self::Tls(error) => error.fmt(f),
+            Self::FilaVhost(problem) => write!(f, "cannot make fila.vhost: {problem}"),
             Self::Users(problem) => write!(f, "cannot make [[users]]: {problem}"),
             Self::Definitions { path, problem } => {
                 let path = path.display();
@@ -424,7 +431,7 @@ impl std::error::Error for StartError {
             Self::Bootstrap(error) => Some(error),
             Self::Open { source, .. } => Some(source),
             Self::Bind { source, .. } | Self::Thread(source) => Some(source),
-            Self::Users(_) | Self::Definitions { .. } => None,
+            Self::Users(_) | Self::FilaVhost(_) | Self::Definitions { .. } => None,
         }
     }
 }

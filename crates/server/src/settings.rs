@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tanda_engine::{Backoff, Defaults, EngineConfig, Limits, RetryPolicy};
+use tanda_engine::{Backoff, Defaults, EngineConfig, Limits, RetryPolicy, VhostId};
 use tanda_node::NodeConfig;
 use tanda_session::amaquet::{AmaquetConfig, AmaquetLimits, NodeIdentity, ServerFacts};
 use tanda_session::amqp::AmqpConfig;
@@ -122,8 +122,10 @@ pub(crate) fn session(
     config: &Config,
     advertised_addr: String,
     authentication: Authentication,
+    vhost: VhostId,
 ) -> SessionConfig {
     SessionConfig {
+        vhost,
         max_frame_size: u32_of(config.limits_max_frame),
         max_body_bytes: usize_of(config.limits_max_body),
         unfinished_max: count(config.limits_unfinished_max),
@@ -246,6 +248,7 @@ pub(crate) fn logins(config: &Config, authentication: Authentication) -> Rules {
             Authenticate::False => false,
             Authenticate::Auto => authentication == Authentication::Off,
         },
+        grants_vhost: config.fila_vhost.as_str().into(),
         loopback_users: config.auth_loopback_users.clone(),
     }
 }

@@ -144,7 +144,7 @@ fn a_list_of_queues() {
         });
     }
     lab.measure();
-    let reply = lab.admin(AdminRequest::ListQueues);
+    let reply = lab.admin(AdminRequest::ListQueues(VhostId::DEFAULT));
     assert!(matches!(reply, AdminReply::Queues(all) if all.len() == 100_000));
     lab.report("a list of 100,000 queues");
 }

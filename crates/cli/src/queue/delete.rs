@@ -28,8 +28,8 @@ pub(crate) struct DeleteArgs {
 pub(super) async fn run(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
     let name = args.name;
     let target = args.target.or(before);
-    if !args.vhost.is_root() {
-        return over_http(&target, (args.vhost.name(), &name), args.confirm).await;
+    if let Some(vhost) = args.vhost.name() {
+        return over_http(&target, (vhost, &name), args.confirm).await;
     }
     let admin = target.connect().await?.admin();
     let failed = |error| Failure::request(format!("delete queue {name:?}"), &error);
@@ -43,14 +43,14 @@ pub(super) async fn run(args: DeleteArgs, before: TargetArgs) -> Result<(), Fail
     say_deleted(&target, &name)
 }
 
-/// Of a virtual host that Fila does not serve.
+/// Of a virtual host that Fila may not serve.
 async fn over_http(
     target: &Target,
     (vhost, name): (&str, &str),
     confirm: ConfirmArgs,
 ) -> Result<(), Failure> {
     let door = target.http()?;
-    let details = door.read(&queue_path(vhost, name)).await?;
+    let details = door.read(&queue_path(Some(vhost), name)).await?;
     let count = |path| details.pointer(path).and_then(Value::as_u64).unwrap_or(0);
     let messages = count("/counts/depth") + count("/counts/in_flight");
     let messages = counted(messages, "message");

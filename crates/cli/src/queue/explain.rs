@@ -11,6 +11,7 @@ use crate::{
     moments,
     output::Output,
     target::{Target, TargetArgs},
+    throttle::summaries,
 };
 
 /// Buckets asked for of each throttle: one more than are named.
@@ -40,10 +41,7 @@ pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Fai
         out.document(&answer)?;
     } else {
         let throttles = match answer.pointer("/counts/throttled").and_then(Value::as_u64) {
-            // Fila tells of them, which knows the queues of one virtual host.
-            Some(1..) if args.message.is_none() && args.vhost.is_root() => {
-                throttles(&target, &name).await?
-            }
+            Some(1..) if args.message.is_none() => throttles(&target, &answer).await?,
             Some(_) | None => Vec::new(),
         };
         for sentence in sentences::of(&answer, &throttles, args.message, moments::now_ms()) {
@@ -62,14 +60,10 @@ pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Fai
 
 /// The throttles of a queue with their fullest buckets. Who may ask for a queue may not always ask
 /// for throttles: then there are none.
-async fn throttles(target: &Target, queue: &str) -> Result<Vec<ThrottleStats>, Failure> {
+async fn throttles(target: &Target, explained: &Value) -> Result<Vec<ThrottleStats>, Failure> {
     let admin = target.connect().await?.admin();
-    let stats = admin
-        .queue_stats(queue)
-        .await
-        .map_err(|error| Failure::request(format!("read the counts of queue {queue:?}"), &error))?;
     let mut throttles = Vec::new();
-    for throttle in &stats.throttles {
+    for throttle in summaries(explained) {
         // One that has gone meanwhile is no reason to say nothing.
         if let Ok(stats) = admin.throttle_stats(&throttle.name, BUCKETS).await {
             throttles.push(stats);

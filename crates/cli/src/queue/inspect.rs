@@ -14,7 +14,7 @@ use crate::{
     output::{Output, printable},
     table::{Table, counted, grouped},
     target::{Target, TargetArgs},
-    throttle::{limits, summary_json},
+    throttle::{limits, summaries, summary_json},
 };
 
 /// Fairness keys shown to people; `--json` has all.
@@ -38,11 +38,11 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
     let target = args.target.or(before);
     let path = queue_path(args.vhost.name(), &name);
     let mut details = target.http()?.read(&path).await?;
-    let (mut keys, throttles) = if args.vhost.is_root() {
+    let (mut keys, throttles) = if args.vhost.name().is_none() {
         of_fila(&target, &name).await?
     } else {
         let stats = target.http()?.read(&format!("{path}/stats")).await?;
-        (keys(&stats), Vec::new())
+        (keys(&stats), summaries(&stats))
     };
     keys.sort_by(|a, b| b.pending.cmp(&a.pending).then_with(|| a.key.cmp(&b.key)));
     let mut out = Output::new();

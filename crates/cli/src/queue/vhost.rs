@@ -2,23 +2,16 @@
 
 use clap::Args;
 
-/// The virtual host that Fila serves.
-const ROOT: &str = "/";
-
 #[derive(Args, Debug)]
 pub(super) struct VhostArgs {
-    /// The queue's virtual host
-    #[arg(long, value_name = "VHOST", default_value = ROOT)]
-    vhost: String,
+    /// The queue's virtual host [default: the one that Fila serves, usually /]
+    #[arg(long, value_name = "VHOST")]
+    vhost: Option<String>,
 }
 
 impl VhostArgs {
-    pub(super) fn name(&self) -> &str {
-        &self.vhost
-    }
-
-    /// Whether Fila can name the queue.
-    pub(super) fn is_root(&self) -> bool {
-        self.vhost == ROOT
+    /// `None`: the one that Fila serves.
+    pub(super) fn name(&self) -> Option<&str> {
+        self.vhost.as_deref()
     }
 }

@@ -58,6 +58,29 @@ pub(crate) fn summary_json(summary: &ThrottleSummary) -> Value {
     })
 }
 
+/// The throttles in an answer of the HTTP door about a queue.
+pub(crate) fn summaries(answer: &Value) -> Vec<ThrottleSummary> {
+    let limit = |it: &Value| {
+        Some(ThrottleLimit {
+            max_deliveries: it.get("max_deliveries")?.as_u64()?,
+            window_ms: it.get("window_ms")?.as_u64()?,
+        })
+    };
+    let summary = |it: &Value| {
+        let limits = it.get("limits")?.as_array()?;
+        let subscribers = it.get("declaring_subscribers")?.as_u64()?;
+        Some(ThrottleSummary {
+            name: it.get("name")?.as_str()?.to_owned(),
+            limits: limits.iter().filter_map(limit).collect(),
+            key: key_parts::throttle_key_of(it.get("key")?)?,
+            unthrottled_without_key: it.get("missing")? == "unthrottled",
+            declaring_subscribers: u32::try_from(subscribers).ok()?,
+        })
+    };
+    let all = answer.get("throttles").and_then(Value::as_array);
+    all.into_iter().flatten().filter_map(summary).collect()
+}
+
 /// The values of a bucket, one per part of the key.
 pub(crate) fn bucket_name(bucket: &BucketId) -> String {
     match bucket {

@@ -4,6 +4,7 @@ use std::{
     fs,
     io::{Read, Write},
     net::TcpStream,
+    process::Stdio,
     time::Duration,
 };
 
@@ -329,4 +330,48 @@ fn commands_on_queues_take_a_virtual_host() {
     let ran = broker.run("queue inspect jobs --vhost shop");
     assert_ne!(ran.code, 0, "{ran:?}");
     assert_eq!(depth("queue explain jobs"), json!(2));
+}
+
+#[test]
+fn fila_serves_the_virtual_host_that_it_is_told_to() {
+    let broker = Broker::start_with(new_dir(), &["--fila-vhost", "shop"]);
+    broker.ok("queue create orders");
+    broker.ok("send orders one two three");
+    assert_eq!(broker.ok("consume orders --ack --raw --count 1"), "one\n");
+    assert!(broker.ok("queue list").contains("orders.dlq"));
+    assert_eq!(broker.json("queue list --vhost /"), json!([]));
+    for line in ["queue inspect orders", "queue inspect orders --vhost shop"] {
+        let counts = &broker.json(line)["counts"];
+        assert_eq!(
+            (&counts["depth"], &counts["in_flight"]),
+            (&json!(2), &json!(0))
+        );
+    }
+    let refused = broker.run("vhost delete shop --yes");
+    assert!(refused.err.contains("another fila.vhost"), "{refused:?}");
+
+    let broker = broker.stop_and_start(&[]);
+    assert!(!broker.ok("queue list").contains("orders"));
+    broker.ok("vhost delete shop --yes");
+}
+
+#[test]
+fn throttles_are_shown_in_any_virtual_host() {
+    let broker = Broker::start_with(new_dir(), &["--fila-vhost", "shop"]);
+    broker.ok("queue create orders");
+    broker.ok("send orders one two three");
+    let mut worker = broker.command("consume orders --ack --throttle printer=1/1h");
+    let mut worker = worker.stdout(Stdio::piped()).spawn().unwrap();
+    let delivered = worker.stdout.as_mut().unwrap().read_exact(&mut [0]);
+    let shown =
+        ["inspect", "explain"].map(|it| broker.run(&format!("queue {it} orders --vhost shop")));
+    worker.kill().unwrap();
+    worker.wait().unwrap();
+    delivered.unwrap();
+    for ran in shown {
+        assert!(
+            ran.out.contains("printer") && ran.out.contains("1 in 1h"),
+            "{ran:?}"
+        );
+    }
 }

@@ -34,7 +34,8 @@ impl World {
             let message = self.known.get(pick).map(|(_, id)| *id);
             self.compare_explanation(name, message);
         }
-        let AdminReply::Queues(seen) = self.admin(AdminRequest::ListQueues) else {
+        let AdminReply::Queues(seen) = self.admin(AdminRequest::ListQueues(VhostId::DEFAULT))
+        else {
             panic!("a list of queues");
         };
         let mut seen = seen;

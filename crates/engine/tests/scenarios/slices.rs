@@ -347,7 +347,7 @@ fn many_queues_are_listed_beside_other_work() {
     }
     b.send(&jobs(["a"]));
     let sub = b.worker("w", "jobs", Some(0));
-    let token = b.ask(AdminRequest::ListQueues);
+    let token = b.ask(AdminRequest::ListQueues(VhostId::DEFAULT));
     b.handle(Request::Grant { sub, credit: 5 });
     b.pass();
     assert_eq!(b.seen(), (1, 0), "deliveries wait for the list");

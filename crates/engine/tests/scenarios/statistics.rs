@@ -89,7 +89,7 @@ fn every_place_is_counted_once() {
     assert_eq!(b.held("jobs.dlq"), (1, 0));
     b.restart(0);
     assert_eq!(b.stats("jobs"), expected(0));
-    let AdminReply::Queues(list) = b.admin(AdminRequest::ListQueues) else {
+    let AdminReply::Queues(list) = b.admin(AdminRequest::ListQueues(VhostId::DEFAULT)) else {
         panic!("a list");
     };
     let names: Vec<_> = list.iter().map(|q| (&*q.name, q.counts.depth)).collect();

@@ -232,7 +232,7 @@ pub(super) fn serve(mut driver: Driver) {
         }
     }
     driver.run();
-    driver.admin(AdminRequest::ListQueues);
+    driver.admin(AdminRequest::ListQueues(VhostId::DEFAULT));
     let [plain, grouped, ..] = NAMES.map(str::to_owned);
     let name = plain.clone();
     driver.admin(AdminRequest::QueueStats {

@@ -166,7 +166,7 @@ fn fitting(request: &AdminRequest) -> &'static [Make] {
         AdminRequest::InspectQueue { .. } => &[INSPECTED, INSPECT_REFUSED],
         AdminRequest::ThrottleStats { .. } => &[THROTTLE, THROTTLE_REFUSED],
         AdminRequest::ThrottleBucket { .. } => &[THROTTLE_BUCKET, BUCKET_REFUSED],
-        AdminRequest::ListQueues => &[QUEUES],
+        AdminRequest::ListQueues(_) => &[QUEUES],
         AdminRequest::Redrive { .. } => &[REDRIVEN, REDRIVE_REFUSED],
         AdminRequest::SetConfig { .. } => &[CONFIG_SET, CONFIG_REFUSED],
         AdminRequest::GetConfig { .. } => &[CONFIG, CONFIG_UNSET],

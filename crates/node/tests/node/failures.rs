@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use crate::support::{CONSUMER, START, World, config, named, stored, sub};
 use tanda_engine::{
     AdminRequest, Event, KeyKind, KeyPart, MessageId, PublishError, PublishResult, QueueSpec,
-    Settlement,
+    Settlement, VhostId,
 };
 use tanda_wal::DiskCall;
 use tanda_wal::mem_disk::{Fault, MemDisk};
@@ -39,7 +39,7 @@ fn a_failed_sync_confirms_nothing_and_answers_everybody() {
     let publish = world.publish("jobs", &[b"late".to_vec()]);
     let settle = world.settle("jobs", &kept, Settlement::Ack);
     world.subscribe(sub(CONSUMER, 12), "jobs", None);
-    let admin = world.admin(AdminRequest::ListQueues);
+    let admin = world.admin(AdminRequest::ListQueues(VhostId::DEFAULT));
     assert_eq!(world.failed_tokens(), [publish, settle, 12, admin]);
     assert!(!world.node.run(world.now));
     assert!(world.node.take_flush().is_none());

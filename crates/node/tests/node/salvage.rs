@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tanda_engine::{AdminReply, AdminRequest, Millis, Settlement};
+use tanda_engine::{AdminReply, AdminRequest, Millis, Settlement, VhostId};
 use tanda_node::{Node, NodeConfig, OpenError, Salvaged, salvage};
 use tanda_wal::inspect::{FileState, Survey};
 use tanda_wal::mem_disk::MemDisk;
@@ -74,7 +74,7 @@ fn rescued(disk: &MemDisk, log_id: Option<u128>) -> (Salvaged, MemDisk) {
 /// Payloads of all messages of all queues.
 fn drained(disk: MemDisk) -> BTreeSet<Vec<u8>> {
     let mut world = World::reopened(disk, START.after_ms(100_000), config());
-    let token = world.admin(AdminRequest::ListQueues);
+    let token = world.admin(AdminRequest::ListQueues(VhostId::DEFAULT));
     world.settle_down();
     let Some(AdminReply::Queues(queues)) = world.admin_reply(token) else {
         panic!("no queues");

@@ -49,7 +49,7 @@ fn config_list(world: &mut World) -> Vec<(String, String)> {
 }
 
 fn queue_names(world: &mut World) -> Vec<String> {
-    match ask(world, AdminRequest::ListQueues) {
+    match ask(world, AdminRequest::ListQueues(VhostId::DEFAULT)) {
         AdminReply::Queues(queues) => queues.into_iter().map(|queue| queue.name).collect(),
         other => panic!("{other:?}"),
     }

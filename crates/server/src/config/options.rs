@@ -210,6 +210,9 @@ options! {
     /// Messages that a fairness key of weight 1 may take in one turn.
     queue_quantum: u32 = "queue.quantum", "1", "1" ..= "1000";
 
+    /// Virtual host that the Fila door serves, and in which grants of API keys count at the doors
+    /// of AMQP, FireMQ and HTTP. It is made at the start if it is missing, and cannot be deleted.
+    fila_vhost: String = "fila.vhost", "/";
     /// Virtual host that the Amaquet door serves.
     amaquet_vhost: String = "amaquet.vhost", "/";
     /// Largest payload of an Amaquet frame, in either direction.

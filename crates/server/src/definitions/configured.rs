@@ -1,8 +1,8 @@
-//! The users of the configuration.
+//! The users and the virtual host of the configuration.
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
-use tanda_engine::{NewUser, PasswordChange};
+use tanda_engine::{AdminReply, AdminRequest, NewUser, PasswordChange, VhostId};
 
 use super::{Definitions, ReadUser, load};
 use crate::{
@@ -11,7 +11,23 @@ use crate::{
     users::{Authenticator, password},
 };
 
-/// Makes those that are not there, and permissions of theirs that are not there. What is there
+/// Makes a virtual host unless it is there.
+///
+/// # Errors
+/// What the broker refused.
+pub(crate) async fn make_vhost(name: &str, asker: &Asker) -> Result<VhostId, String> {
+    let name = || name.to_owned();
+    let made = asker.ask(AdminRequest::CreateVhost { name: name() }).await;
+    if let Ok(AdminReply::VhostChanged(Err(refusal))) = made {
+        return Err(refusal.text);
+    }
+    match asker.ask(AdminRequest::OpenVhost { name: name() }).await {
+        Ok(AdminReply::Vhost(found)) => found.map_err(|refusal| refusal.text),
+        other => Err(format!("the broker does not answer ({other:?})")),
+    }
+}
+
+/// Makes users that are not there, and permissions of theirs that are not there. What is there
 /// stays as it is, so a change that was made since is not undone by a start.
 ///
 /// # Errors

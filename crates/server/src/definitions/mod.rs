@@ -14,7 +14,7 @@ mod load;
 mod read;
 
 pub(crate) use arguments::decode as arguments_json;
-pub(crate) use configured::make_users;
+pub(crate) use configured::{make_users, make_vhost};
 pub(crate) use export::export;
 pub(crate) use file::load_file;
 pub(crate) use load::load;

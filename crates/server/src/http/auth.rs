@@ -33,9 +33,10 @@ pub(super) async fn authenticate(
     mut request: Request,
     next: Next,
 ) -> Response {
+    let anyone = || Who::Caller(Caller::Anyone, door.authenticator.grants_vhost());
     let who = match door.authentication {
-        Authentication::Off => Ok(Who::Caller(Caller::Anyone)),
-        Authentication::On if request.uri().path() == OPEN_PATH => Ok(Who::Caller(Caller::Anyone)),
+        Authentication::Off => Ok(anyone()),
+        Authentication::On if request.uri().path() == OPEN_PATH => Ok(anyone()),
         Authentication::On => find(&door, peer, shown(request.headers())).await,
     };
     match who {
@@ -64,7 +65,12 @@ async fn find(door: &Door, peer: Option<SocketAddr>, shown: Shown) -> Result<Who
     let secret = shown.secret.as_deref().map(str::as_bytes);
     let found = keys.authenticate(secret, door.clock.now());
     let error = match found.cloned() {
-        Ok(key) => return Ok(Who::Caller(Caller::Key(key))),
+        Ok(key) => {
+            return Ok(Who::Caller(
+                Caller::Key(key),
+                door.authenticator.grants_vhost(),
+            ));
+        }
         Err(error) => error,
     };
     let (Some(user), Some(secret)) = (shown.user, secret) else {
@@ -167,8 +173,8 @@ impl Asking {
     pub(super) fn is_still_superadmin(&self) -> bool {
         let newest = self.door.principals.borrow();
         match &self.who {
-            Who::Caller(Caller::Anyone) => true,
-            Who::Caller(Caller::Key(key)) => {
+            Who::Caller(Caller::Anyone, _) => true,
+            Who::Caller(Caller::Key(key), _) => {
                 let now = self.door.clock.now();
                 let key = newest.keys.find(key.id);
                 key.is_some_and(|key| key.is_superadmin && !key.is_expired(now))

@@ -31,6 +31,7 @@ pub(crate) use serve::Server;
 
 use std::{net::SocketAddr, sync::Arc};
 
+use tanda_engine::VhostId;
 use tanda_session::fila::Authentication;
 use tokio::sync::watch;
 
@@ -59,6 +60,8 @@ pub(crate) struct Door {
     pub(crate) audit: Arc<Audit>,
     /// Fila connections now and at most.
     pub(crate) fila: Arc<Tally>,
+    /// The virtual host that Fila serves: that of paths which name none.
+    pub(crate) fila_vhost: VhostId,
     /// HTTP connections now and at most.
     pub(crate) connections: Arc<Tally>,
     /// The open doors.

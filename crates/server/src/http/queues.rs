@@ -1,4 +1,4 @@
-//! What is asked about and done with one queue: at Tanda's paths, of `/` or of any virtual host,
+//! What is asked about and done with one queue: at Tanda's paths, of Fila's virtual host or any,
 //! and at RabbitMQ's. Documented in `docs/http-api.md`.
 
 use std::sync::Arc;
@@ -24,7 +24,6 @@ use super::{
     pages::Query,
     problem::Problem,
     users::no_vhost,
-    who::VHOST,
 };
 use crate::listing;
 
@@ -72,7 +71,7 @@ impl<'a> Named<'a> {
 
     async fn open(door: &'a Door, (vhost, name): (&str, &'a str)) -> Result<Self, Problem> {
         let shown = match vhost {
-            VHOST => name.to_owned(),
+            "/" => name.to_owned(),
             vhost => format!("{vhost}/{name}"),
         };
         let request = AdminRequest::OpenVhost {
@@ -109,16 +108,24 @@ impl<'a> Named<'a> {
 }
 
 async fn list(State(door): State<Arc<Door>>, asking: Asking) -> Answer {
-    let reply = door.asker.ask(AdminRequest::ListQueues).await?;
+    let reply = door
+        .asker
+        .ask(AdminRequest::ListQueues(door.fila_vhost))
+        .await?;
     let AdminReply::Queues(mut queues) = reply else {
         return Err(mismatch(&reply));
     };
-    queues.retain(|queue| asking.who.may_touch(&queue.name));
+    queues.retain(|queue| {
+        asking
+            .who
+            .may_touch_in(&door.config.fila_vhost, &queue.name)
+    });
     Ok(Json(json::queues(&queues)))
 }
 
 async fn inspect_root(door: State<Arc<Door>>, asking: Asking, Path(name): Path<String>) -> Answer {
-    inspect(door, asking, Path((VHOST.to_owned(), name))).await
+    let vhost = door.config.fila_vhost.clone();
+    inspect(door, asking, Path((vhost, name))).await
 }
 
 async fn explain_root(
@@ -127,11 +134,13 @@ async fn explain_root(
     Path(name): Path<String>,
     query: RawQuery,
 ) -> Answer {
-    explain(door, asking, Path((VHOST.to_owned(), name)), query).await
+    let vhost = door.config.fila_vhost.clone();
+    explain(door, asking, Path((vhost, name)), query).await
 }
 
 async fn purge_root(door: State<Arc<Door>>, asking: Asking, Path(name): Path<String>) -> Answer {
-    purge(door, asking, Path((VHOST.to_owned(), name))).await
+    let vhost = door.config.fila_vhost.clone();
+    purge(door, asking, Path((vhost, name))).await
 }
 
 async fn inspect(

@@ -10,9 +10,16 @@ use axum::{
     routing::get,
 };
 use serde_json::{Value, json};
-use tanda_engine::{AdminReply, AdminRequest};
+use tanda_engine::{AdminReply, AdminRequest, VhostId};
 
-use super::{Door, api::mismatch, auth::Asking, body::refused, problem::Problem, users::no_vhost};
+use super::{
+    Door,
+    api::mismatch,
+    auth::Asking,
+    body::{bad, refused},
+    problem::Problem,
+    users::no_vhost,
+};
 
 pub(super) fn routes() -> Router<Arc<Door>> {
     Router::new()
@@ -78,6 +85,12 @@ async fn remove(
     asking.needs_superadmin("DeleteVhost")?;
     if !names(&door).await?.contains(&name) {
         return Err(no_vhost(&name));
+    }
+    // The engine has its own words for `/`.
+    if name == door.config.fila_vhost && door.fila_vhost != VhostId::DEFAULT {
+        let text =
+            format!("Fila serves virtual host {name:?}: start with another fila.vhost first");
+        return Err(bad(text));
     }
     let request = AdminRequest::DeleteVhost { name: name.clone() };
     let reply = door.asker.ask(request).await?;

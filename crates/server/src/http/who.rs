@@ -5,14 +5,11 @@ use std::sync::Arc;
 use tanda_engine::{ApiKey, Caller, Permission, User};
 use tanda_session::login::{Identity, Permission as Wanted};
 
-/// The virtual host of what goes by a queue's name alone.
-pub(super) const VHOST: &str = "/";
-
 /// See the module.
 #[derive(Clone, Debug)]
 pub(super) enum Who {
-    /// Anybody, or the holder of a key.
-    Caller(Caller),
+    /// Anybody, or the holder of a key, and the virtual host in which its grants count.
+    Caller(Caller, Arc<str>),
     /// A user who logged in with a password. What it may do is said by its tags: `administrator`
     /// everything, `monitoring` look at everything; these, `management` and `policymaker` what
     /// their permissions allow; others nothing.
@@ -46,9 +43,8 @@ impl Who {
     /// Whether they may do this with the queue of this name in a virtual host.
     pub(super) fn may_in(&self, permission: Permission, (vhost, queue): (&str, &str)) -> bool {
         match self {
-            // What is granted to keys counts in `/`.
-            Self::Caller(caller) => {
-                caller.is_superadmin() || vhost == VHOST && caller.may(permission, queue)
+            Self::Caller(caller, granted) => {
+                caller.is_superadmin() || vhost == &**granted && caller.may(permission, queue)
             }
             Self::User { user, identity } => {
                 let may = identity.may(wanted(permission), vhost, queue);
@@ -57,17 +53,11 @@ impl Who {
         }
     }
 
-    /// Whether they may do anything with the queue of this name.
-    pub(super) fn may_touch(&self, queue: &str) -> bool {
-        self.may_touch_in(VHOST, queue)
-    }
-
     /// Whether they may do anything with the queue or exchange of this name in a virtual host.
     pub(super) fn may_touch_in(&self, vhost: &str, name: &str) -> bool {
         match self {
-            // What is granted to keys counts in `/`.
-            Self::Caller(caller) => {
-                caller.is_superadmin() || vhost == VHOST && caller.may_touch(name)
+            Self::Caller(caller, granted) => {
+                caller.is_superadmin() || vhost == &**granted && caller.may_touch(name)
             }
             Self::User { user, identity } => {
                 let mut all = Permission::ALL.into_iter();
@@ -80,7 +70,7 @@ impl Who {
     /// Whether they may look at what concerns the whole broker.
     pub(super) fn may_look_at_all(&self) -> bool {
         match self {
-            Self::Caller(caller) => caller.may_administer_all(),
+            Self::Caller(caller, _) => caller.may_administer_all(),
             Self::User { user, .. } => looks_at_all(user),
         }
     }
@@ -88,7 +78,7 @@ impl Who {
     /// Whether they may do everything, keys and users included.
     pub(super) fn is_superadmin(&self) -> bool {
         match self {
-            Self::Caller(caller) => caller.is_superadmin(),
+            Self::Caller(caller, _) => caller.is_superadmin(),
             Self::User { user, .. } => is_administrator(user),
         }
     }
@@ -96,7 +86,7 @@ impl Who {
     /// Their key.
     pub(super) const fn key(&self) -> Option<&Arc<ApiKey>> {
         match self {
-            Self::Caller(caller) => caller.key(),
+            Self::Caller(caller, _) => caller.key(),
             Self::User { .. } => None,
         }
     }
@@ -104,7 +94,7 @@ impl Who {
     /// The user's name, when it is one.
     pub(super) fn user_name(&self) -> Option<&str> {
         match self {
-            Self::Caller(_) => None,
+            Self::Caller(..) => None,
             Self::User { user, .. } => Some(&user.name),
         }
     }
@@ -113,8 +103,8 @@ impl Who {
     pub(super) fn name_and_tags(&self) -> (String, Vec<String>) {
         let administrator = || vec!["administrator".to_owned()];
         match self {
-            Self::Caller(Caller::Anyone) => (String::new(), administrator()),
-            Self::Caller(Caller::Key(key)) => {
+            Self::Caller(Caller::Anyone, _) => (String::new(), administrator()),
+            Self::Caller(Caller::Key(key), _) => {
                 let tags = if key.is_superadmin {
                     administrator()
                 } else {

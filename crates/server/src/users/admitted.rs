@@ -41,9 +41,9 @@ impl fmt::Debug for Admitted {
 }
 
 impl Admitted {
-    pub(super) fn by_key(key: &Arc<ApiKey>) -> Self {
+    pub(super) fn by_key(key: &Arc<ApiKey>, authenticator: &Authenticator) -> Self {
         Self {
-            identity: Arc::new(KeyIdentity::new(key)),
+            identity: Arc::new(KeyIdentity::new(key, authenticator.grants_vhost())),
             by: By::Key(Arc::clone(key)),
         }
     }
@@ -74,7 +74,7 @@ impl Admitted {
         match &self.by {
             By::Key(key) => match newest.keys.find(key.id) {
                 Some(now) if Arc::ptr_eq(now, key) => Renewal::Same,
-                Some(now) => Renewal::Changed(Self::by_key(now)),
+                Some(now) => Renewal::Changed(Self::by_key(now, authenticator)),
                 None => Renewal::Gone(format!("the API key {} was revoked", key.id)),
             },
             By::Password(user) | By::Certificate(user) => {

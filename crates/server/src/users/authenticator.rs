@@ -30,6 +30,8 @@ const IDENTITIES_MAX: usize = 1_024;
 pub(crate) struct Rules {
     /// Whether the password that everybody knows lets guest in.
     pub(crate) default_password: bool,
+    /// The virtual host in which grants of API keys count.
+    pub(crate) grants_vhost: Arc<str>,
     /// Users who may not come over the network.
     pub(crate) loopback_users: Vec<String>,
 }
@@ -112,7 +114,12 @@ impl Authenticator {
     fn by_key(&self, secret: &[u8]) -> Option<Admitted> {
         let newest = self.newest();
         let found = newest.keys.authenticate(Some(secret), self.clock.now());
-        found.ok().map(Admitted::by_key)
+        found.ok().map(|key| Admitted::by_key(key, self))
+    }
+
+    /// The virtual host in which grants of API keys count.
+    pub(crate) fn grants_vhost(&self) -> Arc<str> {
+        Arc::clone(&self.rules.grants_vhost)
     }
 
     async fn by_password(&self, name: &str, secret: &[u8]) -> Result<Admitted, LoginError> {

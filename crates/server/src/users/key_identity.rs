@@ -6,7 +6,7 @@
 //! | produce | write |
 //! | consume | read |
 //!
-//! for queues and exchanges whose names fit, in the virtual host `/`. Through the default exchange
+//! for queues and exchanges whose names fit, in Fila's virtual host. Through the default exchange
 //! the routing key must be a queue's name that a produce grant covers. A superadmin may do
 //! everything, everywhere.
 
@@ -15,8 +15,6 @@ use std::sync::Arc;
 use tanda_engine::{ApiKey, Permission as Granted};
 use tanda_session::login::{Identity, Permission, TopicAccess};
 
-/// The virtual host that keys are for.
-const VHOST: &str = "/";
 const DEFAULT_EXCHANGE: &str = "amq.default";
 /// Answers go to whoever asked, whatever the key is for.
 const REPLY_TO: &str = "amq.rabbitmq.reply-to.";
@@ -26,13 +24,16 @@ const REPLY_TO: &str = "amq.rabbitmq.reply-to.";
 pub(super) struct KeyIdentity {
     key: Arc<ApiKey>,
     name: String,
+    /// Where its grants count.
+    vhost: Arc<str>,
 }
 
 impl KeyIdentity {
-    pub(super) fn new(key: &Arc<ApiKey>) -> Self {
+    pub(super) fn new(key: &Arc<ApiKey>, vhost: Arc<str>) -> Self {
         Self {
             name: key.id.to_string(),
             key: Arc::clone(key),
+            vhost,
         }
     }
 
@@ -59,14 +60,14 @@ impl Identity for KeyIdentity {
     }
 
     fn may_open(&self, vhost: &str) -> bool {
-        self.key.is_superadmin || vhost == VHOST && !self.key.grants.is_empty()
+        self.key.is_superadmin || vhost == &*self.vhost && !self.key.grants.is_empty()
     }
 
     fn may(&self, permission: Permission, vhost: &str, name: &str) -> bool {
         if self.key.is_superadmin {
             return true;
         }
-        if vhost != VHOST {
+        if vhost != &*self.vhost {
             return false;
         }
         if name == DEFAULT_EXCHANGE {

@@ -2,12 +2,16 @@
 
 use std::sync::Arc;
 
+use tanda_engine::VhostId;
+
 pub use crate::login::Authentication;
 use crate::secret::Entropy;
 
 /// What every Fila connection of a server is told.
 #[derive(Clone, Debug)]
 pub struct SessionConfig {
+    /// The virtual host whose queues are served.
+    pub vhost: VhostId,
     /// Largest frame body in either direction, in bytes; told to the peer in `HandshakeOk`.
     /// At least [`SessionConfig::MAX_FRAME_SIZE_MIN`]; a smaller value counts as that.
     pub max_frame_size: u32,
@@ -65,6 +69,7 @@ impl SessionConfig {
 impl Default for SessionConfig {
     fn default() -> Self {
         Self {
+            vhost: VhostId::DEFAULT,
             max_frame_size: 16 << 20,
             max_body_bytes: 256 << 20,
             unfinished_max: 16,

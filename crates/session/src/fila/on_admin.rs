@@ -1,6 +1,6 @@
 //! Rare requests about queues and runtime configuration.
 
-use tanda_engine::{AdminRequest, VhostId};
+use tanda_engine::AdminRequest;
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::config::{GetConfig, ListConfig, SetConfig};
 use tanda_wire::fila::queue_admin::{
@@ -17,7 +17,7 @@ pub(super) fn on_create_queue(link: &mut Link, call: &Call) {
     let Some(frame) = link.decode::<CreateQueue<'_>>(call) else {
         return;
     };
-    match queue_settings::spec(&frame) {
+    match queue_settings::spec(&frame, link.config.vhost) {
         Ok(spec) => {
             let request = AdminRequest::CreateQueue(Box::new(spec));
             link.ask(call.request_id, Kind::Admin, request);
@@ -44,7 +44,7 @@ pub(super) fn on_update_queue(link: &mut Link, call: &Call) {
                 call.request_id,
                 Kind::Admin,
                 AdminRequest::UpdateQueue {
-                    vhost: VhostId::DEFAULT,
+                    vhost: link.config.vhost,
                     name,
                     changes,
                 },
@@ -67,7 +67,7 @@ pub(super) fn on_delete_queue(link: &mut Link, call: &Call) {
         call.request_id,
         Kind::Admin,
         AdminRequest::DeleteQueue {
-            vhost: VhostId::DEFAULT,
+            vhost: link.config.vhost,
             name,
         },
     );
@@ -75,7 +75,11 @@ pub(super) fn on_delete_queue(link: &mut Link, call: &Call) {
 
 pub(super) fn on_list_queues(link: &mut Link, call: &Call) {
     if link.decode::<ListQueues>(call).is_some() {
-        link.ask(call.request_id, Kind::Admin, AdminRequest::ListQueues);
+        link.ask(
+            call.request_id,
+            Kind::Admin,
+            AdminRequest::ListQueues(link.config.vhost),
+        );
     }
 }
 
@@ -88,7 +92,7 @@ pub(super) fn on_stats(link: &mut Link, call: &Call) {
         call.request_id,
         Kind::Admin,
         AdminRequest::QueueStats {
-            vhost: VhostId::DEFAULT,
+            vhost: link.config.vhost,
             name,
         },
     );
@@ -116,7 +120,7 @@ pub(super) fn on_redrive(link: &mut Link, call: &Call) {
         call.request_id,
         Kind::Admin,
         AdminRequest::Redrive {
-            vhost: VhostId::DEFAULT,
+            vhost: link.config.vhost,
             name,
             count,
             reclassify,

@@ -1,6 +1,6 @@
 //! Cluster requests, as a single node answers them.
 
-use tanda_engine::{AdminRequest, Rebalancing, VhostId};
+use tanda_engine::{AdminRequest, Rebalancing};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::cluster::{
@@ -22,7 +22,7 @@ pub(super) fn on_routes(link: &mut Link, call: Call) {
     link.ask(
         call.request_id,
         Kind::Routes(call.body),
-        AdminRequest::ListQueues,
+        AdminRequest::ListQueues(link.config.vhost),
     );
 }
 
@@ -85,7 +85,7 @@ pub(super) fn on_move_leader(link: &mut Link, call: &Call) {
         call.request_id,
         Kind::MoveLeader,
         AdminRequest::InspectQueue {
-            vhost: VhostId::DEFAULT,
+            vhost: link.config.vhost,
             name,
         },
     );

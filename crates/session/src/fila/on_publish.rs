@@ -26,6 +26,7 @@ pub(super) fn on_enqueue(link: &mut Link, call: Call) {
     };
     let reply = link.reply_to(token);
     let batch = PublishBatch {
+        vhost: link.config.vhost,
         data: call.body,
         items,
         ..PublishBatch::default()

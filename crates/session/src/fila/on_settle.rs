@@ -77,9 +77,9 @@ fn settle(link: &mut Link, call: Call, items: Option<Vec<SettleItem>>, kind: Kin
     };
     let reply = link.reply_to(token);
     let batch = SettleBatch {
+        vhost: link.config.vhost,
         data: call.body,
         items,
-        ..SettleBatch::default()
     };
     link.requests.push(Request::Settle { reply, batch });
 }

@@ -20,9 +20,9 @@ pub(super) struct InvalidSetting;
 type Checked<T> = Result<T, InvalidSetting>;
 
 /// What a `CreateQueue` asks for.
-pub(super) fn spec(frame: &CreateQueue<'_>) -> Checked<QueueSpec> {
+pub(super) fn spec(frame: &CreateQueue<'_>, vhost: VhostId) -> Checked<QueueSpec> {
     Ok(QueueSpec {
-        vhost: VhostId::DEFAULT,
+        vhost,
         name: frame.name.to_owned(),
         on_enqueue: frame.on_enqueue_script.map(str::to_owned),
         on_failure: frame.on_failure_script.map(str::to_owned),

@@ -1,6 +1,6 @@
 //! Queues that go by themselves, when nobody is connected any more.
 
-use tanda_engine::{AdminReply, AdminRequest};
+use tanda_engine::{AdminReply, AdminRequest, VhostId};
 
 use super::World;
 use crate::failure::{Check, Violation};
@@ -50,7 +50,7 @@ impl World {
 
     /// Names of queues that are not Fila's.
     fn queues_of_amqp(&mut self) -> Result<Vec<String>, Violation> {
-        let answer = self.ask_at_rest(AdminRequest::ListQueues)?;
+        let answer = self.ask_at_rest(AdminRequest::ListQueues(VhostId::DEFAULT))?;
         let AdminReply::Queues(all) = answer else {
             return Err(unexpected::of(format!("a list of queues is {answer:?}")));
         };

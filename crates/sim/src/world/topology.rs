@@ -41,7 +41,8 @@ pub(super) fn find(node: &mut Node<SimDisk>, now: Millis) -> Result<Found, Viola
     if let AdminReply::Bindings(Ok(all)) = ask(node, now, AdminRequest::ListBindings { vhost })? {
         found.bindings = all;
     }
-    let AdminReply::Queues(all) = ask(node, now, AdminRequest::ListQueues)? else {
+    let AdminReply::Queues(all) = ask(node, now, AdminRequest::ListQueues(VhostId::DEFAULT))?
+    else {
         return Ok(found);
     };
     for queue in all {

@@ -43,6 +43,7 @@ fn office(default_password: bool, users: Vec<User>) -> Office {
     let (publish, principals) = watch::channel(Principals::default());
     let (rehash, rehashed) = mpsc::channel(4);
     let rules = Rules {
+        grants_vhost: "/".into(),
         default_password,
         loopback_users: vec![GUEST.to_owned()],
     };
