@@ -19,26 +19,33 @@ use tanda_client::fire::{
     RequestError, Subscription, SubscriptionError,
 };
 
+/// The scheme of a URL, the option of its door, and the option that closes the other one.
+type Transport = (&'static str, &'static str, &'static str);
+const TCP: Transport = ("fire", "--firemq", "--no-http");
+const WEB_SOCKET: Transport = ("ws", "--http", "--no-firemq");
+
 /// A broker on a fixed port, so that it can come back there.
 struct Broker {
     child: Child,
     data_dir: PathBuf,
     port: u16,
+    transport: Transport,
 }
 
 impl Broker {
-    fn start(name: &str) -> Self {
+    fn start(name: &str, transport: Transport) -> Self {
         let folder = format!("tanda-fire-client-{}-{name}", std::process::id());
         let data_dir = std::env::temp_dir().join(folder);
         // A port that was free a moment ago.
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         drop(listener);
-        let child = serve(&data_dir, port);
+        let child = serve(&data_dir, port, transport);
         Self {
             child,
             data_dir,
             port,
+            transport,
         }
     }
 
@@ -46,11 +53,11 @@ impl Broker {
     fn die_and_return(&mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
-        self.child = serve(&self.data_dir, self.port);
+        self.child = serve(&self.data_dir, self.port, self.transport);
     }
 
     async fn client(&self) -> FireClient {
-        let url = format!("fire://127.0.0.1:{}/", self.port);
+        let url = format!("{}://127.0.0.1:{}", self.transport.0, self.port);
         FireClient::connect(url).await.unwrap()
     }
 }
@@ -64,16 +71,10 @@ impl Drop for Broker {
 }
 
 /// Starts one and waits until it is ready.
-fn serve(data_dir: &Path, port: u16) -> Child {
+fn serve(data_dir: &Path, port: u16, (_, door, no_other): Transport) -> Child {
     let mut child = Command::new(env!("CARGO_BIN_EXE_tanda"))
-        .args([
-            "serve",
-            "--no-http",
-            "--no-amaquet",
-            "--fila",
-            "127.0.0.1:0",
-        ])
-        .args(["--amqp", "127.0.0.1:0", "--firemq"])
+        .args(["serve", no_other, "--no-amaquet", "--fila", "127.0.0.1:0"])
+        .args(["--amqp", "127.0.0.1:0", door])
         .arg(format!("127.0.0.1:{port}"))
         .args(["--log-level", "error", "--data-dir"])
         .arg(data_dir)
@@ -96,7 +97,12 @@ async fn next(subscription: &mut Subscription) -> Delivery {
 
 #[tokio::test]
 async fn publish_confirm_consume() {
-    let broker = Broker::start("consume");
+    for transport in [TCP, WEB_SOCKET] {
+        publish_and_consume(&Broker::start("consume", transport)).await;
+    }
+}
+
+async fn publish_and_consume(broker: &Broker) {
     let client = broker.client().await;
     client
         .declare_exchange(Exchange::new("events", ExchangeKind::Topic).durable())
@@ -159,7 +165,7 @@ async fn publish_confirm_consume() {
 
 #[tokio::test]
 async fn a_deleted_queue_cancels_its_subscription() {
-    let broker = Broker::start("cancel");
+    let broker = Broker::start("cancel", TCP);
     let client = broker.client().await;
     client.declare_queue(Queue::named("q")).await.unwrap();
     let mut subscription = client.subscribe("q").open().await.unwrap();
@@ -174,7 +180,12 @@ async fn a_deleted_queue_cancels_its_subscription() {
 
 #[tokio::test]
 async fn a_killed_broker_comes_back_with_all_that_was_declared() {
-    let mut broker = Broker::start("killed");
+    for transport in [TCP, WEB_SOCKET] {
+        outlive_a_kill(Broker::start("killed", transport)).await;
+    }
+}
+
+async fn outlive_a_kill(mut broker: Broker) {
     let client = broker.client().await;
     let exchange = Exchange::new("transient", ExchangeKind::Fanout);
     client.declare_exchange(exchange).await.unwrap();
@@ -227,4 +238,20 @@ async fn a_killed_broker_comes_back_with_all_that_was_declared() {
         delivery.ack().unwrap();
     }
     client.close().await;
+}
+
+#[tokio::test]
+async fn bodies_larger_than_all_buffers_go_over_a_web_socket() {
+    let broker = Broker::start("large", WEB_SOCKET);
+    let client = broker.client().await;
+    client.declare_queue(Queue::named("q")).await.unwrap();
+    let bodies = [1, 2, 3].map(|byte| vec![byte; 9 << 20]);
+    for body in &bodies {
+        let message = Message::to_queue("q").body(body.clone());
+        client.post(message).await.unwrap();
+    }
+    let mut subscription = client.subscribe("q").open().await.unwrap();
+    for body in bodies {
+        assert!(next(&mut subscription).await.body() == body);
+    }
 }

@@ -46,9 +46,9 @@ pub(crate) enum ExchangeCommand {
 /// Where the FireMQ door is.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DoorArgs {
-    /// FireMQ door of the broker, fire:// or fires://, with user, password and virtual host where
-    /// they are not guest, guest and /. Other users of this machine can read a password in the list
-    /// of processes: prefer the environment
+    /// FireMQ door of the broker, fire://, fires://, ws:// or wss://, with user, password and
+    /// virtual host where they are not guest, guest and /. Other users of this machine can read a
+    /// password in the list of processes: prefer the environment
     /// [env: TANDA_FIREMQ] [default: fire://127.0.0.1:5673]
     #[arg(long, value_name = "URL")]
     firemq: Option<String>,
@@ -90,7 +90,7 @@ impl DoorArgs {
 
 async fn connect(url: &str, target: &Target) -> Result<FireClient, Failure> {
     let mut builder = FireClient::builder(url).reconnect(ReconnectPolicy::never());
-    if url.starts_with("fires:") {
+    if url.starts_with("fires:") || url.starts_with("wss:") {
         builder = builder.tls(target.tls()?);
     }
     let place = without_login(url);
@@ -99,7 +99,7 @@ async fn connect(url: &str, target: &Target) -> Result<FireClient, Failure> {
             let text = format!("cannot reach the FireMQ door at {place}: {error}");
             return Failure::Refused(format!("{text}; {IS_IT_RUNNING}"));
         }
-        if matches!(error, ConnectError::Url(_) | ConnectError::WebSocket { .. }) {
+        if matches!(error, ConnectError::Url(_)) {
             return Failure::Usage(format!("cannot use {place}: {error}"));
         }
         Failure::Refused(format!("cannot connect to {place}: {error}"))

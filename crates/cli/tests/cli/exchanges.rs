@@ -82,7 +82,7 @@ fn what_does_not_fit_is_refused_with_the_brokers_words() {
         wrong.err.contains(&door) && !wrong.err.contains("s3cret"),
         "{wrong:?}"
     );
-    let web = broker.run("exchange declare x --firemq ws://127.0.0.1:1/fire");
+    let web = broker.run("exchange declare x --firemq http://127.0.0.1:1/fire");
     assert_eq!(web.code, 2, "{web:?}");
 }
 

@@ -104,6 +104,22 @@ fn both_doors_speak_tls() {
 }
 
 #[test]
+fn firemq_goes_over_tls_to_a_broker_that_is_believed() {
+    let files = Files::new();
+    let broker = files.broker(&[]);
+    for (scheme, door) in [("fires", "firemq tls"), ("wss", "http tls")] {
+        let line = format!(
+            "exchange declare x --firemq {scheme}://{}",
+            broker.door(door)
+        );
+        let ran = files.run(&format!("{line} --ca ca.pem"));
+        assert_eq!(ran.code, 0, "{line}: {ran:?}");
+        let ran = files.run(&format!("{line} --ca ca.pem --server-name other.example"));
+        assert!(ran.err.contains("certificate"), "{line}: {ran:?}");
+    }
+}
+
+#[test]
 fn what_fails_says_what_helps() {
     let files = Files::new();
     let broker = files.broker(&[]);

@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tanda_wire::firemq::{Scheme, Url};
+use tanda_wire::firemq::Url;
 use tokio::sync::{mpsc, oneshot};
 
 use super::consume::Subscribe;
@@ -18,6 +18,7 @@ use super::message::{Message, Published};
 use super::shell::driver::Driver;
 use super::shell::handle::{Command, Handle, Shared};
 use super::shell::job::{Call, Job, Outgoing, PublishJob, PublishResult};
+use super::shell::web_socket::WebDial;
 use super::topology::{Binding, DeclaredQueue, Exchange, Queue};
 use crate::message::whole_ms;
 use crate::policy::ReconnectPolicy;
@@ -44,7 +45,8 @@ pub struct FireClient {
 impl FireClient {
     /// Connects with the default settings to a URL: `fire://user:password@host:port/vhost`, or
     /// `fires://` for TLS. The parts are percent-encoded; user and password are `guest` when there
-    /// are none, the virtual host is `/`, the port 5673, or 5674 for TLS.
+    /// are none, the virtual host is `/`, the port 5673, or 5674 for TLS. Over WebSocket it is
+    /// `ws://user:password@host:15672/fire?vhost=name`, or `wss://` and 15671.
     ///
     /// # Errors
     /// When the URL cannot be read, the server cannot be reached or refuses the connection. The
@@ -367,8 +369,8 @@ impl FireClientBuilder {
         }
     }
 
-    /// How the server proves who it is when the URL is `fires://`; by default it must be known to
-    /// an authority that the system trusts.
+    /// How the server proves who it is when the URL is `fires://` or `wss://`; by default it must
+    /// be known to an authority that the system trusts.
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = Some(tls);
         self
@@ -405,7 +407,7 @@ impl FireClientBuilder {
         self
     }
 
-    /// Connects over TCP or TLS, as the URL says.
+    /// Connects over TCP, TLS or WebSocket, as the URL says.
     ///
     /// # Errors
     /// When the URL cannot be read, the server cannot be reached or refuses the connection, or does
@@ -415,17 +417,14 @@ impl FireClientBuilder {
         let tcp = TcpDial {
             address: address(&url),
         };
-        match url.scheme {
-            Scheme::Fire => self.connect_over(&url, tcp).await,
-            Scheme::Fires => {
-                let tls = match self.tls.take() {
-                    Some(tls) => tls,
-                    None => Tls::builder().build().map_err(ConnectError::Tls)?,
-                };
-                self.connect_over(&url, TlsDial { tcp, tls }).await
-            }
-            scheme @ (Scheme::Ws | Scheme::Wss) => Err(ConnectError::WebSocket { scheme }),
+        if !url.scheme.is_tls() {
+            return self.connect_framed(&url, tcp).await;
         }
+        let tls = match self.tls.take() {
+            Some(tls) => tls,
+            None => Tls::builder().build().map_err(ConnectError::Tls)?,
+        };
+        self.connect_framed(&url, TlsDial { tcp, tls }).await
     }
 
     /// Connects over streams the program opens itself. Of the URL only user, password and virtual
@@ -436,6 +435,18 @@ impl FireClientBuilder {
     pub async fn connect_through<D: Dial>(self, dial: D) -> Result<FireClient, ConnectError> {
         let url: Url = self.url.0.parse().map_err(ConnectError::Url)?;
         self.connect_over(&url, dial).await
+    }
+
+    async fn connect_framed<D: Dial>(
+        self,
+        url: &Url,
+        below: D,
+    ) -> Result<FireClient, ConnectError> {
+        if !url.scheme.is_websocket() {
+            return self.connect_over(url, below).await;
+        }
+        let asked = format!("{}://{}{}", url.scheme.name(), address(url), url.target);
+        self.connect_over(url, WebDial { below, url: asked }).await
     }
 
     async fn connect_over<D: Dial>(self, url: &Url, dial: D) -> Result<FireClient, ConnectError> {

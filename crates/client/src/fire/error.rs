@@ -9,7 +9,7 @@ use std::io;
 use std::sync::Arc;
 
 use tanda_wire::firemq::frame::FrameTooLarge;
-use tanda_wire::firemq::{ReplyCode, Scheme, UrlError};
+use tanda_wire::firemq::{ReplyCode, UrlError};
 
 use crate::tls::{self, TlsError, TlsProblem};
 
@@ -233,11 +233,6 @@ impl std::error::Error for RequestError {}
 pub enum ConnectError {
     /// The URL cannot be read.
     Url(UrlError),
-    /// The URL asks for a WebSocket, which this client does not speak.
-    WebSocket {
-        /// `ws` or `wss`.
-        scheme: Scheme,
-    },
     /// The settings for TLS cannot be made.
     Tls(TlsError),
     /// The address could not be resolved or reached, or the connection broke in the handshake.
@@ -265,7 +260,6 @@ impl ConnectError {
         match self {
             Self::Io(error) => tls::problem(error).map(TlsProblem::of),
             Self::Url(_)
-            | Self::WebSocket { .. }
             | Self::Tls(_)
             | Self::TimedOut { .. }
             | Self::Refused(_)
@@ -284,11 +278,7 @@ impl ConnectError {
             Self::Refused(refusal) => {
                 refusal.retryable() || refusal.code == ReplyCode::InternalError
             }
-            Self::Url(_)
-            | Self::WebSocket { .. }
-            | Self::Tls(_)
-            | Self::NotFireMq { .. }
-            | Self::TooLarge(_) => false,
+            Self::Url(_) | Self::Tls(_) | Self::NotFireMq { .. } | Self::TooLarge(_) => false,
         }
     }
 }
@@ -297,12 +287,6 @@ impl fmt::Display for ConnectError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Url(error) => error.fmt(f),
-            Self::WebSocket { scheme } => write!(
-                f,
-                "this client does not speak {}://, use {}:// and its port",
-                scheme.name(),
-                if scheme.is_tls() { "fires" } else { "fire" }
-            ),
             Self::Tls(error) => error.fmt(f),
             Self::Io(error) => match tls::problem(error) {
                 Some(problem) => write!(f, "no TLS connection: {problem}"),
@@ -323,10 +307,7 @@ impl std::error::Error for ConnectError {
             Self::Url(error) => Some(error),
             Self::Tls(error) => Some(error),
             Self::TooLarge(error) => Some(error),
-            Self::WebSocket { .. }
-            | Self::TimedOut { .. }
-            | Self::Refused(_)
-            | Self::NotFireMq { .. } => None,
+            Self::TimedOut { .. } | Self::Refused(_) | Self::NotFireMq { .. } => None,
         }
     }
 }

@@ -10,6 +10,7 @@ pub(super) mod handle;
 pub(super) mod job;
 mod restore;
 pub(super) mod subscriptions;
+pub(super) mod web_socket;
 
 #[cfg(test)]
 mod tests;

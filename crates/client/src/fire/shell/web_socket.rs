@@ -1,0 +1,144 @@
+//! FireMQ over WebSocket (`firemq.md`, Transports), as the stream of bytes that TCP would carry.
+//!
+//! Owns: taking preamble and lengths off what is written, and putting lengths before what is read.
+//! Refuses to know: what a frame says.
+
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use futures_core::Stream;
+use futures_sink::Sink;
+use tanda_wire::firemq::frame::{LENGTH_BYTES, PREAMBLE};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
+use tokio_tungstenite::tungstenite::{Error, Message};
+use tokio_tungstenite::{WebSocketStream, client_async_with_config};
+
+use crate::fire::core::ConnectionConfig;
+use crate::shell::dial::Dial;
+
+/// A WebSocket over the streams of another dial.
+#[derive(Debug)]
+pub(crate) struct WebDial<D> {
+    pub(crate) below: D,
+    /// What the handshake asks for; without user and password.
+    pub(crate) url: String,
+}
+
+impl<D: Dial> Dial for WebDial<D> {
+    type Stream = WebStream<D::Stream>;
+
+    async fn dial(&mut self) -> io::Result<Self::Stream> {
+        let stream = self.below.dial().await?;
+        let bytes_max = Some(ConnectionConfig::default().frame_bytes_max as usize);
+        let config = WebSocketConfig::default()
+            .max_message_size(bytes_max)
+            .max_frame_size(bytes_max);
+        let opening = client_async_with_config(self.url.as_str(), stream, Some(config));
+        let (socket, _) = Box::pin(opening).await.map_err(io_error)?;
+        Ok(WebStream {
+            socket: Box::pin(socket),
+            preamble_left: PREAMBLE.len(),
+            unsent: BytesMut::new(),
+            unread: BytesMut::new(),
+        })
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct WebStream<S> {
+    socket: Pin<Box<WebSocketStream<S>>>,
+    /// Bytes of the preamble that are still to be written, and dropped.
+    preamble_left: usize,
+    /// Frames with their lengths; the last may be a part of one.
+    unsent: BytesMut,
+    /// The rest of the newest message, behind its length.
+    unread: BytesMut,
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> WebStream<S> {
+    /// Ready when the socket has every whole frame.
+    fn poll_send_frames(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        loop {
+            ready!(self.socket.as_mut().poll_ready(cx)).map_err(io_error)?;
+            let Some(frame) = self.next_frame() else {
+                return Poll::Ready(Ok(()));
+            };
+            let message = Message::Binary(frame);
+            self.socket.as_mut().start_send(message).map_err(io_error)?;
+        }
+    }
+
+    fn next_frame(&mut self) -> Option<Bytes> {
+        let (len, rest) = self.unsent.split_first_chunk::<LENGTH_BYTES>()?;
+        let len = u32::from_be_bytes(*len) as usize;
+        (rest.len() >= len).then(|| {
+            self.unsent.advance(LENGTH_BYTES);
+            self.unsent.split_to(len).freeze()
+        })
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for WebStream<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        while self.unread.is_empty() {
+            let message = ready!(self.socket.as_mut().poll_next(cx));
+            match message.transpose().map_err(io_error)? {
+                Some(Message::Binary(frame)) => {
+                    let len = u32::try_from(frame.len()).map_err(io::Error::other)?;
+                    self.unread.put_u32(len);
+                    self.unread.put(frame);
+                }
+                Some(Message::Text(_)) => {
+                    let problem = "the peer sent text: FireMQ's messages are binary";
+                    return Poll::Ready(Err(io::Error::other(problem)));
+                }
+                Some(Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => {}
+                Some(Message::Close(_)) | None => return Poll::Ready(Ok(())),
+            }
+        }
+        let len = self.unread.len().min(buffer.remaining());
+        buffer.put_slice(&self.unread.split_to(len));
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WebStream<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        // Nothing more is taken while the peer does not take what was written before.
+        ready!(self.poll_send_frames(cx))?;
+        let (preamble, frames) = bytes.split_at(self.preamble_left.min(bytes.len()));
+        self.preamble_left -= preamble.len();
+        self.unsent.extend_from_slice(frames);
+        Poll::Ready(Ok(bytes.len()))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send_frames(cx))?;
+        self.socket.as_mut().poll_flush(cx).map_err(io_error)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send_frames(cx))?;
+        self.socket.as_mut().poll_close(cx).map_err(io_error)
+    }
+}
+
+/// Errors of the stream below stay what they are: callers look for those of TLS in them.
+fn io_error(error: Error) -> io::Error {
+    if let Error::Io(error) = error {
+        return error;
+    }
+    io::Error::other(error)
+}
