@@ -98,12 +98,14 @@ async fn next(subscription: &mut Subscription) -> Delivery {
 #[tokio::test]
 async fn publish_confirm_consume() {
     for transport in [TCP, WEB_SOCKET] {
-        publish_and_consume(&Broker::start("consume", transport)).await;
+        let broker = Broker::start("consume", transport);
+        let client = broker.client().await;
+        publish_orders(&client).await;
+        consume_orders(client).await;
     }
 }
 
-async fn publish_and_consume(broker: &Broker) {
-    let client = broker.client().await;
+async fn publish_orders(client: &FireClient) {
     client
         .declare_exchange(Exchange::new("events", ExchangeKind::Topic).durable())
         .await
@@ -132,7 +134,9 @@ async fn publish_and_consume(broker: &Broker) {
     let returned = published.returned().unwrap();
     assert_eq!(returned.code, ReplyCode::NoRoute);
     assert_eq!(returned.content.body(), b"back");
+}
 
+async fn consume_orders(client: FireClient) {
     let mut subscription = client.subscribe("q").prefetch(10).open().await.unwrap();
     for number in 0..1_000 {
         let delivery = next(&mut subscription).await;

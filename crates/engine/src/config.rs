@@ -149,6 +149,8 @@ pub struct Limits {
 impl Limits {
     /// By how much a message with its headers may be larger than the largest body.
     pub const HEADERS_BYTES_MAX: usize = 16 << 20;
+    /// The name of a header or attribute in an ordering, deduplication or throttle key.
+    pub const PART_NAME_BYTES_MAX: usize = 1024;
 }
 
 impl Default for Limits {

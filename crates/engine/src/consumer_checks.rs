@@ -66,7 +66,7 @@ impl Engine {
             .flatten()
             .all(|consumer| queue.consumers.contains(&consumer) || queue.kept.contains(&consumer));
         assert!(known, "{name}: serves a consumer that is gone");
-        let idle = queue.has_single_active() && queue.active.is_none();
+        let idle = queue.has_single_active() && queue.active.is_none() && !queue.hands_over;
         assert!(!idle || queue.consumers.is_empty(), "{name}: serves nobody");
         if let Some(owner) = queue.owner {
             let conn = self.consumers.conn(owner);

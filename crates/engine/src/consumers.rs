@@ -23,6 +23,8 @@ pub(crate) struct Conn {
     pub(crate) consumers: Vec<u32>,
     /// How many of them are subscriptions.
     pub(crate) subscriptions: u32,
+    /// Deliveries to all of them so far.
+    deliveries: u64,
     /// Its watches.
     pub(crate) watches: u32,
     /// Its exclusive queues.
@@ -62,6 +64,8 @@ pub(crate) struct Consumer {
     pub(crate) credit: Option<u32>,
     pub(crate) terms: Terms,
     pub(crate) standing: Standing,
+    /// Which delivery of its connection was its last; 0 = it had none.
+    pub(crate) last_delivery: u64,
     /// It is in its queue's `turns`.
     pub(crate) is_ready: bool,
     /// Index of its batch in this pass; `NIL` = none.
@@ -108,6 +112,7 @@ impl Consumers {
             consumers: Vec::new(),
             subscriptions: 0,
             watches: 0,
+            deliveries: 0,
             owned: Vec::new(),
             pools: BTreeMap::new(),
         };
@@ -207,6 +212,7 @@ impl Consumers {
             batch: u32::MAX,
             holds: Holds::default(),
             alarm: None,
+            last_delivery: 0,
         };
         let index = if let Some(index) = self.free.pop() {
             if let Some(slot) = self.slots.get_mut(index as usize) {
@@ -300,6 +306,8 @@ impl Consumer {
 
     /// A message was delivered to it.
     pub(crate) fn take_credit(&mut self, conn: &mut Conn) {
+        conn.deliveries += 1;
+        self.last_delivery = conn.deliveries;
         self.credit = self.credit.map(|left| left.saturating_sub(1));
         if let Some(pool) = self.terms.pool {
             conn.change_pool(pool, PoolChange::Add(-1));

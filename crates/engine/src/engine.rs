@@ -308,7 +308,7 @@ impl Engine {
         self.stored
     }
 
-    /// While set, publishes and new queues are refused with `Storage`; settling goes on.
+    /// While set, whatever takes room is refused with `Storage`; settling goes on.
     pub const fn set_storage_full(&mut self, full: bool) {
         self.storage_full = full;
     }
@@ -322,6 +322,9 @@ impl Engine {
     /// Call after a step that changed a queue: sweeps, sets its timer, puts it in line for
     /// delivery.
     pub(crate) fn touch(&mut self, index: QueueIndex) {
+        if self.queues.get(index).is_some_and(|it| it.hands_over) {
+            self.choose_active(index);
+        }
         let queue = self.queues.at_mut(index);
         queue.sweep();
         if queue.lanes.has_full() && !queue.fills_pages {

@@ -149,6 +149,8 @@ impl<'a> Image<'a> {
             // A message with its own time is never in a page.
             expires: None,
             form: Flags::from_bits(message.flags).form(),
+            // Nor is one of a queue that limits bytes.
+            body_len: None,
         }
     }
 }

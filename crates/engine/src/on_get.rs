@@ -14,15 +14,33 @@ use crate::{
 };
 
 impl Engine {
+    /// What the next pass would do for a queue, now: what is over leaves, and consumers get what
+    /// they can take. Whether requests come in one read or in two must not change what they find.
+    pub(crate) fn catch_up(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        self.finish_store(cx);
+        self.expire_due(cx, index, self.config.slice());
+        if self.queues.at(index).can_deliver() {
+            self.pass.allow_reads();
+            self.serve(cx, index, cx.now);
+        }
+        self.touch(index);
+    }
+
     pub(crate) fn on_get(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, spec: &GetSpec) {
         let named = self.named_queue(reply.conn, (spec.vhost, &spec.queue));
+        if let (Ok(index), Take::NoAck | Take::Held { .. }) = (&named, spec.take) {
+            self.catch_up(cx, *index);
+        }
         let (after, result) = match named {
             Ok(index) => match spec.take {
                 Take::Leased {
                     max,
                     lease_ms,
                     wait_ms,
-                } => return self.pop(cx, index, reply, (max, lease_ms, wait_ms)),
+                } => {
+                    let to = (reply, spec.frame_limit);
+                    return self.pop(cx, index, to, (max, lease_ms, wait_ms));
+                }
                 Take::Look { max } => {
                     let batch = self.look(cx, index, max);
                     self.shown(index, batch)
@@ -107,6 +125,10 @@ impl Engine {
     ) -> Option<DeliveryBatch> {
         /// Messages that wait for a throttle each by itself are passed over up to here.
         const STEPS_MAX: u32 = 1024;
+        if self.queues.at(index).has_expired(cx.now) {
+            // More than one step puts away, and the next message may be one of them.
+            return None;
+        }
         for _ in 0..STEPS_MAX {
             match self.pick_for(cx, index, taker, pass) {
                 Picked::Again => {}

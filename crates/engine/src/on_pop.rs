@@ -20,6 +20,9 @@ use crate::{
 /// Messages that expired and are in the way of who asks.
 const EXPIRED_MAX: usize = 1024;
 
+/// A look ends with the message that brings it to this size.
+const SHOWN_BYTES_MAX: u64 = 16 << 20;
+
 /// Who does not want to wait does so, until its connection has room or the queue has put away what
 /// expired; and no longer than this.
 const HELD_UP_MS: u64 = 1000;
@@ -30,7 +33,7 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        reply: ReplyTo,
+        (reply, frame_limit): (ReplyTo, FrameLimit),
         (max, lease_ms, wait_ms): (u32, Option<u64>, u64),
     ) {
         let sub = SubId {
@@ -48,7 +51,7 @@ impl Engine {
             once: Some(Once { lease_ms }),
             pool: None,
             priority: 0,
-            frame_limit: FrameLimit::None,
+            frame_limit,
             ack_timeout_ms: None,
             throttles: Box::default(),
         };
@@ -189,8 +192,12 @@ impl Engine {
         let queue = self.queues.at(index);
         // No lease is of a consumer of this number.
         let mut batch = new_batch(queue, u64::MAX, (now, Millis(0)));
+        let mut bytes = 0;
         for slot in slots {
-            add_item(queue, (*slot, 0), &mut batch);
+            bytes += add_item(queue, (*slot, 0), &mut batch).budget_bytes();
+            if bytes >= SHOWN_BYTES_MAX {
+                break;
+            }
         }
         (!batch.items.is_empty()).then_some(batch)
     }

@@ -9,15 +9,17 @@ use crate::queue::{NewMessage, Queue, Weighs};
 use crate::queues::QueueIndex;
 use crate::record::{StoredFields, add_stored, begin_stored};
 use crate::script::{NewAnswer, UNDECIDED};
-use crate::store::{RECORD_BYTES, StoredAt};
+use crate::store::{RECORD_BYTES, SharedBody, StoredAt};
 use crate::topology::LastRoute;
 use crate::{
     Content, Event, Lsn, MessageId, Millis, PublishBatch, PublishError, PublishItem, PublishResult,
-    PublishTarget, QueueId, ReplyTo, Span,
+    PublishTarget, QueueId, QueueKind, ReplyTo, Span,
 };
 
 /// Bytes of a fairness key at most, as in records.
 const FAIRNESS_KEY_BYTES_MAX: usize = 65_535;
+/// From this priority on a message goes first in a quorum queue, as in RabbitMQ 4.0.
+const QUORUM_HIGH_PRIORITY: u8 = 5;
 
 impl Engine {
     pub(crate) fn on_publish(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: &PublishBatch) {
@@ -215,7 +217,7 @@ impl Engine {
         index: QueueIndex,
         new: &Incoming<'_>,
         keys: &Keys,
-        body: Option<Lsn>,
+        shared: Option<&mut SharedBody>,
     ) -> MessageId {
         let queue = self.queues.at(index);
         let transient = new.transient || queue.is_transient();
@@ -246,9 +248,11 @@ impl Engine {
             redrives: 0,
             flags,
         });
-        queue.note_body(slot, (new.form, new.content));
+        let body_len = queue.measure_body(new.form, new.content);
+        queue.note_body(slot, body_len);
         self.note_expiry((index, slot), new, expires);
         if transient {
+            self.store_transient((index, slot), new, shared);
             self.place_transient(cx, (index, slot), new, (keys, due));
             return id;
         }
@@ -271,9 +275,10 @@ impl Engine {
             unclassified: new.parked.as_ref().map(|parked| parked.known.fields()),
             expires,
             form: new.form,
+            body_len,
         };
-        let content = new.stored_content(body, len);
-        let offset = add_stored(&mut store.record, &fields, content);
+        let body = shared.and_then(|shared| shared.at);
+        let offset = add_stored(&mut store.record, &fields, new.stored_content(body, len));
         let at = body.map_or(StoredAt::Here(offset), StoredAt::Log);
         store.count += 1;
         store.contents.push((slot, at));
@@ -307,7 +312,6 @@ impl Engine {
         new: &Incoming<'_>,
         (keys, due): (&Keys, Option<Millis>),
     ) {
-        self.store_transient(index, slot, new);
         let queue = self.queues.at_mut(index);
         queue.place_new(slot, new, keys, due);
         if queue.overflow().is_some() {
@@ -392,10 +396,13 @@ impl Queue {
     }
 
     /// A message's priority. A queue that AMQP or FireMQ declared has as many as it was declared
-    /// with, or one.
+    /// with, or one; a quorum queue two.
     fn priority(&self, new: &Incoming<'_>) -> u8 {
         match &self.config.amqp {
             None => new.priority,
+            Some(policy) if policy.kind == QueueKind::Quorum && policy.max_priority.is_none() => {
+                u8::from(new.priority >= QUORUM_HIGH_PRIORITY)
+            }
             Some(policy) => new.priority.min(policy.max_priority.unwrap_or(0)),
         }
     }

@@ -170,6 +170,10 @@ impl Engine {
                 queue.leases.remove(item.id);
                 scratch.acked.push(lease.slot);
             }
+            Settlement::Requeue | Settlement::Fail { .. } if queue.is_spent(lease.slot) => {
+                queue.leases.remove(item.id);
+                scratch.spent.push(lease.slot);
+            }
             Settlement::Fail {
                 error: _,
                 retry_after_ms,
@@ -188,10 +192,6 @@ impl Engine {
                 let entry = queue.entries.at_mut(lease.slot);
                 entry.failures = entry.failures.saturating_add(1);
                 self.set_dead(index, lease, item.id, scratch);
-            }
-            Settlement::Requeue if queue.is_spent(lease.slot) => {
-                queue.leases.remove(item.id);
-                scratch.spent.push(lease.slot);
             }
             Settlement::Requeue | Settlement::Unsent { .. } => {
                 queue.give_back(lease.slot, None);
@@ -400,6 +400,11 @@ impl Engine {
                     retry_after_ms: None,
                     owed: None,
                 });
+                continue;
+            }
+            if queue.is_spent(slot) {
+                queue.leases.remove(id);
+                scratch.spent.push(slot);
                 continue;
             }
             match self.fail(

@@ -140,7 +140,10 @@ impl Engine {
         let Some(it) = self.consumers.conn_mut(conn) else {
             return;
         };
-        for consumer in it.consumers.clone() {
+        // Who is first may take all the room that they share: it is who has waited longest.
+        let mut consumers = it.consumers.clone();
+        consumers.sort_by_key(|it| self.consumers.at(*it).map(|it| it.last_delivery));
+        for consumer in consumers {
             self.refresh_consumer(consumer);
         }
     }

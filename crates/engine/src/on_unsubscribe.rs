@@ -51,6 +51,9 @@ impl Engine {
         let (index, was_live) = (it.queue, it.standing == Standing::Live);
         let once = it.terms.once.is_some();
         let stays = held == Held::Keep && it.holds.len() > 0;
+        let leaves_leases = it.terms.lease == LeaseMode::Timed && !once;
+        let queue = self.queues.at_mut(index);
+        queue.hands_over |= leaves_leases && queue.active == Some(consumer);
         if was_live {
             self.leave_queue(cx, index, consumer);
         }
@@ -172,8 +175,9 @@ impl Engine {
     /// The next consumer of a queue that serves one at a time, when the one before has settled what
     /// it held: the first that came of those with the highest priority.
     pub(crate) fn choose_active(&mut self, index: QueueIndex) {
-        let queue = self.queues.at(index);
-        if !queue.has_single_active() || queue.active.is_some() {
+        let queue = self.queues.at_mut(index);
+        queue.hands_over &= queue.leases.len() > 0;
+        if !queue.has_single_active() || queue.active.is_some() || queue.hands_over {
             return;
         }
         let mut best: Option<(i32, u32)> = None;

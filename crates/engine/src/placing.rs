@@ -9,6 +9,7 @@ use crate::incoming::{Incoming, Keys, NewParked};
 use crate::queue::Unclassified;
 use crate::queue::parking::NextTry;
 use crate::queues::QueueIndex;
+use crate::store::SharedBody;
 use crate::{KeyKind, MessageId, PublishError};
 
 /// A queue that takes a message.
@@ -85,7 +86,7 @@ impl Engine {
         targets: Vec<Target>,
     ) -> Placed {
         let mut placed = Placed::default();
-        let mut body = None;
+        let mut body = SharedBody::default();
         for target in targets {
             let Target {
                 index,
@@ -96,14 +97,11 @@ impl Engine {
                 placed.duplicate = placed.duplicate.or(Some(id));
                 continue;
             }
-            self.finish_store(cx);
             let new = Incoming {
                 parked,
                 ..new.clone()
             };
-            let id = self.store_message(cx, index, &new, &keys, body);
-            let at = self.finish_store(cx);
-            body = body.or(at);
+            let id = self.store_shared(cx, (index, &keys), &new, &mut body);
             placed.stored = placed.stored.or(Some(id));
         }
         placed

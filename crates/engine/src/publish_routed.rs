@@ -4,9 +4,12 @@ use crate::engine::{Cx, Engine};
 use crate::incoming::{Incoming, Keys};
 use crate::queues::QueueIndex;
 use crate::script::{NewAnswer, UNDECIDED};
+use crate::store::SharedBody;
 use crate::topology::LastRoute;
 use crate::watch::Seen;
-use crate::{Content, PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget};
+use crate::{
+    Content, Overflow, PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget,
+};
 
 impl Engine {
     pub(crate) fn publish_routed(
@@ -23,6 +26,16 @@ impl Engine {
             self.open_published_topic(cx, (batch.vhost, content.exchange()))?;
         }
         self.find_route(batch, item, route);
+        for index in route.queues()? {
+            let queue = self.queues.at(*index);
+            // What a consumer can take now takes no room.
+            if queue.overflow() == Some(Overflow::Reject)
+                && queue.can_deliver()
+                && queue.is_full_for((item.form, item.content.of(&batch.data)), 0)
+            {
+                self.catch_up(cx, *index);
+            }
+        }
         let stored = match route.queues()? {
             [] => PublishResult::Unroutable,
             _ if self.storage_full => return Err(PublishError::Storage),
@@ -79,7 +92,7 @@ impl Engine {
     ) -> Result<PublishResult, PublishError> {
         let (item, batch, _) = new;
         let incoming = Incoming::new(item, &batch.data);
-        let (mut stored, mut duplicate, mut body) = (None, None, None);
+        let (mut stored, mut duplicate, mut body) = (None, None, SharedBody::default());
         let mut waits = false;
         for (index, keys) in targets {
             let Some(keys) = keys else {
@@ -92,10 +105,7 @@ impl Engine {
                 duplicate = duplicate.or(Some(id));
                 continue;
             }
-            self.finish_store(cx);
-            let id = self.store_message(cx, index, &incoming, &keys, body);
-            let at = self.finish_store(cx);
-            body = body.or(at);
+            let id = self.store_shared(cx, (index, &keys), &incoming, &mut body);
             stored = stored.or(Some(id));
         }
         let stored = stored.map(PublishResult::Stored);
@@ -135,7 +145,7 @@ impl Engine {
     ) -> Result<PublishResult, PublishError> {
         let (item, batch, _) = new;
         let incoming = Incoming::new(item, &batch.data);
-        let (mut stored, mut duplicate, mut body) = (None, None, None);
+        let (mut stored, mut duplicate, mut body) = (None, None, SharedBody::default());
         let (mut waits, mut refused) = (false, None);
         answer.stored_in = 0;
         for index in queues {
@@ -159,9 +169,7 @@ impl Engine {
                 duplicate = duplicate.or(Some(id));
                 continue;
             }
-            let id = self.store_message(cx, index, &incoming, &keys, body);
-            let at = self.finish_store(cx);
-            body = body.or(at);
+            let id = self.store_shared(cx, (index, &keys), &incoming, &mut body);
             stored = stored.or(Some(id));
             answer.stored_in += 1;
         }

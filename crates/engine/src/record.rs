@@ -154,7 +154,9 @@ pub(crate) mod more {
     pub(crate) const EXPIRES: u8 = 4;
     /// A byte follows: the form of its content, if it is not Fila's.
     pub(crate) const FORM: u8 = 8;
-    pub(crate) const ALL: u8 = ATTRIBUTES | UNCLASSIFIED | EXPIRES | FORM;
+    /// The length of its body follows.
+    pub(crate) const BODY: u8 = 16;
+    pub(crate) const ALL: u8 = ATTRIBUTES | UNCLASSIFIED | EXPIRES | FORM | BODY;
 }
 
 /// Begins a record in `out`. `term` and `index` are for a replicated log and 0 here.
@@ -219,6 +221,8 @@ pub(crate) struct StoredFields<'a> {
     /// Its own time to leave undelivered.
     pub(crate) expires: Option<Millis>,
     pub(crate) form: Form,
+    /// Bytes of its body, in a queue that limits them.
+    pub(crate) body_len: Option<u32>,
 }
 
 /// Where a stored message's content is.
@@ -307,6 +311,7 @@ fn add_more(out: &mut Vec<u8>, fields: &StoredFields<'_>, content: StoredContent
         (fields.unclassified.is_some(), more::UNCLASSIFIED),
         (fields.expires.is_some(), more::EXPIRES),
         (fields.form != Form::Fila, more::FORM),
+        (fields.body_len.is_some(), more::BODY),
     ];
     let set = flags.into_iter().filter(|(is_set, _)| *is_set);
     let more = set.fold(0, |all, (_, flag)| all | flag);
@@ -322,6 +327,9 @@ fn add_more(out: &mut Vec<u8>, fields: &StoredFields<'_>, content: StoredContent
     }
     if fields.form != Form::Fila {
         out.push(fields.form.byte());
+    }
+    if let Some(len) = fields.body_len {
+        out.extend_from_slice(&len.to_be_bytes());
     }
     stored::MORE
 }

@@ -278,6 +278,7 @@ impl Engine {
             if let Some(at) = message.expires {
                 queue.keep_expiry(slot, at);
             }
+            queue.note_body(slot, message.body_len);
             self.segments.add(content_at, message.len);
             kept.by_position.insert(position, slot);
             if let Some(due) = message.due {

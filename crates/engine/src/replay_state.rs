@@ -80,6 +80,7 @@ impl Engine {
         if let Some(at) = image.expires {
             queue.keep_expiry(slot, at);
         }
+        queue.note_body(slot, image.body_len);
         self.segments.add(at, len);
         kept.by_position.insert(image.position, slot);
         if let Some(due) = image.due {

@@ -1,9 +1,11 @@
 //! The record that stores messages: put together message by message, then appended.
 
+use bytes::Bytes;
+
 use crate::atomic::is_relative;
 use crate::dead_letter::Reason;
 use crate::engine::{Cx, Engine};
-use crate::incoming::Incoming;
+use crate::incoming::{Incoming, Keys};
 use crate::paging::{Next, READS_MAX, Took};
 use crate::queue::entries::{NIL, Slot};
 use crate::queues::QueueIndex;
@@ -22,6 +24,15 @@ pub(crate) struct StoreScratch {
     pub(crate) transient: bool,
     /// Messages and the offsets of their contents: positions in the log are known at the end.
     pub(crate) contents: Vec<(Slot, StoredAt)>,
+}
+
+/// The one content of a message for several queues, once the first of them has it.
+#[derive(Debug, Default)]
+pub(crate) struct SharedBody {
+    /// In the log.
+    pub(crate) at: Option<Lsn>,
+    /// In memory, for queues in which it is transient.
+    bytes: Option<Bytes>,
 }
 
 /// Where a content will lie.
@@ -60,6 +71,21 @@ impl Default for StoreScratch {
 pub(crate) const RECORD_BYTES: usize = 1 << 20;
 
 impl Engine {
+    /// Stores a message in one more of several queues, within an atomic step.
+    pub(crate) fn store_shared(
+        &mut self,
+        cx: &mut Cx<'_>,
+        (index, keys): (QueueIndex, &Keys),
+        new: &Incoming<'_>,
+        body: &mut SharedBody,
+    ) -> MessageId {
+        self.finish_store(cx);
+        let id = self.store_message(cx, index, new, keys, Some(body));
+        let at = self.finish_store(cx);
+        body.at = body.at.or(at);
+        id
+    }
+
     /// Appends the record under construction and tells its messages where their contents lie;
     /// returns where the last one's does. Transient messages that came are all there, too.
     pub(crate) fn finish_store(&mut self, cx: &mut Cx<'_>) -> Option<Lsn> {
@@ -119,14 +145,18 @@ impl Engine {
 
     /// A transient message goes into a queue. Those of one request are looked at together, unless
     /// each may push others out.
-    pub(crate) fn store_transient(&mut self, index: QueueIndex, slot: Slot, new: &Incoming<'_>) {
+    pub(crate) fn store_transient(
+        &mut self,
+        (index, slot): (QueueIndex, Slot),
+        new: &Incoming<'_>,
+        shared: Option<&mut SharedBody>,
+    ) {
         let queue = self.queues.at_mut(index);
-        match new.buffer.filter(|_| new.attributes.is_empty()) {
-            Some(buffer) => queue.share_body(slot, buffer),
-            None => {
-                let body = [new.content, new.attributes].concat();
-                queue.keep_body(slot, &body.into());
-            }
+        let copy = || Bytes::from([new.content, new.attributes].concat());
+        match (shared, new.buffer.filter(|_| new.attributes.is_empty())) {
+            (Some(shared), _) => queue.keep_body(slot, shared.bytes.get_or_insert_with(copy)),
+            (None, Some(buffer)) => queue.share_body(slot, buffer),
+            (None, None) => queue.keep_body(slot, &copy()),
         }
         self.store.queue = index;
         self.store.transient = true;

@@ -41,6 +41,8 @@ pub enum FrameLimit {
     Amqp(u32),
     /// All of a message goes in one frame of FireMQ, of so many bytes.
     Fire(u32),
+    /// All of a message goes in one answer of Amaquet, whose limit is the same for everybody.
+    Amaquet,
 }
 
 impl FrameLimit {
@@ -65,6 +67,7 @@ impl FrameLimit {
         const ADDED_BYTES: u64 = 1024;
         let (limit, own) = match self {
             Self::None => return false,
+            Self::Amaquet => return true,
             Self::Amqp(bytes) => (bytes, Form::Amqp),
             Self::Fire(bytes) => (bytes, Form::Fire),
         };

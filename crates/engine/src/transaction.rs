@@ -13,6 +13,7 @@ use crate::on_publish::{LastTarget, routes_of};
 use crate::placing::Target;
 use crate::publish_routed::watched;
 use crate::queues::QueueIndex;
+use crate::record::POSITIONS_MAX;
 use crate::topology::LastRoute;
 use crate::watch::Seen;
 use crate::{
@@ -215,7 +216,8 @@ impl Engine {
         let items = batch.items.iter();
         let items = items.map(|item| (self.settle_queue(item, batch), item));
         let items: Vec<_> = items.collect();
-        for run in items.chunk_by(|a, b| a.0 == b.0) {
+        let runs = items.chunk_by(|a, b| a.0 == b.0);
+        for run in runs.flat_map(|run| run.chunks(POSITIONS_MAX)) {
             let Some((Some(index), _)) = run.first() else {
                 results.extend(run.iter().map(|_| Err(SettleError::MessageNotFound)));
                 continue;

@@ -149,6 +149,11 @@ fn check_key(
             KeyKind::IdempotencyKey | KeyKind::Payload | KeyKind::AllHeaders
         );
         let (kind, name) = (part.kind, &part.name);
+        let (len, max) = (name.len(), Limits::PART_NAME_BYTES_MAX);
+        if len > max {
+            let problem = format!("the name of a part has at most {max} bytes, not {len}");
+            return Err(invalid(setting, problem));
+        }
         if dedup_only && deduplication == Deduplication::No {
             let problem = format!("a part of kind {kind:?} is for deduplication keys only");
             return Err(invalid(setting, problem));

@@ -104,6 +104,10 @@ impl<D: Disk> Node<D> {
         let end = end_of(&self.log);
         let idle_ms = self.upkeep.last_record_at().until(self.now);
         let stored = self.engine.stored();
+        if self.storage_full() {
+            // The log lives on its reserve: each segment must be free before the next is used up.
+            self.snapshots.want_in_segment_of(end);
+        }
         if !self.backup.keeps_snapshot() && self.snapshots.is_due(self.now, end, stored, idle_ms) {
             self.begin_snapshot();
         }

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{
-    ConnId, DeliveryBatch, Engine, Event, Lsn, Millis, Output, ReplayError, Request, SubId,
+    ConnId, DeliveryBatch, Engine, Event, Lsn, Millis, Output, PublishBatch, ReplayError, Request,
+    SubId,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome, Log, Room};
 
@@ -168,6 +169,12 @@ impl<D: Disk> Node<D> {
         }
         let now = self.now;
         self.with_engine(|engine, journal, out| engine.handle(now, journal, request, out));
+    }
+
+    /// See [`Engine::items_within`].
+    #[must_use]
+    pub fn items_within(&mut self, batch: &PublishBatch, copies_max: usize) -> usize {
+        self.engine.items_within(batch, copies_max)
     }
 
     /// One bounded pass: timers, slices of long work, deliveries, upkeep of the log. True when it

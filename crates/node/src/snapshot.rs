@@ -163,6 +163,14 @@ impl<D: Disk> Snapshots<D> {
         self.wanted = true;
     }
 
+    /// Takes one unless there is one already of a position in the same segment.
+    pub(crate) fn want_in_segment_of(&mut self, end: Lsn) {
+        let newest = self.taken_at().or_else(|| Some(self.published?.at));
+        // A segment's last batch may end where the next segment begins.
+        let segment = |at: Lsn| at.0.saturating_sub(1) / self.schedule.segment_bytes;
+        self.wanted |= segment(newest.unwrap_or(Lsn::ZERO)) < segment(end);
+    }
+
     /// Whether one is to be begun now: the log ends at `end`, so many messages were stored so far,
     /// and the last record came `idle_ms` ago.
     pub(crate) fn is_due(&self, now: Millis, end: Lsn, stored: u64, idle_ms: u64) -> bool {

@@ -186,9 +186,10 @@ impl fmt::Display for BootstrapError {
             Self::Refused(CreateApiKeyError::BadName { problem }) => {
                 write!(f, "no bootstrap key can be made: {problem}")
             }
-            Self::Refused(CreateApiKeyError::Storage) | Self::Storage => {
-                f.write_str("the bootstrap key cannot be written down: the disk is full, or failed")
-            }
+            Self::Refused(CreateApiKeyError::Storage) | Self::Storage => f.write_str(
+                "the first user or key cannot be written down: the disk is full, or failed; a new \
+                 data directory needs 256MiB and disk.reserve",
+            ),
         }
     }
 }

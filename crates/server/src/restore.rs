@@ -7,6 +7,7 @@ use std::{
     fmt,
     fs::{self, File},
     io::{self, Read},
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -41,6 +42,8 @@ pub enum RestoreFailure {
     Archive(StreamError),
     /// The directory exists and is not empty.
     Exists(PathBuf),
+    /// The directory is where a file system is mounted, so no other can take its name.
+    MountPoint(PathBuf),
     /// An earlier restore was interrupted, or is under way.
     LeftBehind(PathBuf),
     /// The new directory cannot be used.
@@ -103,7 +106,8 @@ pub fn restore(backup: impl Read, data_dir: &Path) -> Result<Restored, RestoreFa
 }
 
 pub(crate) fn partial_path(data_dir: &Path) -> PathBuf {
-    let mut name = data_dir.as_os_str().to_owned();
+    // By its components, or after a last slash it would lie inside.
+    let mut name = data_dir.components().collect::<PathBuf>().into_os_string();
     name.push(PARTIAL_SUFFIX);
     PathBuf::from(name)
 }
@@ -114,6 +118,9 @@ pub(crate) fn check_free(data_dir: &Path, partial: &Path) -> Result<(), RestoreF
     }
     match fs::read_dir(data_dir).map(|mut entries| entries.next().is_some()) {
         Ok(true) => Err(RestoreFailure::Exists(data_dir.to_owned())),
+        Ok(false) if is_mount_point(data_dir) => {
+            Err(RestoreFailure::MountPoint(data_dir.to_owned()))
+        }
         Ok(false) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(source) => Err(RestoreFailure::Io {
@@ -121,6 +128,11 @@ pub(crate) fn check_free(data_dir: &Path, partial: &Path) -> Result<(), RestoreF
             source,
         }),
     }
+}
+
+fn is_mount_point(dir: &Path) -> bool {
+    let device = |path: &Path| fs::metadata(path).ok().map(|it| it.dev());
+    device(dir) != device(&dir.join(".."))
 }
 
 /// Writes all records into a new directory and opens it once, so that a backup that makes no sense
@@ -164,6 +176,12 @@ impl fmt::Display for RestoreFailure {
                 "{} exists and is not empty; name a directory that does not exist",
                 path.display()
             ),
+            Self::MountPoint(path) => write!(
+                f,
+                "{} is a mount point; name a directory in it, such as {}",
+                path.display(),
+                path.join("data").display()
+            ),
             Self::LeftBehind(path) => write!(
                 f,
                 "{} exists: another restore is under way, or was interrupted; remove it if none is",
@@ -188,7 +206,7 @@ impl std::error::Error for RestoreFailure {
             Self::Write(error) => Some(error),
             Self::Open(error) => Some(error),
             Self::Io { source, .. } => Some(source),
-            Self::Exists(_) | Self::LeftBehind(_) => None,
+            Self::Exists(_) | Self::MountPoint(_) | Self::LeftBehind(_) => None,
         }
     }
 }

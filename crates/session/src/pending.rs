@@ -10,6 +10,10 @@ pub(crate) const CONSUMER_BIT: u32 = 1 << 31;
 /// The token of requests whose answer nobody waits for.
 pub(crate) const NO_ANSWER: u32 = u32::MAX;
 
+/// Unanswered requests of one connection that are small and may have a very large answer. What the
+/// engine builds for them counts against no bound before it has arrived.
+pub(crate) const LARGE_READS_MAX: usize = 4;
+
 /// A consumer's token that is not in use and was not for long. `made` counts those given.
 pub(crate) fn consumer_token(made: &mut u32, is_used: impl Fn(u32) -> bool) -> u32 {
     loop {
@@ -26,6 +30,11 @@ pub(crate) trait Awaited {
     /// Bytes of messages in it.
     fn published_bytes(&self) -> usize;
 
+    /// It is one of those that [`LARGE_READS_MAX`] counts.
+    fn is_large_read(&self) -> bool {
+        false
+    }
+
     /// Its answer must come before the peer hears that the connection is closed.
     fn delays_close(&self) -> bool;
 }
@@ -38,6 +47,7 @@ pub(crate) struct Pending<W> {
     entries: VecDeque<Option<W>>,
     /// Bytes of messages in them.
     published_bytes: usize,
+    large_reads: usize,
 }
 
 impl<W> Default for Pending<W> {
@@ -46,6 +56,7 @@ impl<W> Default for Pending<W> {
             first: 0,
             entries: VecDeque::new(),
             published_bytes: 0,
+            large_reads: 0,
         }
     }
 }
@@ -61,9 +72,15 @@ impl<W: Awaited> Pending<W> {
         self.published_bytes
     }
 
+    /// Whether one more may have a very large answer.
+    pub(crate) const fn may_read(&self) -> bool {
+        self.large_reads < LARGE_READS_MAX
+    }
+
     /// Gives a token.
     pub(crate) fn insert(&mut self, waiting: W) -> u32 {
         self.published_bytes += waiting.published_bytes();
+        self.large_reads += usize::from(waiting.is_large_read());
         let offset = u32::try_from(self.entries.len()).unwrap_or(u32::MAX);
         self.entries.push_back(Some(waiting));
         self.first.wrapping_add(offset) & !CONSUMER_BIT
@@ -81,6 +98,7 @@ impl<W: Awaited> Pending<W> {
             self.first = self.first.wrapping_add(1) & !CONSUMER_BIT;
         }
         self.published_bytes -= waiting.published_bytes();
+        self.large_reads -= usize::from(waiting.is_large_read());
         Some(waiting)
     }
 

@@ -91,7 +91,7 @@ impl Permits<'_> {
         self.demand(Permission::Configure, "exchange", name)?;
         if let Some(alternate) = text_argument(arguments, b"alternate-exchange") {
             self.demand(Permission::Read, "exchange", name)?;
-            self.demand(Permission::Write, "exchange", &alternate)?;
+            self.demand_forwarding(&alternate, None)?;
         }
         Ok(())
     }
@@ -110,9 +110,21 @@ impl Permits<'_> {
         self.demand(Permission::Configure, "queue", name)?;
         if let Some(exchange) = text_argument(arguments, b"x-dead-letter-exchange") {
             self.demand(Permission::Read, "queue", name)?;
-            self.demand(Permission::Write, "exchange", &exchange)?;
+            let key = text_argument(arguments, b"x-dead-letter-routing-key");
+            self.demand_forwarding(&exchange, key.as_deref())?;
         }
         Ok(())
+    }
+
+    /// Whether the peer may let the broker pass messages on to an exchange, with this key or their
+    /// own. At the default exchange a key names a queue, which the peer may be kept from.
+    fn demand_forwarding(&self, exchange: &str, key: Option<&str>) -> Result<(), String> {
+        self.demand(Permission::Write, "exchange", exchange)?;
+        if !exchange.is_empty() {
+            return Ok(());
+        }
+        // Their own may be any: the empty name is covered only by what covers all names.
+        self.demand_key((Permission::Write, exchange), key.unwrap_or_default())
     }
 
     /// Whether the peer may make or remove a binding, which takes from its source and gives to its

@@ -146,7 +146,7 @@ const FOUND: &[u64] = &[
     // of a transaction by each other's results; credit for who got a message that never left;
     // messages that were got and weighed nothing on their way.
     112, 161, 164, 2_237,
-    // Of the checker: the end of a last consumer was heard of before a declaration that it followed.
+    // Of the checker: a last consumer's end was heard of before a declaration that it followed.
     3_157,
 ];
 

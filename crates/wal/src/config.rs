@@ -26,11 +26,12 @@ pub struct Config {
     pub read_cache_bytes: usize,
     /// How far a read-back reads ahead over small batches.
     pub read_ahead_bytes: usize,
-    /// Preallocated segments kept back so that acks and reclaim go on when the disk is full.
+    /// Preallocated segments kept back so that acks and reclaim go on when the disk is full. With
+    /// two they go on without end: a snapshot frees one while the other is written.
     pub reserve_segments: usize,
     /// Free segment files kept for reuse; more are removed. At least `reserve_segments + 1`.
     pub spare_segments_max: usize,
-    /// A new file that would leave less than this free on the disk counts as "disk full".
+    /// A spare file that would leave less than this free on the disk counts as "disk full".
     pub keep_free_bytes: u64,
 }
 
@@ -46,8 +47,8 @@ impl Config {
             cache_bytes: 64 << 20,
             read_cache_bytes: 8 << 20,
             read_ahead_bytes: 256 << 10,
-            reserve_segments: 1,
-            spare_segments_max: 4,
+            reserve_segments: 2,
+            spare_segments_max: 5,
             keep_free_bytes: 0,
         }
     }
@@ -61,6 +62,8 @@ impl Config {
             cache_bytes: 64 << 10,
             read_cache_bytes: 32 << 10,
             read_ahead_bytes: 16 << 10,
+            reserve_segments: 1,
+            spare_segments_max: 4,
             ..Self::new(log_id, shard)
         }
     }

@@ -143,7 +143,8 @@ impl<D: Disk> Slots<D> {
         {
             return Ok(slot);
         }
-        self.create_slot(file_bytes)
+        // Nothing goes on without this one: it is what space was kept free for.
+        self.create_slot(file_bytes, 0)
     }
 
     /// Writes and syncs the header that makes `slot` the segment at `window`, and returns it.
@@ -235,7 +236,7 @@ impl<D: Disk> Slots<D> {
             // Cold files are not used again: their names say what they are.
             let reusable =
                 slot.bytes == self.geometry.segment_bytes() && slot_number(&slot.name).is_some();
-            if reusable && self.spare_count() < self.spare_max {
+            if reusable && self.wants_spare() {
                 self.unmarked.push(slot);
             } else {
                 // A file that stays is found again at the next start, when it is removed or
@@ -243,6 +244,15 @@ impl<D: Disk> Slots<D> {
                 self.disk.remove(&slot.name).ok();
             }
         }
+    }
+
+    /// More than the next segment and the reserve are kept only where the disk does not miss them.
+    fn wants_spare(&self) -> bool {
+        let plenty = PLENTY_SEGMENTS * self.geometry.segment_bytes();
+        let is_plenty = |free: u64| free.saturating_sub(self.keep_free_bytes) >= plenty;
+        let spares = self.spare_count();
+        spares <= self.reserve
+            || spares < self.spare_max && self.disk.free_bytes().is_none_or(is_plenty)
     }
 
     /// Writes spare headers into the files taken back, so that recovery need not take them for
@@ -261,7 +271,7 @@ impl<D: Disk> Slots<D> {
     /// Only a failed write or sync.
     pub(crate) fn make_spares(&mut self) -> Result<(), DiskError> {
         while self.spare_count() <= self.reserve {
-            match self.create_slot(self.geometry.segment_bytes()) {
+            match self.create_slot(self.geometry.segment_bytes(), self.keep_free_bytes) {
                 Ok(slot) => self.spares.push(slot),
                 Err(NoSlot::Failed(e)) if is_fatal_ahead(e.call) => return Err(e),
                 Err(NoSlot::NoSpace(_) | NoSlot::Failed(_)) => {
@@ -275,10 +285,14 @@ impl<D: Disk> Slots<D> {
     }
 
     /// A new preallocated file with a spare header, durable under its final name.
-    fn create_slot(&mut self, file_bytes: u64) -> Result<Slot<D::File>, NoSlot> {
+    fn create_slot(
+        &mut self,
+        file_bytes: u64,
+        keep_free_bytes: u64,
+    ) -> Result<Slot<D::File>, NoSlot> {
         let number = self.next_number;
         let temporary = format!("{number:06}.tmp");
-        self.check_free(file_bytes, &temporary)
+        self.check_free(file_bytes.saturating_add(keep_free_bytes), &temporary)
             .map_err(NoSlot::NoSpace)?;
         self.next_number += 1;
         let named = |call| {
@@ -313,9 +327,9 @@ impl<D: Disk> Slots<D> {
         Ok(slot)
     }
 
-    fn check_free(&self, file_bytes: u64, name: &str) -> Result<(), DiskError> {
+    fn check_free(&self, bytes: u64, name: &str) -> Result<(), DiskError> {
         match self.disk.free_bytes() {
-            Some(free) if free < file_bytes.saturating_add(self.keep_free_bytes) => {
+            Some(free) if free < bytes => {
                 let source = std::io::ErrorKind::StorageFull.into();
                 Err(DiskError::new(DiskCall::Allocate, name, source))
             }
@@ -370,6 +384,9 @@ pub(crate) fn number_in<T: FromStr>(name: &str, suffix: &str) -> Option<T> {
     let (number, found) = name.split_once('.')?;
     (found == suffix).then(|| number.parse().ok())?
 }
+
+/// A disk with room for so many more segments is not short.
+const PLENTY_SEGMENTS: u64 = 16;
 
 const SLOT_SUFFIX: &str = "seg";
 const TEMPORARY_SUFFIX: &str = "tmp";

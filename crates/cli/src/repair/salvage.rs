@@ -39,6 +39,9 @@ pub(super) fn run(args: &SalvageArgs) -> Result<ExitCode, Failure> {
             line(format!("  {text}"))?;
         }
         line("messages that were acknowledged may be there again".to_owned())?;
+        line("tokens of locks may be given again".to_owned())?;
+        line("users, API keys and their removal may be lost: check them".to_owned())?;
+        line("if keys were asked for, start with --auth-enabled true".to_owned())?;
     }
     line("the old directory was not changed".to_owned())?;
     out.flush()?;

@@ -8,6 +8,7 @@ use std::{
 };
 
 use serde_json::json;
+use tanda_client::fire::{Exchange, ExchangeKind, Fields, FireClient, Queue, ReplyCode};
 
 use crate::broker::{Broker, Ran, new_dir, run};
 
@@ -156,4 +157,27 @@ fn a_revoked_key_ends_a_worker() {
     assert_eq!(output.status.code(), Some(1), "{err}");
     assert!(err.contains("Unauthorized"), "{err}");
     assert!(!err.contains(&secret), "{err}");
+}
+
+#[tokio::test]
+async fn a_key_cannot_have_the_broker_pass_messages_where_it_may_not_send_them() {
+    let guarded = Guarded::start();
+    let (id, secret) = guarded.key("mine");
+    guarded.ok(&format!("acl set {id} admin:my* produce:my* consume:my*"));
+    let url = format!("fire://any:{secret}@{}", guarded.broker.door("firemq"));
+    let fire = FireClient::connect(url).await.unwrap();
+    let default = |argument| Fields::new().set(argument, "");
+    let dead = || default("x-dead-letter-exchange");
+    let dead_to = |queue| dead().set("x-dead-letter-routing-key", queue);
+    let declare = |arguments| fire.declare_queue(Queue::named("my-queue").arguments(arguments));
+    let exchange = Exchange::new("my-exchange", ExchangeKind::Direct);
+    let exchange = exchange.arguments(default("alternate-exchange"));
+    for refusal in [
+        declare(dead_to("theirs")).await.unwrap_err(),
+        declare(dead()).await.unwrap_err(),
+        fire.declare_exchange(exchange).await.unwrap_err(),
+    ] {
+        assert_eq!(refusal.code(), Some(ReplyCode::AccessRefused));
+    }
+    declare(dead_to("my-dead")).await.unwrap();
 }

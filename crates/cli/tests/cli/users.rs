@@ -59,7 +59,7 @@ fn users_survive_a_kill_and_guest_does_not_come_back() {
     open(&broker, "guest", "guest").unwrap();
     broker.ok_with("user add anna --tag administrator", "first-pw\n");
     broker.ok("permission set anna .* .* .*");
-    broker.ok("topic-permission set anna amq.topic ^a .*");
+    broker.ok("topic-permission set anna amq.topic ^{username} .*");
     let mut anna = open(&broker, "anna", "first-pw").unwrap();
     broker.ok_with("user set-password anna", "second-pw\n");
     anna.expect("CONNECTION_FORCED - the password of user \\'anna\\' was changed");
@@ -85,7 +85,7 @@ fn users_survive_a_kill_and_guest_does_not_come_back() {
     );
     let topics = broker.json("topic-permission list --user anna");
     let topic = json!({
-        "user": "anna", "vhost": "/", "exchange": "amq.topic", "write": "^a", "read": ".*"
+        "user": "anna", "vhost": "/", "exchange": "amq.topic", "write": "^{username}", "read": ".*"
     });
     assert_eq!(topics, json!([topic]));
     assert_eq!(

@@ -6,6 +6,7 @@ use super::*;
 use crate::Millis;
 use crate::incoming::{Incoming, Keys};
 use crate::queue::picks::Taken;
+use crate::store::SharedBody;
 use crate::{
     AdminRequest, ConnId, ConnLimits, Engine, EngineConfig, MaxLength, Output, Overflow, QueueSpec,
     ReplyTo, Request,
@@ -156,9 +157,10 @@ fn exchanged() -> (Engine, Memory) {
             };
             engine.remove_all(cx, a, &[slot]);
             engine.atomic.note_touched(a);
-            engine.store_message(cx, b, &incoming(b"third"), &Keys::default(), None);
-            let body = engine.finish_store(cx);
-            engine.store_message(cx, a, &incoming(b"third"), &Keys::default(), body);
+            let body = &mut SharedBody::default();
+            for index in [b, a] {
+                engine.store_shared(cx, (index, &Keys::default()), &incoming(b"third"), body);
+            }
         });
     });
     engine.assert_invariants();

@@ -19,6 +19,10 @@ const PASS_BYTES: usize = 8 << 20;
 /// Messages that wait for their turn, at which no more expire.
 const LINE_MAX: usize = 1024;
 
+/// Refused messages that wait to be dead-lettered; more are only refused. Queues that refuse each
+/// other's dead letters would multiply them without end.
+const REFUSED_MAX: usize = 1 << 15;
+
 /// A message that cannot be read or stored now is tried again after this time.
 const RETRY_MS: u64 = 1_000;
 
@@ -149,14 +153,16 @@ impl Engine {
     /// Sends dead letters on their way, as many as one pass may.
     pub(crate) fn run_departures(&mut self, cx: &mut Cx<'_>) {
         let (mut messages, mut bytes) = (PASS_MESSAGES, PASS_BYTES);
-        while messages > 0
-            && bytes > 0
+        // Half of the pass is kept for those that were stored.
+        while messages > PASS_MESSAGES / 2
+            && bytes > PASS_BYTES / 2
             && let Some(refused) = self.refused.pop_front()
         {
             messages -= 1;
             bytes = bytes.saturating_sub(refused.content.len());
             self.send_refused(cx, &refused);
         }
+        bytes = bytes.max(PASS_BYTES / 2);
         while messages > 0
             && bytes > 0
             && let Some(index) = self.departing.front().copied()
@@ -169,6 +175,8 @@ impl Engine {
                 None => _ = self.departing.pop_front(),
             }
         }
+        // The queue that used up this pass is not the first of the next.
+        self.departing.rotate_left(self.departing.len().min(1));
     }
 
     /// Within a transaction: what died by it goes on its way with the rest of it. What is too much
@@ -329,7 +337,7 @@ impl Engine {
             .dead_letters
             .as_ref()
             .is_some_and(|rules| rules.takes_refused);
-        if error != PublishError::QueueFull || !takes {
+        if error != PublishError::QueueFull || !takes || self.refused.len() >= REFUSED_MAX {
             return;
         }
         // A message that many queues refuse is kept once.

@@ -56,6 +56,7 @@ impl Engine {
         if declare.passive {
             let index = self.named_queue(conn, (vhost, name))?;
             self.note_use(index, cx.now);
+            self.catch_up(cx, index);
             return Ok(index);
         }
         if name.is_empty() {
@@ -71,6 +72,7 @@ impl Engine {
         };
         self.check_declared(index, conn, declare)?;
         self.note_use(index, cx.now);
+        self.catch_up(cx, index);
         Ok(index)
     }
 
@@ -170,6 +172,7 @@ impl Engine {
             }
         }
         self.note_use(index, cx.now);
+        self.catch_up(cx, index);
         Ok(index)
     }
 

@@ -73,6 +73,7 @@ impl Engine {
                 say(cx, to, after, AdminReply::QueuePurged(Err(error)));
             }
             Ok(index) => {
+                self.catch_up(cx, index);
                 let job = self.purge_job(to, index, PurgedFor::Amqp);
                 self.start_job(cx, job);
             }

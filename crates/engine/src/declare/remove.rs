@@ -51,6 +51,7 @@ impl Engine {
             return Ok((self.queues.last_lsn, 0));
         };
         self.check_owner(index, conn)?;
+        self.catch_up(cx, index);
         let queue = self.queues.at(index);
         let precondition = TopologyCode::PreconditionFailed;
         if queue.is_dead_letter() {

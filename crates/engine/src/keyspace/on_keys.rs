@@ -11,6 +11,8 @@ use crate::{Millis, Permission};
 
 /// Most keys that one call of a scan looks at.
 const LOOKED_AT_MAX: usize = 20_000;
+/// A key counts once more for each so many steps that matching it may take.
+const STEPS_PER_LOOK: usize = 512;
 
 impl Keyspace {
     pub(super) fn kind(&self, now: Millis, key: &str) -> Outcome {
@@ -99,8 +101,8 @@ impl Keyspace {
                 fits?;
                 keys.push(key.name.clone());
             }
-            looked_at += 1;
-            if looked_at == LOOKED_AT_MAX {
+            looked_at += 1 + glob.map_or(0, str::len) * key.name.len() / STEPS_PER_LOOK;
+            if looked_at >= LOOKED_AT_MAX {
                 let cursor = Some(cursor(id, end));
                 return Ok(KeyAnswer::Scanned { keys, cursor });
             }

@@ -84,7 +84,11 @@ impl Keyspace {
     }
 
     /// An item never reached its client: it goes back to its place.
-    pub(super) fn put_back(&mut self, step: &mut Step<'_>, item: Datum, place: TakenFrom) {
+    pub(super) fn put_back(&mut self, step: &mut Step<'_>, item: Datum, mut place: TakenFrom) {
+        if let Some(list) = self.store.keys.get(place.id) {
+            // It may have another name by now, and another end.
+            (place.key, place.expires_at) = (list.name.clone(), list.expires_at);
+        }
         self.expire(step, &place.key);
         if place.expires_at <= step.now.0 {
             // It would be over with its list.

@@ -82,11 +82,11 @@ impl Declared {
             kind,
             expires_ms: args.checked("x-expires", positive)?,
             message_ttl_ms: args.checked("x-message-ttl", not_negative)?,
-            dead_letter_exchange: args.checked("x-dead-letter-exchange", string)?,
+            dead_letter_exchange: args.checked("x-dead-letter-exchange", short_string)?,
             ..AmqpPolicy::default()
         };
         policy.dead_letter_routing_key = args.checked("x-dead-letter-routing-key", |value| {
-            let key = string(value)?;
+            let key = short_string(value)?;
             let has_exchange = policy.dead_letter_exchange.is_some();
             has_exchange
                 .then_some(key)
@@ -213,7 +213,8 @@ impl<'a> Args<'a> {
     /// Which kind of queue is asked for.
     pub(super) fn kind(&self) -> Result<QueueKind, TopologyError> {
         let kind = self.checked("x-queue-type", |value| match string(value)?.as_str() {
-            "classic" => Ok(Some(QueueKind::Classic)),
+            // Definitions that RabbitMQ exports say "undefined" for the default.
+            "classic" | "undefined" => Ok(Some(QueueKind::Classic)),
             "quorum" => Ok(Some(QueueKind::Quorum)),
             "stream" => Ok(None),
             other => Err(Wrong::Text(format!("unsupported queue type '{other}'"))),
@@ -276,6 +277,17 @@ fn string(value: &Value<'_>) -> Result<String, Wrong> {
     let text = core::str::from_utf8(bytes);
     text.map(str::to_owned)
         .map_err(|error| Wrong::Text(error.to_string()))
+}
+
+/// What a delivery says as its exchange or routing key.
+fn short_string(value: &Value<'_>) -> Result<String, Wrong> {
+    let text = string(value)?;
+    match text.len() {
+        0..=255 => Ok(text),
+        len => Err(Wrong::Text(format!(
+            "expected at most 255 bytes, not {len}"
+        ))),
+    }
 }
 
 fn header_name(value: &Value<'_>) -> Result<String, Wrong> {

@@ -187,6 +187,7 @@ impl Queue {
             unclassified,
             expires: self.own_expiry(slot),
             form: entry.flags.form(),
+            body_len: self.body_len(slot),
         }
     }
 

@@ -1,8 +1,9 @@
 //! How full a queue is: its pending messages, and the bytes of their bodies where these are
 //! limited.
 //!
-//! A body's length is not in a message's entry. Queues that limit bytes keep what else each content
-//! has; of messages from before a restart that is not known, and all of their content counts.
+//! A body's length is not in a message's entry. Queues that limit bytes keep it beside, and in the
+//! message's records. Where an older record has none it counts as 0: a guess that is too high would
+//! drop messages.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +14,8 @@ use crate::{AmqpOverflow, Content, Form, Overflow};
 /// Bodies of pending messages.
 #[derive(Debug, Default)]
 pub(crate) struct Bodies {
-    /// Bytes of contents that are not the body's.
-    besides: BTreeMap<Slot, u32>,
+    /// Bytes of each.
+    lens: BTreeMap<Slot, u32>,
     pending_bytes: u64,
 }
 
@@ -28,26 +29,30 @@ impl Queue {
         self.max_bytes().is_some()
     }
 
+    /// The length of a content's body, if the queue has to know it.
+    pub(crate) fn measure_body(&self, form: Form, content: &[u8]) -> Option<u32> {
+        self.max_bytes()?;
+        u32::try_from(body_bytes(form, content)).ok()
+    }
+
     /// A message was stored. Call before it is given a place.
-    pub(crate) fn note_body(&mut self, slot: Slot, (form, content): (Form, &[u8])) {
-        if self.max_bytes().is_some() {
-            let besides = content.len() as u64 - body_bytes(form, content);
-            let besides = u32::try_from(besides).unwrap_or(u32::MAX);
-            self.bodies.besides.insert(slot, besides);
-        }
+    pub(crate) fn note_body(&mut self, slot: Slot, len: Option<u32>) {
+        self.bodies.lens.extend(len.map(|len| (slot, len)));
     }
 
     /// A message is gone.
     pub(super) fn forget_body(&mut self, slot: Slot) {
-        if self.max_bytes().is_some() {
-            self.bodies.besides.remove(&slot);
-        }
+        self.bodies.lens.remove(&slot);
+    }
+
+    /// The length of a message's body, if the queue keeps it.
+    pub(crate) fn body_len(&self, slot: Slot) -> Option<u32> {
+        self.bodies.lens.get(&slot).copied()
     }
 
     /// Bytes that a message counts.
     pub(crate) fn body_bytes(&self, slot: Slot) -> u64 {
-        let besides = self.bodies.besides.get(&slot).copied().unwrap_or(0);
-        u64::from(self.entries.at(slot).len.saturating_sub(besides))
+        self.body_len(slot).map_or(0, u64::from)
     }
 
     /// A message becomes pending.

@@ -44,8 +44,7 @@ use crate::dead_letter::{DeadLetterRules, Departures};
 use crate::script::Hooks;
 use crate::steady::SteadyMap;
 use crate::{
-    ConnId, EngineConfig, FrameLimit, Lsn, MessageId, Millis, Ordering, Overflow, QueueConfig,
-    QueueId, VhostId,
+    ConnId, EngineConfig, Lsn, MessageId, Millis, Ordering, Overflow, QueueConfig, QueueId, VhostId,
 };
 use bodies::TransientBodies;
 use capture::{Generation, Images};
@@ -190,6 +189,8 @@ pub(crate) struct Queue {
     pub(crate) exclusive: Option<u32>,
     /// Where one consumer is served at a time: that one, until it has settled what it held.
     pub(crate) active: Option<u32>,
+    /// That one has gone and left leases behind: the next one waits until they have ended.
+    pub(crate) hands_over: bool,
     /// The connection that it belongs to, and goes with.
     pub(crate) owner: Option<ConnId>,
     /// When it was declared, asked or left by its last consumer.
@@ -259,6 +260,7 @@ impl Queue {
             kept: Vec::new(),
             exclusive: None,
             active: None,
+            hands_over: false,
             owner: None,
             used_at: Millis(0),
             runnable: false,
@@ -409,17 +411,6 @@ impl Queue {
         }
         self.add_pending(slot);
         self.settle_place(slot, due);
-    }
-
-    /// Leader: a leased message was not delivered, as it does not fit such a frame: it is back at
-    /// its position, for consumers with larger ones.
-    pub(crate) fn set_unfit(&mut self, slot: Slot, limit: FrameLimit) {
-        self.preserve(slot);
-        let lane = self.lanes.widen(self.entries.at(slot).lane, limit);
-        let entry = self.entries.at_mut(slot);
-        entry.deliveries = entry.deliveries.saturating_sub(1);
-        entry.lane = lane;
-        self.give_back(slot, None);
     }
 
     /// A message leaves for good; it is already out of lane and waiting list. A waiting message of

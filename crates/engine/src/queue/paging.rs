@@ -113,7 +113,9 @@ impl Queue {
         let groups = self.groups.memory_bytes();
         let maps = self.behind_due.memory_bytes() + self.group_of.memory_bytes();
         let dedup = self.dedup.memory_bytes();
+        let args = self.config.amqp.as_ref().map_or(0, |it| it.args.len());
         size_of::<Self>()
+            + args
             + self.entries.bytes()
             + self.lanes.memory_bytes()
             + self.transient.memory_bytes()

@@ -8,6 +8,17 @@ use super::picks::Taken;
 use crate::{FrameLimit, MessageId, Millis};
 
 impl Queue {
+    /// Leader: a leased message was not delivered, as it does not fit such a frame: it is back at
+    /// its position, for consumers with larger ones.
+    pub(crate) fn set_unfit(&mut self, slot: Slot, limit: FrameLimit) {
+        self.preserve(slot);
+        let lane = self.lanes.widen(self.entries.at(slot).lane, limit);
+        let entry = self.entries.at_mut(slot);
+        entry.deliveries = entry.deliveries.saturating_sub(1);
+        entry.lane = lane;
+        self.give_back(slot, None);
+    }
+
     /// Leader: a message's lease ends at another time.
     pub(crate) fn extend_lease(&mut self, id: MessageId, lease: Lease, expires_at: Millis) {
         self.preserve(lease.slot);

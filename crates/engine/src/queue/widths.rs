@@ -16,6 +16,7 @@ const WIDTHS_MAX: usize = 32;
 struct Width {
     amqp: u32,
     fire: u32,
+    amaquet: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -37,6 +38,7 @@ impl Width {
     const WIDEST: Self = Self {
         amqp: u32::MAX,
         fire: u32::MAX,
+        amaquet: true,
     };
 
     const fn fits(self, limit: FrameLimit) -> bool {
@@ -44,12 +46,17 @@ impl Width {
             FrameLimit::None => true,
             FrameLimit::Amqp(bytes) => bytes > self.amqp,
             FrameLimit::Fire(bytes) => bytes > self.fire,
+            FrameLimit::Amaquet => !self.amaquet,
         }
     }
 
     fn over(self, limit: FrameLimit) -> Self {
         match limit {
             FrameLimit::None => self,
+            FrameLimit::Amaquet => Self {
+                amaquet: true,
+                ..self
+            },
             FrameLimit::Amqp(bytes) => Self {
                 amqp: self.amqp.max(bytes),
                 ..self

@@ -24,7 +24,9 @@ mod has {
     pub(super) const EXPIRES: u16 = 2048;
     /// A byte follows: the form of its content, if it is not Fila's.
     pub(super) const FORM: u16 = 4096;
-    pub(super) const ALL: u16 = 2047 | EXPIRES | FORM;
+    /// The length of its body follows.
+    pub(super) const BODY: u16 = 8192;
+    pub(super) const ALL: u16 = 2047 | EXPIRES | FORM | BODY;
 }
 
 /// Where an image's content is.
@@ -61,6 +63,8 @@ pub(crate) struct Image<'a> {
     /// Its own time to leave undelivered.
     pub(crate) expires: Option<Millis>,
     pub(crate) form: Form,
+    /// Bytes of its body, in a queue that limits them.
+    pub(crate) body_len: Option<u32>,
 }
 
 /// Where a record of state keeps its count.
@@ -115,6 +119,9 @@ impl Image<'_> {
         if self.form != Form::Fila {
             out.push(self.form.byte());
         }
+        if let Some(len) = self.body_len {
+            out.extend_from_slice(&len.to_be_bytes());
+        }
         match self.content {
             ImageContent::At { at, len } => {
                 out.extend_from_slice(&len.to_be_bytes());
@@ -143,6 +150,7 @@ impl Image<'_> {
             (self.unclassified.is_some(), has::UNCLASSIFIED),
             (self.expires.is_some(), has::EXPIRES),
             (self.form != Form::Fila, has::FORM),
+            (self.body_len.is_some(), has::BODY),
         ];
         let there = fields.into_iter().filter(|(is_there, _)| *is_there);
         there.fold(0, |flags, (_, bit)| flags | bit)
@@ -252,6 +260,7 @@ impl<'a> Reader<'a> {
             unclassified: None,
             expires: None,
             form: Form::Fila,
+            body_len: None,
         };
         if has(has::WEIGHTS) {
             (image.weight, image.key_weight) = (self.u32()?, self.u32()?);
@@ -282,6 +291,7 @@ impl<'a> Reader<'a> {
         if has(has::FORM) {
             image.form = self.form()?;
         }
+        image.body_len = has(has::BODY).then(|| self.u32()).transpose()?;
         let len = self.u32()?;
         image.content = if has(has::CONTENT) {
             let offset = self.offset();

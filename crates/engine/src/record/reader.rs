@@ -32,6 +32,8 @@ pub(crate) struct StoredMessage<'a> {
     pub(crate) unclassified: Option<UnclassifiedFields<'a>>,
     pub(crate) expires: Option<Millis>,
     pub(crate) form: Form,
+    /// Bytes of its body, in a queue that limits them.
+    pub(crate) body_len: Option<u32>,
     /// Offset of the content in this record, or its position when it is elsewhere.
     pub(crate) content: Result<usize, Lsn>,
     pub(crate) len: u32,
@@ -208,7 +210,7 @@ impl<'a> Reader<'a> {
         };
         let priority = if has(stored::PRIORITY) { self.u8()? } else { 0 };
         let (mut attributes, mut unclassified, mut form) = (false, None, Form::Fila);
-        let mut expires = None;
+        let (mut expires, mut body_len) = (None, None);
         if has(stored::MORE) {
             let more = self.u8()?;
             if more & !more::ALL != 0 {
@@ -223,6 +225,9 @@ impl<'a> Reader<'a> {
             }
             if more & more::FORM != 0 {
                 form = self.form()?;
+            }
+            if more & more::BODY != 0 {
+                body_len = Some(self.u32()?);
             }
         }
         let len = self.u32()?;
@@ -244,6 +249,7 @@ impl<'a> Reader<'a> {
             unclassified,
             expires,
             form,
+            body_len,
             content,
             len,
         })

@@ -123,6 +123,7 @@ fn records_cut_anywhere_are_errors() {
         unclassified: Some(known()),
         expires: Some(Millis(1_234_567)),
         form: Form::Amqp,
+        body_len: Some(7),
     };
     let here = StoredContent::Here {
         content: b"content",
@@ -225,6 +226,7 @@ fn image(n: u64) -> Image<'static> {
         group: (!plain).then_some(u128::MAX - 1),
         dedup: !plain,
         attributes: !plain,
+        body_len: (!plain).then_some(4),
         unclassified: (!plain).then(known),
         expires: (!plain).then_some(Millis(77)),
         form: if plain { Form::Fila } else { Form::Fire },

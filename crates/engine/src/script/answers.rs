@@ -128,13 +128,14 @@ impl Answers {
     }
 }
 
-/// An item of several queues counts as stored when one of them stored it.
+/// An item of several queues is refused when one of them refused it, and else stored when one did.
 fn merge(before: PublishResult, now: PublishResult) -> PublishResult {
     let rank = |result| match result {
         PublishResult::Stored(_) | PublishResult::Sent { .. } => 3,
         PublishResult::Duplicate(_) => 2,
         PublishResult::Refused(PublishError::Overloaded) => 0,
-        PublishResult::Refused(_) | PublishResult::Unroutable => 1,
+        PublishResult::Refused(PublishError::QueueNotFound) | PublishResult::Unroutable => 1,
+        PublishResult::Refused(_) => 4,
     };
     if rank(now) > rank(before) {
         now

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::{Classification, QueueScripts, ScriptFault};
+use crate::content::Pairs;
 use crate::engine::{Cx, Engine};
 use crate::queue::Queue;
 use crate::queue::entries::{Flags, Slot};
@@ -11,7 +12,6 @@ use crate::queue::parking::NextTry;
 use crate::queues::QueueIndex;
 use crate::record::{
     Classified, ClassifiedFields, FailedTry, Kind, add_classified, begin_counted, finish_counted,
-    put_short,
 };
 use crate::store::RECORD_BYTES;
 use crate::{Content, Lsn, Millis};
@@ -68,37 +68,6 @@ pub(super) fn checked(it: Classification) -> Result<Classification, ScriptFault>
         return Err(ScriptFault::Failed(why));
     }
     Ok(it)
-}
-
-/// Attributes as they follow the content; empty when there are none.
-pub(super) fn attributes_of(it: &Classification) -> Vec<u8> {
-    let named = it.attributes.iter().filter(|(name, _)| !name.is_empty());
-    let pairs = named.map(|(name, value)| (name.as_bytes(), value.as_bytes()));
-    put_attributes(pairs.collect())
-}
-
-/// The attributes of a stored message that is classified. That the broker wrote the history in its
-/// headers is still so.
-pub(super) fn attributes_of_stored(it: &Classification, content: Content<'_>) -> Vec<u8> {
-    let history = content.attribute(b"").map(|value| (&b""[..], value));
-    let named = it.attributes.iter().filter(|(name, _)| !name.is_empty());
-    let pairs = named.map(|(name, value)| (name.as_bytes(), value.as_bytes()));
-    put_attributes(history.into_iter().chain(pairs).collect())
-}
-
-fn put_attributes(pairs: Vec<(&[u8], &[u8])>) -> Vec<u8> {
-    let mut out = Vec::new();
-    if pairs.is_empty() {
-        return out;
-    }
-    // Each takes at least four bytes of fewer than 65,536.
-    let count = u16::try_from(pairs.len()).unwrap_or(u16::MAX);
-    out.extend_from_slice(&count.to_be_bytes());
-    for (name, value) in pairs {
-        put_short(&mut out, name);
-        put_short(&mut out, value);
-    }
-    out
 }
 
 /// The queue's version of the script that a job ran; 0 when that was not the present one.
@@ -186,8 +155,9 @@ impl Engine {
         }
         let mut bytes = Vec::new();
         let mut attributes = had;
+        // With the same attributes the content stays where it is.
         if let Some(content) = content
-            && (had || !new.attributes.is_empty())
+            && !content.attributes().eq(Pairs::new(new.attributes))
         {
             bytes.extend_from_slice(content.without_attributes());
             bytes.extend_from_slice(new.attributes);

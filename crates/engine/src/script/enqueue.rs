@@ -1,5 +1,8 @@
 //! New messages wait for `on_enqueue` and are stored as it says.
 
+use std::collections::BTreeMap;
+
+use super::claims::attributes_of;
 use super::classify::{self, Faulted};
 use super::hooks::Waiting;
 use super::{
@@ -27,16 +30,11 @@ impl Engine {
     /// waits takes any number.
     pub(crate) fn has_room_to_wait(&mut self, batch: &PublishBatch) -> bool {
         let (mut target, mut route) = (LastTarget::default(), LastRoute::default());
-        let mut more: Vec<(QueueIndex, usize, usize)> = Vec::new();
+        let mut more = BTreeMap::<QueueIndex, (usize, usize)>::new();
         let mut count = |index: QueueIndex, bytes: usize| {
-            let known = more.iter_mut().find(|(other, ..)| *other == index);
-            match known {
-                Some((_, messages, sum)) => {
-                    *messages += 1;
-                    *sum += bytes;
-                }
-                None => more.push((index, 1, bytes)),
-            }
+            let (messages, sum) = more.entry(index).or_default();
+            *messages += 1;
+            *sum += bytes;
         };
         for item in &batch.items {
             let bytes = item.content.len as usize + WAITING_BYTES;
@@ -62,7 +60,7 @@ impl Engine {
             }
         }
         let limits = &self.config.limits;
-        more.into_iter().all(|(index, messages, bytes)| {
+        more.into_iter().all(|(index, (messages, bytes))| {
             let Some(hooks) = &self.queues.at(index).hooks else {
                 return true;
             };
@@ -210,7 +208,7 @@ impl Engine {
         let result = result.and_then(classify::checked);
         match result {
             Ok(classification) => {
-                let attributes = classify::attributes_of(&classification);
+                let attributes = attributes_of(&classification, (new.key, new.weight), None);
                 new.attributes = &attributes;
                 if let Some(key) = &classification.fairness_key {
                     new.key = key;

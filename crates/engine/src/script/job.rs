@@ -88,9 +88,9 @@ pub struct EnqueueCall {
     pub content: CallContent,
     /// Their layout.
     pub form: Form,
-    /// The producer's fairness key; empty = none.
+    /// The fairness key that it has now; the script sees that of [`Self::claims`].
     pub fairness_key: Box<str>,
-    /// The producer's weight, at least 1.
+    /// The same of its weight.
     pub weight: u32,
 }
 

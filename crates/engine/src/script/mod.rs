@@ -21,6 +21,7 @@
 
 mod answers;
 mod check;
+mod claims;
 mod classify;
 mod enqueue;
 mod failure;

@@ -1,5 +1,6 @@
 //! Unclassified messages are tried again: when their script changes, and after timeouts.
 
+use super::claims::reclassified;
 use super::classify::{self, ClassifiedRecord, Faulted, NewValues};
 use super::{
     CallContent, Classification, EnqueueCall, JOB_BYTES, JOB_CALLS, Purpose, STEP_MESSAGES,
@@ -133,9 +134,7 @@ impl Engine {
         let known = queue.unclassified(slot);
         let checks_dedup = queue.checks_dedup_late(slot);
         let (key, weight) = queue.producers_values(slot);
-        let attributes = classify::attributes_of_stored(&classification, content);
-        let key = classification.fairness_key.unwrap_or(key);
-        let weight = classification.weight.unwrap_or(weight);
+        let (key, weight, attributes) = reclassified(classification, content, (&key, weight));
         let of = (content, &*known.idempotency_key);
         let keys = self.late_keys(index, (&key, &attributes), of)?;
         let new = NewValues {

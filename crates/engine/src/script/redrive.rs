@@ -1,5 +1,6 @@
 //! Dead letters go back to their queue, some of them by way of its script.
 
+use super::claims::reclassified;
 use super::classify::{self, ClassifiedRecord, Faulted, NewValues};
 use super::reclassify::with_content;
 use super::{
@@ -254,10 +255,9 @@ impl Engine {
         let queue = self.queues.at(from);
         let (key, weight) = queue.producers_values(slot);
         let outcome = result.and_then(|it| {
-            let attributes = classify::attributes_of(&it);
-            let key = it.fairness_key.unwrap_or(key);
+            let (key, weight, attributes) = reclassified(it, content, (&key, weight));
             let keys = self.late_keys(to, (&key, &attributes), (content, &[]))?;
-            Ok((key, it.weight.unwrap_or(weight), keys.group, attributes))
+            Ok((key, weight, keys.group, attributes))
         });
         let fault = match outcome {
             Ok((key, weight, group, attributes)) => {

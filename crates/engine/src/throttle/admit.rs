@@ -34,6 +34,9 @@ pub(crate) const READS_MAX: u32 = 64;
 /// this time.
 const RETRY_MS: u64 = 1_000;
 
+/// A throttle is small with less than one in so many of the buckets that there may be.
+const SMALL_SHARE: usize = 1024;
+
 impl Engine {
     /// Looks at the message whose turn it is, for a consumer with such frames.
     pub(crate) fn admit(
@@ -74,6 +77,7 @@ impl Engine {
         for wanted in &scratch.wanted {
             let bucket = self.throttles.bucket(wanted.key(&scratch.bytes));
             self.throttles.reserve(bucket, now);
+            self.throttles.buckets.at_mut(bucket).served = index;
             scratch.charged.push(bucket);
         }
         let charged = scratch.charged.get(before..).unwrap_or_default();
@@ -191,9 +195,17 @@ impl Engine {
         let limits = &self.config.limits;
         let buckets = &self.throttles.buckets;
         let fresh = scratch.wanted.iter().any(|it| it.bucket.is_none());
-        !scratch.wanted.is_empty()
-            && (buckets.memory_bytes() >= limits.throttle_bytes_max
-                || fresh && buckets.len() >= limits.throttle_buckets_max)
+        let is_over = |times: usize| {
+            buckets.memory_bytes() / times >= limits.throttle_bytes_max
+                || fresh && buckets.len() / times >= limits.throttle_buckets_max
+        };
+        // Throttles of few buckets have as much again, so that one of many does not stop them all.
+        let is_large = |it: &Wanted| {
+            let few = limits.throttle_buckets_max / SMALL_SHARE;
+            let throttle = self.throttles.at(it.throttle);
+            throttle.is_some_and(|it| it.buckets as usize >= few)
+        };
+        is_over(1) && scratch.wanted.iter().any(|it| is_large(it) || is_over(2))
     }
 
     fn lines_are_full(&self, index: QueueIndex) -> bool {

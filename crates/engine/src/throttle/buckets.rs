@@ -34,6 +34,8 @@ pub(crate) struct Bucket {
     pub(crate) history: History,
     /// Whose messages wait for it, in the order in which they are woken.
     pub(crate) units: VecDeque<Unit>,
+    /// The queue that was charged last: the others have their turn before it.
+    pub(crate) served: QueueIndex,
     /// It is in `open`.
     is_open: bool,
     /// The time its timer is set to.
@@ -103,6 +105,7 @@ impl Buckets {
             values: key.values.into(),
             history: History::default(),
             units: VecDeque::new(),
+            served: NIL,
             is_open: false,
             armed: None,
         };
@@ -287,6 +290,15 @@ impl Buckets {
 }
 
 impl Bucket {
+    /// Puts the queues that wait in the order of their turns. The first, if there are several.
+    pub(crate) fn take_turns(&mut self) -> Option<QueueIndex> {
+        let served = self.served;
+        let units = self.units.make_contiguous();
+        units.sort_by_key(|(index, _)| (*index <= served, *index));
+        let (first, last) = (units.first()?.0, units.last()?.0);
+        (first != last).then_some(first)
+    }
+
     pub(crate) fn key(&self) -> BucketKey<'_> {
         BucketKey {
             throttle: self.throttle,

@@ -106,6 +106,12 @@ fn check_key(key: &[KeyPart], limits: &Limits) -> Result<(), String> {
                 );
             }
         };
+        let (len, max) = (part.name.len(), Limits::PART_NAME_BYTES_MAX);
+        if len > max {
+            return Err(format!(
+                "a name in its key has {len} bytes: {max} are allowed"
+            ));
+        }
         if is_named == part.name.is_empty() {
             return Err(
                 "in its key headers and attributes have names, and the fairness key has none"

@@ -4,6 +4,9 @@ use super::history::EXACT_MAX;
 use super::{MissingThrottleKey, ThrottleLimit, ThrottleSpec};
 use crate::Millis;
 
+/// Limits that nobody declares any more and whose history is kept: each costs every bucket.
+const WITHDRAWN_MAX: usize = 64;
+
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules {
@@ -133,9 +136,21 @@ impl Rules {
         self.work_out(now);
     }
 
+    /// Of too many, those go that would go first anyway.
+    fn forget_withdrawn(&mut self) {
+        let withdrawn = self.declared.iter().filter(|it| it.declarations == 0);
+        let mut ends: Vec<_> = withdrawn.map(|it| (it.until, it.limit)).collect();
+        ends.sort_unstable();
+        if let Some(last_gone) = ends.into_iter().nth_back(WITHDRAWN_MAX) {
+            let stays = |it: &Declared| it.declarations > 0 || (it.until, it.limit) > last_gone;
+            self.declared.retain(stays);
+        }
+    }
+
     fn work_out(&mut self, now: Millis) {
         self.declared
             .retain(|it| it.declarations > 0 || it.until > now);
+        self.forget_withdrawn();
         let apply = self.declared.iter().filter(|it| it.declarations > 0);
         self.limits = apply.map(|it| it.limit).collect();
         let kept = self.declared.iter().map(|it| it.limit);

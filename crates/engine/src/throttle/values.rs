@@ -1,10 +1,22 @@
 //! The values of a throttle's key, as one string of bytes: each with its length before it.
 
+use sha2::{Digest, Sha256};
+
 use crate::record::put_short;
+
+/// Longest value that a bucket keeps as it is: producers choose values, and buckets outlive them.
+const VALUE_BYTES_MAX: usize = 255;
+/// Of a longer one it keeps this much, before `#` and the hash of all of it.
+const SHOWN_BYTES: usize = 32;
 
 /// Appends one value.
 pub(crate) fn push(out: &mut Vec<u8>, value: &[u8]) {
-    put_short(out, value);
+    if value.len() <= VALUE_BYTES_MAX {
+        return put_short(out, value);
+    }
+    let shown = String::from_utf8_lossy(value.get(..SHOWN_BYTES).unwrap_or_default());
+    let short = format!("{shown}#{:x}", Sha256::digest(value));
+    put_short(out, short.as_bytes());
 }
 
 /// The values in the order in which they were appended.
@@ -22,4 +34,24 @@ pub(crate) fn texts(values: &[u8]) -> Vec<String> {
     iter(values)
         .map(|value| String::from_utf8_lossy(value).into_owned())
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn kept(value: &str) -> String {
+        let mut out = Vec::new();
+        push(&mut out, value.as_bytes());
+        texts(&out).concat()
+    }
+
+    #[test]
+    fn long_values_stay_apart_and_are_found_by_what_is_shown_of_them() {
+        let long = "\u{20ac}".repeat(30_000);
+        let [a, b] = ["a", "b"].map(|end| kept(&format!("{long}{end}")));
+        assert_ne!(a, b);
+        assert!(a.len() <= VALUE_BYTES_MAX, "{a}");
+        assert_eq!(kept(&a), a);
+    }
 }

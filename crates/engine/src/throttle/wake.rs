@@ -8,6 +8,8 @@ use crate::{DeliveryBatch, Millis};
 
 /// Messages that one pass puts back into their lanes at most.
 const WAKE_MESSAGES: u64 = 4096;
+/// What the turn of a queue counts of them.
+const TURN_COST: u64 = WAKE_MESSAGES / 16;
 /// Buckets that one pass looks at at most.
 const WAKE_BUCKETS: usize = 1024;
 
@@ -107,7 +109,13 @@ impl Engine {
             let Some(bucket) = self.throttles.buckets.pop_open() else {
                 break;
             };
+            let first = self.throttles.buckets.at_mut(bucket).take_turns();
             self.open(cx.now, bucket, &mut left);
+            // At once: a busy queue stands in line already, and would always be there before it.
+            if let Some(index) = first.filter(|it| self.queues.get(*it).is_some()) {
+                self.catch_up(cx, index);
+                left = left.saturating_sub(TURN_COST);
+            }
         }
         self.note_released(cx);
     }

@@ -62,9 +62,10 @@ impl Binding {
         }
     }
 
-    /// Rough bytes of memory: it is kept in order, and once more to be found.
+    /// Rough bytes of memory: it is kept in order, and once more to be found, maybe word by word.
     pub(super) fn memory_bytes(&self) -> usize {
-        256 + 2 * (self.key.len() + self.args.len())
+        let words = self.key.split('.').count();
+        96 + 160 * words + 2 * (self.key.len() + self.args.len())
     }
 }
 

@@ -52,9 +52,11 @@ impl Rule {
         })
     }
 
+    /// `headers` are in the order of their names.
     pub(super) fn matches(&self, headers: &[(&[u8], Value<'_>)]) -> bool {
         let is_there = |(name, wanted): (&[u8], Value<'_>)| {
-            let found = headers.iter().find(|(header, _)| *header == name);
+            let first = headers.partition_point(|(header, _)| *header < name);
+            let found = headers.get(first).filter(|(header, _)| *header == name);
             found.is_some_and(|(_, value)| wanted == Value::Void || args::is_same(&wanted, value))
         };
         match self.mode {
@@ -113,14 +115,14 @@ impl<'a> MessageHeaders<'a> {
         }
     }
 
-    /// Names and values, in AMQP's form.
+    /// Names and values, in AMQP's form, by name.
     pub(super) fn entries(&self) -> Vec<(&[u8], Value<'_>)> {
         let table = self.table.get_or_init(|| table_of(self.content));
         let entries = Table::new(table).unwrap_or_default();
         let entries = entries.iter().map_while(Result::ok);
+        let mut entries: Vec<_> = entries.map(|it| (it.key.as_bytes(), it.value)).collect();
+        entries.sort_by_key(|(name, _)| *name);
         entries
-            .map(|entry| (entry.key.as_bytes(), entry.value))
-            .collect()
     }
 }
 

@@ -36,7 +36,7 @@ impl Engine {
             return Ok(());
         }
         let durable = durable && self.outlives_restart(target);
-        self.check_binding(spec, durable)?;
+        self.check_binding(spec)?;
         if durable {
             encode_binding(&mut self.record, cx.now, (id, &binding));
             self.append_topology(cx);
@@ -46,15 +46,18 @@ impl Engine {
     }
 
     /// Whether a new binding may be there.
-    fn check_binding(&self, spec: &BindingSpec, durable: bool) -> Result<(), TopologyError> {
+    fn check_binding(&self, spec: &BindingSpec) -> Result<(), TopologyError> {
         let refused = |code, text| Err(TopologyError::new(code, text));
         let len = spec.key.len();
         if len > NAME_BYTES_MAX {
             let text = format!("a binding key has at most {NAME_BYTES_MAX} bytes, not {len}");
             return refused(TopologyCode::PreconditionFailed, text);
         }
-        if self.storage_full && durable {
-            return refused(TopologyCode::Storage, "the disk is full".to_owned());
+        if self.storage_full {
+            return refused(
+                TopologyCode::Storage,
+                "storage or memory is full".to_owned(),
+            );
         }
         let max = self.config.limits.bindings_max;
         if self.topology.bindings >= max as usize {

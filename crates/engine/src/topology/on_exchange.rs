@@ -77,8 +77,11 @@ impl Engine {
             let text = "the virtual host is gone".to_owned();
             return refused(TopologyCode::NotFound, text);
         }
-        if self.storage_full && spec.durable {
-            return refused(TopologyCode::Storage, "the disk is full".to_owned());
+        if self.storage_full {
+            return refused(
+                TopologyCode::Storage,
+                "storage or memory is full".to_owned(),
+            );
         }
         let max = self.config.limits.exchanges_max;
         if self.topology.ids.len() >= max as usize {

@@ -6,7 +6,7 @@ use super::topic::TopicScratch;
 use crate::engine::Engine;
 use crate::queues::{QueueIndex, Queues};
 use crate::watch::{Seen, WatchId};
-use crate::{Content, PublishBatch, PublishError, PublishItem, VhostId};
+use crate::{Content, PublishBatch, PublishError, PublishItem, PublishTarget, VhostId};
 
 use super::Topology;
 
@@ -139,6 +139,30 @@ impl Topology {
 }
 
 impl Engine {
+    /// How many items of a batch may be taken at a time for about `copies_max` copies in queues;
+    /// at least one. Routes the batch only where there are bindings enough to exceed that.
+    #[must_use]
+    pub fn items_within(&mut self, batch: &PublishBatch, copies_max: usize) -> usize {
+        let items = batch.items.len();
+        let widest_max = self.topology.bindings.min(self.queues.len());
+        if items <= 1 || items.saturating_mul(widest_max) <= copies_max {
+            return items.max(1);
+        }
+        let (mut route, mut widest) = (LastRoute::default(), 1);
+        for item in batch
+            .items
+            .iter()
+            .filter(|it| it.target == PublishTarget::Route)
+        {
+            self.find_route(batch, item, &mut route);
+            widest = widest.max(route.queues.len());
+            if widest * 2 > widest_max {
+                break;
+            }
+        }
+        (copies_max / widest).max(1)
+    }
+
     /// Where an item with [`crate::PublishTarget::Route`] goes.
     pub(crate) fn find_route(
         &mut self,

@@ -1,6 +1,6 @@
 //! A queue's time for all its messages, and how often one may come back.
 
-use tanda_engine::{Held, Request, Settlement};
+use tanda_engine::{Held, LeaseMode, Request, Settlement, Span};
 use tanda_wire::amqp::Value;
 
 use crate::world::{Msg, REQUEUE, World, dead_to};
@@ -184,5 +184,54 @@ fn a_batch_says_whether_its_queue_counts_returns() {
         w.consume("q");
         w.send(&Msg::to("q", "m"));
         assert_eq!(w.newest("m").counts_returns, counts, "{args:?}");
+    }
+}
+
+#[test]
+fn the_delivery_limit_holds_for_timed_leases_that_fail_or_end() {
+    let mut w = World::new();
+    let mut args = dead_to("dead");
+    args.push(("x-delivery-limit", Value::I32(1)));
+    w.queue("q", &args);
+    w.queue("dead", &[]);
+    w.consume_with("q", LeaseMode::Timed);
+    w.send(&Msg::to("q", "fails"));
+    w.send(&Msg::to("q", "forgotten"));
+    let fail = Settlement::Fail {
+        error: Span::default(),
+        retry_after_ms: None,
+    };
+    w.settle("fails", fail);
+    w.settle("fails", fail);
+    w.advance(600_000);
+    assert_eq!(w.newest("forgotten").deliveries, 2);
+    w.consume("dead");
+    for name in ["fails", "forgotten"] {
+        assert_eq!(w.newest(name).deaths(), ["q delivery_limit*1 /q"]);
+    }
+}
+
+#[test]
+fn only_bodies_count_against_the_bytes_of_a_queue_after_a_restart_too() {
+    let mut w = World::new();
+    let queues = ["first", "second"];
+    for queue in queues {
+        w.queue(queue, &[("x-max-length-bytes", Value::I32(6))]);
+    }
+    let both = Msg {
+        cc: &["second"],
+        ..Msg::to("first", "ab")
+    };
+    for has_snapshot in [false, true] {
+        for _ in 0..3 {
+            w.send(&both);
+        }
+        if has_snapshot {
+            w.h.take_snapshot();
+        }
+        w.h.restart(0);
+        assert_eq!(w.depths(queues), [3, 3]);
+        w.send(&both);
+        assert_eq!(w.depths(queues), [3, 3], "the old ones still count");
     }
 }

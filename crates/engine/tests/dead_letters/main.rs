@@ -16,4 +16,5 @@ mod hops;
 mod limits;
 mod random;
 mod sizes;
+mod turns;
 mod world;

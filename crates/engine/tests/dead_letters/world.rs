@@ -264,6 +264,10 @@ impl World {
     }
 
     pub(crate) fn consume(&mut self, queue: &str) -> SubId {
+        self.consume_with(queue, LeaseMode::Connection)
+    }
+
+    pub(crate) fn consume_with(&mut self, queue: &str, lease: LeaseMode) -> SubId {
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
         let limits = ConnLimits {
@@ -274,7 +278,7 @@ impl World {
         self.take(out);
         let spec = SubscribeSpec {
             queue: queue.to_owned(),
-            lease: LeaseMode::Connection,
+            lease,
             ..SubscribeSpec::default()
         };
         let sub = SubId { conn, token: 1 };

@@ -142,6 +142,14 @@ fn on_enqueue(
     {
         attributes.push(("config".to_owned(), value.clone()));
     }
+    if script == "builds on claims" {
+        let (key, weight) = call.claims();
+        return Ok(Classification {
+            fairness_key: Some(format!("t:{key}")),
+            weight: Some(2 * weight),
+            attributes,
+        });
+    }
     Ok(Classification {
         fairness_key: header("tenant"),
         weight: header("w").map(|weight| weight.parse().unwrap()),

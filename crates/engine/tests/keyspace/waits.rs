@@ -128,6 +128,21 @@ fn items_for_clients_that_are_gone_return_to_their_places() {
 }
 
 #[test]
+fn an_item_follows_its_list_to_another_name_and_another_end() {
+    let mut w = World::new();
+    w.did("old", push(&["a", "b", "c"], ListSide::Back));
+    w.did("old", KeyWrite::Expire { ttl_ms: 500 });
+    w.ask(2, pop("old", ListSide::Front, 0));
+    w.did("old", KeyWrite::Rename { to: "l".into() });
+    w.did("l", KeyWrite::Persist);
+    let answer = w.taken().pop().unwrap();
+    w.go(500);
+    w.undelivered(answer);
+    assert_eq!(items(&mut w), "abc");
+    assert_eq!(w.read("old", KeyRead::Exists), bool(false));
+}
+
+#[test]
 fn a_list_that_vanished_comes_back_with_its_end() {
     let mut w = World::new();
     w.did("l", push(&["a", "b"], ListSide::Back));

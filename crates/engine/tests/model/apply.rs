@@ -282,6 +282,7 @@ impl World {
             credit,
             is_connection,
             in_line: false,
+            served: 0,
         });
         let is_welcome = matches!(
             events.as_slice(),

@@ -99,6 +99,8 @@ pub(crate) struct Sub {
     pub(crate) credit: Option<u32>,
     pub(crate) is_connection: bool,
     pub(crate) in_line: bool,
+    /// Greater for who was served later; 0 = never.
+    pub(crate) served: u64,
 }
 
 #[derive(Clone, Debug)]

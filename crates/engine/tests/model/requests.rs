@@ -355,13 +355,10 @@ impl Model {
     }
 
     pub(crate) fn refresh_all(&mut self, conn: ConnId) {
-        let of: Vec<_> = self
-            .subs
-            .iter()
-            .filter(|s| s.id.conn == conn)
-            .map(|s| s.number)
-            .collect();
-        for number in of {
+        let of = self.subs.iter().filter(|s| s.id.conn == conn);
+        let mut of: Vec<_> = of.map(|s| (s.served, s.number)).collect();
+        of.sort_unstable();
+        for (_, number) in of {
             self.refresh(number);
         }
     }

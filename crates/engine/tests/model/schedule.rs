@@ -135,7 +135,9 @@ impl Model {
 
     /// A delivery costs credit and room; whether there is room for another.
     pub(crate) fn charge(&mut self, sub: &Sub, item: &Seen) -> bool {
+        let last = self.subs.iter().map(|it| it.served).max().unwrap();
         let it = self.sub(sub.number).unwrap();
+        it.served = last + 1;
         it.credit = it.credit.map(|left| left - 1);
         self.conn(sub.id.conn).outbound += item.bytes + ITEM_BYTES;
         self.conn(sub.id.conn).has_room()

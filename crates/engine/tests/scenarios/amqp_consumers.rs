@@ -331,7 +331,7 @@ fn a_pool_limits_consumers_of_a_connection_together() {
     change(&mut b, PoolChange::Add(1));
     assert_eq!(b.told_consumers(), NOTHING);
     change(&mut b, PoolChange::Add(1));
-    assert_eq!(b.told_consumers(), ["v: e"]);
+    assert_eq!(b.told_consumers(), ["w: e"]);
     b.send(&[job("f")]);
     assert_eq!(b.told_consumers(), NOTHING);
     change(&mut b, PoolChange::Unlimited);

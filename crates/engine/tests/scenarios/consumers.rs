@@ -183,7 +183,7 @@ fn subscriptions_of_one_connection_share_its_room() {
         bytes: 2 * each,
     });
     b.run();
-    assert_eq!(b.got(), ["one: d", "two: x"]);
+    assert_eq!(b.got(), ["two: x", "one: d"]);
 }
 
 #[test]

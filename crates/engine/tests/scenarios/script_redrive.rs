@@ -221,3 +221,23 @@ fn a_redriven_message_that_is_parked_stops_an_ordered_queue() {
     let counts = s.figures("jobs");
     assert_eq!(counts[2..], [1, 1], "{counts:?}");
 }
+
+#[test]
+fn a_script_that_runs_again_sees_the_producers_claims() {
+    for (script, again) in [
+        ("builds on claims", ["jobs: a(t:acme*2)", "jobs: b(t:*2)"]),
+        ("says nothing", ["jobs: a(acme*1)", "jobs: b(*1)"]),
+    ] {
+        let mut s = Scripted::with(spec(ScriptFailure::Reject));
+        s.set_script(Some("builds on claims"));
+        s.publish(&[msg("a").key("acme"), msg("b")]);
+        for id in s.take("jobs") {
+            s.nack(id, None);
+        }
+        s.h.restart(0);
+        s.set_script(Some(script));
+        assert_eq!(redrive(&mut s, 0, Reclassify::All), [2, 0, 0]);
+        s.h.restart(0);
+        assert_eq!(s.consume("jobs"), again);
+    }
+}

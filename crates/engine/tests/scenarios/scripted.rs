@@ -241,7 +241,8 @@ impl Scripted {
                         n => format!("#{n}"),
                     };
                     assert_eq!(item.has_attributes, content.attributes().count() > 0);
-                    let has = if item.has_attributes { "@" } else { "" };
+                    let is_given = content.attributes().any(|(name, _)| name.is_ascii());
+                    let has = if is_given { "@" } else { "" };
                     let weight = item.weight;
                     format!("{}: {name}{has}({key}*{weight}){attempt}", batch.queue)
                 });

@@ -1,12 +1,12 @@
 //! Throttles: at most N deliveries in any window of W, as one queue and several see it.
 
 use tanda_engine::{
-    KeyKind, KeyPart, LeaseMode, MissingThrottleKey, Ordering, QueueSpec, Request, Settlement,
-    SubId, SubscribeError, SubscribeSpec, ThrottleLimit, ThrottleSpec,
+    EngineConfig, KeyKind, KeyPart, LeaseMode, MissingThrottleKey, Ordering, QueueSpec, Request,
+    Settlement, SubId, SubscribeError, SubscribeSpec, ThrottleLimit, ThrottleSpec,
 };
 
 use crate::broker::{Broker, fail, job, jobs, queue};
-use crate::harness::Msg;
+use crate::harness::{Harness, Msg};
 
 /// `name`: at most `max` deliveries in any `window_ms`.
 pub(crate) fn per(name: &str, max: u64, window_ms: u64) -> ThrottleSpec {
@@ -180,6 +180,46 @@ fn one_name_is_one_set_of_buckets_on_all_queues() {
     }
     order.sort_unstable();
     assert_eq!(order, ["c", "x", "y0", "y2"]);
+}
+
+#[test]
+fn queues_with_backlogs_take_turns_at_a_bucket() {
+    let names = ["jobs", "mails", "posts"];
+    let plain = || per("api", 2, 1_000);
+    for throttle in [plain(), by_key(plain()), by_header(plain(), "to")] {
+        let mut b = Broker::with(queue("other"));
+        for name in names {
+            b.h.create(patient(name));
+            b.throttled(name, name, None, std::slice::from_ref(&throttle));
+            for n in 0..20 {
+                let msg = Msg::to(name).key("k").header("to", "x");
+                b.send(&[msg.payload(&format!("{name}{n}"))]);
+            }
+        }
+        let mut order = b.order();
+        for _ in 1..9 {
+            b.advance(1_000);
+            order.extend(b.order());
+        }
+        let shares = names.map(|name| order.iter().filter(|it| it.starts_with(name)).count());
+        assert_eq!(shares, [6; 3], "{throttle:?}");
+    }
+}
+
+#[test]
+fn a_throttle_with_all_the_buckets_does_not_stop_another() {
+    let mut config = EngineConfig::default();
+    config.limits.throttle_buckets_max = 1_024;
+    let mut b = Broker::over(Harness::with_config(config));
+    for name in ["jobs", "mails"] {
+        b.h.create(patient(name));
+        b.throttled(name, name, None, &[by_key(per(name, 1, 60_000))]);
+    }
+    let keys = (0..1_100).map(|n| n.to_string());
+    b.send(&keys.map(|key| job(&key).key(&key)).collect::<Vec<_>>());
+    assert_eq!(b.order().len(), 1_024);
+    b.send(&[Msg::to("mails").payload("x")]);
+    assert_eq!(b.order(), ["x"]);
 }
 
 #[test]

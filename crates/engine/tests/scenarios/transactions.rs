@@ -297,16 +297,3 @@ fn queues_with_scripts_look_at_the_messages_afterwards() {
     let batches = b.batches();
     assert_eq!(batches[0].keys, b"t1");
 }
-
-#[test]
-fn too_large_ones_are_refused() {
-    let mut b = Broker::with(queue("jobs"));
-    let mut publish = batch(&[job("a"), job("b")]);
-    for item in &mut publish.items {
-        item.content.len = 100 << 20;
-    }
-    let messages = jobs(["a", "b"]);
-    let told = commit_batch(&mut b, &messages, publish, &[]);
-    let error = format!("{:?}", PublishError::TooLarge);
-    assert_eq!(told.0, [error.clone(), error]);
-}

@@ -61,7 +61,7 @@ fn names_and_keys_are_as_long_as_amqp_has_them() {
 }
 
 #[test]
-fn a_full_disk_refuses_what_would_be_written() {
+fn full_storage_refuses_what_would_take_room() {
     let mut w = World::new();
     w.exchange("x", "direct");
     w.bind("x", "q1", "k");
@@ -76,10 +76,10 @@ fn a_full_disk_refuses_what_would_be_written() {
         durable: false,
         ..durable("y", "direct")
     };
-    assert_eq!(w.declare(transient), Ok(()));
-    assert_eq!(w.try_bind("y", "q2", "k", &[]), Ok(()));
+    // It may be memory that is full.
+    assert_eq!(code(w.declare(transient)), TopologyCode::Storage);
     // Room is made also now.
     assert_eq!(w.unbind("x", "q1", "k", &[]), Ok(()));
     assert_eq!(w.delete("x", false), Ok(()));
-    assert_eq!(w.exchanges(), ["y"]);
+    assert!(w.exchanges().is_empty());
 }

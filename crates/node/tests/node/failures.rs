@@ -119,6 +119,29 @@ fn acks_of_a_full_disk_make_room_again() {
 }
 
 #[test]
+fn a_full_disk_is_drained_by_one_ack_after_the_other() {
+    let mut reserved = config();
+    let served = tanda_wal::Config::new(1, 0);
+    reserved.log.reserve_segments = served.reserve_segments;
+    reserved.log.keep_free_bytes = reserved.log.segment_bytes;
+    reserved.snapshot_bytes = 1 << 40;
+    let mut world = World::reopened(MemDisk::new(1), START, reserved);
+    world.create(named("jobs"));
+    // Their acks take a block each, many times the reserve, and free no segment before the last.
+    let token = world.publish("jobs", &vec![vec![1]; 300]);
+    world.settle_down();
+    let ids = stored(&world.published(token).unwrap());
+    fill_up(&mut world);
+    world.subscribe(sub(CONSUMER, 9), "jobs", None);
+    world.settle_down();
+    for (count, id) in ids.into_iter().enumerate() {
+        let token = world.settle("jobs", &[id], Settlement::Ack);
+        world.settle_down();
+        assert!(world.settled(token).is_some(), "no answer to ack {count}");
+    }
+}
+
+#[test]
 fn an_unreadable_content_is_tried_again_later_and_does_not_count() {
     let mut world = World::new();
     world.create(QueueSpec {

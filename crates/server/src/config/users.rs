@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 use tanda_engine::{NewVhostPermissions, PasswordHash, VhostPermissions};
 use toml::{Table, Value};
 
-use crate::users::{Pattern, password};
+use crate::users::{Pattern, PatternOf, password};
 
 /// A user of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -134,7 +134,8 @@ fn permissions(user: &str, item: Value) -> Result<NewVhostPermissions, String> {
     let mut pattern = |key: &str| -> Result<Arc<str>, String> {
         let text = text(&mut table, key).map_err(of)?;
         let text = text.ok_or_else(|| of(format!("{key} is missing; \"\" allows nothing")))?;
-        Pattern::compile(&text).map_err(|problem| of(format!("{key}: {problem}")))?;
+        Pattern::check(&text, PatternOf::Names)
+            .map_err(|problem| of(format!("{key}: {problem}")))?;
         Ok(text.into())
     };
     let permissions = VhostPermissions {

@@ -7,7 +7,7 @@ use tanda_engine::{
 };
 
 use super::{Definitions, Mistakes, ReadUser, arguments};
-use crate::users::{Pattern, password};
+use crate::users::{Pattern, PatternOf, password};
 
 /// Mistakes that are told of one document.
 const MISTAKES_MAX: usize = 20;
@@ -186,9 +186,9 @@ fn user(object: &Object) -> Result<ReadUser, String> {
     Ok(ReadUser { new, password })
 }
 
-fn pattern(object: &Object, key: &str) -> Result<std::sync::Arc<str>, String> {
+fn pattern(object: &Object, key: &str, of: PatternOf) -> Result<std::sync::Arc<str>, String> {
     let text = text_of(object, key)?;
-    Pattern::compile(&text).map_err(|problem| format!("{key}: {problem}"))?;
+    Pattern::check(&text, of).map_err(|problem| format!("{key}: {problem}"))?;
     Ok(text.into())
 }
 
@@ -197,9 +197,9 @@ fn permissions(object: &Object) -> Result<NewVhostPermissions, String> {
         user: text_of(object, "user")?,
         vhost: text_of(object, "vhost")?,
         permissions: VhostPermissions {
-            configure: pattern(object, "configure")?,
-            write: pattern(object, "write")?,
-            read: pattern(object, "read")?,
+            configure: pattern(object, "configure", PatternOf::Names)?,
+            write: pattern(object, "write", PatternOf::Names)?,
+            read: pattern(object, "read", PatternOf::Names)?,
         },
     })
 }
@@ -210,8 +210,8 @@ fn topics(object: &Object) -> Result<NewTopicPermissions, String> {
         vhost: text_of(object, "vhost")?,
         exchange: text_of(object, "exchange")?,
         permissions: TopicPermissions {
-            write: pattern(object, "write")?,
-            read: pattern(object, "read")?,
+            write: pattern(object, "write", PatternOf::Topics)?,
+            read: pattern(object, "read", PatternOf::Topics)?,
         },
     })
 }

@@ -25,7 +25,7 @@ use super::{
     problem::Problem,
     users::{ask, find, no_user, no_vhost, users},
 };
-use crate::users::Pattern;
+use crate::users::{Pattern, PatternOf};
 
 type Answer = Result<Json<Value>, Problem>;
 type Done = Result<Response, Problem>;
@@ -130,9 +130,9 @@ async fn set_permission(
     let body = object(&body)?;
     let new = NewVhostPermissions {
         permissions: VhostPermissions {
-            configure: pattern(&body, "configure")?,
-            write: pattern(&body, "write")?,
-            read: pattern(&body, "read")?,
+            configure: pattern(&body, "configure", PatternOf::Names)?,
+            write: pattern(&body, "write", PatternOf::Names)?,
+            read: pattern(&body, "read", PatternOf::Names)?,
         },
         user,
         vhost,
@@ -143,9 +143,9 @@ async fn set_permission(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-fn pattern(body: &Map<String, Value>, key: &str) -> Result<Arc<str>, Problem> {
+fn pattern(body: &Map<String, Value>, key: &str, of: PatternOf) -> Result<Arc<str>, Problem> {
     let text = text(body, key)?;
-    Pattern::compile(text).map_err(|problem| bad(format!("{key}: {problem}")))?;
+    Pattern::check(text, of).map_err(|problem| bad(format!("{key}: {problem}")))?;
     Ok(text.into())
 }
 
@@ -198,8 +198,8 @@ async fn set_topic(
     let new = NewTopicPermissions {
         exchange: text(&body, "exchange")?.to_owned(),
         permissions: TopicPermissions {
-            write: pattern(&body, "write")?,
-            read: pattern(&body, "read")?,
+            write: pattern(&body, "write", PatternOf::Topics)?,
+            read: pattern(&body, "read", PatternOf::Topics)?,
         },
         user,
         vhost,

@@ -203,12 +203,12 @@ fn enqueue_call<'a>(
     let payload = Content::new(Form::Fila, content)
         .payload()
         .unwrap_or_default();
-    let key = call.fairness_key.as_bytes();
+    let (key, weight) = call.claims();
     tanda_script::EnqueueCall {
         content,
         payload_bytes: payload.len() as u64,
-        fairness_key: (!key.is_empty()).then_some(key),
-        weight: call.weight,
+        fairness_key: (!key.is_empty()).then_some(key.as_bytes()),
+        weight,
     }
 }
 

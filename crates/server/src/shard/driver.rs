@@ -20,7 +20,7 @@ use super::{
     BackupReply, Question, ShardInbox, ShardTaken, Snapshot,
     inbox::{Wait, Want},
     outboxes::Outboxes,
-    pieces::Pieces,
+    pieces::{PIECE_COPIES, Pieces},
     sync::{Finished, Worker},
 };
 use crate::{alarms::Alarms, clock::Clock, script::ScriptHost, users::Principals};
@@ -29,6 +29,9 @@ use crate::{alarms::Alarms, clock::Clock, script::ScriptHost, users::Principals}
 const SLICE_REQUESTS: usize = 1024;
 /// Bytes of requests handled in one round, after which it ends.
 const SLICE_BYTES: usize = 4 << 20;
+/// And its time, for small requests that make much work; looked at after each so many.
+const SLICE_TIME: Duration = Duration::from_millis(5);
+const CLOCK_EVERY: usize = 8;
 
 /// Most bytes that the shard's thread writes itself.
 const FLUSH_HERE_BYTES_MAX: usize = 64 << 10;
@@ -210,7 +213,7 @@ impl<D: Disk> Driver<D> {
 
     /// Returns how many requests it handled.
     fn handle_slice(&mut self, now: Millis) -> usize {
-        let mut bytes = 0;
+        let (began, mut bytes) = (Instant::now(), 0);
         if let Some(piece) = self.pieces.next(&mut self.taken.requests) {
             self.node.handle(now, piece);
         }
@@ -218,7 +221,8 @@ impl<D: Disk> Driver<D> {
             let Some(request) = self.taken.requests.pop_front() else {
                 return handled;
             };
-            let Some(request) = self.pieces.pass(request) else {
+            let items_within = |batch: &_| self.node.items_within(batch, PIECE_COPIES);
+            let Some(request) = self.pieces.pass(request, items_within) else {
                 continue;
             };
             bytes += request.weight_bytes();
@@ -231,7 +235,8 @@ impl<D: Disk> Driver<D> {
                     self.node.handle(now, request);
                 }
             }
-            if bytes >= SLICE_BYTES {
+            let is_late = (handled + 1) % CLOCK_EVERY == 0 && began.elapsed() >= SLICE_TIME;
+            if bytes >= SLICE_BYTES || is_late {
                 return handled + 1;
             }
         }

@@ -1,9 +1,9 @@
 //! Large batches, handled piece by piece so that they do not stall everybody else.
 //!
-//! A batch of more than [`PIECE_ITEMS`] items goes to the node in pieces, one each round, with all
-//! that others want in between. Later requests of its connection wait behind it, so their order
-//! stays. The node answers pieces under a connection of our own; when all are answered, one answer
-//! goes to where the batch came from.
+//! A batch of more than [`PIECE_ITEMS`] items, or of more than [`PIECE_COPIES`] copies in queues,
+//! goes to the node in pieces, one each round, with all that others want in between. Later requests
+//! of its connection wait behind it, so their order stays. The node answers pieces under a
+//! connection of our own; when all are answered, one answer goes to where the batch came from.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -14,6 +14,8 @@ use tanda_engine::{
 
 /// Items of a piece: a few milliseconds of work.
 pub(super) const PIECE_ITEMS: usize = 4096;
+/// Messages of a piece times the queues that they go to.
+pub(super) const PIECE_COPIES: usize = 4 * PIECE_ITEMS;
 
 /// Who asks for pieces. Real connections have other numbers.
 const PIECES: ConnId = ConnId(0);
@@ -37,6 +39,7 @@ struct Batch {
     owed: u64,
     /// What is left of it.
     rest: Rest,
+    piece_items: usize,
     pieces_out: usize,
     /// Later requests of the same connection.
     behind: VecDeque<Request>,
@@ -81,17 +84,29 @@ impl Pieces {
 
     /// Returns the request if it is to be handled now and as it is. A large batch, and what comes
     /// behind it from the same connection, is kept for [`Pieces::next`].
-    pub(super) fn pass(&mut self, request: Request) -> Option<Request> {
-        if self.batches.is_empty() && !is_large(&request) {
-            return Some(request);
-        }
+    /// `items_within` says how many messages of a batch make [`PIECE_COPIES`].
+    pub(super) fn pass(
+        &mut self,
+        request: Request,
+        items_within: impl FnOnce(&PublishBatch) -> usize,
+    ) -> Option<Request> {
         let conn = request.conn();
         let mut batches = self.batches.iter_mut();
         if let Some(batch) = batches.find(|batch| Some(batch.conn) == conn) {
             batch.behind.push_back(request);
             return None;
         }
-        self.begin(request)
+        let (items, piece_items) = if let Request::Publish { batch, .. } = &request {
+            (batch.items.len(), items_within(batch).min(PIECE_ITEMS))
+        } else if let Request::Settle { batch, .. } = &request {
+            (batch.items.len(), PIECE_ITEMS)
+        } else {
+            return Some(request);
+        };
+        if items <= piece_items {
+            return Some(request);
+        }
+        self.begin(request, piece_items)
     }
 
     /// The next piece of the batch whose turn it is. When it was the last one, what waited behind
@@ -106,7 +121,7 @@ impl Pieces {
             conn: PIECES,
             token,
         };
-        let piece = batch.rest.piece(reply);
+        let piece = batch.rest.piece(reply, batch.piece_items);
         if batch.rest.is_empty() {
             while let Some(request) = batch.behind.pop_back() {
                 requests.push_front(request);
@@ -132,10 +147,7 @@ impl Pieces {
         }
     }
 
-    fn begin(&mut self, request: Request) -> Option<Request> {
-        if !is_large(&request) {
-            return Some(request);
-        }
+    fn begin(&mut self, request: Request, piece_items: usize) -> Option<Request> {
         let (reply, rest, items) = match request {
             Request::Publish { reply, mut batch } => {
                 let items = std::mem::take(&mut batch.items);
@@ -169,7 +181,7 @@ impl Pieces {
         };
         let owed = self.next_owed;
         self.next_owed += 1;
-        let pieces = items.div_ceil(PIECE_ITEMS);
+        let pieces = items.div_ceil(piece_items);
         let answer = Owed {
             reply,
             parts: std::iter::repeat_with(|| None).take(pieces).collect(),
@@ -180,6 +192,7 @@ impl Pieces {
             conn: reply.conn,
             owed,
             rest,
+            piece_items,
             pieces_out: 0,
             behind: VecDeque::new(),
         });
@@ -217,19 +230,19 @@ impl Pieces {
 
 impl Rest {
     /// Takes the next items, as a request with this reply.
-    fn piece(&mut self, reply: ReplyTo) -> Request {
+    fn piece(&mut self, reply: ReplyTo, count: usize) -> Request {
         match self {
             Self::Publish(batch, items) => Request::Publish {
                 reply,
                 batch: PublishBatch {
-                    items: items.take(PIECE_ITEMS).collect(),
+                    items: items.take(count).collect(),
                     ..batch.clone()
                 },
             },
             Self::Settle(batch, items) => Request::Settle {
                 reply,
                 batch: SettleBatch {
-                    items: items.take(PIECE_ITEMS).collect(),
+                    items: items.take(count).collect(),
                     ..batch.clone()
                 },
             },
@@ -274,32 +287,6 @@ impl Owed {
             Event::Settled { token, results }
         }
     }
-}
-
-fn is_large(request: &Request) -> bool {
-    let items = match request {
-        Request::Publish { batch, .. } => batch.items.len(),
-        Request::Settle { batch, .. } => batch.items.len(),
-        Request::Connect { .. }
-        | Request::Disconnect { .. }
-        | Request::Drained { .. }
-        | Request::Subscribe { .. }
-        | Request::Grant { .. }
-        | Request::Unsubscribe { .. }
-        | Request::Get { .. }
-        | Request::Pool { .. }
-        | Request::Transaction { .. }
-        | Request::Admin { .. }
-        | Request::Keys { .. }
-        | Request::CancelWait { .. }
-        | Request::KeysUndelivered { .. }
-        | Request::GotUndelivered { .. }
-        | Request::Watch { .. }
-        | Request::Unwatch { .. }
-        | Request::WatchDrained { .. }
-        | Request::ScriptDone { .. } => 0,
-    };
-    items > PIECE_ITEMS
 }
 
 #[cfg(test)]
@@ -348,16 +335,34 @@ mod tests {
         (PIECES, Event::Published { token, results })
     }
 
+    /// Each message goes to one queue.
+    const fn narrow(_: &PublishBatch) -> usize {
+        PIECE_COPIES
+    }
+
+    #[test]
+    fn messages_for_many_queues_go_in_smaller_pieces() {
+        let mut pieces = Pieces::default();
+        assert!(pieces.pass(batch(1, 1, 10), |_| 4).is_none());
+        let all = std::iter::from_fn(|| pieces.next(&mut VecDeque::new()));
+        let items: Vec<_> = all.map(|piece| shape(&piece).1).collect();
+        assert_eq!(items, [4, 4, 2]);
+    }
+
     #[test]
     fn small_requests_of_others_pass_and_those_of_its_connection_wait_in_order() {
         let mut pieces = Pieces::default();
         let mut requests = VecDeque::new();
-        assert!(pieces.pass(batch(1, 1, PIECE_ITEMS)).is_some());
-        assert!(pieces.pass(batch(1, 2, 2 * PIECE_ITEMS + 1)).is_none());
-        assert!(pieces.pass(batch(1, 3, 1)).is_none());
-        assert!(pieces.pass(batch(1, 4, PIECE_ITEMS + 1)).is_none());
-        assert!(pieces.pass(batch(2, 5, 1)).is_some());
-        assert!(pieces.pass(batch(3, 6, PIECE_ITEMS + 1)).is_none());
+        assert!(pieces.pass(batch(1, 1, PIECE_ITEMS), narrow).is_some());
+        assert!(
+            pieces
+                .pass(batch(1, 2, 2 * PIECE_ITEMS + 1), narrow)
+                .is_none()
+        );
+        assert!(pieces.pass(batch(1, 3, 1), narrow).is_none());
+        assert!(pieces.pass(batch(1, 4, PIECE_ITEMS + 1), narrow).is_none());
+        assert!(pieces.pass(batch(2, 5, 1), narrow).is_some());
+        assert!(pieces.pass(batch(3, 6, PIECE_ITEMS + 1), narrow).is_none());
         assert_eq!(pieces.requests().count(), 2);
         // In turn with the other large batch.
         let sizes: Vec<usize> = std::iter::from_fn(|| pieces.next(&mut requests))
@@ -372,7 +377,7 @@ mod tests {
     #[test]
     fn one_answer_in_order_though_pieces_are_answered_in_any() {
         let mut pieces = Pieces::default();
-        pieces.pass(batch(1, 7, 2 * PIECE_ITEMS + 1));
+        pieces.pass(batch(1, 7, 2 * PIECE_ITEMS + 1), narrow);
         let mut none = VecDeque::new();
         let tokens: Vec<u32> = std::iter::from_fn(|| pieces.next(&mut none))
             .map(|piece| shape(&piece).0)
@@ -405,7 +410,7 @@ mod tests {
     #[test]
     fn when_the_log_failed_for_a_piece_it_failed_for_the_batch() {
         let mut pieces = Pieces::default();
-        pieces.pass(batch(1, 7, PIECE_ITEMS + 1));
+        pieces.pass(batch(1, 7, PIECE_ITEMS + 1), narrow);
         let mut none = VecDeque::new();
         let first = shape(&pieces.next(&mut none).unwrap()).0;
         let second = shape(&pieces.next(&mut none).unwrap()).0;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use tanda_engine::User;
 use tanda_session::login::{Identity, Permission, TopicAccess};
 
-use super::pattern::{Pattern, escape};
+use super::pattern::{Pattern, filled_in};
 
 /// A user with its permissions; all its connections share it.
 ///
@@ -62,13 +62,6 @@ impl UserIdentity {
     fn topic(&self, vhost: &str, exchange: &str) -> Option<&(Pattern, Pattern)> {
         self.vhosts.get(vhost)?.topics.get(exchange)
     }
-}
-
-/// Routing keys may be restricted by the user's own name and the virtual host's.
-fn filled_in(pattern: &str, user: &str, vhost: &str) -> String {
-    pattern
-        .replace("{username}", &escape(user))
-        .replace("{vhost}", &escape(vhost))
 }
 
 impl Identity for UserIdentity {

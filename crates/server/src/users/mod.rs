@@ -21,7 +21,7 @@ mod seen;
 
 pub(crate) use admitted::{Admitted, Renewal};
 pub(crate) use authenticator::{Authenticator, Rules};
-pub(crate) use pattern::Pattern;
+pub(crate) use pattern::{Pattern, PatternOf};
 pub(crate) use rehash::{REHASHES_MAX, write_hashes};
 pub(crate) use seed::{GUEST, seed};
 

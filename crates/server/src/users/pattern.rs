@@ -7,6 +7,15 @@ use regex::bytes::{Regex, RegexBuilder};
 const COMPILED_BYTES_MAX: usize = 256 << 10;
 const AUTOMATON_BYTES_MAX: usize = 256 << 10;
 
+/// What an expression is applied to.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum PatternOf {
+    /// Names of queues and exchanges.
+    Names,
+    /// Routing keys: it may say `{username}` and `{vhost}`.
+    Topics,
+}
+
 /// A compiled expression.
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern(What);
@@ -23,7 +32,7 @@ impl Pattern {
     ///
     /// # Errors
     /// Where it is wrong, or that it would be too large.
-    pub(crate) fn compile(text: &str) -> Result<Self, String> {
+    fn compile(text: &str) -> Result<Self, String> {
         if text == ".*" {
             return Ok(Self(What::Everything));
         }
@@ -40,6 +49,18 @@ impl Pattern {
                 last_line(&error.to_string())
             )),
         }
+    }
+
+    /// Checks one that is to be set.
+    ///
+    /// # Errors
+    /// Where it is wrong, or that it would be too large.
+    pub(crate) fn check(text: &str, of: PatternOf) -> Result<(), String> {
+        let compiled = match of {
+            PatternOf::Names => Self::compile(text),
+            PatternOf::Topics => Self::compile(&filled_in(text, "username", "vhost")),
+        };
+        compiled.map(drop)
     }
 
     /// Compiles one that was checked when it was set; one that is wrong all the same allows
@@ -67,9 +88,11 @@ fn last_line(text: &str) -> String {
     line.to_owned()
 }
 
-/// The text as an expression that matches it alone.
-pub(super) fn escape(text: &str) -> String {
-    regex::escape(text)
+/// An expression of topic permissions for a user and a virtual host, whose names it may use.
+pub(super) fn filled_in(pattern: &str, user: &str, vhost: &str) -> String {
+    pattern
+        .replace("{username}", &regex::escape(user))
+        .replace("{vhost}", &regex::escape(vhost))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use tanda_engine::Permission;
 
 use super::claims::Claim;
 use super::command::Call;
-use crate::pending::CONSUMER_BIT;
+use crate::pending::{CONSUMER_BIT, LARGE_READS_MAX};
 
 /// Most slots.
 const SLOTS_MAX: usize = 65_000;
@@ -64,6 +64,7 @@ pub(super) struct Active {
     slots: Vec<Slot>,
     free: Vec<u16>,
     by_id: BTreeMap<u64, u32>,
+    large_reads: usize,
 }
 
 impl Active {
@@ -77,6 +78,11 @@ impl Active {
 
     pub(super) fn has_room(&self) -> bool {
         !self.free.is_empty() || self.slots.len() < SLOTS_MAX
+    }
+
+    /// Whether one more may have a very large answer.
+    pub(super) const fn may_read(&self) -> bool {
+        self.large_reads < LARGE_READS_MAX
     }
 
     /// The token of the command of a request id.
@@ -98,6 +104,7 @@ impl Active {
         let slot = self.slots.get_mut(usize::from(index))?;
         let token = (u32::from(slot.uses) << 16 | u32::from(index)) & !CONSUMER_BIT;
         self.by_id.insert(entry.request_id, token);
+        self.large_reads += usize::from(entry.call.is_large_read());
         slot.entry = Some(entry);
         Some(token)
     }
@@ -115,6 +122,7 @@ impl Active {
         slot.uses = slot.uses.wrapping_add(1);
         let (_, index) = split(token);
         self.free.push(index);
+        self.large_reads -= usize::from(entry.call.is_large_read());
         self.by_id.remove(&entry.request_id);
         Some(entry)
     }

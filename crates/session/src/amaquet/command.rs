@@ -1,6 +1,8 @@
 //! COMMAND: what it asks for, and what is kept of it until it is answered.
 
-use tanda_engine::{AdminRequest, Caller, KeyRequest, Permission, QueueCounts, ReplyTo, Request};
+use tanda_engine::{
+    AdminRequest, Caller, GetSpec, KeyRequest, Permission, QueueCounts, ReplyTo, Request,
+};
 use tanda_wire::amaquet::command::{ArgumentLimits, Command, Spec, write_commands};
 use tanda_wire::amaquet::envelope::Failure;
 
@@ -17,6 +19,8 @@ use super::queue_replies::Named;
 pub(super) enum Call {
     /// A command on keys.
     Keys(&'static Spec),
+    /// One that reads a whole collection, or many keys.
+    ManyKeys(&'static Spec),
     /// `server.info`.
     Info,
     /// `queue.create`.
@@ -24,7 +28,7 @@ pub(super) enum Call {
     /// `queue.push`.
     Push(Box<str>),
     /// `queue.pop`.
-    Pop(Box<str>),
+    Pop(Box<GetSpec>),
     /// `queue.peek`.
     Peek(Box<str>),
     /// `queue.ack`, `queue.nack`, `queue.extend`.
@@ -51,6 +55,16 @@ pub(super) enum Call {
     Publish,
     /// `pubsub.channels`.
     Channels,
+}
+
+impl Call {
+    /// It never waits, and its answer may be very large or need whole messages to be read.
+    pub(super) const fn is_large_read(&self) -> bool {
+        matches!(
+            self,
+            Self::ManyKeys(_) | Self::Peek(_) | Self::Stats(_) | Self::Counted(_)
+        )
+    }
 }
 
 /// A command that takes its place: its request id, its place among all commands, and its payload.
@@ -152,7 +166,20 @@ impl Link {
             Command::LockAcquire(it) => wait_of(&it.key.0, Permission::Produce, it.wait_ms.0),
             _ => None,
         };
-        let reply = self.begin(begun, Call::Keys(command.spec()), wait)?;
+        let reads_many = matches!(
+            command,
+            Command::KeyScan(_)
+                | Command::MapAll(_)
+                | Command::ListRange(_)
+                | Command::SetMembers(_)
+                | Command::RankingRange(_)
+        );
+        let call = if reads_many {
+            Call::ManyKeys
+        } else {
+            Call::Keys
+        };
+        let reply = self.begin(begun, call(command.spec()), wait)?;
         self.requests.push(Request::Keys { reply, request });
         Ok(())
     }

@@ -12,6 +12,7 @@ use super::command::Call;
 use super::link::{Link, VHOST_TOKEN};
 use super::outbound::Asked;
 use super::undelivered::{Lot, is_look};
+use crate::convert::Unfit;
 
 impl Link {
     /// Takes an event, now or when the peer has read what it was told before.
@@ -63,7 +64,7 @@ impl Link {
     /// Answers a command.
     fn on_answer(&mut self, token: u32, entry: Entry, event: Event) {
         match (&entry.call, event) {
-            (Call::Keys(spec), Event::Keys { vhost, result, .. }) => {
+            (Call::Keys(spec) | Call::ManyKeys(spec), Event::Keys { vhost, result, .. }) => {
                 self.say_keys(&entry, (token, vhost), spec, *result);
             }
             (Call::Push(queue), Event::Published { results, .. }) => {
@@ -72,8 +73,11 @@ impl Link {
             (Call::Publish, Event::Published { results, .. }) => {
                 self.say_published(&entry, &results);
             }
-            (Call::Pop(queue), Event::Got { result, .. }) => {
-                self.say_popped(&entry, queue, result);
+            (Call::Pop(spec), Event::Got { result, .. }) => {
+                if self.say_popped(&entry, &spec.queue, result) == Err(Unfit) {
+                    let spec = (**spec).clone();
+                    self.pop_again(entry, spec);
+                }
             }
             (Call::Peek(queue), Event::Got { result, .. }) => {
                 self.say_peeked(&entry, queue, result);

@@ -51,7 +51,7 @@ impl Link {
         match written {
             Ok(()) => self.outbound.note_lot(lot),
             Err(error) => {
-                self.give_back(lot);
+                self.give_back_of_gone(lot);
                 self.outbound.failure(asked, &too_large(error));
             }
         }

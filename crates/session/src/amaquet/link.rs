@@ -64,6 +64,7 @@ impl Link {
     /// Whether another frame may be taken.
     pub(super) fn has_room(&self) -> bool {
         self.vhost != Vhost::Asked
+            && self.active.may_read()
             && !self.subs.are_starting()
             && self.outbound.unwritten() <= self.config.limits.reply_bytes_max
             && !self.requests.is_held_up()

@@ -39,7 +39,7 @@
 //! - `queue.stats` tells the age of the oldest message that could be delivered, and `queue.redrive`
 //!   as `left` how many messages the dead-letter queue has then.
 //! - Of messages that do not fit an answer together those that fit come, and the others go back;
-//!   when none fits: PAYLOAD_TOO_LARGE. An event that fits no frame counts as dropped.
+//!   a pop passes over one that fits none. An event that fits no frame counts as dropped.
 //! - An answer may be longer than `max_payload`, up to the hard limit: text has escapes, and bytes
 //!   become base64.
 

@@ -11,6 +11,7 @@ use tanda_engine::{
 use tanda_wire::amaquet::command::{Command, PushedMessage, QueueNack, QueuePop, QueuePush};
 use tanda_wire::amaquet::envelope::Failure;
 
+use super::active::Wait;
 use super::command::{Begun, Call, wait_of};
 use super::fields::refused_within;
 use super::link::Link;
@@ -147,11 +148,21 @@ impl Link {
         let spec = GetSpec {
             vhost: self.vhost()?,
             queue: pop.queue.clone().into_owned(),
-            frame_limit: FrameLimit::None,
+            frame_limit: FrameLimit::Amaquet,
             take,
         };
         let wait = wait_of(&pop.queue, Permission::Consume, pop.wait_ms.0);
-        let reply = self.begin(begun, Call::Pop(text(&pop.queue)), wait)?;
+        self.ask_pop(begun, spec, wait)
+    }
+
+    /// Asks the engine for leases.
+    pub(super) fn ask_pop(
+        &mut self,
+        begun: Begun,
+        spec: GetSpec,
+        wait: Option<Wait>,
+    ) -> Result<(), Failure> {
+        let reply = self.begin(begun, Call::Pop(Box::new(spec.clone())), wait)?;
         self.requests.push(Request::Get { reply, spec });
         Ok(())
     }

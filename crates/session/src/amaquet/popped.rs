@@ -1,41 +1,64 @@
 //! `queue.pop` and `queue.peek`: messages on their way to the peer.
 //!
-//! Messages that do not fit a frame beside the others go back, and those that fit none at all.
+//! Messages that do not fit a frame beside the others go back; those that fit none at all are not
+//! offered to this door again.
 
-use tanda_engine::{DeliveryBatch, DeliveryItem, GetError, Got};
+use tanda_engine::{DeliveryBatch, DeliveryItem, FrameLimit, GetError, GetSpec, Got, SettleItem};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::envelope::{Failure, write_result};
-use tanda_wire::amaquet::frame::{PAYLOAD_BYTES_HARD_MAX, PayloadTooLarge};
+use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
 use tanda_wire::amaquet::json::Writer;
 
 use super::active::Entry;
+use super::command::Begun;
 use super::link::Link;
 use super::outbound::{Asked, too_large};
 use super::queue_replies::no_queue;
 use super::undelivered::{Lot, is_look};
+use crate::convert::Unfit;
 use crate::convert::to_amaquet::{headers, payload};
+use crate::own_settlements::OwnSettlements;
 
 /// Bytes around the messages of an answer, at most.
 const AROUND_BYTES: usize = 64;
 
 impl Link {
     /// Answers `queue.pop`.
-    pub(super) fn say_popped(&mut self, entry: &Entry, queue: &str, got: Result<Got, GetError>) {
+    ///
+    /// # Errors
+    /// Nothing was said, as none of the messages fits an answer.
+    pub(super) fn say_popped(
+        &mut self,
+        entry: &Entry,
+        queue: &str,
+        got: Result<Got, GetError>,
+    ) -> Result<(), Unfit> {
         let asked = Asked::command(entry.request_id);
-        let batch = match got {
-            Ok(got) => got.batch,
-            Err(error) => return self.say_no_queue(asked, queue, error),
-        };
-        let Some(batch) = batch else {
-            if entry.stopped.is_some() {
-                return self.say_stopped(entry);
-            }
-            return self.outbound.result(asked, |out| write_messages(out, &[]));
-        };
+        match got.map(|got| got.batch) {
+            Ok(Some(batch)) => return self.say_leased(asked, &batch),
+            Ok(None) if entry.stopped.is_some() => self.say_stopped(entry),
+            Ok(None) => self.outbound.result(asked, |out| write_messages(out, &[])),
+            Err(error) => self.say_no_queue(asked, queue, error),
+        }
+        Ok(())
+    }
+
+    /// Asks for what is behind messages that fit no answer.
+    pub(super) fn pop_again(&mut self, mut entry: Entry, spec: GetSpec) {
+        if entry.stopped.is_some() {
+            return self.say_stopped(&entry);
+        }
+        let (asked, wait) = (Asked::command(entry.request_id), entry.wait.take());
+        if let Err(failure) = self.ask_pop(Begun::again(entry), spec, wait) {
+            self.outbound.failure(asked, &failure);
+        }
+    }
+
+    fn say_leased(&mut self, asked: Asked, batch: &DeliveryBatch) -> Result<(), Unfit> {
         let mut taken = Vec::new();
         let mut written = Ok(());
         self.outbound.deliveries(batch.budget_bytes(), |out| {
-            let all: Vec<_> = batch.items.iter().map(|item| (&batch, item)).collect();
+            let all: Vec<_> = batch.items.iter().map(|item| (batch, item)).collect();
             written = write_result(out, asked.header(), PAYLOAD_BYTES_HARD_MAX, |out| {
                 write_messages(out, &all);
             });
@@ -49,30 +72,27 @@ impl Link {
                 }
             }
         });
-        self.keep_lots(&batch, &taken, written, asked);
         self.report_drained();
+        if written.is_err() {
+            let mut own = OwnSettlements::default();
+            for item in &batch.items {
+                own.unfit(batch, item, FrameLimit::Amaquet);
+            }
+            self.settle_own(own.items);
+            return Err(Unfit);
+        }
+        self.keep_lots(batch, &taken);
+        Ok(())
     }
 
     /// Remembers what is on its way, and gives back what is not.
-    fn keep_lots(
-        &mut self,
-        batch: &DeliveryBatch,
-        taken: &[(&DeliveryBatch, &DeliveryItem)],
-        written: Result<(), PayloadTooLarge>,
-        asked: Asked,
-    ) {
-        let is_taken = |item: &DeliveryItem| taken.iter().any(|(_, taken)| taken.id == item.id);
-        if written.is_ok() {
-            let items = taken.iter().map(|(_, item)| *item);
-            self.outbound.note_lot(Lot::popped_of(batch, items));
-        }
-        if taken.len() < batch.items.len() || written.is_err() {
-            let left = batch.items.iter();
-            let left = left.filter(|item| written.is_err() || !is_taken(item));
-            self.give_back(Lot::popped_of(batch, left));
-        }
-        if let Err(error) = written {
-            self.outbound.failure(asked, &too_large(error));
+    fn keep_lots(&mut self, batch: &DeliveryBatch, taken: &[(&DeliveryBatch, &DeliveryItem)]) {
+        let items = taken.iter().map(|(_, item)| *item);
+        self.outbound.note_lot(Lot::popped_of(batch, items));
+        if taken.len() < batch.items.len() {
+            let is_left = |item: &&DeliveryItem| taken.iter().all(|(_, it)| it.id != item.id);
+            let left = batch.items.iter().filter(is_left);
+            self.settle_own(left.map(|item| SettleItem::unsent(batch, item)).collect());
         }
     }
 

@@ -45,18 +45,10 @@ pub(super) fn is_look(batch: &DeliveryBatch) -> bool {
 }
 
 impl Link {
-    /// Gives something back that this client does not get.
-    pub(super) fn give_back(&mut self, lot: Lot) {
-        let Lot::Popped(batch) = lot else {
-            return self.give_back_of_gone(lot);
-        };
-        // It may ask for them again.
-        let items = batch
-            .items
-            .iter()
-            .map(|item| SettleItem::unsent(&batch, item));
+    /// Gives messages back that this client does not get.
+    pub(super) fn settle_own(&mut self, items: Vec<SettleItem>) {
         let batch = SettleBatch {
-            items: items.collect(),
+            items,
             ..SettleBatch::default()
         };
         let reply = self.reply_to(NO_ANSWER);

@@ -15,8 +15,11 @@ use crate::login::Identity;
 /// Where replies go directly (RabbitMQ's direct reply-to).
 pub(super) const REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
-/// The largest `expiration` in milliseconds, as RabbitMQ has it: some 49 days.
-const EXPIRATION_MS_MAX: u64 = u32::MAX as u64;
+/// The largest `expiration` in milliseconds, as RabbitMQ has it: ten years.
+const EXPIRATION_MS_MAX: u64 = 315_360_000_000;
+
+/// Keys in `CC` and `BCC` of one message: each is routed while everybody else waits.
+const EXTRA_KEYS_MAX: usize = 1024;
 
 /// What a message is checked against.
 pub(super) struct Publisher<'a> {
@@ -69,6 +72,11 @@ pub(super) fn check(raw: Properties<'_>, publisher: &Publisher<'_>) -> Result<Fo
         .filter(|to| to.as_bytes() == REPLY_TO.as_bytes());
     if let Some(headers) = raw.headers() {
         read_headers(headers, raw, &mut found)?;
+    }
+    let keys = found.cc.len() + found.bcc.len();
+    if keys > EXTRA_KEYS_MAX {
+        let text = format!("CC and BCC have {keys} keys: {EXTRA_KEYS_MAX} are allowed");
+        return Err(Fault::precondition(text));
     }
     if reply_to.is_some() || !found.bcc.is_empty() {
         rewrite(raw, reply_to.is_some(), publisher, &mut found)?;
@@ -252,7 +260,7 @@ fn check_expiration(expiration: ShortStr<'_>) -> Result<u64, Fault> {
         Ok(0) => Ok(0),
         _ if negative => Err(invalid(&format!("{{value_negative,-{shown_number}}}"))),
         Ok(ms) if ms <= EXPIRATION_MS_MAX => Ok(ms),
-        _ => Err(invalid(&format!("{{value_too_big,{shown_number}}}"))),
+        _ => Err(invalid(&format!("{{value_too_large,{shown_number}}}"))),
     }
 }
 

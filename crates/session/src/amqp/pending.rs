@@ -101,6 +101,16 @@ impl Awaited for Waiting {
         }
     }
 
+    fn is_large_read(&self) -> bool {
+        matches!(
+            self,
+            Self::Call {
+                call: Call::Get { .. },
+                ..
+            }
+        )
+    }
+
     fn delays_close(&self) -> bool {
         matches!(self, Self::Closing)
     }

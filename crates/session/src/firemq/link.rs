@@ -49,6 +49,7 @@ impl Link {
     /// Whether another frame may be decoded.
     pub(super) fn has_room(&self) -> bool {
         self.pending.len() < self.config.requests_in_flight_max
+            && self.pending.may_read()
             && self.pending.published_bytes() < self.config.publish_bytes_in_flight_max
             && self.outbound.unwritten_replies() <= self.config.reply_bytes_max
             && !self.requests.is_held_up()

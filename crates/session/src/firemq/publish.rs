@@ -19,6 +19,9 @@ use crate::batch::{position, shifted};
 use crate::envelope::Envelope;
 use crate::login::Identity;
 
+/// Headers of one message. The engine reads them for keys and routing, while everybody else waits.
+const HEADERS_BYTES_MAX: usize = 1 << 20;
+
 /// Bytes of a batch after which it is sent although more can be read.
 const BATCH_BYTES_MAX: usize = 256 << 10;
 /// Messages of a batch after which it is sent.
@@ -65,6 +68,12 @@ impl Open {
         if body_bytes as u64 > max {
             return Err(Fault::precondition(format!(
                 "message size {body_bytes} is larger than configured max size {max}"
+            )));
+        }
+        let headers_bytes = publish.headers.as_bytes().len();
+        if headers_bytes > HEADERS_BYTES_MAX {
+            return Err(Fault::precondition(format!(
+                "headers have {headers_bytes} bytes: {HEADERS_BYTES_MAX} are allowed"
             )));
         }
         if publish.props.is_empty() {

@@ -14,12 +14,12 @@ pub(super) fn fire_entries(
 ) -> impl Iterator<Item = (Cow<'_, str>, firemq::Value<'_>)> {
     let mut last = BTreeMap::new();
     for (at, (key, _)) in map.iter().enumerate() {
-        last.insert(key_text(&key), at);
+        last.extend(key_text(&key).map(|key| (key, at)));
     }
     map.iter()
         .enumerate()
         .filter_map(move |(at, (key, value))| {
-            let key = key_text(&key);
+            let key = key_text(&key)?;
             (last.get(&key) == Some(&at)).then_some((key, value))
         })
 }
@@ -37,10 +37,23 @@ pub(super) fn amqp_entries(
     })
 }
 
-/// A key as text: a map's may be of any type.
-fn key_text<'a>(key: &firemq::Value<'a>) -> Cow<'a, str> {
+/// A key as text: a map's may be of any type. None for an array or map with such keys within:
+/// each level of them would double the escapes of its text.
+fn key_text<'a>(key: &firemq::Value<'a>) -> Option<Cow<'a, str>> {
     match fire_shape(key) {
-        Shape::Scalar(scalar) => scalar.text(),
-        Shape::Array(_) | Shape::Map(_) => Cow::Owned(json::fire_text(key)),
+        Shape::Scalar(scalar) => Some(scalar.text()),
+        Shape::Array(_) | Shape::Map(_) => {
+            has_scalar_keys(key).then(|| json::fire_text(key).into())
+        }
+    }
+}
+
+fn has_scalar_keys(value: &firemq::Value<'_>) -> bool {
+    match fire_shape(value) {
+        Shape::Scalar(_) => true,
+        Shape::Array(items) => items.iter().all(|item| has_scalar_keys(&item)),
+        Shape::Map(map) => map.iter().all(|(key, value)| {
+            matches!(fire_shape(&key), Shape::Scalar(_)) && has_scalar_keys(&value)
+        }),
     }
 }

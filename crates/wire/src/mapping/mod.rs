@@ -23,6 +23,8 @@
 //! that is not UTF-8 becomes base64. A key longer than 255 bytes has no place in a table, and a cut
 //! one would be another key: the entry is left out. The same holds for a property longer than 255
 //! bytes. Of a repeated key the one that counts is kept: the last of a map, the first of a table.
+//! Left out, too: a key within which an array or a map is a key, and for Fila a header whose name
+//! or value has more than 65,535 bytes.
 //!
 //! An expiration of 0 or a timestamp of 0 is what FireMQ has for none, so AMQP's is lost; so are
 //! an expiration that is no number, `cluster-id`, and delivery modes other than 2, persistent.

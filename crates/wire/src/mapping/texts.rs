@@ -114,7 +114,7 @@ pub fn amqp_text<'a>(value: &amqp::Value<'a>, bytes_max: usize) -> Result<Cow<'a
 /// [`Headers`].
 ///
 /// # Errors
-/// Those of [`fire_texts`], or `Fila` for a name or value of more than 65,535 bytes.
+/// Those of [`fire_texts`].
 pub fn write_fila_headers_of_fire(
     out: &mut Vec<u8>,
     message: &FireMessage<'_>,
@@ -126,7 +126,7 @@ pub fn write_fila_headers_of_fire(
 /// Appends the headers that an AMQP message has for Fila's consumers: the bytes of a [`Headers`].
 ///
 /// # Errors
-/// Those of [`amqp_texts`], or `Fila` for a name or value of more than 65,535 bytes.
+/// Those of [`amqp_texts`].
 pub fn write_fila_headers_of_amqp(
     out: &mut Vec<u8>,
     properties: &amqp::Properties<'_>,
@@ -137,7 +137,11 @@ pub fn write_fila_headers_of_amqp(
 
 fn write_pairs(out: &mut Vec<u8>, pairs: &[TextPair<'_>]) -> Result<(), MapError> {
     let start = out.len();
+    // One header that Fila has no place for must not cost a message all the others.
+    let max = usize::from(u16::MAX);
     let pairs = pairs.iter().map(|(name, value)| (name, value));
+    let fitting = pairs.filter(|(name, value)| name.len().max(value.len()) <= max);
+    let pairs: Vec<_> = fitting.take(max).collect();
     let written = Headers::encode_pairs(out, pairs);
     if written.is_err() {
         out.truncate(start);

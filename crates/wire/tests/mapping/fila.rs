@@ -240,14 +240,16 @@ fn what_does_not_fit_is_refused() {
     let mut headers = Vec::new();
     let mut map = MapWriter::begin(&mut headers);
     map.entry("h", &Fire::Str(&long));
+    map.entry("k", &Fire::Str("v"));
     map.finish();
     let message = FireMessage {
         headers: RawMap::decode(&headers).unwrap(),
         ..FireMessage::default()
     };
+    let mut others = Vec::new();
+    write_fila_headers_of_fire(&mut others, &message, PLENTY).unwrap();
+    assert_eq!(others, b"\0\x01\0\x01k\0\x01v");
     let mut out = b"before".to_vec();
-    let refused = write_fila_headers_of_fire(&mut out, &message, PLENTY);
-    assert!(matches!(refused, Err(MapError::Fila(_))), "{refused:?}");
     let refused = write_fila_headers_of_fire(&mut out, &message, 1000);
     assert_eq!(refused, Err(MapError::TooLarge { bytes_max: 1000 }));
     assert_eq!(out, b"before");
@@ -330,4 +332,19 @@ fn from_fila_headers_stay_texts() {
         [const { Err(MapError::TooLarge { bytes_max: 100 }) }; 2]
     );
     assert_eq!(out, b"before");
+}
+
+#[test]
+fn keys_within_keys_do_not_double_at_each_level() {
+    // A map whose key is a map whose key is ..; and the same with an array between them.
+    for level in [&[0x81][..], &[0x81, 0x91]] {
+        let headers = [level.repeat(12), b"\xa1a".to_vec(), vec![1; 12]].concat();
+        let message = FireMessage {
+            headers: RawMap::decode(&headers).unwrap(),
+            ..FireMessage::default()
+        };
+        let mut out = Vec::new();
+        write_fila_headers_of_fire(&mut out, &message, PLENTY).unwrap();
+        assert_eq!(out, [0, 0]);
+    }
 }

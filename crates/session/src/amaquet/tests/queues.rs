@@ -440,8 +440,31 @@ fn messages_that_fit_no_answer_go_back_and_the_others_come() {
     peer.ask(5, r#"{"command":"queue.pop","queue":"q"}"#);
     let (token, _) = peer.get_request();
     let told = peer.got(token, Ok(Some(batch)));
-    assert!(told[0].contains("PAYLOAD_TOO_LARGE"), "{told:?}");
-    assert!(peer.requests().iter().any(|it| it.contains("Unsent")));
+    assert_eq!(told, [""; 0]);
+    let asked = peer.requests();
+    let place = |word| asked.iter().position(|it| it.contains(word)).unwrap();
+    assert!(place("Unfit") < place("GetSpec"), "{asked:?}");
+}
+
+#[test]
+fn few_reads_with_large_answers_are_under_way_at_a_time() {
+    for read in [
+        "queue.peek",
+        "queue.stats",
+        "set.members",
+        "map.all",
+        "key.scan",
+    ] {
+        let mut peer = Peer::open();
+        for id in 10..20 {
+            peer.ask(
+                id,
+                &format!(r#"{{"command":"{read}","queue":"q","key":"k"}}"#),
+            );
+        }
+        assert_eq!(peer.requests().len(), 4, "{read}");
+        assert_eq!(peer.read(), [""; 0], "the others wait, and are not refused");
+    }
 }
 
 #[test]

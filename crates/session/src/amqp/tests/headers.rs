@@ -46,7 +46,7 @@ fn pitfall_37_an_expiration_is_a_number_of_milliseconds() {
         ("60000", 60_000),
         ("+5", 5),
         ("007", 7),
-        ("4294967295", 4_294_967_295),
+        ("315360000000", 315_360_000_000),
     ] {
         assert_eq!(taken(&with(text)).0.ttl_ms, Some(ms), "{text}");
     }
@@ -59,13 +59,13 @@ fn pitfall_37_an_expiration_is_a_number_of_milliseconds() {
     );
     refused(&with("-1"), "invalid expiration '-1': {value_negative,-1}");
     refused(
-        &with("4294967296"),
-        "invalid expiration '4294967296': {value_too_big,4294967296}",
+        &with("315360000001"),
+        "invalid expiration '315360000001': {value_too_large,315360000001}",
     );
     let huge = "99999999999999999999999";
     refused(
         &with(huge),
-        &format!("invalid expiration '{huge}': {{value_too_big,{huge}}}"),
+        &format!("invalid expiration '{huge}': {{value_too_large,{huge}}}"),
     );
 }
 
@@ -184,6 +184,22 @@ fn pitfall_37_cc_and_bcc_of_another_type_are_406() {
         let why = format!("invalid message: {{unacceptable_type_in_header,\"{name}\",signedint}}");
         refused(&with_headers(&numbers), &why);
     }
+}
+
+#[test]
+fn cc_and_bcc_have_a_largest_number_of_keys_together() {
+    let mut headers = Vec::new();
+    for name in ["CC", "BCC"] {
+        TableWriter::new(&mut headers).array(short(name), |array| {
+            for _ in 0..513 {
+                array.value(&Value::text(""));
+            }
+        });
+    }
+    refused(
+        &with_headers(&headers),
+        "CC and BCC have 1026 keys: 1024 are allowed",
+    );
 }
 
 #[test]

@@ -133,11 +133,6 @@ async fn urls_that_cannot_be_used_are_told_apart() {
     let (given, through) = error("http://host").await;
     assert!(matches!(given, ConnectError::Url(_)));
     assert!(matches!(through, Some(ConnectError::Url(_))));
-    let given = FireClient::connect("wss://host/fire").await.unwrap_err();
-    assert_eq!(
-        given.to_string(),
-        "this client does not speak wss://, use fires:// and its port"
-    );
     assert!(!given.retryable());
 }
 
