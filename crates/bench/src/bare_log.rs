@@ -10,9 +10,9 @@ use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use tanda_server::RealDisk;
 use tanda_wal::{Config, FlushJob, FlushOutcome, Log, Lsn};
 
-use crate::disk::BenchDisk;
 use crate::error::BenchError;
 use crate::meter::as_f64;
 use crate::process::Process;
@@ -50,7 +50,7 @@ impl Throughput {
 
 /// A log of its own, in a directory that is removed with it.
 pub(crate) struct BareLog {
-    log: Log<BenchDisk>,
+    log: Log<RealDisk>,
     dir: PathBuf,
 }
 
@@ -64,7 +64,7 @@ impl Drop for BareLog {
 impl BareLog {
     /// Makes the directory and opens a new log in it.
     pub(crate) fn create(dir: &Path) -> Result<Self, BenchError> {
-        let disk = BenchDisk::create(dir).map_err(BenchError::io("making the log's directory"))?;
+        let disk = RealDisk::open(dir).map_err(BenchError::io("making the log's directory"))?;
         let log = Log::open(
             Arc::new(disk),
             Config::new(1, 0),
@@ -154,7 +154,7 @@ impl BareLog {
             .map_err(|e| BenchError::Log(format!("the bare log: {e}")))
     }
 
-    fn on_flushed(&mut self, outcome: FlushOutcome<BenchDisk>) -> Result<(), BenchError> {
+    fn on_flushed(&mut self, outcome: FlushOutcome<RealDisk>) -> Result<(), BenchError> {
         let durable = self.log.on_flushed(outcome);
         durable
             .map(drop)
@@ -164,14 +164,14 @@ impl BareLog {
 
 /// The thread that writes and syncs.
 struct Syncer {
-    jobs: SyncSender<FlushJob<BenchDisk>>,
-    outcomes: Receiver<FlushOutcome<BenchDisk>>,
+    jobs: SyncSender<FlushJob<RealDisk>>,
+    outcomes: Receiver<FlushOutcome<RealDisk>>,
     thread: JoinHandle<()>,
 }
 
 impl Syncer {
     fn start() -> Self {
-        let (jobs, incoming) = mpsc::sync_channel::<FlushJob<BenchDisk>>(1);
+        let (jobs, incoming) = mpsc::sync_channel::<FlushJob<RealDisk>>(1);
         let (outgoing, outcomes) = mpsc::sync_channel(1);
         let thread = thread::spawn(move || {
             for job in incoming {
@@ -187,11 +187,11 @@ impl Syncer {
         }
     }
 
-    fn send(&self, job: FlushJob<BenchDisk>) -> Result<(), BenchError> {
+    fn send(&self, job: FlushJob<RealDisk>) -> Result<(), BenchError> {
         self.jobs.send(job).map_err(Self::gone)
     }
 
-    fn receive(&self) -> Result<FlushOutcome<BenchDisk>, BenchError> {
+    fn receive(&self) -> Result<FlushOutcome<RealDisk>, BenchError> {
         self.outcomes.recv().map_err(Self::gone)
     }
 

@@ -14,7 +14,6 @@
 //! ```
 
 mod bare_log;
-mod disk;
 mod door;
 mod error;
 mod flood;

@@ -48,6 +48,8 @@ pub struct Engine {
     pub(crate) consumers: Consumers,
     /// Runtime configuration.
     pub(crate) runtime: Arc<BTreeMap<String, String>>,
+    /// Its memory.
+    pub(crate) runtime_bytes: usize,
     pub(crate) keys: Keys,
     pub(crate) users: Users,
     pub(crate) keyspaces: Keyspaces,
@@ -126,6 +128,7 @@ impl Engine {
             ids: MessageIds::new(a ^ d.rotate_left(32)),
             consumers: Consumers::new(&hasher),
             runtime: Arc::default(),
+            runtime_bytes: 0,
             keys: Keys::new(&hasher),
             users: Users::new(),
             keyspaces: Keyspaces::new(&hasher),
@@ -269,7 +272,7 @@ impl Engine {
     /// Rough bytes of memory that the engine takes for queues and messages. Cheap.
     #[must_use]
     pub fn memory_bytes(&self) -> u64 {
-        let config = self.runtime.len() * 256 + self.keys.memory_bytes();
+        let config = self.runtime_bytes + self.keys.memory_bytes();
         let config = config + self.users.memory_bytes() + self.keyspaces.memory_bytes();
         let config = config + self.topology.memory_bytes() + self.watches.memory_bytes();
         let records = self.record.capacity() + self.store.record.capacity();

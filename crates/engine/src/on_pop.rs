@@ -7,6 +7,7 @@
 
 use crate::consumers::{Once, Standing, Terms};
 use crate::engine::{Cx, Engine};
+use crate::on_settle::LEASE_MS_MAX;
 use crate::paging::READS_MAX;
 use crate::queue::entries::Slot;
 use crate::queue::looks::Look;
@@ -48,7 +49,9 @@ impl Engine {
         let terms = Terms {
             credit: Some(max),
             lease: LeaseMode::Timed,
-            once: Some(Once { lease_ms }),
+            once: Some(Once {
+                lease_ms: lease_ms.map(|ms| ms.min(LEASE_MS_MAX)),
+            }),
             pool: None,
             priority: 0,
             frame_limit,

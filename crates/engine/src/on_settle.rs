@@ -37,8 +37,8 @@ impl SettleScratch {
     }
 }
 
-/// Longest extension of a lease: about 317 years, and never [`NEVER`].
-const EXTENSION_MS_MAX: u64 = 10_000_000_000_000;
+/// Longest lease or extension that is asked for: about 317 years, and never [`NEVER`].
+pub(crate) const LEASE_MS_MAX: u64 = 10_000_000_000_000;
 
 /// Positions with a time each.
 #[derive(Debug, Default)]
@@ -199,7 +199,7 @@ impl Engine {
                 scratch.came_back = true;
             }
             Settlement::Extend { by_ms } => {
-                let expires_at = now.after_ms(by_ms.min(EXTENSION_MS_MAX));
+                let expires_at = now.after_ms(by_ms.min(LEASE_MS_MAX));
                 if lease.expires_at != NEVER {
                     queue.extend_lease(item.id, lease, expires_at);
                     scratch.extended.push(position, expires_at);

@@ -5,7 +5,6 @@
 //! whose own record comes later, written again. What is still unnamed at the end is damage.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
@@ -158,7 +157,7 @@ impl Engine {
             Kind::Config => {
                 let key = reader.short()?.to_owned();
                 let value = reader.long()?.to_owned();
-                Arc::make_mut(&mut self.runtime).insert(key, value);
+                self.put_config(key, value);
                 Ok(())
             }
             Kind::Shard => self.apply_shard(&mut reader),

@@ -6,6 +6,9 @@ use crate::engine::{Cx, Engine};
 use crate::record::{Kind, begin, put_long, put_short};
 use crate::{QueueId, RuntimeConfigError};
 
+/// Memory of an entry beside its texts.
+const ENTRY_BYTES: usize = 128;
+
 impl Engine {
     pub(crate) fn set_config(
         &mut self,
@@ -34,7 +37,16 @@ impl Engine {
         put_short(&mut self.record, key.as_bytes());
         put_long(&mut self.record, value.as_bytes());
         cx.journal.append(&self.record);
-        Arc::make_mut(&mut self.runtime).insert(key, value);
+        self.put_config(key, value);
+    }
+
+    /// Replicated: sets a value.
+    pub(crate) fn put_config(&mut self, key: String, value: String) {
+        let entry_bytes = ENTRY_BYTES + key.len();
+        self.runtime_bytes += entry_bytes + value.len();
+        if let Some(old) = Arc::make_mut(&mut self.runtime).insert(key, value) {
+            self.runtime_bytes -= entry_bytes + old.len();
+        }
     }
 
     pub(crate) fn list_config(&self, prefix: String) -> Vec<(String, String)> {

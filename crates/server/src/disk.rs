@@ -1,16 +1,17 @@
 //! The real disk: one directory of files, by system calls.
 //!
-//! No logic lives here. Every method is one call; what the results mean is the log's business.
+//! It decides how bytes reach the disk fastest; what the results mean is the log's business.
 
 use std::{
     fs::{self, DirBuilder, File, OpenOptions, TryLockError},
     io,
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
+    sync::atomic::{AtomicU64, Ordering},
 };
 
 use rustix::fs::{FallocateFlags, OFlags, fallocate, fstatvfs};
-use tanda_wal::{Disk, DiskFile};
+use tanda_wal::{Disk, DiskFile, write_all_at};
 
 /// A directory on a real file system.
 #[derive(Debug)]
@@ -39,11 +40,17 @@ pub struct RealFile {
     file: File,
     /// The same file, written without the page cache; `None` where the file system cannot.
     direct: Option<File>,
+    /// Up to here batches, or zeros ahead of them, have been written through this handle.
+    written_to: AtomicU64,
 }
 
 /// Writes of at least this many bytes go past the page cache: copying them there, and back out
-/// from there, cost half of an enqueue of 1 KiB (ADR-0004). Small ones gain nothing.
+/// from there, cost half of an enqueue of 1 KiB (ADR-0004). Batches of the log always do.
 const DIRECT_BYTES_MIN: usize = 64 << 10;
+/// The sync of a batch up to this size is mostly metadata, unless zeros went ahead (ADR-0008).
+const SMALL_BATCH_BYTES: usize = 16 << 10;
+/// Zeros that are written ahead at once.
+const AHEAD_BYTES: usize = 256 << 10;
 /// What a write past the page cache must be a multiple of: offset, length and address.
 const DIRECT_ALIGNMENT: usize = 4096;
 
@@ -86,6 +93,7 @@ impl RealDisk {
         RealFile {
             file,
             direct: direct.ok(),
+            written_to: AtomicU64::new(0),
         }
     }
 }
@@ -185,17 +193,25 @@ impl DiskFile for RealFile {
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<usize> {
-        if let Some(direct) = &self.direct
-            && bytes.len() >= DIRECT_BYTES_MIN
-            && is_aligned(offset, bytes)
-        {
-            match direct.write_at(bytes, offset) {
-                // The disk wants more alignment than a block.
-                Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
-                outcome => return outcome,
-            }
+        if bytes.len() >= DIRECT_BYTES_MIN {
+            self.write_direct(offset, bytes)
+        } else {
+            self.file.write_at(bytes, offset)
         }
-        self.file.write_at(bytes, offset)
+    }
+
+    fn write_batch_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let end = offset + bytes.len() as u64;
+        let is_new = self.written_to.fetch_max(end, Ordering::Relaxed) < end;
+        if is_new && bytes.len() <= SMALL_BATCH_BYTES {
+            self.write_ahead(end)?;
+        }
+        let count = match self.write_direct(offset, bytes) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => 0,
+            outcome => outcome?,
+        };
+        let rest = bytes.get(count..).unwrap_or_default();
+        write_all_at(self, offset + count as u64, rest)
     }
 
     fn sync_data(&self) -> io::Result<()> {
@@ -220,6 +236,34 @@ impl DiskFile for RealFile {
 }
 
 impl RealFile {
+    /// Writes past the page cache where that can be done.
+    fn write_direct(&self, offset: u64, bytes: &[u8]) -> io::Result<usize> {
+        if let Some(direct) = self.direct.as_ref().filter(|_| is_aligned(offset, bytes)) {
+            match direct.write_at(bytes, offset) {
+                // The disk wants more alignment than a block.
+                Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
+                outcome => return outcome,
+            }
+        }
+        self.file.write_at(bytes, offset)
+    }
+
+    /// Writes zeros where the next batches go. The first write to an allocated block changes the
+    /// file's metadata, which its sync must write too: now one sync does that for many batches.
+    fn write_ahead(&self, from: u64) -> io::Result<()> {
+        let left = usize::try_from(self.len_bytes()?.saturating_sub(from));
+        let len = left.unwrap_or(usize::MAX).min(AHEAD_BYTES);
+        let zeros = vec![0; len + DIRECT_ALIGNMENT];
+        let start = zeros.as_ptr().align_offset(DIRECT_ALIGNMENT);
+        write_all_at(
+            self,
+            from,
+            zeros.get(start..start + len).unwrap_or_default(),
+        )?;
+        self.written_to.store(from + len as u64, Ordering::Relaxed);
+        Ok(())
+    }
+
     /// What `fallocate` does, for file systems that have no such call.
     fn fill_with_zeros(&self, len_bytes: u64) -> io::Result<()> {
         const ZEROS: &[u8] = &[0; 64 << 10];

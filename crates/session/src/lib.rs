@@ -33,3 +33,12 @@ mod test_keys;
 mod unacked;
 
 pub use session::Session;
+
+/// The earlier of two deadlines, where `None` is never. It is asked after every read, and the
+/// minimum of a flattened array took a fortieth of a connection's time.
+pub fn earlier<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
+    match (one, other) {
+        (Some(one), Some(other)) => Some(one.min(other)),
+        (one, other) => one.or(other),
+    }
+}

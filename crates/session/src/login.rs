@@ -158,6 +158,11 @@ pub trait Identity: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Whether it stays good however long the connection lasts, as a user does and a key need not.
+    fn needs_no_renewal(&self) -> bool {
+        false
+    }
+
     /// Whether it may open a virtual host at all.
     fn may_open(&self, vhost: &str) -> bool;
 

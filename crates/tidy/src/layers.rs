@@ -64,6 +64,7 @@ pub const LAYERS: &[Layer] = &[
             "tanda-engine",
             "tanda-wal",
             "tanda-script",
+            "tanda-server",
             "tanda-client",
         ],
     ),

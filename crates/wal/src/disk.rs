@@ -77,6 +77,18 @@ pub trait DiskFile: Send + Sync + 'static {
     /// What the system says.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<usize>;
 
+    /// Writes all of a batch of the log. It is synced next and not read soon, and what the file
+    /// holds behind it is not needed: a disk may make use of that.
+    ///
+    /// # Errors
+    /// What the system says.
+    fn write_batch_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>
+    where
+        Self: Sized,
+    {
+        write_all_at(self, offset, bytes)
+    }
+
     /// Makes the data written so far, and the file's length, survive a crash.
     ///
     /// # Errors

@@ -207,12 +207,9 @@ impl<D: Disk> Slots<D> {
     pub(crate) fn write(&mut self, batch: &SealedBatch) -> Result<(), DiskError> {
         if let Some(current) = &mut self.current {
             current.dirty = true;
-            write_all_at(
-                &*current.slot.file,
-                batch.position - current.base,
-                &batch.bytes,
-            )
-            .map_err(|e| DiskError::new(DiskCall::Write, &current.slot.name, e))?;
+            let file = &current.slot.file;
+            file.write_batch_at(batch.position - current.base, &batch.bytes)
+                .map_err(|e| DiskError::new(DiskCall::Write, &current.slot.name, e))?;
             current.end = batch.end();
             current.start = batch.claims.start;
         }

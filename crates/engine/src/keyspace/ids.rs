@@ -1,11 +1,13 @@
 //! A map whose keys are ids that count up: ordered, and found by few steps.
 //!
-//! Ids that follow each other share a page, so the tree has one entry for [`PAGE_SLOTS`] of them
+//! Ids that follow each other share a page, so the table has one entry for [`PAGE_SLOTS`] of them
 //! and stays in the processor's caches when the entries do not: a command looks for its key half a
 //! dozen times. A page is freed with its last entry.
 
 use core::ops::{Bound, RangeBounds};
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use crate::steady::SteadyTable;
 
 /// Ids of one page.
 const PAGE_IDS: u64 = 64;
@@ -16,7 +18,10 @@ const _: () = assert!(PAGE_IDS == PAGE_SLOTS as u64, "a place for each id");
 /// See the module.
 #[derive(Debug)]
 pub(super) struct IdMap<T> {
-    pages: BTreeMap<u64, Box<Page<T>>>,
+    /// By their numbers.
+    pages: SteadyTable<(u64, Box<Page<T>>)>,
+    /// The same numbers, for walks in order.
+    numbers: BTreeSet<u64>,
     len: usize,
 }
 
@@ -40,10 +45,17 @@ const fn place(id: u64) -> (u64, usize) {
     (id / PAGE_IDS, (id % PAGE_IDS) as usize)
 }
 
+/// Numbers of pages are the broker's own, so one multiplication spreads them well enough.
+const fn hash(number: u64) -> u64 {
+    let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    mixed ^ mixed >> 32
+}
+
 impl<T> IdMap<T> {
     pub(super) const fn new() -> Self {
         Self {
-            pages: BTreeMap::new(),
+            pages: SteadyTable::new(),
+            numbers: BTreeSet::new(),
             len: 0,
         }
     }
@@ -52,26 +64,40 @@ impl<T> IdMap<T> {
         self.len
     }
 
-    pub(super) fn get(&self, id: u64) -> Option<&T> {
-        let (page, slot) = place(id);
-        self.pages.get(&page)?.slots.get(slot)?.as_deref()
+    #[inline]
+    fn page(&self, number: u64) -> Option<&Page<T>> {
+        let found = self.pages.find(hash(number), |it| it.0 == number);
+        found.map(|(_, page)| &**page)
     }
 
+    #[inline]
+    fn page_mut(&mut self, number: u64) -> Option<&mut Page<T>> {
+        let found = self.pages.find_mut(hash(number), |it| it.0 == number);
+        found.map(|(_, page)| &mut **page)
+    }
+
+    #[inline]
+    pub(super) fn get(&self, id: u64) -> Option<&T> {
+        let (page, slot) = place(id);
+        self.page(page)?.slots.get(slot)?.as_deref()
+    }
+
+    #[inline]
     pub(super) fn get_mut(&mut self, id: u64) -> Option<&mut T> {
         let (page, slot) = place(id);
-        self.pages
-            .get_mut(&page)?
-            .slots
-            .get_mut(slot)?
-            .as_deref_mut()
+        self.page_mut(page)?.slots.get_mut(slot)?.as_deref_mut()
     }
 
     /// Puts an entry in the place of what was there.
     pub(super) fn insert(&mut self, id: u64, entry: T) {
-        let (page, slot) = place(id);
-        let page = self.pages.entry(page);
-        let page = page.or_insert_with(|| Box::new(Page::new()));
-        if let Some(slot) = page.slots.get_mut(slot)
+        let (number, slot) = place(id);
+        if self.numbers.insert(number) {
+            let page = (number, Box::new(Page::new()));
+            self.pages
+                .insert_unique(hash(number), page, |it| hash(it.0));
+        }
+        if let Some(page) = self.page_mut(number)
+            && let Some(slot) = page.slots.get_mut(slot)
             && slot.replace(Box::new(entry)).is_none()
         {
             page.used += 1;
@@ -81,13 +107,14 @@ impl<T> IdMap<T> {
 
     pub(super) fn remove(&mut self, id: u64) -> Option<T> {
         let (number, slot) = place(id);
-        let page = self.pages.get_mut(&number)?;
+        let page = self.page_mut(number)?;
         let entry = page.slots.get_mut(slot)?.take()?;
         page.used -= 1;
-        self.len -= 1;
         if page.used == 0 {
-            self.pages.remove(&number);
+            self.pages.remove(hash(number), |it| it.0 == number);
+            self.numbers.remove(&number);
         }
+        self.len -= 1;
         Some(*entry)
     }
 
@@ -103,7 +130,9 @@ impl<T> IdMap<T> {
             Bound::Unbounded => Bound::Unbounded,
         };
         let pages = (page_of(ids.start_bound()), page_of(ids.end_bound()));
-        let entries = self.pages.range(pages).flat_map(|(page, entries)| {
+        let numbers = self.numbers.range(pages);
+        let pages = numbers.filter_map(|number| Some((number, self.page(*number)?)));
+        let entries = pages.flat_map(|(page, entries)| {
             let slots = (0..).zip(&entries.slots);
             slots.filter_map(move |(slot, entry): (u64, _)| {
                 Some((page * PAGE_IDS + slot, entry.as_deref()?))
@@ -112,10 +141,15 @@ impl<T> IdMap<T> {
         entries.filter(move |(id, _)| ids.contains(id))
     }
 
-    /// Entries in the order of their ids, to be changed.
-    pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        let pages = self.pages.values_mut();
-        pages.flat_map(|page| page.slots.iter_mut().filter_map(Option::as_deref_mut))
+    /// Changes every entry.
+    pub(super) fn change_all(&mut self, mut change: impl FnMut(&mut T)) {
+        for number in self.numbers.clone() {
+            let slots = self
+                .page_mut(number)
+                .into_iter()
+                .flat_map(|it| &mut it.slots);
+            slots.filter_map(Option::as_deref_mut).for_each(&mut change);
+        }
     }
 }
 
@@ -154,16 +188,13 @@ mod tests {
             let of_model = model.range(from..=to).map(|(id, entry)| (*id, entry));
             prop_assert!(map.range(from..=to).eq(of_model));
             prop_assert!(map.range(from..).eq(model.range(from..).map(|(id, entry)| (*id, entry))));
-            for (entry, other) in map.values_mut().zip(model.values_mut()) {
-                prop_assert_eq!(&*entry, &*other);
-                *entry = entry.wrapping_add(1);
-                *other = other.wrapping_add(1);
-            }
+            map.change_all(|entry| *entry = entry.wrapping_add(1));
+            model.values_mut().for_each(|entry| *entry = entry.wrapping_add(1));
             prop_assert!(map.iter().eq(model.iter().map(|(id, entry)| (*id, entry))));
             for id in model.into_keys() {
                 prop_assert!(map.remove(id).is_some());
             }
-            prop_assert!(map.pages.is_empty());
+            prop_assert!(map.pages.is_empty() && map.numbers.is_empty());
         }
     }
 }

@@ -125,9 +125,7 @@ impl Keyspaces {
                 problem: format!("virtual host {}: {problem}", vhost.0),
             })?;
             (space.gone_at, space.newest) = (end, end);
-            for key in space.store.keys.values_mut() {
-                key.written = end;
-            }
+            space.store.keys.change_all(|key| key.written = end);
         }
         Ok(())
     }

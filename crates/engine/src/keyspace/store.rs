@@ -1,6 +1,7 @@
 //! The keys of one virtual host: what records say of them is applied here, when they are written
 //! and when they are replayed.
 
+use core::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ahash::RandomState;
@@ -26,6 +27,8 @@ pub(super) struct Store {
     /// Hashes of names with ids: names are not looked at when the table grows. Empty during
     /// recovery, when two keys may have one name for a while.
     index: SteadyTable<(u64, u64)>,
+    /// The id that was found last: one command asks for its key several times.
+    found_last: Cell<Option<u64>>,
     /// When keys end.
     timers: BTreeSet<(u64, u64)>,
     is_live: bool,
@@ -41,6 +44,7 @@ impl Store {
             keys: IdMap::new(),
             counters: Counters::default(),
             index: SteadyTable::new(),
+            found_last: Cell::new(None),
             timers: BTreeSet::new(),
             is_live: false,
             hasher: hasher.clone(),
@@ -55,12 +59,16 @@ impl Store {
 
     /// The key of this name.
     pub(super) fn find(&self, name: &str) -> Option<&Key> {
-        let mut found = None;
-        let is_it = |(_, id): &(u64, u64)| {
-            found = self.keys.get(*id).filter(|key| &*key.name == name);
+        let named = |id: u64| self.keys.get(id).filter(|key| &*key.name == name);
+        if let Some(key) = self.found_last.get().and_then(named) {
+            return Some(key);
+        }
+        let (hash, mut found) = (self.hasher.hash_one(name), None);
+        let (_, id) = self.index.find(hash, |(other, id)| {
+            found = (*other == hash).then(|| named(*id)).flatten();
             found.is_some()
-        };
-        self.index.find(self.hasher.hash_one(name), is_it)?;
+        })?;
+        self.found_last.set(Some(*id));
         found
     }
 

@@ -231,3 +231,14 @@ fn a_snapshot_between_all_steps_changes_nothing() {
         }
     }
 }
+
+#[test]
+fn values_of_the_configuration_count_as_memory_while_they_are_there() {
+    let mut b = broker();
+    let mut memory_with = |len| {
+        let (key, value) = ("k".to_owned(), "v".repeat(len));
+        b.admin(AdminRequest::SetConfig { key, value });
+        b.h.engine.memory_bytes()
+    };
+    assert_eq!(memory_with(60_000) - memory_with(0), 60_000);
+}

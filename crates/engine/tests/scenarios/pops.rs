@@ -133,6 +133,16 @@ fn the_lease_outlives_connection_and_restart() {
 }
 
 #[test]
+fn the_longest_lease_outlives_a_restart_too() {
+    let mut b = broker();
+    b.send(&jobs(["a"]));
+    assert_eq!(b.pops(leased_for(1, u64::MAX)), ["p gets a"]);
+    b.restart(100);
+    b.advance(1_000_000);
+    assert_eq!(b.pops(ONE), ["p gets nothing"]);
+}
+
+#[test]
 fn who_waits_is_served_in_the_order_of_arrival_and_once() {
     let mut b = broker();
     for name in ["p", "q", "r"] {

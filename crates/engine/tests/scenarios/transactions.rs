@@ -1,9 +1,9 @@
 //! A transaction takes effect as a whole, or not at all.
 
 use tanda_engine::{
-    Event, MaxLength, MessageId, Overflow, PublishBatch, PublishError, PublishResult,
-    PublishTarget, QueueId, QueueSpec, ReplyTo, Request, SettleBatch, SettleError, SettleItem,
-    SettleQueue, SettleResult, Settlement, Span,
+    Event, MaxLength, MessageId, Overflow, PublishBatch, PublishResult, PublishTarget, QueueId,
+    QueueSpec, ReplyTo, Request, SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult,
+    Settlement, Span,
 };
 
 use crate::broker::{Broker, CLIENT, NOT_LEASED, OK, fail, job, jobs, queue};

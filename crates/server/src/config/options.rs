@@ -215,7 +215,7 @@ options! {
     fila_vhost: String = "fila.vhost", "/";
     /// Virtual host that the Amaquet door serves.
     amaquet_vhost: String = "amaquet.vhost", "/";
-    /// Largest payload of an Amaquet frame, in either direction.
+    /// Largest payload of an Amaquet request. Answers may be longer, by escapes and base64.
     amaquet_max_payload: ByteSize = "amaquet.limits.max_payload", "16MiB", "1KiB" ..= "64MiB";
     /// Time in which the rest of an Amaquet frame must come once its beginning is there.
     amaquet_partial_frame_timeout: Duration

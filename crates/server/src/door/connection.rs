@@ -17,7 +17,7 @@ use std::{io, pin::Pin, sync::Arc, time::Duration};
 
 use bytes::Buf;
 use tanda_engine::{Event, Millis, Request};
-use tanda_session::Session;
+use tanda_session::{Session, earlier};
 use tokio::{
     io::AsyncReadExt,
     sync::watch,
@@ -407,11 +407,12 @@ impl<P: Protocol> Connection<P> {
     /// Sets the timer, but only when it must ring earlier than it would: deadlines mostly move
     /// away, and then one idle ring is cheaper than a change at every read.
     fn arm(&mut self, timer: Pin<&mut Sleep>) {
-        let both = [self.session.next_deadline(), self.admitted_until()];
-        let session = both.into_iter().flatten().min();
+        let session = earlier(self.session.next_deadline(), self.admitted_until());
         let session = session.map(|at| Instant::from_std(self.door.clock.instant_of(at)));
-        let next = [session, self.frame_deadline(), self.write_deadline()];
-        let next = next.into_iter().flatten().min();
+        let next = earlier(
+            session,
+            earlier(self.frame_deadline(), self.write_deadline()),
+        );
         let next = next.unwrap_or_else(|| self.woke_at + Duration::from_hours(1));
         if timer.is_elapsed() || next < timer.deadline() {
             timer.reset(next);

@@ -3,8 +3,8 @@
 //! One round: take what waits; note a finished flush and begin the next, so that the disk is never
 //! idle while there is something to write; handle a bounded slice of requests; one pass of the
 //! node; begin a flush if none is under way; release what is durable. While a flush runs, requests
-//! gather for the next: under load a commit carries many, alone it carries one at once, and then
-//! without the way to the sync thread and back.
+//! gather for the next: under load a commit carries many, alone it carries one at once. Small
+//! flushes may be made on this thread (`pace`).
 
 use std::{
     sync::Arc,
@@ -20,6 +20,7 @@ use super::{
     BackupReply, Question, ShardInbox, ShardTaken, Snapshot,
     inbox::{Wait, Want},
     outboxes::Outboxes,
+    pace::{Pace, Round},
     pieces::{PIECE_COPIES, Pieces},
     sync::{Finished, Worker},
 };
@@ -32,9 +33,6 @@ const SLICE_BYTES: usize = 4 << 20;
 /// And its time, for small requests that make much work; looked at after each so many.
 const SLICE_TIME: Duration = Duration::from_millis(5);
 const CLOCK_EVERY: usize = 8;
-
-/// Most bytes that the shard's thread writes itself.
-const FLUSH_HERE_BYTES_MAX: usize = 64 << 10;
 
 /// Threads that work for the shard. They end when these are dropped.
 pub(super) struct Helpers<D: Disk> {
@@ -70,6 +68,7 @@ pub(super) struct Driver<D: Disk> {
     /// No requests are taken above this many bytes that wait for the disk.
     backlog_bytes_max: usize,
     flushing: bool,
+    pace: Pace,
     /// Who waits for the backup under way.
     backup: Option<BackupReply<D>>,
     /// The node could go on at once.
@@ -115,6 +114,7 @@ impl<D: Disk> Driver<D> {
             released: Vec::new(),
             backlog_bytes_max,
             flushing: false,
+            pace: Pace::new(),
             backup: None,
             busy: true,
             told: Told::default(),
@@ -125,23 +125,11 @@ impl<D: Disk> Driver<D> {
     pub(super) fn run(mut self) {
         while !self.is_finished() {
             self.collect();
-            let now = self.clock.now();
+            let began = Instant::now();
+            let now = self.clock.at(began);
             self.take_finished(now);
             if !self.is_stalled() {
-                let scripts = self.helpers.scripts.memory_bytes();
-                self.node.note_script_memory(scripts as u64);
-                let handled = self.handle_slice(now);
-                self.busy = self.node.run(now) || !self.pieces.is_empty();
-                self.node.take_script_jobs(&mut self.script_jobs);
-                self.helpers.scripts.submit(&mut self.script_jobs);
-                self.tell();
-                if handled == 1 && self.is_alone() {
-                    self.release();
-                    self.flush_here();
-                } else {
-                    self.begin_flush();
-                }
-                self.release();
+                self.work(now, began);
             }
             self.begin_background();
             self.answer();
@@ -149,13 +137,35 @@ impl<D: Disk> Driver<D> {
         }
     }
 
+    fn work(&mut self, now: Millis, began: Instant) {
+        let scripts = self.helpers.scripts.memory_bytes();
+        self.node.note_script_memory(scripts as u64);
+        let handled = self.handle_slice(now, began);
+        self.busy = self.node.run(now) || !self.pieces.is_empty();
+        self.node.take_script_jobs(&mut self.script_jobs);
+        self.helpers.scripts.submit(&mut self.script_jobs);
+        self.tell();
+        self.flush(if self.busy || self.flushing {
+            Round::Unfinished
+        } else if handled == 1 && self.inbox.is_empty() {
+            Round::Lonely
+        } else {
+            Round::Took(began.elapsed())
+        });
+        self.release();
+    }
+
     fn take_finished(&mut self, now: Millis) {
         for finished in std::mem::take(&mut self.taken.finished) {
             match finished {
-                Finished::Flush(outcome) => {
+                Finished::Flush(outcome, took) => {
+                    self.pace.note(took);
                     self.flushing = false;
                     self.node.on_flushed(now, outcome);
-                    self.begin_flush();
+                    // A little waits for the end of this round, which may write it itself.
+                    if !self.pace.is_quick_for(self.node.backlog_bytes()) {
+                        self.flush(Round::Unfinished);
+                    }
                     self.release();
                 }
                 Finished::Background(outcome) => {
@@ -212,8 +222,8 @@ impl<D: Disk> Driver<D> {
     }
 
     /// Returns how many requests it handled.
-    fn handle_slice(&mut self, now: Millis) -> usize {
-        let (began, mut bytes) = (Instant::now(), 0);
+    fn handle_slice(&mut self, now: Millis, began: Instant) -> usize {
+        let mut bytes = 0;
         if let Some(piece) = self.pieces.next(&mut self.taken.requests) {
             self.node.handle(now, piece);
         }
@@ -243,34 +253,26 @@ impl<D: Disk> Driver<D> {
         SLICE_REQUESTS
     }
 
-    fn begin_flush(&mut self) {
+    /// Writes what there is to write, or has it written, unless a flush is under way.
+    fn flush(&mut self, round: Round) {
         if self.flushing {
             return;
         }
-        if let Some(job) = self.node.take_flush() {
-            self.flushing = true;
-            self.helpers.flusher.begin(job);
-        }
-    }
-
-    /// Nobody else is there to be served meanwhile.
-    fn is_alone(&self) -> bool {
-        !self.flushing && !self.busy && self.inbox.is_empty()
-    }
-
-    /// Writes on this thread what one lonely request left to write: with the sync thread it would
-    /// wait for two more changes of thread, a third of what the broker adds to a commit.
-    fn flush_here(&mut self) {
         let Some(job) = self.node.take_flush() else {
             return;
         };
-        if job.bytes() > FLUSH_HERE_BYTES_MAX {
+        if !self.pace.flushes_here(round, job.bytes()) {
             self.flushing = true;
-            self.helpers.flusher.begin(job);
-            return;
+            return self.helpers.flusher.begin(job);
         }
+        // What does not wait for the disk goes first.
+        self.release();
+        let began = Instant::now();
         let outcome = job.run();
+        self.pace.note(began.elapsed());
         self.node.on_flushed(self.clock.now(), outcome);
+        // What its outcome leaves to do is done at once, as after one of the sync thread.
+        self.busy = true;
         self.tell();
     }
 

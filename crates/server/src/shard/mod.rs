@@ -16,6 +16,7 @@ mod guard;
 mod inbox;
 mod mailbox;
 mod outboxes;
+mod pace;
 mod pieces;
 mod sync;
 #[cfg(test)]

@@ -26,8 +26,8 @@ const REST_MAX: Duration = Duration::from_millis(20);
 
 /// What came of a job.
 pub(crate) enum Finished<D: Disk> {
-    /// Of the sync thread.
-    Flush(FlushOutcome<D>),
+    /// Of the sync thread, with the time it took.
+    Flush(FlushOutcome<D>, Duration),
     /// Of the background thread.
     Background(BackgroundOutcome<D>),
 }
@@ -43,7 +43,8 @@ impl<D: Disk> Worker<FlushJob<D>> {
     pub(super) fn sync(inbox: Arc<ShardInbox<D>>) -> io::Result<(Self, JoinHandle<()>)> {
         spawn("sync", move |work: Receiver<FlushJob<D>>| {
             for job in work {
-                inbox.finished(Finished::Flush(job.run()));
+                let began = Instant::now();
+                inbox.finished(Finished::Flush(job.run(), began.elapsed()));
             }
         })
     }

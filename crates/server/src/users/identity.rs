@@ -65,6 +65,10 @@ impl UserIdentity {
 }
 
 impl Identity for UserIdentity {
+    fn needs_no_renewal(&self) -> bool {
+        true
+    }
+
     fn name(&self) -> &str {
         &self.user.name
     }

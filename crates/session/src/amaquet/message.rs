@@ -17,6 +17,9 @@ pub(super) const NAME_BYTES_MAX: usize = 255;
 /// AMQP's number for messages that are written to disk.
 const PERSISTENT: u8 = 2;
 
+/// The four lengths in an envelope.
+const LENGTHS_BYTES: usize = 10;
+
 /// Where a message goes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Address<'a> {
@@ -44,6 +47,9 @@ pub(super) fn write_message(
     };
     let start = data.len();
     let (exchange, key) = (address.exchange.as_bytes(), address.key.as_bytes());
+    data.reserve(
+        exchange.len() + key.len() + values.encoded_size() + payload.len() + LENGTHS_BYTES,
+    );
     Envelope::write_names(data, exchange, key);
     data.extend_from_slice(&position(values.encoded_size()).to_be_bytes());
     values.encode(data);

@@ -210,17 +210,13 @@ impl AmaquetSession {
             State::Open => {
                 let frame = self.frame_deadline();
                 let key = self.link.authority.deadline();
-                frame.into_iter().chain(key).min()
+                crate::earlier(frame, key)
             }
             State::Closing(closing) => Some(closing.give_up_at).filter(|_| !self.is_closing()),
             State::Gone => None,
         };
-        let all = [
-            state,
-            self.link.requests.deadline(),
-            self.link.subs.deadline(),
-        ];
-        all.into_iter().flatten().min()
+        let link = crate::earlier(self.link.requests.deadline(), self.link.subs.deadline());
+        crate::earlier(state, link)
     }
 
     /// See [`crate::Session::wants_read`].

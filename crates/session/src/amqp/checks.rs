@@ -38,6 +38,8 @@ pub(super) struct Found {
     pub(super) cc: Vec<Span>,
     /// More routing keys, which are not in the properties any more.
     pub(super) bcc: Vec<Vec<u8>>,
+    /// The header is there, with keys or without.
+    has_bcc: bool,
     /// A fairness key that is a number in the headers.
     pub(super) number_key: Option<String>,
     /// The properties to pass on, when they are not those that came.
@@ -78,7 +80,7 @@ pub(super) fn check(raw: Properties<'_>, publisher: &Publisher<'_>) -> Result<Fo
         let text = format!("CC and BCC have {keys} keys: {EXTRA_KEYS_MAX} are allowed");
         return Err(Fault::precondition(text));
     }
-    if reply_to.is_some() || !found.bcc.is_empty() {
+    if reply_to.is_some() || found.has_bcc {
         rewrite(raw, reply_to.is_some(), publisher, &mut found)?;
     }
     Ok(found)
@@ -157,6 +159,7 @@ fn read_headers(
                 }
             }
             b"BCC" => {
+                found.has_bcc = true;
                 let keys = keys("BCC", &entry.value)?;
                 found.bcc.extend(keys.into_iter().map(<[u8]>::to_vec));
             }

@@ -19,6 +19,10 @@ impl AmqpSession {
                 self.set_identity(self.link.now, identity);
                 self.link.outbound.method(0, connection::UpdateSecretOk {});
             }
+            // As with RabbitMQ's own users: the peer stays who it was.
+            Err(_) if self.link.identity.needs_no_renewal() => {
+                self.link.outbound.method(0, connection::UpdateSecretOk {});
+            }
             Err(_) => {
                 let text = "New secret was refused by one of the backends";
                 let fault = Fault::new(ReplyCode::NotAllowed, text);

@@ -62,10 +62,9 @@ pub fn write_result(
     write: impl FnOnce(&mut Writer<'_>),
 ) -> Result<(), PayloadTooLarge> {
     write_frame(out, header, payload_bytes_max, |out| {
-        Writer::new(out).object(|out| {
-            out.key("ok").bool(true);
-            write(out.key("result"));
-        });
+        out.extend_from_slice(br#"{"ok":true,"result":"#);
+        write(&mut Writer::new(out));
+        out.push(b'}');
     })
 }
 

@@ -143,9 +143,11 @@ fn pitfall_37_cc_and_bcc_are_more_keys_and_bcc_is_not_passed_on() {
     assert_eq!(keys(&batch, &item), ["a", "b", "c"]);
     assert_eq!(header_names(&batch, &item), ["CC", "other"]);
     let headers = arrays(&[("CC", &["a"])]);
-    let (item, batch) = taken(&with_headers(&headers));
-    assert_eq!(keys(&batch, &item), ["a"]);
-    assert_eq!(header_names(&batch, &item), ["CC"]);
+    for headers in [headers, arrays(&[("CC", &["a"]), ("BCC", &[])])] {
+        let (item, batch) = taken(&with_headers(&headers));
+        assert_eq!(keys(&batch, &item), ["a"]);
+        assert_eq!(header_names(&batch, &item), ["CC"]);
+    }
     // What is appended behind a message does not confuse what follows.
     let mut peer = Peer::open();
     peer.confirm_select(1);

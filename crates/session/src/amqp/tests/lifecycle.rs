@@ -153,6 +153,42 @@ fn pitfall_17_a_secret_may_be_replaced() {
     assert_eq!(peer.lines(), [connection_close(530, text, (10, 70))]);
 }
 
+#[derive(Debug)]
+struct User;
+
+impl crate::login::Identity for User {
+    fn name(&self) -> &'static str {
+        "anna"
+    }
+
+    fn needs_no_renewal(&self) -> bool {
+        true
+    }
+
+    fn may_open(&self, _: &str) -> bool {
+        true
+    }
+
+    fn may(&self, _: crate::login::Permission, _: &str, _: &str) -> bool {
+        true
+    }
+}
+
+#[test]
+fn a_user_who_shows_an_unknown_secret_stays_that_user() {
+    let mut peer = Peer::open();
+    peer.session.set_identity(peer.now, Arc::new(User));
+    let update = connection::UpdateSecret {
+        new_secret: LongStr::clip("unknown"),
+        reason: short("old"),
+    };
+    peer.say(0, update);
+    assert!(peer.session.take_login().is_some());
+    peer.session.on_login(peer.now, Err(LoginError::Refused));
+    assert_eq!(peer.lines(), [line(0, connection::UpdateSecretOk {})]);
+    assert_eq!(peer.session.link.identity.name(), "anna");
+}
+
 #[test]
 fn one_secret_is_checked_at_a_time() {
     let mut peer = Peer::open();

@@ -20,18 +20,20 @@ pub(super) struct Fields<'a, 'l> {
 }
 
 impl<'a, 'l> Fields<'a, 'l> {
+    #[inline]
     pub(super) fn of(
         fields: impl Iterator<Item = (Cow<'a, str>, Json<'a>)>,
         specs: &'static [ArgumentSpec],
         limits: &'l ArgumentLimits,
     ) -> Self {
         let mut values = [None; ARGUMENTS_MAX];
-        for (key, value) in fields {
+        // The fields are a chain of iterators, which `for` would ask one by one where they are.
+        fields.for_each(|(key, value)| {
             let named = specs.iter().zip(&mut values);
             if let Some((_, place)) = named.into_iter().find(|(spec, _)| spec.name == key) {
                 *place = Some(value);
             }
-        }
+        });
         Self {
             specs,
             values,
@@ -39,6 +41,7 @@ impl<'a, 'l> Fields<'a, 'l> {
         }
     }
 
+    #[inline]
     fn value(&self, name: &str) -> Option<Json<'a>> {
         let mut named = self.specs.iter().zip(&self.values);
         named

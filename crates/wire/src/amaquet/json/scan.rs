@@ -47,6 +47,7 @@ pub(super) fn whole(bytes: &[u8], tell: impl FnMut(FieldPlace)) -> Result<Range<
 }
 
 impl Scanner<'_> {
+    #[inline]
     pub(super) fn peek(&self) -> Option<u8> {
         self.bytes.get(self.at).copied()
     }
@@ -62,6 +63,7 @@ impl Scanner<'_> {
         self.problem(JsonProblem::Unexpected { found })
     }
 
+    #[inline]
     pub(super) fn skip_space(&mut self) {
         while let Some(b' ' | b'\n' | b'\r' | b'\t') = self.peek() {
             self.at += 1;
@@ -74,6 +76,7 @@ impl Scanner<'_> {
         self.peek().ok_or_else(|| self.problem(JsonProblem::End))
     }
 
+    #[inline]
     pub(super) fn expect(&mut self, wanted: u8) -> Result<(), JsonError> {
         let found = self.next()?;
         if found != wanted {
@@ -85,6 +88,9 @@ impl Scanner<'_> {
 
     /// Goes to the end of the value that starts here.
     pub(super) fn value(&mut self) -> Result<(), JsonError> {
+        if self.peek() == Some(b'"') {
+            return text::skip(self);
+        }
         self.value_telling(|_| {})
     }
 
@@ -158,6 +164,7 @@ impl Scanner<'_> {
         }
     }
 
+    #[inline]
     fn scalar(&mut self, first: u8) -> Result<(), JsonError> {
         match first {
             b'"' => text::skip(self),

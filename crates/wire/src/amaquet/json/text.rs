@@ -6,8 +6,18 @@ use super::scan::Scanner;
 use super::{Json, JsonError, JsonKind, JsonProblem};
 
 /// How many bytes at the front stand for themselves: no quote, no backslash, no control character.
-/// Eight at a time: texts are gone over once for each level that they are deep.
+/// Many at a time: texts are gone over once for each level that they are deep.
+#[inline]
 pub(super) fn plain_bytes(bytes: &[u8]) -> usize {
+    // Without a branch within a block, so that it is a few vector instructions.
+    let is_special = |byte: u8| (byte == b'"') | (byte == b'\\') | (byte < 0x20);
+    let is_plain = |block: &&[u8; 16]| !block.iter().fold(false, |any, it| any | is_special(*it));
+    let whole = 16 * bytes.as_chunks().0.iter().take_while(is_plain).count();
+    whole + plain_bytes_by_words(bytes.get(whole..).unwrap_or_default())
+}
+
+#[inline]
+fn plain_bytes_by_words(bytes: &[u8]) -> usize {
     const ONES: u64 = u64::MAX / 255;
     const HIGHS: u64 = ONES << 7;
     // The lowest high bit that is set is that of the first byte below `limit`; those above it may
@@ -28,6 +38,7 @@ pub(super) fn plain_bytes(bytes: &[u8]) -> usize {
 }
 
 /// Goes over a text, from its first quote behind its last one.
+#[inline]
 pub(super) fn skip(scanner: &mut Scanner<'_>) -> Result<(), JsonError> {
     scanner.at += 1;
     loop {
@@ -45,6 +56,7 @@ pub(super) fn skip(scanner: &mut Scanner<'_>) -> Result<(), JsonError> {
 }
 
 /// Goes over an escape; says what it stands for.
+#[inline(never)]
 fn escape(scanner: &mut Scanner<'_>) -> Result<char, JsonError> {
     let start = *scanner;
     scanner.at += 1;
@@ -101,16 +113,20 @@ fn unit(scanner: &mut Scanner<'_>) -> Result<u16, JsonError> {
 }
 
 /// What a text that was gone over says, quotes included in it.
+#[inline]
 pub(super) fn unquote(quoted: &str) -> Cow<'_, str> {
     let inner = quoted.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
     let inner = inner.unwrap_or_default();
-    // Neither quotes nor control characters are left in it.
-    let Some((plain, rest)) = inner
-        .split_at_checked(plain_bytes(inner.as_bytes()))
-        .filter(|(_, rest)| !rest.is_empty())
-    else {
-        return Cow::Borrowed(inner);
-    };
+    if inner.bytes().fold(false, |any, byte| any | (byte == b'\\')) {
+        Cow::Owned(unescape(inner))
+    } else {
+        Cow::Borrowed(inner)
+    }
+}
+
+#[inline(never)]
+fn unescape(inner: &str) -> String {
+    let (plain, rest) = inner.split_at(inner.find('\\').unwrap_or(inner.len()));
     let mut text = String::with_capacity(inner.len());
     text.push_str(plain);
     let mut scanner = Scanner {
@@ -128,12 +144,13 @@ pub(super) fn unquote(quoted: &str) -> Cow<'_, str> {
         text.push_str(left.get(..plain).unwrap_or_default());
         scanner.at += plain;
     }
-    Cow::Owned(text)
+    text
 }
 
 impl<'a> Json<'a> {
     /// The text that it is, if it is one.
     #[must_use]
+    #[inline]
     pub fn as_str(self) -> Option<Cow<'a, str>> {
         (self.kind() == JsonKind::String).then(|| unquote(self.0))
     }

@@ -26,6 +26,7 @@ impl<'a> Writer<'a> {
         self.out
     }
 
+    #[inline]
     fn comma(&mut self) {
         if self.needs_comma {
             self.out.push(b',');
@@ -33,6 +34,7 @@ impl<'a> Writer<'a> {
         self.needs_comma = true;
     }
 
+    #[inline]
     fn put(&mut self, bytes: &[u8]) {
         self.comma();
         self.out.extend_from_slice(bytes);
@@ -48,6 +50,7 @@ impl<'a> Writer<'a> {
         self.between(b"[]", write);
     }
 
+    #[inline]
     fn between(&mut self, brackets: &[u8; 2], write: impl FnOnce(&mut Self)) {
         let [open, close] = *brackets;
         self.put(&[open]);
@@ -58,6 +61,7 @@ impl<'a> Writer<'a> {
     }
 
     /// The key of a field, whose value comes next.
+    #[inline]
     pub fn key(&mut self, key: &str) -> &mut Self {
         self.str(key);
         self.out.push(b':');
@@ -71,13 +75,27 @@ impl<'a> Writer<'a> {
     }
 
     /// A bool.
+    #[inline]
     pub fn bool(&mut self, value: bool) {
         self.put(if value { b"true" } else { b"false" });
     }
 
     /// An integer.
     pub fn u64(&mut self, value: u64) {
-        self.put(value.to_string().as_bytes());
+        self.comma();
+        self.digits(value);
+    }
+
+    fn digits(&mut self, mut value: u64) {
+        let start = self.out.len();
+        loop {
+            self.out.push(b'0' + (value % 10) as u8);
+            value /= 10;
+            if value == 0 {
+                break;
+            }
+        }
+        self.out.get_mut(start..).unwrap_or_default().reverse();
     }
 
     /// An integer or `null`.
@@ -90,7 +108,8 @@ impl<'a> Writer<'a> {
 
     /// An integer.
     pub fn i64(&mut self, value: i64) {
-        self.put(value.to_string().as_bytes());
+        self.put(if value < 0 { b"-" } else { b"" });
+        self.digits(value.unsigned_abs());
     }
 
     /// A double, with as many digits as bring it back; one that is no number in JSON is null.
@@ -129,6 +148,7 @@ impl<'a> Writer<'a> {
     }
 
     /// A text.
+    #[inline]
     pub fn str(&mut self, text: &str) {
         self.put(b"\"");
         let mut left = text.as_bytes();
