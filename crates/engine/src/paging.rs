@@ -224,7 +224,10 @@ impl Engine {
             queue.lanes.add_page(&mut queue.entries, lane, None);
             return true;
         }
-        let id = self.paging.last_id + 1;
+        // The last one may come from a record.
+        let Some(id) = self.paging.last_id.checked_add(1) else {
+            return false;
+        };
         let segments = &self.segments;
         let Some(mut page) = PageRef::of(messages, (id, PageSlot(0)), |at| segments.segment_of(at))
         else {

@@ -212,6 +212,16 @@ impl<L> Outflow<L> {
         }
     }
 
+    /// Appends a message that was asked for. It weighs `budget_bytes` like a delivery, but the
+    /// engine gives it whatever the budget says: so it is bounded as an answer.
+    pub(crate) fn got(&mut self, budget_bytes: u64, write: impl FnOnce(&mut Vec<u8>)) {
+        let marked = self.marks.len();
+        self.deliveries(budget_bytes, write);
+        if let Some(mark) = self.marks.get_mut(marked) {
+            self.delivery_bytes -= core::mem::take(&mut mark.wire_bytes);
+        }
+    }
+
     /// Appends deliveries that `write` encodes, which weigh `budget_bytes` for the engine.
     pub(crate) fn deliveries(&mut self, budget_bytes: u64, write: impl FnOnce(&mut Vec<u8>)) {
         if self.is_shut {

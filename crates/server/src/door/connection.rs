@@ -321,7 +321,7 @@ impl<P: Protocol> Connection<P> {
         if self.requests.is_empty() {
             return false;
         }
-        self.door.shard.try_send(&mut self.requests);
+        self.door.shard.try_send_gathered(&mut self.requests);
         for request in self.requests.drain(..) {
             self.session.on_refused(request);
         }

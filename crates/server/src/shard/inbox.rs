@@ -147,12 +147,21 @@ impl<O, Q> Inbox<O, Q> {
     /// Sends requests in order, and empties `requests` but for those that found no room, in order.
     /// After the first refused one only bookkeeping passes, so that no publish overtakes another.
     pub(crate) fn try_send(&self, requests: &mut Vec<Request>) {
+        let owes_a_ring = self.try_send_quietly(requests, 1);
+        debug_assert!(!owes_a_ring, "one request wakes the thread");
+    }
+
+    /// The same, but the thread sleeps on until `enough` requests wait. True for the first sender
+    /// who lets it sleep: that one must [`ring`](Self::ring) soon.
+    #[must_use]
+    pub(crate) fn try_send_quietly(&self, requests: &mut Vec<Request>, enough: usize) -> bool {
         if requests.is_empty() {
-            return;
+            return false;
         }
         let mut refused = Vec::new();
         let mut full = false;
         let mut state = lock(&self.state);
+        let is_first = state.waiting.requests.is_empty();
         for request in requests.drain(..) {
             let bytes = request.weight_bytes();
             let standing = standing(&request);
@@ -169,9 +178,17 @@ impl<O, Q> Inbox<O, Q> {
                 refused.push(request);
             }
         }
-        let rouse = state.sleep == Sleep::Sound;
-        self.rouse(state, rouse);
         *requests = refused;
+        let (sleeps, waiting) = (state.sleep == Sleep::Sound, state.waiting.requests.len());
+        self.rouse(state, sleeps && waiting >= enough);
+        sleeps && is_first && (1..enough).contains(&waiting)
+    }
+
+    /// Wakes the thread for requests that were sent quietly, if they still wait.
+    pub(crate) fn ring(&self) {
+        let state = lock(&self.state);
+        let rouse = state.sleep == Sleep::Sound && state.has(Want::All);
+        self.rouse(state, rouse);
     }
 
     /// Whether nothing waits at this moment.
@@ -380,212 +397,4 @@ const fn standing(request: &Request) -> Standing {
 }
 
 #[cfg(test)]
-mod tests {
-    use tanda_engine::{ConnLimits, PublishBatch, ReplyTo, SubId};
-
-    use super::*;
-
-    type TestInbox = Inbox<u32, u32>;
-
-    impl TestInbox {
-        fn take(&self, taken: &mut Taken<u32, u32>, want: Want, wait: Wait) {
-            self.take_beside(taken, &Pieces::default(), want, wait);
-        }
-    }
-
-    fn inbox(requests_max: usize, bytes_max: usize) -> TestInbox {
-        Inbox::new(InboxLimits {
-            requests_max,
-            bytes_max,
-        })
-    }
-
-    fn publish(token: u32, bytes: usize) -> Request {
-        Request::Publish {
-            reply: ReplyTo {
-                conn: ConnId(1),
-                token,
-            },
-            batch: PublishBatch {
-                data: vec![0; bytes].into(),
-                ..PublishBatch::default()
-            },
-        }
-    }
-
-    fn grant() -> Request {
-        Request::Grant {
-            sub: SubId {
-                conn: ConnId(1),
-                token: 9,
-            },
-            credit: 1,
-        }
-    }
-
-    fn tokens(requests: impl IntoIterator<Item = Request>) -> Vec<u32> {
-        let token = |request| {
-            if let Request::Publish { reply, .. } = request {
-                return reply.token;
-            }
-            let Request::Grant { sub, .. } = request else {
-                panic!("{request:?}")
-            };
-            sub.token
-        };
-        requests.into_iter().map(token).collect()
-    }
-
-    #[test]
-    fn refuses_what_is_over_the_count_and_lets_no_later_publish_pass() {
-        let inbox = inbox(2, 1 << 20);
-        let mut requests = vec![publish(1, 0), publish(2, 0), publish(3, 0), grant()];
-        inbox.try_send(&mut requests);
-        assert_eq!(tokens(requests), [3]);
-        let mut taken = Taken::default();
-        inbox.take(&mut taken, Want::All, Wait::No);
-        assert_eq!(tokens(taken.requests), [1, 2, 9]);
-    }
-
-    #[test]
-    fn a_small_publish_does_not_overtake_a_large_refused_one() {
-        let inbox = inbox(100, 1000);
-        let mut requests = vec![publish(1, 500), publish(2, 5000), publish(3, 1)];
-        inbox.try_send(&mut requests);
-        assert_eq!(tokens(requests), [2, 3]);
-    }
-
-    #[test]
-    fn one_request_over_the_byte_limit_passes_alone() {
-        let inbox = inbox(100, 1000);
-        let mut requests = vec![publish(1, 5000)];
-        inbox.try_send(&mut requests);
-        assert!(requests.is_empty());
-    }
-
-    #[test]
-    fn what_is_finished_takes_no_room_while_the_thread_sleeps() {
-        let inbox = Arc::new(inbox(100, 1000));
-        let thread = std::thread::spawn({
-            let inbox = Arc::clone(&inbox);
-            move || {
-                let mut taken = Taken::default();
-                inbox.take(&mut taken, Want::All, Wait::Until(None));
-                taken.requests.clear();
-                inbox.take(&mut taken, Want::All, Wait::Until(None));
-                tokens(taken.requests)
-            }
-        });
-        inbox.try_send(&mut vec![publish(1, 0)]);
-        while {
-            let state = lock(&inbox.state);
-            !state.waiting.requests.is_empty() || state.sleep != Sleep::Sound
-        } {
-            std::thread::yield_now();
-        }
-        let mut large = vec![publish(2, 5000)];
-        inbox.try_send(&mut large);
-        let refused = tokens(large);
-        inbox.try_send(&mut vec![publish(3, 0)]);
-        assert_eq!(refused, [0_u32; 0]);
-        assert_eq!(thread.join().unwrap().first(), Some(&2));
-    }
-
-    #[test]
-    fn small_and_large_requests_do_not_crowd_each_other_out() {
-        let inbox = inbox(1000, 10_000);
-        let mut small: Vec<_> = (0..100).map(|token| publish(token, 100)).collect();
-        inbox.try_send(&mut small);
-        assert!(!small.is_empty(), "the small ones fill it");
-        let mut large = vec![publish(200, 50_000)];
-        inbox.try_send(&mut large);
-        assert_eq!(tokens(large), [0_u32; 0]);
-        let mut second = vec![publish(201, 5000)];
-        inbox.try_send(&mut second);
-        assert_eq!(tokens(second), [201], "one at a time over the limit");
-
-        let mut taken = Taken::default();
-        inbox.take(&mut taken, Want::All, Wait::No);
-        taken.requests.clear();
-        inbox.take(&mut taken, Want::All, Wait::No);
-        inbox.try_send(&mut vec![publish(300, 50_000)]);
-        let mut small = vec![publish(301, 100)];
-        inbox.try_send(&mut small);
-        assert_eq!(tokens(small), [0_u32; 0]);
-    }
-
-    #[test]
-    fn grants_do_not_crowd_publishes_out() {
-        let inbox = inbox(10, 1 << 20);
-        inbox.try_send(&mut (0..100).map(|_| grant()).collect());
-        let mut requests = vec![publish(1, 0)];
-        inbox.try_send(&mut requests);
-        assert_eq!(tokens(requests), [0_u32; 0]);
-    }
-
-    #[test]
-    fn requests_count_until_the_thread_comes_back_for_more() {
-        let inbox = inbox(1, 1 << 20);
-        inbox.try_send(&mut vec![publish(1, 0)]);
-        let mut taken = Taken::default();
-        inbox.take(&mut taken, Want::All, Wait::No);
-        let mut second = vec![publish(2, 0)];
-        inbox.try_send(&mut second);
-        assert_eq!(tokens(second), [2]);
-        taken.requests.clear();
-        inbox.take(&mut taken, Want::All, Wait::No);
-        let mut third = vec![publish(3, 0)];
-        inbox.try_send(&mut third);
-        assert!(third.is_empty());
-    }
-
-    #[test]
-    fn connect_and_disconnect_always_pass_and_bookkeeping_has_a_bound() {
-        let inbox = inbox(1, 1 << 20);
-        let conn = ConnId(1);
-        let limits = ConnLimits {
-            outbound_bytes_max: 1,
-            subscriptions_max: 1,
-        };
-        let mut requests = vec![
-            publish(1, 0),
-            grant(),
-            grant(),
-            Request::Connect { conn, limits },
-            Request::Disconnect { conn },
-        ];
-        inbox.try_send(&mut requests);
-        assert_eq!(tokens(requests), [9]);
-    }
-
-    #[test]
-    fn a_sleeping_thread_is_woken_by_a_request() {
-        let inbox = Arc::new(inbox(10, 1 << 20));
-        let thread = std::thread::spawn({
-            let inbox = Arc::clone(&inbox);
-            move || {
-                let mut taken = Taken::default();
-                inbox.take(&mut taken, Want::All, Wait::Until(None));
-                tokens(taken.requests)
-            }
-        });
-        inbox.try_send(&mut vec![publish(7, 0)]);
-        assert_eq!(thread.join().unwrap(), [7]);
-    }
-
-    #[test]
-    fn requests_do_not_wake_a_thread_that_waits_for_the_disk() {
-        let inbox = Arc::new(inbox(10, 1 << 20));
-        let thread = std::thread::spawn({
-            let inbox = Arc::clone(&inbox);
-            move || {
-                let mut taken = Taken::default();
-                inbox.take(&mut taken, Want::NoRequests, Wait::Until(None));
-                (taken.requests.len(), taken.finished)
-            }
-        });
-        inbox.try_send(&mut vec![publish(7, 0)]);
-        inbox.finished(5);
-        assert_eq!(thread.join().unwrap(), (0, vec![5]));
-    }
-}
+mod tests;

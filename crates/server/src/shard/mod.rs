@@ -24,11 +24,13 @@ mod tests;
 
 use std::{
     collections::BTreeSet,
+    future::poll_fn,
     io,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
+    task::Poll,
     thread::JoinHandle,
     time::Duration,
 };
@@ -68,6 +70,9 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Longer than the snapshot of a backup takes, also of a broker that holds very much.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// So many commands on keys wake the shard at once.
+const GATHERED_MAX: usize = 16;
 
 /// What is asked of the shard beside requests.
 enum Question<D: Disk> {
@@ -218,6 +223,20 @@ impl Shard {
         self.inbox.try_send(requests);
     }
 
+    /// The same from a connection's task. A command on a key is less work than waking the shard,
+    /// so that waits until the other tasks that are ready have sent theirs (ADR-0008).
+    pub(crate) fn try_send_gathered(&self, requests: &mut Vec<Request>) {
+        if !requests.iter().all(|it| matches!(it, Request::Keys { .. })) {
+            self.try_send(requests);
+        } else if self.inbox.try_send_quietly(requests, GATHERED_MAX) {
+            let inbox = Arc::clone(&self.inbox);
+            tokio::spawn(async move {
+                behind_ready_tasks().await;
+                inbox.ring();
+            });
+        }
+    }
+
     /// What the shard looks like now; `None` when it does not say within [`SNAPSHOT_TIMEOUT`].
     pub(crate) async fn snapshot(&self) -> Option<Snapshot> {
         let (reply, answer) = oneshot::channel();
@@ -250,6 +269,19 @@ impl Threads {
             drop(scripts.join());
         }
     }
+}
+
+/// Goes to the back of the runtime's queue; `yield_now` would also wait for a poll of all sockets.
+async fn behind_ready_tasks() {
+    let mut has_waited = false;
+    poll_fn(|cx| {
+        if std::mem::replace(&mut has_waited, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }
 
 /// Results of scripts come in as requests that are never refused.

@@ -317,7 +317,7 @@ impl Open {
             start: &start,
             end: &remaining.to_be_bytes(),
         };
-        link.outbound.deliveries(batch.budget_bytes(), |out| {
+        link.outbound.got(batch.budget_bytes(), |out| {
             deliver::write(out, &address, &message)
         });
         self.settle_own(link, (number, None), own);

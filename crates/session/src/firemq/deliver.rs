@@ -111,7 +111,7 @@ impl Open {
         let mut scratch = FireScratch::default();
         let message = to_fire(batch, item, to.frame_max as usize, &mut scratch);
         let mut written = Err(Unfit);
-        link.outbound.deliveries(batch.budget_bytes(), |out| {
+        link.outbound.got(batch.budget_bytes(), |out| {
             written = message.and_then(|it| write_got(out, to, (item, remaining), &it));
         });
         let mut own = OwnSettlements::default();

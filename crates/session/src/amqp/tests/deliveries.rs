@@ -507,3 +507,26 @@ fn pitfall_64_a_message_that_came_back_says_how_often() {
         assert_eq!(headers, expected, "{counts_returns}");
     }
 }
+
+#[test]
+fn who_does_not_read_what_it_got_is_not_heard() {
+    let mut peer = Peer::open_with(AmqpConfig {
+        reply_bytes_max: 2_000,
+        ..AmqpConfig::default()
+    });
+    peer.open_channel(1);
+    let mut gets = 0;
+    while crate::Session::wants_input(&peer.session) {
+        gets += 1;
+        assert!(gets < 100, "answers pile up");
+        let batch = Some(deliveries(gets, 1));
+        let result = Ok(Got {
+            batch,
+            remaining: 0,
+        });
+        peer.say(1, get(false));
+        got(&mut peer, result);
+    }
+    peer.bytes();
+    assert!(crate::Session::wants_input(&peer.session));
+}

@@ -357,3 +357,25 @@ fn a_delivery_that_was_written_is_told_to_the_engine() {
         "{request:?}"
     );
 }
+
+#[test]
+fn who_does_not_read_what_it_got_is_not_heard() {
+    let mut peer = Peer::open_with(FireConfig {
+        reply_bytes_max: 2_000,
+        ..FireConfig::default()
+    });
+    let mut gets = 0;
+    while crate::Session::wants_input(&peer.session) {
+        gets += 1;
+        assert!(gets < 100, "answers pile up");
+        let batch = Some(deliveries(gets, 1));
+        let result = Ok(Got {
+            batch,
+            remaining: 0,
+        });
+        let token = getting(&mut peer, &GET);
+        peer.event(got(token, result));
+    }
+    peer.bytes();
+    assert!(crate::Session::wants_input(&peer.session));
+}
