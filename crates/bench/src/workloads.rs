@@ -52,7 +52,6 @@ pub(crate) const ALL: &[Workload] = &[
     firemq::CONFIRM,
     firemq::BACKLOG,
     amaquet::WORKLOAD,
-    amaquet::REDIS,
     scripts::WORKLOAD,
     throttles::WORKLOAD,
     big::WORKLOAD,

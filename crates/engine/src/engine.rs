@@ -201,7 +201,7 @@ impl Engine {
                 settle,
             } => self.on_transaction(cx, reply, (&publish, &settle)),
             Request::Admin { reply, request } => self.on_admin(cx, reply, request),
-            Request::Keys { reply, request } => self.on_keys(cx, reply, *request),
+            Request::Keys { reply, request } => self.on_keys(cx, reply, request),
             Request::CancelWait { reply } => self.on_cancel_wait(cx, reply),
             Request::GotUndelivered { conn, batch } => {
                 self.on_got_undelivered(cx, conn, *batch);

@@ -97,7 +97,7 @@ pub enum Event {
         /// The virtual host.
         vhost: VhostId,
         /// What the command came to.
-        result: Box<Result<KeyAnswer, KeyError>>,
+        result: Result<KeyAnswer, KeyError>,
     },
     /// Answer to `Watch`: always before the first `Watched`.
     Watching {

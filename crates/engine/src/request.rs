@@ -110,7 +110,7 @@ pub enum Request {
         /// Where the answer goes. One that waits is known by it.
         reply: ReplyTo,
         /// The command.
-        request: Box<KeyRequest>,
+        request: KeyRequest,
     },
     /// A `Keys` or `Get` that waits is to answer now: that it was cancelled, or with no messages.
     /// One that does not wait (any more) answers as it does. No answer of its own.

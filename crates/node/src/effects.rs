@@ -249,7 +249,7 @@ pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
             vhost,
             result,
         } => {
-            let answer = (*result).ok()?;
+            let answer = result.ok()?;
             answer.is_taken().then_some(Undelivered::Key {
                 token,
                 vhost,
@@ -307,7 +307,7 @@ fn event_bytes(event: &Event) -> usize {
                 .map_or(0, delivery_bytes)
         }
         Event::Admin { reply, .. } => reply_bytes(reply),
-        Event::Keys { result, .. } => result.as_ref().as_ref().map_or(0, KeyAnswer::memory_bytes),
+        Event::Keys { result, .. } => result.as_ref().map_or(0, KeyAnswer::memory_bytes),
         // The content is shared with others that watch.
         Event::Watched { message, .. } => message.budget_bytes().try_into().unwrap_or(0),
         Event::Subscribed { .. }

@@ -124,11 +124,11 @@ pub(crate) fn taken(item: Datum) -> KeyAnswer {
         wait_ms: 0,
     };
     for op in [push, pop] {
-        let request = Box::new(KeyRequest {
+        let request = KeyRequest {
             vhost: VhostId::DEFAULT,
             answer_bytes_max: usize::MAX,
             op,
-        });
+        };
         let reply = ReplyTo {
             conn: ConnId(1),
             token: 1,

@@ -55,6 +55,7 @@ pub(crate) const VALUE_BYTES: usize = 100;
 /// Requests of a connection's ring, and its keys.
 const RING: usize = 1024;
 const READ_BYTES: usize = 64 << 10;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 const WAIT: Timespec = Timespec {
     tv_sec: 0,
     tv_nsec: 20_000_000,
@@ -125,17 +126,18 @@ impl Herd {
         })
     }
 
-    /// Sends the first requests.
-    pub(crate) fn start(&mut self) -> Result<(), BenchError> {
-        let window = self.window;
-        self.members.iter_mut().try_for_each(|it| it.send(window))
-    }
-
-    /// Goes on until this time.
-    pub(crate) fn run<D: Dialect>(&mut self, until: Instant) -> Result<(), BenchError> {
+    /// Sends requests for so long, and waits for the last answers.
+    pub(crate) fn run<D: Dialect>(&mut self, length: Duration) -> Result<(), BenchError> {
+        let (until, window) = (Instant::now() + length, self.window);
+        self.members.iter_mut().try_for_each(|it| it.send(window))?;
+        let mut open = window * self.members.len();
         let mut events = Vec::with_capacity(self.members.len());
         let mut buffer = vec![0; READ_BYTES];
-        while Instant::now() < until {
+        while open > 0 {
+            let now = Instant::now();
+            if now > until + ANSWER_TIMEOUT {
+                return Err(BenchError::Stuck(format!("{open} requests have no answer")));
+            }
             events.clear();
             let spare = rustix::buffer::spare_capacity(&mut events);
             epoll::wait(&self.epoll, spare, Some(&WAIT)).map_err(BenchError::os("epoll"))?;
@@ -147,7 +149,11 @@ impl Herd {
                 let answers = member.receive::<D>(&mut buffer)?;
                 member.account(answers, &mut self.latencies);
                 self.answered += answers as u64;
-                member.send(answers)?;
+                if now < until {
+                    member.send(answers)?;
+                } else {
+                    open = open.saturating_sub(answers);
+                }
             }
         }
         Ok(())
@@ -277,7 +283,6 @@ impl Drop for Listener {
 pub(crate) fn fill<D: Dialect>(addr: SocketAddr, connections: usize) -> Result<(), BenchError> {
     const FILL_MAX: Duration = Duration::from_secs(60);
     let mut herd = Herd::connect::<D>(addr, connections, (Op::Set, 16))?;
-    herd.start()?;
     let end = Instant::now() + FILL_MAX;
     let all = (connections * RING) as u64;
     // A connection that is ahead sets its own again.
@@ -286,7 +291,7 @@ pub(crate) fn fill<D: Dialect>(addr: SocketAddr, connections: usize) -> Result<(
             let done = herd.answered;
             return Err(BenchError::Stuck(format!("{done} values set in a minute")));
         }
-        herd.run::<D>(Instant::now() + Duration::from_millis(20))?;
+        herd.run::<D>(Duration::from_millis(20))?;
     }
     Ok(())
 }

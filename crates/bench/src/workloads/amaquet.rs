@@ -1,8 +1,12 @@
 //! Values, counters, lists and publishes of 50 connections, without and with pipelining, on Tanda
 //! and on Redis.
+//!
+//! The two are loaded in turns of a fraction of a second, so that a machine that gets slower for a
+//! while does so for both.
 
+use std::marker::PhantomData;
 use std::net::SocketAddr;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::Workload;
 use crate::error::BenchError;
@@ -10,26 +14,21 @@ use crate::keyed::amaquet::Amaquet;
 use crate::keyed::redis::{self, Redis, RedisServer};
 use crate::keyed::{Dialect, Herd, Listener, Op, fill};
 use crate::lab::Lab;
-use crate::meter::Meter;
+use crate::meter::{Meter, as_f64};
 use crate::process::Process;
 use crate::report::CaseResult;
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "amaquet",
     cases: |_| cases(),
-    run: on_tanda,
-};
-
-pub(super) const REDIS: Workload = Workload {
-    name: "redis",
-    // Where it is not installed there is nothing to compare with.
-    cases: |_| redis::find().map_or_else(Vec::new, |_| cases()),
-    run: on_redis,
+    run,
 };
 
 const CONNECTIONS: usize = 50;
 /// Requests of a connection without an answer.
 const WINDOWS: [usize; 2] = [1, 16];
+/// Turns of each server in one measuring time.
+const TURNS: u32 = 8;
 
 fn all() -> impl Iterator<Item = (Op, usize)> {
     let with = |window| Op::ALL.map(|op| (op, window));
@@ -52,42 +51,80 @@ fn of(case: &str) -> Result<(Op, usize), BenchError> {
     found.ok_or_else(|| BenchError::Stuck(format!("there is no case {case}")))
 }
 
-fn on_tanda(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
+fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
+    let load = of(case)?;
     let server = lab.server()?;
-    let at = (server.door("amaquet")?, server.process);
-    measure::<Amaquet>(lab, at, case)
-}
-
-fn on_redis(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
-    let missing = || BenchError::Server("there is no redis-server".to_owned());
-    let binary = redis::find().ok_or_else(missing)?;
-    let server = RedisServer::start(&binary, lab.fresh_dir("redis"))?;
-    measure::<Redis>(lab, (server.addr, Some(server.process())), case)
-}
-
-fn measure<D: Dialect>(
-    lab: &Lab,
-    (addr, process): (SocketAddr, Option<Process>),
-    case: &str,
-) -> Result<Vec<CaseResult>, BenchError> {
-    let (op, window) = of(case)?;
-    if op == Op::Get {
-        fill::<D>(addr, CONNECTIONS)?;
+    // Where it is not installed there is nothing to compare with.
+    let peer = redis::find().map(|binary| RedisServer::start(&binary, lab.fresh_dir("redis")));
+    let peer = peer.transpose()?;
+    let mut ours = Side::<Amaquet>::warm(lab, (server.door("amaquet")?, server.process), load)?;
+    let warm =
+        |peer: &RedisServer| Side::<Redis>::warm(lab, (peer.addr, Some(peer.process())), load);
+    let mut theirs = peer.as_ref().map(warm).transpose()?;
+    for _ in 0..TURNS {
+        ours.turn(lab.scale.measure / TURNS)?;
+        if let Some(theirs) = &mut theirs {
+            theirs.turn(lab.scale.measure / TURNS)?;
+        }
     }
-    let listener = (op == Op::Publish).then(|| Listener::start::<D>(addr));
-    let listener = listener.transpose()?;
-    let mut herd = Herd::connect::<D>(addr, CONNECTIONS, (op, window))?;
-    herd.start()?;
-    herd.run::<D>(Instant::now() + lab.scale.warm_up)?;
-    let before = herd.answered;
-    herd.latencies.clear();
-    let meter = Meter::start(process);
-    herd.run::<D>(Instant::now() + lab.scale.measure)?;
-    let lap = meter.lap();
-    drop(listener);
     let mut result = CaseResult::new(case);
-    lap.describe(herd.answered - before, process, &mut result);
-    result.push("p50_us", herd.latencies.micros(50.0));
-    result.push("p99_us", herd.latencies.micros(99.0));
+    result.push("messages_per_s", ours.rate());
+    result.push_some("server_cpu_s_per_million", ours.cpu_per_million());
+    result.push("p99_us", ours.herd.latencies.micros(99.0));
+    if let Some(theirs) = theirs {
+        result.push("redis_per_s", theirs.rate());
+        result.push_some("redis_cpu_s_per_million", theirs.cpu_per_million());
+        result.push("redis_p99_us", theirs.herd.latencies.micros(99.0));
+        result.push("of_redis", ours.rate() / theirs.rate().max(1e-9));
+    }
     Ok(vec![result])
+}
+
+/// The load on one server, and what its turns have come to.
+struct Side<D> {
+    herd: Herd,
+    _listener: Option<Listener>,
+    meter: Meter,
+    elapsed: Duration,
+    dialect: PhantomData<D>,
+}
+
+impl<D: Dialect> Side<D> {
+    fn warm(
+        lab: &Lab,
+        (addr, process): (SocketAddr, Option<Process>),
+        (op, window): (Op, usize),
+    ) -> Result<Self, BenchError> {
+        if op == Op::Get {
+            fill::<D>(addr, CONNECTIONS)?;
+        }
+        let listener = (op == Op::Publish).then(|| Listener::start::<D>(addr));
+        let listener = listener.transpose()?;
+        let mut herd = Herd::connect::<D>(addr, CONNECTIONS, (op, window))?;
+        herd.run::<D>(lab.scale.warm_up)?;
+        herd.answered = 0;
+        herd.latencies.clear();
+        Ok(Self {
+            herd,
+            _listener: listener,
+            meter: Meter::start(process),
+            elapsed: Duration::ZERO,
+            dialect: PhantomData,
+        })
+    }
+
+    fn turn(&mut self, length: Duration) -> Result<(), BenchError> {
+        let began = Instant::now();
+        self.herd.run::<D>(length)?;
+        self.elapsed += began.elapsed();
+        Ok(())
+    }
+
+    fn rate(&self) -> f64 {
+        as_f64(self.herd.answered) / self.elapsed.as_secs_f64().max(1e-9)
+    }
+
+    fn cpu_per_million(&self) -> Option<f64> {
+        self.meter.lap().server_cpu_per_million(self.herd.answered)
+    }
 }

@@ -46,6 +46,10 @@ impl Part {
         self.items.binary_search_by_key(&position, |(at, _)| *at)
     }
 
+    fn is_full(&self) -> bool {
+        self.items.len() >= PART
+    }
+
     fn last(&self) -> i64 {
         self.items.back().map_or(i64::MIN, |(at, _)| *at)
     }
@@ -95,14 +99,25 @@ impl List {
 
     /// Puts an item at a position; in place of the one there.
     pub(super) fn put(&mut self, position: i64, datum: Datum) {
+        // Most go to the back, and a search for that would only miss the processor's caches.
+        let is_last = position >= self.high && position != i64::MAX;
         self.widen((position.saturating_sub(1), position.saturating_add(1)));
-        let number = self.part_for(position);
+        let number = if is_last {
+            self.last_part()
+        } else {
+            self.part_for(position)
+        };
         let Some(part) = self.parts.get_mut(number) else {
             return;
         };
         let bytes = bytes_of(&datum);
         (part.bytes, self.bytes) = (part.bytes + bytes, self.bytes + bytes);
-        match part.find(position) {
+        let place = if is_last {
+            Err(part.items.len())
+        } else {
+            part.find(position)
+        };
+        match place {
             Ok(at) => {
                 if let Some((_, before)) = part.items.get_mut(at) {
                     let bytes = bytes_of(before);
@@ -124,20 +139,24 @@ impl List {
     /// The part that an item goes into. At both ends a new one begins when the last one is full.
     fn part_for(&mut self, position: i64) -> usize {
         let number = self.part_at(position);
-        let is_full = |part: &Part| part.items.len() >= PART;
         if number == self.parts.len() {
-            if self.parts.back().is_none_or(is_full) {
-                self.parts.push_back(Part::default());
-            }
-            return self.parts.len() - 1;
+            return self.last_part();
         }
         let front = self.parts.front();
         let is_before = front.and_then(|part| part.items.front());
-        if is_before.is_some_and(|(at, _)| position < *at) && front.is_some_and(is_full) {
+        if is_before.is_some_and(|(at, _)| position < *at) && front.is_some_and(Part::is_full) {
             self.parts.push_front(Part::default());
             return 0;
         }
         number
+    }
+
+    /// The part for an item behind all.
+    fn last_part(&mut self) -> usize {
+        if self.parts.back().is_none_or(Part::is_full) {
+            self.parts.push_back(Part::default());
+        }
+        self.parts.len() - 1
     }
 
     pub(super) fn has(&self, position: i64) -> bool {

@@ -148,6 +148,6 @@ fn keys_event(reply: ReplyTo, vhost: VhostId, outcome: Outcome) -> Event {
     Event::Keys {
         token: reply.token,
         vhost,
-        result: Box::new(outcome),
+        result: outcome,
     }
 }

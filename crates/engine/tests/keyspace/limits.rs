@@ -1,8 +1,8 @@
 //! Limits, and memory.
 
 use tanda_engine::{
-    AddedPart, EngineConfig, KeyAnswer, KeyError, KeyOp, KeyRead, KeyRequest, KeyType, KeyWrite,
-    Limits, ListSide, Places, RemovedPart, Request, VhostId,
+    AddedPart, EngineConfig, KeyError, KeyOp, KeyRead, KeyRequest, KeyType, KeyWrite, Limits,
+    ListSide, Places, RemovedPart, Request, VhostId,
 };
 
 use super::world::{World, acquire, add, bool, count, field, pop, push, remove, score, set};
@@ -119,14 +119,14 @@ fn a_virtual_host_that_is_gone_has_no_keys() {
             conn: tanda_engine::ConnId(1),
             token: 1,
         },
-        request: Box::new(KeyRequest {
+        request: KeyRequest {
             vhost,
             answer_bytes_max: 10,
             op: KeyOp::Read {
                 key: "k".into(),
                 read: KeyRead::Length(KeyType::Map),
             },
-        }),
+        },
     };
     let mut out = Vec::new();
     let now = tanda_engine::Millis(w.now);
@@ -134,6 +134,5 @@ fn a_virtual_host_that_is_gone_has_no_keys() {
     let tanda_engine::Event::Keys { result, .. } = &out[0].event else {
         panic!("{out:?}");
     };
-    let result: &Result<KeyAnswer, KeyError> = result;
     assert_eq!(*result, Err(KeyError::VhostNotFound));
 }

@@ -125,7 +125,7 @@ impl World {
             self.answers.push(Answer {
                 reply: ReplyTo { conn, token },
                 after,
-                outcome: *result,
+                outcome: result,
             });
         }
         self.engine.assert_invariants();
@@ -138,11 +138,11 @@ impl World {
             conn: ConnId(conn),
             token: self.token,
         };
-        let request = Box::new(KeyRequest {
+        let request = KeyRequest {
             vhost: self.vhost,
             answer_bytes_max: 1 << 20,
             op,
-        });
+        };
         self.request(Request::Keys { reply, request });
         reply
     }
@@ -153,11 +153,11 @@ impl World {
             conn: ConnId(1),
             token: 0,
         };
-        let request = Box::new(KeyRequest {
+        let request = KeyRequest {
             vhost: self.vhost,
             answer_bytes_max: 1 << 20,
             op,
-        });
+        };
         let (now, request) = (Millis(self.now), Request::Keys { reply, request });
         self.engine
             .handle(now, &mut self.log, request, &mut Vec::new());

@@ -101,7 +101,7 @@ fn keys(script: &mut Script<'_>, token: u32) -> Event {
     Event::Keys {
         token,
         vhost: VhostId::DEFAULT,
-        result: Box::new(result),
+        result,
     }
 }
 

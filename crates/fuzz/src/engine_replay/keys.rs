@@ -56,11 +56,11 @@ fn reply(token: u32) -> ReplyTo {
 }
 
 fn ask(driver: &mut Driver, token: u32, op: KeyOp) {
-    let request = Box::new(KeyRequest {
+    let request = KeyRequest {
         vhost: VhostId::DEFAULT,
         answer_bytes_max: 1 << 16,
         op,
-    });
+    };
     let reply = reply(token);
     driver.request(Request::Keys { reply, request });
 }

@@ -275,12 +275,12 @@ fn a_lock_for_who_is_gone_goes_back() {
         event: Event::Keys {
             token,
             vhost: VhostId::DEFAULT,
-            result: Box::new(Ok(KeyAnswer::Locked {
+            result: Ok(KeyAnswer::Locked {
                 key: "l".into(),
                 token: 1,
                 expires_at: Millis(9),
                 waited,
-            })),
+            }),
         },
     };
     let mut queue = EffectQueue::new();

@@ -72,7 +72,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// So many commands on keys wake the shard at once.
-const GATHERED_MAX: usize = 16;
+const GATHERED_MAX: usize = 32;
 
 /// What is asked of the shard beside requests.
 enum Question<D: Disk> {

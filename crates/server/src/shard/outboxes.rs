@@ -66,7 +66,7 @@ fn given_back(conn: ConnId, event: Event) -> Option<Request> {
         result,
     } = event
     {
-        let answer = (*result).ok().filter(KeyAnswer::is_taken)?;
+        let answer = result.ok().filter(KeyAnswer::is_taken)?;
         return Some(Request::KeysUndelivered {
             reply: ReplyTo { conn, token },
             vhost,
@@ -132,7 +132,7 @@ mod tests {
         let keys = |token, result| Event::Keys {
             token,
             vhost: VhostId::DEFAULT,
-            result: Box::new(result),
+            result,
         };
         let locked = |token| {
             Ok(KeyAnswer::Locked {

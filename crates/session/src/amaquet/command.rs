@@ -152,11 +152,11 @@ impl Link {
         let Some(op) = key_op(command, caller) else {
             return Ok(());
         };
-        let request = Box::new(KeyRequest {
+        let request = KeyRequest {
             vhost,
             answer_bytes_max: self.config.limits.max_payload as usize,
             op,
-        });
+        };
         #[expect(
             clippy::wildcard_enum_match_arm,
             reason = "no other command on keys waits"

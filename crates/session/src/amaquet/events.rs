@@ -65,7 +65,7 @@ impl Link {
     fn on_answer(&mut self, token: u32, entry: Entry, event: Event) {
         match (&entry.call, event) {
             (Call::Keys(spec) | Call::ManyKeys(spec), Event::Keys { vhost, result, .. }) => {
-                self.say_keys(&entry, (token, vhost), spec, *result);
+                self.say_keys(&entry, (token, vhost), spec, result);
             }
             (Call::Push(queue), Event::Published { results, .. }) => {
                 self.say_pushed(&entry, queue, &results);
@@ -122,7 +122,7 @@ impl Link {
                 vhost,
                 result,
             } => {
-                if let Ok(answer) = *result
+                if let Ok(answer) = result
                     && answer.is_taken()
                 {
                     let answer = Box::new(answer);
@@ -161,7 +161,7 @@ impl Link {
 /// Rough bytes of what an event holds.
 fn memory_bytes(event: &Event) -> usize {
     let held = match event {
-        Event::Keys { result, .. } => result.as_ref().as_ref().map_or(0, KeyAnswer::memory_bytes),
+        Event::Keys { result, .. } => result.as_ref().map_or(0, KeyAnswer::memory_bytes),
         Event::Got { result, .. } => {
             let batch = result.as_ref().ok().and_then(|got| got.batch.as_ref());
             let bytes = batch.map_or(0, |batch| batch.budget_bytes());

@@ -181,7 +181,7 @@ pub(super) fn taken_back(canary: Canary, conn: u64, event: &Event) -> Option<Req
     else {
         return None;
     };
-    let answer = result.as_ref().as_ref().ok()?;
+    let answer = result.as_ref().ok()?;
     let is_struck = canary == Canary::DoubleItems && answer.is_taken() && token % 5 == 0;
     is_struck.then(|| Request::KeysUndelivered {
         reply: ReplyTo {

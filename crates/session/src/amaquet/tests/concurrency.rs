@@ -12,7 +12,7 @@ fn keys(token: u32, result: Result<KeyAnswer, KeyError>) -> Event {
     Event::Keys {
         token,
         vhost: VhostId::DEFAULT,
-        result: Box::new(result),
+        result,
     }
 }
 

@@ -49,7 +49,7 @@ impl Peer {
         self.event(Event::Keys {
             token,
             vhost: VhostId::DEFAULT,
-            result: Box::new(result),
+            result,
         });
     }
 }

@@ -155,7 +155,7 @@ fn with_its_permission_a_command_is_run() {
         peer.event(Event::Keys {
             token: reply.token,
             vhost: VhostId::DEFAULT,
-            result: Box::new(Err(KeyError::NotFound)),
+            result: Err(KeyError::NotFound),
         });
         assert_eq!(peer.read().len(), 1);
     }
@@ -182,7 +182,7 @@ fn cancelled(token: u32) -> Event {
     Event::Keys {
         token,
         vhost: VhostId::DEFAULT,
-        result: Box::new(Err(KeyError::Cancelled)),
+        result: Err(KeyError::Cancelled),
     }
 }
 
