@@ -181,6 +181,14 @@ fn suspicious_files_are_warned_of() {
     let said = warnings();
     assert_eq!(said.len(), 1, "{said:?}");
     assert!(said[0].contains("it expired "), "{said:?}");
+    // What `openssl req -x509` makes when it is told nothing else.
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut params = rcgen::CertificateParams::default();
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    std::fs::write(&files.certificate, params.self_signed(&key).unwrap().pem()).unwrap();
+    std::fs::write(&files.key, key.serialize_pem()).unwrap();
+    let said = warnings();
+    assert!(said[0].contains("CA:FALSE"), "{said:?}");
 }
 
 fn permit(path: &str, mode: u32) {

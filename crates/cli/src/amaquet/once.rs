@@ -141,6 +141,7 @@ impl<'a> Task<'a> {
                 let reply = talk::run(client, command, signals).await?;
                 out.line(reply.text())?;
                 out.flush()?;
+                talk::check_items(&reply)?;
                 Ok(Next::Go)
             }
             Self::Subscribe(channel) => listen(client, channel, signals, out).await,

@@ -38,6 +38,24 @@ pub(super) async fn run(
     }
 }
 
+/// Commands on several messages answer for each: one that failed must not pass for success.
+pub(super) fn check_items(reply: &Reply) -> Result<(), Failure> {
+    let lists = ["messages", "results"].into_iter();
+    let items = lists.filter_map(|name| reply.field(name)?.as_array());
+    let (mut all, mut failed) = (0_usize, 0_usize);
+    for item in items.flatten() {
+        let mut fields = item.as_object().into_iter().flatten();
+        all += 1;
+        failed += usize::from(fields.any(|(name, _)| name == "error"));
+    }
+    if failed == 0 {
+        return Ok(());
+    }
+    Err(Failure::Refused(format!(
+        "{failed} of {all} messages failed: the answer says why"
+    )))
+}
+
 fn stopped(name: &str) -> Failure {
     Failure::Refused(format!("{name}: stopped; what became of it is not known"))
 }

@@ -75,6 +75,21 @@ fn failures_have_their_exit_codes() {
 }
 
 #[test]
+fn a_message_that_fails_is_a_failure() {
+    let broker = Broker::start();
+    answer(&broker, &["queue.create", "q"]);
+    let message = json!({"payload": {"type": "json", "data": {"error": 1}}});
+    let push = json!({"command": "queue.push", "queue": "q", "messages": [message]});
+    answer(&broker, &[&push.to_string()]);
+    let popped = answer(&broker, &["queue.pop", "q"]);
+    let id = popped["messages"][0]["id"].as_str().unwrap();
+    let acked = ran(&broker, &["queue.ack", "q", id, "none"]);
+    assert_eq!(acked.code, 1, "{acked:?}");
+    assert!(acked.out.contains(id), "{acked:?}");
+    assert!(acked.err.contains("1 of 2 messages failed"), "{acked:?}");
+}
+
+#[test]
 fn doors_that_are_none_are_told() {
     let mut command = tanda();
     command.args(["amaquet", "server.ping", "--amaquet", "127.0.0.1:1"]);

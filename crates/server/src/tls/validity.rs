@@ -53,6 +53,13 @@ fn doubt_at(
             "it is not valid yet, but in {ahead} days: clients will refuse it"
         ));
     }
+    if error == Error::CaUsedAsEndEntity {
+        return Some(
+            "it is that of an authority, which some clients refuse from a server, `tanda` too: \
+             give `openssl req -x509` the option `-addext basicConstraints=CA:FALSE`"
+                .to_owned(),
+        );
+    }
     Some(format!("clients may refuse it: {error}"))
 }
 
