@@ -373,7 +373,8 @@ pub(crate) fn put_positions(out: &mut Vec<u8>, positions: &[u64]) {
     let mut end = 0_u64;
     let mut rest = positions;
     while let Some(start) = rest.first().copied() {
-        let expected = (start..).zip(rest).take_while(|(a, b)| a == *b).count();
+        let run = (start..=u64::MAX).zip(rest);
+        let expected = run.take_while(|(a, b)| a == *b).count();
         let distance = start.wrapping_sub(end).cast_signed();
         put_varint(out, ((distance << 1) ^ (distance >> 63)).cast_unsigned());
         put_varint(out, expected as u64);

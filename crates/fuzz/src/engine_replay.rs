@@ -218,3 +218,24 @@ fn changed(how: Source, mut record: Vec<u8>, script: &mut Script<'_>) -> Vec<u8>
     }
     record
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Ids, positions and times of records are counted on from.
+    #[test]
+    fn every_number_of_every_record_may_be_the_largest() {
+        let next = |count: usize| {
+            let records = vec![(); count];
+            let step = |some: &[()]| [Source::Next as u8, u8::try_from(some.len() - 1).unwrap()];
+            records.chunks(64).flat_map(step).collect::<Vec<_>>()
+        };
+        for (before, record) in base::records().iter().enumerate() {
+            for at in (0..=u8::MAX).take(record.len()) {
+                let change = [Source::Number as u8, at];
+                run(&[&[0], &*next(before), &change, &[0xff; 8]].concat());
+            }
+        }
+    }
+}

@@ -159,7 +159,10 @@ impl Engine {
         let queues = self.queues.iter();
         let transient = queues.filter(|(_, queue)| queue.is_transient());
         for index in transient.map(|(index, _)| index).collect::<Vec<_>>() {
-            self.delete_queue(cx, index);
+            // A record may claim a dead-letter queue for one, which has gone with it.
+            if self.queues.get(index).is_some() {
+                self.delete_queue(cx, index);
+            }
         }
     }
 }

@@ -317,7 +317,7 @@ fn apply_to(body: &mut Body, change: Change) {
         (Body::Map(map), Change::Field { field, datum }) => map.set(field, datum),
         (Body::Map(map), Change::FieldGone { field }) => map.remove(&field),
         (Body::List(list), Change::Items { first, items }) => {
-            for (position, item) in (first..).zip(items) {
+            for (position, item) in (first..=i64::MAX).zip(items) {
                 list.put(position, item);
             }
         }
