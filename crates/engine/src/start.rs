@@ -77,6 +77,17 @@ impl Engine {
         Ok(())
     }
 
+    /// Clients can reach the engine from now on. Nobody could use a queue while it was started, so
+    /// that time does not bring one nearer to its `x-expires`.
+    pub fn on_serving(&mut self, now: Millis) {
+        let queues = self.queues.iter();
+        let expiring = queues.filter(|(_, queue)| queue.unused_until().is_some());
+        for index in expiring.map(|(index, _)| index).collect::<Vec<_>>() {
+            // Its timer rings early, and is set again.
+            self.queues.at_mut(index).used_at = now;
+        }
+    }
+
     /// What consumers held before is ready again, and counts: queues that declare a maximum keep to
     /// it.
     fn drop_overflows(&mut self, cx: &mut Cx<'_>) {

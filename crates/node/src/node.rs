@@ -155,6 +155,12 @@ impl<D: Disk> Node<D> {
         self.clock_floor
     }
 
+    /// Clients can reach the node from now on: see [`Engine::on_serving`].
+    pub fn on_serving(&mut self, now: Millis) {
+        self.advance(now);
+        self.engine.on_serving(self.now);
+    }
+
     /// Takes one request. Its answer is released when the log is durable up to it.
     pub fn handle(&mut self, now: Millis, request: Request) {
         self.advance(now);

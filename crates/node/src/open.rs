@@ -126,17 +126,19 @@ impl<D: Disk> Node<D> {
     /// # Errors
     /// See [`OpenError`]. Do not serve, and do not create a new node in its place.
     pub fn open(disk: Arc<D>, config: NodeConfig, now: Millis) -> Result<Self, OpenError> {
-        Self::open_with_progress(disk, config, now, &mut |_| ())
+        Self::open_with_progress(disk, config, || now, &mut |_| ())
     }
 
     /// Like [`Self::open`]; tells `progress` about every 16 MiB or 65,536 records, and at the end.
+    /// Reads `clock` when the log has been read: leases that are kept for their holders count from
+    /// then, however long that took.
     ///
     /// # Errors
     /// See [`OpenError`].
     pub fn open_with_progress(
         disk: Arc<D>,
         config: NodeConfig,
-        now: Millis,
+        clock: impl FnOnce() -> Millis,
         progress: &mut dyn FnMut(RecoveryProgress),
     ) -> Result<Self, OpenError> {
         let (rates, schedule) = (Rates::of(&config), Schedule::of(&config));
@@ -198,7 +200,7 @@ impl<D: Disk> Node<D> {
             memory_limit: config.memory_limit_bytes,
             rates,
         };
-        let mut node = Self::start(recovered, now).map_err(|error| OpenError::Record {
+        let mut node = Self::start(recovered, clock()).map_err(|error| OpenError::Record {
             at,
             problem: error.problem,
         })?;

@@ -119,6 +119,7 @@ impl Server {
             return Err(StartError::Bootstrap(BootstrapError::Storage));
         }
         let clock = Clock::start(node.clock_floor());
+        node.on_serving(clock.now());
         let limits = settings::inbox(&config);
         let scripts = settings::scripts(&config);
         let shard = Shard::start(node, clock, limits, scripts);
@@ -378,7 +379,7 @@ struct Inside {
 fn recover(config: &Config, data_dir: &DataDir) -> Result<Node<RealDisk>, StartError> {
     let disk = data_dir.shard().map_err(StartError::DataDir)?;
     let settings = settings::node(config, data_dir.log_id());
-    Node::open_with_progress(Arc::new(disk), settings, wall_now(), &mut |progress| {
+    Node::open_with_progress(Arc::new(disk), settings, wall_now, &mut |progress| {
         tracing::debug!(
             records = progress.records,
             bytes = progress.bytes,

@@ -148,6 +148,11 @@ const FOUND: &[u64] = &[
     112, 161, 164, 2_237,
     // Of the checker: a last consumer's end was heard of before a declaration that it followed.
     3_157,
+    // The time that a start took counted as time in which a queue was not used: it expired at once.
+    2_090, 4_049, 7_480, 8_988,
+    // Of the checker: deliveries that a crash did not undo; a restored queue that expired while
+    // others were drained; a removal that was overtaken.
+    10_242, 15_501, 16_141,
 ];
 
 #[test]

@@ -1,9 +1,12 @@
 //! What a node holds after its machine stopped, and why it may refuse to start.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use crate::support::{CONSUMER, START, World, config, named, stored, sub};
-use tanda_engine::Settlement;
+use tanda_engine::{
+    AdminReply, AdminRequest, DeclareQueue, DeliveryDurability, Settlement, VhostId,
+};
 use tanda_node::{Node, OpenError, RecoveryProgress};
 use tanda_wal::mem_disk::{Fault, MemDisk};
 use tanda_wal::{DiskCall, Log};
@@ -53,6 +56,57 @@ fn the_clock_does_not_start_before_the_newest_record() {
     assert!(stored(&world.published(token).unwrap())[0] > id);
 }
 
+/// Longer than any lease, grace or life of a queue here.
+const SLOW_MS: u64 = 3_600_000;
+
+#[test]
+fn a_slow_recovery_takes_no_time_from_who_holds_a_lease() {
+    for durability in [DeliveryDurability::Fast, DeliveryDurability::Committed] {
+        let mut world = World::new();
+        let mut queue = named("jobs");
+        queue.durability = durability;
+        world.create(queue);
+        world.publish("jobs", &[b"one".to_vec()]);
+        world.subscribe(sub(CONSUMER, 9), "jobs", Some(1));
+        world.settle_down();
+        let (disk, now) = (world.disk.crash(), Cell::new(world.now));
+        let slowly = &mut |_| now.set(now.get().after_ms(SLOW_MS));
+        let node = Node::open_with_progress(Arc::new(disk.clone()), config(), || now.get(), slowly);
+        let mut world = World::of(node.unwrap(), disk, now.get());
+        world.settle_down();
+        assert_eq!(world.stats("jobs").counts.in_flight, 1, "{durability:?}");
+    }
+}
+
+#[test]
+fn a_queue_counts_as_unused_only_while_somebody_could_use_it() {
+    let queues = |world: &mut World| {
+        let token = world.admin(AdminRequest::ListQueues(VhostId::DEFAULT));
+        world.settle_down();
+        match world.admin_reply(token) {
+            Some(AdminReply::Queues(all)) => all.len(),
+            other => panic!("no list: {other:?}"),
+        }
+    };
+    let mut world = World::new();
+    world.admin(AdminRequest::DeclareQueue(Box::new(DeclareQueue {
+        name: "jobs".to_owned(),
+        durable: true,
+        args: [b"\x09x-expiresI", &1_000_u32.to_be_bytes()[..]]
+            .concat()
+            .into(),
+        ..DeclareQueue::default()
+    })));
+    world.settle_down();
+    let mut world = crate::support::crash_and_reopen(world, SLOW_MS);
+    world.now = world.now.after_ms(SLOW_MS);
+    world.node.on_serving(world.now);
+    world.pass(999, 999);
+    assert_eq!(queues(&mut world), 1);
+    world.pass(1, 1);
+    assert_eq!(queues(&mut world), 0);
+}
+
 #[test]
 fn recovery_tells_how_far_it_is() {
     let mut world = World::new();
@@ -61,7 +115,7 @@ fn recovery_tells_how_far_it_is() {
     world.settle_down();
     let disk = Arc::new(world.disk.crash());
     let mut told: Vec<RecoveryProgress> = Vec::new();
-    let node = Node::open_with_progress(disk, config(), START, &mut |p| told.push(p)).unwrap();
+    let node = Node::open_with_progress(disk, config(), || START, &mut |p| told.push(p)).unwrap();
     let last = told.last().unwrap();
     assert!(last.records >= 2);
     assert!(last.bytes >= 500);

@@ -16,6 +16,7 @@ use crate::invariants::{amqp, recovers};
 
 use super::World;
 use super::emptied::empty;
+use super::examine::copy_of;
 use super::restored::Drain;
 
 /// Of the steps of an operator, one in so many begins a backup.
@@ -129,17 +130,19 @@ impl World {
             what: format!("a backup cannot be restored: {what}"),
         })?;
         // Its power goes at once: all of it must be on disk.
+        let disk = disk.crash();
+        // A copy, as queues expire in the time that it takes to drain others.
+        self.empty_restored(&copy_of(&disk))?;
         let mut drain = Drain {
             history: &self.history,
-            node: self.open_restored(&disk.crash())?,
+            node: self.open_restored(&disk)?,
             now: Millis(0),
             found: BTreeSet::new(),
         };
         drain.now = drain.node.clock_floor().max(self.now).after_ms(1);
         drain.run()?;
         let found = drain.found;
-        one_moment::when_restored(&self.history, self.backup_span, &found)?;
-        self.empty_restored(&disk)
+        one_moment::when_restored(&self.history, self.backup_span, &found)
     }
 
     /// AMQP's queues, as they come out of a broker of their own.
@@ -147,7 +150,7 @@ impl World {
         if !self.history.amqp.is_there() {
             return Ok(());
         }
-        let mut node = self.open_restored(&disk.crash())?;
+        let mut node = self.open_restored(disk)?;
         let now = node.clock_floor().max(self.now).after_ms(1);
         let emptied = empty(&mut node, now)?;
         amqp::one_moment::when_opened(&self.backup_asked, &self.history.amqp, &emptied)

@@ -196,7 +196,7 @@ fn answers(
 }
 
 /// What is on the disk, without the faults that are planned for it.
-fn copy_of(disk: &MemDisk) -> MemDisk {
+pub(super) fn copy_of(disk: &MemDisk) -> MemDisk {
     let copy = MemDisk::new(1);
     for name in disk.names() {
         if let Some(content) = disk.content(&name) {

@@ -395,7 +395,7 @@ impl World {
         // A start must not read what its operator would have to repair.
         self.host.disk.mend();
         self.examine()?;
-        // The wall clock may have been set back while the process was down.
+        // The wall clock may have been set back while the process was down, or the start is slow.
         let back_ms = if self.clock.one_in(4) {
             self.clock.below(10_000)
         } else {
@@ -416,6 +416,9 @@ impl World {
                 )
             })?;
             self.now = self.now.max(floor);
+            if let Some(node) = &mut self.host.node {
+                node.on_serving(self.now);
+            }
             self.history.amqp.on_up(self.now);
             return self.compare_keys();
         };

@@ -188,11 +188,13 @@ impl Amqp {
     /// Messages that were confirmed before this was asked went with their queue. Dead letters had
     /// left it.
     fn bury(&mut self, name: &str, asked: Asked) {
+        // Not when it was asked: what others ask later may be done before.
+        let went = self.ticks;
         for (tag, message) in self.sent.iter().enumerate() {
             let is_old = matches!(message.outcome, Outcome::Confirmed(at) if at < asked.at);
             if is_old && message.may.contains(name) {
                 let copy = self.copies.entry((tag, name.to_owned())).or_default();
-                copy.went = Some(asked.tick);
+                copy.went = Some(went);
             }
         }
     }

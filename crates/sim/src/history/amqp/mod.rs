@@ -284,7 +284,8 @@ impl Amqp {
         // Whoever comes back too often dies, and maybe has nowhere to go.
         let is_spent = |copy: &Copy| {
             let has_limit = facts.draw.delivery_limit.is_some() && facts.draw.dead_may_go;
-            has_limit && !copy.delivered.is_empty()
+            // `delivered` forgets what a crash may have undone; it may as well have stayed.
+            has_limit && !copy.place.is_empty()
         };
         let is_gone = copy.is_some_and(|copy| copy.may_be_gone || is_spent(copy));
         Ok(message.must.contains(queue) && is_taken && is_kept && !may_go && !is_gone)
