@@ -35,7 +35,7 @@ use std::{
     time::Duration,
 };
 
-use tanda_engine::{ConnId, Request, VhostId};
+use tanda_engine::{ConnId, PublishTarget, Request, VhostId};
 use tanda_node::{BackupRefused, BackupSource, Node, NodeStats};
 use tanda_wal::Disk;
 use tokio::{
@@ -71,7 +71,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longer than the snapshot of a backup takes, also of a broker that holds very much.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// So many commands on keys wake the shard at once.
+/// So many slight requests wake the shard at once.
 const GATHERED_MAX: usize = 32;
 
 /// What is asked of the shard beside requests.
@@ -223,10 +223,10 @@ impl Shard {
         self.inbox.try_send(requests);
     }
 
-    /// The same from a connection's task. A command on a key is less work than waking the shard,
+    /// The same from a connection's task. A slight request is less work than waking the shard,
     /// so that waits until the other tasks that are ready have sent theirs (ADR-0008).
     pub(crate) fn try_send_gathered(&self, requests: &mut Vec<Request>) {
-        if !requests.iter().all(|it| matches!(it, Request::Keys { .. })) {
+        if !requests.iter().all(is_slight) {
             self.try_send(requests);
         } else if self.inbox.try_send_quietly(requests, GATHERED_MAX) {
             let inbox = Arc::clone(&self.inbox);
@@ -269,6 +269,14 @@ impl Threads {
             drop(scripts.join());
         }
     }
+}
+
+/// A command on a key, or a message of pub/sub.
+fn is_slight(request: &Request) -> bool {
+    if let Request::Publish { batch, .. } = request {
+        return matches!(batch.items.as_slice(), [item] if item.target == PublishTarget::Topic);
+    }
+    matches!(request, Request::Keys { .. })
 }
 
 /// Goes to the back of the runtime's queue; `yield_now` would also wait for a poll of all sockets.

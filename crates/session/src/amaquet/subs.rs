@@ -16,7 +16,7 @@ use super::fields::{Fields, mistyped, out_of_limits};
 use super::link::{Link, VHOST_TOKEN};
 use super::message::NAME_BYTES_MAX;
 use super::outbound::Asked;
-use super::time::rfc3339;
+use super::time::TimeText;
 use crate::convert::to_amaquet::payload;
 use crate::pending::consumer_token;
 
@@ -57,6 +57,7 @@ pub(super) struct Subs {
     under_way: VecDeque<(u64, u32)>,
     /// When the engine must be told of events that have left.
     left_due: Option<Millis>,
+    time: TimeText,
 }
 
 impl Subs {
@@ -234,11 +235,12 @@ impl Link {
             return self.outbound.count_drained(message.budget_bytes());
         };
         let (key, lost) = (&sub.name.0, sub.lost);
+        let published_at = self.subs.time.of(message.published_at);
         let mut written = Ok(());
         self.outbound.deliveries(message.budget_bytes(), |out| {
             let header = Header::event(sub.request_id);
             written = write_frame(out, header, PAYLOAD_BYTES_HARD_MAX, |out| {
-                write_event(&mut Writer::new(out), key, message, lost);
+                write_event(&mut Writer::new(out), (key, published_at), message, lost);
             });
         });
         match written {
@@ -361,12 +363,17 @@ fn name_in(fields: Fields<'_>) -> Result<Name, Failure> {
     Ok((text("key")?, text("channel")?))
 }
 
-fn write_event(out: &mut Writer<'_>, key: &str, message: &WatchedMessage, lost: u64) {
+fn write_event(
+    out: &mut Writer<'_>,
+    (key, published_at): (&str, &str),
+    message: &WatchedMessage,
+    lost: u64,
+) {
     out.object(|out| {
         out.key("key").str(key);
         out.key("channel").str(&message.channel);
         payload(message.form, &message.content).write(out.key("payload"));
-        out.key("published_at").str(&rfc3339(message.published_at));
+        out.key("published_at").str(published_at);
         out.key("dropped").u64(message.dropped.saturating_add(lost));
     });
 }

@@ -2,8 +2,19 @@
 
 use tanda_engine::Millis;
 
+/// The text of the time that was last asked for: under load many events have the same.
+#[derive(Debug, Default)]
+pub(super) struct TimeText(Option<(Millis, String)>);
+
+impl TimeText {
+    pub(super) fn of(&mut self, at: Millis) -> &str {
+        self.0.take_if(|(last, _)| *last != at);
+        &self.0.get_or_insert_with(|| (at, rfc3339(at))).1
+    }
+}
+
 /// Milliseconds since 1970 as a text in UTC.
-pub(super) fn rfc3339(at: Millis) -> String {
+fn rfc3339(at: Millis) -> String {
     const DAY_MS: u64 = 86_400_000;
     let (days, ms) = (at.0 / DAY_MS, at.0 % DAY_MS);
     let (year, month, day) = civil(days);
@@ -37,6 +48,7 @@ mod tests {
 
     #[test]
     fn times_are_what_other_programs_say() {
+        let mut time = TimeText::default();
         // By date(1).
         for (ms, text) in [
             (0, "1970-01-01T00:00:00.000Z"),
@@ -46,7 +58,8 @@ mod tests {
             (1_735_689_599_000, "2024-12-31T23:59:59.000Z"),
             (4_107_542_400_000, "2100-03-01T00:00:00.000Z"),
         ] {
-            assert_eq!(rfc3339(Millis(ms)), text);
+            assert_eq!(time.of(Millis(ms)), text);
+            assert_eq!(time.of(Millis(ms)), text);
         }
         assert!(rfc3339(Millis(u64::MAX)).ends_with('Z'));
     }
