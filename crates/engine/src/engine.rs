@@ -81,6 +81,8 @@ pub struct Engine {
     /// The capture under way.
     pub(crate) capture: Option<Capture>,
     pub(crate) storage_full: bool,
+    /// See [`Self::on_preparing`].
+    pub(crate) is_preparing: bool,
     pub(crate) newest_time: Millis,
     /// What recovery still has to put together.
     pub(crate) recovery: Option<crate::replay::Recovery>,
@@ -151,6 +153,7 @@ impl Engine {
             generation: Generation::default(),
             capture: None,
             storage_full: false,
+            is_preparing: false,
             newest_time: Millis(0),
             recovery: Some(crate::replay::Recovery::new(&hasher)),
             record: Vec::new(),

@@ -77,9 +77,16 @@ impl Engine {
         Ok(())
     }
 
+    /// Requests come, but no client can reach the engine before [`Self::on_serving`]: so long no
+    /// queue goes for being unused.
+    pub const fn on_preparing(&mut self) {
+        self.is_preparing = true;
+    }
+
     /// Clients can reach the engine from now on. Nobody could use a queue while it was started, so
     /// that time does not bring one nearer to its `x-expires`.
     pub fn on_serving(&mut self, now: Millis) {
+        self.is_preparing = false;
         let queues = self.queues.iter();
         let expiring = queues.filter(|(_, queue)| queue.unused_until().is_some());
         for index in expiring.map(|(index, _)| index).collect::<Vec<_>>() {

@@ -155,6 +155,11 @@ impl<D: Disk> Node<D> {
         self.clock_floor
     }
 
+    /// Requests come, but none of a client yet: see [`Engine::on_preparing`].
+    pub const fn on_preparing(&mut self) {
+        self.engine.on_preparing();
+    }
+
     /// Clients can reach the node from now on: see [`Engine::on_serving`].
     pub fn on_serving(&mut self, now: Millis) {
         self.advance(now);

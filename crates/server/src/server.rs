@@ -2,7 +2,13 @@
 
 mod sockets;
 
-use std::{fmt, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    fmt, io,
+    net::SocketAddr,
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use tanda_engine::VhostId;
 use tanda_node::{Node, OpenError};
@@ -39,6 +45,8 @@ use sockets::{Socket, SocketPair, Sockets};
 const GRACE: Duration = Duration::from_secs(6);
 /// What the shard gets after that to finish and sync.
 const SYNC_GRACE: Duration = Duration::from_secs(3);
+/// How often a long recovery says how far it is.
+const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 /// HTTP connections at a time.
 const HTTP_CONNECTIONS_MAX: usize = 256;
 
@@ -119,7 +127,7 @@ impl Server {
             return Err(StartError::Bootstrap(BootstrapError::Storage));
         }
         let clock = Clock::start(node.clock_floor());
-        node.on_serving(clock.now());
+        node.on_preparing();
         let limits = settings::inbox(&config);
         let scripts = settings::scripts(&config);
         let shard = Shard::start(node, clock, limits, scripts);
@@ -165,6 +173,7 @@ impl Server {
             node_key: Arc::new(node_key),
             disk,
         };
+        server.shard.note_serving();
         server.open(config, inside, sockets);
         Ok(server)
     }
@@ -379,12 +388,13 @@ struct Inside {
 fn recover(config: &Config, data_dir: &DataDir) -> Result<Node<RealDisk>, StartError> {
     let disk = data_dir.shard().map_err(StartError::DataDir)?;
     let settings = settings::node(config, data_dir.log_id());
+    let mut told_at = Instant::now();
     Node::open_with_progress(Arc::new(disk), settings, wall_now, &mut |progress| {
-        tracing::debug!(
-            records = progress.records,
-            bytes = progress.bytes,
-            "recovering"
-        );
+        if told_at.elapsed() >= PROGRESS_EVERY {
+            told_at = Instant::now();
+            let (records, bytes) = (progress.records, progress.bytes);
+            tracing::info!(records, bytes, "recovering");
+        }
     })
     .map_err(|source| StartError::Open {
         data_dir: config.data_dir.display().to_string(),

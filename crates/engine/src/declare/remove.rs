@@ -148,6 +148,10 @@ impl Engine {
             .at(index)
             .unused_until()
             .is_some_and(|at| at <= cx.now);
+        if goes && self.is_preparing {
+            self.queues.at_mut(index).used_at = cx.now;
+            return false;
+        }
         if goes {
             self.delete_queue(cx, index);
         }

@@ -100,6 +100,9 @@ fn a_queue_counts_as_unused_only_while_somebody_could_use_it() {
     world.settle_down();
     let mut world = crate::support::crash_and_reopen(world, SLOW_MS);
     world.now = world.now.after_ms(SLOW_MS);
+    // Definitions are loaded for longer than it lasts.
+    world.node.on_preparing();
+    world.pass(2_500, 500);
     world.node.on_serving(world.now);
     world.pass(999, 999);
     assert_eq!(queues(&mut world), 1);

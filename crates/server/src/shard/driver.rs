@@ -404,6 +404,7 @@ impl<D: Disk> Driver<D> {
                     drop(reply.send(snapshot));
                 }
                 Question::Backup(reply) => self.begin_backup(reply),
+                Question::Serving => self.node.on_serving(self.clock.now()),
             }
         }
     }

@@ -80,6 +80,8 @@ enum Question<D: Disk> {
     Snapshot(oneshot::Sender<Snapshot>),
     /// A backup.
     Backup(BackupReply<D>),
+    /// To know that the doors open now.
+    Serving,
 }
 
 /// Virtual hosts that were deleted since the start.
@@ -250,6 +252,11 @@ impl Shard {
         let (reply, answer) = oneshot::channel();
         self.inbox.ask(Question::Backup(reply));
         timeout(BACKUP_TIMEOUT, answer).await.ok()?.ok()
+    }
+
+    /// The start is over: clients can come.
+    pub(crate) fn note_serving(&self) {
+        self.inbox.ask(Question::Serving);
     }
 
     /// Asks the shard to finish what it has and end.
