@@ -120,7 +120,7 @@ pub use queue_config::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey, Ordering,
     Overflow, QueueChanges, QueueConfig, QueueSpec, RetryPolicy, ScriptFailure,
 };
-pub use record::{named_snapshot, snapshot_record};
+pub use record::{may_hold_contents, named_snapshot, snapshot_record};
 pub use relocate::{Moved, Survivor, SurvivorCursor};
 pub use replay::ReadPage;
 pub use request::{ConnLimits, Request};

@@ -187,6 +187,15 @@ pub fn named_snapshot(record: &[u8]) -> Option<u64> {
     (header.kind == Kind::Snapshot).then(|| reader.u64().ok())?
 }
 
+/// Whether contents of messages may lie in a record. All others are read by recovery only.
+#[must_use]
+pub fn may_hold_contents(record: &[u8]) -> bool {
+    matches!(
+        record.first().copied().and_then(Kind::from_byte),
+        Some(Kind::Stored | Kind::Classified | Kind::Atomic | Kind::Image)
+    )
+}
+
 /// Where `Stored` keeps its first position, first id and count, so that they can be set last.
 const STORED_HEAD: usize = 26;
 

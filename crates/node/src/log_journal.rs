@@ -1,6 +1,6 @@
 //! The log as the engine sees it.
 
-use tanda_engine::{ContentRead, Journal, Lsn, PageSlot};
+use tanda_engine::{ContentRead, Journal, Lsn, PageSlot, may_hold_contents};
 use tanda_wal::{Disk, Log};
 
 use crate::delivery_notes::DeliveryNotes;
@@ -19,7 +19,12 @@ pub(crate) struct LogJournal<'a, D: Disk> {
 
 impl<D: Disk> Journal for LogJournal<'_, D> {
     fn append(&mut self, record: &[u8]) -> Lsn {
-        match self.log.append(record) {
+        let appended = if may_hold_contents(record) {
+            self.log.append(record)
+        } else {
+            self.log.append_uncached(record)
+        };
+        match appended {
             Ok(at) => Lsn(at.0),
             Err(error) => {
                 self.refused.get_or_insert_with(|| error.to_string());

@@ -159,7 +159,7 @@ impl<D: Disk> Node<D> {
     /// The log says that this snapshot counts and may lose its beginning.
     fn name_snapshot(&mut self, published: Published) -> bool {
         let record = snapshot_record(self.now, published.sequence);
-        if self.log.append(&record).is_err() {
+        if self.log.append_uncached(&record).is_err() {
             // Poisoned: the next call that writes says so.
             return false;
         }

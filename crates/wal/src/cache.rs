@@ -44,13 +44,14 @@ impl WriteCache {
         find_in(&self.batches, at, len)
     }
 
-    /// Lets the oldest batches go until the rest fits, but none that is not durable.
+    /// Lets the oldest batches go until the rest fits and begins with one that is wanted, but none
+    /// that is not durable. Those behind a wanted one stay: they may share its buffer.
     pub(crate) fn evict(&mut self, durable: u64) {
-        while self.bytes > self.bytes_max {
-            match self.batches.front() {
-                Some(oldest) if oldest.end() <= durable => self.pop(),
-                Some(_) | None => return,
-            }
+        while let Some(oldest) = self.batches.front()
+            && oldest.end() <= durable
+            && (self.bytes > self.bytes_max || !oldest.is_wanted)
+        {
+            self.pop();
         }
     }
 

@@ -20,6 +20,8 @@ pub(crate) struct SealedBatch {
     /// Header, records and padding: whole blocks.
     pub(crate) bytes: Bytes,
     pub(crate) records: u32,
+    /// One of its records may be read while the log is open.
+    pub(crate) is_wanted: bool,
     pub(crate) claims: Claims,
     pub(crate) segment: Window,
 }
@@ -28,6 +30,13 @@ impl SealedBatch {
     pub(crate) const fn end(&self) -> u64 {
         self.position + self.bytes.len() as u64
     }
+}
+
+/// Who is expected to read a record.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ReadBy {
+    Anybody,
+    Recovery,
 }
 
 /// The windows of one segment.
@@ -67,6 +76,7 @@ pub(crate) struct Tail {
     /// Record bytes that the open batch still takes; 0 when no batch is open.
     room: usize,
     records: u32,
+    is_wanted: bool,
     /// Position of the open batch, or of the next one.
     place: Place,
     /// Position after the newest record.
@@ -94,6 +104,7 @@ impl Tail {
             chunk: BytesMut::new(),
             room: 0,
             records: 0,
+            is_wanted: false,
             place,
             sealed_end: place.position,
             sealed: VecDeque::new(),
@@ -111,7 +122,7 @@ impl Tail {
     ///
     /// Copies the record once. A full batch is sealed on the way.
     #[inline]
-    pub(crate) fn append(&mut self, record: &[u8]) -> u64 {
+    pub(crate) fn append(&mut self, record: &[u8], reader: ReadBy) -> u64 {
         let need = LENGTH_BYTES + record.len();
         if need > self.room {
             self.open_batch(need);
@@ -121,6 +132,7 @@ impl Tail {
         self.chunk.put_slice(record);
         self.room -= need;
         self.records += 1;
+        self.is_wanted |= reader == ReadBy::Anybody;
         at
     }
 
@@ -221,6 +233,7 @@ impl Tail {
             position: self.place.position,
             bytes: batch.freeze(),
             records: self.records,
+            is_wanted: std::mem::take(&mut self.is_wanted),
             claims: self.claims,
             segment: self.place.segment,
         });
@@ -367,7 +380,7 @@ mod tests {
     /// Fills one chunk and returns its batches.
     fn fill(tail: &mut Tail) -> VecDeque<SealedBatch> {
         for _ in 0..4 {
-            tail.append(&[7; 4000]);
+            tail.append(&[7; 4000], ReadBy::Anybody);
             tail.seal();
         }
         tail.take_sealed()
@@ -397,9 +410,9 @@ mod tests {
         let mut tail = tail();
         let mut held = Vec::new();
         for round in 0..40_usize {
-            tail.append(&vec![5; round * 1000 % 7000]);
+            tail.append(&vec![5; round * 1000 % 7000], ReadBy::Anybody);
             if round % 9 == 0 {
-                tail.append(&vec![6; 3 * CHUNK_BYTES]);
+                tail.append(&vec![6; 3 * CHUNK_BYTES], ReadBy::Anybody);
             }
             tail.seal();
             for batch in tail.take_sealed() {
@@ -415,11 +428,11 @@ mod tests {
     #[test]
     fn a_large_record_leaves_the_chunk_for_the_small_ones() {
         let mut tail = tail();
-        tail.append(&[1; 100]);
+        tail.append(&[1; 100], ReadBy::Anybody);
         tail.seal();
         let chunk = tail.take_sealed()[0].bytes.as_ptr();
-        tail.append(&vec![2; 3 * CHUNK_BYTES]);
-        tail.append(&[3; 5000]);
+        tail.append(&vec![2; 3 * CHUNK_BYTES], ReadBy::Anybody);
+        tail.append(&[3; 5000], ReadBy::Anybody);
         tail.seal();
         let batches = tail.take_sealed();
         assert_eq!(batches.len(), 2);
@@ -433,7 +446,7 @@ mod tests {
         let mut tail = tail();
         let mut previous: Option<SealedBatch> = None;
         for len in (0..2000).map(|number| number * 7919 % 40_000) {
-            tail.append(&vec![4; len]);
+            tail.append(&vec![4; len], ReadBy::Anybody);
             if len % 3 == 0 {
                 tail.seal();
             }

@@ -24,7 +24,7 @@ use crate::lsn::{Geometry, Lsn, SegmentIndex};
 use crate::recover;
 use crate::segments::Segments;
 use crate::slots::{Slot, Slots};
-use crate::tail::{Place, Tail};
+use crate::tail::{Place, ReadBy, Tail};
 
 /// One shard's log. See the crate's head for the flow.
 pub struct Log<D: Disk> {
@@ -236,6 +236,21 @@ impl<D: Disk> Log<D> {
     /// `TooLarge` (nothing happened), `Poisoned` (open the log again).
     #[inline]
     pub fn append(&mut self, record: &[u8]) -> Result<Lsn, AppendError> {
+        self.append_for(record, ReadBy::Anybody)
+    }
+
+    /// The same for a record that only recovery is expected to read: it keeps no batch in the
+    /// cache. It can be read all the same, from the disk.
+    ///
+    /// # Errors
+    /// Those of [`Self::append`].
+    #[inline]
+    pub fn append_uncached(&mut self, record: &[u8]) -> Result<Lsn, AppendError> {
+        self.append_for(record, ReadBy::Recovery)
+    }
+
+    #[inline]
+    fn append_for(&mut self, record: &[u8], reader: ReadBy) -> Result<Lsn, AppendError> {
         if record.len() > RECORD_BYTES_MAX {
             return Err(AppendError::TooLarge {
                 record_bytes: record.len(),
@@ -244,7 +259,7 @@ impl<D: Disk> Log<D> {
         if let Some(poison) = &self.poison {
             return Err(AppendError::Poisoned(poison.clone()));
         }
-        Ok(Lsn(self.tail.append(record)))
+        Ok(Lsn(self.tail.append(record, reader)))
     }
 
     /// The position after the newest record.

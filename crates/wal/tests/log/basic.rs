@@ -316,6 +316,22 @@ fn slices_of_the_cache_share_its_memory_and_outlive_eviction() {
 }
 
 #[test]
+fn what_only_recovery_reads_leaves_the_cache_once_it_is_durable() {
+    let disk = MemDisk::new(10);
+    let (mut log, _) = open(&disk, &config()).unwrap();
+    let alone = log.append_uncached(b"alone").unwrap();
+    assert!(log.read_cached(alone, 5).is_some(), "not on disk yet");
+    flush(&mut log).unwrap();
+    assert_eq!(log.stats().cached_bytes, 0);
+    assert_eq!(log.read(alone, 5).unwrap(), b"alone"[..]);
+    // One record that is wanted keeps its batch.
+    let wanted = log.append(b"wanted").unwrap();
+    log.append_uncached(b"beside").unwrap();
+    flush(&mut log).unwrap();
+    assert_eq!(log.read_cached(wanted, 6).unwrap(), b"wanted"[..]);
+}
+
+#[test]
 fn sequential_reads_from_disk_read_ahead() {
     let disk = MemDisk::new(11);
     let (mut log, _) = open(&disk, &config()).unwrap();
