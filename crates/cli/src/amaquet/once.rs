@@ -59,7 +59,11 @@ pub(super) async fn script(door: &Door) -> Result<(), Failure> {
     let outcome = loop {
         let line = tokio::select! {
             line = lines.recv() => line,
-            () = signals.arrived() => break Ok(()),
+            () = signals.arrived() => {
+                client.close().await;
+                let text = format!("stopped after line {number}; the rest did not run");
+                return Err(Failure::Refused(text));
+            }
         };
         let Some(line) = line else {
             break Ok(());
@@ -139,7 +143,7 @@ impl<'a> Task<'a> {
         match self {
             Self::Command(command) => {
                 let reply = talk::run(client, command, signals).await?;
-                out.line(reply.text())?;
+                out.line(on_one_line(reply.text()))?;
                 out.flush()?;
                 talk::check_items(&reply)?;
                 Ok(Next::Go)
@@ -173,11 +177,16 @@ async fn listen(
             break;
         };
         let event = event.map_err(|error| Failure::Refused(format!("subscribe: {error}")))?;
-        out.line(talk::event(key, &event))?;
+        out.line(on_one_line(&talk::event(key, &event)))?;
         out.flush()?;
         left -= 1;
     }
     Ok(Next::Go)
+}
+
+/// Payloads come back laid out as they were sent. A line break in JSON is never inside a text.
+fn on_one_line(json: &str) -> String {
+    json.replace(['\n', '\r'], " ")
 }
 
 /// The lines of standard input, read by a thread of its own, which ends with the process.

@@ -133,6 +133,12 @@ pub(super) fn channel<'a>(words: &'a [String], options: &[&str]) -> Result<Chann
     let [_, key, channel, rest @ ..] = words else {
         return Err(usage(String::new()));
     };
+    let is_swapped = value_of(key, "channel").is_some() || value_of(channel, "key").is_some();
+    let (key, channel) = if is_swapped {
+        (channel, key)
+    } else {
+        (key, channel)
+    };
     let mut found = Channel {
         key: value_of(key, "key").unwrap_or(key),
         channel: value_of(channel, "channel").unwrap_or(channel),
@@ -177,6 +183,11 @@ mod tests {
         let found = channel(&line, &["buffer", "count"]).unwrap();
         assert_eq!((found.key, found.channel), ("bus", "a=b"));
         assert_eq!((found.buffer, found.count), (Some(9), Some(3)));
+        for line in ["subscribe channel=a key=bus", "subscribe channel=a bus"] {
+            let line = words(line);
+            let found = channel(&line, &[]).unwrap();
+            assert_eq!((found.key, found.channel), ("bus", "a"));
+        }
         for (line, said) in [
             ("subscribe bus", "write subscribe KEY CHANNEL [count=N]"),
             ("subscribe bus a count=0", "\"count=0\" is not understood"),

@@ -40,6 +40,9 @@ fn one_command_answers_on_a_line() {
     assert_eq!(text, "{\"value\":9223372036854775807}\n");
     let negative = answer(&broker, &["counter.add", "n", "by=-7"]);
     assert_eq!(negative, json!({"value": 9_223_372_036_854_775_800_u64}));
+    answer(&broker, &["value.set", "laid-out", "[\r\n1\n]"]);
+    let text = ran(&broker, &["value.get", "laid-out"]).out;
+    assert!(text.contains("[  1 ]"), "{text}");
     answer(&broker, &["list.push", "l", "1", "2"]);
     let last = answer(&broker, &["list.range", "l", "-1", "-1"]);
     assert_eq!(last, json!({"values": [{"type": "json", "data": 2}]}));
@@ -178,9 +181,7 @@ fn a_signal_cancels_what_runs() {
     let mut stdout = BufReader::new(waiting.stdout.take().unwrap());
     stdout.read_line(&mut first).unwrap();
     assert_eq!(first, "{\"value\":1}\n");
-    let pid = waiting.id().to_string();
-    let sent = Command::new("kill").args(["-s", "INT", &pid]).status();
-    assert!(sent.unwrap().success());
+    interrupt(waiting.id());
     let output = waiting.wait_with_output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1), "{said}");
@@ -194,4 +195,30 @@ fn a_signal_cancels_what_runs() {
         answer(&broker, &["list.length", "jobs"]),
         json!({"length": 1})
     );
+}
+
+#[test]
+fn a_script_that_is_stopped_between_its_lines_has_not_succeeded() {
+    let broker = Broker::start();
+    let mut running = amaquet(&broker, &[])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut stdin = running.stdin.take().unwrap();
+    stdin.write_all(b"server.ping\n").unwrap();
+    let mut stdout = BufReader::new(running.stdout.take().unwrap());
+    stdout.read_line(&mut String::new()).unwrap();
+    interrupt(running.id());
+    let output = running.wait_with_output().unwrap();
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{said}");
+    assert!(said.contains("stopped after line 1"), "{said}");
+}
+
+fn interrupt(pid: u32) {
+    let pid = pid.to_string();
+    let sent = Command::new("kill").args(["-s", "INT", &pid]).status();
+    assert!(sent.unwrap().success());
 }
