@@ -81,7 +81,7 @@ impl ApiKey {
         self.is_superadmin || self.grants.iter().any(is_all)
     }
 
-    pub(super) fn pattern_bytes(&self) -> usize {
+    pub(crate) fn pattern_bytes(&self) -> usize {
         self.grants.iter().map(|grant| grant.pattern.len()).sum()
     }
 }

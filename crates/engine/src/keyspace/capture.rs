@@ -14,6 +14,8 @@ use crate::{Millis, VhostId};
 
 /// Bytes of one record, about.
 const RECORD_BYTES: usize = 256 << 10;
+/// An entry counts once more against a slice's budget for each so many of its bytes.
+const BYTES_PER_ENTRY: usize = 4 << 10;
 
 /// How far a capture of keys has come.
 #[derive(Clone, Debug, Default)]
@@ -115,11 +117,13 @@ impl Slice<'_> {
         if self.record.is_empty() {
             begin_keys(&mut self.record, self.now, self.vhost);
         }
+        let before = self.record.len();
         change.encode(id, &mut self.record);
+        let cost = 1 + (self.record.len() - before) / BYTES_PER_ENTRY;
         if self.record.len() >= RECORD_BYTES {
             self.out.push(core::mem::take(&mut self.record));
         }
-        self.left = self.left.saturating_sub(1);
+        self.left = self.left.saturating_sub(cost);
     }
 
     fn end(self) -> usize {

@@ -36,6 +36,17 @@ fn bytes_of(datum: &Datum) -> usize {
     datum.memory_bytes() + ITEM
 }
 
+/// Gives room back that is mostly empty: memory is counted by items.
+fn fit<T>(row: &mut VecDeque<T>) {
+    if !is_fit(row) {
+        row.shrink_to(2 * row.len());
+    }
+}
+
+fn is_fit<T>(row: &VecDeque<T>) -> bool {
+    row.capacity() <= 4 * row.len().max(1)
+}
+
 impl Part {
     fn of(items: VecDeque<(i64, Datum)>) -> Self {
         let bytes = items.iter().map(|(_, it)| bytes_of(it)).sum();
@@ -58,6 +69,7 @@ impl Part {
     fn split_off(&mut self, at: usize) -> Self {
         let behind = Self::of(self.items.split_off(at));
         self.bytes -= behind.bytes;
+        fit(&mut self.items);
         behind
     }
 }
@@ -175,6 +187,9 @@ impl List {
         self.len -= 1;
         if part.items.is_empty() {
             self.parts.remove(number);
+            fit(&mut self.parts);
+        } else {
+            fit(&mut part.items);
         }
         Some(datum)
     }
@@ -232,6 +247,7 @@ impl List {
             (left.len, left.bytes) = (left.len + part.items.len(), left.bytes + part.bytes);
             left.parts.push_back(part);
         }
+        fit(&mut self.parts);
         (self.len, self.bytes) = (self.len - left.len, self.bytes - left.bytes);
         left
     }
@@ -267,6 +283,7 @@ impl List {
         for part in &self.parts {
             assert!(!part.items.is_empty(), "a part is empty");
             assert!(part.items.len() <= PART, "{} items", part.items.len());
+            assert!(is_fit(&part.items), "room for {}", part.items.capacity());
             for (position, _) in &part.items {
                 assert!(*position > before, "positions rise");
                 before = *position;
@@ -275,6 +292,7 @@ impl List {
             assert_eq!(bytes.sum::<usize>(), part.bytes, "bytes of a part");
             (len, all) = (len + part.items.len(), all + part.bytes);
         }
+        assert!(is_fit(&self.parts), "room for {}", self.parts.capacity());
         assert!(before < self.high, "{before} below {}", self.high);
         assert_eq!((len, all), (self.len, self.bytes), "items and their bytes");
     }
@@ -357,6 +375,22 @@ mod tests {
                 }
                 compare(&list, &model);
             }
+        }
+    }
+
+    #[test]
+    fn room_goes_with_the_items() {
+        let long = || {
+            let mut list = List::new();
+            (0..10_000).for_each(|at| list.put(at, datum(at)));
+            list
+        };
+        let (mut trimmed, mut popped) = (long(), long());
+        trimmed.keep(0, 0);
+        (1..10_000).for_each(|at| drop(popped.take(at)));
+        for list in [trimmed, popped] {
+            let room = (list.parts.capacity(), list.parts[0].items.capacity());
+            assert!(room.0 <= 4 && room.1 <= 4, "{room:?}");
         }
     }
 

@@ -84,6 +84,7 @@ impl Keyspace {
         };
         let mut keys = Vec::new();
         let mut looked_at = 0;
+        let grant_bytes = scan.caller.key().map_or(0, |key| key.pattern_bytes());
         let from = after.saturating_add(1);
         for (id, key) in self.store.keys.range(from..=end.max(from)) {
             if id > end {
@@ -101,7 +102,8 @@ impl Keyspace {
                 fits?;
                 keys.push(key.name.clone());
             }
-            looked_at += 1 + glob.map_or(0, str::len) * key.name.len() / STEPS_PER_LOOK;
+            let pattern_bytes = glob.map_or(0, str::len) + if is_shown { grant_bytes } else { 0 };
+            looked_at += 1 + pattern_bytes * key.name.len() / STEPS_PER_LOOK;
             if looked_at >= LOOKED_AT_MAX {
                 let cursor = Some(cursor(id, end));
                 return Ok(KeyAnswer::Scanned { keys, cursor });

@@ -6,6 +6,9 @@ use super::space::{Keyspace, Outcome, Step};
 use super::waits::Wanted;
 use crate::{Lsn, Millis, ReplyTo};
 
+/// What an entry of an answer counts at least: short ones, and empty ones, are work too.
+const ENTRY_BYTES_MIN: usize = 16;
+
 /// Room of an answer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Room {
@@ -18,9 +21,9 @@ impl Room {
         Self { left: max, max }
     }
 
-    /// Takes some of it.
+    /// Takes some of it for one entry.
     pub(super) fn take(&mut self, bytes: usize) -> Result<(), KeyError> {
-        let left = self.left.checked_sub(bytes);
+        let left = self.left.checked_sub(bytes.max(ENTRY_BYTES_MIN));
         self.left = left.ok_or(KeyError::AnswerTooLarge {
             bytes_max: self.max,
         })?;

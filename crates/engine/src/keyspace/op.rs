@@ -433,7 +433,7 @@ pub enum KeyError {
         /// The limit.
         max: u32,
     },
-    /// The disk is full: only what makes room is done.
+    /// The disk or the memory is full: only what makes room is done.
     Storage,
 }
 

@@ -136,3 +136,36 @@ fn a_virtual_host_that_is_gone_has_no_keys() {
     };
     assert_eq!(*result, Err(KeyError::VhostNotFound));
 }
+
+#[test]
+fn answers_of_many_short_entries_are_bounded_too() {
+    const MOST: usize = (1 << 20) / 16;
+    let mut w = World::new();
+    w.did("l", push(&vec![""; MOST], ListSide::Back));
+    let all = Places { start: 0, stop: -1 };
+    assert!(w.read("l", KeyRead::Items(all)).is_ok());
+    w.did("l", push(&[""], ListSide::Back));
+    let too_large = Err(KeyError::AnswerTooLarge { bytes_max: 1 << 20 });
+    assert_eq!(w.read("l", KeyRead::Items(all)), too_large);
+}
+
+#[test]
+fn a_slice_of_a_capture_is_bounded_by_bytes() {
+    let mut w = World::new();
+    let big = "x".repeat(600_000);
+    for name in ["a", "b", "c", "d", "e", "f"] {
+        w.did(name, set(&big));
+        w.did("list", push(&[&big], ListSide::Back));
+        w.did("map", field(name, &big));
+    }
+    w.engine.begin_capture(tanda_engine::Millis(w.now), &w.log);
+    let (mut all_bytes, mut is_done) = (0, false);
+    while !is_done {
+        let mut records = Vec::new();
+        is_done = w.engine.capture_slice(256, &mut records);
+        let bytes: usize = records.iter().map(Vec::len).sum();
+        assert!(bytes < 3 * big.len(), "{bytes} bytes at once");
+        all_bytes += bytes;
+    }
+    assert!(all_bytes > 18 * big.len(), "{all_bytes} bytes in all");
+}

@@ -226,7 +226,8 @@ options! {
     /// The same of all connections together.
     amaquet_active_total: u32 = "amaquet.limits.active_total", "16384", "1" ..= "10000000";
     /// Payloads that Amaquet frames have announced and that are not handled yet, of all
-    /// connections together; a connection that announces more is closed.
+    /// connections together; a connection that announces more is closed. Small ones, up to 4 KiB,
+    /// do not count; who has not logged in gets the first quarter only.
     amaquet_payload_reservation: ByteSize
         = "amaquet.limits.payload_reservation", "256MiB", "1KiB" ..= "1TiB";
     /// Longest time that an Amaquet command may ask to wait.

@@ -96,3 +96,74 @@ fn many_keys_are_scanned_while_they_are_written() {
     let stayed = (0..KEYS).map(|n| format!("k{n:07}"));
     assert!(stayed.into_iter().all(|key| found.contains(&key)));
 }
+
+#[test]
+fn who_uses_up_the_reservation_keeps_no_small_command_out() {
+    let dir = TempDir::new();
+    let options = [
+        ("amaquet.limits.max_payload", "1MiB"),
+        ("amaquet.limits.payload_reservation", "1MiB"),
+    ];
+    let server = TestServer::start(dir.path(), &options);
+    let mut hog = Peer::of(&server);
+    let mut wait = command("list.pop", json!({"key": "l", "wait_ms": 240_000})).to_string();
+    wait.push_str(&" ".repeat((1 << 20) - wait.len()));
+    hog.send_bytes(&request(COMMAND, 1, wait.as_bytes()));
+    hog.run("server.ping", json!({}));
+    // The answer shows that the header behind it was seen: it has all of the reservation.
+    let ping = request(COMMAND, 2, br#"{"command":"server.ping"}"#);
+    hog.send_bytes(&[ping, header(COMMAND, 3, 1 << 20)].concat());
+    hog.answer(2).result();
+    let mut other = Peer::of(&server);
+    assert_eq!(other.run("counter.add", json!({"key": "c"}))["value"], 1);
+    hog.send_bytes(wait.replace("list.pop", "key.kind").as_bytes());
+    assert_eq!(hog.answer(3).code(), "NOT_FOUND");
+}
+
+#[test]
+fn no_name_is_of_any_length() {
+    let dir = TempDir::new();
+    let server = TestServer::start(dir.path(), &[]);
+    let mut peer = Peer::of(&server);
+    let long = "x".repeat(65_536);
+    let all = peer.run("server.commands", json!({}));
+    let mut tried = 0;
+    for it in all["commands"].as_array().unwrap() {
+        let first = it["arguments"][0]["name"].as_str();
+        if let Some(field @ ("key" | "queue")) = first {
+            let answer = peer.try_run(it["name"].as_str().unwrap(), json!({field: long}));
+            let said = answer.payload["error"]["message"].as_str().unwrap();
+            assert!(
+                said.starts_with(field) && said.contains("65536 bytes"),
+                "{said}"
+            );
+            tried += 1;
+        }
+    }
+    assert!(tried >= 50, "{tried} commands");
+    let longest = "q".repeat(255);
+    peer.run("queue.create", json!({"queue": longest}));
+    peer.run("queue.stats", json!({"queue": format!("{longest}.dlq")}));
+    let messages = json!([{"payload": 1, "fairness_key": long}]);
+    let push = json!({"queue": longest, "messages": messages});
+    assert_eq!(peer.fail("queue.push", push), "BAD_REQUEST");
+}
+
+/// `serde_json`, which reads the answers here, stops at a depth of 128.
+#[test]
+fn the_deepest_payload_that_is_taken_can_be_read_in_every_answer() {
+    let dir = TempDir::new();
+    let server = TestServer::start(dir.path(), &[]);
+    let mut peer = Peer::of(&server);
+    let deep = |depth| (0..depth).fold(json!(0), |inner, _| json!([inner]));
+    let set = |depth| json!({"key": "v", "value": deep(depth)});
+    assert_eq!(peer.fail("value.set", set(120)), "BAD_REQUEST");
+    peer.run("value.set", set(119));
+    let got = peer.run("value.get_many", json!({"keys": ["v"]}));
+    assert_eq!(got["values"][0]["value"]["data"], deep(119));
+    peer.run("queue.create", json!({"queue": "q"}));
+    let messages = json!([{"payload": deep(117)}]);
+    peer.run("queue.push", json!({"queue": "q", "messages": messages}));
+    let popped = peer.run("queue.pop", json!({"queue": "q"}));
+    assert_eq!(popped["messages"][0]["payload"]["data"], deep(117));
+}

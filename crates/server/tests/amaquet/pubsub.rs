@@ -147,6 +147,7 @@ fn wrong_subscriptions_are_refused() {
             ("buffer", json!(65_537)),
             ("key", json!(7)),
             ("channel", Value::Null),
+            ("channel", json!("a.#.1.2.3.4.*.6.7.8.#")),
         ] {
             let mut arguments = on("a");
             arguments[field] = wrong;
@@ -156,6 +157,8 @@ fn wrong_subscriptions_are_refused() {
                 "{arguments}"
             );
         }
+        let longest = on("1.2.3.4.5.6.7.8.9.#.1.2.3.4.*.6.7.#");
+        assert_eq!(peer.ask(SUBSCRIBE, &longest).result(), &longest);
         for buffer in [1, 65_536] {
             let mut arguments = on("a");
             arguments["buffer"] = json!(buffer);

@@ -143,6 +143,39 @@ fn what_was_waited_for_by_one_that_is_gone_goes_to_others() {
     assert_eq!(peer.fail("list.length", json!({"key": "a"})), "NOT_FOUND");
 }
 
+/// Whether the end is seen before the answer is a race; either way the thing is in one place.
+#[test]
+fn what_a_wait_takes_as_its_peer_ends_is_answered_or_back() {
+    let dir = TempDir::new();
+    let server = TestServer::start(dir.path(), &[]);
+    let mut peer = Peer::of(&server);
+    peer.run("queue.create", json!({"queue": "q"}));
+    let message = json!({"queue": "q", "messages": [{"payload": 1}]});
+    let pop_message = json!({"queue": "q", "wait_ms": 20_000});
+    for (put, take) in [
+        (
+            ("list.push", push("a", json!([1]))),
+            ("list.pop", pop("a", 20_000)),
+        ),
+        (("queue.push", message), ("queue.pop", pop_message)),
+    ] {
+        for _ in 0..20 {
+            peer.run(put.0, put.1.clone());
+            let mut ending = Peer::of(&server);
+            ending.begin(1, take.0, take.1.clone());
+            ending.half_close();
+            let answer = ending.answer(1);
+            if answer.payload["ok"] == false {
+                assert_eq!(answer.code(), "CANCELLED");
+                let again = peer.run(take.0, take.1.clone());
+                assert_ne!(again["messages"], json!([]));
+            }
+        }
+    }
+    assert_eq!(peer.fail("list.length", json!({"key": "a"})), "NOT_FOUND");
+    assert_eq!(peer.run("queue.stats", json!({"queue": "q"}))["depth"], 0);
+}
+
 #[test]
 fn beyond_the_active_commands_of_a_connection_it_is_overloaded() {
     let dir = TempDir::new();

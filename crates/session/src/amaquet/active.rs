@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use tanda_engine::Permission;
 
-use super::claims::Claim;
+use super::claims::{Claim, Reserved};
 use super::command::Call;
 use crate::pending::{CONSUMER_BIT, LARGE_READS_MAX};
 
@@ -26,7 +26,7 @@ pub(super) struct Entry {
     /// Why it was told to stop waiting.
     pub(super) stopped: Option<Stop>,
     /// Its place among all commands, and its payload: given back with this.
-    pub(super) claims: (Claim, Claim),
+    pub(super) claims: (Claim, Reserved),
 }
 
 /// For what a command may wait.

@@ -4,6 +4,26 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+/// A payload up to this size is no more than the buffer that any connection reads into. It needs no
+/// reservation, so those who have taken all of it cannot have everybody else's connection closed.
+const SMALL_BYTES: u64 = 4 << 10;
+/// Nor is a small payload more than one part in so many of the reservation.
+const SMALL_SHARE: u64 = 4_096;
+/// Who has not logged in finds room only in the first of so many parts of the reservation.
+const STRANGERS_SHARE: u64 = 4;
+
+/// Who declares a payload.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Declarer {
+    /// A peer that may run commands.
+    Known,
+    /// One that has still to log in.
+    Stranger,
+}
+
+/// The room of a payload; `None` where it needs none.
+pub(super) type Reserved = Option<Claim>;
+
 /// Counters over all connections of the door.
 #[derive(Debug, Default)]
 pub struct AmaquetShared {
@@ -18,7 +38,7 @@ impl AmaquetShared {
         self.active.load(Ordering::Relaxed)
     }
 
-    /// Bytes of payloads that are declared, or in commands that are not answered.
+    /// Bytes of the reservation that are taken.
     #[must_use]
     pub fn payload_bytes(&self) -> u64 {
         self.payload_bytes.load(Ordering::Relaxed)
@@ -29,9 +49,22 @@ impl AmaquetShared {
         Claim::new(self, |shared| &shared.active, 1, max as u64)
     }
 
-    /// Counts a payload; `None` when all would be more than `max` bytes.
-    pub(super) fn reserve(self: &Arc<Self>, bytes: u32, max: u64) -> Option<Claim> {
-        Claim::new(self, |shared| &shared.payload_bytes, bytes.into(), max)
+    /// Counts a payload; `None` when a reservation of `max` bytes has no room for it.
+    pub(super) fn reserve(
+        self: &Arc<Self>,
+        bytes: u32,
+        by: Declarer,
+        max: u64,
+    ) -> Option<Reserved> {
+        let bytes = u64::from(bytes);
+        if bytes <= SMALL_BYTES.min(max / SMALL_SHARE) {
+            return Some(None);
+        }
+        let max = match by {
+            Declarer::Known => max,
+            Declarer::Stranger => max / STRANGERS_SHARE,
+        };
+        Claim::new(self, |shared| &shared.payload_bytes, bytes, max).map(Some)
     }
 }
 
@@ -81,10 +114,27 @@ mod tests {
         assert_eq!(shared.active(), 1);
         assert!(shared.begin(2).is_some());
 
-        let payload = shared.reserve(10, 12);
+        let payload = shared.reserve(10, Declarer::Known, 12);
         assert!(payload.is_some());
-        assert!(shared.reserve(3, 12).is_none());
-        assert!(shared.reserve(u32::MAX, u64::MAX).is_some());
+        assert!(shared.reserve(3, Declarer::Known, 12).is_none());
+        assert!(
+            shared
+                .reserve(u32::MAX, Declarer::Known, u64::MAX)
+                .is_some()
+        );
         assert_eq!(shared.payload_bytes(), 10);
+    }
+
+    #[test]
+    fn strangers_leave_most_of_the_room_and_nobody_can_keep_small_payloads_out() {
+        let shared = Arc::new(AmaquetShared::default());
+        let reserve = |bytes, by| shared.reserve(bytes, by, 256 << 20);
+        let all_of = |by| core::iter::from_fn(|| reserve(16 << 20, by)).collect::<Vec<_>>();
+        let (strangers, known) = (all_of(Declarer::Stranger), all_of(Declarer::Known));
+        assert_eq!((strangers.len(), known.len()), (4, 12));
+        for by in [Declarer::Stranger, Declarer::Known] {
+            assert!(reserve(4_096, by).is_some());
+            assert!(reserve(4_097, by).is_none());
+        }
     }
 }

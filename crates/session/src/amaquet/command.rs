@@ -7,7 +7,7 @@ use tanda_wire::amaquet::command::{ArgumentLimits, Command, Spec, write_commands
 use tanda_wire::amaquet::envelope::Failure;
 
 use super::active::{Entry, Wait};
-use super::claims::Claim;
+use super::claims::{Claim, Reserved};
 use super::fields::refused;
 use super::key_ops::key_op;
 use super::link::Link;
@@ -71,7 +71,7 @@ impl Call {
 #[derive(Debug)]
 pub(super) struct Begun {
     pub(super) request_id: u64,
-    pub(super) claims: (Claim, Claim),
+    pub(super) claims: (Claim, Reserved),
 }
 
 impl Begun {
@@ -93,7 +93,7 @@ impl Link {
         &mut self,
         request_id: u64,
         payload: &[u8],
-        reserved: Claim,
+        reserved: Reserved,
     ) -> Result<(), Failure> {
         let claim = self.begin_command()?;
         let limits = ArgumentLimits {
@@ -206,7 +206,9 @@ impl Link {
         call: Call,
         wait: Option<Wait>,
     ) -> Result<ReplyTo, Failure> {
-        let Begun { request_id, claims } = begun;
+        let (request_id, (place, reserved)) = (begun.request_id, begun.claims);
+        // What may wait for minutes keeps nothing of its payload but a name.
+        let claims = (place, reserved.filter(|_| wait.is_none()));
         let token = self.active.insert(Entry {
             request_id,
             call,

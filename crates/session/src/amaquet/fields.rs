@@ -16,7 +16,8 @@ impl<'a> Fields<'a> {
     /// # Errors
     /// It is no object.
     pub(super) fn read(payload: &'a [u8]) -> Result<Self, Failure> {
-        let json = Json::parse(payload).map_err(|error| refused(&RequestError::Json(error)))?;
+        let json =
+            Json::parse_incoming(payload).map_err(|error| refused(&RequestError::Json(error)))?;
         if json.kind() == JsonKind::Object {
             return Ok(Self(json));
         }

@@ -5,7 +5,7 @@ use tanda_engine::Millis;
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::{FrameError, Header, Sender, Split, split_frame};
 
-use super::claims::Claim;
+use super::claims::{Declarer, Reserved};
 use super::outbound::Asked;
 use super::{AmaquetSession, State};
 use crate::login::Authentication;
@@ -17,7 +17,7 @@ const BYTES_PER_SECOND: u64 = 64 << 10;
 #[derive(Debug)]
 pub(super) struct Partial {
     /// What the frame says of itself, once that is there, and the room for its payload.
-    declared: Option<(Header, Claim)>,
+    declared: Option<(Header, Reserved)>,
     /// Since when the rest is waited for; `None` while the socket is not read.
     since: Option<Millis>,
     /// What there is of it, in bytes.
@@ -60,7 +60,7 @@ impl AmaquetSession {
         }
     }
 
-    fn on_frame(&mut self, header: Header, payload: &[u8], reserved: Claim) {
+    fn on_frame(&mut self, header: Header, payload: &[u8], reserved: Reserved) {
         if self.link.config.authentication == Authentication::Off {
             self.link.connect();
         }
@@ -74,13 +74,17 @@ impl AmaquetSession {
     }
 
     /// Room for a payload; without any the connection closes.
-    fn reserve(&mut self, partial: Option<Partial>, header: Header) -> Option<Claim> {
+    fn reserve(&mut self, partial: Option<Partial>, header: Header) -> Option<Reserved> {
         if let Some((_, claim)) = partial.and_then(|partial| partial.declared) {
             return Some(claim);
         }
         let config = &self.link.config;
         let max = config.limits.payload_reservation;
-        let claim = config.shared.reserve(header.payload_bytes, max);
+        let by = match self.link.authority.caller {
+            Some(_) => Declarer::Known,
+            None => Declarer::Stranger,
+        };
+        let claim = config.shared.reserve(header.payload_bytes, by, max);
         if claim.is_none() {
             self.finish();
         }

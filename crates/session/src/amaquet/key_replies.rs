@@ -37,21 +37,27 @@ impl Link {
                 .outbound
                 .result(asked, |out| write_answer(out, spec, &answer));
         }
+        let lot = |answer| Lot::Keys {
+            token,
+            vhost,
+            answer: Box::new(answer),
+        };
+        if entry.stopped == Some(Stop::Closing) {
+            self.give_back_of_gone(lot(answer));
+            return self.say_stopped(entry);
+        }
         let mut written = Ok(());
         self.outbound.deliveries(0, |out| {
             written = write_result(out, asked.header(), PAYLOAD_BYTES_HARD_MAX, |out| {
                 write_answer(out, spec, &answer);
             });
         });
-        let lot = Lot::Keys {
-            token,
-            vhost,
-            answer: Box::new(answer),
-        };
         match written {
-            Ok(()) => self.outbound.note_lot(lot),
+            Ok(()) => self.outbound.note_lot(lot(answer)),
             Err(error) => {
-                self.give_back_of_gone(lot);
+                // The engine forgets the waits of a connection that gives something back.
+                self.stop_all(Stop::Cancelled);
+                self.give_back_of_gone(lot(answer));
                 self.outbound.failure(asked, &too_large(error));
             }
         }
@@ -125,7 +131,9 @@ impl Link {
                 return self.overloaded(format!("there is no room for more than {max} keys"));
             }
             KeyError::Storage => {
-                return self.overloaded("the disk is full: only what makes room is done");
+                let text = "the disk is full or memory.limit is reached: only what makes room is \
+                    done";
+                return self.overloaded(text);
             }
         };
         Failure::new(code, text)

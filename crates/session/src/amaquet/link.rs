@@ -12,7 +12,7 @@ use tanda_wire::amaquet::{ErrorCode, Opcode};
 
 use super::active::{Active, Stop};
 use super::authority::Authority;
-use super::claims::Claim;
+use super::claims::Reserved;
 use super::config::AmaquetConfig;
 use super::fields::Fields;
 use super::outbound::{Asked, Outbound};
@@ -133,7 +133,7 @@ impl Link {
         &mut self,
         asked: Asked,
         payload: &[u8],
-        reserved: Claim,
+        reserved: Reserved,
     ) -> Result<(), Failure> {
         let is_before_auth = matches!(asked.opcode, Opcode::Hello | Opcode::Auth);
         if !is_before_auth && self.authority.caller.is_none() {

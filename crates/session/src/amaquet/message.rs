@@ -4,15 +4,12 @@ use std::collections::BTreeMap;
 
 use tanda_engine::{Form, PublishItem, Span};
 use tanda_wire::amaquet::Payload;
-use tanda_wire::amaquet::command::{FieldProblem, RequestError, TextFields};
+use tanda_wire::amaquet::command::{FieldProblem, NAME_BYTES_MAX, RequestError, TextFields};
 use tanda_wire::amqp::{LongStr, PropertyValues, ShortStr, Table, TableWriter, Value};
 
 use crate::batch::position;
 use crate::convert::to_amaquet::content_type;
 use crate::envelope::Envelope;
-
-/// Longest name of a header, exchange, routing key, in bytes.
-pub(super) const NAME_BYTES_MAX: usize = 255;
 
 /// AMQP's number for messages that are written to disk.
 const PERSISTENT: u8 = 2;

@@ -20,11 +20,12 @@
 //! - The time for a frame begins with its first byte and grows by a second for each 64 KiB that
 //!   came, so that a slow line can bring a large payload. It does not run while the server does
 //!   not read.
-//! - A payload counts as declared until its command is answered. One that finds no room: the
-//!   connection closes without an answer to it.
+//! - A payload counts as declared until its command is answered or may wait; small ones do not
+//!   count (`claims`). One that finds no room: the connection closes without an answer to it.
 //! - Before a close for a fault of a frame, and when the peer sends no more, commands that came
 //!   before are answered; those that wait are cancelled: a connection that was closed looks like
-//!   one whose peer still reads, and what was taken for it would be lost.
+//!   one whose peer still reads, and what was taken for it would be lost. What such a command has
+//!   taken already goes back.
 //! - CANCEL finds every command that is not answered; one that does not wait goes on and answers as
 //!   it does.
 //! - Answers that took something and were not wholly written when the connection ended go back: the

@@ -10,9 +10,9 @@ use tanda_wire::amaquet::envelope::Failure;
 
 use super::active::Entry;
 use super::command::{Begun, Call};
-use super::fields::{out_of_limits, refused};
+use super::fields::refused;
 use super::link::Link;
-use super::message::{Address, NAME_BYTES_MAX, write_message};
+use super::message::{Address, write_message};
 use super::outbound::Asked;
 
 impl Link {
@@ -25,19 +25,13 @@ impl Link {
         begun: Begun,
         publish: &PubsubPublish<'_>,
     ) -> Result<(), Failure> {
-        for (field, name) in [("key", &publish.key), ("channel", &publish.channel)] {
-            if name.len() > NAME_BYTES_MAX {
-                let found = format!("{} bytes", name.len());
-                return Err(out_of_limits(field, found, "at most 255 bytes"));
-            }
-        }
         if publish.payload.len() as u64 > self.config.limits.max_message_bytes {
             let too_large = PublishResult::Refused(PublishError::TooLarge);
             return self.push_failure(too_large).map_or(Ok(()), Err);
         }
         let address = Address {
-            exchange: &publish.key,
-            key: &publish.channel,
+            exchange: &publish.key.0,
+            key: &publish.channel.0,
         };
         let mut data = Vec::new();
         let item = write_message(&mut data, address, &publish.payload, &TextFields::default())
@@ -67,7 +61,7 @@ impl Link {
     ) -> Result<(), Failure> {
         let request = AdminRequest::ListChannels {
             vhost: self.vhost()?,
-            exchange: channels.key.clone().into_owned(),
+            exchange: channels.key.0.clone().into_owned(),
             answer_bytes_max: self.config.limits.max_payload as usize,
         };
         self.ask(begun, Call::Channels, request)

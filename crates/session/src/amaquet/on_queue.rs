@@ -8,14 +8,16 @@ use tanda_engine::{
     PublishItem, PublishTarget, Reclassify, Request, SettleBatch, SettleItem, SettleQueue,
     Settlement, Span, Take,
 };
-use tanda_wire::amaquet::command::{Command, PushedMessage, QueueNack, QueuePop, QueuePush};
+use tanda_wire::amaquet::command::{
+    Command, NAME_BYTES_MAX, PushedMessage, QueueNack, QueuePop, QueuePush,
+};
 use tanda_wire::amaquet::envelope::Failure;
 
 use super::active::Wait;
 use super::command::{Begun, Call, wait_of};
 use super::fields::refused_within;
 use super::link::Link;
-use super::message::{Address, NAME_BYTES_MAX, append, write_message};
+use super::message::{Address, append, write_message};
 use super::outbound::Asked;
 use super::queue_replies::{Named, no_queue};
 use super::queue_settings;
@@ -34,7 +36,7 @@ impl Link {
             Command::QueueCreate(it) => {
                 let spec = queue_settings::spec(self.vhost()?, it)?;
                 let request = AdminRequest::CreateQueue(Box::new(spec));
-                self.ask(begun, Call::Create(text(&it.queue)), request)
+                self.ask(begun, Call::Create(text(&it.queue.0)), request)
             }
             Command::QueuePush(it) => self.on_push(begun, it),
             Command::QueuePop(it) => self.on_pop(begun, it),
@@ -42,45 +44,45 @@ impl Link {
                 let max = u32::try_from(it.max.0).unwrap_or(u32::MAX);
                 self.get(
                     begun,
-                    Call::Peek(text(&it.queue)),
-                    (&it.queue, Take::Look { max }),
+                    Call::Peek(text(&it.queue.0)),
+                    (&it.queue.0, Take::Look { max }),
                 )
             }
             Command::QueueAck(it) => {
-                self.settle(begun, (&it.queue, &it.ids), Settlement::Ack, Vec::new())
+                self.settle(begun, (&it.queue.0, &it.ids), Settlement::Ack, Vec::new())
             }
             Command::QueueNack(it) => self.on_nack(begun, it),
             Command::QueueExtend(it) => {
                 let by_ms = it.extend_by_ms;
                 let extend = Settlement::Extend { by_ms };
-                self.settle(begun, (&it.queue, &it.ids), extend, Vec::new())
+                self.settle(begun, (&it.queue.0, &it.ids), extend, Vec::new())
             }
             Command::QueueStats(it) => {
-                let (vhost, name) = (self.vhost()?, it.queue.clone().into_owned());
+                let (vhost, name) = (self.vhost()?, it.queue.0.clone().into_owned());
                 let request = AdminRequest::InspectQueue { vhost, name };
-                self.ask(begun, Call::Stats(text(&it.queue)), request)
+                self.ask(begun, Call::Stats(text(&it.queue.0)), request)
             }
             Command::QueueRedrive(it) => {
                 let request = AdminRequest::Redrive {
                     vhost: self.vhost()?,
-                    name: it.queue.clone().into_owned(),
+                    name: it.queue.0.clone().into_owned(),
                     count: it.count,
                     reclassify: Reclassify::All,
                 };
-                self.ask(begun, Call::Redrive(text(&it.queue)), request)
+                self.ask(begun, Call::Redrive(text(&it.queue.0)), request)
             }
             Command::QueueDelete(it) => {
-                let (vhost, name) = (self.vhost()?, it.queue.clone().into_owned());
+                let (vhost, name) = (self.vhost()?, it.queue.0.clone().into_owned());
                 let request = AdminRequest::DeleteQueue { vhost, name };
-                self.ask(begun, Call::Delete(text(&it.queue)), request)
+                self.ask(begun, Call::Delete(text(&it.queue.0)), request)
             }
             _ => Ok(()),
         }
     }
 
     fn on_push(&mut self, begun: Begun, push: &QueuePush<'_>) -> Result<(), Failure> {
-        if push.queue.len() > NAME_BYTES_MAX {
-            return Err(no_queue(&push.queue));
+        if push.queue.0.len() > NAME_BYTES_MAX {
+            return Err(no_queue(&push.queue.0));
         }
         if push.messages.is_empty() {
             let asked = Asked::command(begun.request_id);
@@ -90,12 +92,12 @@ impl Link {
             return Ok(());
         }
         let mut data = Vec::new();
-        let queue = append(&mut data, &push.queue);
+        let queue = append(&mut data, &push.queue.0);
         let mut items = Vec::with_capacity(push.messages.len());
         for (at, message) in push.messages.iter().enumerate() {
             let address = Address {
                 exchange: "",
-                key: &push.queue,
+                key: &push.queue.0,
             };
             let written = write_message(&mut data, address, &message.payload, &message.headers);
             let item = written.map_err(|error| refused_within("messages", at, error))?;
@@ -107,7 +109,7 @@ impl Link {
             items,
             ..PublishBatch::default()
         };
-        let reply = self.begin(begun, Call::Push(text(&push.queue)), None)?;
+        let reply = self.begin(begun, Call::Push(text(&push.queue.0)), None)?;
         self.requests.push(Request::Publish { reply, batch });
         Ok(())
     }
@@ -124,7 +126,7 @@ impl Link {
             true => PublishTarget::Refused(PublishError::TooLarge),
             false => PublishTarget::Name(queue),
         };
-        let fairness_key = message.fairness_key.as_deref().unwrap_or_default();
+        let fairness_key = message.fairness_key.as_ref().map_or("", |key| &key.0);
         let weight = message.weight.map_or(0, |weight| weight.0);
         PublishItem {
             target,
@@ -147,11 +149,11 @@ impl Link {
         };
         let spec = GetSpec {
             vhost: self.vhost()?,
-            queue: pop.queue.clone().into_owned(),
+            queue: pop.queue.0.clone().into_owned(),
             frame_limit: FrameLimit::Amaquet,
             take,
         };
-        let wait = wait_of(&pop.queue, Permission::Consume, pop.wait_ms.0);
+        let wait = wait_of(&pop.queue.0, Permission::Consume, pop.wait_ms.0);
         self.ask_pop(begun, spec, wait)
     }
 
@@ -191,7 +193,7 @@ impl Link {
             error,
             retry_after_ms: nack.retry_after_ms,
         };
-        self.settle(begun, (&nack.queue, &nack.ids), fail, data)
+        self.settle(begun, (&nack.queue.0, &nack.ids), fail, data)
     }
 
     /// Settles messages; what cannot be an id is none of them. A span of the settlement lies in

@@ -9,7 +9,7 @@ use tanda_wire::amaquet::envelope::{Failure, write_result};
 use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
 use tanda_wire::amaquet::json::Writer;
 
-use super::active::Entry;
+use super::active::{Entry, Stop};
 use super::command::Begun;
 use super::link::Link;
 use super::outbound::{Asked, too_large};
@@ -35,6 +35,10 @@ impl Link {
     ) -> Result<(), Unfit> {
         let asked = Asked::command(entry.request_id);
         match got.map(|got| got.batch) {
+            Ok(Some(batch)) if entry.stopped == Some(Stop::Closing) => {
+                self.give_back_of_gone(Lot::popped(&batch));
+                self.say_stopped(entry);
+            }
             Ok(Some(batch)) => return self.say_leased(asked, &batch),
             Ok(None) if entry.stopped.is_some() => self.say_stopped(entry),
             Ok(None) => self.outbound.result(asked, |out| write_messages(out, &[])),

@@ -105,7 +105,8 @@ impl Link {
                 return Some(self.overloaded("there is no room for more exchanges"));
             }
             PublishError::Storage => {
-                return Some(self.overloaded("the disk is full, or the log failed"));
+                let text = "the disk is full, memory.limit is reached, or the log failed";
+                return Some(self.overloaded(text));
             }
         };
         Some(Failure::new(code, text.to_owned()))

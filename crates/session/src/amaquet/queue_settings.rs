@@ -44,7 +44,7 @@ pub(super) fn spec(vhost: VhostId, create: &QueueCreate<'_>) -> Result<QueueSpec
     });
     Ok(QueueSpec {
         vhost,
-        name: create.queue.clone().into_owned(),
+        name: create.queue.0.clone().into_owned(),
         lease_ms: create.visibility_timeout_ms.unwrap_or_default(),
         max_attempts: max_attempts.unwrap_or_default(),
         backoff,
@@ -136,7 +136,9 @@ impl Link {
                 let text = format!("the virtual host {:?} is gone", self.config.vhost);
                 (ErrorCode::NotFound, text)
             }
-            CreateQueueError::Storage => return self.overloaded("the disk is full"),
+            CreateQueueError::Storage => {
+                return self.overloaded("the disk is full or memory.limit is reached");
+            }
         };
         Failure::new(code, text)
     }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{Millis, Permission, Request, SubId, TopologyError, WatchSpec, WatchedMessage};
-use tanda_wire::amaquet::command::ValueType;
+use tanda_wire::amaquet::command::{NAME_BYTES_MAX, ValueType};
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::{PAYLOAD_BYTES_HARD_MAX, write_frame};
 use tanda_wire::amaquet::json::Writer;
@@ -14,7 +14,6 @@ use tanda_wire::amaquet::{ErrorCode, Header, Opcode};
 
 use super::fields::{Fields, mistyped, out_of_limits};
 use super::link::{Link, VHOST_TOKEN};
-use super::message::NAME_BYTES_MAX;
 use super::outbound::Asked;
 use super::time::TimeText;
 use crate::convert::to_amaquet::payload;
@@ -131,6 +130,7 @@ impl Link {
     pub(super) fn on_subscribe(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let fields = Fields::read(payload)?;
         let name = name_in(fields)?;
+        check_pattern(&name.1)?;
         let buffer = match fields.optional("buffer") {
             None => BUFFER_DEFAULT,
             Some(value) => value
@@ -361,6 +361,19 @@ fn name_in(fields: Fields<'_>) -> Result<Name, Failure> {
         Ok(text.into())
     };
     Ok((text("key")?, text("channel")?))
+}
+
+/// Behind a `#` a match may stand at each word of the pattern at once, and publishers pay for each.
+fn check_pattern(pattern: &str) -> Result<(), Failure> {
+    const WORDS_MAX: usize = 8;
+    let from_hash = pattern.split('.').skip_while(|word| *word != "#");
+    let words = from_hash.skip(1).count();
+    if words <= WORDS_MAX {
+        return Ok(());
+    }
+    let found = format!("{words} words behind its first #");
+    let limits = format!("at most {WORDS_MAX} words behind it");
+    Err(out_of_limits("channel", found, &limits))
 }
 
 fn write_event(

@@ -53,7 +53,7 @@ pub(crate) fn payload(form: Form, content: &[u8]) -> Payload<'_> {
         end.is_some_and(|end| end.eq_ignore_ascii_case(suffix))
     };
     if media.eq_ignore_ascii_case(JSON) || ends("+json") {
-        if let Ok(json) = Json::parse(body) {
+        if let Ok(json) = Json::parse_incoming(body) {
             return Payload::Json(Cow::Borrowed(json.text()));
         }
     } else if starts("text/")

@@ -13,9 +13,10 @@
 //!
 //! - Header fields are looked at in their order, so a frame with two faults is refused for the
 //!   first one; an unknown opcode is no fault of the frame.
-//! - JSON: at most [`json::DEPTH_MAX`] arrays and objects inside each other; of a field that is
-//!   there twice the last counts; half of a surrogate pair is no text. A number without fraction
-//!   and exponent is a 64-bit integer or refused, any other must be in the range of a double.
+//! - JSON: at most [`json::INCOMING_DEPTH_MAX`] arrays and objects inside each other; of a field
+//!   that is there twice the last counts; half of a surrogate pair is no text. A number without
+//!   fraction and exponent is a 64-bit integer or refused, any other must be in the range of a
+//!   double.
 //! - What a `json` payload holds stays the text that came.
 //! - Base64 is the standard alphabet with padding, and its unused bits are zero.
 

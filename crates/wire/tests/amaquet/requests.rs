@@ -356,7 +356,7 @@ fn messages_and_queues_have_all_their_fields() {
     };
     assert_eq!(full.payload, Payload::Json("\"p\"".into()));
     assert_eq!(full.headers.0, [("a".into(), "b".into())]);
-    assert_eq!(full.fairness_key.as_deref(), Some("f"));
+    assert_eq!(full.fairness_key.as_ref().unwrap().0, "f");
     assert_eq!((full.weight, full.delay_ms), (Some(Bounded(3)), 5));
     assert_eq!(full.idempotency_key.as_deref(), Some("i"));
     assert_eq!((least.weight, least.delay_ms), (None, 0));

@@ -103,6 +103,7 @@ fn commands_over_the_limit_are_told_to_come_again() {
 fn commands_of_all_connections_have_a_limit_too() {
     let mut config = config();
     config.limits.active_total = 1;
+    config.limits.payload_reservation = 1_024;
     let shared = Arc::clone(&config.shared);
     let mut first = Peer::with(config.clone());
     let mut second = Peer::with(config);
@@ -212,11 +213,14 @@ fn what_was_taken_and_not_written_goes_back_newest_first() {
 fn a_taken_item_that_fits_no_frame_goes_back() {
     let mut peer = Peer::open();
     peer.ask(7, POP);
+    peer.ask(8, POP);
     let token = tokens(&mut peer)[0];
     peer.event(keys(token, Ok(taken(&"\u{1}".repeat(12 << 20)))));
     let back = peer.requests();
-    assert_eq!(back.len(), 1);
-    assert!(back[0].starts_with("KeysUndelivered"), "{}", &back[0][..90]);
+    assert_eq!(back.len(), 2);
+    // The other one would never be answered.
+    assert!(back[0].starts_with("CancelWait"), "{}", &back[0][..20]);
+    assert!(back[1].starts_with("KeysUndelivered"), "{}", &back[1][..90]);
     let read = peer.read();
     assert!(read[0].contains("PAYLOAD_TOO_LARGE"), "{read:?}");
 }
@@ -291,4 +295,33 @@ fn a_failed_log_is_told_of() {
     peer.event(Event::StorageFailed { token });
     let text = "the log failed: the outcome of this command is unknown";
     assert_eq!(peer.read(), [failed("COMMAND", 7, "INTERNAL", text)]);
+}
+
+#[test]
+fn what_a_wait_took_goes_back_when_the_peer_has_ended_meanwhile() {
+    let mut peer = Peer::open();
+    peer.ask(7, POP);
+    let token = tokens(&mut peer)[0];
+    peer.session.on_end(START);
+    assert!(peer.requests()[0].starts_with("CancelWait"));
+    peer.event(keys(token, Ok(taken("a"))));
+    let back = peer.requests();
+    assert_eq!(back.len(), 1, "{back:?}");
+    assert!(back[0].starts_with("KeysUndelivered"), "{back:?}");
+    let cancelled = failed("COMMAND", 7, "CANCELLED", "the connection is being closed");
+    assert_eq!(peer.read(), [cancelled]);
+    peer.session.close();
+    assert!(matches!(&peer.requests()[..], [last] if last.starts_with("Disconnect")));
+}
+
+#[test]
+fn a_command_that_waits_holds_nothing_of_the_reservation() {
+    let config = config();
+    let shared = Arc::clone(&config.shared);
+    let mut peer = Peer::with(config);
+    let padding = " ".repeat(1 << 20);
+    peer.ask(7, &format!("{POP}{padding}"));
+    assert_eq!((shared.active(), shared.payload_bytes()), (1, 0));
+    peer.ask(8, &format!("{GET}{padding}"));
+    assert!(shared.payload_bytes() > 1 << 20);
 }

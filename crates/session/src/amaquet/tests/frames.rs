@@ -256,7 +256,8 @@ fn a_payload_without_room_closes_before_it_is_read() {
 
 #[test]
 fn a_declared_payload_counts_until_it_is_answered() {
-    let config = config();
+    let mut config = config();
+    config.limits.payload_reservation = 1_024;
     let shared = Arc::clone(&config.shared);
     let mut peer = Peer::with(config);
     let bytes = frame(Opcode::Command, 7, PING.as_bytes());

@@ -519,8 +519,8 @@ fn what_does_not_fit_is_told() {
         (
             GET,
             KeyError::Storage,
-            "OVERLOADED\",\"message\":\"the disk is full: only what makes room is done\",\"ret\
-                ry_after_ms\":100}}",
+            "OVERLOADED\",\"message\":\"the disk is full or memory.limit is reached: only what \
+                makes room is done\",\"retry_after_ms\":100}}",
         ),
         (
             GET,

@@ -1,6 +1,7 @@
 //! Types of arguments, each with the one place where it is read and limited.
 
 use std::borrow::Cow;
+use std::ops::RangeInclusive;
 
 use super::error::{FieldProblem, RequestError, shortened};
 use super::spec::ValueType;
@@ -9,6 +10,8 @@ use crate::amaquet::json::Json;
 
 /// Longest name of a key, in bytes.
 pub const KEY_BYTES_MAX: usize = 1024;
+/// Longest name of a queue, an exchange, a channel or a header, in bytes.
+pub const NAME_BYTES_MAX: usize = 255;
 /// Longest field of a map, member of a set or ranking, in bytes.
 pub const MEMBER_BYTES_MAX: usize = 65_535;
 /// Most items of an array of arguments.
@@ -71,16 +74,52 @@ impl<'a> Argument<'a> for Key<'a> {
     const LIMITS: &'static str = "1 to 1024 bytes";
 
     fn read(value: Json<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError> {
-        let key = Cow::read(value, limits)?;
-        if (1..=KEY_BYTES_MAX).contains(&key.len()) {
-            return Ok(Self(key));
-        }
-        let found = format!("{} bytes", key.len());
-        Err(RequestError::out_of_limits(found, Self::LIMITS))
+        text_within::<Self>(value, 1..=KEY_BYTES_MAX, limits).map(Self)
     }
 }
 
-/// A field of a map, a member of a set or ranking: up to [`MEMBER_BYTES_MAX`] bytes.
+/// The name of an exchange or a channel: up to [`NAME_BYTES_MAX`] bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Name<'a>(pub Cow<'a, str>);
+
+impl<'a> Argument<'a> for Name<'a> {
+    const TYPE: ValueType = ValueType::String;
+    const LIMITS: &'static str = "at most 255 bytes";
+
+    fn read(value: Json<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError> {
+        text_within::<Self>(value, 0..=NAME_BYTES_MAX, limits).map(Self)
+    }
+}
+
+/// The name of a queue, which may be one of dead letters: `.dlq` may follow a [`Name`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct QueueName<'a>(pub Cow<'a, str>);
+
+impl<'a> Argument<'a> for QueueName<'a> {
+    const TYPE: ValueType = ValueType::String;
+    const LIMITS: &'static str = "at most 255 bytes, and 4 more for .dlq";
+
+    fn read(value: Json<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError> {
+        text_within::<Self>(value, 0..=NAME_BYTES_MAX + ".dlq".len(), limits).map(Self)
+    }
+}
+
+/// A text of so many bytes, as `T` allows.
+fn text_within<'a, T: Argument<'a>>(
+    value: Json<'a>,
+    bytes: RangeInclusive<usize>,
+    limits: &ArgumentLimits,
+) -> Result<Cow<'a, str>, RequestError> {
+    let text = Cow::read(value, limits)?;
+    if bytes.contains(&text.len()) {
+        return Ok(text);
+    }
+    let found = format!("{} bytes", text.len());
+    Err(RequestError::out_of_limits(found, T::LIMITS))
+}
+
+/// A field of a map, a member of a set or ranking, a fairness key: up to [`MEMBER_BYTES_MAX`]
+/// bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member<'a>(pub Cow<'a, str>);
 
@@ -89,12 +128,7 @@ impl<'a> Argument<'a> for Member<'a> {
     const LIMITS: &'static str = "at most 65535 bytes";
 
     fn read(value: Json<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError> {
-        let member = Cow::read(value, limits)?;
-        if member.len() <= MEMBER_BYTES_MAX {
-            return Ok(Self(member));
-        }
-        let found = format!("{} bytes", member.len());
-        Err(RequestError::out_of_limits(found, Self::LIMITS))
+        text_within::<Self>(value, 0..=MEMBER_BYTES_MAX, limits).map(Self)
     }
 }
 
@@ -328,9 +362,15 @@ impl Names for Key<'_> {
     }
 }
 
-impl Names for Cow<'_, str> {
+impl Names for Name<'_> {
     fn tell(&self, told: &mut dyn FnMut(&str)) {
-        told(self);
+        told(&self.0);
+    }
+}
+
+impl Names for QueueName<'_> {
+    fn tell(&self, told: &mut dyn FnMut(&str)) {
+        told(&self.0);
     }
 }
 

@@ -75,7 +75,7 @@ A payload is `{\"type\":\"json\",\"data\":any}`, `{\"type\":\"text\",\"data\":\"
 `{\"type\":\"bytes\",\"data\":\"<base64>\"}`. Any other JSON in its place means itself, of type \
 json. Payloads are given back in the first form; what is of type json is the text that came, \
 space and digits included. Integers have 64 bits: one that does not fit is BAD_REQUEST, also \
-within a payload, and never rounded. JSON may be 128 arrays and objects deep.
+within a payload, and never rounded. A request may be 120 arrays and objects deep.
 ";
 
 /// The page of the documentation.

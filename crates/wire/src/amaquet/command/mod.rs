@@ -31,7 +31,8 @@ mod value;
 
 pub use argument::{
     ArgumentLimits, Backoff, Bounded, DeliveryDurability, ITEMS_MAX, KEY_BYTES_MAX, Key,
-    MEMBER_BYTES_MAX, Max, Member, ScanLimit, Score, Side, TtlMs, U32, WaitMs, Weight,
+    MEMBER_BYTES_MAX, Max, Member, NAME_BYTES_MAX, Name, QueueName, ScanLimit, Score, Side, TtlMs,
+    U32, WaitMs, Weight,
 };
 pub use counter::{CounterAdd, CounterGet, CounterSet};
 pub use document::{document, write_commands};

@@ -1,7 +1,6 @@
 //! `pubsub.*`: the broker's topic exchanges.
 
-use std::borrow::Cow;
-
+use super::argument::Name;
 use super::table::commands;
 use crate::amaquet::Payload;
 
@@ -10,9 +9,9 @@ commands! {
     /// not there.
     PubsubPublish<'a> = "pubsub.publish", Write(key) {
         /// The key: the topic exchange of this name.
-        must key: Cow<'a, str>,
+        must key: Name<'a>,
         /// The channel: the routing key.
-        must channel: Cow<'a, str>,
+        must channel: Name<'a>,
         /// What to publish.
         must payload: Payload<'a>,
     } -> {
@@ -23,7 +22,7 @@ commands! {
     /// Lists what is subscribed now.
     PubsubChannels<'a> = "pubsub.channels", Read(key) {
         /// The key.
-        must key: Cow<'a, str>,
+        must key: Name<'a>,
     } -> {
         /// Channels and patterns, sorted.
         channels: Strings,

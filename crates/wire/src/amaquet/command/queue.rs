@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 
 use super::argument::{
-    Argument, ArgumentLimits, Backoff, DeliveryDurability, Item, Max, U32, WaitMs, Weight,
+    Argument, ArgumentLimits, Backoff, DeliveryDurability, Item, Max, Member, QueueName, U32,
+    WaitMs, Weight,
 };
 use super::error::{FieldProblem, RequestError};
 use super::fields::Fields;
@@ -17,7 +18,7 @@ commands! {
     /// BAD_REQUEST. What is left out has the broker's default.
     QueueCreate<'a> = "queue.create", Admin(queue) {
         /// The queue.
-        must queue: Cow<'a, str>,
+        must queue: QueueName<'a>,
         /// How long a popped message is leased, in milliseconds.
         may visibility_timeout_ms: u64,
         /// Attempts before a message becomes a dead letter; 0 = without end.
@@ -44,7 +45,7 @@ commands! {
     /// Adds messages to a queue.
     QueuePush<'a> = "queue.push", Write(queue) {
         /// The queue.
-        must queue: Cow<'a, str>,
+        must queue: QueueName<'a>,
         /// The messages.
         must messages: Vec<PushedMessage<'a>>,
     } -> {
@@ -55,7 +56,7 @@ commands! {
     /// Leases messages of a queue.
     QueuePop<'a> = "queue.pop", Read(queue) {
         /// The queue.
-        must queue: Cow<'a, str>,
+        must queue: QueueName<'a>,
         /// How many at most (default 1).
         or max: Max = super::argument::Bounded(1),
         /// How long to wait for the first one, in milliseconds (default 0).
@@ -71,7 +72,7 @@ commands! {
     /// Settles leased messages as done.
     QueueAck<'a> = "queue.ack", Read(queue) {
         /// The queue.
-        must queue: Cow<'a, str>,
+        must queue: QueueName<'a>,
         /// The messages.
         must ids: Vec<Cow<'a, str>>,
     } -> {
@@ -82,7 +83,7 @@ commands! {
     /// Settles leased messages as failed.
     QueueNack<'a> = "queue.nack", Read(queue) {
         /// The queue.
-        must queue: Cow<'a, str>,
+        must queue: QueueName<'a>,
         /// The messages.
         must ids: Vec<Cow<'a, str>>,
         /// Why, for the queue's scripts.
@@ -97,7 +98,7 @@ commands! {
     /// Leases messages for longer.
     QueueExtend<'a> = "queue.extend", Read(queue) {
         /// The queue.
-        must queue: Cow<'a, str>,
+        must queue: QueueName<'a>,
         /// The messages.
         must ids: Vec<Cow<'a, str>>,
         /// How long from now on, in milliseconds.
@@ -110,7 +111,7 @@ commands! {
     /// Counts what is in a queue.
     QueueStats<'a> = "queue.stats", Admin(queue) {
         /// The queue.
-        must queue: Cow<'a, str>,
+        must queue: QueueName<'a>,
     } -> {
         /// Messages that are not leased: those that can be delivered, and those that wait.
         depth: U64,
@@ -135,7 +136,7 @@ commands! {
     /// Shows messages without leasing them.
     QueuePeek<'a> = "queue.peek", Read(queue) {
         /// The queue.
-        must queue: Cow<'a, str>,
+        must queue: QueueName<'a>,
         /// How many at most (default 1).
         or max: Max = super::argument::Bounded(1),
     } -> {
@@ -146,7 +147,7 @@ commands! {
     /// Sends dead letters back to their queue.
     QueueRedrive<'a> = "queue.redrive", Admin(queue) {
         /// The dead-letter queue: its name ends in `.dlq`.
-        must queue: Cow<'a, str>,
+        must queue: QueueName<'a>,
         /// How many at most; 0 = all (default).
         or count: u64 = 0,
     } -> {
@@ -159,7 +160,7 @@ commands! {
     /// Removes a queue with its messages and dead letters.
     QueueDelete<'a> = "queue.delete", Admin(queue) {
         /// The queue.
-        must queue: Cow<'a, str>,
+        must queue: QueueName<'a>,
     } -> {
         /// `false` when it was not there.
         deleted: Bool,
@@ -174,7 +175,7 @@ pub struct PushedMessage<'a> {
     /// Its headers.
     pub headers: TextFields<'a>,
     /// Among whom delivery is shared.
-    pub fairness_key: Option<Cow<'a, str>>,
+    pub fairness_key: Option<Member<'a>>,
     /// The weight of its fairness key.
     pub weight: Option<Weight>,
     /// How long it waits before it is delivered, in milliseconds.
@@ -187,7 +188,7 @@ pub struct PushedMessage<'a> {
 pub(super) const MESSAGE: &[ArgumentSpec] = &[
     field::<Payload<'_>>("payload", true, "What it holds."),
     field::<TextFields<'_>>("headers", false, "Its headers."),
-    field::<Cow<'_, str>>("fairness_key", false, "Among whom delivery is shared."),
+    field::<Member<'_>>("fairness_key", false, "Among whom delivery is shared."),
     field::<Weight>("weight", false, "The weight of its fairness key."),
     field::<u64>(
         "delay_ms",

@@ -19,6 +19,9 @@ pub use write::Writer;
 
 /// Most arrays and objects inside each other.
 pub const DEPTH_MAX: usize = 128;
+/// The same of what the broker takes in. Answers put it inside up to five more, and must still be
+/// read, also by libraries that stop at 128.
+pub const INCOMING_DEPTH_MAX: usize = 120;
 /// Longest number, in bytes.
 pub const NUMBER_BYTES_MAX: usize = 512;
 
@@ -79,8 +82,11 @@ pub enum JsonProblem {
         /// The byte.
         found: u8,
     },
-    /// More than [`DEPTH_MAX`] arrays and objects inside each other.
-    Depth,
+    /// Too many arrays and objects inside each other.
+    Depth {
+        /// How many there may be.
+        max: usize,
+    },
     /// A number of more than [`NUMBER_BYTES_MAX`] bytes.
     NumberLength,
     /// An integer beyond 64 bits, or a number beyond a double.
@@ -102,9 +108,9 @@ impl fmt::Display for JsonError {
                 let found = found.escape_ascii();
                 write!(f, "\"{found}\" at byte {at} is not what JSON has there")
             }
-            JsonProblem::Depth => write!(
+            JsonProblem::Depth { max } => write!(
                 f,
-                "more than {DEPTH_MAX} arrays and objects inside each other at byte {at}"
+                "more than {max} arrays and objects inside each other at byte {at}"
             ),
             JsonProblem::NumberLength => write!(
                 f,
@@ -135,8 +141,20 @@ impl<'a> Json<'a> {
     /// # Errors
     /// `JsonError` when they are none, or one that is not taken.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, JsonError> {
+        Self::parse_within(bytes, DEPTH_MAX)
+    }
+
+    /// The same for a value that is to be put into answers: see [`INCOMING_DEPTH_MAX`].
+    ///
+    /// # Errors
+    /// As [`Self::parse`].
+    pub fn parse_incoming(bytes: &'a [u8]) -> Result<Self, JsonError> {
+        Self::parse_within(bytes, INCOMING_DEPTH_MAX)
+    }
+
+    fn parse_within(bytes: &'a [u8], depth_max: usize) -> Result<Self, JsonError> {
         let text = utf8(bytes)?;
-        let span = scan::whole(text.as_bytes(), |_| {})?;
+        let span = scan::whole(text.as_bytes(), depth_max, |_| {})?;
         Ok(Self(text.get(span).unwrap_or_default()))
     }
 

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use super::scan::{self, FieldPlace};
-use super::{Json, JsonError, JsonKind, text, utf8};
+use super::{INCOMING_DEPTH_MAX, Json, JsonError, JsonKind, text, utf8};
 
 /// Fields that are noted: more than most commands have.
 const NOTED_MAX: usize = 12;
@@ -25,7 +25,7 @@ impl<'a> NotedObject<'a> {
     /// none.
     ///
     /// # Errors
-    /// See [`Json::parse`].
+    /// See [`Json::parse_incoming`].
     pub fn parse(bytes: &'a [u8]) -> Result<Result<Self, JsonKind>, JsonError> {
         let all = utf8(bytes)?;
         let mut object = Self {
@@ -34,7 +34,7 @@ impl<'a> NotedObject<'a> {
             noted: 0,
             has_more: false,
         };
-        let span = scan::whole(bytes, |(key, value): FieldPlace| {
+        let span = scan::whole(bytes, INCOMING_DEPTH_MAX, |(key, value): FieldPlace| {
             let (key, value) = (all.get(key), all.get(value));
             match object.fields.get_mut(object.noted) {
                 Some(field) => {

@@ -33,11 +33,15 @@ enum Next {
 pub(super) type FieldPlace = (Range<usize>, Range<usize>);
 
 /// The place of the only value of a text. If it is an object, its fields are told.
-pub(super) fn whole(bytes: &[u8], tell: impl FnMut(FieldPlace)) -> Result<Range<usize>, JsonError> {
+pub(super) fn whole(
+    bytes: &[u8],
+    depth_max: usize,
+    tell: impl FnMut(FieldPlace),
+) -> Result<Range<usize>, JsonError> {
     let mut scanner = Scanner { bytes, at: 0 };
     scanner.skip_space();
     let start = scanner.at;
-    scanner.value_telling(tell)?;
+    scanner.value_telling(depth_max, tell)?;
     let end = scanner.at;
     scanner.skip_space();
     match scanner.peek() {
@@ -91,12 +95,16 @@ impl Scanner<'_> {
         if self.peek() == Some(b'"') {
             return text::skip(self);
         }
-        self.value_telling(|_| {})
+        self.value_telling(DEPTH_MAX, |_| {})
     }
 
     /// The same; tells the fields of the value itself, not of those within it. Not recursive: depth
     /// costs a bit, no stack.
-    fn value_telling(&mut self, mut tell: impl FnMut(FieldPlace)) -> Result<(), JsonError> {
+    fn value_telling(
+        &mut self,
+        depth_max: usize,
+        mut tell: impl FnMut(FieldPlace),
+    ) -> Result<(), JsonError> {
         // The lowest `depth` bits say which of what is open are objects.
         let (mut open, mut depth): (Open, usize) = (0, 0);
         let mut next = Next::Value;
@@ -113,8 +121,8 @@ impl Scanner<'_> {
                     next = Next::After;
                 }
                 (Next::FirstItem | Next::Value, b'[' | b'{') => {
-                    if depth == DEPTH_MAX {
-                        return Err(self.problem(JsonProblem::Depth));
+                    if depth == depth_max {
+                        return Err(self.problem(JsonProblem::Depth { max: depth_max }));
                     }
                     self.at += 1;
                     let is_object = byte == b'{';

@@ -166,6 +166,8 @@ impl<'a> Writer<'a> {
     fn escape(&mut self, byte: u8) {
         let short = match byte {
             b'"' | b'\\' => byte,
+            0x08 => b'b',
+            0x0c => b'f',
             b'\n' => b'n',
             b'\r' => b'r',
             b'\t' => b't',
