@@ -50,7 +50,7 @@ const DIRECT_BYTES_MIN: usize = 64 << 10;
 /// The sync of a batch up to this size is mostly metadata, unless zeros went ahead (ADR-0008).
 const SMALL_BATCH_BYTES: usize = 16 << 10;
 /// Zeros that are written ahead at once.
-const AHEAD_BYTES: usize = 256 << 10;
+const AHEAD_BYTES: usize = 1 << 20;
 /// What a write past the page cache must be a multiple of: offset, length and address.
 const DIRECT_ALIGNMENT: usize = 4096;
 

@@ -150,6 +150,7 @@ impl Server {
         let crier = server.shard.crier().clone();
         let calling = crier.run(server.shard.clone(), server.stop.subscribe());
         server.helpers.spawn(calling);
+        server.helpers.spawn(server.shard.clone().gather());
         let disk = server.watch_disk(&config).map_err(StartError::DataDir)?;
         server.helpers.spawn(freed_memory::give_back());
         let (asker, mailbox) = Asker::connect(&server.shard);

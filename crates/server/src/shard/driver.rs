@@ -73,6 +73,8 @@ pub(super) struct Driver<D: Disk> {
     backup: Option<BackupReply<D>>,
     /// The node could go on at once.
     busy: bool,
+    /// The last round's requests were committed on this thread: the next one only follows that up.
+    follows_up: bool,
     told: Told,
 }
 
@@ -117,6 +119,7 @@ impl<D: Disk> Driver<D> {
             pace: Pace::new(),
             backup: None,
             busy: true,
+            follows_up: false,
             told: Told::default(),
         }
     }
@@ -145,6 +148,7 @@ impl<D: Disk> Driver<D> {
         self.node.take_script_jobs(&mut self.script_jobs);
         self.helpers.scripts.submit(&mut self.script_jobs);
         self.tell();
+        let was_busy = self.busy;
         self.flush(if self.busy || self.flushing {
             Round::Unfinished
         } else if handled == 1 && self.inbox.is_empty() {
@@ -152,6 +156,7 @@ impl<D: Disk> Driver<D> {
         } else {
             Round::Took(began.elapsed())
         });
+        self.follows_up = handled > 0 && self.busy && !was_busy;
         self.release();
     }
 
@@ -197,7 +202,9 @@ impl<D: Disk> Driver<D> {
     fn collect(&mut self) {
         let stalled = self.is_stalled();
         let finished = self.taken.requests.is_empty();
-        let want = if stalled || !finished {
+        // What came during the commit waits for those who have just been answered.
+        let gathers = std::mem::take(&mut self.follows_up) && self.inbox.gathered() > 0;
+        let want = if stalled || !finished || gathers {
             Want::NoRequests
         } else {
             Want::All

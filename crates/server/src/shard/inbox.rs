@@ -8,7 +8,8 @@
 //! ```
 //!
 //! One mutex, taken once per batch on both sides, and one condition variable that is signalled only
-//! when the thread sleeps.
+//! when the thread sleeps. Requests that were sent quietly let it sleep until somebody rings
+//! (`gather`).
 
 use std::{
     collections::VecDeque,
@@ -18,6 +19,7 @@ use std::{
 };
 
 use tanda_engine::{ConnId, Request};
+use tokio::sync::Notify;
 
 use super::{
     mailbox::{Mailbox, lock},
@@ -38,6 +40,8 @@ pub(crate) struct Inbox<O, Q> {
     limits: InboxLimits,
     state: Mutex<State<O, Q>>,
     wake: Condvar,
+    /// The thread sleeps, or is about to, beside requests that were sent quietly.
+    ring_owed: Notify,
 }
 
 impl<O, Q> fmt::Debug for Inbox<O, Q> {
@@ -99,6 +103,8 @@ struct State<O, Q> {
     /// The requests that the thread has taken and not finished.
     taken_load: Load,
     sleep: Sleep,
+    /// Requests wait, but they all came quietly and nobody has rung for them.
+    is_gathering: bool,
 }
 
 /// What requests weigh. Kinds that must not crowd each other out are counted apart.
@@ -134,8 +140,10 @@ impl<O, Q> Inbox<O, Q> {
                 waiting_load: Load::default(),
                 taken_load: Load::default(),
                 sleep: Sleep::Awake,
+                is_gathering: false,
             }),
             wake: Condvar::new(),
+            ring_owed: Notify::new(),
         }
     }
 
@@ -147,16 +155,14 @@ impl<O, Q> Inbox<O, Q> {
     /// Sends requests in order, and empties `requests` but for those that found no room, in order.
     /// After the first refused one only bookkeeping passes, so that no publish overtakes another.
     pub(crate) fn try_send(&self, requests: &mut Vec<Request>) {
-        let owes_a_ring = self.try_send_quietly(requests, 1);
-        debug_assert!(!owes_a_ring, "one request wakes the thread");
+        self.try_send_quietly(requests, 1);
     }
 
-    /// The same, but the thread sleeps on until `enough` requests wait. True for the first sender
-    /// who lets it sleep: that one must [`ring`](Self::ring) soon.
-    #[must_use]
-    pub(crate) fn try_send_quietly(&self, requests: &mut Vec<Request>, enough: usize) -> bool {
+    /// The same, but the thread sleeps on until `enough` requests wait or somebody
+    /// [rings](Self::ring). Awake for another reason, it takes them.
+    pub(crate) fn try_send_quietly(&self, requests: &mut Vec<Request>, enough: usize) {
         if requests.is_empty() {
-            return false;
+            return;
         }
         let mut refused = Vec::new();
         let mut full = false;
@@ -179,21 +185,41 @@ impl<O, Q> Inbox<O, Q> {
             }
         }
         *requests = refused;
-        let (sleeps, waiting) = (state.sleep == Sleep::Sound, state.waiting.requests.len());
-        self.rouse(state, sleeps && waiting >= enough);
-        sleeps && is_first && (1..enough).contains(&waiting)
+        let is_few = (1..enough).contains(&state.waiting.requests.len());
+        state.is_gathering = is_few && (is_first || state.is_gathering);
+        let sleeps = state.sleep == Sleep::Sound;
+        let owes_a_ring = sleeps && is_first && state.is_gathering;
+        let rouse = sleeps && state.has(Want::All);
+        self.rouse(state, rouse);
+        if owes_a_ring {
+            self.ring_owed.notify_one();
+        }
+    }
+
+    /// Returns when the thread has nothing to do but for requests that were sent quietly: then the
+    /// caller must [`ring`](Self::ring) soon. For one task.
+    pub(crate) async fn ring_is_owed(&self) {
+        self.ring_owed.notified().await;
+    }
+
+    /// How many requests wait for a ring.
+    pub(crate) fn gathered(&self) -> usize {
+        let state = lock(&self.state);
+        usize::from(state.is_gathering) * state.waiting.requests.len()
     }
 
     /// Wakes the thread for requests that were sent quietly, if they still wait.
     pub(crate) fn ring(&self) {
-        let state = lock(&self.state);
+        let mut state = lock(&self.state);
+        state.is_gathering = false;
         let rouse = state.sleep == Sleep::Sound && state.has(Want::All);
         self.rouse(state, rouse);
     }
 
     /// Whether nothing waits at this moment.
     pub(crate) fn is_empty(&self) -> bool {
-        !lock(&self.state).has(Want::All)
+        let state = lock(&self.state);
+        !state.has(Want::All) && !state.is_gathering
     }
 
     /// Puts a question.
@@ -252,9 +278,15 @@ impl<O, Q> Inbox<O, Q> {
             state.taken_load = unfinished;
         }
         if let Wait::Until(until) = wait {
+            if want == Want::All && state.is_gathering {
+                drop(state);
+                self.ring_owed.notify_one();
+                state = lock(&self.state);
+            }
             state = self.sleep(state, want, until);
         }
         if want == Want::All {
+            state.is_gathering = false;
             std::mem::swap(&mut state.waiting.requests, &mut taken.requests);
             state.taken_load = std::mem::take(&mut state.waiting_load).plus(unfinished);
         }
@@ -314,7 +346,7 @@ impl<O, Q> State<O, Q> {
 
     fn has(&self, want: Want) -> bool {
         let waiting = &self.waiting;
-        let requests = !waiting.requests.is_empty() && matches!(want, Want::All);
+        let requests = !waiting.requests.is_empty() && !self.is_gathering && want == Want::All;
         requests || !waiting.finished.is_empty() || !waiting.questions.is_empty() || waiting.stop
     }
 }

@@ -12,6 +12,7 @@
 
 mod crier;
 mod driver;
+mod gather;
 mod guard;
 mod inbox;
 mod mailbox;
@@ -24,18 +25,16 @@ mod tests;
 
 use std::{
     collections::BTreeSet,
-    future::poll_fn,
     io,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    task::Poll,
     thread::JoinHandle,
     time::Duration,
 };
 
-use tanda_engine::{ConnId, PublishTarget, Request, VhostId};
+use tanda_engine::{ConnId, Request, VhostId};
 use tanda_node::{BackupRefused, BackupSource, Node, NodeStats};
 use tanda_wal::Disk;
 use tokio::{
@@ -70,9 +69,6 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Longer than the snapshot of a backup takes, also of a broker that holds very much.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// So many slight requests wake the shard at once.
-const GATHERED_MAX: usize = 32;
 
 /// What is asked of the shard beside requests.
 enum Question<D: Disk> {
@@ -225,18 +221,15 @@ impl Shard {
         self.inbox.try_send(requests);
     }
 
-    /// The same from a connection's task. A slight request is less work than waking the shard,
-    /// so that waits until the other tasks that are ready have sent theirs (ADR-0008).
+    /// The same from a connection's task: slight requests wait for others, as long as
+    /// [`Self::gather`] lets them.
     pub(crate) fn try_send_gathered(&self, requests: &mut Vec<Request>) {
-        if !requests.iter().all(is_slight) {
-            self.try_send(requests);
-        } else if self.inbox.try_send_quietly(requests, GATHERED_MAX) {
-            let inbox = Arc::clone(&self.inbox);
-            tokio::spawn(async move {
-                behind_ready_tasks().await;
-                inbox.ring();
-            });
-        }
+        gather::try_send(&self.inbox, requests);
+    }
+
+    /// Wakes the shard for slight requests. Has to run while there are connections; never ends.
+    pub(crate) async fn gather(self) {
+        gather::run(&self.inbox).await;
     }
 
     /// What the shard looks like now; `None` when it does not say within [`SNAPSHOT_TIMEOUT`].
@@ -276,27 +269,6 @@ impl Threads {
             drop(scripts.join());
         }
     }
-}
-
-/// A command on a key, or a message of pub/sub.
-fn is_slight(request: &Request) -> bool {
-    if let Request::Publish { batch, .. } = request {
-        return matches!(batch.items.as_slice(), [item] if item.target == PublishTarget::Topic);
-    }
-    matches!(request, Request::Keys { .. })
-}
-
-/// Goes to the back of the runtime's queue; `yield_now` would also wait for a poll of all sockets.
-async fn behind_ready_tasks() {
-    let mut has_waited = false;
-    poll_fn(|cx| {
-        if std::mem::replace(&mut has_waited, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }
 
 /// Results of scripts come in as requests that are never refused.

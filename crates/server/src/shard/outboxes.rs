@@ -1,16 +1,18 @@
 //! Events on their way from the shard's thread to the mailboxes of connections.
 
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
+use ahash::RandomState;
+use hashbrown::HashMap;
 use tanda_engine::{ConnId, Event, KeyAnswer, ReplyTo, Request};
 
 use super::mailbox::Mailbox;
 
 /// Gathers the events of one batch by connection, so that each connection's mailbox is locked, and
 /// its task woken, once per batch.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Outboxes {
-    by_conn: HashMap<ConnId, Outbox>,
+    by_conn: HashMap<ConnId, Outbox, RandomState>,
     /// Connections with gathered events.
     touched: Vec<ConnId>,
 }
@@ -19,6 +21,16 @@ pub(super) struct Outboxes {
 struct Outbox {
     mailbox: Arc<Mailbox>,
     gathered: Vec<Event>,
+}
+
+impl Default for Outboxes {
+    fn default() -> Self {
+        Self {
+            // No peer chooses the number of its connection: a quick hash of fixed seeds will do.
+            by_conn: HashMap::with_hasher(RandomState::with_seeds(1, 2, 3, 4)),
+            touched: Vec::new(),
+        }
+    }
 }
 
 impl Outboxes {

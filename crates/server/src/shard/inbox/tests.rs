@@ -1,5 +1,7 @@
 //! Bounds of the inbox, and what wakes its thread.
 
+use std::task::{Context, Waker};
+
 use tanda_engine::{ConnLimits, PublishBatch, ReplyTo, SubId};
 
 use super::*;
@@ -208,30 +210,58 @@ fn requests_do_not_wake_a_thread_that_waits_for_the_disk() {
     assert_eq!(thread.join().unwrap(), (0, vec![5]));
 }
 
+/// Whether a ring is owed now, and was not before.
+fn is_ring_owed(inbox: &TestInbox) -> bool {
+    let owed = std::pin::pin!(inbox.ring_is_owed());
+    owed.poll(&mut Context::from_waker(Waker::noop()))
+        .is_ready()
+}
+
 #[test]
-fn who_first_lets_the_thread_sleep_owes_it_a_ring() {
-    let inbox = Inbox::<(), ()>::new(InboxLimits {
-        requests_max: 9,
-        bytes_max: 1 << 20,
-    });
+fn who_first_lets_the_thread_sleep_asks_for_a_ring() {
+    let inbox = inbox(9, 1 << 20);
     let sleep = || lock(&inbox.state).sleep;
     let take_and_sleep = || {
-        let mut state = lock(&inbox.state);
-        state.waiting.requests.clear();
-        state.sleep = Sleep::Sound;
+        inbox.take(&mut Taken::default(), Want::All, Wait::No);
+        lock(&inbox.state).sleep = Sleep::Sound;
     };
-    let send = || {
-        let mut requests = vec![Request::Disconnect { conn: ConnId(1) }];
-        (inbox.try_send_quietly(&mut requests, 3), sleep())
+    let send = |enough| {
+        inbox.try_send_quietly(&mut vec![publish(1, 0)], enough);
+        (is_ring_owed(&inbox), inbox.gathered(), sleep())
     };
-    assert_eq!(send(), (false, Sleep::Awake));
+    assert_eq!(send(3), (false, 1, Sleep::Awake));
+    assert!(!inbox.is_empty());
     take_and_sleep();
-    assert_eq!(send(), (true, Sleep::Sound));
-    assert_eq!(send(), (false, Sleep::Sound));
-    assert_eq!(send(), (false, Sleep::Awake));
+    assert_eq!(send(3), (true, 1, Sleep::Sound));
+    assert_eq!(send(3), (false, 2, Sleep::Sound));
+    assert_eq!(send(3), (false, 0, Sleep::Awake));
     take_and_sleep();
     inbox.ring();
-    assert_eq!(send(), (true, Sleep::Sound));
+    assert_eq!(send(3), (true, 1, Sleep::Sound));
     inbox.ring();
-    assert_eq!(sleep(), Sleep::Awake);
+    assert_eq!((inbox.gathered(), sleep()), (0, Sleep::Awake));
+    // A request that cannot wait takes the others along, also later ones.
+    take_and_sleep();
+    assert_eq!(send(9), (true, 1, Sleep::Sound));
+    assert_eq!(send(1), (false, 0, Sleep::Awake));
+    assert_eq!(send(9), (false, 0, Sleep::Awake));
+}
+
+#[test]
+fn a_thread_that_goes_to_sleep_beside_quiet_requests_asks_for_a_ring() {
+    let inbox = Arc::new(inbox(9, 1 << 20));
+    inbox.try_send_quietly(&mut vec![publish(1, 0)], 9);
+    let thread = std::thread::spawn({
+        let inbox = Arc::clone(&inbox);
+        move || {
+            let mut taken = Taken::default();
+            inbox.take(&mut taken, Want::All, Wait::Until(None));
+            taken.requests.len()
+        }
+    });
+    let runtime = tokio::runtime::Builder::new_current_thread().build();
+    runtime.unwrap().block_on(inbox.ring_is_owed());
+    inbox.try_send_quietly(&mut vec![publish(2, 0)], 9);
+    inbox.ring();
+    assert_eq!(thread.join().unwrap(), 2);
 }
