@@ -255,6 +255,25 @@ fn a_payload_without_room_closes_before_it_is_read() {
 }
 
 #[test]
+fn who_has_not_logged_in_gets_a_quarter_of_the_reservation() {
+    let config = AmaquetConfig {
+        authentication: Authentication::On,
+        ..config()
+    };
+    let header = Header {
+        payload_bytes: config.limits.max_payload,
+        ..Header::request(Opcode::Auth, 1)
+    };
+    let mut strangers: Vec<_> = (0..5).map(|_| Peer::with(config.clone())).collect();
+    for stranger in &mut strangers {
+        stranger.send(&header.encode());
+    }
+    let closing: Vec<_> = strangers.iter().map(|it| it.session.is_closing()).collect();
+    assert_eq!(closing, [false, false, false, false, true]);
+    assert_eq!(config.shared.payload_bytes(), 64 << 20);
+}
+
+#[test]
 fn a_declared_payload_counts_until_it_is_answered() {
     let mut config = config();
     config.limits.payload_reservation = 1_024;
