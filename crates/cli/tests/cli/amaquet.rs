@@ -1,7 +1,7 @@
 //! `tanda amaquet` without a terminal; the shell on one is tested by `tests/clients`.
 
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
@@ -169,12 +169,7 @@ fn subscribe_prints_what_comes() {
 #[test]
 fn a_signal_cancels_what_runs() {
     let broker = Broker::start();
-    let mut waiting = amaquet(&broker, &[])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut waiting = script_runner(&broker);
     let script = b"counter.add begun\nlist.pop jobs wait_ms=4m\ncounter.add begun\n";
     waiting.stdin.take().unwrap().write_all(script).unwrap();
     let mut first = String::new();
@@ -200,12 +195,7 @@ fn a_signal_cancels_what_runs() {
 #[test]
 fn a_script_that_is_stopped_between_its_lines_has_not_succeeded() {
     let broker = Broker::start();
-    let mut running = amaquet(&broker, &[])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut running = script_runner(&broker);
     let mut stdin = running.stdin.take().unwrap();
     stdin.write_all(b"server.ping\n").unwrap();
     let mut stdout = BufReader::new(running.stdout.take().unwrap());
@@ -215,6 +205,14 @@ fn a_script_that_is_stopped_between_its_lines_has_not_succeeded() {
     let said = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert!(said.contains("stopped after line 1"), "{said}");
+}
+
+/// `tanda amaquet`, waiting for the lines of a script.
+fn script_runner(broker: &Broker) -> Child {
+    let mut command = amaquet(broker, &[]);
+    command.stdin(Stdio::piped());
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.spawn().unwrap()
 }
 
 fn interrupt(pid: u32) {

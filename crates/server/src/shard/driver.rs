@@ -148,15 +148,14 @@ impl<D: Disk> Driver<D> {
         self.node.take_script_jobs(&mut self.script_jobs);
         self.helpers.scripts.submit(&mut self.script_jobs);
         self.tell();
-        let was_busy = self.busy;
-        self.flush(if self.busy || self.flushing {
+        let is_written = self.flush(if self.busy || self.flushing {
             Round::Unfinished
         } else if handled == 1 && self.inbox.is_empty() {
             Round::Lonely
         } else {
             Round::Took(began.elapsed())
         });
-        self.follows_up = handled > 0 && self.busy && !was_busy;
+        self.follows_up = handled > 0 && is_written;
         self.release();
     }
 
@@ -260,17 +259,19 @@ impl<D: Disk> Driver<D> {
         SLICE_REQUESTS
     }
 
-    /// Writes what there is to write, or has it written, unless a flush is under way.
-    fn flush(&mut self, round: Round) {
+    /// Writes what there is to write, or has it written, unless a flush is under way. True when this
+    /// thread wrote it.
+    fn flush(&mut self, round: Round) -> bool {
         if self.flushing {
-            return;
+            return false;
         }
         let Some(job) = self.node.take_flush() else {
-            return;
+            return false;
         };
         if !self.pace.flushes_here(round, job.bytes()) {
             self.flushing = true;
-            return self.helpers.flusher.begin(job);
+            self.helpers.flusher.begin(job);
+            return false;
         }
         // What does not wait for the disk goes first.
         self.release();
@@ -281,6 +282,7 @@ impl<D: Disk> Driver<D> {
         // What its outcome leaves to do is done at once, as after one of the sync thread.
         self.busy = true;
         self.tell();
+        true
     }
 
     fn release(&mut self) {

@@ -38,7 +38,8 @@ pub struct AmaquetLimits {
     pub active_per_connection: usize,
     /// Commands of all connections that are not answered.
     pub active_total: usize,
-    /// Bytes of payloads, declared or in commands that are not answered, of all connections.
+    /// Bytes of payloads, declared or in commands that are not answered, of all connections. Small
+    /// ones and those of commands that may wait do not count.
     pub payload_reservation: u64,
     /// Longest `wait_ms`.
     pub max_wait_ms: u64,

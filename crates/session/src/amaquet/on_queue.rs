@@ -81,6 +81,7 @@ impl Link {
     }
 
     fn on_push(&mut self, begun: Begun, push: &QueuePush<'_>) -> Result<(), Failure> {
+        // Only a dead-letter queue has a longer name, and no envelope could hold it.
         if push.queue.0.len() > NAME_BYTES_MAX {
             return Err(no_queue(&push.queue.0));
         }
