@@ -259,8 +259,8 @@ impl<D: Disk> Driver<D> {
         SLICE_REQUESTS
     }
 
-    /// Writes what there is to write, or has it written, unless a flush is under way. True when this
-    /// thread wrote it.
+    /// Writes what there is to write, or has it written, unless a flush is under way. True when
+    /// this thread wrote it.
     fn flush(&mut self, round: Round) -> bool {
         if self.flushing {
             return false;
