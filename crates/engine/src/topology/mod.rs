@@ -313,11 +313,12 @@ impl Topology {
         let mut empty: Vec<_> = lost.keys().copied().collect();
         loop {
             for id in empty.drain(..) {
-                let Some(exchange) = self.at(id) else {
+                // In a ring the binding that went first is counted again when its target goes.
+                let Some(exchange) = self.at(id).filter(|_| !all.contains(&id)) else {
                     continue;
                 };
                 let left = exchange.len() - lost.get(&id).copied().unwrap_or(0);
-                if exchange.it.auto_delete && left == 0 && !all.contains(&id) {
+                if exchange.it.auto_delete && left == 0 {
                     all.push(id);
                 }
             }

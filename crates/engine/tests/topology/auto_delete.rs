@@ -89,3 +89,21 @@ fn a_cycle_of_them_goes() {
     w.delete_queue("q1");
     assert_eq!(w.exchanges(), [""; 0]);
 }
+
+#[test]
+fn unbinding_in_a_ring_of_any_length_takes_the_whole_ring() {
+    for ring in [&["a"][..], &["a", "b"], &["a", "b", "c"]] {
+        let mut w = World::new();
+        for name in ring {
+            auto_delete(&mut w, name, true);
+        }
+        let next = |at: usize| ring[(at + 1) % ring.len()];
+        for (at, name) in ring.iter().enumerate() {
+            w.bind(name, next(at), "");
+        }
+        assert_eq!(w.unbind("a", next(0), "", &[]), Ok(()));
+        assert_eq!(w.exchanges(), [""; 0], "{ring:?}");
+        w.h.restart(0);
+        assert_eq!(w.exchanges(), [""; 0], "{ring:?}");
+    }
+}
