@@ -2,13 +2,6 @@
 //!
 //! The clients are what `make clients` installs from their packages, pinned in `tests/clients`.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    reason = "helpers of tests outside of a test function"
-)]
-
 use std::{
     collections::HashMap,
     ffi::OsStr,

@@ -1,10 +1,5 @@
 //! The Rust client's FireMQ against the binary, and what it makes of a broker that dies.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "helpers of tests outside of a test function"
-)]
-
 use std::{
     collections::BTreeSet,
     io::{BufRead, BufReader},

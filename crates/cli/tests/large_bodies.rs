@@ -1,11 +1,6 @@
 //! A message of 100 MB in frames of 16 MiB, both ways, and what it costs in memory. (fila.md,
 //! "Continuation Frames")
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "helpers of tests outside of a test function"
-)]
-
 use std::{
     io::{BufRead, BufReader, Read, Write},
     net::TcpStream,

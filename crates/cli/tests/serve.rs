@@ -1,11 +1,5 @@
 //! `tanda serve` and `tanda check-config` as processes.
 
-#![expect(
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "helpers of tests outside of a test function"
-)]
-
 use std::{
     io::{BufRead, BufReader, Read, Write},
     net::TcpStream,

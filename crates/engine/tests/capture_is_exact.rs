@@ -1,19 +1,9 @@
 //! Random operations with captures begun and advanced at random moments: an engine from a capture
 //! and the records after it is like one from the whole log in everything that can be seen.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::expect_used,
-    reason = "a test stops at what it does not expect"
-)]
-
-mod harness;
-
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness::{CONN, Harness, Msg, batch, deliveries, settle_batch};
+use crate::harness::{CONN, Harness, Msg, batch, deliveries, settle_batch};
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, ConnId, DeliveryBatch, DeliveryDurability, EngineConfig,
     Event, KeyKind, KeyPart, LeaseMode, Lsn, MaxLength, MessageId, MessagePlace,

@@ -2,17 +2,11 @@
 //! delivery, answer and counter is the same.
 
 #![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::expect_used,
     clippy::wildcard_enum_match_arm,
     reason = "a test stops at what it does not expect"
 )]
 
-mod harness;
-
-use harness::{CONN, Harness, Msg, batch, delivered_ids};
+use crate::harness::{CONN, Harness, Msg, batch, delivered_ids};
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, DeliveryBatch, EngineConfig, Event, LeaseMode, MaxLength,
     MessageId, Output, Overflow, QueueChanges, QueueCounts, QueueSpec, Reclassify, ReplyTo,
@@ -391,7 +385,7 @@ fn see(h: &mut Harness, step: &Step) -> Seen {
         }
     };
     out.extend(h.run());
-    let batches = harness::deliveries(&out);
+    let batches = crate::harness::deliveries(&out);
     let delivered = batches.iter().flat_map(|(_, batch)| {
         let ids = batch.items.iter().map(|item| item.id);
         ids.map(|id| (batch.queue.to_string(), id))

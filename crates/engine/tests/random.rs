@@ -1,19 +1,9 @@
 //! Random operations: after each one the engine's invariants hold, and an engine built from the
 //! journal has the same messages with the same counters in the same order.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::expect_used,
-    reason = "a test stops at what it does not expect"
-)]
-
-mod harness;
-
 use std::collections::BTreeMap;
 
-use harness::{Harness, Msg, delivered_ids, deliveries};
+use crate::harness::{Harness, Msg, delivered_ids, deliveries};
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, ConnId, DeliveryDurability, EngineConfig, Event, KeyKind,
     KeyPart, LeaseMode, MessageId, MissingOrderingKey, Ordering, Output, PublishResult,
@@ -297,7 +287,7 @@ impl World {
             }
         };
         let reply = tanda_engine::ReplyTo {
-            conn: harness::CONN,
+            conn: crate::harness::CONN,
             token: 9,
         };
         let mut out = self.h.handle(Request::Admin { reply, request });
@@ -380,12 +370,12 @@ impl World {
                     .flat_map(|q| [(*q).to_owned(), format!("{q}.dlq")])
                 {
                     self.subs
-                        .push(self.h.subscribe(harness::CONN, &queue, None));
+                        .push(self.h.subscribe(crate::harness::CONN, &queue, None));
                 }
             }
             let out = self.h.advance(200);
             self.h.handle(Request::Drained {
-                conn: harness::CONN,
+                conn: crate::harness::CONN,
                 bytes: 1 << 30,
             });
             for (_, batch) in deliveries(&out) {

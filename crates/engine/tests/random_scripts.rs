@@ -3,19 +3,13 @@
 //! its order.
 
 #![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
     clippy::wildcard_enum_match_arm,
-    clippy::indexing_slicing,
     reason = "a test stops at what it does not expect"
 )]
 
-mod harness;
-
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness::{CONN, Harness, Msg, batch, settle_batch};
+use crate::harness::{CONN, Harness, Msg, batch, settle_batch};
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, Event, KeyKind, KeyPart, MessageId, Millis, Ordering, Output,
     PublishResult, QueueChanges, QueueSpec, Reclassify, ReplyTo, Request, ScriptFailure, ScriptJob,

@@ -2,19 +2,13 @@
 //! published, taken back, restarted or waited for, and all of it gets through in the end.
 
 #![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
     clippy::wildcard_enum_match_arm,
-    clippy::indexing_slicing,
     reason = "a test stops at what it does not expect"
 )]
 
-mod harness;
-
 use std::collections::BTreeMap;
 
-use harness::{Harness, Msg};
+use crate::harness::{Harness, Msg};
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnLimits, DeliveryDurability, EngineConfig, Event, KeyKind,
     KeyPart, LeaseMode, MessageId, Millis, MissingOrderingKey, MissingThrottleKey, Ordering,
@@ -343,7 +337,7 @@ impl World {
             name,
         };
         let reply = ReplyTo {
-            conn: harness::CONN,
+            conn: crate::harness::CONN,
             token: self.h.token(),
         };
         let mut out = self.h.handle(Request::Admin { reply, request });

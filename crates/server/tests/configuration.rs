@@ -1,10 +1,5 @@
 //! Configuration: which source wins, what is reported, and that its page is true.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "helpers of tests outside of a test function"
-)]
-
 use tanda_server::config::{self, ConfiguredPassword, Mistakes, OPTIONS, Source, Sources};
 
 fn sources(file: &str, env: &[(&str, &str)], flags: &[(&str, &str)]) -> Sources {
@@ -393,7 +388,7 @@ fn the_page_lists_every_option_as_it_is_declared() {
         }
         panic!(
             "docs/configuration.md does not match the declared options; run \
-             `TANDA_WRITE_DOCS=1 cargo test -p tanda-server --test configuration`"
+             `TANDA_WRITE_DOCS=1 cargo test -p tanda-server configuration::`"
         );
     }
 }

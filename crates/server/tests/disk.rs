@@ -1,13 +1,11 @@
 //! The real disk.
 
-mod support;
-
 use std::{
     fs::{self, File},
     sync::Arc,
 };
 
-use support::{TempDir, TestServer};
+use crate::support::{TempDir, TestServer};
 use tanda_node::{Node, NodeConfig};
 use tanda_server::{DataDir, DataDirError, Inspection, RealDisk, RepairError};
 use tanda_wal::{Disk, DiskFile};

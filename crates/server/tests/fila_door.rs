@@ -1,10 +1,8 @@
 //! The Fila door over real sockets: what bytes it takes, what it refuses, what it bounds.
 
-mod support;
-
 use std::io::{ErrorKind, Write};
 
-use support::{
+use crate::support::{
     DISCONNECT, ENQUEUE_RESULT, ERROR, INVALID_FRAME, PING, PONG, Peer, TempDir, TestServer,
     deliveries, enqueue, frame,
 };
@@ -142,7 +140,7 @@ fn connections_over_the_limit_are_refused_until_one_leaves() {
     // The place is free a moment after the peer saw the close.
     loop {
         let mut third = server.dial();
-        third.send(support::HANDSHAKE, 0, &[0, 1, 0, 0, 0, 0, 1]);
+        third.send(crate::support::HANDSHAKE, 0, &[0, 1, 0, 0, 0, 0, 1]);
         if third.try_receive().is_some() {
             break;
         }
@@ -157,7 +155,7 @@ fn messages_come_back_in_order_and_with_their_content() {
     peer.create_queue("orders");
     let payloads: Vec<Vec<u8>> = (0..500_u32).map(|n| n.to_be_bytes().repeat(30)).collect();
     let borrowed: Vec<&[u8]> = payloads.iter().map(Vec::as_slice).collect();
-    peer.send(support::ENQUEUE, 2, &enqueue("orders", &borrowed));
+    peer.send(crate::support::ENQUEUE, 2, &enqueue("orders", &borrowed));
     assert_eq!(peer.answer().opcode, ENQUEUE_RESULT);
     peer.consume("orders", 10);
     let mut received = Vec::new();
@@ -217,7 +215,7 @@ fn a_peer_that_does_not_read_holds_a_bounded_part_of_the_backlog() {
     let payload = vec![7; 16 << 10];
     let batch: Vec<&[u8]> = vec![&payload; 100];
     for _ in 0..20 {
-        producer.send(support::ENQUEUE, 2, &enqueue("slow", &batch));
+        producer.send(crate::support::ENQUEUE, 2, &enqueue("slow", &batch));
         assert_eq!(producer.answer().opcode, ENQUEUE_RESULT);
     }
     // It subscribes without a limit and never reads. 32 MB wait: much more than the sockets'
@@ -260,7 +258,7 @@ fn a_peer_that_ends_its_side_after_its_requests_still_gets_every_answer() {
     // Far more than may wait for an answer at a time, so that frames are left when the end comes.
     let mut bytes = Vec::new();
     for id in 1..=1000 {
-        bytes.extend(frame(support::ENQUEUE, id, &enqueue("q", &[b"x"])));
+        bytes.extend(frame(crate::support::ENQUEUE, id, &enqueue("q", &[b"x"])));
     }
     peer.stream.write_all(&bytes).unwrap();
     peer.stream.shutdown(std::net::Shutdown::Write).unwrap();

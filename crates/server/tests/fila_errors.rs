@@ -1,19 +1,9 @@
 //! Every error code that a single node can give, as a client meets it. (fila.md, "Error Codes")
 
-#![expect(
-    clippy::indexing_slicing,
-    clippy::unwrap_used,
-    reason = "helpers of tests outside of a test function"
-)]
-
-#[path = "support/frames.rs"]
-mod frames;
-mod support;
-
 use std::{collections::BTreeSet, io::Write};
 
-use frames::{ack, bytes};
-use support::{Peer, TempDir, TestServer};
+use crate::support::frames::{ack, bytes};
+use crate::support::{Peer, TempDir, TestServer};
 use tanda_wire::fila::{
     Body, Capabilities, ErrorCode, Opcode,
     cluster::{DrainNode, DrainNodeResult},
@@ -204,7 +194,7 @@ const CASES: [Case; 22] = [
         peer.send(
             <DeleteQueue<'_> as Body<'_>>::OPCODE.to_wire(),
             10,
-            &support::string("q"),
+            &crate::support::string("q"),
         );
         let (first, second) = (peer.answer(), peer.answer());
         if first.id == 9 {
@@ -248,13 +238,14 @@ fn enqueue_scripted(peer: &mut Peer, script: &str) -> ErrorCode {
 /// More requests at once than may wait. Whoever is refused is told how long to wait.
 fn flood(peer: &mut Peer) -> ErrorCode {
     const REQUESTS: u32 = 1000;
-    let body = support::enqueue("q", &[b"x"]);
-    let frames = (1..=REQUESTS).flat_map(|id| support::frame(support::ENQUEUE, id, &body));
+    let body = crate::support::enqueue("q", &[b"x"]);
+    let frames =
+        (1..=REQUESTS).flat_map(|id| crate::support::frame(crate::support::ENQUEUE, id, &body));
     peer.stream.write_all(&frames.collect::<Vec<u8>>()).unwrap();
     let answers: Vec<_> = (0..REQUESTS).map(|_| peer.answer()).collect();
     let refused = answers
         .iter()
-        .find(|answer| answer.opcode == support::ERROR);
+        .find(|answer| answer.opcode == crate::support::ERROR);
     let error: ErrorFrame<'_> = refused.unwrap().parse();
     let after = error
         .metadata

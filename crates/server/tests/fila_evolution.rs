@@ -1,11 +1,7 @@
 //! Every request may be longer than this version knows it. (fila.md, "Schema Evolution")
 
-#[path = "support/frames.rs"]
-mod frames;
-mod support;
-
-use frames::{ack, bytes, enqueue, extend, nack};
-use support::{Frame, PING, Peer, TempDir, TestServer};
+use crate::support::frames::{ack, bytes, enqueue, extend, nack};
+use crate::support::{Frame, PING, Peer, TempDir, TestServer};
 use tanda_wire::fila::{
     Body, Capabilities, Direction, ErrorCode, Opcode,
     cluster::{DrainNode, GetClusterStatus, GetRoutes, MoveQueueLeader, SetRebalancing},

@@ -1,16 +1,12 @@
 //! What goes on beside requests: keepalive, credit or none, large batches, memory. (fila.md,
 //! "Keepalive", "Flow Control", "Capabilities", "Continuation Frames")
 
-#[path = "support/frames.rs"]
-mod frames;
-mod support;
-
 use std::{
     io::Write,
     time::{Duration, Instant},
 };
 
-use support::{
+use crate::support::{
     ENQUEUE, ENQUEUE_RESULT, ERROR, PING, PONG, Peer, TempDir, TestServer, deliveries, enqueue,
 };
 use tanda_wire::fila::{
@@ -126,7 +122,7 @@ fn a_batch_of_many_items_gets_one_answer_in_order_and_what_follows_waits() {
     let mut peer = server.connect();
     peer.create_queue("q");
     peer.send(ENQUEUE, 2, &enqueue("q", &vec![&b"x"[..]; COUNT]));
-    peer.send(Opcode::GetStats.to_wire(), 3, &support::string("q"));
+    peer.send(Opcode::GetStats.to_wire(), 3, &crate::support::string("q"));
     let (first, second) = (peer.answer(), peer.answer());
     let (published, stats) = if first.id == 2 {
         (first, second)
@@ -178,7 +174,7 @@ fn a_batch_of_many_items_gets_one_answer_in_order_and_what_follows_waits() {
 fn begin(peer: &mut Peer, bytes: usize) {
     const PART: usize = 100 << 10;
     for _ in 0..bytes / PART {
-        let mut frame = support::frame(ENQUEUE, 5, &[0; PART]);
+        let mut frame = crate::support::frame(ENQUEUE, 5, &[0; PART]);
         if let Some(flags) = frame.get_mut(5) {
             *flags = CONTINUATION;
         }

@@ -1,18 +1,9 @@
 //! FireMQ over WebSocket as one of the broker's connections: its place, its limits, its end.
 
-#![expect(
-    clippy::indexing_slicing,
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "helpers of tests outside of a test function"
-)]
-
-mod support;
-
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
-use support::{TempDir, TestServer, dial};
+use crate::support::{TempDir, TestServer, dial};
 use tungstenite::{
     Error, Message, WebSocket, client,
     protocol::{CloseFrame, frame::coding::CloseCode},

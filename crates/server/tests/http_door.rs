@@ -1,14 +1,12 @@
 //! The HTTP door over real sockets.
 
-mod support;
-
 use std::{
     io::{Read, Write},
     net::TcpStream,
 };
 
+use crate::support::{TempDir, TestServer};
 use serde_json::{Value, json};
-use support::{TempDir, TestServer};
 
 fn code(answer: &(u16, Value)) -> (u16, &str) {
     (
@@ -190,7 +188,7 @@ fn half_open_requests_do_not_keep_others_out() {
     let server = TestServer::start(dir.path(), &[]);
     let mut halves: Vec<TcpStream> = (0..300)
         .map(|_| {
-            let mut half = support::dial(server.address("http"));
+            let mut half = crate::support::dial(server.address("http"));
             half.write_all(b"GET /api/tanda/health HTTP/1.1\r\nHost: loc")
                 .unwrap();
             half
@@ -218,7 +216,7 @@ fn unfinished_bodies_do_not_keep_others_out() {
                 Expect: 100-continue\r\nConnection: close\r\n\r\n";
     let mut halves: Vec<TcpStream> = (0..300)
         .map(|_| {
-            let mut half = support::dial(server.address("http"));
+            let mut half = crate::support::dial(server.address("http"));
             half.write_all(head.as_bytes()).unwrap();
             // The handler now waits for the body.
             let mut interim = [0; 25];
@@ -247,10 +245,10 @@ fn a_client_that_does_not_read_its_response_can_be_evicted() {
     let document = json!({"queues": (0..300).map(queue).collect::<Vec<_>>()});
     assert_eq!(import(&server, "/api/definitions", &document).0, 200);
     let export = "GET /api/definitions HTTP/1.1\r\nHost: localhost";
-    let mut stalled = support::dial(server.address("http"));
+    let mut stalled = crate::support::dial(server.address("http"));
     write!(stalled, "{export}\r\n\r\n{export}\r\n\r\n").unwrap();
     stalled.read_exact(&mut [0]).unwrap();
-    let others = (0..600).map(|_| support::dial(server.address("http")));
+    let others = (0..600).map(|_| crate::support::dial(server.address("http")));
     let _others: Vec<_> = others.collect();
     let (_, whole) = server.http(export);
     assert_eq!(whole["queues"].as_array().unwrap().len(), 300);
@@ -379,7 +377,7 @@ fn a_start_goes_on_after_skipped_and_refused_definitions() {
     assert_eq!(server.get("/api/queues/%2F/q").0, 200);
     assert!(server.stop());
     std::fs::write(&file, "{").unwrap();
-    let error = support::start_error(support::config(&data_dir, &options));
+    let error = crate::support::start_error(crate::support::config(&data_dir, &options));
     assert!(error.contains("not valid JSON"), "{error}");
 }
 
@@ -396,6 +394,6 @@ fn a_start_stops_when_a_refused_user_would_keep_its_password() {
     write("new");
     assert!(TestServer::start(&data_dir, &options).stop());
     write("guest");
-    let error = support::start_error(support::config(&data_dir, &options));
+    let error = crate::support::start_error(crate::support::config(&data_dir, &options));
     assert!(error.contains(r#""guest" would keep its old"#), "{error}");
 }

@@ -1,22 +1,12 @@
 //! Authentication, permissions and keys of a running server.
 
-#![expect(
-    clippy::indexing_slicing,
-    clippy::unwrap_used,
-    reason = "helpers of tests outside of a test function"
-)]
-
-#[path = "support/api_keys.rs"]
-mod api_keys;
-mod support;
-
 use std::{
     path::Path,
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use api_keys::{REVOKE_KEY, ask, create_key, enter, handshake, revoke, set_acl};
-use support::{
+use crate::support::api_keys::{REVOKE_KEY, ask, create_key, enter, handshake, revoke, set_acl};
+use crate::support::{
     CONSUME, DELIVERY, ENQUEUE, ERROR, Frame, HANDSHAKE, PING, PONG, Peer, TempDir, TestServer,
     config, deliveries, enqueue, start_error, string,
 };

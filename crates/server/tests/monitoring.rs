@@ -1,19 +1,9 @@
 //! What monitoring reads over HTTP, and queues of any virtual host.
 
-#![expect(
-    clippy::indexing_slicing,
-    clippy::unwrap_used,
-    reason = "helpers of tests outside of a test function"
-)]
-
-#[path = "monitoring/blocked.rs"]
 mod blocked;
-#[path = "support/certificates.rs"]
-mod certificates;
-mod support;
 
+use crate::support::{TempDir, TestServer};
 use serde_json::{Value, json};
-use support::{TempDir, TestServer};
 
 fn started(options: &[(&str, &str)]) -> (TempDir, TestServer) {
     let dir = TempDir::new();
@@ -219,12 +209,16 @@ fn a_refusal_for_lack_of_memory_names_memory() {
         queues += 1;
         assert!(queues < 1000, "the limit is never reached");
         let name = format!("q{queues}");
-        peer.send(support::CREATE_QUEUE, 1, &support::create_queue(&name));
+        peer.send(
+            crate::support::CREATE_QUEUE,
+            1,
+            &crate::support::create_queue(&name),
+        );
         peer.answer();
         peer.send(
-            support::ENQUEUE,
+            crate::support::ENQUEUE,
             2,
-            &support::enqueue(&name, &[&b"x"[..]; 2000]),
+            &crate::support::enqueue(&name, &[&b"x"[..]; 2000]),
         );
         peer.answer();
     }

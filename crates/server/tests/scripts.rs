@@ -1,19 +1,10 @@
 //! Scripts on a server with its threads: what clients see of them, and that one without end holds
 //! nobody up but its own queue. (fila.md, "Enqueue", "CreateQueue", "Nack")
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "helpers of tests outside of a test function"
-)]
-
-#[path = "support/frames.rs"]
-mod frames;
-mod support;
-
 use std::io::ErrorKind;
 
-use frames::nack;
-use support::{Frame, Peer, TempDir, TestServer};
+use crate::support::frames::nack;
+use crate::support::{Frame, Peer, TempDir, TestServer};
 use tanda_wire::fila::{
     ErrorCode, Opcode,
     config::{SetConfig, SetConfigResult},
@@ -68,7 +59,7 @@ fn enqueue(peer: &mut Peer, queue: &str, tenant: &str, count: usize) -> Vec<Erro
 
 /// Key, weight, attempt and id of the first message of a delivery.
 fn first(frame: &Frame) -> (String, u32, u32, [u8; 16]) {
-    assert_eq!(frame.opcode, support::DELIVERY, "{frame:?}");
+    assert_eq!(frame.opcode, crate::support::DELIVERY, "{frame:?}");
     let mut batch = DeliveryBatch::decode_header(&frame.body).unwrap();
     let message = batch.next().unwrap().unwrap();
     let meta = message.meta;
@@ -304,7 +295,11 @@ fn a_queue_whose_script_has_no_end_holds_nobody_up() {
         create(&mut good, &scripted("orders", BY_TENANT)),
         ErrorCode::Ok
     );
-    bad.send(support::ENQUEUE, 2, &messages("endless", "acme", 10_000));
+    bad.send(
+        crate::support::ENQUEUE,
+        2,
+        &messages("endless", "acme", 10_000),
+    );
     for _ in 0..10 {
         let codes = enqueue(&mut good, "orders", "acme", 1000);
         assert!(codes.iter().all(|code| *code == ErrorCode::Ok));

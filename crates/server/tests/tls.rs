@@ -1,22 +1,18 @@
 //! The doors with TLS: who gets in, who does not, what that costs others, and how certificates are
 //! replaced. (fila.md, "TLS")
 
-#[path = "support/certificates.rs"]
-mod certificates;
-mod support;
-
 use std::{
     io::{ErrorKind, Read, Write},
     net::{Shutdown, TcpStream},
     process::Command,
 };
 
-use certificates::{Authority, Client, Identity, login_by_certificate, write};
+use crate::support::certificates::{Authority, Client, Identity, login_by_certificate, write};
+use crate::support::{DISCONNECT, PING, PONG, Peer, TempDir, TestServer, deliveries};
 use rustls::{
     ProtocolVersion, SupportedProtocolVersion,
     version::{TLS12, TLS13},
 };
-use support::{DISCONNECT, PING, PONG, Peer, TempDir, TestServer, deliveries};
 
 static ONLY_1_2: [&SupportedProtocolVersion; 1] = [&TLS12];
 static ONLY_1_3: [&SupportedProtocolVersion; 1] = [&TLS13];
@@ -114,7 +110,7 @@ fn plain_bytes_to_the_tls_door_end_that_connection_only() {
     let addr = server.address("fila tls");
     let mut peer = authority.client().connect(addr);
     let mut plain = Peer::dial(addr);
-    plain.send(support::HANDSHAKE, 0, &[0, 1, 0, 0, 0, 0, 1]);
+    plain.send(crate::support::HANDSHAKE, 0, &[0, 1, 0, 0, 0, 0, 1]);
     // What comes is an alert of TLS, then the end.
     let mut rest = Vec::new();
     let read = plain.stream.read_to_end(&mut rest);
@@ -252,7 +248,7 @@ fn half_a_handshake_costs_only_its_own_connection() {
     // Silent ones, and ones that stop inside of a record.
     let halves: Vec<TcpStream> = (0..32)
         .map(|index| {
-            let mut half = support::dial(addr);
+            let mut half = crate::support::dial(addr);
             if index % 2 == 0 {
                 half.write_all(&[0x16, 3, 1, 2, 0, 1]).unwrap();
             }
@@ -281,7 +277,7 @@ fn unfinished_handshakes_count_and_make_room_when_the_door_is_full() {
     let server = start(&dir, &authority.issue(), &options);
     let addr = server.address("fila tls");
     let mut first = authority.client().connect(addr);
-    let halves: Vec<TcpStream> = (0..8).map(|_| support::dial(addr)).collect();
+    let halves: Vec<TcpStream> = (0..8).map(|_| crate::support::dial(addr)).collect();
     let mut second = authority.client().connect(addr);
     for peer in [&mut first, &mut second] {
         peer.send(PING, 1, &[]);
@@ -392,7 +388,7 @@ fn a_distinguished_name_logs_in_under_either_spelling() {
 fn idle_connections_to_one_http_listener_leave_the_other_open() {
     let dir = TempDir::new();
     let server = start(&dir, &Authority::new("ours").issue(), &[]);
-    let idle = (0..300).map(|_| support::dial(server.address("http tls")));
+    let idle = (0..300).map(|_| crate::support::dial(server.address("http tls")));
     let mut idle: Vec<_> = idle.collect();
     // The listener is full once it has evicted its oldest connection.
     assert!(matches!(idle[0].read(&mut [0]), Ok(0) | Err(_)));

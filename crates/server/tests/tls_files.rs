@@ -1,18 +1,9 @@
 //! Files of TLS that cannot be used, or should not be.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "helpers of tests outside of a test function"
-)]
-
-#[path = "support/certificates.rs"]
-mod certificates;
-mod support;
-
 use std::path::{Path, PathBuf};
 
-use certificates::{Authority, write};
-use support::TempDir;
+use crate::support::TempDir;
+use crate::support::certificates::{Authority, write};
 
 /// A good certificate and key, and room for worse.
 struct Files {
@@ -51,9 +42,9 @@ impl Files {
             ("amaquet_tls", "127.0.0.1:0"),
             ("http_tls", "127.0.0.1:0"),
         ];
-        let config = support::config(&self.dir.path().join("data"), &options);
+        let config = crate::support::config(&self.dir.path().join("data"), &options);
         let checked = tanda_server::check_tls_files(&config).unwrap_err();
-        let said = support::start_error(config);
+        let said = crate::support::start_error(config);
         assert_eq!(said, checked.to_string());
         said
     }
@@ -168,7 +159,7 @@ fn suspicious_files_are_warned_of() {
         ("tls.certificate", files.certificate.as_str()),
         ("tls.key", files.key.as_str()),
     ];
-    let config = support::config(files.dir.path(), &options);
+    let config = crate::support::config(files.dir.path(), &options);
     let warnings = || tanda_server::check_tls_files(&config).unwrap();
     permit(&files.key, 0o640);
     assert!(warnings().is_empty());
@@ -213,6 +204,6 @@ fn files_with_a_bom_or_in_utf16_are_read() {
         ("tls.certificate", &*files.certificate),
         ("tls.key", &*files.key),
     ];
-    let config = support::config(&files.dir.path().join("data"), &options);
+    let config = crate::support::config(&files.dir.path().join("data"), &options);
     tanda_server::check_tls_files(&config).unwrap();
 }

@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::broker::{Broker, Ran, run, tanda};
+use crate::cli::broker::{Broker, Ran, run, tanda};
 
 fn amaquet(broker: &Broker, words: &[&str]) -> Command {
     let mut command = broker.command("amaquet");

@@ -11,7 +11,7 @@ use tanda_client::amaquet::{
 use tanda_client::{Dial, ReconnectPolicy};
 use tokio::net::TcpStream;
 
-use crate::broker::Broker;
+use crate::cli::broker::Broker;
 
 const SOON: Duration = Duration::from_secs(20);
 const MINUTE: Duration = Duration::from_secs(60);

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::broker::{Broker, Ran, run, tanda};
+use crate::cli::broker::{Broker, Ran, run, tanda};
 
 /// A directory that is removed when dropped.
 struct TempDir(PathBuf);

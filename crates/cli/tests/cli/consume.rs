@@ -5,7 +5,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use crate::broker::{Broker, run};
+use crate::cli::broker::{Broker, run};
 
 #[test]
 fn a_look_gives_messages_back_and_says_what_it_cost() {

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::{
+use crate::cli::{
     amqp_peer::AmqpPeer,
     broker::{Broker, Ran, run},
 };

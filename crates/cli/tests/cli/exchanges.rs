@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use serde_json::{Value, json};
 
-use crate::broker::{Broker, run};
+use crate::cli::broker::{Broker, run};
 
 #[test]
 fn messages_go_where_bindings_say() {

@@ -2,8 +2,8 @@
 
 use tanda_wire::amqp::queue;
 
-use crate::amqp_peer::{AmqpPeer, short};
-use crate::broker::{Broker, Ran, run, tanda};
+use crate::cli::amqp_peer::{AmqpPeer, short};
+use crate::cli::broker::{Broker, Ran, run, tanda};
 
 fn alone(line: &str) -> Ran {
     let mut command = tanda();

@@ -6,7 +6,7 @@ use std::{fs, path::PathBuf, process::Command};
 
 use serde_json::Value;
 
-use crate::{
+use crate::cli::{
     amqp_peer::AmqpPeer,
     broker::{Broker, new_dir, run, tanda},
 };

@@ -10,7 +10,7 @@ use std::{
 use serde_json::json;
 use tanda_client::fire::{Exchange, ExchangeKind, Fields, FireClient, Queue, ReplyCode};
 
-use crate::broker::{Broker, Ran, new_dir, run};
+use crate::cli::broker::{Broker, Ran, new_dir, run};
 
 /// A broker that asks for keys, and a file with one that may do everything.
 struct Guarded {

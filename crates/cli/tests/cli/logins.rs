@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::json;
 
-use crate::broker::{Broker, new_dir, run};
+use crate::cli::broker::{Broker, new_dir, run};
 
 const KEY: &str = "0123456789-0123456789-0123456789";
 const PASSWORD: &str = "s3cret:/@%ü";

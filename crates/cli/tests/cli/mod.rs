@@ -1,10 +1,4 @@
 //! The `tanda` binary from outside: a broker on free ports, and commands against it.
-#![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "helpers of tests stand outside the functions that clippy knows as tests"
-)]
 
 mod amaquet;
 mod amaquet_client;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::broker::{Broker, run};
+use crate::cli::broker::{Broker, run};
 
 #[test]
 fn a_queue_is_made_looked_at_changed_emptied_and_removed() {

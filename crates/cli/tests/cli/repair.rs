@@ -8,7 +8,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::broker::{Broker, Ran, run, tanda};
+use crate::cli::broker::{Broker, Ran, run, tanda};
 
 /// A directory that is removed when dropped.
 struct TempDir(PathBuf);

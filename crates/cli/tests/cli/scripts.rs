@@ -3,7 +3,7 @@
 
 use std::{fs, path::PathBuf};
 
-use crate::broker::{Broker, Ran, new_dir, run};
+use crate::cli::broker::{Broker, Ran, new_dir, run};
 
 /// A folder with scripts, from which commands are run.
 struct Folder {

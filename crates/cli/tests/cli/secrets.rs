@@ -8,7 +8,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use crate::broker::{Ran, new_dir, run, tanda};
+use crate::cli::broker::{Ran, new_dir, run, tanda};
 
 const BOOTSTRAP: &str = "bootstrap-secret-of-the-command-line-tests";
 

@@ -4,7 +4,7 @@ use std::{fs, io::Read, process::Stdio};
 
 use serde_json::Value;
 
-use crate::broker::{Broker, run};
+use crate::cli::broker::{Broker, run};
 
 #[test]
 fn empty_input_for_a_missing_queue_or_exchange_is_not_found() {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::broker::{Broker, new_dir, run};
+use crate::cli::broker::{Broker, new_dir, run};
 
 const KEY: &str = "0123456789-0123456789-0123456789";
 

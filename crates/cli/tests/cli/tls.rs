@@ -7,7 +7,7 @@ use std::{
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 
-use crate::broker::{Broker, Ran, new_dir, run, tanda};
+use crate::cli::broker::{Broker, Ran, new_dir, run, tanda};
 
 /// A folder with an authority, and certificates of it for the broker and a client.
 struct Files(PathBuf);

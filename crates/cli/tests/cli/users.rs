@@ -4,8 +4,8 @@ use std::{fs, path::Path};
 
 use serde_json::json;
 
-use crate::amqp_peer::AmqpPeer;
-use crate::broker::{Broker, new_dir};
+use crate::cli::amqp_peer::AmqpPeer;
+use crate::cli::broker::{Broker, new_dir};
 
 fn open(broker: &Broker, user: &str, password: &str) -> Result<AmqpPeer, String> {
     AmqpPeer::open(&broker.door("amqp"), user, password)
@@ -245,8 +245,8 @@ fn users_of_the_configuration_are_made_once() {
     fs::remove_dir_all(folder).unwrap();
 }
 
-fn run_with(broker: &Broker, line: &str, input: &str) -> crate::broker::Ran {
-    crate::broker::run(broker.command(line), input.as_bytes())
+fn run_with(broker: &Broker, line: &str, input: &str) -> crate::cli::broker::Ran {
+    crate::cli::broker::run(broker.command(line), input.as_bytes())
 }
 
 /// What RabbitMQ 4.1 exports, shortened; the password is `test12`.
@@ -382,10 +382,10 @@ fn check_config_imports_the_definitions_file_in_memory() {
         ("{", 1, "not valid JSON"),
     ] {
         fs::write(&file, document).unwrap();
-        let mut command = crate::broker::tanda();
+        let mut command = crate::cli::broker::tanda();
         command.args(["check-config", "--data-dir"]).arg(&data_dir);
         command.arg("--load-definitions").arg(&file);
-        let ran = crate::broker::run(command, b"");
+        let ran = crate::cli::broker::run(command, b"");
         assert!(ran.code == code && ran.err.contains(says), "{ran:?}");
     }
     assert!(!data_dir.exists());

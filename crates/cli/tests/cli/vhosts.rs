@@ -10,8 +10,8 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::amqp_peer::AmqpPeer;
-use crate::broker::{Broker, new_dir, run};
+use crate::cli::amqp_peer::AmqpPeer;
+use crate::cli::broker::{Broker, new_dir, run};
 
 /// A broker with the virtual host `shop`, open to guest.
 fn with_shop() -> Broker {

@@ -2,13 +2,6 @@
 //! every confirmed message is delivered, an acked one never again, order and deduplication keys
 //! survive. `TANDA_KILL_ROUNDS` sets the number of rounds (20).
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "a test stops at what it does not expect"
-)]
-
 mod keys;
 mod ledger;
 mod server;

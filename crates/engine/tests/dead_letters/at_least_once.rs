@@ -6,7 +6,7 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
-use crate::world::{Msg, REJECT, World, dead_to, table};
+use crate::dead_letters::world::{Msg, REJECT, World, dead_to, table};
 
 pub(crate) const AT_LEAST_ONCE: (&str, Value<'_>) =
     ("x-dead-letter-strategy", Value::text("at-least-once"));

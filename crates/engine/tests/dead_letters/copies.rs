@@ -3,7 +3,7 @@
 use tanda_engine::{DeadLetterFate, DeadLetterProblem};
 use tanda_wire::amqp::Value;
 
-use crate::world::{Msg, REJECT, World, dead_to};
+use crate::dead_letters::world::{Msg, REJECT, World, dead_to};
 
 const NO_TTL: (&str, Value<'_>) = ("x-message-ttl", Value::I32(0));
 

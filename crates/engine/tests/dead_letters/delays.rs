@@ -3,7 +3,7 @@
 use tanda_engine::{LeaseMode, Lsn, PublishError, PublishResult};
 use tanda_wire::amqp::Value;
 
-use crate::world::{Msg, World, dead_to};
+use crate::dead_letters::world::{Msg, World, dead_to};
 
 fn delayed(name: &str, delay_ms: u64) -> Msg<'_> {
     Msg {

@@ -3,7 +3,7 @@
 use tanda_engine::{EngineConfig, Limits, PublishError, PublishResult, Settlement};
 use tanda_wire::amqp::Value;
 
-use crate::world::{Msg, REJECT, World, dead_to};
+use crate::dead_letters::world::{Msg, REJECT, World, dead_to};
 
 #[test]
 fn a_retry_loop_counts_its_rounds() {

@@ -3,7 +3,7 @@
 use tanda_engine::{Held, LeaseMode, Request, Settlement, Span};
 use tanda_wire::amqp::Value;
 
-use crate::world::{Msg, REQUEUE, World, dead_to};
+use crate::dead_letters::world::{Msg, REQUEUE, World, dead_to};
 
 #[test]
 fn the_shorter_of_both_times_counts() {

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use tanda_engine::{Lsn, PublishResult, Settlement};
 use tanda_wire::amqp::Value;
 
-use crate::at_least_once::AT_LEAST_ONCE;
-use crate::world::{Msg, REJECT, REQUEUE, World, dead_to};
+use crate::dead_letters::at_least_once::AT_LEAST_ONCE;
+use crate::dead_letters::world::{Msg, REJECT, REQUEUE, World, dead_to};
 
 struct Random(u64);
 

@@ -7,8 +7,8 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
+use crate::dead_letters::world::{Msg, REJECT, World, publish_batch, settle_batch};
 use crate::harness::CONN;
-use crate::world::{Msg, REJECT, World, publish_batch, settle_batch};
 
 const RECORD_BYTES_MAX: usize = 8_000;
 const BODY_BYTES_MAX: u32 = 3_000;
@@ -159,7 +159,7 @@ fn a_batch_is_as_much_work_as_its_widest_route_makes_it() {
 #[test]
 fn a_dead_letter_that_the_disk_cannot_hold_waits_and_smaller_ones_go() {
     let mut w = World::new();
-    let mut args = crate::world::dead_to("dead");
+    let mut args = crate::dead_letters::world::dead_to("dead");
     args.push(("x-message-ttl", Value::I32(100)));
     w.queue("q", &args);
     w.queue("dead", &[]);

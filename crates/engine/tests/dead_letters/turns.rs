@@ -6,8 +6,8 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
+use crate::dead_letters::world::{Msg, World, dead_to, publish_batch};
 use crate::harness::CONN;
-use crate::world::{Msg, World, dead_to, publish_batch};
 
 const REPLY: ReplyTo = ReplyTo {
     conn: CONN,

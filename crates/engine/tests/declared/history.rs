@@ -8,9 +8,9 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
+use crate::dead_letters::world::{Got, Msg, REJECT, REQUEUE, World, dead_to, settle_batch};
+use crate::declared::model::{Consumer, Declared, Delivery, Message, Queue};
 use crate::harness::CONN;
-use crate::model::{Consumer, Declared, Delivery, Message, Queue};
-use crate::world::{Got, Msg, REJECT, REQUEUE, World, dead_to, settle_batch};
 
 pub(crate) const QUEUES: [&str; 2] = ["one", "two"];
 

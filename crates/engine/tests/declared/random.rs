@@ -2,9 +2,9 @@
 
 use tanda_engine::Settlement;
 
-use crate::history::{Draft, History, QUEUES};
-use crate::model::{Consumer, Declared};
-use crate::world::{REJECT, REQUEUE};
+use crate::dead_letters::world::{REJECT, REQUEUE};
+use crate::declared::history::{Draft, History, QUEUES};
+use crate::declared::model::{Consumer, Declared};
 
 struct Random(u64);
 

@@ -5,9 +5,9 @@ use tanda_engine::{
     VhostId,
 };
 
-use crate::model::Place;
-use crate::ops::SOURCES;
-use crate::world::{ADMIN, World};
+use crate::model::model::Place;
+use crate::model::ops::SOURCES;
+use crate::model::world::{ADMIN, World};
 
 impl World {
     pub(crate) fn create(&mut self, number: u8) {

@@ -7,9 +7,9 @@ use tanda_engine::{
 };
 
 use crate::harness::{Msg, batch, content};
-use crate::model::{NewMessage, Sub};
-use crate::ops::{Item, Op, Outcome, ThrottleKey};
-use crate::world::{ADMIN, CONNS, World, conn_of, queue_of, seen_items};
+use crate::model::model::{NewMessage, Sub};
+use crate::model::ops::{Item, Op, Outcome, ThrottleKey};
+use crate::model::world::{ADMIN, CONNS, World, conn_of, queue_of, seen_items};
 
 /// A queue that is never there, one that takes nothing from outside, and the real ones.
 fn target(number: u8) -> String {

@@ -5,8 +5,8 @@ use tanda_engine::{
     QueueStats, QueueSummary, VhostId,
 };
 
-use crate::model::{Model, Place, Queue};
-use crate::world::World;
+use crate::model::model::{Model, Place, Queue};
+use crate::model::world::World;
 
 impl World {
     pub(crate) fn compare(&mut self) {

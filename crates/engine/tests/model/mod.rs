@@ -2,13 +2,9 @@
 //!
 //! After each operation every answer, every delivery (who got which message in which order, with
 //! which counts and times), the statistics and an explanation are compared. Longer runs:
-//! `TANDA_MODEL_CASES=100000 TANDA_MODEL_SEED=7 cargo test --release -p tanda-engine --test model`.
+//! `TANDA_MODEL_CASES=100000 TANDA_MODEL_SEED=7 cargo test --release -p tanda-engine model::`.
 
 #![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::expect_used,
     clippy::wildcard_enum_match_arm,
     reason = "a test stops at what it does not expect"
 )]
@@ -17,8 +13,6 @@ mod administer;
 mod apply;
 mod compare;
 mod fairness;
-#[path = "../harness/mod.rs"]
-mod harness;
 mod log;
 mod model;
 mod ops;

@@ -3,7 +3,7 @@
 //! Written from the documents. Where they leave an order open the model says so at that place, and
 //! follows what it sees.
 
-use crate::throttled::Throttle;
+use crate::model::throttled::Throttle;
 use tanda_engine::{Backoff, ConnId, MessageId, Millis, Overflow, QueueConfig, SubId};
 
 /// Where a message is.

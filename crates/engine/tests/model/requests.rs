@@ -5,7 +5,7 @@ use tanda_engine::{
     QueueChanges, QueueConfig, SettleError, SettleResult, Settlement, SubId,
 };
 
-use crate::model::{Conn, Message, Model, NewMessage, Place, Queue, Remembered, Sub};
+use crate::model::model::{Conn, Message, Model, NewMessage, Place, Queue, Remembered, Sub};
 
 impl Model {
     pub(crate) fn queue(&mut self, name: &str) -> Option<&mut Queue> {
@@ -237,7 +237,7 @@ impl Model {
                 let end = now.after_ms(by_ms);
                 // A lease without a timeout needs none.
                 if lease.end.is_some() {
-                    message.place = Place::Leased(crate::model::Lease {
+                    message.place = Place::Leased(crate::model::model::Lease {
                         end: Some(end),
                         reclaim: false,
                         ..lease

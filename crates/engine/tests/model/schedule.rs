@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{DeliveryDurability, MessageId, Millis};
 
-use crate::model::{Lease, Message, Model, Place, Sub, Turn};
+use crate::model::model::{Lease, Message, Model, Place, Sub, Turn};
 
 /// One delivered message as its consumer saw it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -259,7 +259,7 @@ impl Model {
     }
 }
 
-impl crate::model::Queue {
+impl crate::model::model::Queue {
     /// The key whose turn it is: the first of the highest priority, or one that came with it.
     fn next_turn(&mut self, seen: MessageId) -> Turn {
         let top = self.turns.iter().map(|t| t.priority).max().unwrap();

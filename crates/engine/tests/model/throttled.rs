@@ -8,9 +8,9 @@ use tanda_engine::{
     KeyKind, KeyPart, MessageId, Millis, MissingThrottleKey, ThrottleLimit, ThrottleSpec,
 };
 
-use crate::model::{Model, Place};
-use crate::ops::{ThrottleDraw, ThrottleKey};
-use crate::schedule::SeenBy;
+use crate::model::model::{Model, Place};
+use crate::model::ops::{ThrottleDraw, ThrottleKey};
+use crate::model::schedule::SeenBy;
 
 /// One delivery in its bucket.
 #[derive(Debug)]

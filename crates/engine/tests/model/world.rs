@@ -5,11 +5,11 @@ use tanda_engine::{
     MessageId, Millis, Output, ReplyTo, Request,
 };
 
-use crate::log::{Log, SEGMENT_SHIFT};
-use crate::model::Model;
-use crate::ops::{Op, Setup};
-use crate::schedule::{Seen, SeenBy};
-use crate::throttled::Throttle;
+use crate::model::log::{Log, SEGMENT_SHIFT};
+use crate::model::model::Model;
+use crate::model::ops::{Op, Setup};
+use crate::model::schedule::{Seen, SeenBy};
+use crate::model::throttled::Throttle;
 
 /// Connection of a number; each serves one queue, so that queues do not share outbound budgets.
 pub(crate) const CONNS: u8 = 8;

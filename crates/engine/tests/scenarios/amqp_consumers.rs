@@ -5,8 +5,10 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
-use crate::broker::{Broker, NOT_LEASED, OK, job, jobs, queue};
-use crate::declared::{ACK, REJECT, REQUEUE, broker, consume, durable, transient_queue, with_args};
+use crate::scenarios::broker::{Broker, NOT_LEASED, OK, job, jobs, queue};
+use crate::scenarios::declared::{
+    ACK, REJECT, REQUEUE, broker, consume, durable, transient_queue, with_args,
+};
 
 const NOTHING: [&str; 0] = [];
 

@@ -7,8 +7,8 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
-use crate::broker::{Broker, job, jobs, queue};
-use crate::declared::{
+use crate::scenarios::broker::{Broker, job, jobs, queue};
+use crate::scenarios::declared::{
     ACK, broker, consume, durable, exclusive, passive, transient_queue, with_args,
 };
 
@@ -29,7 +29,7 @@ fn a_passive_declare_looks_at_the_name_only() {
     b.send(&jobs(["a", "b"]));
     b.consumer(c, "w", consume("jobs", Some(1)));
     let other = DeclareQueue {
-        args: crate::declared::args(&[("x-message-ttl", text("never"))]),
+        args: crate::scenarios::declared::args(&[("x-message-ttl", text("never"))]),
         auto_delete: true,
         ..passive("jobs")
     };
@@ -541,7 +541,10 @@ fn a_queue_is_removed_when_it_is_unused_and_empty() {
     // One message is held, and not counted.
     assert_eq!(b.remove(c, "jobs", (false, false)), Ok(1));
     assert_eq!(b.told_consumers(), ["w QueueDeleted"]);
-    assert_eq!(b.settle("jobs", &[("a", ACK)]), [crate::broker::NOT_LEASED]);
+    assert_eq!(
+        b.settle("jobs", &[("a", ACK)]),
+        [crate::scenarios::broker::NOT_LEASED]
+    );
     b.leave(sub.conn);
 }
 
@@ -652,7 +655,7 @@ fn fila_changes_what_applies_to_a_declared_queue() {
     };
     assert_eq!(setting, "max_attempts");
     b.restart(0);
-    assert!(b.exists(crate::broker::CLIENT, "jobs"));
+    assert!(b.exists(crate::scenarios::broker::CLIENT, "jobs"));
     let deleted = b.admin(AdminRequest::DeleteQueue {
         vhost: VhostId::DEFAULT,
         name: "jobs".to_owned(),
@@ -721,7 +724,7 @@ fn the_bytes_of_bodies_are_limited() {
     assert_eq!(b.get(c, "jobs").0, "b.........");
     b.send(&[sized("d", 10)]);
     assert_eq!(b.held("jobs"), (2, 1));
-    let requeue = crate::declared::REQUEUE;
+    let requeue = crate::scenarios::declared::REQUEUE;
     b.settle("jobs", &[("b.........", requeue)]);
     assert_eq!(b.get(c, "jobs"), ("c.........".to_owned(), 1));
 }
@@ -804,8 +807,8 @@ fn a_length_of_0_keeps_nothing_and_higher_priorities_may_give_way() {
     // What comes back over the limit makes the head go.
     b.send(&jobs(["e", "f"]));
     assert_eq!(
-        b.settle("jobs", &[("c", crate::declared::REQUEUE)]),
-        [crate::broker::OK]
+        b.settle("jobs", &[("c", crate::scenarios::declared::REQUEUE)]),
+        [crate::scenarios::broker::OK]
     );
     assert_eq!(b.get(c, "jobs"), ("e".to_owned(), 1));
 }

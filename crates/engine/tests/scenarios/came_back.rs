@@ -4,8 +4,8 @@
 use tanda_engine::{ConnId, GetSpec, Held, LeaseMode, SubId, SubscribeSpec};
 use tanda_wire::amqp::Value;
 
-use crate::broker::{Broker, NACK, jobs};
-use crate::declared::{REQUEUE, broker, consume, with_args};
+use crate::scenarios::broker::{Broker, NACK, jobs};
+use crate::scenarios::declared::{REQUEUE, broker, consume, with_args};
 
 /// Somebody takes `a` and `b`; `c` and `d` then fill the queue.
 fn full(taking: impl FnOnce(&mut Broker, ConnId) -> SubId) -> (Broker, SubId) {

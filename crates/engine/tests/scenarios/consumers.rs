@@ -4,7 +4,7 @@ use tanda_engine::{
     ConnLimits, DeliveryItem, Event, LeaseMode, Request, SubId, SubscribeError, SubscribeSpec,
 };
 
-use crate::broker::{Broker, job, jobs, queue};
+use crate::scenarios::broker::{Broker, job, jobs, queue};
 
 fn many(count: usize) -> Vec<crate::harness::Msg> {
     (0..count).map(|n| job(&n.to_string())).collect()

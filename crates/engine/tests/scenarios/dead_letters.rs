@@ -5,8 +5,8 @@ use tanda_engine::{
     QueueSpec, RedriveError, Settlement, UpdateQueueError, VhostId,
 };
 
-use crate::broker::{Broker, NACK, fail, job, jobs, queue};
 use crate::harness::Msg;
+use crate::scenarios::broker::{Broker, NACK, fail, job, jobs, queue};
 
 /// One attempt, then dead.
 fn broker() -> Broker {
@@ -229,7 +229,7 @@ fn dead_letter_queues_come_and_go_with_their_queue() {
     assert_eq!((b.held("jobs"), b.held("jobs.dlq")), ((0, 0), (0, 0)));
     assert_eq!(
         b.settle("jobs.dlq", &[("a", Settlement::Ack)]),
-        [crate::broker::NOT_LEASED]
+        [crate::scenarios::broker::NOT_LEASED]
     );
 }
 

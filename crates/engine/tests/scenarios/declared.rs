@@ -9,8 +9,8 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
-use crate::broker::Broker;
 use crate::harness::Harness;
+use crate::scenarios::broker::Broker;
 
 pub(crate) const ACK: Settlement = Settlement::Ack;
 pub(crate) const REQUEUE: Settlement = Settlement::Nack { requeue: true };

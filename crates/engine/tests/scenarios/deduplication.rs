@@ -2,8 +2,8 @@
 
 use tanda_engine::{AdminRequest, KeyKind, KeyPart, QueueSpec, Settlement, VhostId};
 
-use crate::broker::{Broker, job, jobs, queue};
 use crate::harness::Msg;
+use crate::scenarios::broker::{Broker, job, jobs, queue};
 
 fn by(kinds: &[(KeyKind, &str)]) -> Broker {
     let parts = kinds.iter().map(|(kind, name)| KeyPart {

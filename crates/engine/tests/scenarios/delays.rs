@@ -2,7 +2,7 @@
 
 use tanda_engine::{Ordering, QueueSpec};
 
-use crate::broker::{Broker, job, jobs, queue};
+use crate::scenarios::broker::{Broker, job, jobs, queue};
 
 #[test]
 fn a_delayed_message_is_never_early() {

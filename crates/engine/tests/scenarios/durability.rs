@@ -4,7 +4,7 @@ use tanda_engine::{
     Backoff, DeliveryDurability, Lsn, Ordering, QueueChanges, QueueSpec, Settlement,
 };
 
-use crate::broker::{Broker, NACK, NOT_LEASED, OK, fail, job, jobs, queue};
+use crate::scenarios::broker::{Broker, NACK, NOT_LEASED, OK, fail, job, jobs, queue};
 
 fn fast() -> QueueSpec {
     QueueSpec {

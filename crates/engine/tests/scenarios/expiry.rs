@@ -5,8 +5,8 @@ use tanda_engine::{
     QueueSpec, ThrottleLimit, ThrottleSpec,
 };
 
-use crate::broker::{Broker, NACK, fail, job, jobs, queue, transient};
 use crate::harness::Harness;
+use crate::scenarios::broker::{Broker, NACK, fail, job, jobs, queue, transient};
 
 fn expired(b: &mut Broker) -> (u64, u64) {
     let counts = b.counts("jobs");
@@ -57,7 +57,7 @@ fn a_leased_message_leaves_when_it_comes_back() {
     assert_eq!(expired(&mut b), (0, 1));
     assert_eq!(
         b.settle("jobs", &[("a", NACK)]),
-        [crate::broker::NOT_LEASED]
+        [crate::scenarios::broker::NOT_LEASED]
     );
 }
 
@@ -225,7 +225,12 @@ fn many_leave_in_bounded_steps_and_none_is_delivered_meanwhile() {
     b.send(&jobs(["last"]));
     // A worker comes when all of them have expired and not one has left.
     b.h.now = b.h.now.after_ms(1_000);
-    b.h.subscribe_as(crate::broker::CLIENT, "jobs", None, LeaseMode::Timed);
+    b.h.subscribe_as(
+        crate::scenarios::broker::CLIENT,
+        "jobs",
+        None,
+        LeaseMode::Timed,
+    );
     let mut passes = 0;
     while b.pass() {
         passes += 1;

@@ -2,8 +2,8 @@
 
 use tanda_engine::{Backoff, EngineConfig, QueueSpec};
 
-use crate::broker::{Broker, job, jobs, queue};
 use crate::harness::{Harness, Msg};
+use crate::scenarios::broker::{Broker, job, jobs, queue};
 
 /// `count` messages of one key, each named after it.
 fn load(key: &str, weight: u32, count: usize) -> Vec<Msg> {

@@ -6,8 +6,8 @@ use tanda_engine::{
     Permission, SetAclError,
 };
 
-use crate::broker::Broker;
 use crate::harness::Harness;
+use crate::scenarios::broker::Broker;
 
 fn broker() -> Broker {
     Broker::over(Harness::new())

@@ -7,8 +7,8 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
-use crate::broker::{Broker, NOT_LEASED, OK, jobs};
-use crate::declared::{ACK, REJECT, REQUEUE, broker, consume, with_args};
+use crate::scenarios::broker::{Broker, NOT_LEASED, OK, jobs};
+use crate::scenarios::declared::{ACK, REJECT, REQUEUE, broker, consume, with_args};
 
 impl Broker {
     /// Settles what came in a batch, as who got it does.

@@ -2,7 +2,7 @@
 
 use tanda_engine::{Millis, QueueSpec, Settlement};
 
-use crate::broker::{Broker, NACK, NOT_LEASED, OK, job, jobs, queue};
+use crate::scenarios::broker::{Broker, NACK, NOT_LEASED, OK, job, jobs, queue};
 
 fn broker() -> Broker {
     Broker::with(QueueSpec {

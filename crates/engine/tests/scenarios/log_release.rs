@@ -4,8 +4,8 @@ use tanda_engine::{
     AdminReply, AdminRequest, Backoff, EngineConfig, Lsn, QueueSpec, Rebalancing, VhostId,
 };
 
-use crate::broker::{Broker, job, jobs, queue};
 use crate::harness::{Harness, Msg};
+use crate::scenarios::broker::{Broker, job, jobs, queue};
 
 const SHIFT: u32 = 12;
 

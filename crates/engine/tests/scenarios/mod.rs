@@ -2,16 +2,9 @@
 //! out and are compared. The engine's invariants are checked after every step.
 
 #![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
     clippy::wildcard_enum_match_arm,
-    clippy::indexing_slicing,
     reason = "a test stops at what it does not expect"
 )]
-
-#[path = "../harness/mod.rs"]
-mod harness;
 
 mod amqp_consumers;
 mod amqp_queues;

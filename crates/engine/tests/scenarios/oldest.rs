@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_engine::{EngineConfig, QueueSpec, Settlement, Take};
 
-use crate::broker::{Broker, CLIENT, job, queue};
 use crate::harness::Harness;
+use crate::scenarios::broker::{Broker, CLIENT, job, queue};
 
 /// Pages of four messages from the ninth of a lane on.
 fn broker() -> Broker {

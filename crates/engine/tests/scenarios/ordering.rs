@@ -4,8 +4,8 @@ use tanda_engine::{
     Backoff, KeyKind, KeyPart, MissingOrderingKey, Ordering, QueueSpec, Settlement,
 };
 
-use crate::broker::{Broker, fail, job, jobs, queue};
 use crate::harness::Msg;
+use crate::scenarios::broker::{Broker, fail, job, jobs, queue};
 
 fn by_account(missing: MissingOrderingKey) -> QueueSpec {
     let key = vec![KeyPart {
@@ -184,7 +184,7 @@ fn an_expired_lease_holds_its_group() {
     assert_eq!(b.got(), ["w: a", "w: a#2"]);
     assert_eq!(
         b.settle("jobs", &[("a", Settlement::Requeue)]),
-        [crate::broker::OK]
+        [crate::scenarios::broker::OK]
     );
     assert_eq!(b.got(), ["w: a#2"]);
 }

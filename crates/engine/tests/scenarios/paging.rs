@@ -5,8 +5,8 @@ use tanda_engine::{
     QueueSpec, SettleResult, Settlement, VhostId,
 };
 
-use crate::broker::{Broker, NACK, job, queue, transient};
 use crate::harness::{Harness, Msg};
+use crate::scenarios::broker::{Broker, NACK, job, queue, transient};
 
 /// Pages of four messages from the ninth of a lane on.
 fn paged(spec: QueueSpec) -> Broker {

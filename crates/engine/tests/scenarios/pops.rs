@@ -5,8 +5,8 @@ use tanda_engine::{
     Take,
 };
 
-use crate::broker::{Broker, CLIENT, NACK, OK, job, jobs, queue};
-use crate::declared::{durable, with_args};
+use crate::scenarios::broker::{Broker, CLIENT, NACK, OK, job, jobs, queue};
+use crate::scenarios::declared::{durable, with_args};
 
 const NOTHING: [&str; 0] = [];
 
@@ -352,7 +352,7 @@ fn a_connection_without_room_is_answered_when_it_has_some() {
 
 #[test]
 fn a_queue_that_goes_with_its_last_consumer_does_not_go_with_who_asks_once() {
-    let mut b = crate::declared::broker();
+    let mut b = crate::scenarios::declared::broker();
     let c = b.client();
     b.declared(
         c,
@@ -368,7 +368,7 @@ fn a_queue_that_goes_with_its_last_consumer_does_not_go_with_who_asks_once() {
 
 #[test]
 fn a_message_that_has_expired_is_not_in_the_way() {
-    let mut b = crate::declared::broker();
+    let mut b = crate::scenarios::declared::broker();
     let c = b.client();
     let ttl = tanda_wire::amqp::Value::I32(100);
     b.declared(c, with_args("jobs", &[("x-message-ttl", ttl)]));

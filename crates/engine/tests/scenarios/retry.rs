@@ -2,7 +2,7 @@
 
 use tanda_engine::{Backoff, QueueSpec, Settlement};
 
-use crate::broker::{Broker, NACK, OK, fail, job, jobs, queue};
+use crate::scenarios::broker::{Broker, NACK, OK, fail, job, jobs, queue};
 
 fn broker(backoff: Backoff) -> Broker {
     let mut b = Broker::with(QueueSpec {

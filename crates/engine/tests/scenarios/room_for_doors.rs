@@ -6,8 +6,8 @@ use tanda_engine::{
     Overflow, QueueSpec, Settlement, VhostId,
 };
 
-use crate::broker::{Broker, OK, job, jobs, queue, transient};
 use crate::harness::Msg;
+use crate::scenarios::broker::{Broker, OK, job, jobs, queue, transient};
 
 fn at(priority: u8, name: &str) -> Msg {
     Msg {
@@ -117,7 +117,7 @@ fn transient_messages_live_beside_durable_ones_until_a_restart() {
         "jobs",
         &[
             ("a", Settlement::Requeue),
-            ("c", crate::broker::fail(Some(0))),
+            ("c", crate::scenarios::broker::fail(Some(0))),
         ],
     );
     b.grant(w, 2);

@@ -7,7 +7,7 @@ use tanda_engine::{
 };
 
 use crate::harness::{CONN, Harness, Msg, batch};
-use crate::scripted::{Scripted, classified, msg};
+use crate::scenarios::scripted::{Scripted, classified, msg};
 
 #[test]
 fn messages_wait_for_their_script_and_others_do_not() {

@@ -5,7 +5,7 @@ use tanda_engine::{
     MessagePlace, QueueChanges, QueueSpec, ScriptJob, ScriptTask, Settlement, VhostId,
 };
 
-use crate::scripted::{Scripted, msg};
+use crate::scenarios::scripted::{Scripted, msg};
 
 /// A queue whose failures a script decides on, and whose policy allows one delivery.
 fn decided(script: &str) -> QueueSpec {

@@ -6,7 +6,7 @@ use tanda_engine::{
 };
 
 use crate::harness::Harness;
-use crate::scripted::{Scripted, msg, parking};
+use crate::scenarios::scripted::{Scripted, msg, parking};
 
 fn place(s: &mut Scripted, message: MessageId) -> MessagePlace {
     let name = "jobs".to_owned();
@@ -380,7 +380,7 @@ fn what_cannot_be_read_is_tried_again_and_not_counted() {
 
 #[test]
 fn the_newest_error_of_a_script_is_told() {
-    let mut s = Scripted::with(crate::scripted::classified("jobs", "v1"));
+    let mut s = Scripted::with(crate::scenarios::scripted::classified("jobs", "v1"));
     s.publish(&[msg("a").header("fails", "v1")]);
     let name = "jobs".to_owned();
     let message = None;

@@ -5,7 +5,7 @@ use tanda_engine::{
     ScriptFailure, VhostId,
 };
 
-use crate::scripted::{Scripted, classified, msg};
+use crate::scenarios::scripted::{Scripted, classified, msg};
 
 /// A queue that dead-letters what its script fails on, and what fails once.
 fn spec(script_failure: ScriptFailure) -> QueueSpec {

@@ -5,9 +5,9 @@ use tanda_engine::{
     ReplyTo, Request, Span, VhostId,
 };
 
-use crate::broker::{Broker, CLIENT, job, queue, transient};
 use crate::harness::{Harness, Msg, batch};
-use crate::room_for_doors::at_most;
+use crate::scenarios::broker::{Broker, CLIENT, job, queue, transient};
+use crate::scenarios::room_for_doors::at_most;
 
 /// Publishes one message to several queues by id; what its one answer says.
 fn publish_to(b: &mut Broker, message: &Msg, ids: &[u32]) -> String {

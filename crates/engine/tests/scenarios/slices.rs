@@ -5,8 +5,8 @@ use tanda_engine::{
     Request, VhostId,
 };
 
-use crate::broker::{Broker, CLIENT, NACK, job, jobs, queue};
 use crate::harness::Msg;
+use crate::scenarios::broker::{Broker, CLIENT, NACK, job, jobs, queue};
 
 const MANY: usize = 5_000;
 

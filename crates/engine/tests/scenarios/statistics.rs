@@ -5,7 +5,7 @@ use tanda_engine::{
     Ordering, QueueCounts, QueueSpec, QueueStats, VhostId,
 };
 
-use crate::broker::{Broker, job, queue};
+use crate::scenarios::broker::{Broker, job, queue};
 
 fn key(name: &str, pending: u64, deficit: i64, weight: u32) -> KeyStats {
     KeyStats {

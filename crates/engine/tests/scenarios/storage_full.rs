@@ -4,8 +4,8 @@ use tanda_engine::{
     AdminReply, AdminRequest, CreateQueueError, QueueChanges, Settlement, UpdateQueueError, VhostId,
 };
 
-use crate::broker::{Broker, NACK, OK, job, jobs, queue};
-use crate::scripted::{Scripted, msg, parking};
+use crate::scenarios::broker::{Broker, NACK, OK, job, jobs, queue};
+use crate::scenarios::scripted::{Scripted, msg, parking};
 
 #[test]
 fn publishes_and_new_queues_are_refused_and_consuming_goes_on() {

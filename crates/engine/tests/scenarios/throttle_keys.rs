@@ -5,10 +5,10 @@ use tanda_engine::{
     MissingThrottleKey, Overflow, QueueSpec, SubscribeSpec, VhostId,
 };
 
-use crate::broker::{Broker, job, queue};
 use crate::harness::{CONN, Harness, Msg};
-use crate::scripted::{Scripted, classified, msg};
-use crate::throttles::{by_header, by_key, of, or_free, patient, per};
+use crate::scenarios::broker::{Broker, job, queue};
+use crate::scenarios::scripted::{Scripted, classified, msg};
+use crate::scenarios::throttles::{by_header, by_key, of, or_free, patient, per};
 
 fn to(name: &str, to: &str) -> Msg {
     job(name).header("to", to)

@@ -2,8 +2,8 @@
 
 use tanda_engine::{DeliveryDurability, QueueSpec};
 
-use crate::broker::{Broker, jobs, queue};
-use crate::throttles::{by_header, per};
+use crate::scenarios::broker::{Broker, jobs, queue};
+use crate::scenarios::throttles::{by_header, per};
 
 #[test]
 fn a_window_goes_on_over_a_restart() {
@@ -28,7 +28,7 @@ fn also_of_a_fast_queue_and_from_a_snapshot() {
     });
     let keyed = by_header(per("api", 1, 60_000), "to");
     b.throttled("w", "jobs", None, std::slice::from_ref(&keyed));
-    let to = |name: &str, to: &str| crate::broker::job(name).header("to", to);
+    let to = |name: &str, to: &str| crate::scenarios::broker::job(name).header("to", to);
     b.send(&[to("a", "x"), to("b", "y")]);
     assert_eq!(b.order(), ["a", "b"]);
     b.ack("jobs", ["a", "b"]);
@@ -84,7 +84,7 @@ fn what_came_back_to_a_bucket_without_anything_else_is_written_down() {
     b.h.holds_deliveries = true;
     let keyed = by_header(per("api", 1, 60_000), "to");
     let w = b.throttled("w", "jobs", None, std::slice::from_ref(&keyed));
-    let to = |name: &str, to: &str| crate::broker::job(name).header("to", to);
+    let to = |name: &str, to: &str| crate::scenarios::broker::job(name).header("to", to);
     b.send(&[to("a", "x"), to("b", "y")]);
     b.undelivered(w);
     b.disconnect(w);

@@ -5,9 +5,9 @@ use tanda_engine::{
     ThrottleNotFound, ThrottleStats, ThrottleSummary, VhostId,
 };
 
-use crate::broker::{Broker, job, jobs, queue};
 use crate::harness::Msg;
-use crate::throttles::{and, by_header, by_key, of, patient, per};
+use crate::scenarios::broker::{Broker, job, jobs, queue};
+use crate::scenarios::throttles::{and, by_header, by_key, of, patient, per};
 
 impl Broker {
     fn throttle(

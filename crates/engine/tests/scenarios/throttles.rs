@@ -5,8 +5,8 @@ use tanda_engine::{
     Settlement, SubId, SubscribeError, SubscribeSpec, ThrottleLimit, ThrottleSpec,
 };
 
-use crate::broker::{Broker, fail, job, jobs, queue};
 use crate::harness::{Harness, Msg};
+use crate::scenarios::broker::{Broker, fail, job, jobs, queue};
 
 /// `name`: at most `max` deliveries in any `window_ms`.
 pub(crate) fn per(name: &str, max: u64, window_ms: u64) -> ThrottleSpec {
@@ -357,7 +357,7 @@ fn the_window_begins_when_a_delivery_leaves() {
 
 fn refusal(b: &mut Broker, throttles: &[ThrottleSpec]) -> Option<SubscribeError> {
     let sub = SubId {
-        conn: crate::broker::CLIENT,
+        conn: crate::scenarios::broker::CLIENT,
         token: b.h.token(),
     };
     let spec = SubscribeSpec {
@@ -391,7 +391,10 @@ fn another_key_under_a_declared_name_is_a_conflict() {
         refusal(&mut b, &[or_free(by_key(per("api", 2, 1_000)))]),
         None
     );
-    let (client, fresh) = (crate::broker::CLIENT, crate::broker::CLIENT);
+    let (client, fresh) = (
+        crate::scenarios::broker::CLIENT,
+        crate::scenarios::broker::CLIENT,
+    );
     b.handle(Request::Disconnect { conn: client });
     b.h.connect(fresh);
     b.unsubscribe(w);

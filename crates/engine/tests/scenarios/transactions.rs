@@ -6,8 +6,8 @@ use tanda_engine::{
     Settlement, Span,
 };
 
-use crate::broker::{Broker, CLIENT, NOT_LEASED, OK, fail, job, jobs, queue};
 use crate::harness::{Harness, Msg, batch};
+use crate::scenarios::broker::{Broker, CLIENT, NOT_LEASED, OK, fail, job, jobs, queue};
 
 type Told = (Vec<String>, Vec<SettleResult>);
 

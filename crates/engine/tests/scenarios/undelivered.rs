@@ -2,7 +2,7 @@
 
 use tanda_engine::{Backoff, DeliveryDurability, LeaseMode, Ordering, QueueSpec, Settlement};
 
-use crate::broker::{Broker, NOT_LEASED, OK, job, jobs, queue};
+use crate::scenarios::broker::{Broker, NOT_LEASED, OK, job, jobs, queue};
 
 #[test]
 fn what_never_left_counts_nothing_and_keeps_its_place() {
@@ -45,7 +45,10 @@ fn only_what_is_still_leased_comes_back() {
     let held = core::mem::take(&mut b.out);
     b.settle(
         "jobs",
-        &[("a", Settlement::Ack), ("b", crate::broker::NACK)],
+        &[
+            ("a", Settlement::Ack),
+            ("b", crate::scenarios::broker::NACK),
+        ],
     );
     b.out = held;
     b.undelivered(w);

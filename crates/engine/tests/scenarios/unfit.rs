@@ -7,9 +7,9 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
-use crate::broker::{Broker, NOT_LEASED, OK, job, jobs, queue};
-use crate::declared::{ACK, REQUEUE, broker, consume, durable, with_args};
 use crate::harness::Msg;
+use crate::scenarios::broker::{Broker, NOT_LEASED, OK, job, jobs, queue};
+use crate::scenarios::declared::{ACK, REQUEUE, broker, consume, durable, with_args};
 
 const SMALL: FrameLimit = FrameLimit::Amqp(4096);
 const LARGE: FrameLimit = FrameLimit::Amqp(131_072);

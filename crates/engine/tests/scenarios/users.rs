@@ -8,8 +8,8 @@ use tanda_engine::{
     TopicPermissions, User, UserNotFound, UserReply, UserRequest, UserTable, VhostPermissions,
 };
 
-use crate::broker::Broker;
 use crate::harness::Harness;
+use crate::scenarios::broker::Broker;
 
 fn broker() -> Broker {
     Broker::over(Harness::new())

@@ -2,7 +2,7 @@
 
 use tanda_engine::ExchangeSpec;
 
-use crate::world::{World, durable};
+use crate::topology::world::{World, durable};
 
 fn auto_delete(w: &mut World, name: &str, durable_too: bool) {
     let spec = ExchangeSpec {

@@ -3,7 +3,7 @@
 use tanda_engine::ExchangeSpec;
 use tanda_wire::amqp::{Array, Table, Value};
 
-use crate::world::{Msg, World, durable, table};
+use crate::topology::world::{Msg, World, durable, table};
 
 #[test]
 fn the_width_of_numbers_does_not_count_at_any_depth() {

@@ -6,8 +6,8 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
-use crate::watches;
-use crate::world::{Msg, World, batch_of, binding, durable, table};
+use crate::topology::watches;
+use crate::topology::world::{Msg, World, batch_of, binding, durable, table};
 
 const TOO_COSTLY: PublishResult = PublishResult::Refused(PublishError::RouteTooCostly);
 

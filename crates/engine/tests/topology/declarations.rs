@@ -3,7 +3,7 @@
 use tanda_engine::{ExchangeSpec, TopologyCode};
 use tanda_wire::amqp::Value;
 
-use crate::world::{World, durable, table};
+use crate::topology::world::{World, durable, table};
 
 fn refused<T>(code: TopologyCode, text: &str) -> Result<T, (TopologyCode, String)> {
     Err((code, text.to_owned()))
@@ -277,7 +277,7 @@ fn a_dead_letter_queue_of_fila_cannot_be_bound_or_published_to() {
             "queue 'q1.dlq' in vhost '/' takes the dead letters of one queue only"
         )
     );
-    let msg = crate::world::Msg {
+    let msg = crate::topology::world::Msg {
         key: "q1.dlq",
         ..Default::default()
     };
@@ -298,7 +298,7 @@ fn arguments_that_are_no_table_are_refused() {
     let (code, text) = w.declare(spec).unwrap_err();
     assert_eq!(code, TopologyCode::PreconditionFailed);
     assert!(text.starts_with("invalid arguments: "), "{text}");
-    let mut spec = crate::world::binding("amq.direct", "q1", "k", &[]);
+    let mut spec = crate::topology::world::binding("amq.direct", "q1", "k", &[]);
     spec.args = vec![0; 70_000].into();
     let (code, text) = w.ask(tanda_engine::AdminRequest::Bind(spec)).unwrap_err();
     assert_eq!(code, TopologyCode::PreconditionFailed);

@@ -5,7 +5,7 @@ use tanda_engine::{
     PublishResult, ReplyTo, Request, TopologyCode, VhostId,
 };
 
-use crate::world::{Msg, World, binding, durable};
+use crate::topology::world::{Msg, World, binding, durable};
 
 const OTHER: ConnId = ConnId(2);
 

@@ -2,7 +2,7 @@
 
 use tanda_engine::{AdminRequest, EngineConfig, ExchangeSpec, Limits, TopologyCode};
 
-use crate::world::{World, durable};
+use crate::topology::world::{World, durable};
 
 #[test]
 fn limits_refuse_what_comes_on_top() {
@@ -49,7 +49,7 @@ fn names_and_keys_are_as_long_as_amqp_has_them() {
     w.exchange(&long, "direct");
     w.bind(&long, "q1", &long);
     assert_eq!(w.to(&long, &long), [1]);
-    let code = |result: crate::world::Done| result.unwrap_err().0;
+    let code = |result: crate::topology::world::Done| result.unwrap_err().0;
     let precondition = TopologyCode::PreconditionFailed;
     assert_eq!(code(w.declare(durable(&longer, "direct"))), precondition);
     assert_eq!(code(w.try_bind(&long, "q1", &longer, &[])), precondition);
@@ -66,7 +66,7 @@ fn full_storage_refuses_what_would_take_room() {
     w.exchange("x", "direct");
     w.bind("x", "q1", "k");
     w.h.engine.set_storage_full(true);
-    let code = |result: crate::world::Done| result.unwrap_err().0;
+    let code = |result: crate::topology::world::Done| result.unwrap_err().0;
     assert_eq!(
         code(w.declare(durable("y", "direct"))),
         TopologyCode::Storage

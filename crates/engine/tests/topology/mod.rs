@@ -2,16 +2,9 @@
 //! line, and random histories against a model, across restarts and snapshots.
 
 #![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
     clippy::wildcard_enum_match_arm,
-    clippy::indexing_slicing,
     reason = "a test stops at what it does not expect"
 )]
-
-#[path = "../harness/mod.rs"]
-mod harness;
 
 mod auto_delete;
 mod binding_identity;

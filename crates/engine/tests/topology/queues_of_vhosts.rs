@@ -5,8 +5,8 @@ use tanda_engine::{
     QueueDetails, QueueSpec, Reclassify, RedriveError, TopologyCode, UpdateQueueError, VhostId,
 };
 
-use crate::vhosts::{create, delete};
-use crate::world::{Msg, World};
+use crate::topology::vhosts::{create, delete};
+use crate::topology::world::{Msg, World};
 
 const NAME: &str = "jobs";
 const GONE: VhostId = VhostId(99);

@@ -8,9 +8,9 @@ use tanda_engine::{
 };
 use tanda_wire::amqp::Value;
 
-use crate::model::{Exchange, Model, Watch};
-use crate::watches;
-use crate::world::{Msg, QUEUES, World, batch_of, durable, table};
+use crate::topology::model::{Exchange, Model, Watch};
+use crate::topology::watches;
+use crate::topology::world::{Msg, QUEUES, World, batch_of, durable, table};
 
 const EXCHANGES: [&str; 5] = ["a", "b", "c", "d", "e"];
 const KINDS: [&str; 4] = ["direct", "fanout", "topic", "headers"];
@@ -80,7 +80,7 @@ fn destination(to: usize) -> &'static str {
 }
 
 /// Arguments of the model's number `number % ARGUMENTS`, whose integers have the width that the
-/// rest of `number` selects. See [`crate::model::headers_match`].
+/// rest of `number` selects. See [`crate::topology::model::headers_match`].
 fn args(number: u8) -> Vec<(&'static str, Value<'static>)> {
     let one = [Value::I8(1), Value::I64(1)][usize::from(number / ARGUMENTS)];
     match number % ARGUMENTS {

@@ -3,7 +3,7 @@
 use tanda_engine::{AdminRequest, ExchangeSpec};
 use tanda_wire::amqp::Value;
 
-use crate::world::{World, durable, table};
+use crate::topology::world::{World, durable, table};
 
 #[test]
 fn durable_exchanges_and_bindings_between_durable_things_stay() {
@@ -62,10 +62,10 @@ fn an_answer_waits_for_what_was_written() {
     let before = w.h.journal.records.len();
     assert_eq!(ask(&mut w, declare()), before + 1);
     assert_eq!(ask(&mut w, declare()), before + 1, "nothing changed");
-    let bind = || AdminRequest::Bind(crate::world::binding("x", "q1", "k", &[]));
+    let bind = || AdminRequest::Bind(crate::topology::world::binding("x", "q1", "k", &[]));
     assert_eq!(ask(&mut w, bind()), before + 2);
     assert_eq!(ask(&mut w, bind()), before + 2);
-    let unbind = || AdminRequest::Unbind(crate::world::binding("x", "q1", "k", &[]));
+    let unbind = || AdminRequest::Unbind(crate::topology::world::binding("x", "q1", "k", &[]));
     assert_eq!(ask(&mut w, unbind()), before + 3);
     assert_eq!(ask(&mut w, unbind()), before + 3);
 }

@@ -3,7 +3,7 @@
 use tanda_engine::{ExchangeSpec, PublishError, PublishResult};
 use tanda_wire::amqp::Value;
 
-use crate::world::{Msg, World, durable, table};
+use crate::topology::world::{Msg, World, durable, table};
 
 #[test]
 fn the_default_exchange_goes_to_the_queue_of_the_keys_name() {
@@ -221,7 +221,7 @@ fn a_full_queue_refuses_and_the_others_get_it() {
         ..tanda_engine::QueueSpec::default()
     });
     w.bind("amq.fanout", "q1", "");
-    let mut spec = crate::world::binding("amq.fanout", "q9", "", &[]);
+    let mut spec = crate::topology::world::binding("amq.fanout", "q9", "", &[]);
     spec.destination = tanda_engine::Destination::Queue("full".to_owned());
     assert_eq!(w.ask(tanda_engine::AdminRequest::Bind(spec)), Ok(()));
     let (result, _) = w.publish(&Msg {

@@ -5,7 +5,7 @@ use tanda_engine::{
     TopologyError, VhostId,
 };
 
-use crate::world::{Msg, World, binding, durable};
+use crate::topology::world::{Msg, World, binding, durable};
 
 fn open(w: &mut World, name: &str) -> Result<VhostId, TopologyError> {
     let name = name.to_owned();
@@ -23,7 +23,7 @@ pub(crate) fn create(w: &mut World, name: &str) -> VhostId {
     open(w, name).unwrap()
 }
 
-pub(crate) fn delete(w: &mut World, name: &str) -> crate::world::Done {
+pub(crate) fn delete(w: &mut World, name: &str) -> crate::topology::world::Done {
     let name = name.to_owned();
     w.ask(AdminRequest::DeleteVhost { name })
 }

@@ -7,7 +7,7 @@ use tanda_engine::{
 };
 
 use crate::harness::CONN;
-use crate::world::{Msg, World, durable};
+use crate::topology::world::{Msg, World, durable};
 
 /// Another connection, with little room.
 const NARROW: ConnId = ConnId(2);
@@ -227,7 +227,7 @@ fn exchanges_behind_exchanges_are_watched() {
     w.bind("rest", "q1", "");
     let args = [("alternate-exchange", tanda_wire::amqp::Value::text("rest"))];
     let alternating = ExchangeSpec {
-        args: crate::world::table(&args).into(),
+        args: crate::topology::world::table(&args).into(),
         ..durable("u", "topic")
     };
     assert_eq!(w.declare(alternating), Ok(()));
@@ -310,7 +310,7 @@ fn dead_letters_are_seen_too() {
     let declare = tanda_engine::DeclareQueue {
         name: "short".to_owned(),
         durable: true,
-        args: crate::world::table(&args).into(),
+        args: crate::topology::world::table(&args).into(),
         ..tanda_engine::DeclareQueue::default()
     };
     w.h.admin(AdminRequest::DeclareQueue(Box::new(declare)));

@@ -6,8 +6,8 @@ use tanda_engine::{MessageId, Millis, Settlement};
 use tanda_node::{Node, NodeConfig, OpenError, Restore, RestoreError};
 use tanda_wal::mem_disk::MemDisk;
 
-use crate::backup::{ack, numbers, rest_of, restored, send, small};
-use crate::salvage::copy_of;
+use crate::node::backup::{ack, numbers, rest_of, restored, send, small};
+use crate::node::salvage::copy_of;
 use crate::support::{CONSUMER, START, World, config, named, stored, sub};
 
 /// All records of a backup, if it could be made.

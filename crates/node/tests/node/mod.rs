@@ -1,8 +1,5 @@
 //! The node from outside: what leaves it when, what it keeps, what it does when the disk fails.
 #![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
     clippy::wildcard_enum_match_arm,
     clippy::cast_possible_truncation,
     reason = "tests stop at the first surprise"
@@ -22,4 +19,3 @@ mod returns;
 mod salvage;
 mod scripts;
 mod space;
-mod support;

@@ -12,8 +12,8 @@ use tanda_engine::{
 };
 use tanda_wal::mem_disk::MemDisk;
 
-use crate::config;
-use crate::report::ask;
+use crate::old_data::config;
+use crate::old_data::report::ask;
 use crate::support::{PRODUCER, START, World, span};
 
 /// Everything that is declared, bound and stored without a Fila client.

@@ -2,8 +2,8 @@
 
 use tanda_wal::mem_disk::MemDisk;
 
+use crate::old_data::{DIRECTORIES, LATER, LOG_ID, config, declared, directory, scenes};
 use crate::support::World;
-use crate::{DIRECTORIES, LATER, LOG_ID, config, declared, directory, scenes};
 
 /// What was done to the directories of one version.
 type Scenes = [(&'static str, fn() -> MemDisk)];

@@ -8,9 +8,6 @@
 //! old_data -- --ignored generate`, run there; they are never made again by a later build, which
 //! would write its own format.
 #![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
     clippy::wildcard_enum_match_arm,
     reason = "tests stop at the first surprise"
 )]
@@ -20,12 +17,6 @@ mod directory;
 mod generate;
 mod report;
 mod scenes;
-#[expect(
-    dead_code,
-    reason = "shared with the tests of the node, which use more of it"
-)]
-#[path = "../node/support.rs"]
-mod support;
 
 use std::sync::Arc;
 
@@ -33,7 +24,7 @@ use tanda_engine::Millis;
 use tanda_node::{Node, NodeConfig, salvage};
 use tanda_wal::mem_disk::MemDisk;
 
-use support::{START, World};
+use crate::support::{START, World};
 
 /// The settings that the directories were made with.
 fn config() -> NodeConfig {

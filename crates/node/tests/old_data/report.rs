@@ -6,7 +6,7 @@ use tanda_engine::{
     AdminReply, AdminRequest, QueueCounts, QueueDetails, Request, Settlement, SubId, VhostId,
 };
 
-use crate::scenes::{Message, send};
+use crate::old_data::scenes::{Message, send};
 use crate::support::{CONSUMER, World, sub};
 
 /// Describes queues, configuration and statistics, then takes every message out and describes it.

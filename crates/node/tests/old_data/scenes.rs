@@ -7,7 +7,7 @@ use tanda_engine::{
 };
 use tanda_wal::mem_disk::MemDisk;
 
-use crate::config;
+use crate::old_data::config;
 use crate::support::{CONSUMER, PRODUCER, START, World, named, span, stored, sub};
 
 /// A message to be published.

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, net::TcpStream, time::Duration};
 use serde_json::json;
 
 use crate::{
-    peer::{COMMAND, Peer, command, header, request},
+    amaquet::peer::{COMMAND, Peer, command, header, request},
     support::{TempDir, TestServer},
 };
 

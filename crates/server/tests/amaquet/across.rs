@@ -7,8 +7,10 @@ use tanda_wire::{
 };
 
 use crate::{
-    neighbours::{Amqp, Fire, Message},
-    peer::{Peer, SUBSCRIBE, of_json, of_text},
+    amaquet::{
+        neighbours::{Amqp, Fire, Message},
+        peer::{Peer, SUBSCRIBE, of_json, of_text},
+    },
     support::{TempDir, TestServer},
 };
 

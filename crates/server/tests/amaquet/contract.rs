@@ -4,8 +4,10 @@
 use serde_json::{Value, json};
 
 use crate::{
-    keys::{KINDS, made},
-    peer::{Peer, fields},
+    amaquet::{
+        keys::{KINDS, made},
+        peer::{Peer, fields},
+    },
     support::{TempDir, TestServer},
 };
 

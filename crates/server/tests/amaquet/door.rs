@@ -6,7 +6,7 @@ use ring::signature::{ED25519, UnparsedPublicKey};
 use serde_json::{Value, json};
 
 use crate::{
-    peer::{AUTH, HELLO, Peer, SUBSCRIBE, fields},
+    amaquet::peer::{AUTH, HELLO, Peer, SUBSCRIBE, fields},
     support::{self, TempDir, TestServer},
 };
 
@@ -63,7 +63,7 @@ fn hello_tells_of_the_server() {
     assert_eq!(fields(&said), expected);
     // The whole payload may be absent.
     let mut peer = Peer::of(&server);
-    peer.send_bytes(&crate::peer::request(HELLO, 9, b""));
+    peer.send_bytes(&crate::amaquet::peer::request(HELLO, 9, b""));
     assert_eq!(peer.answer(9).result(), &said);
 }
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    peer::{Peer, of_json, of_text},
+    amaquet::peer::{Peer, of_json, of_text},
     support::{TempDir, TestServer},
 };
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    peer::{CANCEL, COMMAND, HELLO, Peer, command, fields, header, request},
+    amaquet::peer::{CANCEL, COMMAND, HELLO, Peer, command, fields, header, request},
     support::{TempDir, TestServer},
 };
 

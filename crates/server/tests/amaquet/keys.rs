@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::{
-    api_keys::{create_key, enter, set_acl},
-    peer::{AUTH, Peer, SUBSCRIBE, of_json},
+    amaquet::peer::{AUTH, Peer, SUBSCRIBE, of_json},
+    support::api_keys::{create_key, enter, set_acl},
     support::{TempDir, TestServer},
 };
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    peer::{CANCEL, Peer, SUBSCRIBE, UNSUBSCRIBE, fields, of_json},
+    amaquet::peer::{CANCEL, Peer, SUBSCRIBE, UNSUBSCRIBE, fields, of_json},
     support::{TempDir, TestServer},
 };
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    peer::{Peer, fields, of_json, of_text},
+    amaquet::peer::{Peer, fields, of_json, of_text},
     support::{TempDir, TestServer, deliveries},
 };
 

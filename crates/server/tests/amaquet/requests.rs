@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    peer::{CANCEL, COMMAND, HELLO, Peer, RESPONSE, command, of_json, request},
+    amaquet::peer::{CANCEL, COMMAND, HELLO, Peer, RESPONSE, command, of_json, request},
     support::{TempDir, TestServer},
 };
 

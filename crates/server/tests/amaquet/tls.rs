@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use crate::{
-    certificates::Authority,
-    peer::{HELLO, Peer},
+    amaquet::peer::{HELLO, Peer},
+    support::certificates::Authority,
     support::{TempDir, TestServer},
 };
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use crate::{
-    certificates::Authority,
+    support::certificates::Authority,
     support::{TempDir, TestServer, dial},
 };
 

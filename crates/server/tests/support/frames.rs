@@ -2,7 +2,6 @@
 
 #![allow(
     clippy::allow_attributes,
-    clippy::unwrap_used,
     dead_code,
     unreachable_pub,
     reason = "helpers of tests; each test file uses a part, so `expect` would fail in some"

@@ -2,13 +2,14 @@
 
 #![allow(
     clippy::allow_attributes,
-    clippy::indexing_slicing,
-    clippy::panic,
-    clippy::unwrap_used,
     dead_code,
     unreachable_pub,
     reason = "helpers of tests; each test file uses a part, so `expect` would fail in some"
 )]
+
+pub(crate) mod api_keys;
+pub(crate) mod certificates;
+pub(crate) mod frames;
 
 use std::{
     io::{Read, Write},

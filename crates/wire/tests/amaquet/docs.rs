@@ -22,6 +22,6 @@ fn the_page_matches_the_table() {
     assert!(
         found == page,
         "docs/amaquet-commands.md does not match the table of commands; run \
-         `TANDA_WRITE_DOCS=1 cargo test -p tanda-wire --test amaquet`"
+         `TANDA_WRITE_DOCS=1 cargo test -p tanda-wire amaquet::docs`"
     );
 }

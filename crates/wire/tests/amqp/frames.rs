@@ -6,7 +6,7 @@ use tanda_wire::amqp::frame::{
 };
 use tanda_wire::amqp::{Frame, FrameError, FrameType, Split, split_frame};
 
-use crate::vectors::{bytes, section};
+use crate::amqp::vectors::{bytes, section};
 
 fn need(buffer: &[u8], frame_max: u32) -> usize {
     match split_frame(buffer, frame_max) {

@@ -5,7 +5,7 @@ use tanda_wire::amqp::encode::write_method;
 use tanda_wire::amqp::{Arguments, Method, MethodId};
 use tanda_wire::amqp::{access, basic, channel, confirm, connection, exchange, queue, tx};
 
-use crate::json::Json;
+use crate::amqp::json::Json;
 
 macro_rules! registry {
     ($( $class:ident $Class:ident { $( $Name:ident { $( $field:ident ),* } )* } )*) => {

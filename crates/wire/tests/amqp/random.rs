@@ -7,7 +7,7 @@ use tanda_wire::amqp::{
     ContentHeader, Method, MethodId, Properties, Split, Table, TableWriter, split_frame,
 };
 
-use crate::vectors::{bytes, section, whole_frame};
+use crate::amqp::vectors::{bytes, section, whole_frame};
 
 /// Whether the method was accepted.
 fn check_method(payload: &[u8]) -> bool {
@@ -63,7 +63,7 @@ fn check_table(entries: &[u8]) {
         Ok(()) => {
             assert_eq!(copied, Ok(()));
             assert_eq!(copy, entries);
-            crate::model::read_entries(table);
+            crate::amqp::model::read_entries(table);
         }
         Err(error) => assert!(error.offset <= entries.len()),
     }

@@ -3,9 +3,9 @@
 use proptest::prelude::*;
 use tanda_wire::amqp::{Edit, LongStr, ShortStr, Table, TableWriter, Value};
 
-use crate::json::{Json, hex, unhex};
-use crate::model::{encoded, entries, read, read_entries};
-use crate::vectors::section;
+use crate::amqp::json::{Json, hex, unhex};
+use crate::amqp::model::{encoded, entries, read, read_entries};
+use crate::amqp::vectors::section;
 
 proptest! {
     #[test]
@@ -71,7 +71,7 @@ proptest! {
         want.retain(|(key, _)| key != b"a");
         for (key, value) in &mut want {
             if key == b"b" {
-                *value = crate::model::Model::I64(5);
+                *value = crate::amqp::model::Model::I64(5);
             }
         }
         prop_assert_eq!(out, encoded(&want));

@@ -10,8 +10,8 @@ use tanda_wire::amqp::{
     split_frame,
 };
 
-use crate::json::{Json, hex, unhex};
-use crate::methods::{arguments_json, method_from_json};
+use crate::amqp::json::{Json, hex, unhex};
+use crate::amqp::methods::{arguments_json, method_from_json};
 
 pub(crate) fn file() -> J {
     serde_json::from_str(include_str!("../../../../test-vectors/amqp/frames.json")).unwrap()

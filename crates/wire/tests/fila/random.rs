@@ -3,8 +3,8 @@
 use tanda_wire::fila::Opcode;
 use tanda_wire::fila::frame::{MAX_FRAME_DEFAULT, split_frame};
 
-use crate::registry::decode;
-use crate::vectors::vectors;
+use crate::fila::registry::decode;
+use crate::fila::vectors::vectors;
 
 /// A small generator (xorshift64*), so that a failure repeats from its seed alone.
 struct Rng(u64);

@@ -36,7 +36,7 @@ use tanda_wire::fila::throttle::{
 };
 use tanda_wire::fila::{Body, Opcode};
 
-use crate::json::{Json, enqueue_from_json};
+use crate::fila::json::{Json, enqueue_from_json};
 
 /// What a body decodes to, and what its struct encodes to again.
 #[derive(Debug)]
@@ -157,10 +157,10 @@ macro_rules! bodies {
         pub(crate) fn encode(opcode: Opcode, fields: &Value) -> Vec<u8> {
             match opcode {
                 Opcode::Enqueue => enqueue_from_json(fields),
-                Opcode::Delivery => crate::json::delivery_from_json(fields),
-                Opcode::Ack => crate::json::ack_from_json(fields),
-                Opcode::Nack => crate::json::nack_from_json(fields),
-                Opcode::ExtendLease => crate::json::extend_from_json(fields),
+                Opcode::Delivery => crate::fila::json::delivery_from_json(fields),
+                Opcode::Ack => crate::fila::json::ack_from_json(fields),
+                Opcode::Nack => crate::fila::json::nack_from_json(fields),
+                Opcode::ExtendLease => crate::fila::json::extend_from_json(fields),
                 $( Opcode::$Opcode => encode_plain::<$Type>(fields), )*
                 Opcode::Unknown(number) => panic!("opcode {number} is not known"),
             }

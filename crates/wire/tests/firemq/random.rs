@@ -5,8 +5,8 @@ use tanda_wire::firemq::frame::{MAX_FRAME_BEFORE_WELCOME, Split, split_frame, sp
 use tanda_wire::firemq::reply::OkReply;
 use tanda_wire::firemq::{Op, Props, RawMap, Url, peek_uint};
 
-use crate::json::map;
-use crate::vectors::{transcode, vectors, whole};
+use crate::firemq::json::map;
+use crate::firemq::vectors::{transcode, vectors, whole};
 
 /// Bytes that are often MessagePack: markers of small maps, arrays and texts, and letters.
 fn likely() -> impl Strategy<Value = Vec<u8>> {

@@ -8,7 +8,7 @@ use tanda_wire::firemq::frame::{
 use tanda_wire::firemq::session::Ping;
 use tanda_wire::firemq::{Op, Props, RawMap};
 
-use crate::vectors::{vectors, whole};
+use crate::firemq::vectors::{vectors, whole};
 
 #[test]
 fn a_cut_frame_says_how_much_it_needs() {

@@ -9,7 +9,7 @@ use tanda_wire::firemq::frame::{
 use tanda_wire::firemq::message::{ToClient, ToServer};
 use tanda_wire::firemq::{Direction, Op, RawMap, SyntaxError};
 
-use crate::json::{hex, map, unhex};
+use crate::firemq::json::{hex, map, unhex};
 
 /// One frame of the file.
 pub(crate) struct Vector {

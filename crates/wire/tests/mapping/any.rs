@@ -10,7 +10,7 @@ use tanda_wire::mapping::{
     write_fila_headers_of_fire, write_fire_map, write_fire_props,
 };
 
-use crate::PLENTY;
+use crate::mapping::PLENTY;
 
 /// A value of a type that both protocols have.
 #[derive(Debug, Clone)]

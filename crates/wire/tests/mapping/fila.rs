@@ -13,7 +13,7 @@ use tanda_wire::mapping::{
     write_fila_headers_of_fire,
 };
 
-use crate::PLENTY;
+use crate::mapping::PLENTY;
 
 fn pairs(bytes: &[u8]) -> Vec<(&str, &str)> {
     let headers = Headers::decode(bytes).unwrap();

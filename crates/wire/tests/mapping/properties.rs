@@ -5,7 +5,7 @@ use tanda_wire::amqp::{self, PropertyValues, ShortStr};
 use tanda_wire::firemq::{Properties, Props, RawMap};
 use tanda_wire::mapping::{FireMessage, MapError, write_amqp_properties, write_fire_props};
 
-use crate::PLENTY;
+use crate::mapping::PLENTY;
 
 fn fire_bytes(properties: &Properties<'_>) -> Vec<u8> {
     let mut out = Vec::new();

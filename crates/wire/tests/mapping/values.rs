@@ -6,7 +6,7 @@ use tanda_wire::firemq::writer::{ArrayWriter, MapWriter};
 use tanda_wire::firemq::{RawMap, Value as Fire};
 use tanda_wire::mapping::{MapError, write_amqp_table, write_fire_map};
 
-use crate::PLENTY;
+use crate::mapping::PLENTY;
 
 /// `{"v": value}` as a map.
 fn fire(value: &Fire<'_>) -> Vec<u8> {

@@ -15,7 +15,7 @@ use super::{
     page::{Command, Page, Step},
     text::matches,
 };
-use crate::broker::{Broker, TANDA};
+use crate::cli::broker::{Broker, TANDA};
 
 /// How long a command that only looks may be repeated until it shows what the page shows: workers
 /// in the background need their time.

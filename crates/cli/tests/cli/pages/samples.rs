@@ -8,7 +8,7 @@ use std::{
 
 use tanda_server::config::OPTIONS;
 
-use crate::broker::{Broker, new_dir, run, tanda};
+use crate::cli::broker::{Broker, new_dir, run, tanda};
 
 /// The path and text of every page.
 fn pages() -> Vec<(PathBuf, String)> {

@@ -51,7 +51,7 @@ fn described(argument: &ArgumentSpec) -> String {
 
 const HEAD: &str = "\
 <!-- Made from the table of commands in crates/wire/src/amaquet/command; to change it, change \
-that and run `TANDA_WRITE_DOCS=1 cargo test -p tanda-wire --test amaquet`. -->
+that and run `TANDA_WRITE_DOCS=1 cargo test -p tanda-wire amaquet::docs`. -->
 
 # Commands of the Amaquet protocol
 

@@ -1,0 +1,15 @@
+//! The integration tests of the `tanda` binary. They are one binary, so that they link once and run together.
+#![expect(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test stops at the first surprise"
+)]
+
+mod cli;
+mod clients;
+mod fire_client;
+mod kill9;
+mod large_bodies;
+mod serve;

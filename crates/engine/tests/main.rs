@@ -1,0 +1,21 @@
+//! The integration tests of the engine. They are one binary, so that they link once and run together.
+#![expect(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test stops at the first surprise"
+)]
+
+mod capture_is_exact;
+mod dead_letters;
+mod declared;
+mod harness;
+mod keyspace;
+mod model;
+mod paging_changes_nothing;
+mod random;
+mod random_scripts;
+mod scenarios;
+mod throttled;
+mod topology;

@@ -1,0 +1,25 @@
+//! The integration tests of the server. They are one binary, so that they link once and run together.
+#![expect(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test stops at the first surprise"
+)]
+
+mod amaquet;
+mod configuration;
+mod disk;
+mod fila_admin;
+mod fila_door;
+mod fila_errors;
+mod fila_evolution;
+mod fila_streams;
+mod firemq_web;
+mod http_door;
+mod keys;
+mod monitoring;
+mod scripts;
+mod support;
+mod tls;
+mod tls_files;

@@ -1,0 +1,14 @@
+//! The integration tests of the codecs. They are one binary, so that they link once and run together.
+#![expect(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test stops at the first surprise"
+)]
+
+mod amaquet;
+mod amqp;
+mod fila;
+mod firemq;
+mod mapping;
