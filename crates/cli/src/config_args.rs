@@ -3,7 +3,7 @@
 use std::{
     env,
     ffi::OsString,
-    fmt, io,
+    io,
     path::{Path, PathBuf},
 };
 
@@ -23,11 +23,13 @@ pub(crate) struct ConfigArgs {
 }
 
 /// Why there is no configuration.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum ConfigArgsError {
     /// The file cannot be read.
+    #[error("cannot read the configuration {path}: {source}")]
     File { path: PathBuf, source: io::Error },
     /// It is wrong.
+    #[error("{0}")]
     Mistakes(Mistakes),
 }
 
@@ -63,21 +65,6 @@ impl ConfigArgs {
 fn text_of((name, value): (OsString, OsString)) -> Option<(String, String)> {
     let name = name.into_string().ok()?;
     Some((name, value.to_string_lossy().into_owned()))
-}
-
-impl fmt::Display for ConfigArgsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::File { path, source } => {
-                write!(
-                    f,
-                    "cannot read the configuration {}: {source}",
-                    path.display()
-                )
-            }
-            Self::Mistakes(mistakes) => mistakes.fmt(f),
-        }
-    }
 }
 
 impl Args for ConfigArgs {

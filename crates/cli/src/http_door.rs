@@ -6,6 +6,7 @@
 use std::{fmt, io, time::Duration};
 
 use bytes::Bytes;
+use data_encoding::BASE64;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{
     Method, Request, Response, StatusCode,
@@ -266,10 +267,8 @@ fn authorization(credentials: &Credentials) -> Vec<u8> {
     match credentials {
         Credentials::Key(key) => format!("Bearer {}", key.reveal()).into_bytes(),
         Credentials::User { name, password } => {
-            let mut value = b"Basic ".to_vec();
             let pair = format!("{name}:{}", password.reveal());
-            tanda_wire::base64::encode(&mut value, pair.as_bytes());
-            value
+            format!("Basic {}", BASE64.encode(pair.as_bytes())).into_bytes()
         }
     }
 }
@@ -313,26 +312,19 @@ fn refusal(status: StatusCode, value: &Value) -> Failure {
 }
 
 /// Why there is no answer.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 enum Trouble {
+    #[error("{0}")]
     Connect(io::Error),
+    #[error("{0}")]
     Http(String),
+    #[error("no answer within {} s", .0.as_secs())]
     Slow(Duration),
 }
 
 impl Trouble {
     fn http(error: impl fmt::Display) -> Self {
         Self::Http(error.to_string())
-    }
-}
-
-impl fmt::Display for Trouble {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Connect(error) => error.fmt(f),
-            Self::Http(error) => f.write_str(error),
-            Self::Slow(time) => write!(f, "no answer within {} s", time.as_secs()),
-        }
     }
 }
 

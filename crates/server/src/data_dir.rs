@@ -4,7 +4,6 @@
 //! `node-key` is what the node proves itself with.
 
 use std::{
-    fmt,
     fs::{self, File, OpenOptions},
     io,
     os::unix::fs::{FileExt, OpenOptionsExt},
@@ -38,14 +37,19 @@ pub struct DataDir {
 }
 
 /// Why a data directory cannot be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
     /// Another process uses it.
+    #[error(
+        "another tanda process uses the data directory {path}; stop it, or choose another \
+         --data-dir"
+    )]
     InUse {
         /// The directory.
         path: PathBuf,
     },
     /// The system refused something.
+    #[error("cannot {action} the data directory {path}: {source}")]
     Io {
         /// The directory.
         path: PathBuf,
@@ -55,6 +59,7 @@ pub enum DataDirError {
         source: io::Error,
     },
     /// The file of its node's key cannot be used; nothing was changed.
+    #[error("{path}: {problem}")]
     NodeKey {
         /// The file.
         path: PathBuf,
@@ -62,6 +67,7 @@ pub enum DataDirError {
         problem: NodeKeyProblem,
     },
     /// Its identity file cannot be read; nothing was changed.
+    #[error("{path}: {problem}")]
     Identity {
         /// The file.
         path: PathBuf,
@@ -260,37 +266,4 @@ fn parse(text: &str) -> Result<u128, String> {
     line.strip_prefix("log ")
         .and_then(|hex| u128::from_str_radix(hex, 16).ok())
         .ok_or_else(|| format!("its second line is {line:?}, expected \"log\" and 32 hex digits"))
-}
-
-impl fmt::Display for DataDirError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::InUse { path } => write!(
-                f,
-                "another tanda process uses the data directory {}; stop it, or choose another \
-                 --data-dir",
-                path.display()
-            ),
-            Self::Io {
-                path,
-                action,
-                source,
-            } => write!(
-                f,
-                "cannot {action} the data directory {}: {source}",
-                path.display()
-            ),
-            Self::Identity { path, problem } => write!(f, "{}: {problem}", path.display()),
-            Self::NodeKey { path, problem } => write!(f, "{}: {problem}", path.display()),
-        }
-    }
-}
-
-impl std::error::Error for DataDirError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Io { source, .. } => Some(source),
-            Self::InUse { .. } | Self::Identity { .. } | Self::NodeKey { .. } => None,
-        }
-    }
 }

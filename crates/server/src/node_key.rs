@@ -3,8 +3,9 @@
 //! Owns its text form, its checks, and signing. Refuses to know where the file lies, and what is
 //! signed.
 
-use std::fmt::{self, Write};
+use std::fmt;
 
+use data_encoding::HEXLOWER;
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use sha2::{Digest, Sha256};
 
@@ -26,11 +27,16 @@ pub(crate) struct NodeKey {
 }
 
 /// Why there is no key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeKeyProblem {
     /// The file is not as one was written, in this respect.
+    #[error(
+        "{0}, so the key of this node cannot be read; bring the file back, or remove it \
+         if clients may see another node from now on"
+    )]
     Damaged(&'static str),
     /// The system draws no random bits.
+    #[error("the system draws no random bits for the node's key")]
     NoEntropy,
 }
 
@@ -41,7 +47,7 @@ impl NodeKey {
         let pair = Ed25519KeyPair::from_seed_unchecked(&seed);
         let pair = pair.map_err(|_rejected| NodeKeyProblem::NoEntropy)?;
         let key = Self::of(pair)?;
-        let (seed, public) = (hex(&seed), hex(&key.public));
+        let (seed, public) = (HEXLOWER.encode(&seed), HEXLOWER.encode(&key.public));
         let text = format!("{HEADER}\n{SEED}{seed}\n{PUBLIC}{public}\n");
         Ok((key, text))
     }
@@ -77,7 +83,7 @@ impl NodeKey {
         let public: [u8; 32] =
             public.map_err(|_length| NodeKeyProblem::Damaged("its public key has not 32 bytes"))?;
         let digest = Sha256::digest(public);
-        let id = hex(digest.get(..ID_BYTES).unwrap_or_default());
+        let id = HEXLOWER.encode(digest.get(..ID_BYTES).unwrap_or_default());
         Ok(Self { pair, public, id })
     }
 
@@ -111,44 +117,13 @@ impl fmt::Debug for NodeKey {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        let written = write!(text, "{byte:02x}");
-        debug_assert!(written.is_ok(), "writing to a String does not fail");
-    }
-    text
-}
-
 fn unhex(text: &str) -> Option<[u8; 32]> {
-    let is_hex = |byte: &u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(byte);
-    if text.len() != 64 || !text.as_bytes().iter().all(is_hex) {
-        return None;
-    }
-    let mut bytes = [0; 32];
-    for (at, byte) in bytes.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(text.get(at * 2..at * 2 + 2)?, 16).ok()?;
-    }
-    Some(bytes)
+    HEXLOWER.decode(text.as_bytes()).ok()?.try_into().ok()
 }
-
-impl fmt::Display for NodeKeyProblem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Damaged(what) => write!(
-                f,
-                "{what}, so the key of this node cannot be read; bring the file back, or remove it \
-                 if clients may see another node from now on"
-            ),
-            Self::NoEntropy => f.write_str("the system draws no random bits for the node's key"),
-        }
-    }
-}
-
-impl std::error::Error for NodeKeyProblem {}
 
 #[cfg(test)]
 mod tests {
+    use data_encoding::HEXLOWER;
     use ring::signature::{ED25519, UnparsedPublicKey};
 
     use super::*;
@@ -163,7 +138,7 @@ mod tests {
         let key = NodeKey::parse(KNOWN.as_bytes()).unwrap();
         let expected = "92a009a9f0d4cab8720e820b5f642540a2b27b5416503f8fb3762223ebdb69da\
                         085ac1e43e15996e458f3613d0f11d8c387b2eaeb4302aeeb00d291612bb0c00";
-        assert_eq!(hex(&key.sign(&[0x72])), expected);
+        assert_eq!(HEXLOWER.encode(&key.sign(&[0x72])), expected);
         assert_eq!(key.id().len(), 32);
     }
 

@@ -4,7 +4,7 @@
 //! reading.
 
 use std::{
-    fmt, fs, io,
+    fs, io,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -52,11 +52,13 @@ impl Verdict {
 }
 
 /// Why a data directory cannot be looked at, or nothing could be saved.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum RepairError {
     /// A broker has it.
+    #[error("a broker uses the data directory {0}; stop it first, or name a copy")]
     InUse(PathBuf),
     /// The system refused something.
+    #[error("cannot {action}: {source}")]
     Io {
         /// What was tried.
         action: String,
@@ -64,12 +66,16 @@ pub enum RepairError {
         source: io::Error,
     },
     /// The directory cannot be listed.
-    Disk(DiskError),
+    #[error("{0}")]
+    Disk(#[source] DiskError),
     /// Nothing could be saved.
-    Salvage(SalvageError),
+    #[error("{0}")]
+    Salvage(#[source] SalvageError),
     /// The new directory cannot be made.
-    New(RestoreFailure),
+    #[error("{0}")]
+    New(#[source] RestoreFailure),
     /// What was saved cannot be opened.
+    #[error("what was saved cannot be opened, which is a bug of this build: {0}")]
     Open(String),
 }
 
@@ -174,37 +180,5 @@ impl Inspection {
 
     fn log_id(&self) -> Option<u128> {
         self.identity.as_ref().ok().copied()
-    }
-}
-
-impl fmt::Display for RepairError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::InUse(path) => write!(
-                f,
-                "a broker uses the data directory {}; stop it first, or name a copy",
-                path.display()
-            ),
-            Self::Io { action, source } => write!(f, "cannot {action}: {source}"),
-            Self::Disk(error) => error.fmt(f),
-            Self::Salvage(error) => error.fmt(f),
-            Self::New(error) => error.fmt(f),
-            Self::Open(error) => write!(
-                f,
-                "what was saved cannot be opened, which is a bug of this build: {error}"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for RepairError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Io { source, .. } => Some(source),
-            Self::Disk(error) => Some(error),
-            Self::Salvage(error) => Some(error),
-            Self::New(error) => Some(error),
-            Self::InUse(_) | Self::Open(_) => None,
-        }
     }
 }

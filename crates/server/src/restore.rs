@@ -4,7 +4,6 @@
 //! a broker never serves from a part.
 
 use std::{
-    fmt,
     fs::{self, File},
     io::{self, Read},
     os::unix::fs::MetadataExt,
@@ -34,23 +33,34 @@ pub struct Restored {
 }
 
 /// Why a backup was not restored. The named directory is as it was.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum RestoreFailure {
     /// The backup cannot be read to its end.
-    Archive(StreamError),
+    #[error("the backup cannot be used: {0}")]
+    Archive(#[source] StreamError),
     /// The directory exists and is not empty.
+    #[error("{0} exists and is not empty; name a directory that does not exist")]
     Exists(PathBuf),
     /// The directory is where a file system is mounted, so no other can take its name.
+    #[error(
+        "{0} is a mount point; name a directory in it, such as {example}",
+        example = .0.join("data").display()
+    )]
     MountPoint(PathBuf),
     /// An earlier restore was interrupted, or is under way.
+    #[error("{0} exists: another restore is under way, or was interrupted; remove it if none is")]
     LeftBehind(PathBuf),
     /// The new directory cannot be used.
-    DataDir(DataDirError),
+    #[error("{0}")]
+    DataDir(#[source] DataDirError),
     /// The records cannot be written.
-    Write(tanda_node::RestoreError),
+    #[error("cannot write the new data directory: {0}")]
+    Write(#[source] tanda_node::RestoreError),
     /// The records were written and make no sense to this build.
-    Open(Box<OpenError>),
+    #[error("the backup is whole, and this build cannot use it: {0}")]
+    Open(#[source] Box<OpenError>),
     /// The system refused something.
+    #[error("cannot {action}: {source}")]
     Io {
         /// What was tried.
         action: String,
@@ -163,48 +173,4 @@ pub(crate) fn publish(partial: &Path, data_dir: &Path) -> Result<(), RestoreFail
     File::open(parent.unwrap_or_else(|| Path::new(".")))
         .and_then(|parent| parent.sync_all())
         .map_err(failed)
-}
-
-impl fmt::Display for RestoreFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Archive(error) => write!(f, "the backup cannot be used: {error}"),
-            Self::Exists(path) => write!(
-                f,
-                "{} exists and is not empty; name a directory that does not exist",
-                path.display()
-            ),
-            Self::MountPoint(path) => write!(
-                f,
-                "{} is a mount point; name a directory in it, such as {}",
-                path.display(),
-                path.join("data").display()
-            ),
-            Self::LeftBehind(path) => write!(
-                f,
-                "{} exists: another restore is under way, or was interrupted; remove it if none is",
-                path.display()
-            ),
-            Self::DataDir(error) => error.fmt(f),
-            Self::Write(error) => write!(f, "cannot write the new data directory: {error}"),
-            Self::Open(error) => write!(
-                f,
-                "the backup is whole, and this build cannot use it: {error}"
-            ),
-            Self::Io { action, source } => write!(f, "cannot {action}: {source}"),
-        }
-    }
-}
-
-impl std::error::Error for RestoreFailure {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Archive(error) => Some(error),
-            Self::DataDir(error) => Some(error),
-            Self::Write(error) => Some(error),
-            Self::Open(error) => Some(error),
-            Self::Io { source, .. } => Some(source),
-            Self::Exists(_) | Self::MountPoint(_) | Self::LeftBehind(_) => None,
-        }
-    }
 }

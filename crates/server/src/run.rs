@@ -1,7 +1,6 @@
 //! `tanda serve`: a broker from start to signal.
 
 use std::{
-    fmt,
     io::{self, Write},
     sync::Arc,
     time::Instant,
@@ -16,11 +15,13 @@ use crate::{
 };
 
 /// Why `serve` ended badly.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The broker did not start.
-    Start(StartError),
+    #[error("{0}")]
+    Start(#[source] StartError),
     /// The system refused something.
+    #[error("cannot {action}: {source}")]
     Io {
         /// What was tried.
         action: &'static str,
@@ -28,6 +29,7 @@ pub enum RunError {
         source: io::Error,
     },
     /// It was told to stop and could not finish in time.
+    #[error("stopped before everything was written; what was confirmed is safe")]
     Unfinished,
 }
 
@@ -131,26 +133,4 @@ fn on_signal(kind: SignalKind) -> Result<Signal, RunError> {
 
 fn io_error(action: &'static str) -> impl FnOnce(io::Error) -> RunError {
     move |source| RunError::Io { action, source }
-}
-
-impl fmt::Display for RunError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Start(error) => error.fmt(f),
-            Self::Io { action, source } => write!(f, "cannot {action}: {source}"),
-            Self::Unfinished => {
-                f.write_str("stopped before everything was written; what was confirmed is safe")
-            }
-        }
-    }
-}
-
-impl std::error::Error for RunError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Start(error) => Some(error),
-            Self::Io { source, .. } => Some(source),
-            Self::Unfinished => None,
-        }
-    }
 }

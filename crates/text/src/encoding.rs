@@ -1,15 +1,19 @@
 //! Decodes text files as editors and shells save them: UTF-8 or UTF-16, with or without a BOM.
 
-use std::{borrow::Cow, fmt, fs, io, path::Path};
+use std::{borrow::Cow, fs, io, path::Path};
 
 pub(crate) const BOM: char = '\u{feff}';
 /// Bytes at the start of an input from which its encoding is detected.
 pub(crate) const SAMPLE_BYTES: usize = 4096;
 
 /// Why bytes are not text. It holds a position and never the content, which may be a secret.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The input is neither UTF-8 nor UTF-16.
+    #[error(
+        "the text is not UTF-8 at line {line}, column {column} (it may be Windows-1252, \
+         Latin-1 or binary data); save it as UTF-8"
+    )]
     NotUtf8 {
         /// Line of the first invalid byte, from 1.
         line: usize,
@@ -17,32 +21,15 @@ pub enum DecodeError {
         column: usize,
     },
     /// The input starts as UTF-16, but has an unpaired surrogate or ends inside a character.
+    #[error("the text is UTF-16, but is damaged at line {line}; save it as UTF-8")]
     InvalidUtf16 {
         /// Line of the invalid character, from 1.
         line: usize,
     },
     /// The input is UTF-32.
+    #[error("the text is UTF-32; save it as UTF-8")]
     Utf32,
 }
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotUtf8 { line, column } => write!(
-                f,
-                "the text is not UTF-8 at line {line}, column {column} (it may be Windows-1252, \
-                 Latin-1 or binary data)"
-            ),
-            Self::InvalidUtf16 { line } => {
-                write!(f, "the text is UTF-16, but is damaged at line {line}")
-            }
-            Self::Utf32 => f.write_str("the text is UTF-32"),
-        }?;
-        f.write_str("; save it as UTF-8")
-    }
-}
-
-impl std::error::Error for DecodeError {}
 
 impl From<DecodeError> for io::Error {
     fn from(error: DecodeError) -> Self {

@@ -23,24 +23,15 @@ pub struct Endpoint<'a> {
 }
 
 /// Why a text is no address. It never repeats the text, which may hold a password.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EndpointError {
     /// The host is empty or has characters that no host has.
+    #[error("the host is missing or invalid")]
     Host,
     /// The port is not a `u16`.
+    #[error("the port is not a number up to 65535")]
     Port,
 }
-
-impl fmt::Display for EndpointError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Host => "the host is missing or invalid",
-            Self::Port => "the port is not a number up to 65535",
-        })
-    }
-}
-
-impl std::error::Error for EndpointError {}
 
 impl<'a> Endpoint<'a> {
     /// Splits `text` into its parts.

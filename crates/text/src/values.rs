@@ -1,40 +1,29 @@
 //! The grammars of durations, sizes, booleans and lists, for configuration and command lines alike.
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
 const U64_DIGITS: usize = 20;
+const DURATION: &str = "expected a duration with a unit, like 250ms, 30s, 5min or 1h30m";
 
 /// Why a duration or size cannot be read. The caller names the value and where it came from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ValueError {
     /// A number in a duration has no unit.
+    #[error("the unit is missing; {DURATION}")]
     DurationWithoutUnit,
     /// The unit `M` could mean minutes or months.
+    #[error("the unit M is ambiguous; write min or months")]
     AmbiguousUnit,
     /// The duration is not a whole number of milliseconds.
+    #[error("expected a whole number of milliseconds")]
     BelowMillisecond,
     /// The duration is malformed or too long.
+    #[error("{DURATION}")]
     NotDuration,
     /// The size is malformed or too large, or is a fraction without a unit.
+    #[error("expected a size, like 512MB, 512Mi, 1.5GiB or a whole number of bytes")]
     NotSize,
 }
-
-impl fmt::Display for ValueError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const DURATION: &str = "expected a duration with a unit, like 250ms, 30s, 5min or 1h30m";
-        match self {
-            Self::DurationWithoutUnit => write!(f, "the unit is missing; {DURATION}"),
-            Self::AmbiguousUnit => f.write_str("the unit M is ambiguous; write min or months"),
-            Self::BelowMillisecond => f.write_str("expected a whole number of milliseconds"),
-            Self::NotDuration => f.write_str(DURATION),
-            Self::NotSize => {
-                f.write_str("expected a size, like 512MB, 512Mi, 1.5GiB or a whole number of bytes")
-            }
-        }
-    }
-}
-
-impl std::error::Error for ValueError {}
 
 /// Reads `250ms`, `30 s`, `5min`, `1h30m` or `1.5h`, in any case. Only `0` needs no unit.
 ///

@@ -5,6 +5,7 @@
 
 use std::fs;
 
+use strsim::levenshtein;
 use tanda_client::amaquet::{
     ArgumentSpec, COMMANDS, Command, Json, JsonText, Payload, Spec, ValueType,
 };
@@ -49,32 +50,13 @@ pub(super) fn find(name: &str) -> Result<&'static Spec, String> {
 /// The name that was meant, if one is near.
 pub(super) fn nearest<'a>(name: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let near = |it: &'a str| {
-        let score = distance(name, it);
+        let score = levenshtein(name, it);
         // Of those equally near one that begins alike is likelier.
         let begins_otherwise = it.chars().next() != name.chars().next();
         (score <= 1 + name.len() / 3).then_some((score, begins_otherwise, it))
     };
     let nearest = names.into_iter().filter_map(near).min();
     nearest.map(|(.., name)| name)
-}
-
-/// How many letters must be put in, taken out or changed to make one of the other.
-fn distance(one: &str, other: &str) -> usize {
-    let other: Vec<char> = other.chars().collect();
-    let mut row: Vec<usize> = (0..=other.len()).collect();
-    for (at, a) in one.chars().enumerate() {
-        let mut left = at + 1;
-        let mut next = vec![left];
-        for (b, above) in other.iter().zip(row.windows(2)) {
-            let [diagonal, above] = above else {
-                continue;
-            };
-            left = (diagonal + usize::from(a != *b)).min(above.min(&left) + 1);
-            next.push(left);
-        }
-        row = next;
-    }
-    row.last().copied().unwrap_or_default()
 }
 
 fn from_object(spec: &Spec, json: &str) -> Result<Command, String> {
@@ -464,8 +446,8 @@ mod tests {
 
     #[test]
     fn letters_between_names_are_counted() {
-        assert_eq!(distance("", "abc"), 3);
-        assert_eq!(distance("kitten", "sitting"), 3);
-        assert_eq!(distance("value.get", "value.get"), 0);
+        assert_eq!(levenshtein("", "abc"), 3);
+        assert_eq!(levenshtein("kitten", "sitting"), 3);
+        assert_eq!(levenshtein("value.get", "value.get"), 0);
     }
 }

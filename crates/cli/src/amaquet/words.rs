@@ -2,8 +2,6 @@
 //!
 //! Owns: where a word begins and ends. Refuses to know: what words mean.
 
-use std::fmt;
-
 /// A word of a line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Word {
@@ -14,18 +12,9 @@ pub(super) struct Word {
 }
 
 /// A quote without its end.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("a quote has no end: write {0} once more, or \\{0} for the sign")]
 pub(super) struct Unclosed(pub(super) char);
-
-impl fmt::Display for Unclosed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "a quote has no end: write {0} once more, or \\{0} for the sign",
-            self.0
-        )
-    }
-}
 
 /// Splits a line at spaces. In quotes of either kind a space is a part of the word; a backslash
 /// takes the next character as it is, but for inside of single quotes. A brace or bracket at the

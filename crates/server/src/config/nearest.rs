@@ -19,22 +19,7 @@ fn without_table(typed: &str, name: &str) -> usize {
 
 /// Levenshtein distance in bytes.
 fn distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, byte_a) in a.bytes().enumerate() {
-        let mut diagonal = i;
-        let mut left = i + 1;
-        if let Some(first) = row.first_mut() {
-            *first = left;
-        }
-        for (byte_b, cell) in b.bytes().zip(row.iter_mut().skip(1)) {
-            let up = *cell;
-            let swapped = diagonal + usize::from(byte_a != byte_b);
-            left = swapped.min(up + 1).min(left + 1);
-            diagonal = up;
-            *cell = left;
-        }
-    }
-    row.last().copied().unwrap_or_default()
+    strsim::generic_levenshtein(&Vec::from(a), &Vec::from(b))
 }
 
 #[cfg(test)]

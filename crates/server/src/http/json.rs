@@ -1,5 +1,6 @@
 //! Engine values as JSON.
 
+use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tanda_engine::{
@@ -224,8 +225,7 @@ fn config(config: &QueueConfig) -> Value {
 
 /// A script and what it can be told by: `sha256` is what `sha256sum` says of its file.
 fn script(text: &str) -> Value {
-    let hash = Sha256::digest(text);
-    let sha256: String = hash.iter().map(|byte| format!("{byte:02x}")).collect();
+    let sha256 = HEXLOWER.encode(&Sha256::digest(text));
     json!({"bytes": text.len(), "sha256": sha256, "text": text})
 }
 

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use axum::http::StatusCode;
+use percent_encoding::percent_decode_str;
 use regex::RegexBuilder;
 use serde_json::{Value, json};
 
@@ -149,22 +150,13 @@ fn decoded(text: &str) -> Result<Cow<'_, str>, Problem> {
     if !text.contains(['%', '+']) {
         return Ok(Cow::Borrowed(text));
     }
-    let mut out = Vec::with_capacity(text.len());
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        out.push(match byte {
-            b'+' => b' ',
-            b'%' => {
-                let mut digit = || char::from(bytes.next()?).to_digit(16);
-                let value = digit().and_then(|high| Some(high * 16 + digit()?));
-                let value = value.and_then(|value| u8::try_from(value).ok());
-                value.ok_or_else(|| bad_query(format!("{text:?} is not percent-encoded")))?
-            }
-            other => other,
-        });
+    // The decoder would pass a malformed escape through.
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !text.split('%').skip(1).all(is_escape) {
+        return Err(bad_query(format!("{text:?} is not percent-encoded")));
     }
-    match String::from_utf8(out) {
-        Ok(text) => Ok(Cow::Owned(text)),
+    match percent_decode_str(&text.replace('+', " ")).decode_utf8() {
+        Ok(text) => Ok(Cow::Owned(text.into_owned())),
         Err(_) => Err(bad_query(format!("{text:?} is not percent-encoded UTF-8"))),
     }
 }

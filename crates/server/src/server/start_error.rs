@@ -7,11 +7,13 @@ use tanda_node::OpenError;
 use crate::{data_dir::DataDirError, keys::BootstrapError, tls::TlsFileError};
 
 /// Why a broker did not start.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The data directory cannot be used.
-    DataDir(DataDirError),
+    #[error("{0}")]
+    DataDir(#[source] DataDirError),
     /// The log in it cannot be used.
+    #[error("cannot recover the data directory {data_dir}: {source}")]
     Open {
         /// The data directory.
         data_dir: String,
@@ -19,6 +21,7 @@ pub enum StartError {
         source: Box<OpenError>,
     },
     /// A door cannot be opened.
+    #[error(fmt = fmt_bind)]
     Bind {
         /// The door.
         door: &'static str,
@@ -28,12 +31,16 @@ pub enum StartError {
         source: io::Error,
     },
     /// The certificate or key of TLS cannot be used.
-    Tls(TlsFileError),
+    #[error("{0}")]
+    Tls(#[source] TlsFileError),
     /// The users of the configuration cannot be made, for this reason.
+    #[error("cannot make [[users]]: {0}")]
     Users(String),
     /// The virtual host that Fila is to serve cannot be made, for this reason.
+    #[error("cannot make fila.vhost: {0}")]
     FilaVhost(String),
     /// The file of definitions cannot be loaded.
+    #[error("cannot load {path} (load_definitions): {problem}")]
     Definitions {
         /// The file.
         path: PathBuf,
@@ -41,57 +48,30 @@ pub enum StartError {
         problem: String,
     },
     /// The first API key cannot be made.
-    Bootstrap(BootstrapError),
+    #[error("{0}")]
+    Bootstrap(#[source] BootstrapError),
     /// The system makes no thread.
-    Thread(io::Error),
+    #[error("cannot start a thread: {0}")]
+    Thread(#[source] io::Error),
     /// The host's limits do not allow the configuration, for this reason.
+    #[error("{0}")]
     Limits(String),
 }
 
-impl fmt::Display for StartError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::DataDir(error) => error.fmt(f),
-            Self::Open { data_dir, source } => {
-                write!(f, "cannot recover the data directory {data_dir}: {source}")
-            }
-            Self::Bind { door, addr, source } => {
-                let option = door.replace(' ', "-");
-                write!(f, "cannot listen on {addr} (option --{option}): {source}")?;
-                if source.kind() == io::ErrorKind::AddrInUse {
-                    write!(
-                        f,
-                        "; another process has this port: stop it, choose another address, or \
-                         close the door with --no-{option}"
-                    )?;
-                }
-                Ok(())
-            }
-            Self::Tls(error) => error.fmt(f),
-            Self::FilaVhost(problem) => write!(f, "cannot make fila.vhost: {problem}"),
-            Self::Users(problem) => write!(f, "cannot make [[users]]: {problem}"),
-            Self::Definitions { path, problem } => {
-                let path = path.display();
-                write!(f, "cannot load {path} (load_definitions): {problem}")
-            }
-            Self::Bootstrap(error) => error.fmt(f),
-            Self::Thread(error) => write!(f, "cannot start a thread: {error}"),
-            Self::Limits(problem) => f.write_str(problem),
-        }
+fn fmt_bind(
+    door: &str,
+    addr: &SocketAddr,
+    source: &io::Error,
+    f: &mut fmt::Formatter<'_>,
+) -> fmt::Result {
+    let option = door.replace(' ', "-");
+    write!(f, "cannot listen on {addr} (option --{option}): {source}")?;
+    if source.kind() == io::ErrorKind::AddrInUse {
+        write!(
+            f,
+            "; another process has this port: stop it, choose another address, or \
+             close the door with --no-{option}"
+        )?;
     }
-}
-
-impl std::error::Error for StartError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::DataDir(error) => Some(error),
-            Self::Tls(error) => Some(error),
-            Self::Bootstrap(error) => Some(error),
-            Self::Open { source, .. } => Some(source),
-            Self::Bind { source, .. } | Self::Thread(source) => Some(source),
-            Self::Limits(_) | Self::Users(_) | Self::FilaVhost(_) | Self::Definitions { .. } => {
-                None
-            }
-        }
-    }
+    Ok(())
 }

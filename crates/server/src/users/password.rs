@@ -8,7 +8,9 @@ use argon2::{
     Algorithm, Argon2, Params, PasswordHasher, PasswordVerifier, Version,
     password_hash::{PasswordHash as Phc, SaltString},
 };
+use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256, Sha512};
+use subtle::ConstantTimeEq;
 use tanda_wire::base64;
 
 use crate::random;
@@ -125,9 +127,7 @@ fn verify_salted<D: Digest>(text: &str, password: &[u8]) -> bool {
         .chain_update(salt)
         .chain_update(password)
         .finalize();
-    let is_long = found.len() == expected.len();
-    let differences = found.iter().zip(expected).map(|(a, b)| a ^ b);
-    is_long && differences.fold(0, |all, bits| all | bits) == 0
+    found.as_slice().ct_eq(expected).into()
 }
 
 /// Takes a hash that somebody else made: RabbitMQ's by the name of its algorithm, or one of
@@ -188,8 +188,7 @@ pub(super) fn was_made_of(stored: &str, other: &str) -> bool {
 
 fn mark(hash: &str) -> String {
     let digest = Sha256::digest(hash.as_bytes());
-    let bytes = digest.iter().take(4);
-    bytes.map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(digest.get(..4).unwrap_or_default())
 }
 
 /// The hash itself, and what it remembers.
