@@ -2,7 +2,7 @@
 
 use std::{
     env,
-    ffi::OsString,
+    ffi::{OsStr, OsString},
     io,
     path::{Path, PathBuf},
 };
@@ -38,7 +38,9 @@ impl ConfigArgs {
     pub(crate) fn load(&self) -> Result<Loaded, ConfigArgsError> {
         let sources = Sources {
             file: self.read_file()?,
-            env: env::vars_os().filter_map(text_of).collect(),
+            env: env::vars_os()
+                .filter_map(|(name, value)| text_of(name, &value))
+                .collect(),
             flags: self.flags.clone(),
         };
         config::load(&sources).map_err(ConfigArgsError::Mistakes)
@@ -62,7 +64,7 @@ impl ConfigArgs {
 }
 
 /// Variables of ours are plain text; others do not matter.
-fn text_of((name, value): (OsString, OsString)) -> Option<(String, String)> {
+fn text_of(name: OsString, value: &OsStr) -> Option<(String, String)> {
     let name = name.into_string().ok()?;
     Some((name, value.to_string_lossy().into_owned()))
 }

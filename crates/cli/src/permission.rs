@@ -100,7 +100,7 @@ pub(crate) async fn run(command: PermissionCommand, before: TargetArgs) -> Resul
         PermissionCommand::Clear(args) => clear(args, before).await,
         PermissionCommand::List(args) => {
             let columns = ["user", "vhost", "configure", "write", "read"];
-            list(args, before, ("/api/permissions", &columns)).await
+            list(args, before, "/api/permissions", &columns).await
         }
     }
 }
@@ -114,7 +114,7 @@ pub(crate) async fn run_topic(
         TopicPermissionCommand::Clear(args) => clear_topic(args, before).await,
         TopicPermissionCommand::List(args) => {
             let columns = ["user", "vhost", "exchange", "write", "read"];
-            list(args, before, ("/api/topic-permissions", &columns)).await
+            list(args, before, "/api/topic-permissions", &columns).await
         }
     }
 }
@@ -206,7 +206,8 @@ async fn clear_topic(args: ClearTopicArgs, before: TargetArgs) -> Result<(), Fai
 async fn list(
     mut args: ListArgs,
     before: TargetArgs,
-    (path, columns): (&str, &[&str]),
+    path: &str,
+    columns: &[&str],
 ) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     target.login.claim_user(&mut args.user);

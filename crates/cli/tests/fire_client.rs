@@ -15,9 +15,23 @@ use tanda_client::fire::{
 };
 
 /// The scheme of a URL, the option of its door, and the option that closes the other one.
-type Transport = (&'static str, &'static str, &'static str);
-const TCP: Transport = ("fire", "--firemq", "--no-http");
-const WEB_SOCKET: Transport = ("ws", "--http", "--no-firemq");
+#[derive(Clone, Copy)]
+struct Transport {
+    scheme: &'static str,
+    listen_flag: &'static str,
+    disable_flag: &'static str,
+}
+
+const TCP: Transport = Transport {
+    scheme: "fire",
+    listen_flag: "--firemq",
+    disable_flag: "--no-http",
+};
+const WEB_SOCKET: Transport = Transport {
+    scheme: "ws",
+    listen_flag: "--http",
+    disable_flag: "--no-firemq",
+};
 
 /// A broker on a fixed port, so that it can come back there.
 struct Broker {
@@ -52,7 +66,7 @@ impl Broker {
     }
 
     async fn client(&self) -> FireClient {
-        let url = format!("{}://127.0.0.1:{}", self.transport.0, self.port);
+        let url = format!("{}://127.0.0.1:{}", self.transport.scheme, self.port);
         FireClient::connect(url).await.unwrap()
     }
 }
@@ -66,10 +80,16 @@ impl Drop for Broker {
 }
 
 /// Starts one and waits until it is ready.
-fn serve(data_dir: &Path, port: u16, (_, door, no_other): Transport) -> Child {
+fn serve(data_dir: &Path, port: u16, transport: Transport) -> Child {
     let mut child = Command::new(env!("CARGO_BIN_EXE_tanda"))
-        .args(["serve", no_other, "--no-amaquet", "--fila", "127.0.0.1:0"])
-        .args(["--amqp", "127.0.0.1:0", door])
+        .args([
+            "serve",
+            transport.disable_flag,
+            "--no-amaquet",
+            "--fila",
+            "127.0.0.1:0",
+        ])
+        .args(["--amqp", "127.0.0.1:0", transport.listen_flag])
         .arg(format!("127.0.0.1:{port}"))
         .args(["--log-level", "error", "--data-dir"])
         .arg(data_dir)

@@ -49,7 +49,8 @@ impl Alarms {
 /// Asks at each `every`, and more often near the threshold. Never returns.
 pub(crate) async fn watch_disk(
     free: impl Fn() -> Option<u64> + Clone + Send + 'static,
-    (least, every): (u64, Duration),
+    least: u64,
+    every: Duration,
     alarms: watch::Sender<Alarms>,
 ) {
     loop {
@@ -164,7 +165,7 @@ mod tests {
         };
         let (sender, mut alarms) = watch::channel(Alarms::default());
         let every = Duration::from_millis(1);
-        let watching = tokio::spawn(watch_disk(look, (1000, every), sender));
+        let watching = tokio::spawn(watch_disk(look, 1000, every, sender));
         alarms.wait_for(|alarms| alarms.disk_low).await.unwrap();
         free.store(2000, Ordering::Relaxed);
         alarms.wait_for(|alarms| !alarms.disk_low).await.unwrap();

@@ -66,6 +66,14 @@ pub struct Server {
     data_dir: DataDir,
 }
 
+/// The connection limit of a listener.
+#[derive(Clone)]
+struct ConnectionLimit {
+    counter: Arc<Tally>,
+    /// How the server log names the limit.
+    option: &'static str,
+}
+
 impl Server {
     /// Recovers what the data directory holds and opens the doors. Needs a tokio runtime.
     ///
@@ -126,7 +134,14 @@ impl Server {
         let authenticator = Authenticator::new(principals, clock, rules, rehash);
         let fila_vhost = definitions::make_vhost(&config.fila_vhost, &asker).await;
         let fila_vhost = fila_vhost.map_err(StartError::FilaVhost)?;
-        load_objects(&config, (&asker, &authenticator)).await?;
+        load_objects(
+            &config,
+            definitions::Broker {
+                asker: &asker,
+                authenticator: &authenticator,
+            },
+        )
+        .await?;
         let inside = Inside {
             fila_vhost,
             clock,
@@ -169,7 +184,7 @@ impl Server {
         let free = move || watched.free_bytes();
         let alarms = self.shard.alarms().clone();
         let least = config.disk_alarm.0;
-        let watching = alarms::watch_disk(free, (least, alarms::DISK_EVERY), alarms);
+        let watching = alarms::watch_disk(free, least, alarms::DISK_EVERY, alarms);
         self.helpers.spawn(watching);
         Ok(disk)
     }
@@ -194,29 +209,31 @@ impl Server {
             audit: Arc::clone(&audit),
         };
         let connections = Tally::new(settings::count(config.limits_connections_max));
-        let places = (&connections, "limits.connections_max");
-        let of = |sockets| (sockets, places, &commons);
+        let places = ConnectionLimit {
+            counter: Arc::clone(&connections),
+            option: "limits.connections_max",
+        };
         let [fila, amqp, firemq, amaquet, http] = sockets.by_door();
         let session = |addr| settings::session(&config, addr, authentication, fila_vhost);
-        self.listen_all(&config, of(fila), |socket| door::Fila {
+        self.listen_all(&config, fila, &places, &commons, |socket| door::Fila {
             config: Arc::new(session(socket.addr.to_string())),
         });
         let certificate_users = users::CertificateUsers::new(&config, self.shard.principals());
         let session = Arc::new(settings::amqp(&config));
-        self.listen_all(&config, of(amqp), |_| door::Amqp {
+        self.listen_all(&config, amqp, &places, &commons, |_| door::Amqp {
             config: Arc::clone(&session),
             certificate_users: certificate_users.clone(),
         });
         let fire = Arc::new(settings::fire(&config));
-        self.listen_all(&config, of(firemq), |_| door::Fire {
+        self.listen_all(&config, firemq, &places, &commons, |_| door::Fire {
             config: Arc::clone(&fire),
             certificate_users: certificate_users.clone(),
         });
         let facts = Arc::new(door::Facts::new(clock, &connections));
-        let session = settings::amaquet(&config, authentication, (node_key, facts));
+        let session = settings::amaquet(&config, authentication, node_key, facts);
         let session = Arc::new(session);
         let patient = commons.with_frame_timeout(settings::amaquet_frame_timeout(&config));
-        self.listen_all(&config, (amaquet, places, &patient), |_| door::Amaquet {
+        self.listen_all(&config, amaquet, &places, &patient, |_| door::Amaquet {
             config: Arc::clone(&session),
         });
         let over_web = (!config.no_firemq_ws).then(|| http::Fire {
@@ -266,7 +283,10 @@ impl Server {
         let door = door(places.clone(), listeners.collect());
         let http = Arc::new(http::Server::new(door, fire));
         for (socket, places) in sockets.into_iter().flatten().zip(places) {
-            let places = (places, "the limit of HTTP connections");
+            let places = ConnectionLimit {
+                counter: places,
+                option: "the limit of HTTP connections",
+            };
             self.listen(config, socket, places, Arc::clone(&http));
         }
     }
@@ -275,13 +295,14 @@ impl Server {
     fn listen_all<P: door::Protocol>(
         &mut self,
         config: &Config,
-        (sockets, places, commons): (SocketPair, (&Arc<Tally>, &'static str), &door::Commons),
+        sockets: SocketPair,
+        places: &ConnectionLimit,
+        commons: &door::Commons,
         protocol: impl Fn(&Socket) -> P,
     ) {
-        let (places, option) = places;
         for socket in sockets.into_iter().flatten() {
             let door = Arc::new(commons.door(protocol(&socket)));
-            self.listen(config, socket, (Arc::clone(places), option), door);
+            self.listen(config, socket, places.clone(), door);
         }
     }
 
@@ -289,14 +310,14 @@ impl Server {
         &mut self,
         config: &Config,
         socket: Socket,
-        (places, places_option): (Arc<Tally>, &'static str),
+        places: ConnectionLimit,
         service: Arc<S>,
     ) {
         let tls = self.certificates.clone().filter(|_| socket.tls);
         let door = listen::Door {
             name: socket.door,
-            places,
-            places_option,
+            places: places.counter,
+            places_option: places.option,
             tls,
             handshake_timeout: config.limits_handshake_timeout,
         };
@@ -344,13 +365,13 @@ impl Server {
 }
 
 /// Makes what the configuration says is there from the start.
-async fn load_objects(config: &Config, by: (&Asker, &Authenticator)) -> Result<(), StartError> {
-    let made = definitions::make_users(&config.users, by).await;
+async fn load_objects(config: &Config, broker: definitions::Broker<'_>) -> Result<(), StartError> {
+    let made = definitions::make_users(&config.users, broker).await;
     made.map_err(StartError::Users)?;
     let Some(path) = &config.load_definitions else {
         return Ok(());
     };
-    let loaded = definitions::load_file(path, by).await;
+    let loaded = definitions::load_file(path, broker).await;
     loaded.map_err(|problem| StartError::Definitions {
         path: path.clone(),
         problem,

@@ -169,7 +169,8 @@ pub(crate) fn fire(config: &Config) -> FireConfig {
 pub(crate) fn amaquet(
     config: &Config,
     authentication: Authentication,
-    (node, facts): (Arc<dyn NodeIdentity>, Arc<dyn ServerFacts>),
+    node: Arc<dyn NodeIdentity>,
+    facts: Arc<dyn ServerFacts>,
 ) -> AmaquetConfig {
     AmaquetConfig {
         vhost: config.amaquet_vhost.clone(),

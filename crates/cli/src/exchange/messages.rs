@@ -161,7 +161,7 @@ pub(super) async fn listen(args: ListenArgs, before: TargetArgs) -> Result<(), F
         () = signals.arrived() => return Ok(()),
     };
     let outcome = tokio::select! {
-        outcome = print(&fire, (&args.exchange, &args.key), args.count, json) => outcome,
+        outcome = print(&fire, &args.exchange, &args.key, args.count, json) => outcome,
         () = signals.arrived() => Ok(()),
     };
     fire.close().await;
@@ -170,7 +170,8 @@ pub(super) async fn listen(args: ListenArgs, before: TargetArgs) -> Result<(), F
 
 async fn print(
     fire: &FireClient,
-    (exchange, key): (&str, &str),
+    exchange: &str,
+    key: &str,
     count: Option<u64>,
     as_json: bool,
 ) -> Result<(), Failure> {

@@ -70,7 +70,7 @@ pub(super) async fn run(args: CreateArgs, before: TargetArgs) -> Result<(), Fail
         Ok(id) => id,
         Err(error) => {
             let action = format!("create queue {name:?}");
-            return Err(scripts::failed(action, &error, (&target, texts)).await);
+            return Err(scripts::failed(action, &error, &target, texts).await);
         }
     };
     let mut out = Output::new();

@@ -28,7 +28,7 @@ pub(super) async fn run(args: DeleteArgs, before: TargetArgs) -> Result<(), Fail
     let mut target = args.target.or(before);
     let vhost = target.take_vhost();
     if vhost.is_some() || target.is_user() {
-        return over_http(&target, (vhost.as_deref(), &name), args.confirm).await;
+        return over_http(&target, vhost.as_deref(), &name, args.confirm).await;
     }
     let admin = target.connect().await?.admin();
     let failed = |error| Failure::request(format!("delete queue {name:?}"), &error);
@@ -52,7 +52,8 @@ pub(super) async fn run(args: DeleteArgs, before: TargetArgs) -> Result<(), Fail
 /// For a virtual host that Fila may not serve, or for a user.
 async fn over_http(
     target: &Target,
-    (vhost, name): (Option<&str>, &str),
+    vhost: Option<&str>,
+    name: &str,
     confirm: ConfirmArgs,
 ) -> Result<(), Failure> {
     let door = target.http()?;

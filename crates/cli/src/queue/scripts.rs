@@ -117,7 +117,8 @@ impl ScriptChangeArgs {
 pub(super) async fn failed(
     action: String,
     error: &RequestError,
-    (target, scripts): (&Target, [Option<String>; 2]),
+    target: &Target,
+    scripts: [Option<String>; 2],
 ) -> Failure {
     let failure = Failure::request(action, error);
     if error.code() != Some(ErrorCode::LuaCompilationError) {

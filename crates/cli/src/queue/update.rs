@@ -34,7 +34,7 @@ pub(super) async fn run(args: UpdateArgs, before: TargetArgs) -> Result<(), Fail
     let admin = target.connect().await?.admin();
     if let Err(error) = admin.update_queue(&name, &changes).await {
         let action = format!("update queue {name:?}");
-        return Err(scripts::failed(action, &error, (&target, texts)).await);
+        return Err(scripts::failed(action, &error, &target, texts).await);
     }
     let mut out = Output::new();
     if target.json {

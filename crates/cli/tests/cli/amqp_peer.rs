@@ -27,13 +27,14 @@ impl AmqpPeer {
     /// Logs in and opens the virtual host `/`; what the broker closed with when it does not let
     /// this user in.
     pub(crate) fn open(addr: &str, user: &str, password: &str) -> Result<Self, String> {
-        Self::open_in(addr, (user, password), "/")
+        Self::open_in(addr, user, password, "/")
     }
 
     /// The same for another virtual host.
     pub(crate) fn open_in(
         addr: &str,
-        (user, password): (&str, &str),
+        user: &str,
+        password: &str,
         vhost: &str,
     ) -> Result<Self, String> {
         let mut peer = Self {

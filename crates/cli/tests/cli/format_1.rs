@@ -48,8 +48,8 @@ impl Fixture {
         let amaquet = format!("amaquet --amaquet {}", broker.door("amaquet"));
         let keys = broker.ok_with(&amaquet, "value.get greeting\ncounter.get visits\n");
         assert!(keys.contains("\"hello\"") && keys.contains(":7"), "{keys}");
-        let login = ("anna", "a-long-password");
-        let mut anna = AmqpPeer::open_in(&broker.door("amqp"), login, "shop").unwrap();
+        let (user, password) = ("anna", "a-long-password");
+        let mut anna = AmqpPeer::open_in(&broker.door("amqp"), user, password, "shop").unwrap();
         assert_eq!(anna.declare("anna-1"), Ok(()));
         assert!(anna.declare("anna-é").is_err());
     }

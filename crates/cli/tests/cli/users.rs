@@ -210,7 +210,7 @@ fn users_of_the_configuration_are_made_once() {
     let mut anna = open(&broker, "anna", "test12").unwrap();
     anna.declare("anna-1").unwrap();
     anna.declare("other").unwrap_err();
-    AmqpPeer::open_in(&broker.door("amqp"), ("anna", "test12"), "shop").unwrap();
+    AmqpPeer::open_in(&broker.door("amqp"), "anna", "test12", "shop").unwrap();
     broker.ok_with("user authenticate bert", "pw-of-bert");
 
     // What was changed since stays; what is not there any more is made again.

@@ -22,7 +22,7 @@ fn with_shop() -> Broker {
 }
 
 fn open(broker: &Broker, vhost: &str) -> AmqpPeer {
-    AmqpPeer::open_in(&broker.door("amqp"), ("guest", "guest"), vhost).unwrap()
+    AmqpPeer::open_in(&broker.door("amqp"), "guest", "guest", vhost).unwrap()
 }
 
 /// Runs a command of FireMQ in `shop`.
@@ -257,7 +257,7 @@ fn a_deleted_virtual_host_turns_out_who_is_in_it() {
 
     // Another of the same name is open to nobody, and keeps who is let in.
     broker.ok("vhost add shop");
-    let refused = AmqpPeer::open_in(&broker.door("amqp"), ("guest", "guest"), "shop");
+    let refused = AmqpPeer::open_in(&broker.door("amqp"), "guest", "guest", "shop");
     let refused = refused.err().unwrap();
     assert!(
         refused.contains("NOT_ALLOWED - access to vhost"),

@@ -16,14 +16,15 @@ pub(super) fn encode(object: &Map<String, Json>) -> Result<Bytes, String> {
     let mut problem = None;
     let mut writer = TableWriter::new(&mut out);
     for (key, value) in object {
-        put(&mut writer, (key, value), DEPTH_MAX, &mut problem);
+        put(&mut writer, key, value, DEPTH_MAX, &mut problem);
     }
     problem.map_or_else(|| Ok(Bytes::from(out)), Err)
 }
 
 fn put(
     table: &mut TableWriter<'_>,
-    (key, value): (&str, &Json),
+    key: &str,
+    value: &Json,
     depth: usize,
     problem: &mut Option<String>,
 ) {
@@ -42,7 +43,7 @@ fn put(
         Json::Object(object) => {
             table.table(key, |table| {
                 for (key, value) in object {
-                    put(table, (key, value), depth - 1, problem);
+                    put(table, key, value, depth - 1, problem);
                 }
             });
         }
@@ -70,7 +71,7 @@ fn put_items(
             Json::Object(object) => {
                 array.table(|table| {
                     for (key, value) in object {
-                        put(table, (key, value), depth - 1, problem);
+                        put(table, key, value, depth - 1, problem);
                     }
                 });
             }

@@ -8,7 +8,7 @@ use super::{Broker, Definitions, Item, ReadUser, load, target::unanswered};
 use crate::{
     ask::{AskError, Asker},
     config::{ConfiguredPassword, ConfiguredUser},
-    users::{Authenticator, password},
+    users::password,
 };
 
 /// Makes a virtual host unless it is there.
@@ -33,12 +33,9 @@ pub(crate) async fn make_vhost(name: &str, asker: &Asker) -> Result<VhostId, Str
 ///
 /// # Errors
 /// A file of a password that cannot be read, or what the broker refused.
-pub(crate) async fn make_users(
-    users: &[ConfiguredUser],
-    (asker, authenticator): (&Asker, &Authenticator),
-) -> Result<(), String> {
+pub(crate) async fn make_users(users: &[ConfiguredUser], broker: Broker<'_>) -> Result<(), String> {
     let mut definitions = Definitions::default();
-    let newest = authenticator.newest().users;
+    let newest = broker.authenticator.newest().users;
     for user in users {
         let known = newest.find(&user.name);
         if known.is_none() {
@@ -68,10 +65,6 @@ pub(crate) async fn make_users(
             "creating a user of the configuration"
         );
     }
-    let broker = Broker {
-        asker,
-        authenticator,
-    };
     let report = load(definitions, broker).await.map_err(unanswered)?;
     if report.refused.count() == 0 {
         return Ok(());

@@ -3,12 +3,7 @@
 use std::{fs, path::Path};
 
 use super::{Broker, Definitions, dry_run::DryRun, load, read, target::unanswered};
-use crate::{
-    ask::Asker,
-    config::Config,
-    settings,
-    users::{Authenticator, GUEST},
-};
+use crate::{config::Config, settings, users::GUEST};
 
 /// What a start would report about the definitions file.
 #[derive(Debug, Default)]
@@ -54,16 +49,9 @@ pub fn check_definitions(config: &Config) -> Result<DefinitionsCheck, String> {
 /// # Errors
 /// When the file is not a definitions document, a failed entry leaves access in force that the
 /// file meant to replace, or the broker does not answer.
-pub(crate) async fn load_file(
-    path: &Path,
-    (asker, authenticator): (&Asker, &Authenticator),
-) -> Result<(), String> {
+pub(crate) async fn load_file(path: &Path, broker: Broker<'_>) -> Result<(), String> {
     // No listener is open yet, so blocking on the disk delays no client.
     let definitions = read_file(path)?;
-    let broker = Broker {
-        asker,
-        authenticator,
-    };
     let report = load(definitions, broker).await.map_err(unanswered)?;
     for skipped in report.skipped.lines() {
         tracing::warn!("load_definitions: skipped: {skipped}");

@@ -106,7 +106,8 @@ enum End {
 impl<P: Protocol> Connection<P> {
     pub(super) fn new(
         door: Arc<Door<P>>,
-        (stream, guest): (Stream, Arc<Guest>),
+        stream: Stream,
+        guest: Arc<Guest>,
         mut stop: watch::Receiver<bool>,
     ) -> Self {
         let conn = door.shard.new_conn();

@@ -199,10 +199,11 @@ impl Asking {
     pub(super) fn needs_in(
         &self,
         permission: Permission,
-        (vhost, queue): (&str, &str),
+        vhost: &str,
+        queue: &str,
         action: &str,
     ) -> Result<(), Problem> {
-        let may = self.who.may_in(permission, (vhost, queue));
+        let may = self.who.may_in(permission, vhost, queue);
         self.check(may, action, queue)
     }
 

@@ -134,12 +134,17 @@ async fn set_permission(
             write: pattern(&body, "write", PatternOf::Names)?,
             read: pattern(&body, "read", PatternOf::Names)?,
         },
-        user,
-        vhost,
+        user: user.clone(),
+        vhost: vhost.clone(),
     };
-    let place = (new.user.clone(), new.vhost.clone());
-    change(&door, UserRequest::SetPermissions(Box::new(new)), &place).await?;
-    asking.note_done("SetPermissions", &format!("{} in {}", place.0, place.1));
+    change(
+        &door,
+        UserRequest::SetPermissions(Box::new(new)),
+        &user,
+        &vhost,
+    )
+    .await?;
+    asking.note_done("SetPermissions", &format!("{user} in {vhost}"));
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -155,9 +160,12 @@ async fn clear_permission(
     Path((vhost, user)): Path<(String, String)>,
 ) -> Done {
     asking.needs_superadmin("ClearPermissions")?;
-    let place = (user.clone(), vhost.clone());
-    change(&door, UserRequest::ClearPermissions { user, vhost }, &place).await?;
-    asking.note_done("ClearPermissions", &format!("{} in {}", place.0, place.1));
+    let request = UserRequest::ClearPermissions {
+        user: user.clone(),
+        vhost: vhost.clone(),
+    };
+    change(&door, request, &user, &vhost).await?;
+    asking.note_done("ClearPermissions", &format!("{user} in {vhost}"));
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -201,20 +209,17 @@ async fn set_topic(
             write: pattern(&body, "write", PatternOf::Topics)?,
             read: pattern(&body, "read", PatternOf::Topics)?,
         },
-        user,
-        vhost,
+        user: user.clone(),
+        vhost: vhost.clone(),
     };
-    let place = (new.user.clone(), new.vhost.clone());
     change(
         &door,
         UserRequest::SetTopicPermissions(Box::new(new)),
-        &place,
+        &user,
+        &vhost,
     )
     .await?;
-    asking.note_done(
-        "SetTopicPermissions",
-        &format!("{} in {}", place.0, place.1),
-    );
+    asking.note_done("SetTopicPermissions", &format!("{user} in {vhost}"));
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -223,7 +228,7 @@ async fn clear_topics(
     asking: Asking,
     Path((vhost, user)): Path<(String, String)>,
 ) -> Done {
-    clear(&door, &asking, (user, vhost), None).await
+    clear(&door, &asking, user, vhost, None).await
 }
 
 async fn clear_topic(
@@ -231,34 +236,28 @@ async fn clear_topic(
     asking: Asking,
     Path((vhost, user, exchange)): Path<(String, String, String)>,
 ) -> Done {
-    clear(&door, &asking, (user, vhost), Some(exchange)).await
+    clear(&door, &asking, user, vhost, Some(exchange)).await
 }
 
 async fn clear(
     door: &Door,
     asking: &Asking,
-    place: (String, String),
+    user: String,
+    vhost: String,
     exchange: Option<String>,
 ) -> Done {
     asking.needs_superadmin("ClearTopicPermissions")?;
     let request = UserRequest::ClearTopicPermissions {
-        user: place.0.clone(),
-        vhost: place.1.clone(),
+        user: user.clone(),
+        vhost: vhost.clone(),
         exchange,
     };
-    change(door, request, &place).await?;
-    asking.note_done(
-        "ClearTopicPermissions",
-        &format!("{} in {}", place.0, place.1),
-    );
+    change(door, request, &user, &vhost).await?;
+    asking.note_done("ClearTopicPermissions", &format!("{user} in {vhost}"));
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-async fn change(
-    door: &Door,
-    request: UserRequest,
-    (user, vhost): &(String, String),
-) -> Result<(), Problem> {
+async fn change(door: &Door, request: UserRequest, user: &str, vhost: &str) -> Result<(), Problem> {
     let reply = ask(door, request).await?;
     let UserReply::PermissionsChanged(result) = reply else {
         return Err(mismatch(&AdminReply::User(reply)));

@@ -63,14 +63,15 @@ impl<'a> Named<'a> {
     async fn find(
         door: &'a Door,
         asking: &Asking,
-        names: (&str, &'a str),
+        vhost: &str,
+        name: &'a str,
         action: &str,
     ) -> Result<Self, Problem> {
-        asking.needs_in(Permission::Admin, names, action)?;
-        Self::open(door, names).await
+        asking.needs_in(Permission::Admin, vhost, name, action)?;
+        Self::open(door, vhost, name).await
     }
 
-    async fn open(door: &'a Door, (vhost, name): (&str, &'a str)) -> Result<Self, Problem> {
+    async fn open(door: &'a Door, vhost: &str, name: &'a str) -> Result<Self, Problem> {
         let shown = match vhost {
             "/" => name.to_owned(),
             vhost => format!("{vhost}/{name}"),
@@ -149,7 +150,7 @@ async fn inspect(
     asking: Asking,
     Path((vhost, name)): Path<Names>,
 ) -> Answer {
-    let queue = Named::find(&door, &asking, (&vhost, &name), "inspect").await?;
+    let queue = Named::find(&door, &asking, &vhost, &name, "inspect").await?;
     let details = queue.details().await?;
     let alarms = *door.shard.alarms().borrow();
     Ok(Json(json::details(&vhost, &details, alarms)))
@@ -160,7 +161,7 @@ async fn stats(
     asking: Asking,
     Path((vhost, name)): Path<Names>,
 ) -> Answer {
-    let queue = Named::find(&door, &asking, (&vhost, &name), "stats").await?;
+    let queue = Named::find(&door, &asking, &vhost, &name, "stats").await?;
     let request = AdminRequest::QueueStats {
         vhost: queue.vhost,
         name: name.clone(),
@@ -179,7 +180,7 @@ async fn explain(
     Path((vhost, name)): Path<Names>,
     RawQuery(query): RawQuery,
 ) -> Answer {
-    let queue = Named::find(&door, &asking, (&vhost, &name), "explain").await?;
+    let queue = Named::find(&door, &asking, &vhost, &name, "explain").await?;
     let request = AdminRequest::Explain {
         vhost: queue.vhost,
         name: name.clone(),
@@ -198,7 +199,7 @@ async fn purge(
     asking: Asking,
     Path((vhost, name)): Path<Names>,
 ) -> Answer {
-    let queue = Named::find(&door, &asking, (&vhost, &name), "purge").await?;
+    let queue = Named::find(&door, &asking, &vhost, &name, "purge").await?;
     let request = AdminRequest::PurgeQueue {
         vhost: queue.vhost,
         name: name.clone(),
@@ -229,7 +230,7 @@ async fn one(
     if !asking.who.may_touch_in(&vhost, &name) {
         return Err(Problem::queue_not_found(&name));
     }
-    let queue = Named::open(&door, (&vhost, &name)).await?;
+    let queue = Named::open(&door, &vhost, &name).await?;
     let info = queue.details().await?.info();
     Ok(Json(listing::queue_json(&vhost, &info)))
 }
@@ -240,7 +241,7 @@ async fn remove(
     Path((vhost, name)): Path<Names>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
-    let queue = Named::find(&door, &asking, (&vhost, &name), "DeleteQueue").await?;
+    let queue = Named::find(&door, &asking, &vhost, &name, "DeleteQueue").await?;
     let query = Query::read(query.as_deref())?;
     let details = queue.details().await?;
     if details.parent.is_some() {

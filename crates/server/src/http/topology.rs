@@ -61,7 +61,7 @@ async fn queues_of(
     query: RawQuery,
 ) -> Answer {
     let pages = Pages::read(query.0.as_deref())?;
-    let all = in_one(&door, &asking.who, (List::Queues, &vhost)).await?;
+    let all = in_one(&door, &asking.who, List::Queues, &vhost).await?;
     Ok(Json(pages.of(all)?))
 }
 
@@ -72,7 +72,7 @@ async fn exchanges_of(
     query: RawQuery,
 ) -> Answer {
     let pages = Pages::read(query.0.as_deref())?;
-    let all = in_one(&door, &asking.who, (List::Exchanges, &vhost)).await?;
+    let all = in_one(&door, &asking.who, List::Exchanges, &vhost).await?;
     Ok(Json(pages.of(all)?))
 }
 
@@ -81,34 +81,31 @@ async fn bindings_of(
     asking: Asking,
     Path(vhost): Path<String>,
 ) -> Answer {
-    let all = in_one(&door, &asking.who, (List::Bindings, &vhost)).await?;
+    let all = in_one(&door, &asking.who, List::Bindings, &vhost).await?;
     Ok(Json(Value::Array(all)))
 }
 
 async fn everywhere(door: &Door, who: &Who, list: List) -> Result<Vec<Value>, Problem> {
     let mut all = Vec::new();
     for vhost in listing::vhosts(&door.asker).await? {
-        all.extend(listed(door, who, (list, &vhost)).await?);
+        all.extend(listed(door, who, list, &vhost).await?);
     }
     Ok(all)
 }
 
-async fn in_one(
-    door: &Door,
-    who: &Who,
-    (list, vhost): (List, &str),
-) -> Result<Vec<Value>, Problem> {
+async fn in_one(door: &Door, who: &Who, list: List, vhost: &str) -> Result<Vec<Value>, Problem> {
     let vhosts = listing::vhosts(&door.asker).await?;
     let found = vhosts.iter().find(|it| it.name == vhost);
     let found = found.ok_or_else(|| no_vhost(vhost))?;
-    listed(door, who, (list, found)).await
+    listed(door, who, list, found).await
 }
 
 /// What is in a virtual host and is somehow theirs.
 async fn listed(
     door: &Door,
     who: &Who,
-    (list, vhost): (List, &VhostInfo),
+    list: List,
+    vhost: &VhostInfo,
 ) -> Result<Vec<Value>, Problem> {
     let VhostInfo { id, name } = vhost;
     Ok(match list {

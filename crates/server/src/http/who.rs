@@ -41,7 +41,7 @@ const fn wanted(permission: Permission) -> Wanted {
 
 impl Who {
     /// Whether they may do this with the queue of this name in a virtual host.
-    pub(super) fn may_in(&self, permission: Permission, (vhost, queue): (&str, &str)) -> bool {
+    pub(super) fn may_in(&self, permission: Permission, vhost: &str, queue: &str) -> bool {
         match self {
             Self::Caller(caller, granted) => {
                 caller.is_superadmin() || vhost == &**granted && caller.may(permission, queue)

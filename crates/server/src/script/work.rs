@@ -154,7 +154,8 @@ fn enqueue(
         .map(|call| fila_content(call.form, &call.content))
         .collect();
     let mut given = Vec::new();
-    let calls = calls.iter().zip(&contents).map(enqueue_call);
+    let calls = calls.iter().zip(&contents);
+    let calls = calls.map(|(call, content)| enqueue_call(call, content));
     host.on_enqueue(script, calls, budget, &mut given);
     collect(results, given, |given| Classification {
         fairness_key: given.fairness_key,
@@ -178,7 +179,8 @@ fn failure(
         .map(|call| fila_content(call.form, &call.content))
         .collect();
     let mut given = Vec::new();
-    let calls = calls.iter().zip(&contents).map(failure_call);
+    let calls = calls.iter().zip(&contents);
+    let calls = calls.map(|(call, content)| failure_call(call, content));
     host.on_failure(script, calls, budget, &mut given);
     collect(results, given, |given| {
         given.map(|given| match given {
@@ -197,9 +199,7 @@ fn fila_content(form: Form, content: &CallContent) -> Cow<'_, [u8]> {
     Content::new(form, content.bytes()).in_fila_layout()
 }
 
-fn enqueue_call<'a>(
-    (call, content): (&'a EnqueueCall, &'a Cow<'_, [u8]>),
-) -> tanda_script::EnqueueCall<'a> {
+fn enqueue_call<'a>(call: &'a EnqueueCall, content: &'a [u8]) -> tanda_script::EnqueueCall<'a> {
     let payload = Content::new(Form::Fila, content)
         .payload()
         .unwrap_or_default();
@@ -212,9 +212,7 @@ fn enqueue_call<'a>(
     }
 }
 
-fn failure_call<'a>(
-    (call, content): (&'a FailureCall, &'a Cow<'_, [u8]>),
-) -> tanda_script::FailureCall<'a> {
+fn failure_call<'a>(call: &'a FailureCall, content: &'a [u8]) -> tanda_script::FailureCall<'a> {
     tanda_script::FailureCall {
         content,
         id: call.id.0,

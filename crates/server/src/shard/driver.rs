@@ -100,7 +100,8 @@ const READ_ERRORS_EVERY: Duration = Duration::from_secs(10);
 
 impl<D: Disk> Driver<D> {
     pub(super) fn new(
-        (node, boards): (Node<D>, Boards),
+        node: Node<D>,
+        boards: Boards,
         clock: Clock,
         inbox: Arc<ShardInbox<D>>,
         helpers: Helpers<D>,

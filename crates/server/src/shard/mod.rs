@@ -152,7 +152,8 @@ impl Shard {
             alarms: alarms.clone(),
         };
         let driver = Driver::new(
-            (node, boards),
+            node,
+            boards,
             clock,
             Arc::clone(&inbox),
             helpers,

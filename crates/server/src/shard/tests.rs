@@ -46,7 +46,7 @@ impl Bench {
         let (jobs, background) = Worker::background(Arc::clone(&inbox)).unwrap();
         let (principals, _) = tokio::sync::watch::channel(Principals::default());
         let (alarms, _) = tokio::sync::watch::channel(Alarms::default());
-        let node = (node, Boards { principals, alarms });
+        let boards = Boards { principals, alarms };
         let done = super::script_done(&inbox);
         let (scripts, _) = ScriptHost::start(tanda_script::Limits::default(), &done).unwrap();
         let helpers = Helpers {
@@ -54,7 +54,7 @@ impl Bench {
             background: jobs,
             scripts,
         };
-        let driver = Driver::new(node, clock, Arc::clone(&inbox), helpers, 1 << 20);
+        let driver = Driver::new(node, boards, clock, Arc::clone(&inbox), helpers, 1 << 20);
         let shard = std::thread::spawn(move || driver.run());
         let mailbox = Arc::new(Mailbox::default());
         inbox.open(CONN, Arc::clone(&mailbox));

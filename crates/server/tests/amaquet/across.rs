@@ -56,8 +56,8 @@ fn what_amqp_and_firemq_publish_to_a_topic_arrives_as_events() {
         subscribe(peer, 1, "a.*");
         let mut fire = Fire::of(server);
         for (content_type, body, payload) in bodies() {
-            amqp.publish(("bus", "elsewhere"), said(content_type), b"to nobody");
-            amqp.publish(("bus", "a.amqp"), said(content_type), body);
+            amqp.publish("bus", "elsewhere", said(content_type), b"to nobody");
+            amqp.publish("bus", "a.amqp", said(content_type), body);
             let event = peer.event(1);
             assert_eq!(
                 (&event["key"], &event["channel"]),
@@ -68,7 +68,7 @@ fn what_amqp_and_firemq_publish_to_a_topic_arrives_as_events() {
                 content_type,
                 ..firemq::Properties::default()
             };
-            fire.publish(("bus", "a.fire"), (&properties, b"\x80"), body);
+            fire.publish("bus", "a.fire", &properties, b"\x80", body);
             let event = peer.event(1);
             assert_eq!(event["channel"], "a.fire");
             assert_eq!(event["payload"], payload, "{content_type}");
@@ -138,7 +138,7 @@ fn messages_of_amqp_and_firemq_are_popped_with_their_properties_and_headers_as_t
             priority: Some(3),
             ..said("text/plain")
         };
-        amqp.publish(("", "q"), values, b"hello");
+        amqp.publish("", "q", values, b"hello");
         let mut pop = || {
             let popped = peer.run("queue.pop", json!({"queue": "q", "wait_ms": 60_000}));
             popped["messages"][0].clone()
@@ -160,7 +160,7 @@ fn messages_of_amqp_and_firemq_are_popped_with_their_properties_and_headers_as_t
             message_id: "m-1",
             ..firemq::Properties::default()
         };
-        fire.publish(("", "q"), (&properties, &headers), b"[1]");
+        fire.publish("", "q", &properties, &headers, b"[1]");
         let popped = pop();
         assert_eq!(popped["payload"], of_json(&json!([1])));
         let expected = json!({"huge": "18446744073709551615", "bin": "AP8=",

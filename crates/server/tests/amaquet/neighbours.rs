@@ -140,7 +140,8 @@ impl Amqp {
 
     pub(crate) fn publish(
         &mut self,
-        (exchange, key): (&str, &str),
+        exchange: &str,
+        key: &str,
         values: PropertyValues<'_>,
         body: &[u8],
     ) {
@@ -254,8 +255,10 @@ impl Fire {
 
     pub(crate) fn publish(
         &mut self,
-        (exchange, key): (&str, &str),
-        (properties, headers): (&firemq::Properties<'_>, &[u8]),
+        exchange: &str,
+        key: &str,
+        properties: &firemq::Properties<'_>,
+        headers: &[u8],
         body: &[u8],
     ) {
         let mut props = Vec::new();

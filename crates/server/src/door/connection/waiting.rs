@@ -31,14 +31,15 @@ impl<P: Protocol> Connection<P> {
     pub(super) async fn wait(&mut self, mut timer: Pin<&mut Sleep>) -> io::Result<Woken> {
         let reads = self.session.wants_read() && !self.ended;
         let writes = !self.is_written();
-        poll_fn(|cx| self.poll_woken(cx, (reads, writes), timer.as_mut())).await
+        poll_fn(|cx| self.poll_woken(cx, reads, writes, timer.as_mut())).await
     }
 
     /// Looks at everything: what is not ready wakes the task later.
     fn poll_woken(
         &mut self,
         cx: &mut Context<'_>,
-        (reads, writes): (bool, bool),
+        reads: bool,
+        writes: bool,
         timer: Pin<&mut Sleep>,
     ) -> Poll<io::Result<Woken>> {
         let mut woken = Woken {
