@@ -20,6 +20,7 @@ mod envelope;
 pub mod fila;
 pub mod firemq;
 mod heartbeat;
+mod lifecycle;
 pub mod login;
 mod outflow;
 mod own_settlements;
@@ -34,6 +35,7 @@ mod shortage;
 mod test_keys;
 mod unacked;
 
+pub use lifecycle::Lifecycle;
 pub use session::Session;
 
 /// The earlier of two deadlines, where `None` is never. It is asked after every read, and the

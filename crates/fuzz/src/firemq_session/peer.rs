@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tanda_engine::{Content, DeliveryBatch, DeliveryItem, Event, Form, Got};
+use tanda_session::Session;
 use tanda_session::firemq::{FireConfig, FireSession};
 use tanda_wire::firemq::consume::{Ack, Credit, Get, Nack, Subscribe, Unsubscribe};
 use tanda_wire::firemq::frame::{Framing, write_head};

@@ -1,34 +1,17 @@
 //! Something runs short in the broker: who publishes has to wait, and is told why.
 
-use tanda_engine::Millis;
 use tanda_wire::amqp::{Arguments, FrameType, ShortStr, Split, connection, split_frame};
 
 use super::link::Link;
 use super::open::Open;
-use super::{AmqpSession, State};
-
-/// Bytes read ahead of a message that has to wait, to notice that the peer leaves.
-pub(super) const READ_AHEAD_BYTES: usize = 256 << 10;
-
-impl AmqpSession {
-    pub(super) fn set_alarm(&mut self, now: Millis, reason: Option<&str>) {
-        self.tell(now);
-        self.alarm = reason.map(str::to_owned);
-        if let State::Open(open) = &mut self.state {
-            open.alarm.clone_from(&self.alarm);
-            open.on_alarm(&mut self.link);
-        }
-        self.after_input();
-    }
-}
 
 impl Open {
     /// Who publishes hears of the alarm once, and once that it is over.
-    fn on_alarm(&mut self, link: &mut Link) {
-        match &self.alarm {
+    pub(super) fn report_alarm(&mut self, link: &mut Link) {
+        match &link.alarm {
             Some(reason) if self.is_publisher && !self.said_blocked => {
                 self.said_blocked = true;
-                if link.capabilities.connection_blocked {
+                if link.protocol.capabilities.connection_blocked {
                     let text = format!("low on {reason}");
                     let reason = ShortStr::clip(&text);
                     link.outbound.method(0, connection::Blocked { reason });
@@ -36,7 +19,7 @@ impl Open {
             }
             None if self.said_blocked => {
                 self.said_blocked = false;
-                if link.capabilities.connection_blocked {
+                if link.protocol.capabilities.connection_blocked {
                     link.outbound.method(0, connection::Unblocked {});
                 }
             }
@@ -49,7 +32,7 @@ impl Open {
     pub(super) fn note_publisher(&mut self, link: &mut Link) {
         if !self.is_publisher {
             self.is_publisher = true;
-            self.on_alarm(link);
+            self.report_alarm(link);
         }
     }
 }

@@ -19,7 +19,7 @@ pub(super) type Batch = batch::Batch<ChannelEpoch>;
 pub(super) type Segment = batch::Segment<ChannelEpoch>;
 
 /// Messages on their way.
-pub(super) type Published = batch::Published<ChannelEpoch>;
+pub(crate) type Published = batch::Published<ChannelEpoch>;
 
 /// Whether frames of a channel are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -155,7 +155,7 @@ impl Open {
             Stage::Dropped => return self.on_dropped(token),
         }
         let number = consumer.channel;
-        let can_tell = link.capabilities.consumer_cancel_notify;
+        let can_tell = link.protocol.capabilities.consumer_cancel_notify;
         if let SubscriptionEnd::AckTimedOut { timeout_ms } = reason
             && !can_tell
         {

@@ -9,7 +9,7 @@ use crate::consumer_args::ArgumentError;
 /// Something the peer did, or that happened to it, which its channel or connection does not
 /// survive.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Fault {
+pub(crate) struct Fault {
     /// The kind of it.
     pub(super) code: ReplyCode,
     /// The text, without the code's name.

@@ -6,28 +6,31 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{AdminReply, AdminRequest, ConnLimits, Event, Millis, Request, VhostId};
+use tanda_engine::{AdminReply, Event};
 use tanda_wire::amqp::frame::FRAME_MIN_SIZE;
 use tanda_wire::amqp::{
     Arguments, Frame, FrameType, LongStr, Method, MethodId, ReplyCode, Scope, ShortStr, Table,
     TableWriter, Value, connection,
 };
 
+use super::Amqp;
 use super::fault::Fault;
-use super::link::{Capabilities, DENIALS_MAX, Link};
+use super::link::{Capabilities, Link};
 use super::names;
 use super::open::bad_method;
 use super::pending::Waiting;
 use super::sasl;
-use crate::audit::{AuditEvent, AuditOutcome};
+use crate::lifecycle::{self, HandshakeState};
 use crate::login::{Identity, LoginError};
 
 /// Channels are at least allowed one.
 const CHANNEL_MIN: u16 = 1;
 
+type Turn = lifecycle::Turn<Amqp>;
+
 /// What must come next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+enum Step {
     /// `connection.start-ok`.
     StartOk,
     /// The answer to who it is.
@@ -42,34 +45,18 @@ pub(super) enum Step {
 
 /// A connection that is not open yet.
 #[derive(Debug)]
-pub(super) struct Handshake {
-    pub(super) step: Step,
-    /// When the peer has waited too long.
-    pub(super) deadline: Millis,
+pub(crate) struct Handshake {
+    step: Step,
     mechanism: &'static str,
     /// Who asked to be let in.
     account: String,
     heartbeat_ms: u64,
 }
 
-/// How a step went.
-#[derive(Debug)]
-pub(super) enum Turn {
-    /// The next one follows.
-    Goes,
-    /// The connection is open; heartbeats come so often.
-    Opened(u64),
-    /// The peer gives up: nothing more is expected.
-    GivenUp,
-    /// It ends without a word.
-    Silent,
-    /// It ends with a `connection.close`.
-    Failed(Fault),
-}
-
 impl Handshake {
     /// The protocol header was right.
-    pub(super) fn begin(link: &mut Link, deadline: Millis, external: bool) -> Self {
+    pub(super) fn begin(link: &mut Link) -> Self {
+        let external = link.protocol.certificate.is_some();
         let properties = server_properties(link);
         let start = connection::Start {
             version_major: 0,
@@ -81,63 +68,9 @@ impl Handshake {
         link.outbound.method(0, start);
         Self {
             step: Step::StartOk,
-            deadline,
             mechanism: "",
             account: String::new(),
             heartbeat_ms: 0,
-        }
-    }
-
-    /// Whether frames are taken now.
-    pub(super) const fn takes_frames(&self) -> bool {
-        match self.step {
-            Step::StartOk | Step::TuneOk | Step::Open => true,
-            Step::Login | Step::Vhost => false,
-        }
-    }
-
-    /// Takes one frame.
-    pub(super) fn on_frame(
-        &mut self,
-        link: &mut Link,
-        frame: Frame<'_>,
-        certificate: Option<&str>,
-    ) -> Turn {
-        if frame.frame_type == FrameType::Heartbeat && frame.channel == 0 {
-            return Turn::Goes;
-        }
-        if frame.frame_type != FrameType::Method || frame.channel != 0 {
-            return self.fail(Fault::new(
-                ReplyCode::UnexpectedFrame,
-                "a method was expected",
-            ));
-        }
-        let method = match Method::decode(frame.payload) {
-            Ok(method) => method,
-            Err(error) => return self.fail(bad_method(&error)),
-        };
-        let Method::Connection(method) = method else {
-            return self.fail(unexpected(method.id()));
-        };
-        match (self.step, method) {
-            (_, connection::Method::Close(_)) => {
-                link.outbound.method(0, connection::CloseOk {});
-                Turn::GivenUp
-            }
-            (Step::StartOk, connection::Method::StartOk(it)) => {
-                self.on_start_ok(link, &it, certificate)
-            }
-            (Step::TuneOk, connection::Method::TuneOk(it)) => self.on_tune_ok(link, it),
-            (Step::Open, connection::Method::Open(it)) => self.on_open(link, it),
-            (_, method) => self.fail(unexpected(method.id())),
-        }
-    }
-
-    /// Who has not logged in is told nothing.
-    pub(super) const fn says_why(&self) -> bool {
-        match self.step {
-            Step::StartOk | Step::Login => false,
-            Step::TuneOk | Step::Open | Step::Vhost => true,
         }
     }
 
@@ -149,16 +82,12 @@ impl Handshake {
         }
     }
 
-    fn on_start_ok(
-        &mut self,
-        link: &mut Link,
-        start_ok: &connection::StartOk<'_>,
-        certificate: Option<&str>,
-    ) -> Turn {
+    fn on_start_ok(&mut self, link: &mut Link, start_ok: &connection::StartOk<'_>) -> Turn {
         if start_ok.client_properties.validate().is_err() {
             return Turn::Silent;
         }
-        link.capabilities = capabilities(start_ok.client_properties);
+        link.protocol.capabilities = capabilities(start_ok.client_properties);
+        let certificate = link.protocol.certificate.as_deref();
         let login = sasl::login(start_ok.mechanism, start_ok.response, certificate);
         match login {
             Ok(login) => {
@@ -177,7 +106,7 @@ impl Handshake {
     }
 
     fn refuse(&self, link: &Link) -> Turn {
-        if !link.capabilities.authentication_failure_close {
+        if !link.protocol.capabilities.authentication_failure_close {
             return Turn::Silent;
         }
         let mechanism = self.mechanism;
@@ -186,41 +115,6 @@ impl Handshake {
              For details see the broker logfile."
         );
         Turn::Failed(Fault::new(ReplyCode::AccessRefused, text).fatal())
-    }
-
-    /// It was found out who it is.
-    pub(super) fn on_login(
-        &mut self,
-        link: &mut Link,
-        answer: Result<Arc<dyn Identity>, LoginError>,
-    ) -> Turn {
-        if self.step != Step::Login {
-            return Turn::Goes;
-        }
-        match answer {
-            Ok(identity) => link.identity = identity,
-            Err(error) => {
-                let reason = match error {
-                    LoginError::Refused => "wrong user or password",
-                    LoginError::LoopbackOnly => "this user may come from loopback only",
-                    LoginError::Overloaded => "too many logins are being checked",
-                };
-                if link.audit.len() < DENIALS_MAX {
-                    let outcome = AuditOutcome::Refused(reason);
-                    link.audit
-                        .push(AuditEvent::new(None, "login", &self.account, outcome));
-                }
-                return self.refuse(link);
-            }
-        }
-        let tune = connection::Tune {
-            channel_max: link.config.channel_max,
-            frame_max: link.config.frame_max.max(FRAME_MIN_SIZE),
-            heartbeat: link.config.heartbeat_s,
-        };
-        link.outbound.method(0, tune);
-        self.step = Step::TuneOk;
-        Turn::Goes
     }
 
     fn on_tune_ok(&mut self, link: &mut Link, tune_ok: connection::TuneOk) -> Turn {
@@ -242,7 +136,7 @@ impl Handshake {
             }
         }
         link.frame_max = tanda_wire::amqp::frame::effective_frame_max(tune_ok.frame_max);
-        link.channel_max = match tune_ok.channel_max {
+        link.protocol.channel_max = match tune_ok.channel_max {
             0 => u16::MAX,
             max => max,
         };
@@ -252,27 +146,80 @@ impl Handshake {
     }
 
     fn on_open(&mut self, link: &mut Link, open: connection::Open<'_>) -> Turn {
-        let name = match names::text(open.virtual_host) {
+        link.vhost_name = match names::text(open.virtual_host) {
             Ok(name) => name.to_owned(),
             Err(fault) => return Turn::Failed(fault),
         };
-        let limits = ConnLimits {
-            outbound_bytes_max: link.config.outbound_bytes_max,
-            subscriptions_max: link.config.consumers_max,
-        };
-        link.requests.push(Request::Connect {
-            conn: link.conn,
-            limits,
-        });
-        link.is_connected = true;
-        link.vhost_name.clone_from(&name);
-        link.ask(Waiting::Vhost, AdminRequest::OpenVhost { name });
+        link.connect(Waiting::Vhost);
         self.step = Step::Vhost;
         Turn::Goes
     }
+}
 
-    /// The engine answers.
-    pub(super) fn on_event(&mut self, link: &mut Link, event: Event) -> Turn {
+impl HandshakeState<Amqp> for Handshake {
+    fn takes_frames(&self) -> bool {
+        match self.step {
+            Step::StartOk | Step::TuneOk | Step::Open => true,
+            Step::Login | Step::Vhost => false,
+        }
+    }
+
+    /// Who has not logged in is told nothing.
+    fn says_why(&self) -> bool {
+        match self.step {
+            Step::StartOk | Step::Login => false,
+            Step::TuneOk | Step::Open | Step::Vhost => true,
+        }
+    }
+
+    fn on_frame(&mut self, link: &mut Link, frame: Frame<'_>) -> Turn {
+        if frame.frame_type == FrameType::Heartbeat && frame.channel == 0 {
+            return Turn::Goes;
+        }
+        if frame.frame_type != FrameType::Method || frame.channel != 0 {
+            return self.fail(Fault::new(
+                ReplyCode::UnexpectedFrame,
+                "a method was expected",
+            ));
+        }
+        let method = match Method::decode(frame.payload) {
+            Ok(method) => method,
+            Err(error) => return self.fail(bad_method(&error)),
+        };
+        let Method::Connection(method) = method else {
+            return self.fail(unexpected(method.id()));
+        };
+        match (self.step, method) {
+            (_, connection::Method::Close(_)) => Turn::GivenUp,
+            (Step::StartOk, connection::Method::StartOk(it)) => self.on_start_ok(link, &it),
+            (Step::TuneOk, connection::Method::TuneOk(it)) => self.on_tune_ok(link, it),
+            (Step::Open, connection::Method::Open(it)) => self.on_open(link, it),
+            (_, method) => self.fail(unexpected(method.id())),
+        }
+    }
+
+    fn on_login(&mut self, link: &mut Link, answer: Result<Arc<dyn Identity>, LoginError>) -> Turn {
+        if self.step != Step::Login {
+            return Turn::Goes;
+        }
+        match answer {
+            Ok(identity) => link.identity = identity,
+            Err(error) => {
+                link.on_login_error(&self.account, error);
+                return self.refuse(link);
+            }
+        }
+        let tune = connection::Tune {
+            channel_max: link.config.channel_max,
+            frame_max: link.config.frame_max.max(FRAME_MIN_SIZE),
+            heartbeat: link.config.heartbeat_s,
+        };
+        link.outbound.method(0, tune);
+        self.step = Step::TuneOk;
+        Turn::Goes
+    }
+
+    fn on_event(&mut self, link: &mut Link, event: Event) -> Turn {
         let (token, vhost) = match event {
             Event::Admin { token, reply } => {
                 let AdminReply::Vhost(vhost) = *reply else {
@@ -307,7 +254,8 @@ impl Handshake {
                 Scope::Connection => fault,
             }
         });
-        match result.and_then(|vhost| enter(link, vhost)) {
+        let not_allowed = |text| Fault::new(ReplyCode::NotAllowed, text);
+        match result.and_then(|vhost| link.enter(vhost).map_err(not_allowed)) {
             Ok(()) => {
                 link.outbound.method(0, connection::OpenOk {});
                 Turn::Opened(self.heartbeat_ms)
@@ -315,18 +263,6 @@ impl Handshake {
             Err(fault) => Turn::Failed(fault.fatal().by(connection::Open::ID)),
         }
     }
-}
-
-/// The virtual host exists; may the peer enter it?
-fn enter(link: &mut Link, vhost: VhostId) -> Result<(), Fault> {
-    let name = &link.vhost_name;
-    if !link.identity.may_open(name) {
-        let user = link.identity.name();
-        let text = format!("access to vhost '{name}' refused for user '{user}'");
-        return Err(Fault::new(ReplyCode::NotAllowed, text));
-    }
-    link.vhost = vhost;
-    Ok(())
 }
 
 fn unexpected(method: MethodId) -> Fault {

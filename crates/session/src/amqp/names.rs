@@ -52,9 +52,12 @@ impl Link {
         let bits = entropy.and_then(|entropy| entropy.draw());
         let bits = bits.unwrap_or_else(|| {
             // Foreseeable, but nobody else's: connections have their own numbers.
-            self.names_made += 1;
+            self.protocol.names_made += 1;
             let mut bits = [0; 32];
-            let (conn, made) = (self.conn.0.to_be_bytes(), self.names_made.to_be_bytes());
+            let (conn, made) = (
+                self.conn.0.to_be_bytes(),
+                self.protocol.names_made.to_be_bytes(),
+            );
             for (bit, byte) in bits.iter_mut().zip(conn.iter().chain(&made)) {
                 *bit = *byte;
             }

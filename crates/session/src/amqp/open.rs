@@ -15,7 +15,6 @@ use super::pending::{Call, Waiting};
 use super::publish::{NO_BODY, NO_HEADER, unexpected};
 use super::repeat::Repeat;
 use super::sasl;
-use crate::heartbeat::Heartbeat;
 use crate::pending::NO_ANSWER;
 
 /// What a frame does to the connection.
@@ -28,9 +27,8 @@ pub(super) enum Next {
 }
 
 /// A connection after its handshake.
-#[derive(Debug)]
-pub(super) struct Open {
-    pub(super) heartbeat: Heartbeat,
+#[derive(Debug, Default)]
+pub(crate) struct Open {
     pub(super) channels: Channels,
     pub(super) consumers: Consumers,
     /// Messages of this read.
@@ -47,9 +45,6 @@ pub(super) struct Open {
     pub(super) freed: Vec<(u32, u32)>,
     /// By channel: how many messages of its consumers were.
     pub(super) pool_freed: Vec<(u16, i64)>,
-    /// It asked for queues of its own, which have to be gone when it is closed.
-    pub(super) has_own_queues: bool,
-    pub(super) alarm: Option<String>,
     /// It has published.
     pub(super) is_publisher: bool,
     /// It was told of the alarm.
@@ -57,31 +52,6 @@ pub(super) struct Open {
 }
 
 impl Open {
-    pub(super) fn new(link: &Link, heartbeat_ms: u64, alarm: Option<String>) -> Self {
-        Self {
-            heartbeat: Heartbeat::new(link.now, heartbeat_ms),
-            channels: Channels::default(),
-            consumers: Consumers::default(),
-            batch: Batch::default(),
-            tail: None,
-            partial_bytes: 0,
-            repeat: Repeat::default(),
-            settled: Vec::new(),
-            freed: Vec::new(),
-            pool_freed: Vec::new(),
-            has_own_queues: false,
-            alarm,
-            is_publisher: false,
-            said_blocked: false,
-        }
-    }
-
-    /// Bytes held for the peer, but for its output.
-    pub(super) fn held_bytes(&self) -> usize {
-        let channels = self.channels.iter().map(Channel::held_bytes);
-        self.batch.data.len() + channels.sum::<usize>()
-    }
-
     /// Takes one frame.
     #[inline]
     pub(super) fn on_frame(&mut self, link: &mut Link, frame: Frame<'_>) -> Result<Next, Fault> {
@@ -156,7 +126,7 @@ impl Open {
         let method = Method::decode(frame.payload).map_err(|error| bad_method(&error))?;
         match method {
             Method::Channel(channel::Method::Open(_)) => {
-                let max = link.channel_max;
+                let max = link.protocol.channel_max;
                 let count = self.channels.count();
                 // As RabbitMQ does: some clients number their channels upwards without end.
                 if count >= usize::from(max) {
@@ -303,8 +273,8 @@ impl Open {
     /// Whether the frame has to wait: its channel owes an answer, or it is a message that the
     /// server has no room for.
     #[inline]
-    pub(super) fn must_wait(&mut self, frame: &Frame<'_>) -> bool {
-        if self.alarm.is_some() && is_publish(frame) {
+    pub(super) fn must_wait(&self, link: &Link, frame: &Frame<'_>) -> bool {
+        if link.alarm.is_some() && is_publish(frame) {
             return true;
         }
         frame.channel != 0 && self.is_busy(frame.channel)
@@ -336,7 +306,7 @@ fn on_connection_frame(link: &mut Link, frame: Frame<'_>) -> Result<Next, Fault>
     match method {
         Method::Connection(connection::Method::Close(_)) => Ok(Next::Closed),
         Method::Connection(connection::Method::UpdateSecret(it)) => {
-            if core::mem::replace(&mut link.is_renewing, true) {
+            if core::mem::replace(&mut link.protocol.is_renewing, true) {
                 let text = "a new secret is being checked already";
                 let fault = Fault::new(ReplyCode::CommandInvalid, text);
                 return Err(fault.by(connection::UpdateSecret::ID));

@@ -8,7 +8,7 @@ use crate::outflow::Outflow;
 
 /// The outbound side of one connection.
 #[derive(Debug, Default)]
-pub(super) struct Outbound {
+pub(crate) struct Outbound {
     flow: Outflow<()>,
 }
 

@@ -4,15 +4,12 @@ use tanda_engine::Settlement;
 use tanda_wire::amqp::MethodId;
 
 use super::channel::Published;
-use crate::pending::{self, Awaited};
+use crate::pending::Awaited;
 use crate::unacked::HeldMessage;
-
-/// Requests the engine has not answered.
-pub(super) type Pending = pending::Pending<Waiting>;
 
 /// What an answer belongs to.
 #[derive(Debug)]
-pub(super) enum Waiting {
+pub(crate) enum Waiting {
     /// Messages.
     Publish(Published),
     /// Settlements, of which the peer hears nothing.
@@ -36,7 +33,7 @@ pub(super) enum Waiting {
 
 /// What is to be done with the answer to a method.
 #[derive(Debug)]
-pub(super) enum Call {
+pub(crate) enum Call {
     /// `exchange.declare`.
     DeclareExchange,
     /// `exchange.delete`.

@@ -50,7 +50,7 @@ impl Open {
             let envelope = published.envelopes(segment).nth(at)?;
             let told = segment.first_tag.is_some();
             publish_fault(link, *error, &envelope)
-                .or_else(|| silent_fault(*error, told, self.alarm.as_deref()))
+                .or_else(|| silent_fault(*error, told, link.alarm.as_deref()))
         });
         if let Some(fault) = fault {
             return self.fail_channel(link, number, &fault.by(basic::Publish::ID));

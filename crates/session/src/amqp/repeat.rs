@@ -142,7 +142,7 @@ impl Open {
     /// Takes messages like the last one off the front of `input`; returns the bytes they took.
     #[inline]
     pub(super) fn take_repeats(&mut self, link: &mut Link, input: &[u8]) -> usize {
-        if self.repeat.channel.1 == 0 || self.alarm.is_some() || self.tail.is_some() {
+        if self.repeat.channel.1 == 0 || link.alarm.is_some() || self.tail.is_some() {
             return 0;
         }
         let mut taken = 0;

@@ -121,7 +121,7 @@ impl Open {
             passive: declare.passive,
             args,
         };
-        self.has_own_queues |= declare.exclusive && !declare.passive;
+        link.has_own_queues |= declare.exclusive && !declare.passive;
         let to = (number, queue::Declare::ID, declare.no_wait);
         let request = AdminRequest::DeclareQueue(Box::new(spec));
         self.call_for(link, to, Call::DeclareQueue, request);

@@ -7,7 +7,7 @@ use crate::consumer_args::ArgumentError;
 
 /// The content of an `error`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Fault {
+pub(crate) struct Fault {
     /// The request; 0 = none.
     pub(super) rid: u64,
     pub(super) code: ReplyCode,

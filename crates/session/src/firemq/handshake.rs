@@ -9,15 +9,16 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{AdminReply, AdminRequest, ConnLimits, Event, Millis, Request, VhostId};
+use tanda_engine::{AdminReply, Event};
 use tanda_wire::firemq::frame::Frame;
 use tanda_wire::firemq::session::{Auth, Hello, MECHANISM_PLAIN, ServerInfo, Welcome};
 use tanda_wire::firemq::{Op, PROTOCOL_VERSION, ReplyCode, capability};
 
+use super::Fire;
 use super::fault::Fault;
-use super::link::{DENIALS_MAX, Link};
+use super::link::Link;
 use super::pending::Waiting;
-use crate::audit::{AuditEvent, AuditOutcome};
+use crate::lifecycle::{self, HandshakeState};
 use crate::login::{Identity, Login, LoginError, Password, Proof};
 
 /// Longest name of a user, in bytes.
@@ -28,6 +29,8 @@ const PASSWORD_BYTES_MAX: usize = 4096;
 const MECHANISM_EXTERNAL: &str = "external";
 /// The virtual host that an empty name means.
 const VHOST_DEFAULT: &str = "/";
+
+type Turn = lifecycle::Turn<Fire>;
 
 /// What must come next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,54 +45,67 @@ enum Step {
 
 /// A connection that is not open yet.
 #[derive(Debug)]
-pub(super) struct Handshake {
+pub(crate) struct Handshake {
     step: Step,
-    /// When the peer has waited too long.
-    pub(super) deadline: Millis,
     /// Who asked to be let in.
     account: String,
     heartbeat_s: u64,
 }
 
-/// What came with the connection, before its first byte.
-#[derive(Debug, Default)]
-pub(super) struct Origin {
-    /// The name in the peer's certificate.
-    pub(super) certificate: Option<String>,
-    /// The virtual host in the URL of a WebSocket.
-    pub(super) vhost: Option<String>,
-}
-
-/// How a step went.
-#[derive(Debug)]
-pub(super) enum Turn {
-    /// The next one follows.
-    Goes,
-    /// The connection is open; heartbeats come so often, in milliseconds.
-    Opened(u64),
-    /// The peer closes.
-    GivenUp,
-    /// It ends with this error.
-    Failed(Fault),
-}
-
 impl Handshake {
-    pub(super) const fn new(deadline: Millis) -> Self {
+    pub(super) const fn new() -> Self {
         Self {
             step: Step::Hello,
-            deadline,
             account: String::new(),
             heartbeat_s: 0,
         }
     }
 
-    /// Whether frames are taken now.
-    pub(super) fn takes_frames(&self) -> bool {
+    fn on_hello(&mut self, link: &mut Link, hello: &Hello<'_>) -> Result<(), Fault> {
+        if hello.ver != PROTOCOL_VERSION {
+            let text = format!(
+                "version {} of the protocol is not spoken here, only {PROTOCOL_VERSION}",
+                hello.ver
+            );
+            return Err(Fault::new(ReplyCode::NotImplemented, text));
+        }
+        link.vhost_name = vhost(hello.vhost, link.protocol.vhost.as_deref())?.to_owned();
+        let Some(login) = login(&hello.auth, link.protocol.certificate.as_deref()) else {
+            link.audit_denial("plain", "no user and password");
+            return Err(denied());
+        };
+        self.account = login.account();
+        link.login = Some(login);
+        self.heartbeat_s = heartbeat_s(hello.heartbeat, link.config.heartbeat_s.into());
+        self.step = Step::Login;
+        Ok(())
+    }
+
+    fn welcome(&self, link: &mut Link) {
+        let config = Arc::clone(&link.config);
+        let conn_id = link.conn.0.to_string();
+        link.outbound.frame(&Welcome {
+            ver: PROTOCOL_VERSION,
+            server: ServerInfo {
+                name: &config.server_name,
+                version: &config.server_version,
+            },
+            conn_id: &conn_id,
+            heartbeat: self.heartbeat_s,
+            max_frame: config.max_frame.into(),
+            caps: capability::VERSION_1.to_vec(),
+        });
+        link.frame_max = config.max_frame;
+    }
+}
+
+impl HandshakeState<Fire> for Handshake {
+    fn takes_frames(&self) -> bool {
         self.step == Step::Hello
     }
 
     /// Takes one frame. Requests before `hello` are 503.
-    pub(super) fn on_frame(&mut self, link: &mut Link, frame: &Frame<'_>, origin: &Origin) -> Turn {
+    fn on_frame(&mut self, link: &mut Link, frame: Frame<'_>) -> Turn {
         if frame.op == Op::Close {
             return Turn::GivenUp;
         }
@@ -99,75 +115,31 @@ impl Handshake {
             return Turn::Failed(Fault::new(ReplyCode::CommandInvalid, text).of(rid));
         }
         let done = match Hello::decode(frame.header) {
-            Ok(hello) => self.on_hello(link, &hello, origin),
+            Ok(hello) => self.on_hello(link, &hello),
             Err(error) => Err(Fault::of_header(&error)),
         };
         done.map_or_else(Turn::Failed, |()| Turn::Goes)
     }
 
-    fn on_hello(
-        &mut self,
-        link: &mut Link,
-        hello: &Hello<'_>,
-        origin: &Origin,
-    ) -> Result<(), Fault> {
-        if hello.ver != PROTOCOL_VERSION {
-            let text = format!(
-                "version {} of the protocol is not spoken here, only {PROTOCOL_VERSION}",
-                hello.ver
-            );
-            return Err(Fault::new(ReplyCode::NotImplemented, text));
-        }
-        link.vhost_name = vhost(hello.vhost, origin.vhost.as_deref())?.to_owned();
-        let Some(login) = login(&hello.auth, origin.certificate.as_deref()) else {
-            return Err(denied(link, "plain", "no user and password"));
-        };
-        self.account = login.account();
-        link.login = Some(login);
-        self.heartbeat_s = heartbeat_s(hello.heartbeat, link.config.heartbeat_s.into());
-        self.step = Step::Login;
-        Ok(())
-    }
-
-    /// It was found out who it is.
-    pub(super) fn on_login(
-        &mut self,
-        link: &mut Link,
-        answer: Result<Arc<dyn Identity>, LoginError>,
-    ) -> Turn {
+    fn on_login(&mut self, link: &mut Link, answer: Result<Arc<dyn Identity>, LoginError>) -> Turn {
         if self.step != Step::Login {
             return Turn::Goes;
         }
-        let reason = match answer {
+        match answer {
             Ok(identity) => {
                 link.identity = identity;
-                self.open(link);
-                return Turn::Goes;
+                link.connect(Waiting::Vhost);
+                self.step = Step::Vhost;
+                Turn::Goes
             }
-            Err(LoginError::Refused) => "wrong user or password",
-            Err(LoginError::LoopbackOnly) => "this user may come from loopback only",
-            Err(LoginError::Overloaded) => "too many logins are being checked",
-        };
-        Turn::Failed(denied(link, &self.account, reason))
+            Err(error) => {
+                link.on_login_error(&self.account, error);
+                Turn::Failed(denied())
+            }
+        }
     }
 
-    fn open(&mut self, link: &mut Link) {
-        let limits = ConnLimits {
-            outbound_bytes_max: link.config.outbound_bytes_max,
-            subscriptions_max: link.config.subscriptions_max,
-        };
-        link.requests.push(Request::Connect {
-            conn: link.conn,
-            limits,
-        });
-        link.is_connected = true;
-        let name = link.vhost_name.clone();
-        link.ask(Waiting::Vhost, AdminRequest::OpenVhost { name });
-        self.step = Step::Vhost;
-    }
-
-    /// The engine answers.
-    pub(super) fn on_event(&mut self, link: &mut Link, event: Event) -> Turn {
+    fn on_event(&mut self, link: &mut Link, event: Event) -> Turn {
         let (token, reply) = match event {
             Event::Admin { token, reply } => (token, reply),
             Event::StorageFailed { .. } => {
@@ -194,30 +166,13 @@ impl Handshake {
         }
         // Whatever keeps a virtual host from being opened: it is not allowed.
         let vhost = vhost.map_err(|error| Fault::new(ReplyCode::NotAllowed, error.text));
-        match vhost.and_then(|vhost| enter(link, vhost)) {
+        match vhost.and_then(|vhost| link.enter(vhost).map_err(Fault::refused)) {
             Ok(()) => {
                 self.welcome(link);
                 Turn::Opened(self.heartbeat_s.saturating_mul(1_000))
             }
             Err(fault) => Turn::Failed(fault),
         }
-    }
-
-    fn welcome(&self, link: &mut Link) {
-        let config = Arc::clone(&link.config);
-        let conn_id = link.conn.0.to_string();
-        link.outbound.frame(&Welcome {
-            ver: PROTOCOL_VERSION,
-            server: ServerInfo {
-                name: &config.server_name,
-                version: &config.server_version,
-            },
-            conn_id: &conn_id,
-            heartbeat: self.heartbeat_s,
-            max_frame: config.max_frame.into(),
-            caps: capability::VERSION_1.to_vec(),
-        });
-        link.frame_max = config.max_frame;
     }
 }
 
@@ -257,13 +212,7 @@ fn login(auth: &Auth<'_>, certificate: Option<&str>) -> Option<Login> {
     Some(Login { mechanism, proof })
 }
 
-/// Who was turned away is not told why; the operator is.
-fn denied(link: &mut Link, account: &str, reason: &'static str) -> Fault {
-    if link.audit.len() < DENIALS_MAX {
-        let outcome = AuditOutcome::Refused(reason);
-        link.audit
-            .push(AuditEvent::new(None, "login", account, outcome));
-    }
+fn denied() -> Fault {
     Fault::refused("the login was refused: see the broker's log for the reason")
 }
 
@@ -274,18 +223,6 @@ fn heartbeat_s(client: u64, server: u64) -> u64 {
         (client, 0) => client,
         (client, server) => client.min(server),
     }
-}
-
-/// The virtual host exists; may the peer enter it?
-fn enter(link: &mut Link, vhost: VhostId) -> Result<(), Fault> {
-    let name = &link.vhost_name;
-    if !link.identity.may_open(name) {
-        let user = link.identity.name();
-        let text = format!("access to vhost '{name}' refused for user '{user}'");
-        return Err(Fault::refused(text));
-    }
-    link.vhost = vhost;
-    Ok(())
 }
 
 #[cfg(test)]

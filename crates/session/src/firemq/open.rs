@@ -1,6 +1,6 @@
 //! An open connection: which frame is allowed, and who takes it.
 
-use tanda_engine::{Millis, SettleItem};
+use tanda_engine::SettleItem;
 use tanda_wire::firemq::consume::Ack;
 use tanda_wire::firemq::frame::Frame;
 use tanda_wire::firemq::message::ToServer;
@@ -12,7 +12,6 @@ use super::fault::Fault;
 use super::link::Link;
 use super::pending::Batch;
 use super::subscribe::Subs;
-use crate::heartbeat::Heartbeat;
 use crate::permits::Written;
 use crate::unacked::Unacked;
 
@@ -28,9 +27,8 @@ pub(super) enum Next {
 }
 
 /// A connection after its handshake.
-#[derive(Debug)]
-pub(super) struct Open {
-    pub(super) heartbeat: Heartbeat,
+#[derive(Debug, Default)]
+pub(crate) struct Open {
     pub(super) subs: Subs,
     pub(super) unacked: Unacked,
     /// The delivery tag given last.
@@ -44,43 +42,15 @@ pub(super) struct Open {
     pub(super) pool_freed: i64,
     /// The engine was told how many messages the peer may hold.
     pub(super) has_pool: bool,
-    /// It asked for queues of its own, which have to be gone when it is closed.
-    pub(super) has_own_queues: bool,
     /// The exchange that was published to last, by permission.
     pub(super) written: Option<Written>,
     /// The peer was asked to publish nothing.
     pub(super) is_paused: bool,
     /// The peer's `close` stands in the input.
     pub(super) is_leaving: bool,
-    /// The peer has closed, and what it asked before is answered by then.
-    pub(super) closes_at: Option<Millis>,
 }
 
 impl Open {
-    pub(super) fn new(link: &Link, heartbeat_ms: u64) -> Self {
-        Self {
-            heartbeat: Heartbeat::new(link.now, heartbeat_ms),
-            subs: Subs::default(),
-            unacked: Unacked::default(),
-            last_tag: 0,
-            batch: Batch::default(),
-            confirms: Confirms::default(),
-            settled: Vec::new(),
-            pool_freed: 0,
-            has_pool: false,
-            has_own_queues: false,
-            written: None,
-            is_paused: false,
-            is_leaving: false,
-            closes_at: None,
-        }
-    }
-
-    /// Bytes held for the peer, but for its output.
-    pub(super) fn held_bytes(&self) -> usize {
-        self.batch.data.len() + self.unacked.held_bytes() + self.confirms.held_bytes()
-    }
-
     /// Takes one frame.
     ///
     /// # Errors
@@ -155,14 +125,5 @@ impl Open {
             ToServer::Get(it) => (it.rid, self.on_get(link, it)),
         };
         done.map(|()| Next::Stay).map_err(|fault| fault.of(rid))
-    }
-
-    /// Panics when counters contradict what they count. For tests and the simulator.
-    pub(super) fn assert_invariants(&self) {
-        self.unacked.assert_invariants();
-        self.subs.assert_invariants();
-        self.confirms.assert_invariants();
-        let segments = self.batch.segments.iter().map(|segment| segment.count);
-        assert_eq!(segments.sum::<usize>(), self.batch.items.len(), "messages");
     }
 }

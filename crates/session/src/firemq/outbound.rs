@@ -15,7 +15,7 @@ const TEXT_BYTES_MAX: usize = 2_048;
 
 /// The outbound side of one connection.
 #[derive(Debug, Default)]
-pub(super) struct Outbound {
+pub(crate) struct Outbound {
     flow: Outflow<()>,
 }
 

@@ -1,10 +1,7 @@
 //! What the answers of the engine are waited for.
 
 use crate::batch;
-use crate::pending::{self, Awaited};
-
-/// Requests the engine has not answered.
-pub(super) type Pending = pending::Pending<Waiting>;
+use crate::pending::Awaited;
 
 /// Whether messages are to be confirmed.
 pub(super) type Confirmed = bool;
@@ -16,11 +13,11 @@ pub(super) type Batch = batch::Batch<Confirmed>;
 pub(super) type Segment = batch::Segment<Confirmed>;
 
 /// Messages on their way.
-pub(super) type Published = batch::Published<Confirmed>;
+pub(crate) type Published = batch::Published<Confirmed>;
 
 /// What an answer belongs to.
 #[derive(Debug)]
-pub(super) enum Waiting {
+pub(crate) enum Waiting {
     /// Messages.
     Publish(Published),
     /// Settlements, of which the peer hears nothing.
@@ -40,7 +37,7 @@ pub(super) enum Waiting {
 
 /// What is to be done with the answer to a request.
 #[derive(Debug)]
-pub(super) enum Call {
+pub(crate) enum Call {
     /// `declare_exchange`, `bind`.
     Make,
     /// `declare_queue`.

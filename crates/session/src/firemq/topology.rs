@@ -95,7 +95,7 @@ impl Open {
             passive: declare.passive,
             args,
         };
-        self.has_own_queues |= declare.exclusive && !declare.passive;
+        link.has_own_queues |= declare.exclusive && !declare.passive;
         let request = AdminRequest::DeclareQueue(Box::new(spec));
         self.call(link, declare.rid, Call::DeclareQueue, request);
         Ok(())

@@ -10,6 +10,7 @@ use super::{
     AmqpConfig, Peer, VHOST, channel_close, deliveries, frame, id, line, short, table,
     topology_error,
 };
+use crate::Session;
 use crate::login::Unrestricted;
 
 fn consume(tag: &str) -> basic::Consume<'_> {

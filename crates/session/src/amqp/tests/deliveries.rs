@@ -14,6 +14,7 @@ use super::{
     AmqpConfig, Peer, TUNE_OK, deliveries, deliveries_of, envelope, frame, id, line, short,
     topology_error,
 };
+use crate::Session;
 use tanda_engine::TopologyCode;
 
 fn deliver(
@@ -516,7 +517,7 @@ fn who_does_not_read_what_it_got_is_not_heard() {
     });
     peer.open_channel(1);
     let mut gets = 0;
-    while crate::Session::wants_input(&peer.session) {
+    while Session::wants_input(&peer.session) {
         gets += 1;
         assert!(gets < 100, "answers pile up");
         let batch = Some(deliveries(gets, 1));
@@ -528,5 +529,5 @@ fn who_does_not_read_what_it_got_is_not_heard() {
         got(&mut peer, result);
     }
     peer.bytes();
-    assert!(crate::Session::wants_input(&peer.session));
+    assert!(Session::wants_input(&peer.session));
 }

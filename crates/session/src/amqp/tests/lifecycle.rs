@@ -177,7 +177,7 @@ impl crate::login::Identity for User {
 #[test]
 fn a_user_who_shows_an_unknown_secret_stays_that_user() {
     let mut peer = Peer::open();
-    peer.session.set_identity(peer.now, Arc::new(User));
+    peer.session.on_identity(peer.now, Arc::new(User));
     let update = connection::UpdateSecret {
         new_secret: LongStr::clip("unknown"),
         reason: short("old"),

@@ -4,6 +4,7 @@ use tanda_engine::{Form, PublishTarget, Request};
 use tanda_wire::amqp::{PropertyValues, basic, channel, encode};
 
 use super::{AmqpConfig, Peer, envelope, frame, message, plain, raw_frame, short};
+use crate::Session;
 use crate::envelope::Envelope;
 
 /// Bodies of the batch, in order.

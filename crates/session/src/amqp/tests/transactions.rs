@@ -7,6 +7,7 @@ use tanda_engine::{
 use tanda_wire::amqp::{PropertyValues, basic, channel, confirm, tx};
 
 use super::{Peer, channel_close, frame, id, line, message, plain, short, topology_error};
+use crate::Session;
 
 fn transactional() -> Peer {
     let mut peer = Peer::open();

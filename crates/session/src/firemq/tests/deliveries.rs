@@ -10,6 +10,7 @@ use super::{
     FireConfig, Peer, VHOST, deliveries, deliveries_of, envelope, id, kept, map, to_q,
     topology_error,
 };
+use crate::Session;
 
 const GET: Get<'_> = Get {
     rid: 8,
@@ -365,7 +366,7 @@ fn who_does_not_read_what_it_got_is_not_heard() {
         ..FireConfig::default()
     });
     let mut gets = 0;
-    while crate::Session::wants_input(&peer.session) {
+    while Session::wants_input(&peer.session) {
         gets += 1;
         assert!(gets < 100, "answers pile up");
         let batch = Some(deliveries(gets, 1));
@@ -377,7 +378,7 @@ fn who_does_not_read_what_it_got_is_not_heard() {
         peer.event(got(token, result));
     }
     peer.bytes();
-    assert!(crate::Session::wants_input(&peer.session));
+    assert!(Session::wants_input(&peer.session));
 }
 
 #[test]

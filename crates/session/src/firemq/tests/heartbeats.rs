@@ -3,6 +3,7 @@
 use tanda_wire::firemq::session::{Hello, Ping, Pong};
 
 use super::{FireConfig, Peer, hello, message};
+use crate::Session;
 use crate::login::Unrestricted;
 use std::sync::Arc;
 

@@ -10,6 +10,7 @@ use super::{
     FireConfig, Peer, envelope, frame, frame_with, id, kept, map, message, publish, raw_frame,
     stored,
 };
+use crate::Session;
 
 /// Publishes one message and gives back what is asked of the engine.
 fn published(publish: &Publish<'_>, body: &[u8]) -> (PublishItem, Vec<u8>) {

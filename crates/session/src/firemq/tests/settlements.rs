@@ -4,6 +4,7 @@ use tanda_engine::{Event, QueueId, SettleQueue, Settlement};
 use tanda_wire::firemq::consume::{Ack, Nack, Subscribe};
 
 use super::{Peer, deliveries, id, to_q};
+use crate::Session;
 
 /// A peer that holds messages 1 to 5 with the tags 1 to 5.
 fn holding() -> Peer {

@@ -11,6 +11,7 @@ use tanda_wire::firemq::topology::{
 use tanda_wire::firemq::{Header, RawMap, Value};
 
 use super::{Peer, VHOST, assert_asked, declared, map, message, topology_error};
+use crate::Session;
 
 /// A request that is refused by the engine is answered with this.
 fn expect_refused<'a>(

@@ -1,0 +1,90 @@
+//! The close handshake.
+
+use tanda_engine::{AdminRequest, Event, Millis};
+
+use super::{Link, Protocol};
+use crate::pending::Awaited;
+
+/// No request is taken any more.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Closing {
+    /// The peer was told, and may answer.
+    pub(super) awaits_close: bool,
+    /// The peer has closed, and is not answered yet.
+    owes_close: bool,
+    /// When to close whatever is missing.
+    pub(super) give_up_at: Millis,
+}
+
+impl Closing {
+    /// Nothing is waited for.
+    pub(super) const fn done(now: Millis) -> Self {
+        Self {
+            awaits_close: false,
+            owes_close: false,
+            give_up_at: now,
+        }
+    }
+
+    /// The server has sent its close and waits for the confirmation.
+    pub(super) const fn by_server(give_up_at: Millis) -> Self {
+        Self {
+            awaits_close: true,
+            ..Self::done(give_up_at)
+        }
+    }
+
+    /// The peer's own queues have to be gone when it hears that its connection is closed.
+    pub(super) fn by_peer<P: Protocol>(link: &mut Link<P>) -> Self {
+        if core::mem::take(&mut link.has_own_queues) {
+            link.ask(P::CLOSING, AdminRequest::RemoveOwnQueues);
+        }
+        let mut closing = Self {
+            owes_close: true,
+            ..Self::done(link.close_deadline())
+        };
+        closing.say_close(link);
+        closing
+    }
+
+    pub(super) fn is_done(&self, now: Millis) -> bool {
+        self.give_up_at <= now || !self.awaits_close && !self.owes_close
+    }
+
+    /// Answers the peer's `close` when nothing is to be done before.
+    pub(super) fn say_close<P: Protocol>(&mut self, link: &mut Link<P>) {
+        if self.owes_close && (!link.pending.delays_close() || self.give_up_at <= link.now) {
+            self.owes_close = false;
+            P::write_close_ok(link);
+        }
+    }
+
+    /// An event for a connection that is ending.
+    pub(super) fn on_last_event<P: Protocol>(&mut self, link: &mut Link<P>, event: &Event) {
+        let token = match event {
+            Event::Admin { token, .. } | Event::StorageFailed { token } => *token,
+            Event::Delivery { batch, .. } => {
+                link.outbound.count_drained(batch.budget_bytes());
+                return;
+            }
+            Event::Published { .. }
+            | Event::Settled { .. }
+            | Event::Subscribed { .. }
+            | Event::SubscribeFailed { .. }
+            | Event::SubscriptionEnded { .. }
+            | Event::Committed { .. }
+            | Event::Keys { .. }
+            | Event::Watching { .. }
+            | Event::Watched { .. }
+            | Event::WatchEnded { .. }
+            | Event::Got { .. } => return,
+        };
+        if link
+            .pending
+            .remove(token)
+            .is_some_and(|it| it.delays_close())
+        {
+            self.say_close(link);
+        }
+    }
+}

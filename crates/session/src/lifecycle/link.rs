@@ -1,0 +1,210 @@
+//! What every state of a connection works with: identity, bounds, and both outgoing sides.
+
+use std::sync::Arc;
+
+use tanda_engine::{AdminRequest, ConnId, ConnLimits, Millis, ReplyTo, Request, SubId, VhostId};
+
+use super::Protocol;
+use crate::audit::{AuditEvent, AuditOutcome};
+use crate::login::{Identity, Login, LoginError, Nobody, Permission};
+use crate::pending::Pending;
+use crate::permits::Permits;
+use crate::requests::Requests;
+
+/// Denials that wait to be written down; more are forgotten.
+const DENIALS_MAX: usize = 16;
+
+/// The settings that the lifecycle needs, copied from the protocol's configuration.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    pub(crate) handshake_timeout_ms: u64,
+    /// The largest frame until the handshake has set [`Link::frame_max`], in bytes.
+    pub(crate) handshake_frame_max: u32,
+    pub(crate) close_timeout_ms: u64,
+    pub(crate) outbound_bytes_max: u64,
+    pub(crate) reply_bytes_max: u64,
+    pub(crate) subscriptions_max: u32,
+    pub(crate) requests_in_flight_max: usize,
+    pub(crate) publish_bytes_in_flight_max: usize,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Link<P: Protocol> {
+    pub(crate) protocol: P,
+    pub(crate) conn: ConnId,
+    pub(crate) config: Arc<P::Config>,
+    pub(super) limits: Limits,
+    /// The newest time the session was told.
+    pub(crate) now: Millis,
+    /// What the broker is low on.
+    pub(crate) alarm: Option<String>,
+    pub(crate) pending: Pending<P::Waiting>,
+    pub(crate) requests: Requests,
+    pub(crate) outbound: P::Outbound,
+    /// Who the peer is; before it logged in, nobody.
+    pub(crate) identity: Arc<dyn Identity>,
+    /// A login that nobody has looked at.
+    pub(crate) login: Option<Login>,
+    pub(crate) vhost: VhostId,
+    pub(crate) vhost_name: String,
+    /// The largest frame that is taken now.
+    pub(crate) frame_max: u32,
+    /// To be written down.
+    pub(super) audit: Vec<AuditEvent>,
+    /// The engine was or will be told of the connection.
+    is_connected: bool,
+    /// It asked for queues of its own, which have to be gone when it is closed.
+    pub(crate) has_own_queues: bool,
+}
+
+impl<P: Protocol> Link<P> {
+    pub(crate) fn new(
+        protocol: P,
+        conn: ConnId,
+        config: Arc<P::Config>,
+        limits: Limits,
+        now: Millis,
+    ) -> Self {
+        Self {
+            protocol,
+            conn,
+            config,
+            limits,
+            now,
+            alarm: None,
+            pending: Pending::default(),
+            requests: Requests::new(conn),
+            outbound: P::Outbound::default(),
+            identity: Arc::new(Nobody),
+            login: None,
+            vhost: VhostId::DEFAULT,
+            vhost_name: String::new(),
+            frame_max: limits.handshake_frame_max,
+            audit: Vec::new(),
+            is_connected: false,
+            has_own_queues: false,
+        }
+    }
+
+    /// Records a failed login in the audit log.
+    pub(crate) fn on_login_error(&mut self, account: &str, error: LoginError) {
+        let reason = match error {
+            LoginError::Refused => "wrong user or password",
+            LoginError::LoopbackOnly => "this user may come from loopback only",
+            LoginError::Overloaded => "too many logins are being checked",
+        };
+        self.audit_denial(account, reason);
+    }
+
+    /// Who was turned away is not told why; the operator is.
+    pub(crate) fn audit_denial(&mut self, account: &str, reason: &'static str) {
+        if self.audit.len() < DENIALS_MAX {
+            let outcome = AuditOutcome::Refused(reason);
+            self.audit
+                .push(AuditEvent::new(None, "login", account, outcome));
+        }
+    }
+
+    /// Registers the connection with the engine and looks up [`Link::vhost_name`].
+    pub(crate) fn connect(&mut self, waiting: P::Waiting) {
+        let limits = ConnLimits {
+            outbound_bytes_max: self.limits.outbound_bytes_max,
+            subscriptions_max: self.limits.subscriptions_max,
+        };
+        let conn = self.conn;
+        self.requests.push(Request::Connect { conn, limits });
+        self.is_connected = true;
+        let name = self.vhost_name.clone();
+        self.ask(waiting, AdminRequest::OpenVhost { name });
+    }
+
+    /// The virtual host exists; may the peer enter it?
+    pub(crate) fn enter(&mut self, vhost: VhostId) -> Result<(), String> {
+        let name = &self.vhost_name;
+        if !self.identity.may_open(name) {
+            let user = self.identity.name();
+            let text = format!("access to vhost '{name}' refused for user '{user}'");
+            return Err(text);
+        }
+        self.vhost = vhost;
+        Ok(())
+    }
+
+    /// Discards the output and unregisters the connection from the engine.
+    pub(super) fn disconnect(&mut self) {
+        self.outbound.shut();
+        self.login = None;
+        if core::mem::take(&mut self.is_connected) {
+            self.requests.on_gone();
+        }
+    }
+
+    /// The deadline of a close that starts now.
+    pub(super) fn close_deadline(&self) -> Millis {
+        self.now.after_ms(self.limits.close_timeout_ms)
+    }
+
+    /// Whether another frame may be decoded.
+    pub(crate) fn has_room(&self) -> bool {
+        self.pending.len() < self.limits.requests_in_flight_max
+            && self.pending.may_read()
+            && self.pending.published_bytes() < self.limits.publish_bytes_in_flight_max
+            && self.outbound.unwritten_replies() <= self.limits.reply_bytes_max
+            && !self.requests.is_held_up()
+    }
+
+    /// Tells the engine what has left, at once when it is much.
+    pub(crate) fn report_drained(&mut self) {
+        if self.is_connected {
+            let bytes = self.outbound.take_drained();
+            let at_once = self.limits.outbound_bytes_max / 4;
+            self.requests.on_drained(self.now, bytes, at_once);
+        }
+    }
+
+    /// Where an answer with this token goes.
+    pub(crate) const fn reply_to(&self, token: u32) -> ReplyTo {
+        ReplyTo {
+            conn: self.conn,
+            token,
+        }
+    }
+
+    /// The subscription with this token.
+    pub(crate) const fn sub_id(&self, token: u32) -> SubId {
+        SubId {
+            conn: self.conn,
+            token,
+        }
+    }
+
+    /// Asks the engine something rare.
+    pub(crate) fn ask(&mut self, waiting: P::Waiting, request: AdminRequest) {
+        let token = self.pending.insert(waiting);
+        let reply = self.reply_to(token);
+        self.requests.push(Request::Admin { reply, request });
+    }
+
+    /// What the peer may do.
+    pub(crate) fn permits(&self) -> Permits<'_> {
+        Permits {
+            identity: &*self.identity,
+            vhost: &self.vhost_name,
+        }
+    }
+
+    /// Whether the peer may do something to an exchange or queue.
+    ///
+    /// # Errors
+    /// It may not.
+    pub(crate) fn demand(
+        &self,
+        permission: Permission,
+        kind: &str,
+        name: &str,
+    ) -> Result<(), P::Fault> {
+        let demanded = self.permits().demand(permission, kind, name);
+        demanded.map_err(P::access_refused)
+    }
+}

@@ -1,0 +1,479 @@
+//! The lifecycle of an AMQP or FireMQ connection: states, timeouts, backpressure and closing.
+//!
+//! ```text
+//!  Preamble ──► Handshake ──► Open ──► Closing ──► Gone
+//! ```
+//!
+//! Any state may skip to `Closing` or `Gone`. Frame formats and their meaning belong to the
+//! [`Protocol`].
+
+#![expect(
+    private_bounds,
+    reason = "other crates use only the two aliases and `Session`"
+)]
+
+mod closing;
+mod link;
+mod protocol;
+
+use std::sync::Arc;
+
+use bytes::{Buf, BytesMut};
+use tanda_engine::{Event, Millis, Request, VhostId};
+
+use crate::audit::AuditEvent;
+use crate::heartbeat::{Due, Heartbeat};
+use crate::login::{Identity, Login, LoginError};
+use crate::{Session, earlier};
+use closing::Closing;
+pub(crate) use link::{Limits, Link};
+pub(crate) use protocol::{HandshakeState, OpenState, Protocol, Stall, Stop, Turn};
+
+/// Bytes read ahead of a message that has to wait, to notice that the peer leaves.
+const READ_AHEAD_BYTES: usize = 256 << 10;
+
+/// One connection's state. Without I/O, clock and threads.
+#[derive(Debug)]
+pub struct Lifecycle<P: Protocol> {
+    pub(crate) link: Link<P>,
+    state: State<P>,
+    /// The deadline of the preamble and the handshake together.
+    open_by: Millis,
+    /// Used only while the connection is open.
+    heartbeat: Heartbeat,
+    /// The peer has closed, and what it asked before is answered by then.
+    closes_at: Option<Millis>,
+    /// Why whole frames may be left in the input.
+    stall: Stall<P::Blocker>,
+    /// Bytes of the input that were looked at before.
+    seen_bytes: usize,
+}
+
+#[derive(Debug)]
+enum State<P: Protocol> {
+    /// Nothing but a protocol header may come.
+    Preamble,
+    Handshake(P::Handshake),
+    Open(P::Open),
+    Closing(Closing),
+    Gone,
+}
+
+impl<P: Protocol> Session for Lifecycle<P> {
+    /// See [`crate::Session::on_bytes`]. Bodies are copied once, into the request.
+    fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
+        self.tell(now);
+        if input.len() > self.seen_bytes && self.is_open() {
+            self.heartbeat.on_heard(self.link.now);
+        }
+        if matches!(self.state, State::Preamble) {
+            let turn = P::take_preamble(&mut self.link, input);
+            self.on_turn(turn);
+        }
+        self.take_frames(input);
+        self.seen_bytes = input.len();
+        self.after_input();
+    }
+
+    fn next_request(&mut self) -> Option<Request> {
+        self.link.requests.pop(self.link.now)
+    }
+
+    /// Keeps the request; `next_request` returns it again after [`Session::next_deadline`].
+    fn on_refused(&mut self, request: Request) {
+        self.link.requests.keep(self.link.now, request);
+        self.after_input();
+    }
+
+    fn on_event(&mut self, now: Millis, event: Event) {
+        self.tell(now);
+        match &mut self.state {
+            State::Preamble | State::Gone => {}
+            State::Handshake(handshake) => {
+                let turn = handshake.on_event(&mut self.link, event);
+                self.on_turn(turn);
+            }
+            State::Open(open) => {
+                if let Err(fault) = open.on_engine_event(&mut self.link, event) {
+                    self.fail(&fault);
+                }
+            }
+            State::Closing(closing) => closing.on_last_event(&mut self.link, &event),
+        }
+        self.link.report_drained();
+        self.after_input();
+    }
+
+    fn output(&mut self) -> &mut BytesMut {
+        self.link.outbound.writing()
+    }
+
+    fn on_written(&mut self, bytes: usize) {
+        self.link.outbound.on_written(bytes);
+        self.link.report_drained();
+        self.after_input();
+    }
+
+    fn on_timer(&mut self, now: Millis) {
+        self.tell(now);
+        match &mut self.state {
+            State::Preamble | State::Handshake(_) if self.open_by <= self.link.now => self.end(),
+            State::Preamble | State::Handshake(_) | State::Gone => {}
+            State::Open(_) => self.check_heartbeat(),
+            State::Closing(closing) => closing.say_close(&mut self.link),
+        }
+        self.after_input();
+    }
+
+    fn next_deadline(&self) -> Option<Millis> {
+        let state = match &self.state {
+            State::Preamble | State::Handshake(_) => Some(self.open_by),
+            State::Open(_) => earlier(self.heartbeat.deadline(), self.closes_at),
+            State::Closing(closing) => Some(closing.give_up_at).filter(|_| !self.is_closing()),
+            State::Gone => None,
+        };
+        earlier(state, self.link.requests.deadline())
+    }
+
+    fn wants_read(&self) -> bool {
+        self.is_open() && self.stall == Stall::Alarm && self.seen_bytes < READ_AHEAD_BYTES
+            || self.wants_input()
+    }
+
+    fn wants_input(&self) -> bool {
+        match &self.state {
+            State::Preamble | State::Closing(_) => true,
+            // One frame at most is sent ahead of an answer, and then it waits in the socket.
+            State::Handshake(handshake) => handshake.takes_frames(),
+            // What follows a `close` is thrown away.
+            State::Open(_) if self.closes_at.is_some() => true,
+            State::Open(open) => {
+                self.link.has_room()
+                    && match self.stall {
+                        Stall::None | Stall::Room => true,
+                        Stall::Engine(blocker) => !open.is_blocked_by(blocker),
+                        Stall::Alarm => self.link.alarm.is_none(),
+                    }
+            }
+            State::Gone => false,
+        }
+    }
+
+    fn announced_bytes(&self, input: &[u8]) -> Option<usize> {
+        if matches!(self.state, State::Preamble) {
+            return None;
+        }
+        P::announced_bytes(input, self.link.frame_max)
+    }
+
+    fn is_closing(&self) -> bool {
+        match &self.state {
+            State::Preamble | State::Handshake(_) | State::Open(_) => false,
+            State::Closing(closing) => closing.is_done(self.link.now),
+            State::Gone => true,
+        }
+    }
+
+    fn held_bytes(&self) -> usize {
+        let held = match &self.state {
+            State::Open(open) => open.held_bytes(),
+            State::Preamble | State::Handshake(_) | State::Closing(_) | State::Gone => 0,
+        };
+        held + self.link.outbound.held_bytes()
+    }
+
+    fn begin_shutdown(&mut self, now: Millis) {
+        self.on_dismissed(now, P::SHUTDOWN_REASON);
+    }
+
+    fn on_overload(&mut self, now: Millis) {
+        self.tell(now);
+        match &self.state {
+            State::Preamble | State::Handshake(_) => self.end(),
+            State::Open(_) => {
+                let text = "connections hold too much memory, and this one holds most";
+                self.fail(&P::resource_error(text));
+            }
+            State::Closing(_) | State::Gone => {}
+        }
+    }
+
+    /// The peer sends no more: nothing it could still be told matters in this protocol.
+    fn on_end(&mut self, now: Millis) {
+        self.tell(now);
+        match &self.state {
+            // It hears the answer to its `close`.
+            State::Open(_) if self.closes_at.is_some() => {}
+            State::Preamble | State::Handshake(_) | State::Open(_) => {
+                self.send_rest();
+                self.end();
+            }
+            State::Closing(closing) if P::STOPS_WAITING_AT_EOF && closing.awaits_close => {
+                self.end();
+            }
+            State::Closing(_) | State::Gone => {}
+        }
+    }
+
+    fn close(&mut self) {
+        self.send_rest();
+        self.state = State::Gone;
+        self.link.disconnect();
+    }
+
+    fn take_audit(&mut self) -> Vec<AuditEvent> {
+        core::mem::take(&mut self.link.audit)
+    }
+
+    fn take_login(&mut self) -> Option<Login> {
+        self.link.login.take()
+    }
+
+    fn on_login(&mut self, now: Millis, answer: Result<Arc<dyn Identity>, LoginError>) {
+        self.tell(now);
+        match &mut self.state {
+            State::Handshake(handshake) => {
+                let turn = handshake.on_login(&mut self.link, answer);
+                self.on_turn(turn);
+            }
+            State::Open(open) => {
+                if let Err(fault) = open.on_new_secret(&mut self.link, answer) {
+                    self.fail(&fault);
+                }
+            }
+            State::Preamble | State::Closing(_) | State::Gone => {}
+        }
+        self.after_input();
+    }
+
+    fn on_identity(&mut self, now: Millis, identity: Arc<dyn Identity>) {
+        self.tell(now);
+        self.link.identity = identity;
+        if let State::Open(open) = &mut self.state {
+            open.forget_permissions();
+        }
+    }
+
+    fn on_dismissed(&mut self, now: Millis, why: &str) {
+        self.tell(now);
+        match &self.state {
+            State::Preamble | State::Handshake(_) => self.end(),
+            State::Open(_) if self.closes_at.is_some() => self.finish_close(),
+            State::Open(_) => {
+                self.send_rest();
+                P::write_forced_close(&mut self.link, why);
+                self.state = State::Closing(Closing::by_server(self.link.close_deadline()));
+            }
+            State::Closing(_) | State::Gone => {}
+        }
+    }
+
+    fn vhost(&self) -> Option<(VhostId, &str)> {
+        self.is_open()
+            .then_some((self.link.vhost, &self.link.vhost_name))
+    }
+
+    fn on_alarm(&mut self, now: Millis, reason: Option<&str>) {
+        self.tell(now);
+        self.link.alarm = reason.map(str::to_owned);
+        if let State::Open(open) = &mut self.state {
+            open.on_alarm(&mut self.link);
+        }
+        self.after_input();
+    }
+
+    fn is_blocked(&self) -> bool {
+        self.is_open() && self.stall == Stall::Alarm && self.link.alarm.is_some()
+    }
+
+    fn probe(&mut self) {
+        P::write_heartbeat(&mut self.link);
+    }
+
+    fn assert_invariants(&self) {
+        self.link.outbound.assert_invariants();
+        if let State::Open(open) = &self.state {
+            open.assert_invariants();
+        }
+    }
+}
+
+impl<P: Protocol> Lifecycle<P> {
+    /// A connection that starts with `handshake`, or with the preamble if that is `None`.
+    pub(crate) fn start(link: Link<P>, handshake: Option<P::Handshake>) -> Self {
+        Self {
+            state: handshake.map_or(State::Preamble, State::Handshake),
+            open_by: link.now.after_ms(link.limits.handshake_timeout_ms),
+            heartbeat: Heartbeat::new(link.now, 0),
+            closes_at: None,
+            stall: Stall::None,
+            seen_bytes: 0,
+            link,
+        }
+    }
+
+    fn tell(&mut self, now: Millis) {
+        self.link.now = self.link.now.max(now);
+    }
+
+    const fn is_open(&self) -> bool {
+        matches!(self.state, State::Open(_))
+    }
+
+    /// Takes whole frames off the front of `input` while that is possible.
+    fn take_frames(&mut self, input: &mut BytesMut) {
+        loop {
+            let taken = match &mut self.state {
+                State::Preamble => return,
+                State::Handshake(handshake) if !handshake.takes_frames() => return,
+                State::Handshake(_) | State::Closing(_) => self.take_frame(input),
+                State::Open(open) if self.closes_at.is_none() => {
+                    let mut at = 0;
+                    let stop = open.read_frames(&mut self.link, input, &mut at);
+                    input.advance(at);
+                    open.send_batch(&mut self.link);
+                    self.on_stop(stop, input)
+                }
+                State::Open(_) | State::Gone => return input.clear(),
+            };
+            if !taken {
+                return;
+            }
+        }
+    }
+
+    /// Takes one frame of a connection that is not open yet, or not any more. False: there is
+    /// none.
+    fn take_frame(&mut self, input: &mut BytesMut) -> bool {
+        let taken = P::split(input, self.link.frame_max).map(|found| {
+            let (frame, consumed) = found?;
+            self.on_frame(frame);
+            Some(consumed)
+        });
+        match taken {
+            Ok(Some(consumed)) => {
+                input.advance(consumed);
+                true
+            }
+            Ok(None) => false,
+            // Nothing after bytes that are no frame can be understood.
+            Err(fault) => {
+                if matches!(&self.state, State::Handshake(handshake) if handshake.says_why()) {
+                    P::write_fault(&mut self.link, &fault);
+                }
+                self.end();
+                input.clear();
+                false
+            }
+        }
+    }
+
+    fn on_frame(&mut self, frame: P::Frame<'_>) {
+        match &mut self.state {
+            State::Handshake(handshake) => {
+                let turn = handshake.on_frame(&mut self.link, frame);
+                self.on_turn(turn);
+            }
+            State::Closing(closing) => {
+                closing.awaits_close &= !P::on_closing_frame(&mut self.link, frame);
+            }
+            State::Preamble | State::Open(_) | State::Gone => {}
+        }
+    }
+
+    fn on_turn(&mut self, turn: Turn<P>) {
+        match turn {
+            Turn::Goes => {}
+            Turn::Started(handshake) => self.state = State::Handshake(handshake),
+            Turn::Opened(heartbeat_ms) => {
+                self.heartbeat = Heartbeat::new(self.link.now, heartbeat_ms);
+                let mut open = P::Open::default();
+                open.on_alarm(&mut self.link);
+                self.state = State::Open(open);
+            }
+            Turn::GivenUp => self.finish_close(),
+            Turn::Silent => self.end(),
+            Turn::Failed(fault) => self.fail(&fault),
+        }
+    }
+
+    /// Returns whether the rest of `input` is read now.
+    fn on_stop(&mut self, stop: Stop<P>, input: &mut BytesMut) -> bool {
+        match stop {
+            Stop::Stalled(stall) => self.stall = stall,
+            Stop::Closed => self.finish_close(),
+            Stop::Draining => self.closes_at = Some(self.link.close_deadline()),
+            Stop::Failed(fault) => self.fail(&fault),
+            Stop::Aborted(fault) => {
+                input.clear();
+                P::write_fault(&mut self.link, &fault);
+                self.end();
+            }
+        }
+        !self.is_open()
+    }
+
+    fn check_heartbeat(&mut self) {
+        let link = &mut self.link;
+        match self.heartbeat.due(link.now, link.outbound.queued()) {
+            Due::Nothing => {}
+            Due::Send => {
+                link.outbound.on_idle();
+                P::write_heartbeat(link);
+                self.heartbeat.on_sent(link.outbound.queued());
+            }
+            // Nobody is there to read what waits.
+            Due::Dead => {
+                self.send_rest();
+                self.link.outbound.shut();
+                self.end();
+            }
+        }
+    }
+
+    /// What every call ends with: closes when all is answered that came before the peer's `close`,
+    /// and tells the heartbeats what was said and whether the peer is listened to.
+    fn after_input(&mut self) {
+        let State::Open(open) = &self.state else {
+            return;
+        };
+        let now = self.link.now;
+        let is_answered = || self.link.pending.len() == 0 && !open.has_unanswered();
+        if self.closes_at.is_some_and(|at| at <= now || is_answered()) {
+            return self.finish_close();
+        }
+        if P::TRACKS_OUTPUT_TIME {
+            self.heartbeat.on_said(now, self.link.outbound.queued());
+        }
+        let reading = self.wants_read();
+        self.heartbeat.on_reading(now, reading);
+    }
+
+    /// Messages and settlements that were complete count.
+    fn send_rest(&mut self) {
+        if let State::Open(open) = &mut self.state {
+            open.send_batch(&mut self.link);
+        }
+    }
+
+    /// Ends the connection without a close handshake.
+    fn end(&mut self) {
+        self.state = State::Closing(Closing::done(self.link.now));
+    }
+
+    /// Ends the connection, and says why.
+    fn fail(&mut self, fault: &P::Fault) {
+        self.send_rest();
+        P::write_fault(&mut self.link, fault);
+        if P::CONFIRMS_FAULTS {
+            self.state = State::Closing(Closing::by_server(self.link.close_deadline()));
+        } else {
+            self.end();
+        }
+    }
+
+    /// Confirms the peer's close.
+    fn finish_close(&mut self) {
+        self.state = State::Closing(Closing::by_peer(&mut self.link));
+    }
+}
