@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
 use tanda_engine::{ConnId, Event, Millis, Request};
+use tanda_session::Session;
 use tanda_session::fila::{Authentication, FilaSession, SessionConfig};
 use tanda_wire::fila::continuation::{Reassembler, ReassemblyLimits};
 use tanda_wire::fila::control::Handshake;

@@ -1,18 +1,152 @@
-//! The driver's contract, fulfilled by what [`AmaquetSession`] has of its own.
+//! The [`Session`] implementation of [`AmaquetSession`].
 
 use std::sync::Arc;
 
-use tanda_engine::{KeyTable, Millis, VhostId};
+use bytes::BytesMut;
+use tanda_engine::{Event, KeyTable, Millis, Request, VhostId};
 use tanda_wire::amaquet::frame::HEADER_BYTES;
 use tanda_wire::amaquet::{Sender, Split, split_frame};
 
-use super::{AmaquetSession, Vhost};
+use super::active::Active;
+use super::outbound::Asked;
+use super::subs::Subs;
+use super::{AmaquetSession, State, Vhost};
 use crate::Session;
 use crate::audit::AuditEvent;
-use crate::session::own_methods;
 
 impl Session for AmaquetSession {
-    own_methods!();
+    fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
+        self.tell(now);
+        self.take_frames(input);
+        self.heed_reading();
+    }
+
+    fn next_request(&mut self) -> Option<Request> {
+        self.link.requests.pop(self.link.now)
+    }
+
+    /// See [`crate::Session::on_refused`]. What the peer can repeat is answered with OVERLOADED;
+    /// the rest is offered again by `next_request` after [`AmaquetSession::next_deadline`].
+    fn on_refused(&mut self, request: Request) {
+        let token = request.answer_to().map(|reply| reply.token);
+        match token.and_then(|token| self.link.active.remove(token)) {
+            Some(entry) => {
+                let failure = self.link.overloaded("the broker has no room for more now");
+                let asked = Asked::command(entry.request_id);
+                self.link.outbound.failure(asked, &failure);
+            }
+            None => self.link.requests.keep(self.link.now, request),
+        }
+        self.heed_reading();
+    }
+
+    fn on_event(&mut self, now: Millis, event: Event) {
+        self.tell(now);
+        match self.state {
+            State::Open | State::Closing(_) => self.link.on_event(event),
+            State::Gone if self.link.was_connected => self.link.on_event_of_nobody(event),
+            State::Gone => {}
+        }
+        self.link.report_drained();
+        self.heed_reading();
+    }
+
+    fn output(&mut self) -> &mut BytesMut {
+        self.link.outbound.writing()
+    }
+
+    fn on_written(&mut self, bytes: usize) {
+        self.link.outbound.on_written(bytes);
+        self.link.count_left();
+        self.link.take_deferred();
+        self.link.report_drained();
+        self.link.outbound.on_idle();
+        self.heed_reading();
+    }
+
+    fn on_timer(&mut self, now: Millis) {
+        self.tell(now);
+        self.cut_off_when_late();
+        self.link.report_left_when_due();
+        self.heed_reading();
+    }
+
+    fn next_deadline(&self) -> Option<Millis> {
+        let state = match self.state {
+            State::Open => {
+                let frame = self.frame_deadline();
+                let key = self.link.authority.deadline();
+                crate::earlier(frame, key)
+            }
+            State::Closing(closing) => Some(closing.give_up_at).filter(|_| !self.is_closing()),
+            State::Gone => None,
+        };
+        let link = crate::earlier(self.link.requests.deadline(), self.link.subs.deadline());
+        crate::earlier(state, link)
+    }
+
+    fn wants_read(&self) -> bool {
+        match self.state {
+            State::Open => self.link.has_room(),
+            State::Closing(_) => true,
+            State::Gone => false,
+        }
+    }
+
+    fn is_closing(&self) -> bool {
+        match self.state {
+            State::Open => false,
+            State::Closing(closing) => {
+                let is_answered = self.link.active.is_empty() && !self.link.subs.are_starting();
+                is_answered || closing.give_up_at <= self.link.now
+            }
+            State::Gone => true,
+        }
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.link.outbound.held_bytes() + self.link.deferred_bytes
+    }
+
+    fn assert_invariants(&self) {
+        self.link.active.assert_invariants();
+        self.link.subs.assert_invariants();
+        self.link.outbound.assert_invariants();
+    }
+
+    /// The server wants to stop, or the connection has to: takes no more requests, finishes what is
+    /// under way, and cancels what waits.
+    fn begin_shutdown(&mut self, now: Millis) {
+        self.tell(now);
+        self.finish();
+    }
+
+    /// The peer sends no more. It may still read, but mostly it is gone, and what a command that
+    /// waits would take for it would be lost.
+    fn on_end(&mut self, now: Millis) {
+        self.tell(now);
+        if !matches!(self.state, State::Open) {
+            return;
+        }
+        if self.partial.is_some() {
+            return self.cut_off();
+        }
+        self.finish();
+    }
+
+    fn close(&mut self) {
+        self.partial = None;
+        self.state = State::Gone;
+        if self.link.is_connected {
+            self.link.give_all_back();
+        }
+        self.link.outbound.shut();
+        self.link.active = Active::default();
+        self.link.subs = Subs::default();
+        if core::mem::take(&mut self.link.is_connected) {
+            self.link.was_connected = self.link.requests.on_gone();
+        }
+    }
 
     fn announced_bytes(&self, input: &[u8]) -> Option<usize> {
         let max = self.link.config.limits.max_payload;
@@ -23,7 +157,7 @@ impl Session for AmaquetSession {
     }
 
     fn on_overload(&mut self, now: Millis) {
-        Self::begin_shutdown(self, now);
+        self.begin_shutdown(now);
     }
 
     fn on_keys(&mut self, now: Millis, keys: &Arc<KeyTable>) {

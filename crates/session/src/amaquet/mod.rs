@@ -50,7 +50,6 @@ mod claims;
 mod command;
 mod config;
 mod driven;
-mod endings;
 mod events;
 mod fields;
 mod hello;
@@ -76,16 +75,15 @@ mod tests;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::BytesMut;
-use tanda_engine::{ConnId, Event, Millis, Request};
+use tanda_engine::{ConnId, Millis};
 
-use active::Active;
+use active::{Active, Stop};
 use authority::Authority;
 pub use claims::AmaquetShared;
 pub use config::{AmaquetConfig, AmaquetLimits, NodeIdentity, ServerFacts};
 use input::Partial;
 use link::{Link, Vhost};
-use outbound::{Asked, Outbound};
+use outbound::Outbound;
 
 use subs::Subs;
 
@@ -142,126 +140,26 @@ impl AmaquetSession {
         }
     }
 
-    /// See [`crate::Session::on_bytes`].
-    pub fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
-        self.tell(now);
-        self.take_frames(input);
-        self.heed_reading();
-    }
-
-    /// See [`crate::Session::next_request`].
-    #[must_use]
-    pub fn next_request(&mut self) -> Option<Request> {
-        self.link.requests.pop(self.link.now)
-    }
-
-    /// See [`crate::Session::on_refused`]. What the peer can repeat is answered with OVERLOADED;
-    /// the rest is offered again by `next_request` after [`AmaquetSession::next_deadline`].
-    pub fn on_refused(&mut self, request: Request) {
-        let token = request.answer_to().map(|reply| reply.token);
-        match token.and_then(|token| self.link.active.remove(token)) {
-            Some(entry) => {
-                let failure = self.link.overloaded("the broker has no room for more now");
-                let asked = Asked::command(entry.request_id);
-                self.link.outbound.failure(asked, &failure);
-            }
-            None => self.link.requests.keep(self.link.now, request),
-        }
-        self.heed_reading();
-    }
-
-    /// See [`crate::Session::on_event`].
-    pub fn on_event(&mut self, now: Millis, event: Event) {
-        self.tell(now);
-        match self.state {
-            State::Open | State::Closing(_) => self.link.on_event(event),
-            State::Gone if self.link.was_connected => self.link.on_event_of_nobody(event),
-            State::Gone => {}
-        }
-        self.link.report_drained();
-        self.heed_reading();
-    }
-
-    /// See [`crate::Session::output`].
-    pub fn output(&mut self) -> &mut BytesMut {
-        self.link.outbound.writing()
-    }
-
-    /// The socket took this many bytes of the output.
-    pub fn on_written(&mut self, bytes: usize) {
-        self.link.outbound.on_written(bytes);
-        self.link.count_left();
-        self.link.take_deferred();
-        self.link.report_drained();
-        self.link.outbound.on_idle();
-        self.heed_reading();
-    }
-
-    /// Does what is due at `now`.
-    pub fn on_timer(&mut self, now: Millis) {
-        self.tell(now);
-        self.cut_off_when_late();
-        self.link.report_left_when_due();
-        self.heed_reading();
-    }
-
-    /// When [`AmaquetSession::on_timer`] has something to do. May change with every call.
-    #[must_use]
-    pub fn next_deadline(&self) -> Option<Millis> {
-        let state = match self.state {
-            State::Open => {
-                let frame = self.frame_deadline();
-                let key = self.link.authority.deadline();
-                crate::earlier(frame, key)
-            }
-            State::Closing(closing) => Some(closing.give_up_at).filter(|_| !self.is_closing()),
-            State::Gone => None,
-        };
-        let link = crate::earlier(self.link.requests.deadline(), self.link.subs.deadline());
-        crate::earlier(state, link)
-    }
-
-    /// See [`crate::Session::wants_read`].
-    #[must_use]
-    pub fn wants_read(&self) -> bool {
-        match self.state {
-            State::Open => self.link.has_room(),
-            State::Closing(_) => true,
-            State::Gone => false,
-        }
-    }
-
-    /// Whether all is said: write the output, then close the socket.
-    #[must_use]
-    pub fn is_closing(&self) -> bool {
-        match self.state {
-            State::Open => false,
-            State::Closing(closing) => {
-                let is_answered = self.link.active.is_empty() && !self.link.subs.are_starting();
-                is_answered || closing.give_up_at <= self.link.now
-            }
-            State::Gone => true,
-        }
-    }
-
-    /// See [`crate::Session::held_bytes`].
-    #[must_use]
-    pub fn held_bytes(&self) -> usize {
-        self.link.outbound.held_bytes() + self.link.deferred_bytes
-    }
-
-    /// Panics when the state contradicts itself. For tests and the simulator.
-    pub fn assert_invariants(&self) {
-        self.link.active.assert_invariants();
-        self.link.subs.assert_invariants();
-        self.link.outbound.assert_invariants();
-    }
-
     fn tell(&mut self, now: Millis) {
         self.link.now = self.link.now.max(now);
         let deadline = self.link.authority.deadline();
         if deadline.is_some_and(|at| at <= self.link.now) {
             self.link.check_key();
         }
+    }
+
+    /// Takes no more, and closes when all that does not wait is answered.
+    fn finish(&mut self) {
+        if matches!(self.state, State::Open) {
+            self.link.stop_all(Stop::Closing);
+            self.link.end_subscriptions();
+            self.close_after(self.link.config.limits.close_timeout_ms);
+        }
+    }
+
+    fn close_after(&mut self, patience_ms: u64) {
+        self.partial = None;
+        let give_up_at = self.link.now.after_ms(patience_ms);
+        self.state = State::Closing(Closing { give_up_at });
     }
 }

@@ -76,22 +76,6 @@ impl Authority {
 }
 
 impl FilaSession {
-    /// Takes the newest table of keys, with authentication on. What it takes from the peer is in
-    /// force when this returns; call it before the bytes and events that come after the change.
-    pub fn on_keys(&mut self, now: Millis, keys: &Arc<KeyTable>) {
-        self.tell(now);
-        self.link.authority.keys = Arc::clone(keys);
-        self.check_key();
-        self.after_output();
-        self.after_input();
-    }
-
-    /// What is to be written down of keys and of who was turned away, oldest first. Pull it after
-    /// every other call; a few denials are kept, more are forgotten.
-    pub fn take_audit(&mut self) -> Vec<AuditEvent> {
-        core::mem::take(&mut self.link.authority.audit)
-    }
-
     /// A connection that is closing has no subscriptions and takes no requests.
     pub(super) fn check_key(&mut self) {
         if matches!(self.state, State::Open(_)) {

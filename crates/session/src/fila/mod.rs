@@ -23,7 +23,6 @@
 mod authority;
 mod config;
 mod driven;
-mod endings;
 mod errors;
 mod events;
 mod handshake;
@@ -53,14 +52,14 @@ mod tests;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-use tanda_engine::{ConnId, Event, Millis, Request};
+use tanda_engine::{ConnId, Millis, Request};
 use tanda_wire::fila::frame::{FrameError, FrameHeader, LENGTH_BYTES, split_frame};
 
+use crate::Session;
 use authority::Authority;
 pub use config::{Authentication, SessionConfig};
 use handshake::AwaitHandshake;
 use input_room::make_room;
-use keepalive::Due;
 use link::{Call, Link};
 use open::{Next, Open};
 use outbound::Outbound;
@@ -128,187 +127,6 @@ impl FilaSession {
             lone_length: None,
             drained_due: None,
         }
-    }
-
-    /// Takes whole frames off the front of `input` while the bounds allow it, and leaves the rest.
-    ///
-    /// The driver only ever appends to `input` in between. Bodies are not copied; a body in
-    /// continuation frames is copied once, when it is joined.
-    pub fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
-        self.tell(now);
-        if input.len() > self.seen_bytes
-            && let State::Open(open) = &mut self.state
-        {
-            open.keepalive.on_heard(self.link.now);
-        }
-        while self.is_receiving() && self.link.has_room() {
-            let Some((header, part)) = self.take_frame(input) else {
-                break;
-            };
-            self.on_frame(header, part);
-        }
-        if !self.is_receiving() {
-            input.clear();
-        }
-        self.seen_bytes = input.len();
-        self.after_input();
-    }
-
-    /// The next request for the engine. Pull until `None` after every other call.
-    ///
-    /// The first is `Connect` (after the handshake), the last is `Disconnect` (after
-    /// [`FilaSession::close`]); a connection without handshake has neither.
-    #[must_use]
-    pub fn next_request(&mut self) -> Option<Request> {
-        if self
-            .drained_due
-            .is_some_and(|at| at <= self.link.now || !self.link.requests.is_empty())
-        {
-            self.report_drained();
-        }
-        self.link.requests.pop(self.link.now)
-    }
-
-    /// The engine's channel had no room for this request.
-    ///
-    /// What the peer can repeat is answered with `ChannelFull`; the rest is offered again by
-    /// `next_request` after [`FilaSession::next_deadline`].
-    pub fn on_refused(&mut self, request: Request) {
-        let token = request.answer_to().map(|reply| reply.token);
-        match token.filter(|token| *token != Slots::NO_ANSWER) {
-            None => self.link.requests.keep(self.link.now, request),
-            Some(token) => {
-                if let Some(entry) = self.link.slots.remove(token) {
-                    self.link.channel_full(entry.request_id);
-                }
-            }
-        }
-        self.after_input();
-    }
-
-    /// Takes one event of the engine and encodes what it means for the peer.
-    pub fn on_event(&mut self, now: Millis, event: Event) {
-        self.tell(now);
-        if !matches!(self.state, State::Gone) {
-            events::on_event(&mut self.link, event);
-        }
-        self.after_output();
-        self.after_input();
-    }
-
-    /// Bytes for the peer. The driver takes what it writes off the front, then calls
-    /// [`FilaSession::on_written`]; ask again after that, there may be more.
-    pub fn output(&mut self) -> &mut BytesMut {
-        self.link.outbound.writing()
-    }
-
-    /// The socket took this many bytes of the output.
-    pub fn on_written(&mut self, bytes: usize) {
-        self.link.outbound.on_written(bytes);
-        self.after_output();
-        self.after_input();
-    }
-
-    /// Does what is due at `now`.
-    pub fn on_timer(&mut self, now: Millis) {
-        self.tell(now);
-        let now = self.link.now;
-        if let Some((since, error)) = self.lone_length
-            && since.after_ms(LONE_LENGTH_MS) <= now
-        {
-            self.refuse_stream(&error);
-        }
-        let lost = self.link.authority.lost;
-        match &mut self.state {
-            State::Open(_) if lost.is_some_and(|lost| lost.close_at <= now) => {
-                if let Some(lost) = lost {
-                    self.link.unauthorized(0, lost.error);
-                }
-                self.begin_closing();
-            }
-            State::AwaitHandshake(waiting) if waiting.deadline <= now => {
-                let waited_ms = self.link.config.handshake_timeout_ms;
-                let problem = format!("no Handshake came within {waited_ms} ms");
-                self.link.invalid_frame(0, &problem);
-                self.begin_closing();
-            }
-            State::Open(open) => match open.keepalive.due(now, &self.link.config) {
-                Due::Nothing => {}
-                Due::Ping(id) => {
-                    self.link.outbound.on_idle();
-                    self.link
-                        .outbound
-                        .body(id, &tanda_wire::fila::control::Ping {});
-                }
-                Due::Dead => self.on_dead(),
-            },
-            State::AwaitHandshake(_) | State::Closing(_) | State::Gone => {}
-        }
-        self.after_input();
-    }
-
-    /// When [`FilaSession::on_timer`] has something to do. May change with every call.
-    #[must_use]
-    pub fn next_deadline(&self) -> Option<Millis> {
-        let state = match &self.state {
-            State::AwaitHandshake(waiting) => Some(waiting.deadline),
-            State::Open(open) => {
-                let keepalive = open.keepalive.deadline(&self.link.config);
-                let key = self.link.authority.deadline();
-                keepalive.into_iter().chain(key).min()
-            }
-            State::Closing(closing) => Some(closing.give_up_at).filter(|_| !self.is_closing()),
-            State::Gone => None,
-        };
-        let lone_length = self
-            .lone_length
-            .map(|(since, _)| since.after_ms(LONE_LENGTH_MS));
-        let all = [
-            state,
-            lone_length,
-            self.drained_due,
-            self.link.requests.retry_at(),
-        ];
-        all.into_iter().flatten().min()
-    }
-
-    /// Whether the socket should be read: false while too much waits for the engine or the peer.
-    /// A closing session reads on, to throw away.
-    #[must_use]
-    pub fn wants_read(&self) -> bool {
-        match self.state {
-            State::AwaitHandshake(_) | State::Open(_) => self.link.has_room(),
-            State::Closing(_) => true,
-            State::Gone => false,
-        }
-    }
-
-    /// Whether all is said: write the output, then close the socket.
-    #[must_use]
-    pub fn is_closing(&self) -> bool {
-        match &self.state {
-            State::AwaitHandshake(_) | State::Open(_) => false,
-            State::Closing(closing) => {
-                self.link.slots.waiting() == 0 || closing.give_up_at <= self.link.now
-            }
-            State::Gone => true,
-        }
-    }
-
-    /// Bytes held for the peer: parts of unfinished bodies, and what is not written yet.
-    #[must_use]
-    pub fn held_bytes(&self) -> usize {
-        let unfinished = match &self.state {
-            State::Open(open) => open.held_bytes(),
-            State::AwaitHandshake(_) | State::Closing(_) | State::Gone => 0,
-        };
-        unfinished + self.link.outbound.held_bytes()
-    }
-
-    /// Panics when the state contradicts itself. For tests and the simulator.
-    pub fn assert_invariants(&self) {
-        self.link.slots.assert_invariants();
-        self.link.outbound.assert_invariants();
     }
 
     fn tell(&mut self, now: Millis) {
@@ -433,5 +251,21 @@ impl FilaSession {
                 bytes,
             });
         }
+    }
+
+    fn begin_closing(&mut self) {
+        self.link.cancel_all();
+        self.lone_length = None;
+        let give_up_at = self.link.now.after_ms(self.link.config.pong_timeout_ms);
+        self.state = State::Closing(Closing { give_up_at });
+    }
+
+    /// Nobody is there to read what waits.
+    fn on_dead(&mut self) {
+        self.link.cancel_all();
+        self.link.outbound.shut();
+        self.state = State::Closing(Closing {
+            give_up_at: self.link.now,
+        });
     }
 }

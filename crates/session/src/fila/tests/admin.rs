@@ -20,6 +20,7 @@ use tanda_wire::fila::stats::{FairnessKeyStats, GetStats, GetStatsResult};
 use tanda_wire::fila::{Body, ErrorCode};
 
 use super::{Peer, Seen, throttles};
+use crate::Session;
 
 /// Sends a request and returns what the engine is asked, with its token.
 pub(super) fn asked<'a, B: Body<'a>>(peer: &mut Peer, body: &B) -> (u32, AdminRequest) {

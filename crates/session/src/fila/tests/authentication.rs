@@ -16,6 +16,7 @@ use tanda_wire::fila::queue_admin::ListQueues;
 use tanda_wire::fila::{Capabilities, ErrorCode, Opcode};
 
 use super::{Peer, START, config, deliveries, frame_of, raw_frame};
+use crate::Session;
 use crate::audit::AuditOutcome;
 use crate::fila::{Authentication, SessionConfig};
 pub(super) use crate::test_keys::Keys;

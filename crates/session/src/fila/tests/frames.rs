@@ -8,6 +8,7 @@ use tanda_wire::fila::queue_admin::{DeleteQueue, ListQueues};
 use tanda_wire::fila::{Capabilities, Direction, ErrorCode, Opcode};
 
 use super::{Peer, config, frame_of, raw_frame};
+use crate::Session;
 use crate::fila::SessionConfig;
 
 /// An `Enqueue` body of one message.

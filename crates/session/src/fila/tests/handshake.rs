@@ -5,6 +5,7 @@ use tanda_wire::fila::error::META_MAX_VERSION;
 use tanda_wire::fila::{Capabilities, ErrorCode};
 
 use super::{Peer, config, frame_of, handshake, raw_frame};
+use crate::Session;
 use crate::fila::SessionConfig;
 
 #[test]

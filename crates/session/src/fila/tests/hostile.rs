@@ -10,6 +10,7 @@ use tanda_wire::fila::stats::GetStats;
 use tanda_wire::fila::{Capabilities, Opcode};
 
 use super::{Peer, config, deliveries, frame_of, handshake, id, raw_frame, token};
+use crate::Session;
 use crate::fila::SessionConfig;
 
 /// A small generator with a seed (SplitMix64).

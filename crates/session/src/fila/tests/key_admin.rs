@@ -19,6 +19,7 @@ use tanda_wire::fila::keys::{
 use tanda_wire::fila::{Body, Capabilities, ErrorCode};
 
 use super::{Peer, START, Seen, config};
+use crate::Session;
 use crate::audit::AuditOutcome;
 use crate::fila::SessionConfig;
 use crate::secret::{Entropy, Secret};

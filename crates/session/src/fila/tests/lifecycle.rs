@@ -8,6 +8,7 @@ use tanda_wire::fila::queue_admin::ListQueues;
 use tanda_wire::fila::{Capabilities, Opcode};
 
 use super::{Peer, config, deliveries, frame_of, raw_frame, token};
+use crate::Session;
 use crate::fila::SessionConfig;
 
 #[test]

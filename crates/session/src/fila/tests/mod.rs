@@ -27,6 +27,7 @@ use tanda_wire::fila::frame::{FrameHeader, split_frame, write_body, write_frame}
 use tanda_wire::fila::{Body, Capabilities, ErrorCode, Opcode};
 
 use super::{FilaSession, SessionConfig};
+use crate::Session;
 
 const CONN: ConnId = ConnId(9);
 const START: Millis = Millis(1_000_000);

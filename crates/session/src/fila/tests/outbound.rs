@@ -5,6 +5,7 @@ use tanda_wire::fila::queue_admin::ListQueues;
 use tanda_wire::fila::{Capabilities, Opcode};
 
 use super::{Peer, config, deliveries};
+use crate::Session;
 use crate::fila::SessionConfig;
 
 fn peer_with_budget(outbound_bytes_max: u64) -> Peer {

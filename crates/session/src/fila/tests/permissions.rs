@@ -29,6 +29,7 @@ use tanda_wire::fila::{Body, ErrorCode};
 
 use super::authentication::{Keys, open_as};
 use super::{Peer, frame_of, raw_frame};
+use crate::Session;
 use crate::audit::AuditOutcome;
 
 /// A peer that may do these things.

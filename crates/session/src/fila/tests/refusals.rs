@@ -7,6 +7,7 @@ use tanda_wire::fila::error::META_RETRY_AFTER_MS;
 use tanda_wire::fila::queue_admin::{DeleteQueue, ListQueues};
 
 use super::{Peer, deliveries, handshake, raw_frame, token};
+use crate::Session;
 
 #[test]
 fn what_the_peer_can_repeat_is_refused() {

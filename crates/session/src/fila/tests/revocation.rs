@@ -13,6 +13,7 @@ use tanda_wire::fila::{ErrorCode, Opcode};
 
 use super::authentication::{open_as, worker};
 use super::{deliveries, parse};
+use crate::Session;
 
 #[test]
 fn a_revocation_ends_subscriptions_and_deliveries_at_once() {
