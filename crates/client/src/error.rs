@@ -12,8 +12,9 @@ use std::sync::Arc;
 use tanda_wire::fila::error::META_RETRY_AFTER_MS;
 use tanda_wire::fila::{EncodeError, ErrorCode};
 
+use crate::shared_error;
 use crate::throttle::InvalidThrottle;
-use crate::tls::{self, TlsProblem};
+use crate::tls;
 
 /// The server's refusal of a request, or of one item of a batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,12 +99,14 @@ const fn code_is_retryable(code: ErrorCode) -> bool {
 }
 
 /// Why a request failed: sends, settlements, subscriptions and administration alike.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
     /// The server refused it; nothing took effect.
+    #[error("{0}")]
     Rejected(Rejection),
     /// The connection ended before the answer came.
+    #[error(fmt = shared_error::connection_lost)]
     ConnectionLost {
         /// `true`: the request had been handed to the connection and may have taken effect.
         /// `false`: it was never sent.
@@ -112,13 +115,16 @@ pub enum RequestError {
         reason: Arc<str>,
     },
     /// An answer came that this client cannot read, so the request may have taken effect.
+    #[error(fmt = shared_error::invalid_reply)]
     InvalidReply {
         /// What was wrong with it.
         reason: Arc<str>,
     },
     /// A value does not fit the protocol; nothing was sent.
+    #[error("nothing was sent: {0}")]
     Unencodable(EncodeError),
     /// A throttle of the subscription that no server takes; nothing was sent.
+    #[error("{0}")]
     InvalidThrottle(InvalidThrottle),
 }
 
@@ -169,27 +175,6 @@ impl RequestError {
         }
     }
 
-    pub(crate) fn lost(outcome_unknown: bool, reason: &Arc<str>) -> Self {
-        Self::ConnectionLost {
-            outcome_unknown,
-            reason: Arc::clone(reason),
-        }
-    }
-
-    /// The task behind the client is gone, with its runtime or because the client was closed.
-    pub(crate) fn closed(outcome_unknown: bool) -> Self {
-        Self::ConnectionLost {
-            outcome_unknown,
-            reason: Arc::from("the client is closed"),
-        }
-    }
-
-    pub(crate) fn invalid_reply(reason: impl fmt::Display) -> Self {
-        Self::InvalidReply {
-            reason: Arc::from(reason.to_string()),
-        }
-    }
-
     pub(crate) fn from_code(code: ErrorCode) -> Self {
         Self::Rejected(Rejection::from_code(code))
     }
@@ -207,74 +192,34 @@ impl From<EncodeError> for RequestError {
     }
 }
 
-impl fmt::Display for RequestError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Rejected(rejection) => rejection.fmt(f),
-            Self::ConnectionLost {
-                outcome_unknown: true,
-                reason,
-            } => {
-                write!(
-                    f,
-                    "connection lost, the request may have taken effect: {reason}"
-                )
-            }
-            Self::ConnectionLost {
-                outcome_unknown: false,
-                reason,
-            } => {
-                write!(f, "no connection, the request was not sent: {reason}")
-            }
-            Self::InvalidReply { reason } => {
-                write!(
-                    f,
-                    "unreadable answer, the request may have taken effect: {reason}"
-                )
-            }
-            Self::Unencodable(error) => write!(f, "nothing was sent: {error}"),
-            Self::InvalidThrottle(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for RequestError {}
-
 /// Why no connection could be opened.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectError {
     /// The address could not be resolved or reached, or the connection broke in the handshake.
-    Io(io::Error),
+    #[error(fmt = shared_error::io)]
+    Io(#[from] io::Error),
     /// Connecting and the handshake took longer than the connect timeout.
+    #[error(fmt = shared_error::timed_out)]
     TimedOut {
         /// The timeout in milliseconds.
         timeout_ms: u64,
     },
     /// The server refused the handshake, for its version or its API key.
+    #[error("handshake refused: {0}")]
     Rejected(Rejection),
     /// The peer does not answer as a Fila server does.
+    #[error("the peer is not a Fila server: {reason}")]
     NotFila {
         /// What was wrong with its answer.
         reason: String,
     },
     /// The API key does not fit the protocol.
-    Unencodable(EncodeError),
+    #[error("the API key cannot be sent: {0}")]
+    Unencodable(#[source] EncodeError),
 }
 
 impl ConnectError {
-    /// What TLS did not like, when the server was reached and TLS failed.
-    #[must_use]
-    pub fn tls_problem(&self) -> Option<TlsProblem> {
-        match self {
-            Self::Io(error) => tls::problem(error).map(TlsProblem::of),
-            Self::TimedOut { .. }
-            | Self::Rejected(_)
-            | Self::NotFila { .. }
-            | Self::Unencodable(_) => None,
-        }
-    }
-
     /// Whether connecting with the same settings may succeed later.
     #[must_use]
     pub fn retryable(&self) -> bool {
@@ -287,75 +232,32 @@ impl ConnectError {
     }
 }
 
-impl fmt::Display for ConnectError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io(error) => match tls::problem(error) {
-                Some(problem) => write!(f, "no TLS connection: {problem}"),
-                None => write!(f, "cannot connect: {error}"),
-            },
-            Self::TimedOut { timeout_ms } => write!(f, "no connection within {timeout_ms} ms"),
-            Self::Rejected(rejection) => write!(f, "handshake refused: {rejection}"),
-            Self::NotFila { reason } => write!(f, "the peer is not a Fila server: {reason}"),
-            Self::Unencodable(error) => write!(f, "the API key cannot be sent: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for ConnectError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Io(error) => Some(error),
-            Self::Unencodable(error) => Some(error),
-            Self::TimedOut { .. } | Self::Rejected(_) | Self::NotFila { .. } => None,
-        }
-    }
-}
-
-impl From<io::Error> for ConnectError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
-    }
-}
+shared_error::impl_shared!(RequestError, ConnectError::NotFila);
 
 /// Why a subscription ended without being cancelled. Nothing more comes from it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SubscriptionError {
     /// The server ended it, or refused to open it again after a reconnect.
+    #[error("subscription ended: {0}")]
     Rejected(Rejection),
     /// The connection ended and the client does not reconnect.
+    #[error("subscription lost: {reason}")]
     ConnectionLost {
         /// What ended it.
         reason: Arc<str>,
     },
     /// A delivery frame could not be read.
+    #[error("unreadable delivery: {reason}")]
     InvalidDelivery {
         /// What was wrong with it.
         reason: Arc<str>,
     },
     /// An unlimited subscription was read more slowly than the server sent. What does not fit the
     /// buffer is delivered again when its leases end. A prefetch avoids this.
+    #[error("more than {buffer_bytes_max} bytes of deliveries were not read in time")]
     BufferFull {
         /// The bound in bytes.
         buffer_bytes_max: usize,
     },
 }
-
-impl fmt::Display for SubscriptionError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Rejected(rejection) => write!(f, "subscription ended: {rejection}"),
-            Self::ConnectionLost { reason } => write!(f, "subscription lost: {reason}"),
-            Self::InvalidDelivery { reason } => write!(f, "unreadable delivery: {reason}"),
-            Self::BufferFull { buffer_bytes_max } => {
-                write!(
-                    f,
-                    "more than {buffer_bytes_max} bytes of deliveries were not read in time"
-                )
-            }
-        }
-    }
-}
-
-impl std::error::Error for SubscriptionError {}

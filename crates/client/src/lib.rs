@@ -94,6 +94,7 @@ mod policy;
 mod producer;
 mod property_key;
 mod settle;
+mod shared_error;
 mod shell;
 mod subscription;
 mod throttle;

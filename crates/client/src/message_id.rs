@@ -3,17 +3,15 @@
 use std::fmt;
 use std::str::FromStr;
 
+use uuid::Uuid;
+use uuid::fmt::Hyphenated;
+
 /// A message's ID: a UUIDv7 made by the broker, which never changes, also across a redrive.
 ///
 /// IDs of one queue increase. Text form and parsing follow RFC 9562:
 /// `0190163d-8694-739b-aea5-966c26f8ad91`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageId([u8; 16]);
-
-/// Offsets in the text form where a hyphen stands.
-const HYPHENS: [usize; 4] = [8, 13, 18, 23];
-/// Length of the text form.
-const TEXT_LEN: usize = 36;
 
 impl MessageId {
     /// The ID of these bytes, in network byte order.
@@ -37,17 +35,7 @@ impl MessageId {
 
 impl fmt::Display for MessageId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let value = u128::from_be_bytes(self.0);
-        let mut digits_left = 32;
-        for at in 0..TEXT_LEN {
-            if HYPHENS.contains(&at) {
-                f.write_str("-")?;
-            } else {
-                digits_left -= 1;
-                write!(f, "{:x}", (value >> (4 * digits_left)) & 0xf)?;
-            }
-        }
-        Ok(())
+        write!(f, "{}", Uuid::from_bytes(self.0))
     }
 }
 
@@ -58,36 +46,20 @@ impl fmt::Debug for MessageId {
 }
 
 /// The text is not a UUID of 32 hexadecimal digits in the 8-4-4-4-12 form.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("a message ID looks like 0190163d-8694-739b-aea5-966c26f8ad91")]
 pub struct ParseMessageIdError;
-
-impl fmt::Display for ParseMessageIdError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a message ID looks like 0190163d-8694-739b-aea5-966c26f8ad91")
-    }
-}
-
-impl std::error::Error for ParseMessageIdError {}
 
 impl FromStr for MessageId {
     type Err = ParseMessageIdError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text.len() != TEXT_LEN {
+        // `Uuid` also parses the simple, braced and URN forms, which have other lengths.
+        if text.len() != Hyphenated::LENGTH {
             return Err(ParseMessageIdError);
         }
-        let mut value = 0_u128;
-        for (at, byte) in text.bytes().enumerate() {
-            if HYPHENS.contains(&at) {
-                if byte != b'-' {
-                    return Err(ParseMessageIdError);
-                }
-            } else {
-                let digit = char::from(byte).to_digit(16).ok_or(ParseMessageIdError)?;
-                value = (value << 4) | u128::from(digit);
-            }
-        }
-        Ok(Self(value.to_be_bytes()))
+        let uuid = Uuid::try_parse(text).map_err(|_invalid| ParseMessageIdError)?;
+        Ok(Self(uuid.into_bytes()))
     }
 }
 

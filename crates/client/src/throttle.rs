@@ -193,7 +193,8 @@ const fn keeps(this: &ThrottleLimit, limit: &ThrottleLimit) -> bool {
 }
 
 /// A throttle that no server takes.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("throttle {name:?} is invalid: {problem}")]
 pub struct InvalidThrottle {
     /// Its name.
     pub name: String,
@@ -228,14 +229,6 @@ pub enum ThrottleProblem {
         because: ThrottleLimit,
     },
 }
-
-impl fmt::Display for InvalidThrottle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "throttle {:?} is invalid: {}", self.name, self.problem)
-    }
-}
-
-impl std::error::Error for InvalidThrottle {}
 
 impl fmt::Display for ThrottleProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

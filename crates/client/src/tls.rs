@@ -195,39 +195,25 @@ fn server_name(host: &str) -> Result<ServerName<'static>, TlsError> {
 }
 
 /// What of the settings for TLS cannot be used.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TlsError {
     /// The system trusts no certificate authority, or they cannot be read.
+    #[error("the system has no certificate authorities to trust; name one ({0})")]
     NoSystemRoots(String),
     /// The certificate authorities.
+    #[error("the certificate authority cannot be used: {0}")]
     Ca(String),
     /// The own certificate, or it does not belong to the key.
+    #[error("the own certificate cannot be used: {0}")]
     Identity(String),
     /// The private key.
+    #[error("the private key cannot be used: {0}")]
     Key(String),
     /// The name is neither a DNS name nor an IP address.
+    #[error("{0:?} is neither a DNS name nor an IP address")]
     ServerName(String),
 }
-
-impl fmt::Display for TlsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoSystemRoots(reason) => write!(
-                f,
-                "the system has no certificate authorities to trust; name one ({reason})"
-            ),
-            Self::Ca(reason) => write!(f, "the certificate authority cannot be used: {reason}"),
-            Self::Identity(reason) => write!(f, "the own certificate cannot be used: {reason}"),
-            Self::Key(reason) => write!(f, "the private key cannot be used: {reason}"),
-            Self::ServerName(name) => {
-                write!(f, "{name:?} is neither a DNS name nor an IP address")
-            }
-        }
-    }
-}
-
-impl std::error::Error for TlsError {}
 
 /// Why two sides that can reach each other have no TLS connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -112,29 +112,18 @@ impl fmt::Debug for Command {
 }
 
 /// Why a text is no command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// It is no JSON.
+    #[error("{0}")]
     Json(JsonError),
     /// It is no object.
+    #[error("a command is a JSON object")]
     NotAnObject,
     /// It has no `command`, or it is no string.
+    #[error("a command has its name in \"command\", as in {{\"command\":\"server.ping\"}}")]
     NoName,
 }
-
-impl fmt::Display for CommandError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Json(error) => error.fmt(f),
-            Self::NotAnObject => f.write_str("a command is a JSON object"),
-            Self::NoName => f.write_str(
-                "a command has its name in \"command\", as in {\"command\":\"server.ping\"}",
-            ),
-        }
-    }
-}
-
-impl std::error::Error for CommandError {}
 
 impl<T: Argument + ?Sized> Argument for &T {
     fn write(&self, out: &mut Writer<'_>) {

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::frame::PayloadTooLarge;
 
-use crate::tls::{self, TlsError, TlsProblem};
+use crate::shared_error;
+use crate::tls::{self, TlsError};
 
 /// The server's refusal of a request, or its reason to end something.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,12 +49,14 @@ impl fmt::Display for Refusal {
 }
 
 /// Why a request failed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
     /// The server refused it.
+    #[error("{0}")]
     Refused(Refusal),
     /// The connection ended before the answer came.
+    #[error(fmt = shared_error::connection_lost)]
     ConnectionLost {
         /// `true`: the request had been handed to the connection and may have taken effect.
         /// `false`: it was never sent.
@@ -62,11 +65,16 @@ pub enum RequestError {
         reason: Arc<str>,
     },
     /// An answer came that does not belong to the request, which may have taken effect.
+    #[error(fmt = shared_error::invalid_reply)]
     InvalidReply {
         /// What was wrong with it.
         reason: Arc<str>,
     },
     /// It is larger than the server takes; nothing was sent.
+    #[error(
+        "nothing was sent: a request of {payload_bytes} bytes is over the server's limit \
+         of {payload_bytes_max} (amaquet.limits.max_payload)"
+    )]
     TooLarge {
         /// Its size in bytes.
         payload_bytes: usize,
@@ -114,27 +122,6 @@ impl RequestError {
             Self::TooLarge { .. } => false,
         }
     }
-
-    pub(crate) fn lost(outcome_unknown: bool, reason: &Arc<str>) -> Self {
-        Self::ConnectionLost {
-            outcome_unknown,
-            reason: Arc::clone(reason),
-        }
-    }
-
-    /// The task behind the client is gone, with its runtime or because the client was closed.
-    pub(crate) fn closed(outcome_unknown: bool) -> Self {
-        Self::ConnectionLost {
-            outcome_unknown,
-            reason: Arc::from("the client is closed"),
-        }
-    }
-
-    pub(crate) fn invalid_reply(reason: impl fmt::Display) -> Self {
-        Self::InvalidReply {
-            reason: Arc::from(reason.to_string()),
-        }
-    }
 }
 
 impl From<PayloadTooLarge> for RequestError {
@@ -146,86 +133,46 @@ impl From<PayloadTooLarge> for RequestError {
     }
 }
 
-impl fmt::Display for RequestError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Refused(refusal) => refusal.fmt(f),
-            Self::ConnectionLost {
-                outcome_unknown: true,
-                reason,
-            } => write!(
-                f,
-                "connection lost, the request may have taken effect: {reason}"
-            ),
-            Self::ConnectionLost {
-                outcome_unknown: false,
-                reason,
-            } => write!(f, "no connection, the request was not sent: {reason}"),
-            Self::InvalidReply { reason } => write!(
-                f,
-                "unreadable answer, the request may have taken effect: {reason}"
-            ),
-            Self::TooLarge {
-                payload_bytes,
-                payload_bytes_max,
-            } => write!(
-                f,
-                "nothing was sent: a request of {payload_bytes} bytes is over the server's limit \
-                 of {payload_bytes_max} (amaquet.limits.max_payload)"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for RequestError {}
-
 /// Why no connection could be opened.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectError {
     /// The settings for TLS cannot be made.
-    Tls(TlsError),
+    #[error("{0}")]
+    Tls(#[source] TlsError),
     /// The address could not be resolved or reached, or the connection broke in the handshake.
-    Io(io::Error),
+    #[error(fmt = shared_error::io)]
+    Io(#[from] io::Error),
     /// Connecting and the handshake took longer than the connect timeout.
+    #[error(fmt = shared_error::timed_out)]
     TimedOut {
         /// The timeout in milliseconds.
         timeout_ms: u64,
     },
     /// The server asks for an API key, and none was given.
+    #[error("the server asks for an API key")]
     KeyWanted,
     /// The server refused the greeting or the API key.
+    #[error("handshake refused: {0}")]
     Refused(Refusal),
     /// The peer does not answer as an Amaquet server does.
+    #[error("the peer is not an Amaquet server: {reason}")]
     NotAmaquet {
         /// What was wrong with its answer.
         reason: String,
     },
     /// The server does not prove to be the node that was asked for. No API key was shown to it.
+    #[error("the server does not prove who it is: {reason}")]
     NotGenuine {
         /// What is wrong with its proof.
         reason: String,
     },
     /// The API key is larger than the server takes.
-    TooLarge(PayloadTooLarge),
+    #[error("the API key cannot be sent: {0}")]
+    TooLarge(#[source] PayloadTooLarge),
 }
 
 impl ConnectError {
-    /// What TLS did not like, when the server was reached and TLS failed.
-    #[must_use]
-    pub fn tls_problem(&self) -> Option<TlsProblem> {
-        match self {
-            Self::Io(error) => tls::problem(error).map(TlsProblem::of),
-            Self::Tls(_)
-            | Self::TimedOut { .. }
-            | Self::KeyWanted
-            | Self::Refused(_)
-            | Self::NotAmaquet { .. }
-            | Self::NotGenuine { .. }
-            | Self::TooLarge(_) => None,
-        }
-    }
-
     /// Whether connecting with the same settings may succeed later.
     #[must_use]
     pub fn retryable(&self) -> bool {
@@ -242,81 +189,31 @@ impl ConnectError {
     }
 }
 
-impl fmt::Display for ConnectError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Tls(error) => error.fmt(f),
-            Self::Io(error) => match tls::problem(error) {
-                Some(problem) => write!(f, "no TLS connection: {problem}"),
-                None => write!(f, "cannot connect: {error}"),
-            },
-            Self::TimedOut { timeout_ms } => write!(f, "no connection within {timeout_ms} ms"),
-            Self::KeyWanted => f.write_str("the server asks for an API key"),
-            Self::Refused(refusal) => write!(f, "handshake refused: {refusal}"),
-            Self::NotAmaquet { reason } => {
-                write!(f, "the peer is not an Amaquet server: {reason}")
-            }
-            Self::NotGenuine { reason } => {
-                write!(f, "the server does not prove who it is: {reason}")
-            }
-            Self::TooLarge(error) => write!(f, "the API key cannot be sent: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for ConnectError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Io(error) => Some(error),
-            Self::Tls(error) => Some(error),
-            Self::TooLarge(error) => Some(error),
-            Self::TimedOut { .. }
-            | Self::KeyWanted
-            | Self::Refused(_)
-            | Self::NotAmaquet { .. }
-            | Self::NotGenuine { .. } => None,
-        }
-    }
-}
-
-impl From<io::Error> for ConnectError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
-    }
-}
+shared_error::impl_shared!(RequestError, ConnectError::NotAmaquet);
 
 /// Why a subscription ended without being cancelled. Nothing more comes from it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SubscriptionError {
     /// The server ended it, or refused to open it again after a reconnect.
+    #[error("subscription ended: {0}")]
     Ended(Refusal),
     /// This client has subscribed to the same key and channel again.
+    #[error(
+        "this client subscribed to the same key and channel again, which replaced this \
+         subscription"
+    )]
     Replaced,
     /// The connection ended and the client does not reconnect.
+    #[error("subscription lost: {reason}")]
     ConnectionLost {
         /// What ended it.
         reason: Arc<str>,
     },
     /// An event came that cannot be read.
+    #[error("unreadable event: {reason}")]
     InvalidEvent {
         /// What is wrong with it.
         reason: Arc<str>,
     },
 }
-
-impl fmt::Display for SubscriptionError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Ended(refusal) => write!(f, "subscription ended: {refusal}"),
-            Self::Replaced => f.write_str(
-                "this client subscribed to the same key and channel again, which replaced this \
-                 subscription",
-            ),
-            Self::ConnectionLost { reason } => write!(f, "subscription lost: {reason}"),
-            Self::InvalidEvent { reason } => write!(f, "unreadable event: {reason}"),
-        }
-    }
-}
-
-impl std::error::Error for SubscriptionError {}

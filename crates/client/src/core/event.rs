@@ -1,7 +1,5 @@
 //! What a connection tells, and why it ends.
 
-use std::fmt;
-
 use bytes::Bytes;
 use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::Opcode;
@@ -66,29 +64,35 @@ pub enum Failure {
 }
 
 /// Why a connection cannot go on. The caller closes the socket.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProtocolError {
     /// A length that no frame can have.
+    #[error("{0}")]
     Frame(FrameError),
     /// A body in parts that do not fit, or is too large.
+    #[error("{0}")]
     Reassembly(ReassemblyError),
     /// A flag that version 1 does not have.
+    #[error("a frame has unknown flags: {flags:#04x}")]
     ReservedFlags {
         /// The flags.
         flags: u8,
     },
     /// A frame that may not come before the handshake was answered.
+    #[error("{opcode} came before the handshake was answered")]
     BeforeHandshake {
         /// The frame's opcode.
         opcode: Opcode,
     },
     /// The server chose a version the client did not offer.
+    #[error("the server chose version {negotiated}, which was not offered")]
     Version {
         /// The version it chose.
         negotiated: u16,
     },
     /// A frame the connection depends on could not be read.
+    #[error("{opcode} cannot be read: {error}")]
     Decode {
         /// Its opcode.
         opcode: Opcode,
@@ -96,31 +100,9 @@ pub enum ProtocolError {
         error: DecodeError,
     },
     /// The peer was silent for too long.
+    #[error("the server did not answer a ping")]
     Silent,
 }
-
-impl fmt::Display for ProtocolError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Frame(error) => error.fmt(f),
-            Self::Reassembly(error) => error.fmt(f),
-            Self::ReservedFlags { flags } => write!(f, "a frame has unknown flags: {flags:#04x}"),
-            Self::BeforeHandshake { opcode } => {
-                write!(f, "{opcode} came before the handshake was answered")
-            }
-            Self::Version { negotiated } => {
-                write!(
-                    f,
-                    "the server chose version {negotiated}, which was not offered"
-                )
-            }
-            Self::Decode { opcode, error } => write!(f, "{opcode} cannot be read: {error}"),
-            Self::Silent => f.write_str("the server did not answer a ping"),
-        }
-    }
-}
-
-impl std::error::Error for ProtocolError {}
 
 impl From<FrameError> for ProtocolError {
     fn from(error: FrameError) -> Self {

@@ -11,7 +11,8 @@ use std::sync::Arc;
 use tanda_wire::firemq::frame::FrameTooLarge;
 use tanda_wire::firemq::{ReplyCode, UrlError};
 
-use crate::tls::{self, TlsError, TlsProblem};
+use crate::shared_error;
+use crate::tls::{self, TlsError};
 
 /// The server's refusal of a request or of a message, or its reason to end something.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,12 +67,14 @@ impl fmt::Display for Refusal {
 }
 
 /// Why a request or a publish failed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
     /// The server refused it; nothing took effect. A message may be in some of its queues.
+    #[error("{0}")]
     Refused(Refusal),
     /// The connection ended before the answer came.
+    #[error(fmt = shared_error::connection_lost)]
     ConnectionLost {
         /// `true`: the request had been handed to the connection and may have taken effect.
         /// `false`: it was never sent.
@@ -80,22 +83,34 @@ pub enum RequestError {
         reason: Arc<str>,
     },
     /// An answer came that does not belong to the request, which may have taken effect.
+    #[error(fmt = shared_error::invalid_reply)]
     InvalidReply {
         /// What was wrong with it.
         reason: Arc<str>,
     },
     /// It is larger than the server takes; nothing was sent.
+    #[error("nothing was sent: {0}")]
     TooLarge(FrameTooLarge),
     /// The delivery is of a connection that was lost: the server has put the message back into its
     /// queue, and delivers it again. Nothing was sent.
+    #[error(
+        "the delivery is of a connection that was lost: its message comes again, \
+         and is to be settled then"
+    )]
     StaleDelivery,
     /// The delivery is settled already, by itself or by a later one with `multiple`, or needs no
     /// settlement. Nothing was sent.
+    #[error("the delivery is settled already")]
     AlreadySettled,
     /// A message cannot be mandatory when nobody waits for its confirm. Nothing was sent.
+    #[error("a mandatory message comes back before its confirm: publish it with one")]
     MandatoryUnconfirmed,
     /// The client has declared so many things that it does not remember more of them for the next
     /// connection. Nothing was sent.
+    #[error(
+        "the client has declared {max} exchanges, queues and bindings, which is the most \
+         it declares again after a reconnect: delete some, or use more clients"
+    )]
     TooManyDeclared {
         /// The limit.
         max: usize,
@@ -165,109 +180,42 @@ impl RequestError {
             | Self::TooManyDeclared { .. } => false,
         }
     }
-
-    pub(crate) fn lost(outcome_unknown: bool, reason: &Arc<str>) -> Self {
-        Self::ConnectionLost {
-            outcome_unknown,
-            reason: Arc::clone(reason),
-        }
-    }
-
-    /// The task behind the client is gone, with its runtime or because the client was closed.
-    pub(crate) fn closed(outcome_unknown: bool) -> Self {
-        Self::ConnectionLost {
-            outcome_unknown,
-            reason: Arc::from("the client is closed"),
-        }
-    }
-
-    pub(crate) fn invalid_reply(reason: impl fmt::Display) -> Self {
-        Self::InvalidReply {
-            reason: Arc::from(reason.to_string()),
-        }
-    }
 }
-
-impl fmt::Display for RequestError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Refused(refusal) => refusal.fmt(f),
-            Self::ConnectionLost {
-                outcome_unknown: true,
-                reason,
-            } => write!(
-                f,
-                "connection lost, the request may have taken effect: {reason}"
-            ),
-            Self::ConnectionLost {
-                outcome_unknown: false,
-                reason,
-            } => write!(f, "no connection, the request was not sent: {reason}"),
-            Self::InvalidReply { reason } => write!(
-                f,
-                "unreadable answer, the request may have taken effect: {reason}"
-            ),
-            Self::TooLarge(error) => write!(f, "nothing was sent: {error}"),
-            Self::StaleDelivery => f.write_str(
-                "the delivery is of a connection that was lost: its message comes again, \
-                 and is to be settled then",
-            ),
-            Self::AlreadySettled => f.write_str("the delivery is settled already"),
-            Self::MandatoryUnconfirmed => f.write_str(
-                "a mandatory message comes back before its confirm: publish it with one",
-            ),
-            Self::TooManyDeclared { max } => write!(
-                f,
-                "the client has declared {max} exchanges, queues and bindings, which is the most \
-                 it declares again after a reconnect: delete some, or use more clients"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for RequestError {}
 
 /// Why no connection could be opened.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectError {
     /// The URL cannot be read.
-    Url(UrlError),
+    #[error("{0}")]
+    Url(#[source] UrlError),
     /// The settings for TLS cannot be made.
-    Tls(TlsError),
+    #[error("{0}")]
+    Tls(#[source] TlsError),
     /// The address could not be resolved or reached, or the connection broke in the handshake.
-    Io(io::Error),
+    #[error(fmt = shared_error::io)]
+    Io(#[from] io::Error),
     /// Connecting and the handshake took longer than the connect timeout.
+    #[error(fmt = shared_error::timed_out)]
     TimedOut {
         /// The timeout in milliseconds.
         timeout_ms: u64,
     },
     /// The server refused the handshake, for the user, the password or the virtual host.
+    #[error("handshake refused: {0}")]
     Refused(Refusal),
     /// The peer does not answer as a FireMQ server does.
+    #[error("the peer is not a FireMQ server: {reason}")]
     NotFireMq {
         /// What was wrong with its answer.
         reason: String,
     },
     /// User, password and virtual host do not fit the protocol.
-    TooLarge(FrameTooLarge),
+    #[error("user and password cannot be sent: {0}")]
+    TooLarge(#[source] FrameTooLarge),
 }
 
 impl ConnectError {
-    /// What TLS did not like, when the server was reached and TLS failed.
-    #[must_use]
-    pub fn tls_problem(&self) -> Option<TlsProblem> {
-        match self {
-            Self::Io(error) => tls::problem(error).map(TlsProblem::of),
-            Self::Url(_)
-            | Self::Tls(_)
-            | Self::TimedOut { .. }
-            | Self::Refused(_)
-            | Self::NotFireMq { .. }
-            | Self::TooLarge(_) => None,
-        }
-    }
-
     /// Whether connecting with the same settings may succeed later.
     #[must_use]
     pub fn retryable(&self) -> bool {
@@ -283,50 +231,19 @@ impl ConnectError {
     }
 }
 
-impl fmt::Display for ConnectError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Url(error) => error.fmt(f),
-            Self::Tls(error) => error.fmt(f),
-            Self::Io(error) => match tls::problem(error) {
-                Some(problem) => write!(f, "no TLS connection: {problem}"),
-                None => write!(f, "cannot connect: {error}"),
-            },
-            Self::TimedOut { timeout_ms } => write!(f, "no connection within {timeout_ms} ms"),
-            Self::Refused(refusal) => write!(f, "handshake refused: {refusal}"),
-            Self::NotFireMq { reason } => write!(f, "the peer is not a FireMQ server: {reason}"),
-            Self::TooLarge(error) => write!(f, "user and password cannot be sent: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for ConnectError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Io(error) => Some(error),
-            Self::Url(error) => Some(error),
-            Self::Tls(error) => Some(error),
-            Self::TooLarge(error) => Some(error),
-            Self::TimedOut { .. } | Self::Refused(_) | Self::NotFireMq { .. } => None,
-        }
-    }
-}
-
-impl From<io::Error> for ConnectError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
-    }
-}
+shared_error::impl_shared!(RequestError, ConnectError::NotFireMq);
 
 /// Why a subscription ended without being cancelled. Nothing more comes from it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SubscriptionError {
     /// The server ended it, for example because its queue was deleted, or refused to open it again
     /// after a reconnect.
+    #[error("subscription ended: {0}")]
     Cancelled(Refusal),
     /// After a reconnect its queue, or a binding of the queue, could not be declared again, so that
     /// it would miss messages.
+    #[error("{what} could not be declared again: {refusal}")]
     NotRestored {
         /// What could not be declared again.
         what: Arc<str>,
@@ -334,27 +251,12 @@ pub enum SubscriptionError {
         refusal: Refusal,
     },
     /// The connection ended and the client does not reconnect.
+    #[error("subscription lost: {reason}")]
     ConnectionLost {
         /// What ended it.
         reason: Arc<str>,
     },
     /// The server sent more messages than it had credit for.
+    #[error("the server sent more messages than it had credit for")]
     TooManyDelivered,
 }
-
-impl fmt::Display for SubscriptionError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Cancelled(refusal) => write!(f, "subscription ended: {refusal}"),
-            Self::NotRestored { what, refusal } => {
-                write!(f, "{what} could not be declared again: {refusal}")
-            }
-            Self::ConnectionLost { reason } => write!(f, "subscription lost: {reason}"),
-            Self::TooManyDelivered => {
-                f.write_str("the server sent more messages than it had credit for")
-            }
-        }
-    }
-}
-
-impl std::error::Error for SubscriptionError {}

@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 
-use super::endpoint::{Endpoint, OpenError};
+use super::endpoint::Endpoint;
 use super::job::Group;
 use crate::core::{Connection, ConnectionConfig, Event, ProtocolError};
 use crate::error::ConnectError;
@@ -42,19 +42,5 @@ impl Endpoint for Connection<Group> {
 
     fn on_timer(&mut self, now_ms: u64) -> Result<(), ProtocolError> {
         self.on_timer(now_ms)
-    }
-}
-
-impl OpenError for ConnectError {
-    fn timed_out(timeout_ms: u64) -> Self {
-        Self::TimedOut { timeout_ms }
-    }
-
-    fn foreign(reason: String) -> Self {
-        Self::NotFila { reason }
-    }
-
-    fn is_retryable(&self) -> bool {
-        self.retryable()
     }
 }

@@ -1,7 +1,5 @@
 //! What a connection has to say.
 
-use std::fmt;
-
 use bytes::Bytes;
 use tanda_wire::amaquet::{FrameError, Kind, Opcode};
 
@@ -34,16 +32,19 @@ pub(crate) enum Event<C> {
 }
 
 /// Why a connection cannot go on.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum ProtocolError {
     /// A frame that cannot be trusted.
+    #[error("{0}")]
     Frame(FrameError),
     /// An answer without the envelope of answers.
+    #[error("the answer to request {request_id} cannot be read")]
     Envelope {
         /// The request it answers.
         request_id: u64,
     },
     /// An answer to nothing that was asked.
+    #[error("a frame ({}, {opcode}) for request {request_id}, which was never made", kind.name())]
     Unasked {
         /// What it is.
         kind: Kind,
@@ -53,26 +54,6 @@ pub(crate) enum ProtocolError {
         request_id: u64,
     },
     /// A failure of the connection as a whole.
+    #[error("{0}")]
     Refused(Refusal),
-}
-
-impl fmt::Display for ProtocolError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Frame(error) => error.fmt(f),
-            Self::Envelope { request_id } => {
-                write!(f, "the answer to request {request_id} cannot be read")
-            }
-            Self::Unasked {
-                kind,
-                opcode,
-                request_id,
-            } => write!(
-                f,
-                "a frame ({}, {opcode}) for request {request_id}, which was never made",
-                kind.name()
-            ),
-            Self::Refused(refusal) => refusal.fmt(f),
-        }
-    }
 }

@@ -8,7 +8,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use super::driver::Context;
 use crate::amaquet::core::{Connection, ConnectionConfig, NewConnection, ProtocolError};
 use crate::amaquet::error::ConnectError;
-use crate::shell::endpoint::{Endpoint, OpenError};
+use crate::shell::endpoint::Endpoint;
 
 impl Endpoint for Connection<Context> {
     type Config = ConnectionConfig;
@@ -46,19 +46,5 @@ impl Endpoint for Connection<Context> {
 
     fn on_timer(&mut self, _now_ms: u64) -> Result<(), ProtocolError> {
         Ok(())
-    }
-}
-
-impl OpenError for ConnectError {
-    fn timed_out(timeout_ms: u64) -> Self {
-        Self::TimedOut { timeout_ms }
-    }
-
-    fn foreign(reason: String) -> Self {
-        Self::NotAmaquet { reason }
-    }
-
-    fn is_retryable(&self) -> bool {
-        self.retryable()
     }
 }

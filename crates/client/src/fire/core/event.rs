@@ -1,7 +1,5 @@
 //! What a connection tells, and why it ends.
 
-use std::fmt;
-
 use tanda_wire::firemq::frame::FrameError;
 use tanda_wire::firemq::{Op, SyntaxError};
 
@@ -107,12 +105,14 @@ pub enum Event<C> {
 }
 
 /// Why a connection cannot go on. The caller closes the socket.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProtocolError {
     /// Bytes that are no frame.
+    #[error("{0}")]
     Frame(FrameError),
     /// A header that cannot be read.
+    #[error("{op} cannot be read: {error}")]
     Header {
         /// The frame's op.
         op: Op,
@@ -120,48 +120,33 @@ pub enum ProtocolError {
         error: SyntaxError,
     },
     /// A frame that may not come now, or never comes from a server.
+    #[error("{op} may not come here")]
     Unexpected {
         /// The frame's op.
         op: Op,
     },
     /// The server chose a version the client did not offer.
+    #[error("the server chose version {ver}, which was not offered")]
     Version {
         /// The version it chose.
         ver: u64,
     },
     /// A confirm of a publish that was never sent.
+    #[error("the server confirms publish {seq}, which was not sent")]
     UnknownConfirm {
         /// The number it names.
         seq: u64,
     },
     /// The server ends the connection with this error.
+    #[error("the server ended the connection: {0}")]
     Fatal(Refusal),
     /// The server has closed the connection in order.
+    #[error("the server closed the connection: {0}")]
     Closed(Refusal),
     /// Nothing came for two heartbeats.
+    #[error("the server was silent for two heartbeats")]
     Silent,
 }
-
-impl fmt::Display for ProtocolError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Frame(error) => error.fmt(f),
-            Self::Header { op, error } => write!(f, "{op} cannot be read: {error}"),
-            Self::Unexpected { op } => write!(f, "{op} may not come here"),
-            Self::Version { ver } => {
-                write!(f, "the server chose version {ver}, which was not offered")
-            }
-            Self::UnknownConfirm { seq } => {
-                write!(f, "the server confirms publish {seq}, which was not sent")
-            }
-            Self::Fatal(refusal) => write!(f, "the server ended the connection: {refusal}"),
-            Self::Closed(refusal) => write!(f, "the server closed the connection: {refusal}"),
-            Self::Silent => f.write_str("the server was silent for two heartbeats"),
-        }
-    }
-}
-
-impl std::error::Error for ProtocolError {}
 
 impl From<FrameError> for ProtocolError {
     fn from(error: FrameError) -> Self {

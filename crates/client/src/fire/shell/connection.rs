@@ -5,7 +5,7 @@ use bytes::BytesMut;
 use super::job::Context;
 use crate::fire::core::{Connection, ConnectionConfig, Event, ProtocolError};
 use crate::fire::error::ConnectError;
-use crate::shell::endpoint::{Endpoint, OpenError};
+use crate::shell::endpoint::Endpoint;
 
 impl Endpoint for Connection<Context> {
     type Config = ConnectionConfig;
@@ -42,19 +42,5 @@ impl Endpoint for Connection<Context> {
 
     fn on_timer(&mut self, now_ms: u64) -> Result<(), ProtocolError> {
         self.on_timer(now_ms)
-    }
-}
-
-impl OpenError for ConnectError {
-    fn timed_out(timeout_ms: u64) -> Self {
-        Self::TimedOut { timeout_ms }
-    }
-
-    fn foreign(reason: String) -> Self {
-        Self::NotFireMq { reason }
-    }
-
-    fn is_retryable(&self) -> bool {
-        self.retryable()
     }
 }

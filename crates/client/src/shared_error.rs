@@ -1,0 +1,96 @@
+//! The messages and methods that the errors of the Fila, FireMQ and Amaquet clients share.
+//!
+//! The enums stay separate public types, because each has variants of its own protocol.
+
+use std::{fmt, io};
+
+use crate::tls;
+
+pub(crate) fn connection_lost(
+    outcome_unknown: &bool,
+    reason: &str,
+    f: &mut fmt::Formatter<'_>,
+) -> fmt::Result {
+    if *outcome_unknown {
+        write!(
+            f,
+            "connection lost, the request may have taken effect: {reason}"
+        )
+    } else {
+        write!(f, "no connection, the request was not sent: {reason}")
+    }
+}
+
+pub(crate) fn invalid_reply(reason: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    write!(
+        f,
+        "unreadable answer, the request may have taken effect: {reason}"
+    )
+}
+
+pub(crate) fn io(error: &io::Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match tls::problem(error) {
+        Some(problem) => write!(f, "no TLS connection: {problem}"),
+        None => write!(f, "cannot connect: {error}"),
+    }
+}
+
+pub(crate) fn timed_out(timeout_ms: &u64, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    write!(f, "no connection within {timeout_ms} ms")
+}
+
+/// Implements the methods for the variants that every client has. `$foreign` is the variant for a
+/// peer that uses another protocol.
+macro_rules! impl_shared {
+    ($request:ident, $connect:ident::$foreign:ident) => {
+        impl $request {
+            pub(crate) fn lost(outcome_unknown: bool, reason: &Arc<str>) -> Self {
+                Self::ConnectionLost {
+                    outcome_unknown,
+                    reason: Arc::clone(reason),
+                }
+            }
+
+            /// The task behind the client is gone, with its runtime or because the client was
+            /// closed.
+            pub(crate) fn closed(outcome_unknown: bool) -> Self {
+                Self::ConnectionLost {
+                    outcome_unknown,
+                    reason: Arc::from("the client is closed"),
+                }
+            }
+
+            pub(crate) fn invalid_reply(reason: impl fmt::Display) -> Self {
+                Self::InvalidReply {
+                    reason: Arc::from(reason.to_string()),
+                }
+            }
+        }
+
+        impl $connect {
+            /// What TLS did not like, when the server was reached and TLS failed.
+            #[must_use]
+            pub fn tls_problem(&self) -> Option<$crate::TlsProblem> {
+                let Self::Io(error) = self else {
+                    return None;
+                };
+                $crate::tls::problem(error).map($crate::TlsProblem::of)
+            }
+        }
+
+        impl $crate::shell::endpoint::OpenError for $connect {
+            fn timed_out(timeout_ms: u64) -> Self {
+                Self::TimedOut { timeout_ms }
+            }
+
+            fn foreign(reason: String) -> Self {
+                Self::$foreign { reason }
+            }
+
+            fn is_retryable(&self) -> bool {
+                self.retryable()
+            }
+        }
+    };
+}
+pub(crate) use impl_shared;
