@@ -1,12 +1,11 @@
 //! Names and arguments as they come from the wire, and names that the server makes.
 
 use bytes::Bytes;
+use data_encoding::BASE64URL_NOPAD;
 use tanda_wire::amqp::{ReplyCode, ShortStr, Table};
 
 use super::fault::Fault;
 use super::link::Link;
-
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 /// Characters of a name that nobody can foresee: 128 bits of them.
 const UNIQUE_CHARS: usize = 22;
@@ -64,19 +63,8 @@ impl Link {
             bits
         });
         let mut name = prefix.to_owned();
-        let (mut pool, mut held) = (0_u32, 0);
-        let mut bytes = bits.iter();
-        for _ in 0..UNIQUE_CHARS {
-            if held < 6 {
-                pool = pool << 8 | u32::from(bytes.next().copied().unwrap_or_default());
-                held += 8;
-            }
-            held -= 6;
-            let digit = (pool >> held) & 63;
-            name.push(char::from(
-                ALPHABET.get(digit as usize).copied().unwrap_or(b'A'),
-            ));
-        }
+        BASE64URL_NOPAD.encode_append(&bits, &mut name);
+        name.truncate(prefix.len() + UNIQUE_CHARS);
         name
     }
 }
