@@ -37,7 +37,8 @@ impl Answer {
 /// them.
 pub(crate) fn subscribe_refusal(
     error: SubscribeError,
-    (queue, vhost): (&str, &str),
+    queue: &str,
+    vhost: &str,
     consumers: &str,
 ) -> TopologyError {
     let (code, text) = match error {

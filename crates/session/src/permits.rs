@@ -58,7 +58,8 @@ impl Permits<'_> {
     /// It may not.
     pub(crate) fn demand_key(
         &self,
-        (permission, exchange): (Permission, &str),
+        permission: Permission,
+        exchange: &str,
         key: &str,
     ) -> Result<(), String> {
         let Self { identity, vhost } = self;
@@ -124,7 +125,7 @@ impl Permits<'_> {
             return Ok(());
         }
         // Their own may be any: the empty name is covered only by what covers all names.
-        self.demand_key((Permission::Write, exchange), key.unwrap_or_default())
+        self.demand_key(Permission::Write, exchange, key.unwrap_or_default())
     }
 
     /// Whether the peer may make or remove a binding, which takes from its source and gives to its
@@ -138,7 +139,7 @@ impl Permits<'_> {
             Destination::Exchange(name) => self.demand(Permission::Write, "exchange", name)?,
         }
         self.demand(Permission::Read, "exchange", &spec.source)?;
-        self.demand_key((Permission::Read, &spec.source), &spec.key)
+        self.demand_key(Permission::Read, &spec.source, &spec.key)
     }
 
     /// Whether the peer may publish there. `known` is what was found out before, which saves
@@ -182,7 +183,7 @@ impl Permits<'_> {
         };
         let exchange = String::from_utf8_lossy(&written.exchange);
         let key = String::from_utf8_lossy(key);
-        self.demand_key((Permission::Write, &exchange), &key)
+        self.demand_key(Permission::Write, &exchange, &key)
     }
 }
 

@@ -154,8 +154,7 @@ impl AmaquetClient {
         })));
         // Dropping it, when this future is dropped too, ends it.
         let receiving = Receiving { events, end };
-        let place = (key, channel);
-        let subscription = Subscription::new(self.handle.clone(), slot, place, receiving);
+        let subscription = Subscription::new(self.handle.clone(), slot, key, channel, receiving);
         let made = made.await;
         made.unwrap_or_else(|_dropped| Err(RequestError::closed(false)))?;
         Ok(subscription)

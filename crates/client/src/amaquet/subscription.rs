@@ -74,7 +74,8 @@ impl Subscription {
     pub(crate) fn new(
         handle: Handle,
         slot: u64,
-        (key, channel): (String, String),
+        key: String,
+        channel: String,
         receiving: Receiving,
     ) -> Self {
         Self {

@@ -65,7 +65,7 @@ impl Link {
     fn on_answer(&mut self, token: u32, entry: Entry, event: Event) {
         match (&entry.call, event) {
             (Call::Keys(spec) | Call::ManyKeys(spec), Event::Keys { vhost, result, .. }) => {
-                self.say_keys(&entry, (token, vhost), spec, result);
+                self.say_keys(&entry, token, vhost, spec, result);
             }
             (Call::Push(queue), Event::Published { results, .. }) => {
                 self.say_pushed(&entry, queue, &results);
@@ -86,7 +86,7 @@ impl Link {
                 self.say_stats(&entry, counts, result);
             }
             (Call::Settle { named, extends }, Event::Settled { results, .. }) => {
-                self.say_settled(&entry, (named, *extends), &results);
+                self.say_settled(&entry, named, *extends, &results);
             }
             (Call::Info, Event::Admin { reply, .. }) => self.say_info(&entry, &reply),
             (Call::Channels, Event::Admin { reply, .. }) => self.say_channels(&entry, *reply),

@@ -19,7 +19,8 @@ impl Link {
     pub(super) fn say_keys(
         &mut self,
         entry: &Entry,
-        (token, vhost): (u32, VhostId),
+        token: u32,
+        vhost: VhostId,
         spec: &'static Spec,
         result: Result<KeyAnswer, KeyError>,
     ) {

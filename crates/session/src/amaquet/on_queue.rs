@@ -44,17 +44,18 @@ impl Link {
                 self.get(
                     begun,
                     Call::Peek(text(&it.queue.0)),
-                    (&it.queue.0, Take::Look { max }),
+                    &it.queue.0,
+                    Take::Look { max },
                 )
             }
             Command::QueueAck(it) => {
-                self.settle(begun, (&it.queue.0, &it.ids), Settlement::Ack, Vec::new())
+                self.settle(begun, &it.queue.0, &it.ids, Settlement::Ack, Vec::new())
             }
             Command::QueueNack(it) => self.on_nack(begun, it),
             Command::QueueExtend(it) => {
                 let by_ms = it.extend_by_ms;
                 let extend = Settlement::Extend { by_ms };
-                self.settle(begun, (&it.queue.0, &it.ids), extend, Vec::new())
+                self.settle(begun, &it.queue.0, &it.ids, extend, Vec::new())
             }
             Command::QueueStats(it) => self.inspect(begun, &it.queue.0, Call::Stats),
             Command::QueueRedrive(it) => {
@@ -104,7 +105,7 @@ impl Link {
             };
             let written = write_message(&mut data, address, &message.payload, &message.headers);
             let item = written.map_err(|error| refused_within("messages", at, error))?;
-            items.push(self.pushed(&mut data, message, (item, queue)));
+            items.push(self.pushed(&mut data, message, item, queue));
         }
         let batch = PublishBatch {
             vhost: self.vhost()?,
@@ -122,7 +123,8 @@ impl Link {
         &self,
         data: &mut Vec<u8>,
         message: &PushedMessage<'_>,
-        (item, queue): (PublishItem, Span),
+        item: PublishItem,
+        queue: Span,
     ) -> PublishItem {
         let is_too_large = message.payload.len() as u64 > self.config.limits.max_message_bytes;
         let target = match is_too_large {
@@ -172,12 +174,7 @@ impl Link {
         Ok(())
     }
 
-    fn get(
-        &mut self,
-        begun: Begun,
-        call: Call,
-        (queue, take): (&str, Take),
-    ) -> Result<(), Failure> {
+    fn get(&mut self, begun: Begun, call: Call, queue: &str, take: Take) -> Result<(), Failure> {
         let spec = GetSpec {
             vhost: self.vhost()?,
             queue: queue.to_owned(),
@@ -196,7 +193,7 @@ impl Link {
             error,
             retry_after_ms: nack.retry_after_ms,
         };
-        self.settle(begun, (&nack.queue.0, &nack.ids), fail, data)
+        self.settle(begun, &nack.queue.0, &nack.ids, fail, data)
     }
 
     /// Settles messages; what cannot be an id is none of them. A span of the settlement lies in
@@ -204,7 +201,8 @@ impl Link {
     fn settle(
         &mut self,
         begun: Begun,
-        (queue, ids): (&str, &[Cow<'_, str>]),
+        queue: &str,
+        ids: &[Cow<'_, str>],
         settlement: Settlement,
         mut data: Vec<u8>,
     ) -> Result<(), Failure> {

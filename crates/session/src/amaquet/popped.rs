@@ -140,13 +140,13 @@ fn fitting<'a>(
     let mut room = (PAYLOAD_BYTES_HARD_MAX as usize).saturating_sub(AROUND_BYTES);
     let mut scratch = Vec::new();
     let mut fitting = Vec::new();
-    for message in all {
+    for &(batch, item) in all {
         scratch.clear();
-        write_message(&mut Writer::new(&mut scratch), *message);
+        write_message(&mut Writer::new(&mut scratch), batch, item);
         let bytes = scratch.len().saturating_add(1);
         if bytes <= room {
             room -= bytes;
-            fitting.push(*message);
+            fitting.push((batch, item));
         }
     }
     fitting
@@ -155,14 +155,14 @@ fn fitting<'a>(
 fn write_messages(out: &mut Writer<'_>, messages: &[(&DeliveryBatch, &DeliveryItem)]) {
     out.object(|out| {
         out.key("messages").array(|out| {
-            for message in messages {
-                write_message(out, *message);
+            for (batch, item) in messages {
+                write_message(out, batch, item);
             }
         });
     });
 }
 
-fn write_message(out: &mut Writer<'_>, (batch, item): (&DeliveryBatch, &DeliveryItem)) {
+fn write_message(out: &mut Writer<'_>, batch: &DeliveryBatch, item: &DeliveryItem) {
     let content = batch.content(item);
     let payload = payload(item.form, content);
     out.object(|out| {

@@ -116,7 +116,8 @@ impl Link {
     pub(super) fn say_settled(
         &mut self,
         entry: &Entry,
-        (named, extends): (&[Named], bool),
+        named: &[Named],
+        extends: bool,
         results: &[SettleResult],
     ) {
         let asked = Asked::command(entry.request_id);
@@ -167,7 +168,7 @@ impl Link {
                 return self.say_pushed(&entry, queue, results.as_slice());
             }
             (Call::SettleNothing(_), AdminReply::Inspected(Ok(_))) => {
-                return self.say_settled(&entry, (&[], false), &[]);
+                return self.say_settled(&entry, &[], false, &[]);
             }
             (Call::Stats(_), AdminReply::Inspected(Ok(details))) => {
                 return self.ask_oldest(entry, details.counts);

@@ -240,7 +240,7 @@ impl Link {
         self.outbound.deliveries(message.budget_bytes(), |out| {
             let header = Header::event(sub.request_id);
             written = write_frame(out, header, PAYLOAD_BYTES_HARD_MAX, |out| {
-                write_event(&mut Writer::new(out), (key, published_at), message, lost);
+                write_event(&mut Writer::new(out), key, published_at, message, lost);
             });
         });
         match written {
@@ -378,7 +378,8 @@ fn check_pattern(pattern: &str) -> Result<(), Failure> {
 
 fn write_event(
     out: &mut Writer<'_>,
-    (key, published_at): (&str, &str),
+    key: &str,
+    published_at: &str,
     message: &WatchedMessage,
     lost: u64,
 ) {

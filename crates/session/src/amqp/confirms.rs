@@ -37,7 +37,8 @@ impl Confirms {
     /// it was. Says so to the peer.
     pub(super) fn answer(
         &mut self,
-        (channel, first): (u16, u64),
+        channel: u16,
+        first: u64,
         stored: impl Iterator<Item = bool>,
         outbound: &mut Outbound,
     ) {
@@ -156,10 +157,10 @@ mod tests {
         let mut out = Outbound::default();
         let first = give(&mut confirms, 3);
         assert_eq!(first, 1);
-        confirms.answer((1, first), [true; 3].into_iter(), &mut out);
+        confirms.answer(1, first, [true; 3].into_iter(), &mut out);
         assert_eq!(said(&mut out), [("ack", 3, true)]);
         let next = give(&mut confirms, 1);
-        confirms.answer((1, next), [true].into_iter(), &mut out);
+        confirms.answer(1, next, [true].into_iter(), &mut out);
         assert_eq!(said(&mut out), [("ack", 4, false)]);
         assert_eq!(confirms.unanswered(), 0);
     }
@@ -169,12 +170,12 @@ mod tests {
         let mut confirms = Confirms::default();
         let mut out = Outbound::default();
         let (first, second) = (give(&mut confirms, 2), give(&mut confirms, 2));
-        confirms.answer((1, second), [true; 2].into_iter(), &mut out);
+        confirms.answer(1, second, [true; 2].into_iter(), &mut out);
         assert_eq!(said(&mut out), [("ack", 3, false), ("ack", 4, false)]);
         assert_eq!(confirms.unanswered(), 2);
-        confirms.answer((1, first), [true; 2].into_iter(), &mut out);
+        confirms.answer(1, first, [true; 2].into_iter(), &mut out);
         assert_eq!(said(&mut out), [("ack", 2, true)]);
-        confirms.answer((1, first), [true; 2].into_iter(), &mut out);
+        confirms.answer(1, first, [true; 2].into_iter(), &mut out);
         assert_eq!(said(&mut out), []);
     }
 
@@ -184,7 +185,7 @@ mod tests {
         let mut out = Outbound::default();
         let first = give(&mut confirms, 6);
         let stored = [true, true, false, true, true, true];
-        confirms.answer((1, first), stored.into_iter(), &mut out);
+        confirms.answer(1, first, stored.into_iter(), &mut out);
         let expected = [
             ("ack", 2, true),
             ("nack", 3, false),
@@ -194,7 +195,7 @@ mod tests {
         ];
         assert_eq!(said(&mut out), expected);
         let next = give(&mut confirms, 2);
-        confirms.answer((1, next), [true; 2].into_iter(), &mut out);
+        confirms.answer(1, next, [true; 2].into_iter(), &mut out);
         assert_eq!(said(&mut out), [("ack", 7, false), ("ack", 8, false)]);
     }
 }

@@ -12,7 +12,7 @@ use super::checks::REPLY_TO;
 use super::fault::Fault;
 use super::link::Link;
 use super::names;
-use super::open::Open;
+use super::open::{Caller, Open};
 use super::pending::{Call, Waiting};
 use crate::consumer_args;
 use crate::login::Permission;
@@ -249,7 +249,7 @@ impl Open {
             ..DeclareQueue::default()
         };
         let request = AdminRequest::DeclareQueue(Box::new(declare));
-        let to = (number, basic::Consume::ID, consume.no_wait);
+        let to = Caller::new(number, basic::Consume::ID, consume.no_wait);
         self.call_for(link, to, Call::MakeReplyQueue { tag }, request);
         Ok(())
     }
@@ -258,8 +258,10 @@ impl Open {
     pub(super) fn consume_replies(
         &mut self,
         link: &mut Link,
-        (channel, no_wait): (u16, bool),
-        (queue, tag): (String, Box<str>),
+        channel: u16,
+        no_wait: bool,
+        queue: String,
+        tag: Box<str>,
     ) {
         let wanted = Wanted {
             channel,
@@ -322,7 +324,7 @@ impl Open {
         };
         let request = AdminRequest::DeclareQueue(Box::new(declare));
         let tag = tag.into();
-        let to = (number, basic::Cancel::ID, cancel.no_wait);
+        let to = Caller::new(number, basic::Cancel::ID, cancel.no_wait);
         self.call_for(link, to, Call::Cancel { token, tag }, request);
         Ok(())
     }
@@ -393,17 +395,12 @@ impl Open {
             return Err(Fault::precondition(text));
         }
         self.flush(link);
-        self.ask_get(link, number, (get.no_ack, queue));
+        self.ask_get(link, number, get.no_ack, queue);
         Ok(())
     }
 
     /// Asks for the next message that fits a frame, as far as is known.
-    pub(super) fn ask_get(
-        &mut self,
-        link: &mut Link,
-        number: u16,
-        (no_ack, queue): (bool, String),
-    ) {
+    pub(super) fn ask_get(&mut self, link: &mut Link, number: u16, no_ack: bool, queue: String) {
         self.occupy(number);
         let token = link.pending.insert(Waiting::Call {
             channel: number,

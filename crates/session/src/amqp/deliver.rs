@@ -124,7 +124,8 @@ pub(super) fn return_start() -> Vec<u8> {
 pub(super) fn message<'a>(
     batch: &'a DeliveryBatch,
     item: &DeliveryItem,
-    (frame_max, no_ack): (u32, bool),
+    frame_max: u32,
+    no_ack: bool,
     scratch: &'a mut convert::Scratch,
 ) -> Result<Message<'a>, Unfit> {
     let properties_max = match no_ack && !item.is_leased {

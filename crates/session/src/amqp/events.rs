@@ -12,6 +12,7 @@ use super::fault::Fault;
 use super::link::Link;
 use super::open::Open;
 use super::pending::{Call, Waiting};
+use super::tx::CommitResults;
 use crate::answers::subscribe_refusal;
 use crate::convert::{Scratch, Unfit};
 use crate::own_settlements::OwnSettlements;
@@ -47,8 +48,11 @@ impl Open {
                         settled: held,
                     } = call.call
                 {
-                    let results = (&published[..], &settled[..]);
-                    self.on_committed(link, number, (&sent, held), results);
+                    let results = CommitResults {
+                        stored: &published,
+                        done: &settled,
+                    };
+                    self.on_committed(link, number, &sent, held, results);
                 }
             }
             Event::StorageFailed { token } => return self.on_storage_failed(link, token),
@@ -205,7 +209,7 @@ impl Open {
         link.outbound.deliveries(batch.budget_bytes(), |out| {
             let mut scratch = Scratch::default();
             for item in &batch.items {
-                let Ok(message) = deliver::message(batch, item, (frame_max, no_ack), &mut scratch)
+                let Ok(message) = deliver::message(batch, item, frame_max, no_ack, &mut scratch)
                 else {
                     own.unfit(batch, item, limit);
                     continue;
@@ -234,7 +238,7 @@ impl Open {
         });
         // Who acknowledges nothing has no limit that it would be given back.
         let limited = (!no_ack).then_some(token);
-        self.settle_own(link, (number, limited), own);
+        self.settle_own(link, number, limited, own);
     }
 
     fn on_got(
@@ -270,9 +274,9 @@ impl Open {
             give_back(link, batch);
             return Ok(());
         }
-        if self.say_got(link, (number, no_ack), batch, got.remaining) == Err(Unfit) {
+        if self.say_got(link, number, no_ack, batch, got.remaining) == Err(Unfit) {
             // The next one may fit.
-            self.ask_get(link, number, (no_ack, queue));
+            self.ask_get(link, number, no_ack, queue);
         }
         Ok(())
     }
@@ -280,7 +284,8 @@ impl Open {
     fn say_got(
         &mut self,
         link: &mut Link,
-        (number, no_ack): (u16, bool),
+        number: u16,
+        no_ack: bool,
         batch: &DeliveryBatch,
         remaining: u64,
     ) -> Result<(), Unfit> {
@@ -289,11 +294,11 @@ impl Open {
         };
         let mut own = OwnSettlements::default();
         let mut scratch = Scratch::default();
-        let size = (link.frame_max, no_ack);
-        let Ok(message) = deliver::message(batch, item, size, &mut scratch) else {
+        let Ok(message) = deliver::message(batch, item, link.frame_max, no_ack, &mut scratch)
+        else {
             link.outbound.count_drained(batch.budget_bytes());
             own.unfit(batch, item, link.frame_limit());
-            self.settle_own(link, (number, None), own);
+            self.settle_own(link, number, None, own);
             return Err(Unfit);
         };
         channel.last_tag += 1;
@@ -320,7 +325,7 @@ impl Open {
         link.outbound.got(batch.budget_bytes(), |out| {
             deliver::write(out, &address, &message)
         });
-        self.settle_own(link, (number, None), own);
+        self.settle_own(link, number, None, own);
         Ok(())
     }
 
@@ -348,7 +353,8 @@ pub(super) struct Answered {
 fn subscribe_fault(link: &Link, queue: &str, error: SubscribeError) -> Fault {
     Fault::of_topology(subscribe_refusal(
         error,
-        (queue, &link.vhost_name),
+        queue,
+        &link.vhost_name,
         "consumers",
     ))
 }

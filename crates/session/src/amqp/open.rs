@@ -26,6 +26,24 @@ pub(super) enum Next {
     Closed,
 }
 
+/// The method that an engine request was sent for.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Caller {
+    channel: u16,
+    method: MethodId,
+    no_wait: bool,
+}
+
+impl Caller {
+    pub(super) const fn new(channel: u16, method: MethodId, no_wait: bool) -> Self {
+        Self {
+            channel,
+            method,
+            no_wait,
+        }
+    }
+}
+
 /// A connection after its handshake.
 #[derive(Debug, Default)]
 pub(crate) struct Open {
@@ -234,16 +252,16 @@ impl Open {
     pub(super) fn call_for(
         &mut self,
         link: &mut Link,
-        (channel, method, no_wait): (u16, MethodId, bool),
+        caller: Caller,
         call: Call,
         request: AdminRequest,
     ) {
         self.flush(link);
-        self.occupy(channel);
+        self.occupy(caller.channel);
         let waiting = Waiting::Call {
-            channel,
-            method,
-            no_wait,
+            channel: caller.channel,
+            method: caller.method,
+            no_wait: caller.no_wait,
             call,
         };
         link.ask(waiting, request);

@@ -11,7 +11,7 @@ use super::channel::{Batch, Channel, Mode, Phase, Segment, Tx};
 use super::checks::{self, Found, Publisher};
 use super::fault::Fault;
 use super::link::Link;
-use super::open::Open;
+use super::open::{Caller, Open};
 use super::pending::{Call, Waiting};
 use crate::batch::{position, shifted};
 use crate::envelope::Envelope;
@@ -30,7 +30,8 @@ const ROOM_AHEAD_MAX: u64 = 1 << 20;
 fn demand_more_keys(
     link: &Link,
     channel: &Channel,
-    (found, properties): (&Found, &[u8]),
+    found: &Found,
+    properties: &[u8],
 ) -> Result<(), Fault> {
     if found.cc.is_empty() && found.bcc.is_empty() {
         return Ok(());
@@ -111,7 +112,7 @@ impl Open {
             reply_queue: channel.reply_queue.as_deref(),
         };
         let found = checks::check(header.properties, &publisher)?;
-        demand_more_keys(link, channel, (&found, header.properties.raw()))?;
+        demand_more_keys(link, channel, &found, header.properties.raw())?;
         let partial = &mut channel.partial;
         let (envelope_at, data) = match partial.tail_at {
             Some(at) => (at, &mut self.batch.data),
@@ -318,7 +319,7 @@ impl Open {
                 ..ExchangeSpec::default()
             };
             let request = AdminRequest::DeclareExchange(Box::new(spec));
-            let to = (number, basic::Publish::ID, true);
+            let to = Caller::new(number, basic::Publish::ID, true);
             self.call_for(link, to, Call::FindExchange { exchange }, request);
         }
         Ok(())

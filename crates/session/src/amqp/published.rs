@@ -69,7 +69,7 @@ impl Open {
                 | PublishResult::Unroutable => true,
                 PublishResult::Refused(_) => false,
             });
-            confirms.answer((number, first), stored, &mut link.outbound);
+            confirms.answer(number, first, stored, &mut link.outbound);
         }
     }
 

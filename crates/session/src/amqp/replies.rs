@@ -44,7 +44,7 @@ impl Open {
             call,
             ..
         } = answered;
-        let Some(call) = self.finish_quietly(link, (number, no_wait), call, &result) else {
+        let Some(call) = self.finish_quietly(link, number, no_wait, call, &result) else {
             return Ok(());
         };
         let answer = match result {
@@ -61,7 +61,7 @@ impl Open {
         if let Call::MakeReplyQueue { tag } = call {
             let channel = self.channels.find(number);
             if let Some(queue) = channel.and_then(|channel| channel.reply_queue.clone()) {
-                self.consume_replies(link, (number, no_wait), (queue, tag));
+                self.consume_replies(link, number, no_wait, queue, tag);
             }
         } else if let Call::FindExchange { exchange } = call {
             if let Some(channel) = self.channels.find(number)
@@ -70,7 +70,7 @@ impl Open {
                 tx.found = Some(exchange);
             }
         } else if let (Call::DeclareQueue, Answer::Queue(declared)) = (&call, &answer) {
-            self.on_declared(link, (number, no_wait), declared);
+            self.on_declared(link, number, no_wait, declared);
         } else if !no_wait {
             say_done(link, number, &call, &answer);
         }
@@ -81,7 +81,8 @@ impl Open {
     fn finish_quietly(
         &mut self,
         link: &mut Link,
-        (number, no_wait): (u16, bool),
+        number: u16,
+        no_wait: bool,
         call: Call,
         result: &Result<Answer, TopologyError>,
     ) -> Option<Call> {
@@ -111,7 +112,8 @@ impl Open {
     fn on_declared(
         &mut self,
         link: &mut Link,
-        (number, no_wait): (u16, bool),
+        number: u16,
+        no_wait: bool,
         declared: &DeclaredQueue,
     ) {
         if !no_wait {

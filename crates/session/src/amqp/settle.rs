@@ -138,7 +138,8 @@ impl Open {
     pub(super) fn settle_own(
         &mut self,
         link: &mut Link,
-        (number, consumer): (u16, Option<u32>),
+        number: u16,
+        consumer: Option<u32>,
         own: OwnSettlements,
     ) {
         if own.items.is_empty() {

@@ -8,7 +8,7 @@ use super::checks::REPLY_TO;
 use super::fault::Fault;
 use super::link::Link;
 use super::names;
-use super::open::Open;
+use super::open::{Caller, Open};
 use super::pending::Call;
 use crate::login::Permission;
 
@@ -36,7 +36,7 @@ impl Open {
             passive: declare.passive,
             args,
         };
-        let to = (number, exchange::Declare::ID, declare.no_wait);
+        let to = Caller::new(number, exchange::Declare::ID, declare.no_wait);
         let request = AdminRequest::DeclareExchange(Box::new(spec));
         self.call_for(link, to, Call::DeclareExchange, request);
         Ok(())
@@ -55,7 +55,7 @@ impl Open {
             name,
             if_unused: delete.if_unused,
         };
-        let to = (number, exchange::Delete::ID, delete.no_wait);
+        let to = Caller::new(number, exchange::Delete::ID, delete.no_wait);
         self.call_for(link, to, Call::DeleteExchange, request);
         Ok(())
     }
@@ -72,7 +72,7 @@ impl Open {
             key: names::text(bind.routing_key)?.to_owned(),
         };
         let request = AdminRequest::Bind(ends.check(link, bind.arguments)?);
-        let to = (number, exchange::Bind::ID, bind.no_wait);
+        let to = Caller::new(number, exchange::Bind::ID, bind.no_wait);
         self.call_for(link, to, Call::BindExchange, request);
         Ok(())
     }
@@ -89,7 +89,7 @@ impl Open {
             key: names::text(unbind.routing_key)?.to_owned(),
         };
         let request = AdminRequest::Unbind(ends.check(link, unbind.arguments)?);
-        let to = (number, exchange::Unbind::ID, unbind.no_wait);
+        let to = Caller::new(number, exchange::Unbind::ID, unbind.no_wait);
         self.call_for(link, to, Call::UnbindExchange, request);
         Ok(())
     }
@@ -122,7 +122,7 @@ impl Open {
             args,
         };
         link.has_own_queues |= declare.exclusive && !declare.passive;
-        let to = (number, queue::Declare::ID, declare.no_wait);
+        let to = Caller::new(number, queue::Declare::ID, declare.no_wait);
         let request = AdminRequest::DeclareQueue(Box::new(spec));
         self.call_for(link, to, Call::DeclareQueue, request);
         Ok(())
@@ -147,7 +147,7 @@ impl Open {
             passive: true,
             ..DeclareQueue::default()
         };
-        let to = (number, queue::Declare::ID, declare.no_wait);
+        let to = Caller::new(number, queue::Declare::ID, declare.no_wait);
         let request = AdminRequest::DeclareQueue(Box::new(spec));
         self.call_for(link, to, Call::FindReplyQueue { name }, request);
         Ok(())
@@ -161,7 +161,7 @@ impl Open {
     ) -> Result<(), Fault> {
         let ends = self.queue_ends(number, bind.queue, bind.exchange, bind.routing_key)?;
         let request = AdminRequest::Bind(ends.check(link, bind.arguments)?);
-        let to = (number, queue::Bind::ID, bind.no_wait);
+        let to = Caller::new(number, queue::Bind::ID, bind.no_wait);
         self.call_for(link, to, Call::BindQueue, request);
         Ok(())
     }
@@ -174,7 +174,7 @@ impl Open {
     ) -> Result<(), Fault> {
         let ends = self.queue_ends(number, unbind.queue, unbind.exchange, unbind.routing_key)?;
         let request = AdminRequest::Unbind(ends.check(link, unbind.arguments)?);
-        let to = (number, queue::Unbind::ID, false);
+        let to = Caller::new(number, queue::Unbind::ID, false);
         self.call_for(link, to, Call::UnbindQueue, request);
         Ok(())
     }
@@ -188,7 +188,7 @@ impl Open {
         let name = self.queue_name(number, purge.queue)?;
         link.demand(Permission::Read, "queue", &name)?;
         let vhost = link.vhost;
-        let to = (number, queue::Purge::ID, purge.no_wait);
+        let to = Caller::new(number, queue::Purge::ID, purge.no_wait);
         let request = AdminRequest::Purge { vhost, name };
         self.call_for(link, to, Call::Purge, request);
         Ok(())
@@ -208,7 +208,7 @@ impl Open {
             if_unused: delete.if_unused,
             if_empty: delete.if_empty,
         };
-        let to = (number, queue::Delete::ID, delete.no_wait);
+        let to = Caller::new(number, queue::Delete::ID, delete.no_wait);
         self.call_for(link, to, Call::DeleteQueue, request);
         Ok(())
     }

@@ -25,6 +25,13 @@ impl Channel {
     }
 }
 
+/// The engine's results for the publishes and the settlements of a transaction.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CommitResults<'a> {
+    pub(super) stored: &'a [PublishResult],
+    pub(super) done: &'a [SettleResult],
+}
+
 impl Open {
     pub(super) fn on_select(&mut self, link: &mut Link, number: u16) -> Result<(), Fault> {
         // What came before is not part of it.
@@ -101,9 +108,11 @@ impl Open {
         &mut self,
         link: &mut Link,
         number: u16,
-        (published, settled): (&Published, Vec<Settled>),
-        (stored, done): (&[PublishResult], &[SettleResult]),
+        published: &Published,
+        settled: Vec<Settled>,
+        results: CommitResults<'_>,
     ) {
+        let CommitResults { stored, done } = results;
         let refused = stored.iter().find_map(|result| match result {
             PublishResult::Refused(error) => Some(*error),
             PublishResult::Stored(_)

@@ -62,8 +62,8 @@ pub(crate) fn to_amqp<'a>(
     properties.clear();
     edited.clear();
     let mut message = match item.form {
-        Form::Fila => of_fila(batch, item, properties_max, (names, properties))?,
-        Form::Amqp | Form::Fire => of_envelope(batch, item, properties_max, (names, properties))?,
+        Form::Fila => of_fila(batch, item, properties_max, names, properties)?,
+        Form::Amqp | Form::Fire => of_envelope(batch, item, properties_max, names, properties)?,
     };
     // A message that only fits as it is stays deliverable.
     if edit_headers(message.properties, batch.returns(item), edited)
@@ -120,7 +120,8 @@ fn of_fila<'a>(
     batch: &'a DeliveryBatch,
     item: &DeliveryItem,
     properties_max: usize,
-    (names, properties): (&'a mut Vec<u8>, &'a mut Vec<u8>),
+    names: &'a mut Vec<u8>,
+    properties: &'a mut Vec<u8>,
 ) -> Result<Message<'a>, Unfit> {
     let bytes = batch.content(item);
     let key = ShortStr::clip(&batch.queue);
@@ -144,7 +145,8 @@ fn of_envelope<'a>(
     batch: &'a DeliveryBatch,
     item: &DeliveryItem,
     properties_max: usize,
-    (names, properties): (&'a mut Vec<u8>, &'a mut Vec<u8>),
+    names: &'a mut Vec<u8>,
+    properties: &'a mut Vec<u8>,
 ) -> Result<Message<'a>, Unfit> {
     let Some(envelope) = Envelope::read(batch.content(item)) else {
         names.extend_from_slice(&[0, 0]);

@@ -41,7 +41,7 @@ impl Open {
                 let to = To {
                     number: id,
                     tag: self.last_tag + 1,
-                    frame_max: frame_max_of(item, (frame_max, no_ack)),
+                    frame_max: frame_max_of(item, frame_max, no_ack),
                 };
                 let message = to_fire(batch, item, to.frame_max as usize, &mut scratch);
                 let written = message.and_then(|it| write_deliver(out, to, item, &it));
@@ -98,7 +98,8 @@ impl Open {
     pub(super) fn say_got(
         &mut self,
         link: &mut Link,
-        (rid, no_ack): (u64, bool),
+        rid: u64,
+        no_ack: bool,
         batch: &DeliveryBatch,
         remaining: u64,
     ) -> Result<(), Unfit> {
@@ -108,13 +109,13 @@ impl Open {
         let to = To {
             number: rid,
             tag: self.last_tag + 1,
-            frame_max: frame_max_of(item, (link.frame_max, no_ack)),
+            frame_max: frame_max_of(item, link.frame_max, no_ack),
         };
         let mut scratch = FireScratch::default();
         let message = to_fire(batch, item, to.frame_max as usize, &mut scratch);
         let mut written = Err(Unfit);
         link.outbound.got(batch.budget_bytes(), |out| {
-            written = message.and_then(|it| write_got(out, to, (item, remaining), &it));
+            written = message.and_then(|it| write_got(out, to, item, remaining, &it));
         });
         let mut own = OwnSettlements::default();
         match written {
@@ -148,7 +149,7 @@ impl Open {
 
 /// The largest frame for a message. Of one that is gone from its queue the engine knows that it
 /// fits.
-fn frame_max_of(item: &DeliveryItem, (frame_max, no_ack): (u32, bool)) -> u32 {
+fn frame_max_of(item: &DeliveryItem, frame_max: u32, no_ack: bool) -> u32 {
     if no_ack && !item.is_leased {
         u32::MAX
     } else {
@@ -191,7 +192,8 @@ fn write_deliver(
 fn write_got(
     out: &mut Vec<u8>,
     to: To,
-    (item, remaining): (&DeliveryItem, u64),
+    item: &DeliveryItem,
+    remaining: u64,
     message: &FireForm<'_>,
 ) -> Result<(), Unfit> {
     let mut scratch = Vec::new();

@@ -100,9 +100,9 @@ impl Open {
         };
         match got.batch.as_ref().filter(|batch| !batch.items.is_empty()) {
             Some(batch) => {
-                if self.say_got(link, (rid, no_ack), batch, got.remaining) == Err(Unfit) {
+                if self.say_got(link, rid, no_ack, batch, got.remaining) == Err(Unfit) {
                     // The next one may fit.
-                    Self::ask_get(link, rid, (no_ack, queue));
+                    Self::ask_get(link, rid, no_ack, queue);
                 }
             }
             None => link.outbound.frame(&OkReply {
@@ -127,7 +127,7 @@ impl Open {
 }
 
 fn subscribe_fault(link: &Link, queue: &str, error: SubscribeError) -> Fault {
-    let mut refusal = subscribe_refusal(error, (queue, &link.vhost_name), "subscriptions");
+    let mut refusal = subscribe_refusal(error, queue, &link.vhost_name, "subscriptions");
     // AMQP has a code of its own for an exclusive consumer, this protocol has not.
     if refusal.code == TopologyCode::AccessRefused {
         refusal.code = TopologyCode::ResourceLocked;

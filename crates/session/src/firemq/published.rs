@@ -28,7 +28,7 @@ impl Open {
                 say_returned(link, &published, segment, mine);
             }
             match segment.first_tag {
-                Some(first) => self.confirm(link, (&published, segment), first, mine),
+                Some(first) => self.confirm(link, &published, segment, first, mine),
                 None => say_refused(link, &published, segment, mine),
             }
         }
@@ -38,7 +38,8 @@ impl Open {
     fn confirm(
         &mut self,
         link: &mut Link,
-        (published, segment): (&Published, &Segment),
+        published: &Published,
+        segment: &Segment,
         first: u64,
         results: &[PublishResult],
     ) {

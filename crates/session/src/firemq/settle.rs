@@ -17,16 +17,12 @@ const ITEMS_MAX: usize = 16 << 10;
 impl Open {
     #[inline]
     pub(super) fn on_ack(&mut self, link: &mut Link, ack: &Ack) -> Result<(), Fault> {
-        self.settle(link, (ack.tag, ack.multiple), Settlement::Ack)
+        self.settle(link, ack.tag, ack.multiple, Settlement::Ack)
     }
 
     pub(super) fn on_nack(&mut self, link: &mut Link, nack: &Nack) -> Result<(), Fault> {
         let requeue = nack.requeue;
-        self.settle(
-            link,
-            (nack.tag, nack.multiple),
-            Settlement::Nack { requeue },
-        )
+        self.settle(link, nack.tag, nack.multiple, Settlement::Nack { requeue })
     }
 
     /// Settles one delivery, or all up to it. The one that is named must be unsettled.
@@ -34,7 +30,8 @@ impl Open {
     fn settle(
         &mut self,
         link: &mut Link,
-        (tag, multiple): (u64, bool),
+        tag: u64,
+        multiple: bool,
         settlement: Settlement,
     ) -> Result<(), Fault> {
         if multiple {

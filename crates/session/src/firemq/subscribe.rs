@@ -243,12 +243,12 @@ impl Open {
             return Err(Fault::precondition(text));
         }
         self.flush(link);
-        Self::ask_get(link, get.rid, (get.no_ack, queue));
+        Self::ask_get(link, get.rid, get.no_ack, queue);
         Ok(())
     }
 
     /// Asks for the next message that fits a frame, as far as is known.
-    pub(super) fn ask_get(link: &mut Link, rid: u64, (no_ack, queue): (bool, String)) {
+    pub(super) fn ask_get(link: &mut Link, rid: u64, no_ack: bool, queue: String) {
         let spec = GetSpec {
             vhost: link.vhost,
             queue: queue.clone(),

@@ -125,7 +125,7 @@ impl Arriving {
     /// Keeps what a `return` says; its header was read from these bytes.
     pub(super) fn returned(it: &wire::Returned<'_>, header: &[u8]) -> Self {
         Self {
-            content: Content::in_header((it.exchange, it.key), it.props, it.headers, header),
+            content: Content::in_header(it.exchange, it.key, it.props, it.headers, header),
             of: ArrivingAs::Returned {
                 seq: it.seq,
                 code: it.code,
@@ -137,7 +137,7 @@ impl Arriving {
     /// Keeps what a `deliver` says; its header was read from these bytes.
     pub(super) fn delivery(it: &Deliver<'_>, header: &[u8]) -> Self {
         Self {
-            content: Content::in_header((it.exchange, it.key), it.props, it.headers, header),
+            content: Content::in_header(it.exchange, it.key, it.props, it.headers, header),
             of: ArrivingAs::Delivery {
                 sub: it.sub,
                 tag: it.tag,
@@ -149,7 +149,7 @@ impl Arriving {
     /// Keeps what a `get_ok` says; its header was read from these bytes.
     pub(super) fn got(it: &GetOk<'_>, header: &[u8]) -> Self {
         Self {
-            content: Content::in_header((it.exchange, it.key), it.props, it.headers, header),
+            content: Content::in_header(it.exchange, it.key, it.props, it.headers, header),
             of: ArrivingAs::Got {
                 rid: it.rid,
                 tag: it.tag,
@@ -170,7 +170,8 @@ impl Arriving {
 impl Content {
     /// Where these parts stand in the header that they were read from.
     fn in_header(
-        (exchange, key): (&str, &str),
+        exchange: &str,
+        key: &str,
         props: Props<'_>,
         headers: RawMap<'_>,
         header: &[u8],

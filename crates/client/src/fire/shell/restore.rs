@@ -132,7 +132,8 @@ impl Restore {
     pub(super) fn delay(
         &mut self,
         now_ms: u64,
-        (step, tries): (Step, u32),
+        step: Step,
+        tries: u32,
         refusal: &Refusal,
     ) -> Option<Step> {
         if !refusal.retryable() || tries >= TRIES_MAX {

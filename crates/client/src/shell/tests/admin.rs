@@ -35,7 +35,8 @@ use crate::{KeyPart, PropertyKey, RequestError};
 
 /// Makes a request and answers it; returns the body that was sent and the result.
 async fn exchange<'a, T, F, B>(
-    (admin, peer): (&Admin, &mut Peer),
+    admin: &Admin,
+    peer: &mut Peer,
     call: impl FnOnce(Admin) -> F,
     answer: B,
 ) -> (Vec<u8>, T)
@@ -77,7 +78,7 @@ async fn queues_are_made() {
         queue_id: "id-1",
     };
     let create = async |admin: Admin| admin.create_queue(&settings).await;
-    let (body, result) = exchange((admin, &mut peer), create, answer).await;
+    let (body, result) = exchange(admin, &mut peer, create, answer).await;
     assert_eq!(result.as_deref(), Ok("id-1"));
     let key = |kind, name| WireKey {
         parts: vec![WirePart { kind, name }],
@@ -107,7 +108,7 @@ async fn queues_are_made() {
         error_code: ErrorCode::QueueAlreadyExists,
         queue_id: "",
     };
-    let (_, result) = exchange((admin, &mut peer), create, answer).await;
+    let (_, result) = exchange(admin, &mut peer, create, answer).await;
     assert_eq!(
         result.unwrap_err().code(),
         Some(ErrorCode::QueueAlreadyExists)
@@ -127,7 +128,7 @@ async fn queues_are_changed_and_removed() {
     let answer = UpdateQueueResult {
         error_code: ErrorCode::Ok,
     };
-    let (body, result) = exchange((admin, &mut peer), update, answer).await;
+    let (body, result) = exchange(admin, &mut peer, update, answer).await;
     assert_eq!(result, Ok(()));
     let expected = UpdateQueue {
         queue: "orders",
@@ -144,7 +145,7 @@ async fn queues_are_changed_and_removed() {
     let answer = DeleteQueueResult {
         error_code: ErrorCode::QueueNotFound,
     };
-    let (body, result) = exchange((admin, &mut peer), delete, answer).await;
+    let (body, result) = exchange(admin, &mut peer, delete, answer).await;
     assert_eq!(result.unwrap_err().code(), Some(ErrorCode::QueueNotFound));
     assert_eq!(
         DeleteQueue::decode(&body),
@@ -169,7 +170,7 @@ async fn queues_are_listed() {
         queues: vec![info],
     };
     let list = async |admin: Admin| admin.list_queues().await;
-    let (_, result) = exchange((admin, &mut peer), list, answer).await;
+    let (_, result) = exchange(admin, &mut peer, list, answer).await;
     let [queue] = result.unwrap().try_into().unwrap();
     assert_eq!(
         (queue.name.as_str(), queue.depth, queue.in_flight),
@@ -209,7 +210,7 @@ async fn queues_are_counted() {
         ..GetStatsResult::default()
     };
     let stats = async |admin: Admin| admin.queue_stats("orders").await;
-    let (_, result) = exchange((admin, &mut peer), stats, answer).await;
+    let (_, result) = exchange(admin, &mut peer, stats, answer).await;
     let stats = result.unwrap();
     assert_eq!(
         (
@@ -244,7 +245,7 @@ async fn dead_letters_are_redriven() {
         left_unclassified: 1,
         rejected_by_script: 2,
     };
-    let (body, result) = exchange((admin, &mut peer), redrive, answer).await;
+    let (body, result) = exchange(admin, &mut peer, redrive, answer).await;
     let expected = Redrive {
         dlq_queue: "orders.dlq",
         count: 9,
@@ -267,7 +268,7 @@ async fn configuration_is_set_and_read() {
     let answer = SetConfigResult {
         error_code: ErrorCode::Ok,
     };
-    let (body, result) = exchange((admin, &mut peer), set, answer).await;
+    let (body, result) = exchange(admin, &mut peer, set, answer).await;
     assert_eq!(result, Ok(()));
     assert_eq!(
         SetConfig::decode(&body),
@@ -282,19 +283,19 @@ async fn configuration_is_set_and_read() {
         error_code: ErrorCode::Ok,
         value: "v",
     };
-    let (_, result) = exchange((admin, &mut peer), read, answer).await;
+    let (_, result) = exchange(admin, &mut peer, read, answer).await;
     assert_eq!(result, Ok(Some("v".to_owned())));
     let answer = GetConfigResult {
         error_code: ErrorCode::InvalidConfigValue,
         value: "",
     };
-    let (_, result) = exchange((admin, &mut peer), read, answer).await;
+    let (_, result) = exchange(admin, &mut peer, read, answer).await;
     assert_eq!(result, Ok(None));
     let answer = GetConfigResult {
         error_code: ErrorCode::Forbidden,
         value: "",
     };
-    let (_, result) = exchange((admin, &mut peer), read, answer).await;
+    let (_, result) = exchange(admin, &mut peer, read, answer).await;
     assert_eq!(result.unwrap_err().code(), Some(ErrorCode::Forbidden));
 
     let list = async |admin: Admin| admin.list_config("p").await;
@@ -306,7 +307,7 @@ async fn configuration_is_set_and_read() {
         error_code: ErrorCode::Ok,
         entries,
     };
-    let (body, result) = exchange((admin, &mut peer), list, answer).await;
+    let (body, result) = exchange(admin, &mut peer, list, answer).await;
     assert_eq!(result, Ok(vec![("p1".to_owned(), "a".to_owned())]));
     assert_eq!(ListConfig::decode(&body), Ok(ListConfig { prefix: "p" }));
 }
@@ -326,7 +327,7 @@ async fn keys_are_made_and_granted() {
         key: "secret",
         is_superadmin: false,
     };
-    let (body, result) = exchange((admin, &mut peer), create, answer).await;
+    let (body, result) = exchange(admin, &mut peer, create, answer).await;
     let expected = CreateApiKey {
         name: "ci",
         expires_at_ms: 99,
@@ -351,7 +352,7 @@ async fn keys_are_made_and_granted() {
     let answer = SetAclResult {
         error_code: ErrorCode::Ok,
     };
-    let (body, result) = exchange((admin, &mut peer), set, answer).await;
+    let (body, result) = exchange(admin, &mut peer, set, answer).await;
     assert_eq!(result, Ok(()));
     let grant = Permission {
         kind: "produce",
@@ -374,7 +375,7 @@ async fn keys_are_made_and_granted() {
         is_superadmin: false,
         permissions: vec![grant, other],
     };
-    let (_, result) = exchange((admin, &mut peer), acl, answer).await;
+    let (_, result) = exchange(admin, &mut peer, acl, answer).await;
     let acl = result.unwrap();
     assert_eq!(acl.permissions[0], permissions[0]);
     assert_eq!(
@@ -399,14 +400,14 @@ async fn keys_are_listed_and_revoked() {
         error_code: ErrorCode::Ok,
         keys: vec![info],
     };
-    let (_, result) = exchange((admin, &mut peer), list, answer).await;
+    let (_, result) = exchange(admin, &mut peer, list, answer).await;
     assert_eq!(result.unwrap()[0].expiry, admin::ApiKeyExpiry::Never);
 
     let revoke = async |admin: Admin| admin.revoke_api_key("k1").await;
     let answer = RevokeApiKeyResult {
         error_code: ErrorCode::ApiKeyNotFound,
     };
-    let (_, result) = exchange((admin, &mut peer), revoke, answer).await;
+    let (_, result) = exchange(admin, &mut peer, revoke, answer).await;
     assert_eq!(result.unwrap_err().code(), Some(ErrorCode::ApiKeyNotFound));
 }
 
@@ -429,7 +430,7 @@ async fn throttles_are_looked_into() {
         buckets: vec![bucket(0), bucket(1), bucket(9)],
         ..GetThrottleStatsResult::default()
     };
-    let (body, result) = exchange((admin, &mut peer), stats, answer).await;
+    let (body, result) = exchange(admin, &mut peer, stats, answer).await;
     let expected = GetThrottleStats {
         name: "t",
         top_buckets: 10,
@@ -455,7 +456,7 @@ async fn throttles_are_looked_into() {
         error_code: ErrorCode::Ok,
         bucket: bucket(0),
     };
-    let (body, result) = exchange((admin, &mut peer), look, answer).await;
+    let (body, result) = exchange(admin, &mut peer, look, answer).await;
     let expected = GetThrottleBucket {
         name: "t",
         bucket_kind: 0,
@@ -488,7 +489,7 @@ async fn the_cluster_is_looked_at() {
         error_code: ErrorCode::Ok,
         routes: vec![route],
     };
-    let (body, result) = exchange((admin, &mut peer), routes, answer).await;
+    let (body, result) = exchange(admin, &mut peer, routes, answer).await;
     assert_eq!(
         GetRoutes::decode(&body),
         Ok(GetRoutes {
@@ -518,7 +519,7 @@ async fn the_cluster_is_looked_at() {
         rebalancing_pause_ends_at_ms: 77,
         nodes: vec![node],
     };
-    let (_, result) = exchange((admin, &mut peer), status, answer).await;
+    let (_, result) = exchange(admin, &mut peer, status, answer).await;
     let status = result.unwrap();
     assert_eq!(status.rebalancing, admin::Rebalancing::PausedUntilMs(77));
     assert_eq!(status.nodes[0].state, admin::NodeState::Draining);
@@ -533,7 +534,7 @@ async fn rebalancing_is_set_and_nodes_are_drained() {
     let answer = SetRebalancingResult {
         error_code: ErrorCode::Ok,
     };
-    let (body, result) = exchange((admin, &mut peer), set, answer).await;
+    let (body, result) = exchange(admin, &mut peer, set, answer).await;
     assert_eq!(result, Ok(()));
     assert_eq!(
         SetRebalancing::decode(&body),
@@ -547,7 +548,7 @@ async fn rebalancing_is_set_and_nodes_are_drained() {
     let answer = DrainNodeResult {
         error_code: ErrorCode::NodeNotFound,
     };
-    let (body, result) = exchange((admin, &mut peer), drain, answer).await;
+    let (body, result) = exchange(admin, &mut peer, drain, answer).await;
     assert_eq!(result.unwrap_err().code(), Some(ErrorCode::NodeNotFound));
     assert_eq!(
         DrainNode::decode(&body),
@@ -560,7 +561,7 @@ async fn rebalancing_is_set_and_nodes_are_drained() {
     let answer = DrainNodeResult {
         error_code: ErrorCode::Ok,
     };
-    let (body, _) = exchange((admin, &mut peer), undrain, answer).await;
+    let (body, _) = exchange(admin, &mut peer, undrain, answer).await;
     assert_eq!(
         DrainNode::decode(&body),
         Ok(DrainNode {
@@ -578,7 +579,7 @@ async fn leaders_are_moved() {
     let answer = MoveQueueLeaderResult {
         error_code: ErrorCode::Ok,
     };
-    let (body, result) = exchange((admin, &mut peer), move_leader, answer).await;
+    let (body, result) = exchange(admin, &mut peer, move_leader, answer).await;
     assert_eq!(result, Ok(()));
     let expected = MoveQueueLeader {
         queue: "orders",

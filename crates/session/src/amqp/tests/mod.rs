@@ -97,7 +97,8 @@ fn header_line(channel: u16, payload: &[u8]) -> String {
     format!("{channel} header {size} {raw}")
 }
 
-fn channel_close(channel: u16, code: u16, text: &str, (class_id, method_id): (u16, u16)) -> String {
+fn channel_close(channel: u16, code: u16, text: &str, method: (u16, u16)) -> String {
+    let (class_id, method_id) = method;
     let close = channel::Close {
         reply_code: code,
         reply_text: short(text),
@@ -107,7 +108,8 @@ fn channel_close(channel: u16, code: u16, text: &str, (class_id, method_id): (u1
     line(channel, close)
 }
 
-fn connection_close(code: u16, text: &str, (class_id, method_id): (u16, u16)) -> String {
+fn connection_close(code: u16, text: &str, method: (u16, u16)) -> String {
+    let (class_id, method_id) = method;
     let close = connection::Close {
         reply_code: code,
         reply_text: short(text),

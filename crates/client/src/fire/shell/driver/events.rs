@@ -60,7 +60,7 @@ impl Driver {
             }
             Context::Unsubscribe(slot) => self.on_unsubscribed(slot),
             Context::Restore(step, tries) => {
-                self.on_restore_refused(now_ms, (step, tries), refusal);
+                self.on_restore_refused(now_ms, step, tries, refusal);
             }
             Context::Publish(_) => {}
         }

@@ -110,14 +110,15 @@ impl Driver {
     pub(super) fn on_restore_refused(
         &mut self,
         now_ms: u64,
-        (step, tries): (Step, u32),
+        step: Step,
+        tries: u32,
         refusal: Refusal,
     ) {
         let Some(restore) = &mut self.restore else {
             return;
         };
         restore.on_answered();
-        if let Some(step) = restore.delay(now_ms, (step, tries), &refusal) {
+        if let Some(step) = restore.delay(now_ms, step, tries, &refusal) {
             self.on_not_restored(&step, refusal);
         }
     }
