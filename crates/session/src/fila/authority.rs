@@ -1,7 +1,7 @@
 //! Who the peer is, what it may do, and what it loses when its key goes.
 //!
 //! The session decides on a table of keys that the driver hands it whenever it has changed
-//! ([`FilaSession::on_keys`]), without asking the engine. A key that is revoked or expires
+//! ([`crate::Session::on_keys`]), without asking the engine. A key that is revoked or expires
 //! ends its subscriptions at once; the next request is refused and the connection closes.
 
 use std::sync::Arc;

@@ -46,7 +46,7 @@ pub struct SessionConfig {
     /// This node's `host:port` for clients.
     pub advertised_addr: String,
     /// Whether peers must show a key. If so, the session needs to be told of the keys
-    /// ([`super::FilaSession::on_keys`]) before the first bytes.
+    /// ([`crate::Session::on_keys`]) before the first bytes.
     pub authentication: Authentication,
     /// Where the secrets of new keys come from; without it none can be made.
     pub entropy: Option<Arc<dyn Entropy>>,
