@@ -1,14 +1,15 @@
 //! Why a measurement could not be made.
 
-use std::{fmt, io};
+use std::io;
 
 use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::{EncodeError, ErrorCode};
 
 /// What stopped the program or one workload.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum BenchError {
     /// A system call failed; the text says what it was for.
+    #[error("{doing}: {source}")]
     Io {
         /// What was being done.
         doing: &'static str,
@@ -16,10 +17,13 @@ pub(crate) enum BenchError {
         source: io::Error,
     },
     /// The server's binary is not there, or did not start.
+    #[error("{0}")]
     Server(String),
     /// The server sent what the protocol does not allow here.
+    #[error("{0}")]
     Protocol(String),
     /// The server refused what a workload needs.
+    #[error("the server refused {what}: {} ({message})", .code.name())]
     Refused {
         /// The request.
         what: &'static str,
@@ -29,8 +33,10 @@ pub(crate) enum BenchError {
         message: String,
     },
     /// A workload did not get done what it must within its time.
+    #[error("{0}")]
     Stuck(String),
     /// The bare log failed.
+    #[error("{0}")]
     Log(String),
 }
 
@@ -45,35 +51,6 @@ impl BenchError {
         move |source| Self::Io {
             doing,
             source: source.into(),
-        }
-    }
-}
-
-impl fmt::Display for BenchError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io { doing, source } => write!(f, "{doing}: {source}"),
-            Self::Server(text) | Self::Protocol(text) | Self::Stuck(text) | Self::Log(text) => {
-                f.write_str(text)
-            }
-            Self::Refused {
-                what,
-                code,
-                message,
-            } => write!(f, "the server refused {what}: {} ({message})", code.name()),
-        }
-    }
-}
-
-impl std::error::Error for BenchError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Io { source, .. } => Some(source),
-            Self::Server(_)
-            | Self::Protocol(_)
-            | Self::Refused { .. }
-            | Self::Stuck(_)
-            | Self::Log(_) => None,
         }
     }
 }

@@ -69,15 +69,11 @@ fn vectors() -> Vec<Vec<u8>> {
 }
 
 fn unhex(text: &str) -> Vec<u8> {
-    let digits: Vec<u8> = text
-        .chars()
-        .filter_map(|digit| digit.to_digit(16))
-        .filter_map(|digit| u8::try_from(digit).ok())
-        .collect();
-    let pairs = digits.chunks_exact(2);
-    pairs
-        .map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit))
-        .collect()
+    let mut digits: Vec<u8> = text.bytes().filter(u8::is_ascii_hexdigit).collect();
+    digits.truncate(digits.len() / 2 * 2);
+    data_encoding::HEXLOWER_PERMISSIVE
+        .decode(&digits)
+        .unwrap_or_default()
 }
 
 /// The place of a value in the list of its kind, as the byte of a script.

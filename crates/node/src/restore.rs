@@ -3,7 +3,6 @@
 //! Owns writing them into a directory that holds no log yet. It refuses to know where they come
 //! from, and what they mean: opening the node says whether they make sense.
 
-use core::fmt;
 use std::sync::Arc;
 
 use tanda_wal::{Disk, Log};
@@ -12,41 +11,23 @@ use tanda_wal::{Disk, Log};
 const PENDING_BYTES_MAX: usize = 8 << 20;
 
 /// Why records could not be put into a log.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     /// The directory holds a log with records.
+    #[error("the directory holds a log already; name a new one")]
     NotEmpty,
     /// The log could not be opened.
-    Open(tanda_wal::OpenError),
+    #[error("{0}")]
+    Open(#[source] tanda_wal::OpenError),
     /// A record is larger than a log takes.
-    Record(tanda_wal::AppendError),
+    #[error("{0}")]
+    Record(#[source] tanda_wal::AppendError),
     /// The disk failed.
-    Failed(tanda_wal::Poisoned),
+    #[error("{0}")]
+    Failed(#[source] tanda_wal::Poisoned),
     /// The disk is full.
+    #[error("the disk is full")]
     NoSpace,
-}
-
-impl fmt::Display for RestoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotEmpty => f.write_str("the directory holds a log already; name a new one"),
-            Self::Open(error) => error.fmt(f),
-            Self::Record(error) => error.fmt(f),
-            Self::Failed(error) => error.fmt(f),
-            Self::NoSpace => f.write_str("the disk is full"),
-        }
-    }
-}
-
-impl std::error::Error for RestoreError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Open(error) => Some(error),
-            Self::Record(error) => Some(error),
-            Self::Failed(error) => Some(error),
-            Self::NotEmpty | Self::NoSpace => None,
-        }
-    }
 }
 
 /// A new log that takes records and nothing else.

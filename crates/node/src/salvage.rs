@@ -5,7 +5,6 @@
 //! inside. Refuses to write to the damaged directory, and to decide whether what comes out is
 //! enough.
 
-use core::fmt;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -45,14 +44,17 @@ pub struct Salvaged {
 }
 
 /// Why nothing was rescued.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum SalvageError {
     /// The damaged directory cannot even be listed.
-    Disk(DiskError),
+    #[error("{0}")]
+    Disk(#[source] DiskError),
     /// What was read makes no sense together.
+    #[error("what can be read makes no sense to this build: {problem}", problem = .0)]
     State(String),
     /// The new log cannot be written.
-    Write(RestoreError),
+    #[error("the new directory cannot be written: {error}", error = .0)]
+    Write(#[source] RestoreError),
 }
 
 impl Salvaged {
@@ -64,29 +66,6 @@ impl Salvaged {
             && self.skipped.is_empty()
             && self.lost_queues.is_empty()
             && self.faults.is_empty()
-    }
-}
-
-impl fmt::Display for SalvageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Disk(error) => error.fmt(f),
-            Self::State(problem) => write!(
-                f,
-                "what can be read makes no sense to this build: {problem}"
-            ),
-            Self::Write(error) => write!(f, "the new directory cannot be written: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for SalvageError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Disk(error) => Some(error),
-            Self::Write(error) => Some(error),
-            Self::State(_) => None,
-        }
     }
 }
 

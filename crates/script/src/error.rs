@@ -1,30 +1,19 @@
 //! Why a script gave no result.
 
-use std::fmt;
-
 /// Longest text of an error, in bytes; what a script says may be as long as its memory.
 pub const ERROR_BYTES_MAX: usize = 512;
 
 /// Why a hook gave no result for one message.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScriptError {
     /// It raised an error, used up its memory, or returned what it may not. Trying again with the
     /// same message will not help. At most [`ERROR_BYTES_MAX`] bytes.
+    #[error("{0}")]
     Failed(String),
     /// It used up its time. Trying again may help.
+    #[error("the script used up its time")]
     TimedOut,
 }
-
-impl fmt::Display for ScriptError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Failed(text) => f.write_str(text),
-            Self::TimedOut => f.write_str("the script used up its time"),
-        }
-    }
-}
-
-impl std::error::Error for ScriptError {}
 
 /// How one call ended without a result, before it is decided what becomes of the state.
 #[derive(Debug, PartialEq, Eq)]

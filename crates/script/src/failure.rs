@@ -76,15 +76,7 @@ pub(crate) fn call(
 
 /// The usual form of a UUID.
 fn uuid(id: u128) -> String {
-    let hex = format!("{id:032x}");
-    let mut text = String::with_capacity(36);
-    for (at, digit) in hex.chars().enumerate() {
-        if matches!(at, 8 | 12 | 16 | 20) {
-            text.push('-');
-        }
-        text.push(digit);
-    }
-    text
+    uuid::Uuid::from_u128(id).to_string()
 }
 
 #[cfg(test)]

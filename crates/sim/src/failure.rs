@@ -1,7 +1,5 @@
 //! How a run ends when a promise was broken.
 
-use core::fmt;
-
 /// A promise that was broken.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Violation {
@@ -24,7 +22,8 @@ pub(crate) fn ensure(holds: bool, invariant: &'static str, what: impl FnOnce() -
 }
 
 /// A run that found a bug. Its text begins with the seed.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("seed {seed}, step {step}: {invariant}: {what}")]
 pub struct Failure {
     /// Draws the same run again.
     pub seed: u64,
@@ -37,18 +36,3 @@ pub struct Failure {
     /// Every event, when the run kept them.
     pub log: Vec<String>,
 }
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            seed,
-            step,
-            invariant,
-            what,
-            log: _,
-        } = self;
-        write!(f, "seed {seed}, step {step}: {invariant}: {what}")
-    }
-}
-
-impl std::error::Error for Failure {}

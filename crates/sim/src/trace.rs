@@ -1,7 +1,5 @@
 //! What happened, as a digest, and as text on demand.
 
-use std::fmt::Write as _;
-
 use sha2::{Digest, Sha256};
 use tanda_engine::Millis;
 
@@ -48,14 +46,7 @@ impl Trace {
 
     /// Hexadecimal, 64 characters.
     pub(crate) fn digest(&self) -> String {
-        let mut text = String::with_capacity(64);
-        for byte in self.hasher.clone().finalize() {
-            // Writing to a String cannot fail.
-            if write!(text, "{byte:02x}").is_err() {
-                break;
-            }
-        }
-        text
+        data_encoding::HEXLOWER.encode(&self.hasher.clone().finalize())
     }
 
     pub(crate) fn into_lines(self) -> Vec<String> {

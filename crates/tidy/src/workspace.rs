@@ -4,7 +4,6 @@
 //! rules.
 
 use serde_json::Value;
-use std::fmt;
 use std::path::Path;
 use std::process::Command;
 
@@ -22,27 +21,18 @@ pub struct Package {
 }
 
 /// Why cargo's answer could not be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// Cargo could not be started, or ended with this text.
+    #[error("cargo failed: {text}", text = .0)]
     Cargo(String),
     /// The answer is not the JSON that is expected; names the missing field.
+    #[error("cargo metadata has no usable `{field}`", field = .0)]
     Shape(&'static str),
     /// The answer is no JSON.
+    #[error("cargo metadata is no JSON: {error}", error = .0)]
     Json(serde_json::Error),
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Cargo(text) => write!(f, "cargo failed: {text}"),
-            Self::Shape(field) => write!(f, "cargo metadata has no usable `{field}`"),
-            Self::Json(error) => write!(f, "cargo metadata is no JSON: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for Error {}
 
 /// Asks cargo for the crates of the workspace at `root`.
 ///

@@ -103,13 +103,26 @@ impl Config {
 }
 
 /// A setting out of its range.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ConfigError {
     /// `segment_bytes` is not a power of two from 16 KiB to 1 GiB.
+    #[error(
+        "segment_bytes is {bytes}; use a power of two from {SEGMENT_BYTES_MIN} to \
+         {SEGMENT_BYTES_MAX}",
+        bytes = .0
+    )]
     SegmentBytes(u64),
     /// `chunk_bytes` is not a multiple of 4096 between 4096 and `segment_bytes`.
+    #[error(
+        "chunk_bytes is {bytes}; use a multiple of {BLOCK_BYTES}, at most segment_bytes",
+        bytes = .0
+    )]
     ChunkBytes(usize),
     /// `spare_segments_max` must exceed `reserve_segments`.
+    #[error(
+        "spare_segments_max is {spare_segments_max}; it must be more than \
+         reserve_segments, which is {reserve_segments}"
+    )]
     SpareSegments {
         /// The configured maximum.
         spare_segments_max: usize,
@@ -117,32 +130,6 @@ pub enum ConfigError {
         reserve_segments: usize,
     },
 }
-
-impl std::fmt::Display for ConfigError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::SegmentBytes(bytes) => write!(
-                f,
-                "segment_bytes is {bytes}; use a power of two from {SEGMENT_BYTES_MIN} to \
-                 {SEGMENT_BYTES_MAX}"
-            ),
-            Self::ChunkBytes(bytes) => write!(
-                f,
-                "chunk_bytes is {bytes}; use a multiple of {BLOCK_BYTES}, at most segment_bytes"
-            ),
-            Self::SpareSegments {
-                spare_segments_max,
-                reserve_segments,
-            } => write!(
-                f,
-                "spare_segments_max is {spare_segments_max}; it must be more than \
-                 reserve_segments, which is {reserve_segments}"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for ConfigError {}
 
 const SEGMENT_BYTES_MIN: u64 = 16 << 10;
 /// Offsets of batches inside a segment are kept as 32-bit block numbers, and a whole batch must

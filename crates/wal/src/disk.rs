@@ -177,7 +177,7 @@ impl DiskCall {
 }
 
 /// A disk call that failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub struct DiskError {
     /// The call.
     pub call: DiskCall,
@@ -223,12 +223,6 @@ impl fmt::Display for DiskError {
         } else {
             write!(f, "{} {}: {}", self.call.name(), self.file, self.source)
         }
-    }
-}
-
-impl std::error::Error for DiskError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        Some(&self.source)
     }
 }
 

@@ -3,41 +3,29 @@
 //! Amaquet wants padding, and unused bits zero, so that every text that is taken is given back as
 //! it came. HTTP and hashes of passwords from elsewhere are taken as they come.
 
-use core::fmt;
+use std::sync::LazyLock;
 
-const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+use data_encoding::{BASE64, BASE64_NOPAD, DecodeKind, Encoding};
 
 /// Why a text is no base64.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Base64Error {
     /// Its length is no multiple of four.
+    #[error("{len} characters of base64 are no multiple of 4 (padding is wanted)")]
     Length {
         /// The length in bytes.
         len: usize,
     },
     /// A byte that is no digit, or padding where none may be.
+    #[error("no digit of standard base64 at character {at}")]
     Digit {
         /// Where, in bytes.
         at: usize,
     },
     /// Bits of the last digit that stand for nothing are set.
+    #[error("the unused bits of the last digit are not zero")]
     UnusedBits,
 }
-
-impl fmt::Display for Base64Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Length { len } => write!(
-                f,
-                "{len} characters of base64 are no multiple of 4 (padding is wanted)"
-            ),
-            Self::Digit { at } => write!(f, "no digit of standard base64 at character {at}"),
-            Self::UnusedBits => f.write_str("the unused bits of the last digit are not zero"),
-        }
-    }
-}
-
-impl core::error::Error for Base64Error {}
 
 /// Decodes it.
 ///
@@ -50,70 +38,32 @@ pub fn decode(text: &str) -> Result<Vec<u8>, Base64Error> {
     }
     let digits = text.strip_suffix(b"=").unwrap_or(text);
     let digits = digits.strip_suffix(b"=").unwrap_or(digits);
-    match bytes_of(digits) {
-        Ok((bytes, true)) => Ok(bytes),
-        Ok((_, false)) => Err(Base64Error::UnusedBits),
-        Err(at) => Err(Base64Error::Digit { at }),
-    }
+    BASE64_NOPAD.decode(digits).map_err(|error| {
+        if error.kind == DecodeKind::Trailing {
+            Base64Error::UnusedBits
+        } else {
+            Base64Error::Digit { at: error.position }
+        }
+    })
 }
 
 /// Decodes it with or without padding, whatever its unused bits are; `None` when it is none.
 #[must_use]
 pub fn decode_leniently(text: &str) -> Option<Vec<u8>> {
+    static LENIENT: LazyLock<Option<Encoding>> = LazyLock::new(|| {
+        let mut specification = BASE64_NOPAD.specification();
+        specification.check_trailing_bits = false;
+        specification.encoding().ok()
+    });
     let digits = text.trim_end_matches('=');
-    bytes_of(digits.as_bytes()).ok().map(|(bytes, _)| bytes)
-}
-
-/// What digits without padding stand for, and whether bits that stand for nothing are all zero; or
-/// where there is no digit, or one too many.
-fn bytes_of(digits: &[u8]) -> Result<(Vec<u8>, bool), usize> {
-    let mut bytes = Vec::with_capacity(digits.len().div_ceil(4) * 3);
-    let mut is_exact = true;
-    for (group, digits) in digits.chunks(4).enumerate() {
-        let mut word = 0_u32;
-        for (at, digit) in digits.iter().enumerate() {
-            let value = value_of(*digit).ok_or(group * 4 + at)?;
-            word = word << 6 | u32::from(value);
-        }
-        // Six bits are no byte.
-        let whole = digits.len() - 1;
-        if whole == 0 {
-            return Err(group * 4);
-        }
-        let [_, three @ ..] = (word << (6 * (4 - digits.len()))).to_be_bytes();
-        is_exact &= three.iter().skip(whole).all(|byte| *byte == 0);
-        bytes.extend(three.iter().take(whole));
-    }
-    Ok((bytes, is_exact))
-}
-
-const fn value_of(digit: u8) -> Option<u8> {
-    Some(match digit {
-        b'A'..=b'Z' => digit - b'A',
-        b'a'..=b'z' => digit - b'a' + 26,
-        b'0'..=b'9' => digit - b'0' + 52,
-        b'+' => 62,
-        b'/' => 63,
-        _ => return None,
-    })
+    LENIENT.as_ref()?.decode(digits.as_bytes()).ok()
 }
 
 /// Appends its text.
 pub fn encode(out: &mut Vec<u8>, bytes: &[u8]) {
-    out.reserve(bytes.len().div_ceil(3) * 4);
-    for group in bytes.chunks(3) {
-        let mut three = [0; 3];
-        for (to, from) in three.iter_mut().zip(group) {
-            *to = *from;
-        }
-        let [a, b, c] = three;
-        let word = u32::from_be_bytes([0, a, b, c]);
-        for at in 0..4 {
-            let digit = (word >> (18 - 6 * at) & 63) as usize;
-            let digit = DIGITS.get(digit).filter(|_| at <= group.len());
-            out.push(digit.copied().unwrap_or(b'='));
-        }
-    }
+    let start = out.len();
+    out.resize(start + BASE64.encode_len(bytes.len()), 0);
+    BASE64.encode_mut(bytes, out.split_at_mut(start).1);
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use core::fmt;
 ///
 /// `offset` is in bytes from the start of the slice the reader was made from. Every kind means the
 /// sender broke the layout, so a session answers all of them alike; the text says what to look at.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub struct DecodeError {
     /// Bytes from the start of the decoded body to the value at fault.
     pub offset: usize,
@@ -137,8 +137,6 @@ impl fmt::Display for DecodeError {
         }
     }
 }
-
-impl core::error::Error for DecodeError {}
 
 /// A position in a byte slice that only moves forward.
 ///

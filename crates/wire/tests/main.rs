@@ -12,3 +12,12 @@ mod amqp;
 mod fila;
 mod firemq;
 mod mapping;
+
+fn hex(bytes: &[u8]) -> String {
+    data_encoding::HEXLOWER.encode(bytes)
+}
+
+fn unhex(text: &str) -> Vec<u8> {
+    let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(text.as_bytes());
+    bytes.unwrap_or_else(|_| panic!("{text} is not hex"))
+}

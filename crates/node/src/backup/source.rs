@@ -13,43 +13,26 @@ use crate::snapshot::files::{FileReader, Opener};
 use crate::stream::{StreamError, StreamHeader, StreamKind, StreamReader};
 
 /// Why a backup ends before its end. What was read so far is of no use.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The node needed the space, or has failed.
+    #[error(
+        "the broker gave the backup up: its disk got full, or its log failed; make room \
+         and try again"
+    )]
     Cancelled,
     /// The snapshot cannot be read.
-    Snapshot(StreamError),
+    #[error("the snapshot cannot be read: {error}", error = .0)]
+    Snapshot(#[source] StreamError),
     /// A page cannot be read.
+    #[error("{0}")]
     Page(String),
     /// A content cannot be read.
-    Content(ReadError),
+    #[error("a message cannot be read: {error}", error = .0)]
+    Content(#[source] ReadError),
     /// A record of the snapshot makes no sense.
+    #[error("the snapshot makes no sense: {}", .0.problem)]
     Record(ReplayError),
-}
-
-impl fmt::Display for BackupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Cancelled => f.write_str(
-                "the broker gave the backup up: its disk got full, or its log failed; make room \
-                 and try again",
-            ),
-            Self::Snapshot(error) => write!(f, "the snapshot cannot be read: {error}"),
-            Self::Page(problem) => f.write_str(problem),
-            Self::Content(error) => write!(f, "a message cannot be read: {error}"),
-            Self::Record(error) => write!(f, "the snapshot makes no sense: {}", error.problem),
-        }
-    }
-}
-
-impl std::error::Error for BackupError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Snapshot(error) => Some(error),
-            Self::Content(error) => Some(error),
-            Self::Cancelled | Self::Page(_) | Self::Record(_) => None,
-        }
-    }
 }
 
 type Snapshot<D> = StreamReader<FileReader<<D as Disk>::File>>;

@@ -1,6 +1,5 @@
 //! Reading a stream, with nothing taken on trust.
 
-use core::fmt;
 use std::io::{self, Read};
 
 use super::{
@@ -8,18 +7,22 @@ use super::{
 };
 
 /// Why a stream cannot be read further.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum StreamError {
     /// It does not begin like one.
+    #[error("it is no backup of Tanda")]
     NotAStream,
     /// A newer build wrote it.
+    #[error("it has format version {version}; this build reads version {VERSION}", version = .0)]
     Version(u16),
     /// It ends in the middle: at this byte there should be more.
+    #[error("it is cut off at byte {at}: it was not finished, or not copied whole")]
     CutOff {
         /// Where.
         at: u64,
     },
     /// Bytes are not what was written.
+    #[error("it is damaged at byte {at}: {problem}")]
     Damaged {
         /// Offset of the chunk.
         at: u64,
@@ -27,44 +30,14 @@ pub enum StreamError {
         problem: &'static str,
     },
     /// There are bytes after its end.
+    #[error("something follows its end at byte {at}")]
     Trailing {
         /// Where they begin.
         at: u64,
     },
     /// It could not be read.
-    Io(io::Error),
-}
-
-impl fmt::Display for StreamError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotAStream => f.write_str("it is no backup of Tanda"),
-            Self::Version(version) => write!(
-                f,
-                "it has format version {version}; this build reads version {VERSION}"
-            ),
-            Self::CutOff { at } => write!(
-                f,
-                "it is cut off at byte {at}: it was not finished, or not copied whole"
-            ),
-            Self::Damaged { at, problem } => write!(f, "it is damaged at byte {at}: {problem}"),
-            Self::Trailing { at } => write!(f, "something follows its end at byte {at}"),
-            Self::Io(error) => write!(f, "it cannot be read: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for StreamError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Io(error) => Some(error),
-            Self::NotAStream
-            | Self::Version(_)
-            | Self::CutOff { .. }
-            | Self::Damaged { .. }
-            | Self::Trailing { .. } => None,
-        }
-    }
+    #[error("it cannot be read: {error}", error = .0)]
+    Io(#[source] io::Error),
 }
 
 /// Gives the records of a stream, one after the other.

@@ -44,10 +44,8 @@ fn with_blocks(blocks: &[(usize, &str)]) -> Vec<u8> {
     let mut file = vec![0; 65536];
     for (offset, hex) in blocks {
         let digits: Vec<u8> = hex.bytes().filter(u8::is_ascii_hexdigit).collect();
-        for (at, pair) in digits.chunks(2).enumerate() {
-            let pair = std::str::from_utf8(pair).unwrap();
-            file[offset + at] = u8::from_str_radix(pair, 16).unwrap();
-        }
+        let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(&digits).unwrap();
+        file[*offset..][..bytes.len()].copy_from_slice(&bytes);
     }
     file
 }

@@ -206,7 +206,7 @@ pub enum Split<'a> {
 
 /// A frame that is refused. The connection closes after it, as where the next frame starts, or
 /// whether the peer speaks this protocol, cannot be trusted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub struct FrameError {
     /// The opcode that the answer echoes.
     pub opcode: Opcode,
@@ -312,8 +312,6 @@ impl fmt::Display for FrameError {
     }
 }
 
-impl core::error::Error for FrameError {}
-
 /// Takes the frame at the front of a stream.
 ///
 /// # Errors
@@ -410,28 +408,14 @@ const fn split_tail(tail: [u8; 12]) -> (u64, u32) {
 }
 
 /// A payload that is longer than its peer takes; nothing of its frame is left in the output.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("an answer of {payload_bytes} bytes is over the limit of {payload_bytes_max}")]
 pub struct PayloadTooLarge {
     /// Its length.
     pub payload_bytes: usize,
     /// The limit.
     pub payload_bytes_max: u32,
 }
-
-impl fmt::Display for PayloadTooLarge {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            payload_bytes,
-            payload_bytes_max,
-        } = self;
-        write!(
-            f,
-            "an answer of {payload_bytes} bytes is over the limit of {payload_bytes_max}"
-        )
-    }
-}
-
-impl core::error::Error for PayloadTooLarge {}
 
 /// Appends a frame whose payload is what `write` appends.
 ///

@@ -1,6 +1,5 @@
 //! Payloads: JSON, text or bytes.
 
-use core::fmt;
 use std::borrow::Cow;
 
 use super::json::{Json, JsonKind, Writer};
@@ -18,14 +17,19 @@ pub enum Payload<'a> {
 }
 
 /// Why an object with `type` and `data` is no payload.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
     /// `type` is none of the three.
+    #[error(
+        "type is {found}, not \"json\", \"text\" or \"bytes\" \
+         (an object with type and data is a payload)"
+    )]
     Type {
         /// What it is, shortened.
         found: String,
     },
     /// `data` is no string, as `type` wants.
+    #[error("data of type \"{payload_type}\" is {}, not a string", .found.described())]
     Data {
         /// The type.
         payload_type: &'static str,
@@ -33,31 +37,9 @@ pub enum PayloadError {
         found: JsonKind,
     },
     /// `data` is no base64.
+    #[error("data of type \"bytes\": {error}", error = .0)]
     Base64(Base64Error),
 }
-
-impl fmt::Display for PayloadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Type { found } => write!(
-                f,
-                "type is {found}, not \"json\", \"text\" or \"bytes\" \
-                 (an object with type and data is a payload)"
-            ),
-            Self::Data {
-                payload_type,
-                found,
-            } => write!(
-                f,
-                "data of type \"{payload_type}\" is {}, not a string",
-                found.described()
-            ),
-            Self::Base64(error) => write!(f, "data of type \"bytes\": {error}"),
-        }
-    }
-}
-
-impl core::error::Error for PayloadError {}
 
 /// The beginning of a value, for messages.
 fn shortened(value: Json<'_>) -> String {

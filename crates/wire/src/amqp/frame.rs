@@ -7,8 +7,6 @@
 //! Owns: finding frames at the front of a buffer. Refuses to know: payloads, and whether a channel
 //! expects this frame. What writes frames is [`super::encode`].
 
-use core::fmt;
-
 /// What a client sends first, and what a server answers to anything else before it closes.
 pub const PROTOCOL_HEADER: [u8; 8] = *b"AMQP\x00\x00\x09\x01";
 /// The last byte of every frame.
@@ -123,14 +121,19 @@ pub enum Split<'a> {
 
 /// Bytes that are no frame. Where the next begins cannot be known: the answer is connection.close
 /// with [`super::ReplyCode::FrameError`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// A type that does not exist.
+    #[error("there is no frame of type {number}")]
     UnknownType {
         /// The number found.
         number: u8,
     },
     /// A payload over the limit.
+    #[error(
+        "a frame with a payload of {payload_bytes} bytes is too large: \
+         {payload_bytes_max} at most"
+    )]
     TooLarge {
         /// What it would carry.
         frame_type: FrameType,
@@ -142,6 +145,7 @@ pub enum FrameError {
         payload_bytes_max: u32,
     },
     /// Another byte where [`FRAME_END`] must be.
+    #[error("a frame ends with 0x{found:02X} instead of 0x{FRAME_END:02X}")]
     BadEnd {
         /// What it would carry.
         frame_type: FrameType,
@@ -151,31 +155,6 @@ pub enum FrameError {
         found: u8,
     },
 }
-
-impl fmt::Display for FrameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::UnknownType { number } => write!(f, "there is no frame of type {number}"),
-            Self::TooLarge {
-                payload_bytes,
-                payload_bytes_max,
-                ..
-            } => write!(
-                f,
-                "a frame with a payload of {payload_bytes} bytes is too large: \
-                 {payload_bytes_max} at most"
-            ),
-            Self::BadEnd { found, .. } => {
-                write!(
-                    f,
-                    "a frame ends with 0x{found:02X} instead of 0x{FRAME_END:02X}"
-                )
-            }
-        }
-    }
-}
-
-impl core::error::Error for FrameError {}
 
 /// The limit that a `frame_max` of the tuning stands for: 0 is no limit (§1.4.2.5).
 #[must_use]

@@ -137,19 +137,22 @@ pub enum Method<'a> {
 }
 
 /// Why the payload of a method frame was not understood.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MethodError {
     /// It is too short for the two numbers.
+    #[error("a method frame of {len} bytes names no method")]
     NoId {
         /// Its length in bytes.
         len: usize,
     },
     /// There is no such method.
+    #[error("there is no method {id}")]
     Unknown {
         /// The numbers found.
         id: MethodId,
     },
     /// The arguments do not follow the layout; offsets count from the start of the payload.
+    #[error("{id}: {error}")]
     Malformed {
         /// The method.
         id: MethodId,
@@ -168,18 +171,6 @@ impl MethodError {
         }
     }
 }
-
-impl fmt::Display for MethodError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoId { len } => write!(f, "a method frame of {len} bytes names no method"),
-            Self::Unknown { id } => write!(f, "there is no method {id}"),
-            Self::Malformed { id, error } => write!(f, "{id}: {error}"),
-        }
-    }
-}
-
-impl core::error::Error for MethodError {}
 
 impl<'a> Method<'a> {
     /// Reads the payload of a method frame.

@@ -19,7 +19,8 @@ pub const LONG_FIELD_BYTES_MAX: usize = 1 << 30;
 const _: () = assert!(3 * LONG_FIELD_BYTES_MAX < u32::MAX as usize);
 
 /// Bytes that do not fit the field they were meant for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("a {what} of {len} bytes is too long: {len_max} at most")]
 pub struct TooLong {
     /// The type of the field.
     pub what: &'static str,
@@ -28,15 +29,6 @@ pub struct TooLong {
     /// The most that fit.
     pub len_max: usize,
 }
-
-impl fmt::Display for TooLong {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { what, len, len_max } = self;
-        write!(f, "a {what} of {len} bytes is too long: {len_max} at most")
-    }
-}
-
-impl core::error::Error for TooLong {}
 
 /// At most 255 bytes, usually a name.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -3,7 +3,6 @@
 //! Owns: cutting a body into frames, and joining the parts per request ID under limits.
 //! Refuses to know: what is in a body; cuts fall anywhere.
 
-use core::fmt;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -93,9 +92,10 @@ impl Default for ReassemblyLimits {
 }
 
 /// Why a part does not fit the parts before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReassemblyError {
     /// The opcode is not the one the body began with. What had arrived is dropped.
+    #[error("request {request_id} began as {began_as} and continues as {found}")]
     OpcodeChanged {
         /// The request.
         request_id: u32,
@@ -105,6 +105,10 @@ pub enum ReassemblyError {
         found: Opcode,
     },
     /// The unfinished bodies would hold too many bytes.
+    #[error(
+        "with request {request_id} the unfinished bodies hold {bytes} bytes: \
+         {bytes_max} at most"
+    )]
     TooLarge {
         /// The request of the part that is too much.
         request_id: u32,
@@ -114,6 +118,7 @@ pub enum ReassemblyError {
         bytes_max: usize,
     },
     /// Too many bodies are unfinished.
+    #[error("request {request_id} begins one more unfinished body: {unfinished_max} at most")]
     TooManyUnfinished {
         /// The request that began one more.
         request_id: u32,
@@ -142,39 +147,6 @@ impl ReassemblyError {
         }
     }
 }
-
-impl fmt::Display for ReassemblyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::OpcodeChanged {
-                request_id,
-                began_as,
-                found,
-            } => write!(
-                f,
-                "request {request_id} began as {began_as} and continues as {found}"
-            ),
-            Self::TooLarge {
-                request_id,
-                bytes,
-                bytes_max,
-            } => write!(
-                f,
-                "with request {request_id} the unfinished bodies hold {bytes} bytes: \
-                 {bytes_max} at most"
-            ),
-            Self::TooManyUnfinished {
-                request_id,
-                unfinished_max,
-            } => write!(
-                f,
-                "request {request_id} begins one more unfinished body: {unfinished_max} at most"
-            ),
-        }
-    }
-}
-
-impl core::error::Error for ReassemblyError {}
 
 #[derive(Debug)]
 struct Partial {

@@ -3,8 +3,6 @@
 //! Owns: how a string, an optional or a list looks on the wire, in both directions.
 //! Refuses to know: which frame holds which field.
 
-use core::fmt;
-
 use crate::cursor::{DecodeError, Reader};
 
 /// The most bytes a `string` can hold.
@@ -13,7 +11,8 @@ pub const STRING_BYTES_MAX: usize = u16::MAX as usize;
 /// A value that does not fit the length or count prefix the layout gives it.
 ///
 /// The output then holds a part of the value; callers that append frames cut it off again.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("{what} of length {len} is too long for the protocol: {len_max} at most")]
 pub struct EncodeError {
     /// The layout type, such as `string`.
     pub what: &'static str,
@@ -22,18 +21,6 @@ pub struct EncodeError {
     /// The most the prefix can say.
     pub len_max: usize,
 }
-
-impl fmt::Display for EncodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { what, len, len_max } = self;
-        write!(
-            f,
-            "{what} of length {len} is too long for the protocol: {len_max} at most"
-        )
-    }
-}
-
-impl core::error::Error for EncodeError {}
 
 /// A value with one fixed layout.
 pub trait Field<'a>: Sized {

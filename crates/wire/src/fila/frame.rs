@@ -8,8 +8,6 @@
 //! Owns: finding frames, and putting length and header around a body.
 //! Refuses to know: bodies, and joining continuation frames (that is [`super::continuation`]).
 
-use core::fmt;
-
 use super::field::{EncodeError, prefix_u32};
 use super::opcode::Opcode;
 use super::{Body, continuation};
@@ -131,9 +129,10 @@ pub struct Frame<'a> {
 }
 
 /// A length prefix that no frame can have. Where the next frame starts cannot be trusted after it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// Larger than the limit.
+    #[error("a frame of {length} bytes is larger than the limit of {length_max}")]
     TooLarge {
         /// The length found.
         length: u32,
@@ -143,6 +142,7 @@ pub enum FrameError {
         header: Option<FrameHeader>,
     },
     /// Too small for a header.
+    #[error("a frame of {length} bytes has no room for its {HEADER_BYTES}-byte header")]
     TooSmall {
         /// The length found.
         length: u32,
@@ -162,29 +162,6 @@ impl FrameError {
         }
     }
 }
-
-impl fmt::Display for FrameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TooLarge {
-                length, length_max, ..
-            } => {
-                write!(
-                    f,
-                    "a frame of {length} bytes is larger than the limit of {length_max}"
-                )
-            }
-            Self::TooSmall { length } => {
-                write!(
-                    f,
-                    "a frame of {length} bytes has no room for its {HEADER_BYTES}-byte header"
-                )
-            }
-        }
-    }
-}
-
-impl core::error::Error for FrameError {}
 
 /// Takes the frame at the front of `buffer`; `None` when it is not complete yet.
 ///

@@ -33,8 +33,6 @@
 //! Struct names equal opcode names where nothing else is said. Shared parts: [`headers`] (the
 //! headers map of a message), [`property_key`] (the `key` primitive).
 
-use core::fmt;
-
 mod layout;
 mod table;
 mod wire_struct;
@@ -84,18 +82,11 @@ pub trait Body<'a>: field::Field<'a> {
 }
 
 /// A one-byte field holds a number outside its table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("{} has no value {}", .field, .value)]
 pub struct UnknownValue {
     /// The field's type.
     pub field: &'static str,
     /// The number found.
     pub value: u8,
 }
-
-impl fmt::Display for UnknownValue {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} has no value {}", self.field, self.value)
-    }
-}
-
-impl core::error::Error for UnknownValue {}

@@ -59,7 +59,7 @@ pub enum Split<'a> {
 
 /// Bytes that are no frame. Where the next one starts cannot be trusted after it, so it is
 /// answered by a fatal error of [`FrameError::CODE`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The stream does not start with [`PREAMBLE`].
     NotFireMq {
@@ -119,8 +119,6 @@ impl fmt::Display for FrameError {
         }
     }
 }
-
-impl core::error::Error for FrameError {}
 
 /// Checks the start of a client's stream: `Ok(true)` when the preamble is there, to be taken off,
 /// `Ok(false)` when so far only a part of it is.
@@ -251,25 +249,14 @@ pub enum Framing {
 }
 
 /// A frame that is larger than its peer takes; nothing of it is left in the output.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("a frame of {len} bytes is larger than the peer's limit of {len_max}")]
 pub struct FrameTooLarge {
     /// Its length, counted as `len` counts.
     pub len: usize,
     /// The limit.
     pub len_max: u32,
 }
-
-impl fmt::Display for FrameTooLarge {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { len, len_max } = self;
-        write!(
-            f,
-            "a frame of {len} bytes is larger than the peer's limit of {len_max}"
-        )
-    }
-}
-
-impl core::error::Error for FrameTooLarge {}
 
 /// Where a frame being written began. Hand it back to [`end_frame`].
 #[derive(Debug)]

@@ -6,7 +6,7 @@ use super::ReplyCode;
 use crate::cursor::DecodeError;
 
 /// What is wrong with a header, and where.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub struct SyntaxError {
     /// Bytes from the start of the header to the value at fault.
     pub offset: usize,
@@ -123,5 +123,3 @@ impl fmt::Display for SyntaxError {
         }
     }
 }
-
-impl core::error::Error for SyntaxError {}

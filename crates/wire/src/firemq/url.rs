@@ -103,85 +103,58 @@ impl fmt::Debug for Url {
 }
 
 /// What is wrong with a URL. None of it repeats a part that may hold the password.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UrlError {
     /// Longer than [`URL_BYTES_MAX`].
+    #[error("the URL has {len} bytes: {URL_BYTES_MAX} are the most that are read")]
     TooLong {
         /// Its length in bytes.
         len: usize,
     },
     /// A character no URL has: a space, a control character, or one that is not ASCII.
+    #[error("the URL has a character at byte {offset} that must be written as %XX")]
     Character {
         /// Bytes from its start to the character.
         offset: usize,
     },
     /// No `scheme://` in front.
+    #[error("the URL must start with fire://, fires://, ws:// or wss://")]
     NoScheme,
     /// Another scheme than those of [`Scheme`].
+    #[error("the URL's scheme is {found:?}: it must be fire, fires, ws or wss")]
     Scheme {
         /// The one found.
         found: String,
     },
     /// No host after the scheme and the user.
+    #[error("the URL names no host")]
     NoHost,
     /// An IPv6 address whose brackets are not closed, or that is followed by no port.
+    #[error("the URL's IPv6 address must be in brackets, as in [::1]:5673")]
     Brackets,
     /// A port that is no number from 1 to 65,535. It is not repeated: with a `/` in the password
     /// that is not written as `%2F`, it is the password.
+    #[error(
+        "the URL's port must be a number from 1 to 65535; \
+         a / in user or password is written as %2F"
+    )]
     Port,
     /// A `%` without two hexadecimal digits, or bytes that are no UTF-8.
+    #[error("the URL's {part} is not percent-encoded UTF-8: write % itself as %25")]
     Percent {
         /// Where: `user`, `password`, `host` or `vhost`.
         part: &'static str,
     },
     /// A query after `fire://` or `fires://`, which have none.
+    #[error("a fire:// URL has no query: the virtual host is its path, as in fire://host/vhost")]
     Query,
     /// A fragment (`#`), which means nothing here.
+    #[error("the URL has a #: write it as %23 if it is meant")]
     Fragment,
     /// More than one `vhost` in the query.
+    #[error("the URL names vhost more than once")]
     VhostTwice,
 }
-
-impl fmt::Display for UrlError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TooLong { len } => write!(
-                f,
-                "the URL has {len} bytes: {URL_BYTES_MAX} are the most that are read"
-            ),
-            Self::Character { offset } => write!(
-                f,
-                "the URL has a character at byte {offset} that must be written as %XX"
-            ),
-            Self::NoScheme => {
-                f.write_str("the URL must start with fire://, fires://, ws:// or wss://")
-            }
-            Self::Scheme { found } => write!(
-                f,
-                "the URL's scheme is {found:?}: it must be fire, fires, ws or wss"
-            ),
-            Self::NoHost => f.write_str("the URL names no host"),
-            Self::Brackets => {
-                f.write_str("the URL's IPv6 address must be in brackets, as in [::1]:5673")
-            }
-            Self::Port => f.write_str(
-                "the URL's port must be a number from 1 to 65535; \
-                 a / in user or password is written as %2F",
-            ),
-            Self::Percent { part } => write!(
-                f,
-                "the URL's {part} is not percent-encoded UTF-8: write % itself as %25"
-            ),
-            Self::Query => f.write_str(
-                "a fire:// URL has no query: the virtual host is its path, as in fire://host/vhost",
-            ),
-            Self::Fragment => f.write_str("the URL has a #: write it as %23 if it is meant"),
-            Self::VhostTwice => f.write_str("the URL names vhost more than once"),
-        }
-    }
-}
-
-impl core::error::Error for UrlError {}
 
 impl FromStr for Url {
     type Err = UrlError;
@@ -326,28 +299,13 @@ fn websocket_target(path: &str, query: Option<&str>) -> String {
 
 /// Decodes `%XX`; a `+` stays one.
 fn decode(text: &str, part: &'static str) -> Result<String, UrlError> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        if byte != b'%' {
-            bytes.push(byte);
-            continue;
-        }
-        let digits = rest
-            .next()
-            .and_then(hex_digit)
-            .zip(rest.next().and_then(hex_digit));
-        let (high, low) = digits.ok_or(UrlError::Percent { part })?;
-        bytes.push(high << 4 | low);
-    }
-    String::from_utf8(bytes).map_err(|_not_utf8| UrlError::Percent { part })
-}
-
-const fn hex_digit(byte: u8) -> Option<u8> {
-    match byte {
-        b'0'..=b'9' => Some(byte - b'0'),
-        b'a'..=b'f' => Some(byte - b'a' + 10),
-        b'A'..=b'F' => Some(byte - b'A' + 10),
-        _ => None,
+    // The library passes a malformed escape through; a URL that has one is rejected.
+    let is_valid = text.split('%').skip(1).all(|rest| {
+        let digits = rest.as_bytes().get(..2);
+        digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))
+    });
+    match percent_encoding::percent_decode_str(text).decode_utf8() {
+        Ok(decoded) if is_valid => Ok(decoded.into_owned()),
+        Ok(_) | Err(_) => Err(UrlError::Percent { part }),
     }
 }

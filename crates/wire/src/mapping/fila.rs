@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use uuid::Uuid;
+
 use super::properties::DELIVERY_MODE_PERSISTENT;
 use super::{Limit, MapError};
 use crate::amqp::{self, LongStr, PropertyValues, ShortStr, Table, TableWriter};
@@ -41,7 +43,7 @@ impl FilaMessage<'_> {
             }
         }
         let headers = Table::new(&entries)?;
-        let message_id = uuid_text(&self.message_id);
+        let message_id = Uuid::from_bytes(self.message_id).to_string();
         let values = PropertyValues {
             headers: (!headers.is_empty()).then_some(headers),
             delivery_mode: Some(DELIVERY_MODE_PERSISTENT),
@@ -55,7 +57,7 @@ impl FilaMessage<'_> {
 
     /// Appends its `props` for FireMQ: the bytes of a [`firemq::Props`].
     pub fn write_fire_props(&self, out: &mut Vec<u8>) {
-        let message_id = uuid_text(&self.message_id);
+        let message_id = Uuid::from_bytes(self.message_id).to_string();
         let props = firemq::Properties {
             message_id: &message_id,
             timestamp_s: self.enqueued_at_s(),
@@ -90,17 +92,4 @@ impl FilaMessage<'_> {
     const fn enqueued_at_s(&self) -> u64 {
         self.enqueued_at_ms / 1000
     }
-}
-
-/// A UUID as text: 32 lower-case digits in five groups (RFC 9562, section 4).
-fn uuid_text(id: &MessageId) -> String {
-    let digits = format!("{:032x}", u128::from_be_bytes(*id));
-    let mut text = String::with_capacity(36);
-    for (at, digit) in digits.chars().enumerate() {
-        if matches!(at, 8 | 12 | 16 | 20) {
-            text.push('-');
-        }
-        text.push(digit);
-    }
-    text
 }

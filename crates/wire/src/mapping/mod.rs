@@ -37,8 +37,6 @@
 //! that, too: so no message can make a door of another protocol use memory out of proportion.
 //! When it fails, `out` is as it was.
 
-use core::fmt;
-
 use crate::amqp::TooLong;
 use crate::cursor::DecodeError;
 use crate::fila::EncodeError;
@@ -64,38 +62,24 @@ pub use texts::{
 };
 
 /// Why a message has no form in another protocol: its consumers there are not offered it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MapError {
     /// A table breaks its layout.
+    #[error("a table of the headers is malformed: {error}", error = .0)]
     Table(DecodeError),
     /// Headers, or what would become of them, are larger than the limit.
+    #[error("the headers are larger than the {bytes_max} bytes they may have here")]
     TooLarge {
         /// The limit in bytes.
         bytes_max: usize,
     },
     /// A text or array is longer than a field of AMQP.
+    #[error("a header does not fit AMQP: {error}", error = .0)]
     TooLong(TooLong),
     /// A name or value is longer than a string of Fila, or there are too many.
+    #[error("a header does not fit Fila: {error}", error = .0)]
     Fila(EncodeError),
 }
-
-impl fmt::Display for MapError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Table(error) => write!(f, "a table of the headers is malformed: {error}"),
-            Self::TooLarge { bytes_max } => {
-                write!(
-                    f,
-                    "the headers are larger than the {bytes_max} bytes they may have here"
-                )
-            }
-            Self::TooLong(error) => write!(f, "a header does not fit AMQP: {error}"),
-            Self::Fila(error) => write!(f, "a header does not fit Fila: {error}"),
-        }
-    }
-}
-
-impl core::error::Error for MapError {}
 
 impl From<DecodeError> for MapError {
     fn from(error: DecodeError) -> Self {

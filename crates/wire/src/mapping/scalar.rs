@@ -128,21 +128,7 @@ fn decimal_text(scale: u8, value: i32) -> String {
 
 /// Standard base64 with padding (RFC 4648, section 4).
 fn base64(bytes: &[u8]) -> String {
-    const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(bytes.len().div_ceil(3).saturating_mul(4));
-    for group in bytes.chunks(3) {
-        let mut bits = [0; 4];
-        for (to, from) in bits.iter_mut().skip(1).zip(group) {
-            *to = *from;
-        }
-        let bits = u32::from_be_bytes(bits);
-        for at in 0..4 {
-            let letter = LETTERS.get((bits >> (18 - 6 * at) & 63) as usize);
-            let letter = letter.filter(|_| at <= group.len());
-            text.push(letter.copied().map_or('=', char::from));
-        }
-    }
-    text
+    data_encoding::BASE64.encode(bytes)
 }
 
 #[cfg(test)]

@@ -7,13 +7,7 @@ use tanda_wire::amaquet::command::{ArgumentLimits, Command};
 use tanda_wire::amaquet::frame::{HEADER_BYTES, PAYLOAD_BYTES_DEFAULT, write_frame};
 use tanda_wire::amaquet::{Frame, FrameError, Kind, Opcode, Sender, Split, split_frame};
 
-fn unhex(text: &str) -> Vec<u8> {
-    assert!(text.len().is_multiple_of(2), "{text}");
-    (0..text.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap())
-        .collect()
-}
+use crate::unhex;
 
 fn file() -> Value {
     let text = include_str!("../../../../test-vectors/amaquet/frames.json");

@@ -3,8 +3,8 @@
 use tanda_wire::amqp::{Array, ContentHeader, Method, MethodError, MethodId, Properties, Table};
 use tanda_wire::cursor::DecodeErrorKind;
 
-use crate::amqp::json::unhex;
 use crate::amqp::vectors::{bytes, section, whole_frame};
+use crate::unhex;
 
 #[test]
 fn listed_malformed_methods_are_refused_at_the_right_place() {

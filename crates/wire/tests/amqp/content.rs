@@ -10,7 +10,7 @@ use tanda_wire::amqp::{
     ContentHeader, Frame, FrameType, Method, Properties, ShortStr, Split, split_frame,
 };
 
-use crate::amqp::json::unhex;
+use crate::unhex;
 
 fn frames(mut stream: &[u8], frame_max: u32) -> Vec<Frame<'_>> {
     let mut frames = Vec::new();

@@ -4,8 +4,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use tanda_wire::amqp::{Properties, Property, PropertyKind, PropertyValues, ShortStr, Table};
 
-use crate::amqp::json::unhex;
 use crate::amqp::model::{encoded, entries};
+use crate::unhex;
 
 /// One value of every kind.
 #[derive(Debug, Clone)]

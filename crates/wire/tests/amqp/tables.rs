@@ -3,9 +3,10 @@
 use proptest::prelude::*;
 use tanda_wire::amqp::{Edit, LongStr, ShortStr, Table, TableWriter, Value};
 
-use crate::amqp::json::{Json, hex, unhex};
+use crate::amqp::json::Json;
 use crate::amqp::model::{encoded, entries, read, read_entries};
 use crate::amqp::vectors::section;
+use crate::{hex, unhex};
 
 proptest! {
     #[test]

@@ -10,8 +10,9 @@ use tanda_wire::amqp::{
     split_frame,
 };
 
-use crate::amqp::json::{Json, hex, unhex};
+use crate::amqp::json::Json;
 use crate::amqp::methods::{arguments_json, method_from_json};
+use crate::{hex, unhex};
 
 pub(crate) fn file() -> J {
     serde_json::from_str(include_str!("../../../../test-vectors/amqp/frames.json")).unwrap()

@@ -6,9 +6,9 @@ use tanda_wire::fila::enqueue::EnqueueBatch;
 use tanda_wire::fila::frame::{FrameError, FrameHeader, split_frame};
 use tanda_wire::fila::{Capabilities, Opcode};
 
-use crate::fila::json::unhex;
 use crate::fila::registry::decode;
 use crate::fila::vectors::{file, opcode_named, vectors};
+use crate::unhex;
 
 #[test]
 fn listed_malformed_bodies_are_refused_at_the_right_place() {

@@ -40,20 +40,12 @@ use tanda_wire::fila::throttle::{
 };
 use tanda_wire::fila::{Capabilities, ErrorCode, MessageId};
 
+use crate::{hex, unhex};
+
 /// A value that the JSON of the published frames can hold.
 pub(crate) trait Json<'v>: Sized {
     fn to_json(&self) -> Value;
     fn from_json(value: &'v Value) -> Self;
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-pub(crate) fn unhex(text: &str) -> Vec<u8> {
-    assert_eq!(text.len() % 2, 0, "{text} is not hex");
-    let pair = |at: usize| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
-    (0..text.len()).step_by(2).map(pair).collect()
 }
 
 macro_rules! integers {

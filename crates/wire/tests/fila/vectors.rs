@@ -6,8 +6,8 @@ use serde_json::Value;
 use tanda_wire::fila::Opcode;
 use tanda_wire::fila::frame::{MAX_FRAME_DEFAULT, split_frame, write_frame};
 
-use crate::fila::json::{hex, unhex};
 use crate::fila::registry::{decode, encode};
+use crate::{hex, unhex};
 
 /// One frame of the file.
 pub(crate) struct Vector {

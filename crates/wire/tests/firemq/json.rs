@@ -3,17 +3,7 @@
 use serde_json::{Value as Json, json};
 use tanda_wire::firemq::{RawMap, Value};
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-pub(crate) fn unhex(text: &str) -> Vec<u8> {
-    assert!(text.len().is_multiple_of(2), "{text}");
-    (0..text.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap())
-        .collect()
-}
+use crate::hex;
 
 pub(crate) fn map(map: RawMap<'_>) -> Json {
     let entries: Vec<_> = map.iter().collect();

@@ -9,7 +9,8 @@ use tanda_wire::firemq::frame::{
 use tanda_wire::firemq::message::{ToClient, ToServer};
 use tanda_wire::firemq::{Direction, Op, RawMap, SyntaxError};
 
-use crate::firemq::json::{hex, map, unhex};
+use crate::firemq::json::map;
+use crate::{hex, unhex};
 
 /// One frame of the file.
 pub(crate) struct Vector {

@@ -8,21 +8,25 @@ use crate::amaquet::json::{JsonError, JsonKind};
 use crate::amaquet::payload::PayloadError;
 
 /// A request that makes no sense.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     /// It is no JSON.
+    #[error("the payload is no JSON: {error}", error = .0)]
     Json(JsonError),
     /// It is no object.
+    #[error("the payload is {}, not an object", .found.described())]
     NotAnObject {
         /// What it is.
         found: JsonKind,
     },
     /// No command has this name.
+    #[error("there is no command \"{name}\"; server.commands lists them all")]
     UnknownCommand {
         /// The name, shortened.
         name: String,
     },
     /// One of its fields is at fault.
+    #[error("{path} {problem}")]
     Field {
         /// The way to it: `messages[3].payload`.
         path: String,
@@ -107,24 +111,6 @@ impl RequestError {
     }
 }
 
-impl fmt::Display for RequestError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Json(error) => write!(f, "the payload is no JSON: {error}"),
-            Self::NotAnObject { found } => {
-                write!(f, "the payload is {}, not an object", found.described())
-            }
-            Self::UnknownCommand { name } => {
-                write!(
-                    f,
-                    "there is no command \"{name}\"; server.commands lists them all"
-                )
-            }
-            Self::Field { path, problem } => write!(f, "{path} {problem}"),
-        }
-    }
-}
-
 impl fmt::Display for FieldProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -147,8 +133,6 @@ impl fmt::Display for FieldProblem {
         }
     }
 }
-
-impl core::error::Error for RequestError {}
 
 /// The beginning of a text, for messages.
 pub(super) fn shortened(text: &str) -> String {

@@ -62,7 +62,7 @@ impl JsonKind {
 }
 
 /// Why bytes are no JSON, or none that is taken.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub struct JsonError {
     /// Where, in bytes from the start.
     pub at: usize,
@@ -125,8 +125,6 @@ impl fmt::Display for JsonError {
         }
     }
 }
-
-impl core::error::Error for JsonError {}
 
 fn utf8(bytes: &[u8]) -> Result<&str, JsonError> {
     core::str::from_utf8(bytes).map_err(|error| JsonError {
