@@ -33,6 +33,8 @@ mod session;
 mod shortage;
 #[cfg(test)]
 mod test_keys;
+#[cfg(test)]
+mod test_random;
 mod unacked;
 
 pub use lifecycle::Lifecycle;

@@ -3,34 +3,32 @@
 //! A stream's draws depend on the seed and the stream's name only, so a change in how one concern
 //! draws leaves the others as they were.
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+
 /// One stream (SplitMix64).
 #[derive(Clone, Debug)]
-pub(crate) struct Random {
-    state: u64,
-}
+pub(crate) struct Random(SplitMix64);
 
 impl Random {
     /// The stream `name` of `seed`.
     pub(crate) fn stream(seed: u64, name: &str) -> Self {
-        let mut stream = Self { state: seed };
+        let mut generator = SplitMix64::seed_from_u64(seed);
         for byte in name.bytes() {
-            stream.state ^= u64::from(byte);
-            stream.draw();
+            let state = u64::from_le_bytes(generator.state());
+            generator = SplitMix64::seed_from_u64(state ^ u64::from(byte));
+            generator.next_u64();
         }
-        stream
+        Self(generator)
     }
 
     /// Any number.
-    pub(crate) const fn draw(&mut self) -> u64 {
-        self.state = self.state.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut z = self.state;
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        z ^ (z >> 31)
+    pub(crate) fn draw(&mut self) -> u64 {
+        self.0.next_u64()
     }
 
     /// From 0 to `bound - 1`; 0 for a bound of 0.
-    pub(crate) const fn below(&mut self, bound: u64) -> u64 {
+    pub(crate) fn below(&mut self, bound: u64) -> u64 {
         if bound == 0 {
             return 0;
         }
@@ -43,17 +41,17 @@ impl Random {
     }
 
     /// From `low` to `high`, both included.
-    pub(crate) const fn between(&mut self, low: u64, high: u64) -> u64 {
+    pub(crate) fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high - low + 1)
     }
 
     /// True once in `of` draws.
-    pub(crate) const fn one_in(&mut self, of: u64) -> bool {
+    pub(crate) fn one_in(&mut self, of: u64) -> bool {
         self.below(of) == 0
     }
 
     /// True in `percent` of 100 draws.
-    pub(crate) const fn percent(&mut self, percent: u64) -> bool {
+    pub(crate) fn percent(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
 

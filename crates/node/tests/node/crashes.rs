@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+
 use crate::support::{CONSUMER, START, World, config, named, stored, sub};
 use tanda_engine::{Backoff, MessageId, PublishError, PublishResult, QueueSpec, Settlement};
 use tanda_wal::mem_disk::MemDisk;
@@ -17,7 +20,7 @@ struct Known {
 }
 
 struct Crashes {
-    random: u64,
+    random: SplitMix64,
     world: World,
     known: BTreeMap<MessageId, Known>,
     /// Published, answer not seen: by the number in their payload.
@@ -37,7 +40,7 @@ impl Crashes {
         });
         world.subscribe(sub(CONSUMER, 9), "jobs", None);
         Self {
-            random: seed,
+            random: SplitMix64::seed_from_u64(seed),
             world,
             known: BTreeMap::new(),
             sent: 0,
@@ -47,11 +50,7 @@ impl Crashes {
     }
 
     fn below(&mut self, bound: u64) -> u64 {
-        self.random = self
-            .random
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.random >> 33) % bound
+        self.random.next_u64() % bound
     }
 
     fn publish(&mut self) {

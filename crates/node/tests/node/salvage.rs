@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 use tanda_engine::{AdminReply, AdminRequest, Millis, Settlement, VhostId};
 use tanda_node::{Node, NodeConfig, OpenError, Salvaged, salvage};
 use tanda_wal::inspect::{FileState, Survey};
@@ -206,11 +208,8 @@ fn messages_of_a_queue_whose_record_is_lost_come_into_a_queue_of_their_own() {
 #[test]
 fn random_damage_never_panics_and_never_invents_messages() {
     let (disk, sent) = world();
-    let mut seed = 1_u64;
-    let mut draw = move |below: usize| {
-        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (seed >> 33) as usize % below
-    };
+    let mut random = SplitMix64::seed_from_u64(1);
+    let mut draw = move |below: usize| random.next_u32() as usize % below;
     for _ in 0..150 {
         let damaged = copy_of(&disk, None);
         let names = disk.names();

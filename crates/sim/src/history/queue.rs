@@ -130,7 +130,7 @@ impl QueueDraw {
     }
 }
 
-pub(crate) const fn lease_ms(random: &mut Random) -> u64 {
+pub(crate) fn lease_ms(random: &mut Random) -> u64 {
     if random.one_in(2) {
         random.between(20, 300)
     } else {
@@ -138,7 +138,7 @@ pub(crate) const fn lease_ms(random: &mut Random) -> u64 {
     }
 }
 
-pub(crate) const fn dedup_window_ms(random: &mut Random) -> u64 {
+pub(crate) fn dedup_window_ms(random: &mut Random) -> u64 {
     random.between(50, 20_000)
 }
 

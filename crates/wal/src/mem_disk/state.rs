@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+
 use super::faults::{Fault, Faults};
 use super::inode::Inode;
 use crate::disk::DiskCall;
@@ -43,7 +46,7 @@ enum NameChange {
 impl State {
     pub(super) fn new(seed: u64) -> Self {
         Self {
-            random: Random(seed),
+            random: Random(SplitMix64::seed_from_u64(seed)),
             inodes: BTreeMap::new(),
             next_inode: 1,
             names: Names::new(),
@@ -273,19 +276,15 @@ impl NameChange {
 }
 
 /// The draws of one disk: SplitMix64 (public domain algorithm by S. Vigna).
-pub(super) struct Random(u64);
+pub(super) struct Random(SplitMix64);
 
 impl Random {
     /// A number below `bound`, which is small.
-    pub(super) const fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % bound
+    pub(super) fn below(&mut self, bound: u64) -> u64 {
+        self.0.next_u64() % bound
     }
 
-    pub(super) const fn one_in(&mut self, of: u64) -> bool {
+    pub(super) fn one_in(&mut self, of: u64) -> bool {
         self.below(of) == 0
     }
 }

@@ -1,30 +1,29 @@
 //! Random bytes into every decoder: no panic, and what is accepted encodes and reads back.
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng};
 use tanda_wire::fila::Opcode;
 use tanda_wire::fila::frame::{MAX_FRAME_DEFAULT, split_frame};
 
 use crate::fila::registry::decode;
 use crate::fila::vectors::vectors;
 
-/// A small generator (xorshift64*), so that a failure repeats from its seed alone.
-struct Rng(u64);
+/// A seeded generator, so that a failure can be reproduced.
+struct Rng(SplitMix64);
 
 impl Rng {
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        self.0.wrapping_mul(0x2545_F491_4F6C_DD1D)
+    fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
     }
 
     fn below(&mut self, bound: u64) -> usize {
-        usize::try_from(self.next() % bound).unwrap()
+        usize::try_from(self.0.next_u64() % bound).unwrap()
     }
 
     /// Mostly small numbers, as lengths and counts are, so that decoders get past them. Of
     /// `2^sparse` bytes about one is not 0.
     fn byte(&mut self, sparse: u32) -> u8 {
-        let [kind, low, raw, ..] = self.next().to_be_bytes();
+        let [kind, low, raw, ..] = self.0.next_u64().to_be_bytes();
         match kind.trailing_zeros() {
             zeros if zeros < sparse => 0,
             zeros if zeros.is_multiple_of(2) => low % 4,
@@ -49,7 +48,7 @@ fn check(opcode: Opcode, body: &[u8]) -> bool {
 #[test]
 fn random_bodies() {
     for opcode in Opcode::ALL {
-        let mut rng = Rng(0x9E37_79B9_7F4A_7C15 ^ u64::from(opcode.to_wire()));
+        let mut rng = Rng::new(0x9E37_79B9_7F4A_7C15 ^ u64::from(opcode.to_wire()));
         let mut accepted = 0;
         for _ in 0..3000 {
             let len = rng.below(120);
@@ -67,7 +66,7 @@ fn random_bodies() {
 #[test]
 fn mutated_bodies() {
     for (n, vector) in vectors().iter().enumerate() {
-        let mut rng = Rng(0xD1B5_4A32_D192_ED03 ^ n as u64);
+        let mut rng = Rng::new(0xD1B5_4A32_D192_ED03 ^ n as u64);
         for _ in 0..1000 {
             let mut body = vector.body().to_vec();
             for _ in 0..=rng.below(4) {
@@ -85,7 +84,7 @@ fn mutated_bodies() {
 
 #[test]
 fn random_streams() {
-    let mut rng = Rng(42);
+    let mut rng = Rng::new(42);
     for _ in 0..20_000 {
         let len = rng.below(40);
         let stream: Vec<u8> = (0..len).map(|_| rng.byte(1)).collect();

@@ -15,31 +15,7 @@ use super::{
 };
 use crate::Session;
 use crate::login::{LoginError, Unrestricted};
-
-/// A small generator with a seed (SplitMix64).
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        z ^ (z >> 31)
-    }
-
-    fn below(&mut self, bound: usize) -> usize {
-        usize::try_from(self.next() % bound as u64).unwrap()
-    }
-
-    fn byte(&mut self) -> u8 {
-        self.next().to_be_bytes()[0]
-    }
-
-    fn bytes(&mut self, len: usize) -> Vec<u8> {
-        (0..len).map(|_| self.byte()).collect()
-    }
-}
+use crate::test_random::Random;
 
 /// The start of every conversation.
 fn greeting() -> Vec<Vec<u8>> {
@@ -461,7 +437,7 @@ fn befall(random: &mut Random, peer: &mut Peer) {
 
 /// One session under random bytes, events, refusals and time.
 fn torment(seed: u64, frames: &[Vec<u8>]) {
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     let mut peer = Peer::accepted(LIMITS());
     if random.below(8) > 0 {
         for frame in greeting() {
@@ -547,7 +523,7 @@ fn no_bytes_and_no_events_make_a_session_panic() {
 
 #[test]
 fn every_method_bears_every_short_payload() {
-    let mut random = Random(5);
+    let mut random = Random::new(5);
     for id in MethodId::all() {
         for len in 0..24 {
             for fill in [0, 1, 0xFF] {

@@ -7,19 +7,7 @@ use tanda_wire::amqp::{
 };
 
 use super::{Peer, message, short, stored, table};
-
-/// A small generator: the draws need to be the same in every run, and no more.
-struct Draw(u64);
-
-impl Draw {
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (self.0 >> 33) % end
-    }
-}
+use crate::test_random::Random;
 
 /// What became of one message, without where it stands in its request.
 type Taken = (Vec<u8>, String, String, Vec<String>);
@@ -64,7 +52,7 @@ fn drain(peer: &mut Peer, outcome: &mut Outcome) {
         .extend(lines.into_iter().filter(|line| !line.contains("Ack(")));
 }
 
-fn drawn(draw: &mut Draw) -> Vec<u8> {
+fn drawn(draw: &mut Random) -> Vec<u8> {
     let headers = table(&[
         ("x-fairness-key", Value::LongString(LongStr::clip("tenant"))),
         ("n", Value::I32(7)),
@@ -131,7 +119,7 @@ fn one_frame(bytes: &[u8]) -> usize {
 #[test]
 fn messages_that_repeat_become_what_they_are() {
     for seed in 0..60 {
-        let mut draw = Draw(seed);
+        let mut draw = Random::new(seed);
         let all: Vec<u8> = (0..12).flat_map(|_| drawn(&mut draw)).collect();
         let expected = run(&all, one_frame);
         assert_eq!(run(&all, <[u8]>::len), expected, "in one read, seed {seed}");

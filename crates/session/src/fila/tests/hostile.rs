@@ -12,31 +12,7 @@ use tanda_wire::fila::{Capabilities, Opcode};
 use super::{Peer, config, deliveries, frame_of, handshake, id, raw_frame, token};
 use crate::Session;
 use crate::fila::SessionConfig;
-
-/// A small generator with a seed (SplitMix64).
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        z ^ (z >> 31)
-    }
-
-    fn below(&mut self, bound: usize) -> usize {
-        usize::try_from(self.next() % bound as u64).unwrap()
-    }
-
-    fn byte(&mut self) -> u8 {
-        self.next().to_be_bytes()[0]
-    }
-
-    fn bytes(&mut self, len: usize) -> Vec<u8> {
-        (0..len).map(|_| self.byte()).collect()
-    }
-}
+use crate::test_random::Random;
 
 /// A conversation that uses every family of frames, some of them wrong.
 fn conversation() -> Vec<Vec<u8>> {
@@ -251,7 +227,7 @@ fn any_event(random: &mut Random, token: u32) -> Event {
 
 /// One session under random bytes, events, refusals and time.
 fn torment(seed: u64, frames: &[Vec<u8>]) {
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     let limits = SessionConfig {
         max_frame_size: 4096,
         max_body_bytes: 10_000,
@@ -343,7 +319,7 @@ fn no_bytes_and_no_events_make_a_session_panic() {
 
 #[test]
 fn every_opcode_bears_every_short_body() {
-    let mut random = Random(5);
+    let mut random = Random::new(5);
     for number in 0..=u8::MAX {
         let mut peer = Peer::open();
         for len in 0..24 {

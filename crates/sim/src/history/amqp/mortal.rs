@@ -47,7 +47,7 @@ pub(super) fn draw(
     }
 }
 
-const fn expiry(random: &mut Random) -> u64 {
+fn expiry(random: &mut Random) -> u64 {
     if random.one_in(3) {
         random.between(5_000, 15_000)
     } else {
