@@ -106,7 +106,7 @@ pub fn run(input: &[u8]) {
             } else {
                 Checks::None
             };
-            serve::serve(Driver::new((engine, checks), journal, now));
+            serve::serve(Driver::new(engine, checks, journal, now));
         }
         Err(error) => assert!(!log.is_sound, "a sound log is refused: {}", error.problem),
     }

@@ -180,7 +180,8 @@ impl<D: Disk> Node<D> {
                 let snapshot = self.snapshots.opener();
                 Some(Ok(BackupSource::new(
                     snapshot,
-                    (self.pages.reader(), bodies),
+                    self.pages.reader(),
+                    bodies,
                     Guard(guard),
                 )))
             }

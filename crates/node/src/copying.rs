@@ -105,8 +105,8 @@ impl<D: Disk> Node<D> {
         let (places, written) = match outcome.result {
             Ok(copied) => copied,
             Err(error) => {
-                let failure = (outcome.writer, error.to_string());
-                self.reclaim.on_failed(self.now, begun, failure);
+                self.reclaim
+                    .on_failed(self.now, begun, outcome.writer, error.to_string());
                 self.close_copies();
                 return;
             }

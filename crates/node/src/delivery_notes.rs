@@ -113,7 +113,7 @@ impl<D: Disk> DeliveryNotes<D> {
             let filled =
                 read_up_to(&file, base_of(number), &mut bytes).map_err(failed(DiskCall::Read))?;
             bytes.truncate(filled);
-            area.generation = read_area((log_id, number), &bytes, &mut found.notes);
+            area.generation = read_area(log_id, number, &bytes, &mut found.notes);
         }
         notes.file = Some(file);
         Ok((notes, found))
@@ -189,7 +189,7 @@ impl<D: Disk> DeliveryNotes<D> {
         let Some((number, at, generation)) = self.place(note.len(), durable) else {
             return Ok(false);
         };
-        seal(note, (self.log_id, number, at), generation);
+        seal(note, self.log_id, number, at, generation);
         let file = match self.file.take() {
             Some(file) => file,
             None => self
@@ -240,7 +240,7 @@ const fn base_of(area: usize) -> u64 {
 }
 
 /// Fills in the head of a note.
-fn seal(note: &mut [u8], place: (u128, usize, usize), generation: u64) {
+fn seal(note: &mut [u8], log_id: u128, number: usize, at: usize, generation: u64) {
     let len = u32::try_from(note.len() - HEAD_BYTES).unwrap_or(u32::MAX);
     let Some((checksum, rest)) = note.split_first_chunk_mut::<4>() else {
         return;
@@ -250,15 +250,15 @@ fn seal(note: &mut [u8], place: (u128, usize, usize), generation: u64) {
         first.copy_from_slice(&len.to_be_bytes());
         second.copy_from_slice(&generation.to_be_bytes());
     }
-    *checksum = checksum_of(place, rest).to_be_bytes();
+    *checksum = checksum_of(log_id, number, at, rest).to_be_bytes();
 }
 
 /// Adds the notes of an area to `notes`; returns their generation, 0 when there are none. What
 /// follows them was torn, or stood there before: it is not needed.
-fn read_area((log_id, number): (u128, usize), area: &[u8], notes: &mut Vec<Vec<u8>>) -> u64 {
+fn read_area(log_id: u128, number: usize, area: &[u8], notes: &mut Vec<Vec<u8>>) -> u64 {
     let mut at = 0;
     let mut newest = 0;
-    while let Some((generation, note)) = read_note((log_id, number, at), area) {
+    while let Some((generation, note)) = read_note(log_id, number, at, area) {
         if newest != 0 && generation != newest {
             break;
         }
@@ -270,18 +270,18 @@ fn read_area((log_id, number): (u128, usize), area: &[u8], notes: &mut Vec<Vec<u
 }
 
 /// The note at a place, and its generation.
-fn read_note(place: (u128, usize, usize), area: &[u8]) -> Option<(u64, &[u8])> {
-    let (checksum, rest) = area.get(place.2..)?.split_first_chunk::<4>()?;
+fn read_note(log_id: u128, number: usize, at: usize, area: &[u8]) -> Option<(u64, &[u8])> {
+    let (checksum, rest) = area.get(at..)?.split_first_chunk::<4>()?;
     let (head, notes) = rest.split_first_chunk::<{ HEAD_BYTES - 4 }>()?;
     let [a, b, c, d, generation @ ..] = *head;
     let note = notes.get(..u32::from_be_bytes([a, b, c, d]) as usize)?;
     let sealed = rest.get(..head.len() + note.len())?;
-    let is_whole = checksum_of(place, sealed) == u32::from_be_bytes(*checksum);
+    let is_whole = checksum_of(log_id, number, at, sealed) == u32::from_be_bytes(*checksum);
     is_whole.then(|| (u64::from_be_bytes(generation), note))
 }
 
 /// A note of another log, area or place does not pass for this one.
-fn checksum_of((log_id, area, at): (u128, usize, usize), bytes: &[u8]) -> u32 {
+fn checksum_of(log_id: u128, area: usize, at: usize, bytes: &[u8]) -> u32 {
     let seed = crc32c::crc32c(&log_id.to_be_bytes());
     let seed = crc32c::crc32c_append(seed, &[VERSION]);
     let seed = crc32c::crc32c_append(seed, &(base_of(area) + at as u64).to_be_bytes());

@@ -49,7 +49,7 @@ pub(crate) struct PublishedTables {
 
 impl PublishedTables {
     /// What the engine changed may be used once the log is durable up to `end`.
-    pub(crate) fn take_from(&mut self, engine: &mut Engine, (end, durable): (Lsn, Lsn)) {
+    pub(crate) fn take_from(&mut self, engine: &mut Engine, end: Lsn, durable: Lsn) {
         let (keys, users) = (engine.take_keys(), engine.take_users());
         if keys.is_none() && users.is_none() {
             return;
@@ -73,7 +73,7 @@ impl<D: Disk> Node<D> {
     /// What was recovered is on disk; what the start itself writes is not yet.
     pub(crate) fn publish_recovered_tables(&mut self) {
         let durable = self.durable();
-        self.tables.take_from(&mut self.engine, (durable, durable));
+        self.tables.take_from(&mut self.engine, durable, durable);
     }
 
     /// The API keys that are on disk. A change is in it before the answer to who asked for it is

@@ -391,7 +391,7 @@ impl<D: Disk> Node<D> {
         }
         let durable = self.durable();
         let end = end_of(&self.log);
-        self.tables.take_from(&mut self.engine, (end, durable));
+        self.tables.take_from(&mut self.engine, end, durable);
         let mut outputs = core::mem::take(&mut self.outputs);
         let unnoted = self.notes.write(durable, end);
         for mut output in outputs.drain(..) {

@@ -206,7 +206,7 @@ impl<D: Disk> PageFile<D> {
 
     fn try_read(&self, slot: PageSlot, into: &mut Vec<u8>) -> Result<(), PageError> {
         let file = self.file.as_deref().ok_or(PageError::Damaged(slot))?;
-        read_slot(file, (self.log_id, self.slot_bytes), slot, into)
+        read_slot(file, self.log_id, self.slot_bytes, slot, into)
     }
 
     /// What reads pages on another thread: those that are on disk now and are not written over.
@@ -315,13 +315,14 @@ impl<F: DiskFile> PageReader<F> {
     /// See [`PageError`].
     pub(crate) fn read(&self, slot: PageSlot, into: &mut Vec<u8>) -> Result<(), PageError> {
         let file = self.file.as_deref().ok_or(PageError::Damaged(slot))?;
-        read_slot(file, (self.log_id, self.slot_bytes), slot, into)
+        read_slot(file, self.log_id, self.slot_bytes, slot, into)
     }
 }
 
 fn read_slot<F: DiskFile>(
     file: &F,
-    (log_id, slot_bytes): (u128, usize),
+    log_id: u128,
+    slot_bytes: usize,
     slot: PageSlot,
     into: &mut Vec<u8>,
 ) -> Result<(), PageError> {

@@ -381,7 +381,8 @@ impl<D: Disk> Reclaim<D> {
         &mut self,
         now: Millis,
         begun: u64,
-        (writer, error): (Option<Box<ColdWriter<D>>>, String),
+        writer: Option<Box<ColdWriter<D>>>,
+        error: String,
     ) {
         self.failures += 1;
         self.last_error = Some(error);

@@ -80,7 +80,8 @@ impl Salvaged {
 pub fn salvage<D: Disk, T: Disk>(
     from: &Arc<D>,
     log_id: Option<u128>,
-    (to, config): (Arc<T>, NodeConfig),
+    to: Arc<T>,
+    config: NodeConfig,
 ) -> Result<Salvaged, SalvageError> {
     let survey = Survey::of(&**from, log_id).map_err(SalvageError::Disk)?;
     let mut log = Restore::begin(to, config.log).map_err(SalvageError::Write)?;
@@ -132,7 +133,7 @@ fn read_all<D: Disk>(
     engine
         .start(newest, &mut Nowhere::default())
         .map_err(|error| SalvageError::State(error.problem))?;
-    write(&mut engine, survey, (sink, newest), &mut salvaged)?;
+    write(&mut engine, survey, sink, newest, &mut salvaged)?;
     Ok(salvaged)
 }
 
@@ -256,7 +257,8 @@ fn open_pages<D: Disk>(disk: &Arc<D>, log_id: u128, page_bytes: usize) -> Option
 fn write<D: Disk>(
     engine: &mut Engine,
     survey: &Survey<D>,
-    (sink, newest): (&mut Sink<'_>, Millis),
+    sink: &mut Sink<'_>,
+    newest: Millis,
     salvaged: &mut Salvaged,
 ) -> Result<(), SalvageError> {
     let mut bodies = survey.reader();

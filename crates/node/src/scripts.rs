@@ -28,7 +28,7 @@ impl<D: Disk> Node<D> {
         let CallContent::Log { at, len } = *content else {
             return;
         };
-        *content = match read(&mut self.log, (at, len)) {
+        *content = match read(&mut self.log, at, len) {
             Ok(bytes) => CallContent::Here(bytes),
             Err(error) => {
                 self.counters.read_errors += 1;
@@ -42,7 +42,8 @@ impl<D: Disk> Node<D> {
 /// Small contents are copied: they may stay out for long, and must not keep a large buffer.
 fn read<D: Disk>(
     log: &mut Log<D>,
-    (at, len): (tanda_engine::Lsn, u32),
+    at: tanda_engine::Lsn,
+    len: u32,
 ) -> Result<bytes::Bytes, tanda_wal::ReadError> {
     const COPIED_MAX: usize = 64 << 10;
     let bytes = log.read(tanda_wal::Lsn(at.0), len)?;

@@ -61,6 +61,12 @@ struct Scratch {
     read: Vec<u8>,
 }
 
+/// The calls of one turn, and the time that they may take together.
+struct Batch<I> {
+    calls: I,
+    budget: Duration,
+}
+
 impl Host {
     /// A host without any state yet.
     #[must_use]
@@ -109,8 +115,9 @@ impl Host {
         results: &mut Vec<Result<Classification, ScriptError>>,
     ) {
         let calls = calls.into_iter();
-        self.turn(HookKind::OnEnqueue, script, (calls, budget), results, {
-            |hook, scratch, call| enqueue::call(hook, call, &mut scratch.packed, &mut scratch.read)
+        let (kind, batch) = (HookKind::OnEnqueue, Batch { calls, budget });
+        self.turn(kind, script, batch, results, |hook, scratch, call| {
+            enqueue::call(hook, call, &mut scratch.packed, &mut scratch.read)
         });
     }
 
@@ -123,8 +130,9 @@ impl Host {
         results: &mut Vec<Result<Option<Decision>, ScriptError>>,
     ) {
         let calls = calls.into_iter();
-        self.turn(HookKind::OnFailure, script, (calls, budget), results, {
-            |hook, scratch, call| failure::call(hook, call, &mut scratch.packed)
+        let (kind, batch) = (HookKind::OnFailure, Batch { calls, budget });
+        self.turn(kind, script, batch, results, |hook, scratch, call| {
+            failure::call(hook, call, &mut scratch.packed)
         });
     }
 
@@ -145,10 +153,11 @@ impl Host {
         &mut self,
         kind: HookKind,
         script: &Script<'_>,
-        (calls, budget): (impl Iterator<Item = C>, Duration),
+        batch: Batch<impl Iterator<Item = C>>,
         results: &mut Vec<Result<T, ScriptError>>,
         call: impl Fn(&mut Hook, &mut Scratch, &C) -> Result<T, Broken>,
     ) {
+        let Batch { calls, budget } = batch;
         let started = Instant::now();
         let mut hook = self.take((script.version, kind));
         hook.iter().for_each(Hook::start_turn);

@@ -171,8 +171,8 @@ impl Inspection {
         let dir = DataDir::open(partial).map_err(failed)?;
         let disk = Arc::new(dir.shard().map_err(failed)?);
         let config = dir.node_config().map_err(failed)?;
-        let to = (Arc::clone(&disk), config.clone());
-        let salvaged = salvage(&self.disk, self.log_id(), to).map_err(RepairError::Salvage)?;
+        let salvaged = salvage(&self.disk, self.log_id(), Arc::clone(&disk), config.clone())
+            .map_err(RepairError::Salvage)?;
         let opened = Node::open(disk, config, wall_now());
         opened.map_err(|error| RepairError::Open(error.to_string()))?;
         Ok(salvaged)

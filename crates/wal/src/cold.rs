@@ -96,7 +96,8 @@ struct Batch {
 
 impl<D: Disk> ColdWriter<D> {
     pub(crate) fn new(
-        (disk, lock): (Arc<D>, Arc<D::Lock>),
+        disk: Arc<D>,
+        lock: Arc<D::Lock>,
         config: &Config,
         epoch: u64,
         next: Arc<ColdNumbers>,

@@ -157,7 +157,8 @@ impl<D: Disk> Slots<D> {
         &mut self,
         slot: Slot<D::File>,
         window: Window,
-        (previous_end, start): (u64, u64),
+        previous_end: u64,
+        start: u64,
     ) -> Result<SegmentHeader, DiskError> {
         let state = SlotState::Live {
             index: window.index,
@@ -195,7 +196,7 @@ impl<D: Disk> Slots<D> {
         };
         // The start that is on disk already, not that of `batch`: the records because of which it
         // is no longer needed may be in this very batch.
-        let marks = self
+        let (previous_end, start) = self
             .current
             .as_ref()
             .map_or((0, 0), |current| (current.end, current.start));
@@ -204,7 +205,8 @@ impl<D: Disk> Slots<D> {
             window,
             slot: slot.clone(),
         };
-        self.begin(slot, window, marks).map_err(NoSlot::Failed)?;
+        self.begin(slot, window, previous_end, start)
+            .map_err(NoSlot::Failed)?;
         Ok(opened)
     }
 

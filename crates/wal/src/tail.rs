@@ -89,7 +89,8 @@ pub(crate) struct Tail {
 impl Tail {
     pub(crate) fn new(
         geometry: Geometry,
-        (seed, epoch): (Seed, u64),
+        seed: Seed,
+        epoch: u64,
         chunks: (usize, usize),
         claims: Claims,
         place: Place,
@@ -378,8 +379,15 @@ mod tests {
     fn tail() -> Tail {
         let geometry = Geometry::new(Config::small(1, 0).segment_bytes);
         let place = Place::for_batch(geometry, SegmentIndex(1), 0);
-        let seed = (Seed::new(1, 1), 1);
-        Tail::new(geometry, seed, (CHUNK_BYTES, 3), Claims::default(), place)
+        let seed = Seed::new(1, 1);
+        Tail::new(
+            geometry,
+            seed,
+            1,
+            (CHUNK_BYTES, 3),
+            Claims::default(),
+            place,
+        )
     }
 
     /// Fills one chunk and returns its batches.

@@ -176,8 +176,7 @@ impl Dialect for Fire {
             .map_err(BenchError::io("a socket"))
     }
 
-    fn publishes(queue: &QueueShape, load: (&[u8], bool), count: usize) -> Vec<u8> {
-        let (payload, confirmed) = load;
+    fn publishes(queue: &QueueShape, payload: &[u8], confirmed: bool, count: usize) -> Vec<u8> {
         let publish = Publish {
             seq: if confirmed { SEQ } else { 0 },
             key: &queue.name,

@@ -71,7 +71,7 @@ pub(crate) trait Dialect: Sized + Send + 'static {
     fn consume(&mut self, queue: &str, settling: Settling) -> Result<(), BenchError>;
 
     /// Frames of `count` equal messages to a queue; confirmed ones where that is said of each.
-    fn publishes(queue: &QueueShape, load: (&[u8], bool), count: usize) -> Vec<u8>;
+    fn publishes(queue: &QueueShape, payload: &[u8], confirmed: bool, count: usize) -> Vec<u8>;
 
     /// Numbers frames that [`Self::publishes`] made, where publishes carry numbers.
     fn number(frames: &mut [u8], frame_bytes: usize, first: u64) {

@@ -42,12 +42,12 @@ impl<D: Dialect> Publisher<D> {
         }
         // Not one byte repeated: nothing on the way may gain from that.
         let payload: Vec<u8> = (0_u8..=250).cycle().take(load.payload_bytes).collect();
-        let load = (payload.as_slice(), load.window.is_some());
-        let frame_bytes = D::publishes(queue, load, 1).len().max(1);
+        let confirmed = window.is_some();
+        let frame_bytes = D::publishes(queue, &payload, confirmed, 1).len().max(1);
         let batch = (WRITE_BYTES / frame_bytes).max(1);
         Ok(Self {
             dialect,
-            frames: D::publishes(queue, load, batch),
+            frames: D::publishes(queue, &payload, confirmed, batch),
             frame_bytes,
             batch: batch as u64,
             window,

@@ -101,7 +101,8 @@ impl Herd {
     pub(crate) fn connect<D: Dialect>(
         addr: SocketAddr,
         connections: usize,
-        (op, window): (Op, usize),
+        op: Op,
+        window: usize,
     ) -> Result<Self, BenchError> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC).map_err(BenchError::os("epoll"))?;
         let mut members = Vec::new();
@@ -282,7 +283,7 @@ impl Drop for Listener {
 /// Sets the values that [`Op::Get`] reads.
 pub(crate) fn fill<D: Dialect>(addr: SocketAddr, connections: usize) -> Result<(), BenchError> {
     const FILL_MAX: Duration = Duration::from_secs(60);
-    let mut herd = Herd::connect::<D>(addr, connections, (Op::Set, 16))?;
+    let mut herd = Herd::connect::<D>(addr, connections, Op::Set, 16)?;
     let end = Instant::now() + FILL_MAX;
     let all = (connections * RING) as u64;
     // A connection that is ahead sets its own again.

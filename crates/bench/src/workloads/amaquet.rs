@@ -35,7 +35,7 @@ fn all() -> impl Iterator<Item = (Op, usize)> {
     WINDOWS.into_iter().flat_map(with)
 }
 
-fn name((op, window): (Op, usize)) -> String {
+fn name(op: Op, window: usize) -> String {
     format!(
         "{}, {CONNECTIONS} connections, {window} under way",
         op.name()
@@ -43,23 +43,23 @@ fn name((op, window): (Op, usize)) -> String {
 }
 
 fn cases() -> Vec<String> {
-    all().map(name).collect()
+    all().map(|(op, window)| name(op, window)).collect()
 }
 
 fn of(case: &str) -> Result<(Op, usize), BenchError> {
-    let found = all().find(|it| name(*it) == case);
+    let found = all().find(|&(op, window)| name(op, window) == case);
     found.ok_or_else(|| BenchError::Stuck(format!("there is no case {case}")))
 }
 
 fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
-    let load = of(case)?;
+    let (op, window) = of(case)?;
     let server = lab.server()?;
     // Where it is not installed there is nothing to compare with.
     let peer = redis::find().map(|binary| RedisServer::start(&binary, lab.fresh_dir("redis")));
     let peer = peer.transpose()?;
-    let mut ours = Side::<Amaquet>::warm(lab, (server.door("amaquet")?, server.process), load)?;
+    let mut ours = Side::<Amaquet>::warm(lab, server.door("amaquet")?, server.process, op, window)?;
     let warm =
-        |peer: &RedisServer| Side::<Redis>::warm(lab, (peer.addr, Some(peer.process())), load);
+        |peer: &RedisServer| Side::<Redis>::warm(lab, peer.addr, Some(peer.process()), op, window);
     let mut theirs = peer.as_ref().map(warm).transpose()?;
     for _ in 0..TURNS {
         ours.turn(lab.scale.measure / TURNS)?;
@@ -92,15 +92,17 @@ struct Side<D> {
 impl<D: Dialect> Side<D> {
     fn warm(
         lab: &Lab,
-        (addr, process): (SocketAddr, Option<Process>),
-        (op, window): (Op, usize),
+        addr: SocketAddr,
+        process: Option<Process>,
+        op: Op,
+        window: usize,
     ) -> Result<Self, BenchError> {
         if op == Op::Get {
             fill::<D>(addr, CONNECTIONS)?;
         }
         let listener = (op == Op::Publish).then(|| Listener::start::<D>(addr));
         let listener = listener.transpose()?;
-        let mut herd = Herd::connect::<D>(addr, CONNECTIONS, (op, window))?;
+        let mut herd = Herd::connect::<D>(addr, CONNECTIONS, op, window)?;
         herd.run::<D>(lab.scale.warm_up)?;
         herd.answered = 0;
         herd.latencies.clear();

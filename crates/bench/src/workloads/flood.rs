@@ -110,7 +110,8 @@ fn consume<D: Dialect>(
 fn measure(
     lab: &Lab,
     server: &Server,
-    (crew, flood): (&Crew, &Flood),
+    crew: &Crew,
+    flood: &Flood,
     count: impl Fn(&Flood) -> u64,
     case: &str,
 ) -> Result<CaseResult, BenchError> {
@@ -149,7 +150,7 @@ pub(super) fn stream<D: Dialect>(
         publish::<D>(&mut crew, &server, door, &queue, load)?;
     }
     let delivered = |flood: &Flood| flood.delivered.load(Ordering::Relaxed);
-    let result = measure(lab, &server, (&crew, &flood), delivered, case)?;
+    let result = measure(lab, &server, &crew, &flood, delivered, case)?;
     Ok(vec![result])
 }
 
@@ -162,13 +163,16 @@ const CONFIRMED: &[(u32, u64, usize, bool)] = &[
     (1, 1000, 100, false),
 ];
 
-fn confirm_name((count, window, bytes, durable): (u32, u64, usize, bool)) -> String {
+fn confirm_name(count: u32, window: u64, bytes: usize, durable: bool) -> String {
     let kind = kind(durable);
     format!("{kind}, {bytes} B, {count} x {window}")
 }
 
 pub(super) fn confirm_cases() -> Vec<String> {
-    CONFIRMED.iter().copied().map(confirm_name).collect()
+    CONFIRMED
+        .iter()
+        .map(|&(count, window, bytes, durable)| confirm_name(count, window, bytes, durable))
+        .collect()
 }
 
 pub(super) fn confirm<D: Dialect>(
@@ -177,7 +181,9 @@ pub(super) fn confirm<D: Dialect>(
     case: &str,
 ) -> Result<Vec<CaseResult>, BenchError> {
     let mut all = CONFIRMED.iter().copied();
-    let Some(found) = all.find(|it| confirm_name(*it) == case) else {
+    let Some(found) = all.find(|&(count, window, bytes, durable)| {
+        confirm_name(count, window, bytes, durable) == case
+    }) else {
         return Ok(Vec::new());
     };
     let (connections, window, payload_bytes, durable) = found;
@@ -194,19 +200,22 @@ pub(super) fn confirm<D: Dialect>(
         publish::<D>(&mut crew, &server, door, &queue, load)?;
     }
     let confirmed = |flood: &Flood| flood.confirmed.load(Ordering::Relaxed);
-    let result = measure(lab, &server, (&crew, &flood), confirmed, case)?;
+    let result = measure(lab, &server, &crew, &flood, confirmed, case)?;
     Ok(vec![result])
 }
 
 /// Bytes of each message, durable.
 const BACKLOGS: &[(usize, bool)] = &[(16, false), (1024, false), (16, true), (1024, true)];
 
-fn backlog_name((bytes, durable): (usize, bool)) -> String {
+fn backlog_name(bytes: usize, durable: bool) -> String {
     format!("{}, {bytes} B", kind(durable))
 }
 
 pub(super) fn backlog_cases() -> Vec<String> {
-    BACKLOGS.iter().copied().map(backlog_name).collect()
+    BACKLOGS
+        .iter()
+        .map(|&(bytes, durable)| backlog_name(bytes, durable))
+        .collect()
 }
 
 pub(super) fn backlog<D: Dialect>(
@@ -214,7 +223,9 @@ pub(super) fn backlog<D: Dialect>(
     door: &str,
     case: &str,
 ) -> Result<Vec<CaseResult>, BenchError> {
-    let found = BACKLOGS.iter().find(|it| backlog_name(**it) == case);
+    let found = BACKLOGS
+        .iter()
+        .find(|&&(bytes, durable)| backlog_name(bytes, durable) == case);
     let Some((payload_bytes, durable)) = found.copied() else {
         return Ok(Vec::new());
     };

@@ -75,7 +75,7 @@ fn make() -> Vec<Vec<u8>> {
     let mut engine = Engine::new(config);
     let started = engine.start(START, &mut journal);
     assert_eq!(started, Ok(()));
-    let mut driver = Driver::new((engine, Checks::All), journal, START);
+    let mut driver = Driver::new(engine, Checks::All, journal, START);
     driver.connect(ConnId(1));
     for spec in specs() {
         driver.admin(AdminRequest::CreateQueue(Box::new(spec)));

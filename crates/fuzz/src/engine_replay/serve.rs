@@ -48,11 +48,7 @@ pub(super) struct Driver {
 }
 
 impl Driver {
-    pub(super) fn new(
-        (engine, checks): (Engine, Checks),
-        journal: MemJournal,
-        now: Millis,
-    ) -> Self {
+    pub(super) fn new(engine: Engine, checks: Checks, journal: MemJournal, now: Millis) -> Self {
         Self {
             engine,
             checks,

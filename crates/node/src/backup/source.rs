@@ -53,7 +53,8 @@ pub struct BackupSource<D: Disk> {
 impl<D: Disk> BackupSource<D> {
     pub(super) fn new(
         opener: Opener<D>,
-        (pages, bodies): (PageReader<D::File>, LogReader<D>),
+        pages: PageReader<D::File>,
+        bodies: LogReader<D>,
         guard: Guard,
     ) -> Self {
         Self {

@@ -33,7 +33,7 @@ impl World {
         self.settle_down();
     }
 
-    fn consume(&mut self, conn: ConnId, queue: &str, (lease, credit): (LeaseMode, u32)) {
+    fn consume(&mut self, conn: ConnId, queue: &str, lease: LeaseMode, credit: u32) {
         let spec = SubscribeSpec {
             queue: queue.to_owned(),
             credit: Some(credit),
@@ -82,7 +82,7 @@ impl World {
 
     /// Everything in a queue.
     fn drained(&mut self, queue: &str) -> Seen {
-        self.consume(CONSUMER, queue, (LeaseMode::Connection, 1_000));
+        self.consume(CONSUMER, queue, LeaseMode::Connection, 1_000);
         self.settle_down();
         let mut seen = self.seen();
         seen.sort_unstable();
@@ -98,8 +98,8 @@ const HELD: Take = Take::Held {
 fn what_was_delivered_before_a_kill_says_so() {
     type Deliver = fn(&mut World);
     let ways: [Deliver; 4] = [
-        |world| world.consume(CONSUMER, "jobs", (LeaseMode::Connection, 2)),
-        |world| world.consume(CONSUMER, "jobs", (LeaseMode::NoAck, 2)),
+        |world| world.consume(CONSUMER, "jobs", LeaseMode::Connection, 2),
+        |world| world.consume(CONSUMER, "jobs", LeaseMode::NoAck, 2),
         |world| (0..2).for_each(|_| world.get("jobs", HELD)),
         |world| (0..2).for_each(|_| world.get("jobs", Take::NoAck)),
     ];
@@ -125,7 +125,7 @@ fn what_the_log_knows_is_not_counted_twice() {
     world.declare("jobs");
     world.store("jobs", 0..3);
     world.take();
-    world.consume(CONSUMER, "jobs", (LeaseMode::Connection, 2));
+    world.consume(CONSUMER, "jobs", LeaseMode::Connection, 2);
     assert_eq!(world.seen(), [(0, 1), (1, 1)]);
     assert!(world.flush());
     let mut world = world.killed();
@@ -136,7 +136,7 @@ fn what_the_log_knows_is_not_counted_twice() {
 fn a_message_in_the_place_of_one_that_was_lost_is_new() {
     let mut world = World::new();
     world.declare("jobs");
-    world.consume(CONSUMER, "jobs", (LeaseMode::Connection, 10));
+    world.consume(CONSUMER, "jobs", LeaseMode::Connection, 10);
     // Taken and noted at once, although nothing of it is in the log when the process is killed.
     world.publish("jobs", &[vec![1; 30], vec![2; 30], vec![3; 30]]);
     world.run();
@@ -156,8 +156,8 @@ fn notes_of_queues_that_are_gone_are_of_no_use() {
     world.store("jobs", 0..2);
     world.store("other", 5..7);
     world.take();
-    world.consume(CONSUMER, "jobs", (LeaseMode::Connection, 1));
-    world.consume(OTHER, "other", (LeaseMode::Connection, 1));
+    world.consume(CONSUMER, "jobs", LeaseMode::Connection, 1);
+    world.consume(OTHER, "other", LeaseMode::Connection, 1);
     assert_eq!(world.seen(), [(0, 1), (5, 1)]);
     world.admin(AdminRequest::RemoveQueue {
         vhost: VhostId::DEFAULT,
@@ -184,7 +184,7 @@ fn a_delivery_that_cannot_be_noted_waits_for_the_log() {
     world
         .disk
         .inject(DiskCall::Create, 1, Fault::Fail(io::ErrorKind::Other));
-    world.consume(CONSUMER, "jobs", (LeaseMode::Connection, 1));
+    world.consume(CONSUMER, "jobs", LeaseMode::Connection, 1);
     assert_eq!(world.seen(), []);
     assert!(world.flush());
     assert_eq!(world.seen(), [(0, 1)]);
@@ -200,7 +200,7 @@ fn notes_that_cannot_be_read_refuse_the_start() {
     let mut world = World::new();
     world.declare("jobs");
     world.store("jobs", 0..2);
-    world.consume(CONSUMER, "jobs", (LeaseMode::Connection, 1));
+    world.consume(CONSUMER, "jobs", LeaseMode::Connection, 1);
     let disk: MemDisk = world.disk.kill();
     drop(world);
     let mut refused = Vec::new();

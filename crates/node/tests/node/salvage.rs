@@ -59,9 +59,14 @@ pub(crate) fn copy_of(disk: &MemDisk, without: Option<&str>) -> MemDisk {
 
 fn rescued(disk: &MemDisk, log_id: Option<u128>) -> (Salvaged, MemDisk) {
     let to = MemDisk::new(5);
-    let target = (Arc::new(to.clone()), config());
     let before = copy_of(disk, None);
-    let salvaged = salvage(&Arc::new(disk.clone()), log_id, target).unwrap();
+    let salvaged = salvage(
+        &Arc::new(disk.clone()),
+        log_id,
+        Arc::new(to.clone()),
+        config(),
+    )
+    .unwrap();
     for name in disk.names() {
         assert_eq!(
             disk.content(&name),
@@ -286,8 +291,13 @@ fn messages_in_pages_are_rescued_and_a_damaged_page_costs_its_own_only() {
     assert!(disk.content("index.pages").is_some(), "nothing was paged");
     let rescue = |disk: &MemDisk| {
         let to = MemDisk::new(5);
-        let target = (Arc::new(to.clone()), paged.clone());
-        let salvaged = salvage(&Arc::new(disk.clone()), Some(LOG_ID), target).unwrap();
+        let salvaged = salvage(
+            &Arc::new(disk.clone()),
+            Some(LOG_ID),
+            Arc::new(to.clone()),
+            paged.clone(),
+        )
+        .unwrap();
         (salvaged, drained(to))
     };
     let (salvaged, found) = rescue(&disk);

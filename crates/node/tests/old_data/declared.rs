@@ -30,7 +30,7 @@ pub(crate) fn scene() -> MemDisk {
         bind_all(&mut world, vhost);
         for number in 0..4 {
             for form in [Form::Amqp, Form::Fire] {
-                publish(&mut world, vhost, (form, number));
+                publish(&mut world, vhost, form, number);
             }
         }
         world.settle_down();
@@ -177,7 +177,7 @@ fn bind_all(world: &mut World, vhost: VhostId) {
 }
 
 /// A message to each exchange, in the envelope of its form.
-fn publish(world: &mut World, vhost: VhostId, (form, number): (Form, u8)) {
+fn publish(world: &mut World, vhost: VhostId, form: Form, number: u8) {
     let mut batch = PublishBatch {
         vhost,
         ..PublishBatch::default()
@@ -191,7 +191,7 @@ fn publish(world: &mut World, vhost: VhostId, (form, number): (Form, u8)) {
         ("news", "art"),
     ] {
         let start = data.len();
-        put_envelope(&mut data, (exchange, key), (form, number));
+        put_envelope(&mut data, (exchange, key), form, number);
         batch.items.push(PublishItem {
             target: PublishTarget::Route,
             content: span(start, data.len() - start),
@@ -209,7 +209,7 @@ fn publish(world: &mut World, vhost: VhostId, (form, number): (Form, u8)) {
     assert_eq!(world.published(token).unwrap().len(), 5);
 }
 
-fn put_envelope(data: &mut Vec<u8>, names: (&str, &str), (form, number): (Form, u8)) {
+fn put_envelope(data: &mut Vec<u8>, names: (&str, &str), form: Form, number: u8) {
     for name in [names.0, names.1] {
         data.push(u8::try_from(name.len()).unwrap());
         data.extend_from_slice(name.as_bytes());
@@ -270,7 +270,7 @@ fn table(fields: &[(&str, Argument)]) -> Bytes {
 
 /// One message is rejected, which sends it to a dead-letter exchange; one is held at the end.
 fn settle_some(world: &mut World, vhost: VhostId) {
-    let rejected = get(world, (vhost, "tries"), false).unwrap();
+    let rejected = get(world, vhost, "tries", false).unwrap();
     let item = SettleItem {
         queue: SettleQueue::Id(rejected.queue_id),
         id: rejected.items[0].id,
@@ -286,10 +286,10 @@ fn settle_some(world: &mut World, vhost: VhostId) {
     world.handle(Request::Settle { reply, batch });
     world.settle_down();
     assert!(world.settled(token).unwrap().iter().all(Result::is_ok));
-    assert!(get(world, (vhost, "plain"), false).is_some());
+    assert!(get(world, vhost, "plain", false).is_some());
 }
 
-fn get(world: &mut World, (vhost, queue): (VhostId, &str), no_ack: bool) -> Option<DeliveryBatch> {
+fn get(world: &mut World, vhost: VhostId, queue: &str, no_ack: bool) -> Option<DeliveryBatch> {
     let (conn, token) = (PRODUCER, 55_555);
     let spec = GetSpec {
         vhost,
@@ -368,7 +368,7 @@ pub(crate) fn describe(mut world: World) -> String {
         writeln!(text, "vhost {} {:?}", vhost.name, vhost.id).unwrap();
         describe_topology(&mut world, &mut text, vhost.id);
         for (name, args) in queues() {
-            queue(&mut world, &mut text, (vhost.id, name, args));
+            queue(&mut world, &mut text, vhost.id, name, args);
         }
         let gone = DeclareQueue {
             vhost: vhost.id,
@@ -400,7 +400,7 @@ fn describe_topology(world: &mut World, text: &mut String, vhost: VhostId) {
 }
 
 /// Declared with the same arguments it is the same queue.
-fn queue(world: &mut World, text: &mut String, (vhost, name, args): (VhostId, &str, Bytes)) {
+fn queue(world: &mut World, text: &mut String, vhost: VhostId, name: &str, args: Bytes) {
     let declare = DeclareQueue {
         vhost,
         name: name.to_owned(),
@@ -412,7 +412,7 @@ fn queue(world: &mut World, text: &mut String, (vhost, name, args): (VhostId, &s
         AdminReply::QueueDeclared(Ok(declared)) => writeln!(text, "  {declared:?}").unwrap(),
         other => panic!("{name}: {other:?}"),
     }
-    while let Some(batch) = get(world, (vhost, name), true) {
+    while let Some(batch) = get(world, vhost, name, true) {
         let item = &batch.items[0];
         let content = batch.content(item).escape_ascii().to_string();
         writeln!(

@@ -107,8 +107,13 @@ fn an_old_directory_can_be_salvaged_and_holds_the_same() {
     for (name, describe) in DIRECTORIES {
         let disk = directory::load(name);
         let to = MemDisk::new(9);
-        let target = (Arc::new(to.clone()), config());
-        let salvaged = salvage(&Arc::new(disk), Some(LOG_ID), target).unwrap();
+        let salvaged = salvage(
+            &Arc::new(disk),
+            Some(LOG_ID),
+            Arc::new(to.clone()),
+            config(),
+        )
+        .unwrap();
         assert_eq!(salvaged.faults, [], "in {name}");
         assert_eq!(salvaged.skipped, [], "in {name}");
         assert!(salvaged.messages > 0 && salvaged.lost_contents == 0);

@@ -90,8 +90,8 @@ impl Admin {
             return;
         };
         match random.below(10) {
-            0..=2 => self.update(random, peer, (name, facts)),
-            3..=6 => self.redrive(random, peer, (name, facts)),
+            0..=2 => self.update(random, peer, name, facts),
+            3..=6 => self.redrive(random, peer, name, facts),
             _ if facts.is_scratch && random.one_in(2) => self.delete(peer, name),
             _ if facts.is_scratch => {
                 let draw = facts.draw.clone();
@@ -148,7 +148,8 @@ impl Admin {
         &mut self,
         random: &mut Random,
         peer: &mut Peer,
-        (name, facts): (String, &mut QueueFacts),
+        name: String,
+        facts: &mut QueueFacts,
     ) {
         let lease_ms = random.one_in(3).then(|| lease_ms(random));
         let dedup_window_ms = random.one_in(4).then(|| dedup_window_ms(random));
@@ -186,7 +187,8 @@ impl Admin {
         &mut self,
         random: &mut Random,
         peer: &mut Peer,
-        (name, facts): (String, &mut QueueFacts),
+        name: String,
+        facts: &mut QueueFacts,
     ) {
         facts.redrives += 1;
         let queue = format!("{name}.dlq");

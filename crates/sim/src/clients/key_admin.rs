@@ -53,7 +53,7 @@ impl KeyAdmin {
         let keys = keys.filter(|(_, key)| !key.is_busy);
         let fresh = |key: &KeyFacts| is_live(key, now) && key.is_fresh();
         if let Some((number, _)) = keys.clone().find(|(_, key)| fresh(key)) {
-            return self.change(peer, cx, (number, Change::Acl(draw_acl(random))));
+            return self.change(peer, cx, number, Change::Acl(draw_acl(random)));
         }
         let others = keys.filter(|(_, key)| !key.is_revoked());
         let others: Vec<usize> = others.map(|(number, _)| number).collect();
@@ -65,7 +65,7 @@ impl KeyAdmin {
         } else {
             Change::Acl(draw_acl(random))
         };
-        self.change(peer, cx, (number, change));
+        self.change(peer, cx, number, change);
     }
 
     fn create(&mut self, random: &mut Random, peer: &mut Peer, cx: &mut Cx<'_>) {
@@ -81,7 +81,7 @@ impl KeyAdmin {
         self.open.insert(id, Asked::Create(name, expires_at));
     }
 
-    fn change(&mut self, peer: &mut Peer, cx: &mut Cx<'_>, (number, change): (usize, Change)) {
+    fn change(&mut self, peer: &mut Peer, cx: &mut Cx<'_>, number: usize, change: Change) {
         let Some(key) = cx.history.keys.known.get(number) else {
             return;
         };

@@ -96,7 +96,7 @@ impl Producer {
         let draw = history.queues.get(&name)?.draw.clone();
         let tag = history.sent.len();
         let filler_max = if history.is_small { 200 } else { usize::MAX };
-        let sent = new_message(random, tag, (name, &draw), filler_max);
+        let sent = new_message(random, tag, name, &draw, filler_max);
         history.sent.push(sent);
         Some(tag)
     }
@@ -260,7 +260,8 @@ fn weight(random: &mut Random, draw: &QueueDraw, key: Option<&str>) -> Option<u3
 fn new_message(
     random: &mut Random,
     tag: usize,
-    (queue, draw): (String, &QueueDraw),
+    queue: String,
+    draw: &QueueDraw,
     filler_max: usize,
 ) -> Sent {
     let mut headers = vec![(TAG_HEADER.to_owned(), tag.to_string())];

@@ -136,7 +136,7 @@ impl Amaquet {
     /// An addition was answered, that was sent when the counter was at least `floor`.
     pub(crate) fn on_added(&mut self, key: &'static str, floor: u64, value: u64) -> Check {
         let added = self.added.entry(key).or_default();
-        promise::in_bounds(key, value, (floor + 1, added.issued))?;
+        promise::in_bounds(key, value, floor + 1, added.issued)?;
         promise::once(key, value, added.seen.insert(value))?;
         added.answered += 1;
         added.floor = added.floor.max(value);
@@ -178,12 +178,13 @@ impl Amaquet {
     /// had been answered when it was asked for.
     pub(crate) fn on_taken(
         &mut self,
-        (text, id): (&str, &str),
+        text: &str,
+        id: &str,
         leased_until: Millis,
         acked: u64,
     ) -> Check {
         let known = self.queued.get(text);
-        promise::taken((text, id), known, leased_until, acked)?;
+        promise::taken(text, id, known, leased_until, acked)?;
         if let Some(queued) = self.queued.get_mut(text) {
             queued.id = Some(id.to_owned());
             queued.leased_until.push(leased_until);

@@ -93,8 +93,8 @@ impl Host {
     ) -> Option<u64> {
         self.node.as_ref()?;
         self.next_conn += 1;
-        let session = session(ConnId(self.next_conn));
-        let conn = Conn::new((client, self.window_bytes), session, now);
+        let (session, bounds) = session(ConnId(self.next_conn));
+        let conn = Conn::new(client, self.window_bytes, session, bounds, now);
         self.conns.insert(self.next_conn, conn);
         self.heed_keys(self.next_conn, now);
         Some(self.next_conn)

@@ -79,8 +79,10 @@ pub(crate) const PATIENCE_MS: u64 = 60_000;
 
 impl Conn {
     pub(crate) fn new(
-        (client, window_bytes): (usize, usize),
-        (session, bounds): (Box<dyn Session>, Bounds),
+        client: usize,
+        window_bytes: usize,
+        session: Box<dyn Session>,
+        bounds: Bounds,
         now: Millis,
     ) -> Self {
         Self {

@@ -20,7 +20,7 @@ pub(crate) fn of(what: String) -> Violation {
 }
 
 /// What was read or answered is not older than what was known before it was asked, and was sent.
-pub(crate) fn in_bounds(key: &str, found: u64, (floor, issued): (u64, u64)) -> Check {
+pub(crate) fn in_bounds(key: &str, found: u64, floor: u64, issued: u64) -> Check {
     ensure((floor..=issued).contains(&found), NAME, || {
         format!("{key} is {found}: at least {floor} was answered, {issued} was sent")
     })
@@ -66,7 +66,8 @@ pub(crate) fn released(lock: &str, now: Millis, ends_at: Millis, code: &str) -> 
 /// A message that comes was sent, is not acknowledged, and is leased to nobody else. Who asked
 /// before its acknowledgement was answered may hear of it later.
 pub(crate) fn taken(
-    (text, id): (&str, &str),
+    text: &str,
+    id: &str,
     known: Option<&Queued>,
     until: Millis,
     acked: u64,
@@ -87,7 +88,7 @@ pub(crate) fn taken(
 }
 
 /// Events of one publisher come in order, each once, and were published.
-pub(crate) fn event(from: &str, number: u64, (last, issued): (u64, u64)) -> Check {
+pub(crate) fn event(from: &str, number: u64, last: u64, issued: u64) -> Check {
     ensure(number > last && number <= issued, NAME, || {
         format!("event {number} of {from} comes after {last}; {issued} were published")
     })

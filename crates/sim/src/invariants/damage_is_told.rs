@@ -22,11 +22,7 @@ pub(crate) fn on_refused(error: &OpenError) -> Check {
 }
 
 /// It started all the same: everything is there.
-pub(crate) fn when_opened(
-    history: &History,
-    places: &Places,
-    (file, offset): (&str, usize),
-) -> Check {
+pub(crate) fn when_opened(history: &History, places: &Places, file: &str, offset: usize) -> Check {
     for (id, [main, dead_letters]) in places {
         let is_there = *main != MessagePlace::Unknown || *dead_letters != MessagePlace::Unknown;
         let message = history.message(*id)?;

@@ -101,7 +101,7 @@ impl World {
             // where nobody can name them.
             return Ok(());
         }
-        damage_is_told::when_opened(&self.history, &places, (&name, offset))
+        damage_is_told::when_opened(&self.history, &places, &name, offset)
     }
 
     /// Some of the messages that are known, all over the run.

@@ -119,7 +119,8 @@ impl<D: Disk> Log<D> {
         }
         self.close_cold(None);
         Some(ColdWriter::new(
-            (Arc::clone(&self.disk), Arc::clone(&self.lock)),
+            Arc::clone(&self.disk),
+            Arc::clone(&self.lock),
             &self.config,
             self.tail.epoch(),
             Arc::clone(&self.cold.numbers),

@@ -188,7 +188,8 @@ impl<D: Disk> Log<D> {
         Self {
             tail: Tail::new(
                 geometry,
-                (seed, epoch),
+                seed,
+                epoch,
                 (config.chunk_bytes, chunks_max),
                 tail_claims,
                 place,

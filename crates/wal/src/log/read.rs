@@ -60,7 +60,7 @@ impl<D: Disk> Log<D> {
         let seed = Seed::new(self.config.log_id, segment.epoch);
         let ahead = self.config.read_ahead_bytes;
         let run = if segment.is_unread() {
-            search::read_run(segment, seed, (at.0, len), ahead)?
+            search::read_run(segment, seed, at.0, len, ahead)?
         } else {
             read_run::<D>(segment, seed, at.0, ahead)?.ok_or(ReadError::OutOfRange { at, len })?
         };

@@ -64,7 +64,7 @@ impl<D: Disk> LogReader<D> {
             return Err(ReadError::Reclaimed { at, oldest });
         };
         let seed = Seed::new(self.log_id, segment.epoch);
-        let run = search::read_run(segment, seed, (at.0, len), self.read_ahead_bytes)?;
+        let run = search::read_run(segment, seed, at.0, len, self.read_ahead_bytes)?;
         let found = run.find(at.0, len);
         self.cache.insert(run);
         let found = found.ok_or(ReadError::OutOfRange { at, len })?;

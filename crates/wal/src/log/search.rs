@@ -22,7 +22,8 @@ use crate::segments::Segment;
 pub(super) fn read_run<F: DiskFile>(
     segment: &Segment<F>,
     seed: Seed,
-    (at, len): (u64, u32),
+    at: u64,
+    len: u32,
     run_bytes: usize,
 ) -> Result<Run, ReadError> {
     let search = Search {

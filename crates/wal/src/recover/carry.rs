@@ -55,17 +55,21 @@ pub(super) fn carry<D: Disk>(
         .map_err(no_slot)?;
     if tail_bytes > 0 {
         slots.write_header(&slot, SlotState::Spare)?;
-        place.position = copy_batches(&slot, config, old, (to, place.position))?;
+        place.position = copy_batches(&slot, config, old, to, place.position)?;
         sync(&slot)?;
     }
-    let marks = (to.claims.synced, to.claims.start);
     Ok(Carried {
         live: Live {
             window: place.segment,
             base: to.geometry.base(to.index),
             previous_end: to.claims.synced,
             start: to.claims.start,
-            header: slots.begin(slot.clone(), place.segment, marks)?,
+            header: slots.begin(
+                slot.clone(),
+                place.segment,
+                to.claims.synced,
+                to.claims.start,
+            )?,
             slot,
         },
         place,
@@ -79,7 +83,8 @@ fn copy_batches<F: DiskFile>(
     slot: &Slot<F>,
     config: &Config,
     old: &OldLog<F>,
-    (to, at): (&Move, u64),
+    to: &Move,
+    at: u64,
 ) -> Result<u64, OpenError> {
     let mut reader = SegmentReader::new(&old.newest, config);
     let seed = Seed::new(config.log_id, to.epoch);

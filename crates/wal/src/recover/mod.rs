@@ -109,7 +109,7 @@ fn begin_log<D: Disk>(
         .take_slot(place.segment, geometry.segment_bytes())
         .map_err(no_slot)?;
     slots.set_epoch(FIRST_EPOCH);
-    slots.begin(slot.clone(), place.segment, (0, claims.start))?;
+    slots.begin(slot.clone(), place.segment, 0, claims.start)?;
     slots.make_spares()?;
     let mut segments = Segments::new(geometry);
     segments.push(Segment::new(geometry, place.segment, FIRST_EPOCH, slot));
@@ -249,7 +249,8 @@ fn go_on<D: Disk>(
     retire(
         &mut slots,
         &mut segments,
-        (old.newest, old.scan.proven),
+        old.newest,
+        old.scan.proven,
         geometry,
     );
     slots.take_back(later);
@@ -309,7 +310,8 @@ fn sort_leftovers<D: Disk>(
 fn retire<D: Disk>(
     slots: &mut Slots<D>,
     segments: &mut Segments<D::File>,
-    (newest, proven): (Live<D::File>, u64),
+    newest: Live<D::File>,
+    proven: u64,
     geometry: Geometry,
 ) {
     match segments.last_mut() {

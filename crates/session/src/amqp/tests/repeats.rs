@@ -65,8 +65,8 @@ fn drawn(draw: &mut Random) -> Vec<u8> {
     let mut all = Vec::new();
     let channel = 1 + u16::try_from(draw.below(2)).unwrap();
     let publish = basic::Publish {
-        exchange: short(["", "x"][usize::try_from(draw.below(2)).unwrap()]),
-        routing_key: short(["q", "other"][usize::try_from(draw.below(2)).unwrap()]),
+        exchange: short(["", "x"][draw.below(2)]),
+        routing_key: short(["q", "other"][draw.below(2)]),
         mandatory: draw.below(4) == 0,
         ..basic::Publish::default()
     };
@@ -84,7 +84,7 @@ fn drawn(draw: &mut Random) -> Vec<u8> {
         let size = match draw.below(20) {
             0 => 200_000,
             1 => 0,
-            other => usize::try_from(other * 3).unwrap(),
+            other => other * 3,
         };
         let body: Vec<u8> = (0..size)
             .map(|_| u8::try_from(draw.below(256)).unwrap())
@@ -123,7 +123,7 @@ fn messages_that_repeat_become_what_they_are() {
         let all: Vec<u8> = (0..12).flat_map(|_| drawn(&mut draw)).collect();
         let expected = run(&all, one_frame);
         assert_eq!(run(&all, <[u8]>::len), expected, "in one read, seed {seed}");
-        let size = 1 + usize::try_from(draw.below(300)).unwrap();
+        let size = 1 + draw.below(300);
         assert_eq!(
             run(&all, |_| size),
             expected,

@@ -16,7 +16,8 @@ const UNKNOWN: &str = "INTERNAL";
 
 pub(super) fn on_answer(
     line: &mut Line,
-    (id, asked): (u64, Asked),
+    id: u64,
+    asked: Asked,
     answer: Result<String, String>,
     cx: &mut Cx<'_>,
 ) -> Check {
@@ -90,7 +91,7 @@ fn on_result(line: &mut Line, asked: Asked, result: &str, cx: &mut Cx<'_>) -> Ch
                 let text_of = text_in(message, "payload").ok_or_else(missing)?;
                 let id = text(message, "id").ok_or_else(missing)?;
                 let until = number(message, "lease_expires_at").ok_or_else(missing)?;
-                amaquet.on_taken((&text_of, &id), Millis(until), *acked)?;
+                amaquet.on_taken(&text_of, &id, Millis(until), *acked)?;
                 line.taken.push((text_of, id));
             }
         }
@@ -121,7 +122,7 @@ fn on_sent(amaquet: &mut Amaquet, texts: &[String], result: &str) {
 
 pub(super) fn read_value(amaquet: &mut Amaquet, key: &str, floor: u64, found: u64) -> Check {
     let written = amaquet.written.entry(key.to_owned()).or_default();
-    promise::in_bounds(key, found, (floor, written.issued))?;
+    promise::in_bounds(key, found, floor, written.issued)?;
     written.floor = written.floor.max(found);
     Ok(())
 }
@@ -133,7 +134,7 @@ pub(super) fn read_counter(
     found: u64,
 ) -> Check {
     let added = amaquet.added.entry(key).or_default();
-    promise::in_bounds(key, found, (floor, added.issued))?;
+    promise::in_bounds(key, found, floor, added.issued)?;
     added.floor = added.floor.max(found);
     Ok(())
 }
@@ -193,7 +194,7 @@ pub(super) fn on_event(line: &mut Line, event: &str, cx: &mut Cx<'_>) -> Check {
     let amaquet = &mut cx.history.amaquet;
     let issued = amaquet.published.get(from).copied().unwrap_or(0);
     let last = line.heard.entry(from.to_owned()).or_default();
-    promise::event(from, data, (*last, issued))?;
+    promise::event(from, data, *last, issued)?;
     *last = data;
     amaquet.counts.events += 1;
     amaquet.counts.dropped += number(event, "dropped").unwrap_or(0);

@@ -127,7 +127,7 @@ fn on_queue(steps: &mut Vec<Step>, step: &Step, found: &str, cx: &mut Cx<'_>) ->
                 let id = text(message, "id").ok_or_else(bad)?;
                 let until = number(message, "lease_expires_at").ok_or_else(bad)?;
                 let acked = amaquet.counts.acked;
-                amaquet.on_taken((&text_of, &id), tanda_engine::Millis(until), acked)?;
+                amaquet.on_taken(&text_of, &id, tanda_engine::Millis(until), acked)?;
                 taken.push((text_of, id));
             }
             steps.push(if taken.is_empty() {
@@ -173,7 +173,7 @@ fn in_order(newest: &mut Vec<(String, u64)>, item: &str) -> Check {
     let number = number.parse().unwrap_or(0);
     match newest.iter_mut().find(|(it, _)| it == from) {
         Some((_, before)) => {
-            promise::event(from, number, (*before, u64::MAX))?;
+            promise::event(from, number, *before, u64::MAX)?;
             *before = number;
         }
         None => newest.push((from.to_owned(), number)),

@@ -165,7 +165,7 @@ impl AmaquetClient {
                         let steps = self.drain.get_or_insert_default();
                         drain::on_answer(steps, step, answer, cx)?;
                     } else {
-                        answers::on_answer(line, (id, asked), answer, cx)?;
+                        answers::on_answer(line, id, asked, answer, cx)?;
                     }
                 }
             }

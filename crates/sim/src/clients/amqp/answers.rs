@@ -22,7 +22,7 @@ impl AmqpClient {
                 } else {
                     Outcome::Refused
                 };
-                self.on_confirm((number, multiple), outcome, cx)
+                self.on_confirm(number, multiple, outcome, cx)
             }
             Said::Cancelled(tag) => self.on_cancelled(&tag, cx),
             Said::Done(done) => self.on_done(&done, cx),
@@ -149,7 +149,8 @@ impl AmqpClient {
 
     fn on_confirm(
         &mut self,
-        (number, multiple): (u64, bool),
+        number: u64,
+        multiple: bool,
         outcome: Outcome,
         cx: &mut Cx<'_>,
     ) -> Check {
@@ -182,7 +183,7 @@ impl AmqpClient {
         cx.history.amqp.on_consumer_ended(&queue, tag, self.conn)?;
         for id in self.channel.held.values() {
             if id.1 == origin_of(&queue) {
-                cx.history.amqp.on_unsure((id, self.conn), true);
+                cx.history.amqp.on_unsure(id, self.conn, true);
             }
         }
         let begins = matches!(&self.channel.call, Some(Call::Consume(_, other)) if *other == queue);
@@ -274,7 +275,7 @@ impl AmqpClient {
             }
             (Call::Commit(number, _), Done::Committed) => {
                 for id in self.channel.held.values() {
-                    cx.history.amqp.on_unsure((id, self.conn), false);
+                    cx.history.amqp.on_unsure(id, self.conn, false);
                 }
                 let outcome = Outcome::Confirmed(cx.now);
                 return cx.history.amqp.on_tx_ended(number, outcome);

@@ -91,7 +91,7 @@ impl AmqpClient {
             .map(|(name, _)| name)
             .find(|name| !self.channel.consumers.values().any(|it| it == *name));
         if let Some(name) = missing.cloned() {
-            return self.consume_from(link, cx, (name, false), DRAINER_CREDIT);
+            return self.consume_from(link, cx, name, false, DRAINER_CREDIT);
         }
         for (tag, credit) in &mut self.channel.credit {
             if *credit < DRAINER_CREDIT {
@@ -103,7 +103,7 @@ impl AmqpClient {
             for (number, id) in core::mem::take(&mut self.channel.held) {
                 let held = (self.conn, number);
                 let amqp = &mut cx.history.amqp;
-                amqp.on_settle_sent((&id, held), Settlement::Ack);
+                amqp.on_settle_sent(&id, held, Settlement::Ack);
                 self.channel.acked.push(id);
             }
             link.ask(Ask::Settle {
@@ -138,7 +138,7 @@ impl AmqpClient {
                 Door::Amqp => 0,
                 Door::Fire => u64::from(taking.prefetch) * random.below(3),
             };
-            self.consume_from(link, cx, (name, no_ack), credit);
+            self.consume_from(link, cx, name, no_ack, credit);
         }
     }
 
@@ -146,7 +146,8 @@ impl AmqpClient {
         &mut self,
         link: &mut Link,
         cx: &mut Cx<'_>,
-        (name, no_ack): (String, bool),
+        name: String,
+        no_ack: bool,
         credit: u64,
     ) {
         self.channel.since.entry(name.clone()).or_insert(cx.now);
@@ -192,7 +193,7 @@ impl AmqpClient {
         link.ask(Ask::Recover);
         for (number, id) in core::mem::take(&mut self.channel.held) {
             let (amqp, held) = (&mut cx.history.amqp, (self.conn, number));
-            amqp.on_settle_sent((&id, held), Settlement::Requeue);
+            amqp.on_settle_sent(&id, held, Settlement::Requeue);
         }
         self.channel.is_stale = true;
         self.call(cx, Call::Recover);
@@ -251,7 +252,7 @@ impl AmqpClient {
             .note(cx.now, || format!("  c{conn} {settlement:?} {settled:?}"));
         for (number, id) in settled {
             let amqp = &mut cx.history.amqp;
-            amqp.on_settle_sent((&id, (conn, number)), settlement);
+            amqp.on_settle_sent(&id, (conn, number), settlement);
             if settlement == Settlement::Ack {
                 self.channel.acked.push(id);
             }

@@ -67,7 +67,7 @@ impl AmqpClient {
     fn take_from_mortal(&mut self, random: &mut Random, link: &mut Link, cx: &mut Cx<'_>) {
         if let Some(name) = self.pick_mortal(random, cx) {
             let credit = random.below(6);
-            self.consume_from(link, cx, (name, false), credit);
+            self.consume_from(link, cx, name, false, credit);
         }
     }
 

@@ -29,7 +29,7 @@ impl AmqpClient {
             if is_full || cx.history.amqp.sent.len() >= SENT_MAX {
                 return;
             }
-            let tag = self.publish(random, link, cx, (None, window > 0));
+            let tag = self.publish(random, link, cx, None, window > 0);
             if window > 0 {
                 self.channel.published += 1;
                 self.channel.open.insert(self.channel.published, tag);
@@ -45,7 +45,8 @@ impl AmqpClient {
         random: &mut Random,
         link: &mut Link,
         cx: &mut Cx<'_>,
-        (tx, is_confirmed): (Option<usize>, bool),
+        tx: Option<usize>,
+        is_confirmed: bool,
     ) -> usize {
         if self.channel.stream == 0 {
             cx.history.amqp.streams += 1;

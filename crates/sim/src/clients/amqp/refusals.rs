@@ -44,7 +44,7 @@ impl AmqpClient {
     /// It is at risk, or not any more.
     pub(super) fn on_risk(&self, cx: &mut Cx<'_>, is_unsure: bool) {
         for id in self.channel.held.values() {
-            cx.history.amqp.on_unsure((id, self.conn), is_unsure);
+            cx.history.amqp.on_unsure(id, self.conn, is_unsure);
         }
     }
 
@@ -71,7 +71,7 @@ impl AmqpClient {
             }
             _ => {}
         }
-        amqp.on_refused((&name, code), asked, has_consumer)?;
+        amqp.on_refused(&name, code, asked, has_consumer)?;
         Ok(true)
     }
 

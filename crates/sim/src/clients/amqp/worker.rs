@@ -29,7 +29,7 @@ impl AmqpClient {
             }
             4 | 5 => {
                 let tx = self.tx(cx);
-                let tag = self.publish(random, link, cx, (Some(tx), false));
+                let tag = self.publish(random, link, cx, Some(tx), false);
                 cx.history.amqp.on_tx_publish(tx, tag);
             }
             6 => self.commit(link, cx),
@@ -50,9 +50,9 @@ impl AmqpClient {
         let ids = acked.iter().map(|(_, id)| id.clone());
         cx.history
             .amqp
-            .on_commit_sent((number, self.conn), ids.collect());
+            .on_commit_sent(number, self.conn, ids.collect());
         for id in self.channel.held.values() {
-            cx.history.amqp.on_unsure((id, self.conn), true);
+            cx.history.amqp.on_unsure(id, self.conn, true);
         }
         link.ask(Ask::Commit);
         self.call(cx, Call::Commit(number, acked));

@@ -126,7 +126,7 @@ impl Consumer {
         for name in names {
             for queue in [name.clone(), format!("{name}.dlq")] {
                 if !self.subscriptions.values().any(|sub| sub.queue == queue) {
-                    self.consume(peer, cx, (queue, 0));
+                    self.consume(peer, cx, queue, 0);
                 }
             }
         }
@@ -150,10 +150,10 @@ impl Consumer {
             1 => 1,
             _ => u32::try_from(random.length(50)).unwrap_or(1),
         };
-        self.consume(peer, cx, (queue, credit));
+        self.consume(peer, cx, queue, credit);
     }
 
-    fn consume(&mut self, peer: &mut Peer, cx: &Cx<'_>, (queue, credit): (String, u32)) {
+    fn consume(&mut self, peer: &mut Peer, cx: &Cx<'_>, queue: String, credit: u32) {
         let facts = cx.history.queues.get(main_of(&queue).0);
         let must_find = facts.is_some_and(|facts| facts.is_there);
         let throttle = facts.and_then(|facts| facts.throttle.as_ref());
@@ -224,10 +224,10 @@ impl Consumer {
         if draw < ack + nack {
             let items: Vec<Held> = self.held.drain(from..from + count).collect();
             let kind = if draw < ack { Kind::Ack } else { Kind::Nack };
-            self.send(random, peer, cx, (kind, items));
+            self.send(random, peer, cx, kind, items);
         } else if draw < ack + nack + extend {
             let items = self.held.get(from..from + count).unwrap_or_default();
-            self.send(random, peer, cx, (Kind::Extend, items.to_vec()));
+            self.send(random, peer, cx, Kind::Extend, items.to_vec());
         } else {
             let items = self.held.drain(from..from + count);
             if draw < ack + nack + extend + forget {
@@ -243,7 +243,8 @@ impl Consumer {
         random: &mut Random,
         peer: &mut Peer,
         cx: &mut Cx<'_>,
-        (kind, held): (Kind, Vec<Held>),
+        kind: Kind,
+        held: Vec<Held>,
     ) {
         let items = held.into_iter().map(|held| {
             let ms = match kind {

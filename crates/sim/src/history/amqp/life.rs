@@ -318,14 +318,15 @@ impl Amqp {
     /// A request was refused, with this code, to a client that has a consumer there or not.
     pub(crate) fn on_refused(
         &mut self,
-        (name, code): (&str, u16),
+        name: &str,
+        code: u16,
         asked: Asked,
         has_consumer: bool,
     ) -> Check {
         let Some(queue) = self.mortal(name) else {
             return Ok(());
         };
-        lives::refused((name, code), queue, asked, has_consumer)?;
+        lives::refused(name, code, queue, asked, has_consumer)?;
         self.counts.locked += u64::from(code == lives::RESOURCE_LOCKED);
         let Some(queue) = self.mortal(name) else {
             return Ok(());

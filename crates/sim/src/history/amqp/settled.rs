@@ -17,11 +17,7 @@ pub(crate) enum Settlement {
 
 impl Amqp {
     /// A settlement was sent of what a client got as this.
-    pub(crate) fn on_settle_sent(
-        &mut self,
-        (id, held): (&CopyId, (u64, u64)),
-        settlement: Settlement,
-    ) {
+    pub(crate) fn on_settle_sent(&mut self, id: &CopyId, held: (u64, u64), settlement: Settlement) {
         let queues = &self.queues;
         let Some(copy) = self.copies.get_mut(id) else {
             return;
@@ -93,7 +89,7 @@ impl Amqp {
     }
 
     /// The broker may end the channel of what is held, before its client knows.
-    pub(crate) fn on_unsure(&mut self, (id, conn): (&CopyId, u64), is_unsure: bool) {
+    pub(crate) fn on_unsure(&mut self, id: &CopyId, conn: u64, is_unsure: bool) {
         if let Some(copy) = self.copies.get_mut(id)
             && let Some(holder) = copy.holder.as_mut().filter(|it| it.conn == conn)
         {
@@ -144,9 +140,9 @@ impl Amqp {
     }
 
     /// The commit of a transaction is sent, with these acknowledgements.
-    pub(crate) fn on_commit_sent(&mut self, (number, conn): (usize, u64), acked: Vec<CopyId>) {
+    pub(crate) fn on_commit_sent(&mut self, number: usize, conn: u64, acked: Vec<CopyId>) {
         for id in &acked {
-            self.on_unsure((id, conn), true);
+            self.on_unsure(id, conn, true);
             if let Some(copy) = self.copies.get_mut(id) {
                 copy.may_be_gone = true;
                 copy.tx = Some(number);

@@ -138,8 +138,8 @@ impl Amqp {
             return (of(There::Yes), of(There::Maybe));
         }
         let headers: Vec<_> = headers_of(tag).filter(|_| self.has_more).collect();
-        let sure = self.reached(message.exchange, (&keys, &headers), There::Yes);
-        let maybe = self.reached(message.exchange, (&keys, &headers), There::Maybe);
+        let sure = self.reached(message.exchange, &keys, &headers, There::Yes);
+        let maybe = self.reached(message.exchange, &keys, &headers, There::Maybe);
         (sure, maybe)
     }
 
@@ -148,7 +148,8 @@ impl Amqp {
     fn reached(
         &self,
         first: &'static str,
-        (keys, headers): (&[&str], &[(&'static str, &'static str)]),
+        keys: &[&str],
+        headers: &[(&'static str, &'static str)],
         least: There,
     ) -> BTreeSet<String> {
         let mut queues = BTreeSet::new();

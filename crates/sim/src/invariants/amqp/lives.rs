@@ -55,7 +55,8 @@ pub(crate) fn used(name: &str, queue: &AmqpQueue, asked: Asked) -> Check {
 
 /// It was not there, or is another's.
 pub(crate) fn refused(
-    (name, code): (&str, u16),
+    name: &str,
+    code: u16,
     queue: &AmqpQueue,
     asked: Asked,
     has_consumer: bool,
