@@ -3,13 +3,32 @@
 
 CARGO ?= cargo
 
-.PHONY: run test clients bench fuzz lint verify fix
+# Property tests use a fixed seed, so that an unrelated change cannot fail them.
+export PROPTEST_RNG_SEED ?= 1
+
+.PHONY: run test check sim clients bench fuzz lint verify fix
 
 run: ## start the broker on its default ports, data in ./tanda-data
 	$(CARGO) run --release -- serve
 
 test: clients ## all tests; needs Rust, gcc with g++, make, Python 3 with venv, and Node.js with npm
 	$(CARGO) test --workspace
+
+# Tests are selected by target and name, not by package: `--workspace` resolves the same features as
+# `make test`, so both use the same build.
+QUICK_TARGETS := --lib --bin tanda --test integration --test log --test script --test repo
+MODEL_TESTS := model:: random:: random_scripts:: _is_exact:: paging_changes_nothing:: throttled::
+CRASH_TESTS := crash:: crashes:: every_call:: damage::
+PROCESS_TESTS := cli:: clients:: fire_client:: kill9:: large_bodies:: serve::
+
+check: lint ## lint and the quick tests
+	$(CARGO) test --workspace $(QUICK_TARGETS) -- \
+		$(addprefix --skip ,$(MODEL_TESTS) $(CRASH_TESTS) $(PROCESS_TESTS))
+
+SEEDS ?= $(shell now=$$(date +%s); echo $${now}000..$${now}100)
+
+sim: ## the simulator on 100 fresh seeds, or on given ones: make sim SEEDS=0..10000
+	$(CARGO) run --release -p tanda-sim -- --seeds $(SEEDS)
 
 CLIENTS := target/clients
 

@@ -162,25 +162,10 @@ fn seeds_that_found_something_stay_clean() {
     }
 }
 
-/// Fresh seeds of each run of the tests; a failure names its seed.
-const FRESH: u64 = 15;
-
+/// A second range, apart from the seeds that the other tests use. `make sim` runs fresh seeds.
 #[test]
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a fresh number on each run; the library itself takes it as a value"
-)]
-fn fresh_seeds_hold_every_promise() {
-    let given = std::env::var("TANDA_SIM_SEED").ok();
-    let given = given.and_then(|text| text.parse::<u64>().ok());
-    let from = given.unwrap_or_else(|| {
-        let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-        since
-            .map_or(0, |since| since.as_secs())
-            .saturating_mul(1_000)
-    });
-    eprintln!("fresh seeds {from}..{}", from + FRESH);
-    for seed in from..from + FRESH {
+fn further_seeds_hold_every_invariant() {
+    for seed in 1_000_000..1_000_015 {
         passes(seed);
     }
 }
