@@ -117,6 +117,17 @@ fn every_argument_is_read_and_every_bad_one_is_named() {
     }
 }
 
+#[test]
+fn unknown_fields_do_not_change_a_command() {
+    for spec in COMMANDS {
+        let known = request(spec.name);
+        let mut extended = known.clone();
+        extended.insert("colour".to_owned(), json!("red"));
+        extended.insert("Key".to_owned(), json!({"key": [7]}));
+        assert_eq!(parsed(&text(&extended)), parsed(&text(&known)));
+    }
+}
+
 /// Requests that make no sense, and what is said of them.
 const REFUSED: &[(&str, &str)] = &[
     (
