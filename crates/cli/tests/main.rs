@@ -1,4 +1,4 @@
-//! The integration tests of the `tanda` binary. They are one binary, so that they link once and run together.
+//! The integration tests of the `tanda` binary, in one binary so that they link once.
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -12,4 +12,5 @@ mod clients;
 mod fire_client;
 mod kill9;
 mod large_bodies;
+mod released;
 mod serve;

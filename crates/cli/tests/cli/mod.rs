@@ -4,7 +4,7 @@ mod amaquet;
 mod amaquet_client;
 mod amqp_peer;
 mod backup;
-mod broker;
+pub(crate) mod broker;
 mod consume;
 mod escapes;
 mod exchanges;
