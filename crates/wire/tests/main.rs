@@ -1,11 +1,5 @@
-//! The integration tests of the codecs. They are one binary, so that they link once and run together.
-#![expect(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "a test stops at the first surprise"
-)]
+//! The integration tests of the codecs, in one binary so that they link once.
+#![expect(clippy::panic, reason = "a test stops at the first surprise")]
 
 mod amaquet;
 mod amqp;

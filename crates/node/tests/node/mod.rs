@@ -1,6 +1,5 @@
 //! The node from outside: what leaves it when, what it keeps, what it does when the disk fails.
 #![expect(
-    clippy::wildcard_enum_match_arm,
     clippy::cast_possible_truncation,
     reason = "tests stop at the first surprise"
 )]

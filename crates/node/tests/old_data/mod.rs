@@ -7,10 +7,6 @@
 //! version 1 were made by the build of commit `6a17da3` with `cargo test -p tanda-node --test
 //! old_data -- --ignored generate`, run there; they are never made again by a later build, which
 //! would write its own format.
-#![expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "tests stop at the first surprise"
-)]
 
 mod declared;
 mod directory;
