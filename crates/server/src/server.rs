@@ -74,6 +74,12 @@ struct ConnectionLimit {
     option: &'static str,
 }
 
+impl ConnectionLimit {
+    const fn new(counter: Arc<Tally>, option: &'static str) -> Self {
+        Self { counter, option }
+    }
+}
+
 impl Server {
     /// Recovers what the data directory holds and opens the doors. Needs a tokio runtime.
     ///
@@ -134,14 +140,7 @@ impl Server {
         let authenticator = Authenticator::new(principals, clock, rules, rehash);
         let fila_vhost = definitions::make_vhost(&config.fila_vhost, &asker).await;
         let fila_vhost = fila_vhost.map_err(StartError::FilaVhost)?;
-        load_objects(
-            &config,
-            definitions::Broker {
-                asker: &asker,
-                authenticator: &authenticator,
-            },
-        )
-        .await?;
+        load_objects(&config, &asker, &authenticator).await?;
         let inside = Inside {
             fila_vhost,
             clock,
@@ -209,10 +208,7 @@ impl Server {
             audit: Arc::clone(&audit),
         };
         let connections = Tally::new(settings::count(config.limits_connections_max));
-        let places = ConnectionLimit {
-            counter: Arc::clone(&connections),
-            option: "limits.connections_max",
-        };
+        let places = ConnectionLimit::new(Arc::clone(&connections), "limits.connections_max");
         let [fila, amqp, firemq, amaquet, http] = sockets.by_door();
         let session = |addr| settings::session(&config, addr, authentication, fila_vhost);
         self.listen_all(&config, fila, &places, &commons, |socket| door::Fila {
@@ -283,10 +279,7 @@ impl Server {
         let door = door(places.clone(), listeners.collect());
         let http = Arc::new(http::Server::new(door, fire));
         for (socket, places) in sockets.into_iter().flatten().zip(places) {
-            let places = ConnectionLimit {
-                counter: places,
-                option: "the limit of HTTP connections",
-            };
+            let places = ConnectionLimit::new(places, "the limit of HTTP connections");
             self.listen(config, socket, places, Arc::clone(&http));
         }
     }
@@ -365,7 +358,15 @@ impl Server {
 }
 
 /// Makes what the configuration says is there from the start.
-async fn load_objects(config: &Config, broker: definitions::Broker<'_>) -> Result<(), StartError> {
+async fn load_objects(
+    config: &Config,
+    asker: &Asker,
+    authenticator: &Authenticator,
+) -> Result<(), StartError> {
+    let broker = definitions::Broker {
+        asker,
+        authenticator,
+    };
     let made = definitions::make_users(&config.users, broker).await;
     made.map_err(StartError::Users)?;
     let Some(path) = &config.load_definitions else {
