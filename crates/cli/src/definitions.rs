@@ -9,13 +9,14 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
-use serde_json::{Map, Value};
+use serde_json::Value;
+use tanda_api::definitions::ImportReport;
 
 use crate::{
     failure::Failure,
-    http_door::segment,
+    http_door::{decode, segment},
     note::note,
-    output::{Output, texts},
+    output::Output,
     table::counted,
     target::{Target, TargetArgs},
 };
@@ -59,26 +60,26 @@ async fn import(args: ImportArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut http = target.http()?;
     http.timeout = IMPORT_TIMEOUT;
     let answer = http.ask(&path, &document).await?;
+    let report: ImportReport = decode(&answer)?;
     let mut out = Output::new();
     if target.json {
         out.document(&answer)?;
     } else {
-        let imported = answer.get("imported").and_then(Value::as_object);
-        if imported.is_none_or(Map::is_empty) {
+        if report.imported.is_empty() {
             out.line("nothing was imported")?;
         }
-        for (list, count) in imported.into_iter().flatten() {
+        for (list, count) in report.imported {
             let one = list.trim_end_matches('s').replace('_', " ");
-            out.line(counted(count.as_u64().unwrap_or(0), &one))?;
+            out.line(counted(count, &one))?;
         }
     }
     out.flush()?;
-    for kind in ["skipped", "refused"] {
-        for message in texts(&answer, kind) {
+    for (kind, messages) in [("skipped", &report.skipped), ("refused", &report.rejected)] {
+        for message in messages {
             note(format_args!("{kind}: {message}"));
         }
     }
-    if texts(&answer, "refused").next().is_none() {
+    if report.rejected.is_empty() {
         return Ok(());
     }
     let text = "some entries were refused; correct them and import the document again";

@@ -1,14 +1,10 @@
 //! `tanda health`.
 
 use clap::Args;
-use serde_json::Value;
+use tanda_api::health::{Health, Status};
 
 use crate::{
-    durations,
-    failure::Failure,
-    note::note,
-    output::{Output, texts},
-    target::TargetArgs,
+    durations, failure::Failure, http_door::decode, note::note, output::Output, target::TargetArgs,
 };
 
 #[derive(Args, Debug)]
@@ -19,13 +15,13 @@ pub(crate) struct HealthArgs {
 }
 
 /// What runs short, as the broker says it.
-pub(crate) fn alarms(answer: &Value) -> String {
-    texts(answer, "alarms").collect::<Vec<_>>().join(" and ")
+pub(crate) fn alarms(names: &[String]) -> String {
+    names.join(" and ")
 }
 
 /// Prints the warnings of a health response on standard error.
-pub(crate) fn note_warnings(answer: &Value) {
-    for warning in texts(answer, "warnings") {
+pub(crate) fn note_warnings(health: &Health) {
+    for warning in &health.warnings {
         note(format_args!("warning: {warning}"));
     }
 }
@@ -33,38 +29,36 @@ pub(crate) fn note_warnings(answer: &Value) {
 pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
     let answer = target.http()?.read("/api/tanda/health").await?;
-    let text = |field: &str| answer.get(field).and_then(Value::as_str);
-    let status = text("status").unwrap_or("unknown");
+    let health: Health = decode(&answer)?;
+    let (status, version, cause) = (&health.status, &health.version, health.cause.as_deref());
     let mut out = Output::new();
     if target.json {
         out.document(&answer)?;
     } else {
-        let version = text("version").unwrap_or("?");
-        let uptime_ms = answer.get("uptime_ms").and_then(Value::as_u64);
-        let uptime = durations::rough(uptime_ms.unwrap_or(0));
+        let uptime = durations::rough(health.uptime_ms);
         out.line(format_args!("{status}  version {version}  up {uptime}"))?;
     }
     out.flush()?;
-    note_warnings(&answer);
+    note_warnings(&health);
     match status {
-        "ok" => Ok(()),
-        "storage_full" => Err(Failure::Refused(format!(
+        Status::Ok => Ok(()),
+        Status::StorageFull => Err(Failure::Refused(format!(
             "{}; publishes are refused, consumers go on",
-            text("cause").unwrap_or("the broker cannot create files")
+            cause.unwrap_or("the broker cannot create files")
         ))),
-        "memory_full" => Err(Failure::Refused(
+        Status::MemoryFull => Err(Failure::Refused(
             "memory.limit is reached: publishes are refused until messages are consumed; \
              consumers go on"
                 .to_owned(),
         )),
-        "alarm" => Err(Failure::Refused(format!(
+        Status::Alarm => Err(Failure::Refused(format!(
             "the broker is low on {}: publishers of AMQP and FireMQ are asked to wait; consumers \
              go on",
-            alarms(&answer)
+            alarms(&health.alarms)
         ))),
-        _ => Err(Failure::Refused(format!(
+        Status::Failed | Status::Other(_) => Err(Failure::Refused(format!(
             "the broker is not well: {}",
-            text("cause").unwrap_or("it does not say why")
+            cause.unwrap_or("it does not say why")
         ))),
     }
 }

@@ -16,7 +16,9 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::Value;
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+use tanda_api::{ErrorResponse, definitions::ImportReport};
 use tanda_client::Tls;
 use tanda_text::{Endpoint, redact_url};
 use tokio::{
@@ -119,13 +121,13 @@ impl HttpDoor {
     }
 
     /// Asks what a path stands for about something.
-    pub(crate) async fn ask(&self, path: &str, about: &Value) -> Result<Value, Failure> {
-        self.call(Method::POST, path, Some(about)).await
+    pub(crate) async fn ask(&self, path: &str, about: &impl Serialize) -> Result<Value, Failure> {
+        self.call(Method::POST, path, Some(&json!(about))).await
     }
 
     /// Puts something at a path.
-    pub(crate) async fn put(&self, path: &str, what: &Value) -> Result<Value, Failure> {
-        self.call(Method::PUT, path, Some(what)).await
+    pub(crate) async fn put(&self, path: &str, what: &impl Serialize) -> Result<Value, Failure> {
+        self.call(Method::PUT, path, Some(&json!(what))).await
     }
 
     /// Removes what stands at a path.
@@ -198,7 +200,8 @@ impl HttpDoor {
             )));
         };
         // An answer that says what was made and what was refused, in the words of what was asked.
-        if status.is_success() || value.get("refused").is_some() {
+        let is_report = || decode(&value).is_ok_and(|it: ImportReport| !it.rejected.is_empty());
+        if status.is_success() || is_report() {
             return Ok(value);
         }
         Err(refusal(status, &value))
@@ -263,6 +266,17 @@ impl HttpDoor {
     }
 }
 
+/// Reads a response as a type of [`tanda_api`]. `--json` prints the response itself, which keeps
+/// the fields that this version does not know.
+pub(crate) fn decode<T: DeserializeOwned>(response: &Value) -> Result<T, Failure> {
+    T::deserialize(response).map_err(|error| {
+        Failure::Refused(format!(
+            "cannot read the response of the HTTP API: {error}; check that --http names a Tanda \
+             broker of this version"
+        ))
+    })
+}
+
 fn authorization(credentials: &Credentials) -> Vec<u8> {
     match credentials {
         Credentials::Key(key) => format!("Bearer {}", key.reveal()).into_bytes(),
@@ -288,17 +302,17 @@ where
 
 /// `{"error": {"code", "message", "hint"}}` as a failure.
 fn refusal(status: StatusCode, value: &Value) -> Failure {
-    let field = |name: &str| {
-        let found = value.get("error").and_then(|error| error.get(name));
-        found.and_then(Value::as_str)
-    };
-    let mut text =
-        field("message").map_or_else(|| format!("the HTTP door says {status}"), str::to_owned);
-    if field("code") == Some("queue_not_found") {
+    let error = decode(value).ok().and_then(|it: ErrorResponse| it.error);
+    let error = error.unwrap_or_default();
+    let mut text = error.message;
+    if text.is_empty() {
+        text = format!("the HTTP door says {status}");
+    }
+    if error.code == "queue_not_found" {
         text.push_str("; `tanda queue list` shows those there are");
-    } else if let Some(hint) = field("hint") {
+    } else if !error.hint.is_empty() {
         text.push_str("; ");
-        text.push_str(hint);
+        text.push_str(&error.hint);
     }
     if status == StatusCode::UNAUTHORIZED {
         text.push_str("; give a valid --user and password, or an API key that the broker knows: ");

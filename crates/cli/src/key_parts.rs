@@ -1,6 +1,7 @@
 //! Property keys as they are typed: `header:account,fairness-key`.
 
 use serde_json::{Value, json};
+use tanda_api::queue::{self, KeyKind};
 use tanda_client::{KeyPart, PropertyKey};
 
 use crate::output::printable;
@@ -66,17 +67,16 @@ pub(crate) fn json(key: &PropertyKey) -> Value {
 }
 
 /// Reads the key of a throttle as the HTTP door tells it.
-pub(crate) fn throttle_key_of(json: &Value) -> Option<PropertyKey> {
-    let part = |it: &Value| {
-        let name = it.get("name")?.as_str()?.to_owned();
-        match it.get("kind")?.as_str()? {
-            "header" => Some(KeyPart::Header(name)),
-            "attribute" => Some(KeyPart::Attribute(name)),
-            "fairness_key" => Some(KeyPart::FairnessKey),
-            _ => None,
+pub(crate) fn throttle_key_of(parts: &[queue::KeyPart]) -> Option<PropertyKey> {
+    let part = |it: &queue::KeyPart| match it.kind {
+        KeyKind::Header => Some(KeyPart::Header(it.name.clone())),
+        KeyKind::Attribute => Some(KeyPart::Attribute(it.name.clone())),
+        KeyKind::FairnessKey => Some(KeyPart::FairnessKey),
+        KeyKind::IdempotencyKey | KeyKind::Payload | KeyKind::AllHeaders | KeyKind::Other(_) => {
+            None
         }
     };
-    let parts: Option<Vec<_>> = json.as_array()?.iter().map(part).collect();
+    let parts: Option<Vec<_>> = parts.iter().map(part).collect();
     parts.map(PropertyKey::of)
 }
 

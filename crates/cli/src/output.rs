@@ -90,18 +90,6 @@ pub(crate) fn done(is_json: bool, document: &Value, sentence: &str) -> Result<()
     out.flush()
 }
 
-/// A string field of an answer; empty when it is missing.
-pub(crate) fn text(of: &Value, key: &str) -> String {
-    let text = of.get(key).and_then(Value::as_str);
-    text.unwrap_or_default().to_owned()
-}
-
-/// The strings of an array field; none when the field is missing.
-pub(crate) fn texts<'a>(of: &'a Value, key: &str) -> impl Iterator<Item = &'a str> {
-    let array = of.get(key).and_then(Value::as_array);
-    array.into_iter().flatten().filter_map(Value::as_str)
-}
-
 /// Bytes as one line of text: control characters escaped, invalid UTF-8 replaced.
 pub(crate) fn printable(bytes: &[u8]) -> String {
     escape_controls(&String::from_utf8_lossy(bytes)).into_owned()

@@ -1,12 +1,17 @@
 //! `tanda permission ...` and `tanda topic-permission ...`: what users may do.
 
 use clap::{Args, Subcommand};
+use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
+use tanda_api::{
+    Field,
+    user::{Permission, PutPermission, PutTopicPermission, TopicPermission},
+};
 
 use crate::{
     failure::Failure,
-    http_door::segment,
-    output::{Output, done, text},
+    http_door::{decode, segment},
+    output::{Output, done},
     table::Table,
     target::{Target, TargetArgs},
 };
@@ -100,7 +105,8 @@ pub(crate) async fn run(command: PermissionCommand, before: TargetArgs) -> Resul
         PermissionCommand::Clear(args) => clear(args, before).await,
         PermissionCommand::List(args) => {
             let columns = ["user", "vhost", "configure", "write", "read"];
-            list(args, before, "/api/permissions", &columns).await
+            let row = |it: Permission| [it.user, it.vhost, it.configure, it.write, it.read];
+            list(args, before, "/api/permissions", &columns, row).await
         }
     }
 }
@@ -114,7 +120,8 @@ pub(crate) async fn run_topic(
         TopicPermissionCommand::Clear(args) => clear_topic(args, before).await,
         TopicPermissionCommand::List(args) => {
             let columns = ["user", "vhost", "exchange", "write", "read"];
-            list(args, before, "/api/topic-permissions", &columns).await
+            let row = |it: TopicPermission| [it.user, it.vhost, it.exchange, it.write, it.read];
+            list(args, before, "/api/topic-permissions", &columns, row).await
         }
     }
 }
@@ -131,23 +138,28 @@ fn place(user: &str, vhost: &str) -> String {
     format!("user {user} in virtual host {vhost}")
 }
 
-async fn put(target: &Target, path: &str, document: &Value) -> Result<(), Failure> {
+async fn put(target: &Target, path: &str, document: &impl Serialize) -> Result<(), Failure> {
     target.http()?.put(path, document).await.map(drop)
 }
 
 async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     let (user, vhost) = (args.user, vhost(&mut target));
-    let permissions = json!({
-        "user": user,
-        "vhost": vhost,
-        "configure": args.configure,
-        "write": args.write,
-        "read": args.read,
-    });
-    put(&target, &path("permissions", &vhost, &user), &permissions).await?;
+    let request = PutPermission {
+        configure: Field::Valid(args.configure.clone()),
+        write: Field::Valid(args.write.clone()),
+        read: Field::Valid(args.read.clone()),
+    };
+    put(&target, &path("permissions", &vhost, &user), &request).await?;
     let sentence = format!("set the permissions of {}", place(&user, &vhost));
-    done(target.json, &permissions, &sentence)
+    let permissions = Permission {
+        user,
+        vhost,
+        configure: args.configure,
+        write: args.write,
+        read: args.read,
+    };
+    done(target.json, &json!(permissions), &sentence)
 }
 
 async fn clear(args: ClearArgs, before: TargetArgs) -> Result<(), Failure> {
@@ -163,25 +175,25 @@ async fn clear(args: ClearArgs, before: TargetArgs) -> Result<(), Failure> {
 async fn set_topic(args: SetTopicArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     let (user, vhost) = (args.user, vhost(&mut target));
-    let permissions = json!({
-        "user": user,
-        "vhost": vhost,
-        "exchange": args.exchange,
-        "write": args.write,
-        "read": args.read,
-    });
-    put(
-        &target,
-        &path("topic-permissions", &vhost, &user),
-        &permissions,
-    )
-    .await?;
+    let request = PutTopicPermission {
+        exchange: Field::Valid(args.exchange.clone()),
+        write: Field::Valid(args.write.clone()),
+        read: Field::Valid(args.read.clone()),
+    };
+    put(&target, &path("topic-permissions", &vhost, &user), &request).await?;
     let sentence = format!(
         "set the routing keys of {} for exchange {}",
         place(&user, &vhost),
         args.exchange
     );
-    done(target.json, &permissions, &sentence)
+    let permissions = TopicPermission {
+        user,
+        vhost,
+        exchange: args.exchange,
+        write: args.write,
+        read: args.read,
+    };
+    done(target.json, &json!(permissions), &sentence)
 }
 
 async fn clear_topic(args: ClearTopicArgs, before: TargetArgs) -> Result<(), Failure> {
@@ -203,26 +215,27 @@ async fn clear_topic(args: ClearTopicArgs, before: TargetArgs) -> Result<(), Fai
     done(target.json, &document, &sentence)
 }
 
-async fn list(
+/// `row` returns the cells of an entry, starting with its user and virtual host.
+async fn list<T: DeserializeOwned>(
     mut args: ListArgs,
     before: TargetArgs,
     path: &str,
     columns: &[&str],
+    row: fn(T) -> [String; 5],
 ) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     target.login.claim_user(&mut args.user);
     let vhost = target.take_vhost();
     let http = target.http()?;
-    let all = http.read(path).await?;
-    let is_meant = |it: &&Value| {
-        let is = |key: &str, wanted: &Option<String>| {
-            let found = it.get(key).and_then(Value::as_str);
-            wanted.as_deref().is_none_or(|wanted| found == Some(wanted))
-        };
-        is("user", &args.user) && is("vhost", &vhost)
-    };
-    let meant = all.as_array().into_iter().flatten().filter(is_meant);
-    if meant.clone().next().is_none() {
+    let is = |found: &String, wanted: &Option<String>| wanted.as_ref().is_none_or(|it| it == found);
+    let mut meant = Vec::new();
+    for entry in decode::<Vec<Value>>(&http.read(path).await?)? {
+        let cells = row(decode(&entry)?);
+        if is(&cells[0], &args.user) && is(&cells[1], &vhost) {
+            meant.push((entry, cells));
+        }
+    }
+    if meant.is_empty() {
         // An empty list must not hide a misspelled name.
         for (list, name) in [("vhosts", &vhost), ("users", &args.user)] {
             if let Some(name) = name {
@@ -232,14 +245,14 @@ async fn list(
     }
     let mut out = Output::new();
     if target.json {
-        out.document(&meant.cloned().collect())?;
+        out.document(&meant.into_iter().map(|(entry, _)| entry).collect())?;
         return out.flush();
     }
     let headings: Vec<_> = columns.iter().map(|name| name.to_uppercase()).collect();
     let headings: Vec<_> = headings.iter().map(String::as_str).collect();
     let mut table = Table::new(&headings, &[]);
-    for it in meant {
-        table.row(columns.iter().map(|column| text(it, column)));
+    for (_, cells) in meant {
+        table.row(cells);
     }
     out.table(&table)?;
     out.flush()

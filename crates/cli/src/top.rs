@@ -7,15 +7,19 @@ use std::{
 
 use clap::Args;
 use serde_json::{Value, json};
+use tanda_api::{
+    queue::{self, Details, List, Summary},
+    topology::Queue,
+};
 use tanda_text::parse_duration;
 use tokio::time::sleep;
 
 use crate::{
     exchange::list_path,
     failure::Failure,
-    http_door::{HttpDoor, queue_path},
+    http_door::{HttpDoor, decode, queue_path},
     moments,
-    output::{Output, text},
+    output::Output,
     signals::StopSignals,
     table::{Table, grouped},
     target::TargetArgs,
@@ -91,33 +95,37 @@ pub(crate) async fn run(args: TopArgs, before: TargetArgs) -> Result<(), Failure
 }
 
 /// The queues of a virtual host with their counts, in the form of `/api/tanda/queues`.
-async fn read_queues(door: &HttpDoor, vhost: Option<&str>) -> Result<Value, Failure> {
+async fn read_queues(door: &HttpDoor, vhost: Option<&str>) -> Result<List, Failure> {
     if vhost.is_none() {
-        return door.read("/api/tanda/queues").await;
+        return decode(&door.read("/api/tanda/queues").await?);
     }
     let listed = door.read(&list_path("queues", vhost)).await?;
     let mut queues = Vec::new();
-    for queue in listed.as_array().into_iter().flatten() {
-        let name = text(queue, "name");
-        let number = |key: &str| queue.get(key).and_then(Value::as_u64).unwrap_or(0);
-        let (ready, leased) = (number("messages_ready"), number("messages_unacknowledged"));
-        if number("messages") == ready + leased {
-            queues.push(json!({"name": name, "counts": {
-                "depth": ready,
-                "ready": ready,
-                "in_flight": leased,
-                "active_consumers": number("consumers"),
-            }}));
+    for queue in decode::<Vec<Queue>>(&listed)? {
+        let name = queue.name;
+        let (ready, leased) = (queue.messages_ready, queue.messages_unacknowledged);
+        if queue.messages == ready + leased {
+            let counts = queue::Counts {
+                depth: ready,
+                ready,
+                in_flight: leased,
+                active_consumers: queue.consumers,
+                ..queue::Counts::default()
+            };
+            queues.push(Summary { name, counts });
             continue;
         }
         // The list does not say what the other messages wait for.
         match door.read(&queue_path(vhost, &name)).await {
-            Ok(details) => queues.push(details),
+            Ok(details) => {
+                let Details { name, counts, .. } = decode(&details)?;
+                queues.push(Summary { name, counts });
+            }
             Err(Failure::NotFound(_)) => {}
             Err(failure) => return Err(failure),
         }
     }
-    Ok(json!({ "queues": queues }))
+    Ok(List { queues })
 }
 
 /// The counts of all queues at one moment.
@@ -140,17 +148,16 @@ struct Counts {
 }
 
 impl Counts {
-    fn of(counts: &Value) -> Self {
-        let number = |name: &str| counts.get(name).and_then(Value::as_u64).unwrap_or(0);
+    fn of(counts: &queue::Counts) -> Self {
         Self {
-            waiting: number("depth"),
-            leased: number("in_flight"),
-            ready: number("ready"),
-            delayed: number("delayed"),
-            throttled: number("throttled"),
-            behind: number("behind"),
-            parked: number("unclassified") + number("stopped"),
-            consumers: number("active_consumers"),
+            waiting: counts.depth,
+            leased: counts.in_flight,
+            ready: counts.ready,
+            delayed: counts.delayed,
+            throttled: counts.throttled,
+            behind: counts.behind,
+            parked: counts.unclassified + counts.stopped,
+            consumers: counts.active_consumers.into(),
         }
     }
 
@@ -182,13 +189,9 @@ const HEADINGS: [&str; 9] = [
 ];
 
 impl Look {
-    fn new(answer: &Value, at: Instant) -> Self {
-        let queues = answer.get("queues").and_then(Value::as_array);
-        let entry = |queue: &Value| {
-            let name = queue.get("name")?.as_str()?;
-            Some((name.to_owned(), Counts::of(queue.get("counts")?)))
-        };
-        let queues = queues.into_iter().flatten().filter_map(entry);
+    fn new(answer: &List, at: Instant) -> Self {
+        let entry = |queue: &Summary| (queue.name.clone(), Counts::of(&queue.counts));
+        let queues = answer.queues.iter().map(entry);
         Self {
             at,
             queues: queues.collect(),
@@ -272,7 +275,7 @@ mod tests {
             json!({ "name": name, "counts": counts })
         };
         let queues: Value = depths.iter().map(queue).collect();
-        Look::new(&json!({ "queues": queues }), at)
+        Look::new(&decode(&json!({ "queues": queues })).unwrap(), at)
     }
 
     #[test]

@@ -2,12 +2,13 @@
 
 use clap::{Args, Subcommand};
 use serde_json::json;
+use tanda_api::topology::Vhost;
 
 use crate::{
     confirm::ConfirmArgs,
     failure::Failure,
-    http_door::segment,
-    output::{Output, done, text},
+    http_door::{decode, segment},
+    output::{Output, done},
     table::Table,
     target::TargetArgs,
 };
@@ -93,8 +94,8 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
         return out.flush();
     }
     let mut table = Table::new(&["VHOST"], &[]);
-    for vhost in vhosts.as_array().into_iter().flatten() {
-        table.row([text(vhost, "name")]);
+    for vhost in decode::<Vec<Vhost>>(&vhosts)? {
+        table.row([vhost.name]);
     }
     out.table(&table)?;
     out.flush()

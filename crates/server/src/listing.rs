@@ -1,9 +1,13 @@
 //! What is in virtual hosts, asked of the shard, and as JSON with the field names of RabbitMQ's
 //! management.
 
-use serde_json::{Value, json};
+use tanda_api::{
+    definitions,
+    topology::{Binding, DestinationType, Exchange, Queue},
+    user::{Permission, TopicPermission},
+};
 use tanda_engine::{
-    AdminReply, AdminRequest, BindingInfo, Destination, ExchangeInfo, QueueInfo, QueueKind,
+    AdminReply, AdminRequest, BindingInfo, Destination, ExchangeInfo, QueueInfo, QueueKind, User,
     VhostId, VhostInfo,
 };
 
@@ -57,64 +61,87 @@ fn mismatch(reply: &AdminReply) -> AskError {
 }
 
 /// An exchange of this virtual host, as lists and definitions have it.
-pub(crate) fn exchange_json(vhost: &str, it: &ExchangeInfo) -> Value {
-    json!({
-        "name": it.name,
-        "vhost": vhost,
-        "type": it.kind.name(),
-        "durable": it.durable,
-        "auto_delete": it.auto_delete,
-        "internal": it.internal,
-        "arguments": arguments_json(&it.args),
-    })
+pub(crate) fn exchange_json(vhost: Option<&str>, it: &ExchangeInfo) -> Exchange {
+    Exchange {
+        name: it.name.clone(),
+        vhost: vhost.map(str::to_owned),
+        kind: it.kind.name().to_owned(),
+        durable: it.durable,
+        auto_delete: it.auto_delete,
+        internal: it.internal,
+        arguments: arguments_json(&it.args),
+        watches: None,
+    }
 }
 
 /// A binding of this virtual host, as lists and definitions have it.
-pub(crate) fn binding_json(vhost: &str, it: &BindingInfo) -> Value {
+pub(crate) fn binding_json(vhost: Option<&str>, it: &BindingInfo) -> Binding {
     let (kind, destination) = match &it.destination {
-        Destination::Queue(name) => ("queue", name),
-        Destination::Exchange(name) => ("exchange", name),
+        Destination::Queue(name) => (DestinationType::Queue, name),
+        Destination::Exchange(name) => (DestinationType::Exchange, name),
     };
-    json!({
-        "source": it.source,
-        "vhost": vhost,
-        "destination": destination,
-        "destination_type": kind,
-        "routing_key": it.key,
-        "arguments": arguments_json(&it.args),
-    })
+    Binding {
+        source: it.source.clone(),
+        vhost: vhost.map(str::to_owned),
+        destination: destination.clone(),
+        destination_type: kind,
+        routing_key: it.key.clone(),
+        arguments: arguments_json(&it.args),
+    }
 }
 
 /// A queue of this virtual host, as lists have it. `messages` is all it holds: those that wait for
 /// a time, their turn or room in a throttle are neither ready nor unacknowledged.
-pub(crate) fn queue_json(vhost: &str, it: &QueueInfo) -> Value {
+pub(crate) fn queue_json(vhost: &str, it: &QueueInfo) -> Queue {
     let kind = match it.kind {
         QueueKind::Classic => "classic",
         QueueKind::Quorum => "quorum",
     };
-    json!({
-        "name": it.name,
-        "vhost": vhost,
-        "type": kind,
-        "durable": it.durable,
-        "auto_delete": it.auto_delete,
-        "exclusive": it.exclusive,
-        "arguments": arguments_json(&it.args),
-        "messages": it.counts.depth + it.counts.in_flight + it.counts.dead_letters_waiting,
-        "messages_ready": it.counts.ready,
-        "messages_unacknowledged": it.counts.in_flight,
-        "message_bytes": it.counts.bytes,
-        "consumers": it.counts.active_consumers,
-    })
+    Queue {
+        name: it.name.clone(),
+        vhost: vhost.to_owned(),
+        kind: kind.to_owned(),
+        durable: it.durable,
+        auto_delete: it.auto_delete,
+        exclusive: it.exclusive,
+        arguments: arguments_json(&it.args),
+        messages: it.counts.depth + it.counts.in_flight + it.counts.dead_letters_waiting,
+        messages_ready: it.counts.ready,
+        messages_unacknowledged: it.counts.in_flight,
+        message_bytes: it.counts.bytes,
+        consumers: it.counts.active_consumers,
+    }
 }
 
 /// A queue of this virtual host, as definitions have it.
-pub(crate) fn queue_definition(vhost: &str, it: &QueueInfo) -> Value {
-    json!({
-        "name": it.name,
-        "vhost": vhost,
-        "durable": it.durable,
-        "auto_delete": it.auto_delete,
-        "arguments": arguments_json(&it.args),
+pub(crate) fn queue_definition(vhost: Option<&str>, it: &QueueInfo) -> definitions::Queue {
+    definitions::Queue {
+        name: it.name.clone(),
+        vhost: vhost.map(str::to_owned),
+        durable: it.durable,
+        auto_delete: it.auto_delete,
+        arguments: arguments_json(&it.args),
+    }
+}
+
+pub(crate) fn permissions_json(user: &User) -> impl Iterator<Item = Permission> {
+    user.permissions.iter().map(|(vhost, it)| Permission {
+        user: user.name.to_string(),
+        vhost: vhost.to_string(),
+        configure: it.configure.to_string(),
+        write: it.write.to_string(),
+        read: it.read.to_string(),
     })
+}
+
+pub(crate) fn topics_json(user: &User) -> impl Iterator<Item = TopicPermission> {
+    user.topics
+        .iter()
+        .map(|((vhost, exchange), it)| TopicPermission {
+            user: user.name.to_string(),
+            vhost: vhost.to_string(),
+            exchange: exchange.to_string(),
+            write: it.write.to_string(),
+            read: it.read.to_string(),
+        })
 }

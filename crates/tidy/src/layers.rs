@@ -45,11 +45,13 @@ pub const LAYERS: &[Layer] = &[
     pure("tanda-node", &["tanda-engine", "tanda-wal"]),
     outer("tanda-script", &[]),
     outer("tanda-text", &[]),
+    outer("tanda-api", &[]),
     outer(
         "tanda-server",
         &[
             "tanda-script",
             "tanda-text",
+            "tanda-api",
             "tanda-wire",
             "tanda-engine",
             "tanda-wal",
@@ -60,7 +62,13 @@ pub const LAYERS: &[Layer] = &[
     outer("tanda-client", &["tanda-wire"]),
     outer(
         "tanda-cli",
-        &["tanda-wire", "tanda-text", "tanda-server", "tanda-client"],
+        &[
+            "tanda-wire",
+            "tanda-text",
+            "tanda-api",
+            "tanda-server",
+            "tanda-client",
+        ],
     ),
     outer(
         "tanda-bench",

@@ -2,11 +2,12 @@
 
 use clap::Args;
 use serde_json::Value;
+use tanda_api::topology::{Binding, DestinationType, Exchange};
 
 use crate::{
     failure::Failure,
-    http_door::segment,
-    output::{Output, text},
+    http_door::{decode, segment},
+    output::Output,
     table::Table,
     target::TargetArgs,
 };
@@ -32,16 +33,10 @@ pub(crate) fn list_path(kind: &str, vhost: Option<&str>) -> String {
 }
 
 /// What RabbitMQ's management says of the life of an exchange or queue, in words.
-pub(crate) fn life(it: &Value) -> String {
-    let is = |key: &str| it.get(key).and_then(Value::as_bool) == Some(true);
-    let mut words = vec![if is("durable") {
-        "durable"
-    } else {
-        "transient"
-    }];
-    words.extend(is("auto_delete").then_some("auto-delete"));
-    words.extend(is("exclusive").then_some("exclusive"));
-    words.extend(is("internal").then_some("internal"));
+pub(crate) fn life(durable: bool, auto_delete: bool, restriction: Option<&str>) -> String {
+    let mut words = vec![if durable { "durable" } else { "transient" }];
+    words.extend(auto_delete.then_some("auto-delete"));
+    words.extend(restriction);
     words.join(", ")
 }
 
@@ -55,13 +50,17 @@ pub(super) async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failu
         return out.flush();
     }
     let mut table = Table::new(&["VHOST", "EXCHANGE", "TYPE", "IS", "ARGUMENTS"], &[]);
-    for it in exchanges.as_array().into_iter().flatten() {
+    for it in decode::<Vec<Exchange>>(&exchanges)? {
         table.row([
-            text(it, "vhost"),
-            text(it, "name"),
-            text(it, "type"),
-            life(it),
-            arguments(it),
+            it.vhost.unwrap_or_default(),
+            it.name,
+            it.kind,
+            life(
+                it.durable,
+                it.auto_delete,
+                it.internal.then_some("internal"),
+            ),
+            arguments(&it.arguments),
         ]);
     }
     out.table(&table)?;
@@ -73,18 +72,24 @@ pub(super) async fn bindings(args: BindingsArgs, before: TargetArgs) -> Result<(
     let vhost = target.take_vhost();
     let http = target.http()?;
     let bindings = http.read(&list_path("bindings", vhost.as_deref())).await?;
-    let is_meant = |it: &&Value| {
-        let is = |key: &str, wanted: &str| it.get(key).and_then(Value::as_str) == Some(wanted);
+    let is_meant = |it: &Binding| {
         args.exchange.as_deref().is_none_or(|wanted| {
-            let is_to = is("destination_type", "exchange") && is("destination", wanted);
-            is("source", wanted) || is_to
+            let is_to =
+                it.destination_type == DestinationType::Exchange && it.destination == wanted;
+            it.source == wanted || is_to
         })
     };
-    let meant = bindings.as_array().into_iter().flatten().filter(is_meant);
-    if let (Some(name), None) = (&args.exchange, meant.clone().next()) {
+    let mut meant = Vec::new();
+    for entry in decode::<Vec<Value>>(&bindings)? {
+        let binding = decode(&entry)?;
+        if is_meant(&binding) {
+            meant.push((entry, binding));
+        }
+    }
+    if let (Some(name), []) = (&args.exchange, meant.as_slice()) {
         let exchanges = http.read(&list_path("exchanges", vhost.as_deref())).await?;
-        let mut exchanges = exchanges.as_array().into_iter().flatten();
-        if !exchanges.any(|it| it.get("name").and_then(Value::as_str) == Some(name)) {
+        let exchanges: Vec<Exchange> = decode(&exchanges)?;
+        if !exchanges.iter().any(|it| it.name == *name) {
             return Err(Failure::NotFound(format!(
                 "there is no exchange {name:?}; `tanda exchange list` shows the exchanges"
             )));
@@ -92,21 +97,20 @@ pub(super) async fn bindings(args: BindingsArgs, before: TargetArgs) -> Result<(
     }
     let mut out = Output::new();
     if target.json {
-        out.document(&meant.cloned().collect())?;
+        out.document(&meant.into_iter().map(|(entry, _)| entry).collect())?;
         return out.flush();
     }
     let headings = ["VHOST", "EXCHANGE", "TO", "NAME", "KEY", "ARGUMENTS"];
     let mut table = Table::new(&headings, &[]);
-    let columns = [
-        "vhost",
-        "source",
-        "destination_type",
-        "destination",
-        "routing_key",
-    ];
-    for it in meant {
-        let texts = columns.iter().map(|column| text(it, column));
-        table.row(texts.chain([arguments(it)]));
+    for (_, it) in meant {
+        table.row([
+            it.vhost.unwrap_or_default(),
+            it.source,
+            it.destination_type.to_string(),
+            it.destination,
+            it.routing_key,
+            arguments(&it.arguments),
+        ]);
     }
     out.table(&table)?;
     out.flush()
@@ -114,7 +118,7 @@ pub(super) async fn bindings(args: BindingsArgs, before: TargetArgs) -> Result<(
 
 /// `name=value name=value`; values that are no texts as JSON.
 fn arguments(it: &Value) -> String {
-    let arguments = it.get("arguments").and_then(Value::as_object);
+    let arguments = it.as_object();
     let words = arguments.into_iter().flatten().map(|(name, value)| {
         let value = value
             .as_str()
@@ -131,7 +135,10 @@ mod tests {
     #[test]
     fn arguments_are_words() {
         let it = serde_json::json!({"arguments": {"x-match": "any", "n": 1, "t": {"a": true}}});
-        assert_eq!(arguments(&it), "n=1 t={\"a\":true} x-match=any");
+        assert_eq!(
+            arguments(&it["arguments"]),
+            "n=1 t={\"a\":true} x-match=any"
+        );
         assert_eq!(list_path("bindings", Some("/")), "/api/bindings/%2F");
         assert_eq!(list_path("bindings", None), "/api/bindings");
     }

@@ -1,14 +1,15 @@
 //! `tanda queue delete`.
 
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
+use tanda_api::queue::Details;
 use tanda_client::ErrorCode;
 
 use crate::{
     confirm::ConfirmArgs,
     failure::Failure,
-    http_door::{queue_path, segment},
-    output::{Output, text},
+    http_door::{decode, queue_path, segment},
+    output::Output,
     table::counted,
     target::{Target, TargetArgs},
 };
@@ -57,10 +58,9 @@ async fn over_http(
     confirm: ConfirmArgs,
 ) -> Result<(), Failure> {
     let door = target.http()?;
-    let details = door.read(&queue_path(vhost, name)).await?;
-    let vhost = vhost.map_or_else(|| text(&details, "vhost"), str::to_owned);
-    let count = |path| details.pointer(path).and_then(Value::as_u64).unwrap_or(0);
-    let messages = count("/counts/depth") + count("/counts/in_flight");
+    let details: Details = decode(&door.read(&queue_path(vhost, name)).await?)?;
+    let vhost = vhost.map_or(details.vhost, str::to_owned);
+    let messages = details.counts.depth + details.counts.in_flight;
     let messages = counted(messages, "message");
     confirm.ask(
         &format!("delete queue {name:?}"),

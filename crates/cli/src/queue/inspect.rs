@@ -2,15 +2,19 @@
 
 use clap::Args;
 use serde_json::{Value, json};
+use tanda_api::queue::{
+    Backoff, Config, Details, FairnessKey, KeyKind, KeyPart, Ordering, Retry, Script,
+    ScriptFailure, Stats,
+};
 use tanda_client::admin::{FairnessKeyStats, ThrottleSummary};
 
 use crate::{
     durations,
     failure::Failure,
     health,
-    http_door::queue_path,
+    http_door::{decode, queue_path},
     key_parts, moments,
-    output::{self, Output, printable},
+    output::{Output, printable},
     table::{Table, counted, grouped},
     target::{Target, TargetArgs},
     throttle::{limits, summaries, summary_json},
@@ -36,25 +40,26 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
     let vhost = target.take_vhost();
     let path = queue_path(vhost.as_deref(), &name);
     let door = target.http()?;
-    let mut details = door.read(&path).await?;
+    let mut response = door.read(&path).await?;
+    let details: Details = decode(&response)?;
     let (mut keys, throttles) = if vhost.is_none() && !target.is_user() {
         of_fila(&target, &name).await?
     } else {
-        let vhost = vhost.unwrap_or_else(|| output::text(&details, "vhost"));
+        let vhost = vhost.unwrap_or_else(|| details.vhost.clone());
         let path = queue_path(Some(&vhost), &name);
-        let stats = door.read(&format!("{path}/stats")).await?;
-        (keys(&stats), summaries(&stats))
+        let stats: Stats = decode(&door.read(&format!("{path}/stats")).await?)?;
+        (keys(&stats), summaries(&stats.throttles))
     };
     keys.sort_by(|a, b| b.pending.cmp(&a.pending).then_with(|| a.key.cmp(&b.key)));
     let mut out = Output::new();
     if target.json {
-        if let Some(fields) = details.as_object_mut() {
+        if let Some(fields) = response.as_object_mut() {
             let keys = keys.iter().map(key_json).collect();
             fields.insert("fairness_keys".to_owned(), keys);
             let throttles = throttles.iter().map(summary_json).collect();
             fields.insert("throttles".to_owned(), throttles);
         }
-        out.document(&details)?;
+        out.document(&response)?;
         return out.flush();
     }
     for (label, value) in facts(&details) {
@@ -73,8 +78,8 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
         out.line(format_args!("and {more}; --json has all"))?;
     }
     if args.show_scripts {
-        for hook in HOOKS {
-            if let Some(text) = script_text(&details, hook) {
+        for (hook, script) in hooks(&details.config) {
+            if let Some(Script { text, .. }) = script {
                 out.lines(&format!("\n--- {hook}\n{text}"))?;
             }
         }
@@ -96,51 +101,43 @@ async fn of_fila(
 }
 
 /// The fairness keys that the HTTP door tells of.
-fn keys(stats: &Value) -> Vec<FairnessKeyStats> {
-    let all = stats.get("fairness_keys").and_then(Value::as_array);
-    let key = |it: &Value| {
-        Some(FairnessKeyStats {
-            key: it.get("key")?.as_str()?.to_owned(),
-            pending: it.get("pending")?.as_u64()?,
-            deficit: it.get("deficit")?.as_i64()?,
-            weight: u32::try_from(it.get("weight")?.as_u64()?).ok()?,
-        })
+fn keys(stats: &Stats) -> Vec<FairnessKeyStats> {
+    let key = |it: &FairnessKey| FairnessKeyStats {
+        key: it.key.clone(),
+        pending: it.pending,
+        deficit: it.deficit,
+        weight: it.weight,
     };
-    all.into_iter().flatten().filter_map(key).collect()
+    stats.fairness_keys.iter().map(key).collect()
 }
 
 /// The scripts that a queue can have.
-const HOOKS: [&str; 2] = ["on_enqueue", "on_failure"];
-
-fn script_text<'a>(details: &'a Value, hook: &str) -> Option<&'a str> {
-    let script = details.pointer(&format!("/config/{hook}/text"));
-    script.and_then(Value::as_str)
+const fn hooks(config: &Config) -> [(&'static str, Option<&Script>); 2] {
+    [
+        ("on_enqueue", config.on_enqueue.as_ref()),
+        ("on_failure", config.on_failure.as_ref()),
+    ]
 }
 
 /// How long a script is, and the beginning of its SHA-256, by which `sha256sum` finds its file.
-fn script(details: &Value, hook: &str) -> Option<String> {
-    let field = |name: &str| details.pointer(&format!("/config/{hook}/{name}"));
-    let bytes = field("bytes")?.as_u64()?;
-    let hash = field("sha256")?.as_str()?;
-    let hash = hash.get(..HASH_SHOWN).unwrap_or(hash);
-    Some(format!("{}, sha256 {hash}", counted(bytes, "byte")))
+fn script(script: &Script) -> String {
+    let hash = script.sha256.get(..HASH_SHOWN).unwrap_or(&script.sha256);
+    format!("{}, sha256 {hash}", counted(script.bytes, "byte"))
 }
 
 /// Digits of a script's hash that are shown.
 const HASH_SHOWN: usize = 12;
 
 /// What becomes of messages on which the script fails, where there is one.
-fn script_failure(details: &Value) -> Option<String> {
-    script(details, "on_enqueue")?;
-    let policy = details.pointer("/config/script_failure")?.as_str()?;
-    let after = details.pointer("/config/park_dead_letter_after");
-    match (policy, after.and_then(Value::as_u64)) {
-        ("park", Some(1)) => Some("park, dead letter after a failed try".to_owned()),
-        ("park", Some(tries @ 2..)) => {
-            let tries = grouped(tries);
+fn script_failure(config: &Config) -> Option<String> {
+    config.on_enqueue.as_ref()?;
+    match (&config.script_failure, config.park_dead_letter_after) {
+        (ScriptFailure::Park, 1) => Some("park, dead letter after a failed try".to_owned()),
+        (ScriptFailure::Park, tries @ 2..) => {
+            let tries = grouped(tries.into());
             Some(format!("park, dead letter after {tries} failed tries"))
         }
-        (policy, _) => Some(policy.to_owned()),
+        (policy, _) => Some(policy.to_string()),
     }
 }
 
@@ -179,53 +176,43 @@ fn keys_table(keys: &[FairnessKeyStats]) -> Table {
 }
 
 /// What is shown of the door's answer, in this order. What the door does not tell is left out.
-fn facts(details: &Value) -> Vec<(&'static str, String)> {
-    let text = |path: &str| {
-        details
-            .pointer(path)
-            .and_then(Value::as_str)
-            .map(str::to_owned)
-    };
-    let number = |path: &str| details.pointer(path).and_then(Value::as_u64);
-    let count = |path: &str| number(path).map(grouped);
+fn facts(details: &Details) -> Vec<(&'static str, String)> {
+    let Details { counts, config, .. } = details;
+    let count = |count: u64| Some(grouped(count));
     // Most queues have none of these.
-    let some = |path: &str| number(path).filter(|count| *count > 0).map(grouped);
-    let moment = |path: &str| number(path).map(moments::utc);
-    let duration = |path: &str| number(path).map(durations::exact);
+    let some = |count: u64| (count > 0).then(|| grouped(count));
+    let duration = |ms: u64| Some(durations::exact(ms));
     let list = [
-        ("queue", text("/name")),
-        ("id", text("/id")),
-        ("dead letters go to", text("/dead_letter_queue")),
-        ("dead letters of", text("/parent")),
-        ("waiting", count("/counts/depth")),
-        ("  ready", count("/counts/ready")),
-        ("  delayed", count("/counts/delayed")),
-        ("  throttled", some("/counts/throttled")),
-        ("  behind their group", count("/counts/behind")),
-        ("  parked", some("/counts/unclassified")),
-        ("  behind a parked one", some("/counts/stopped")),
+        ("queue", Some(details.name.clone())),
+        ("id", Some(details.id.clone())),
+        ("dead letters go to", details.dead_letter_queue.clone()),
+        ("dead letters of", details.parent.clone()),
+        ("waiting", count(counts.depth)),
+        ("  ready", count(counts.ready)),
+        ("  delayed", count(counts.delayed)),
+        ("  throttled", some(counts.throttled)),
+        ("  behind their group", count(counts.behind)),
+        ("  parked", some(counts.unclassified)),
+        ("  behind a parked one", some(counts.stopped)),
         (
             "  oldest parked",
-            moment("/counts/oldest_unclassified_at_ms"),
+            counts.oldest_unclassified_at_ms.map(moments::utc),
         ),
-        ("leased", count("/counts/in_flight")),
-        ("bytes", count("/counts/bytes")),
-        ("consumers", count("/counts/active_consumers")),
-        ("remembered keys", count("/counts/remembered_keys")),
-        (
-            "visibility timeout",
-            duration("/config/visibility_timeout_ms"),
-        ),
-        ("ordering", ordering(details)),
-        ("dedup key", key(details.pointer("/config/dedup_key"))),
-        ("dedup window", duration("/config/dedup_window_ms")),
-        ("max attempts", count("/config/retry/max_attempts")),
-        ("backoff", backoff(details)),
-        ("durability", text("/config/delivery_durability")),
-        ("reclaim grace", duration("/config/reclaim_grace_ms")),
-        ("on_enqueue", script(details, "on_enqueue")),
-        ("on_failure", script(details, "on_failure")),
-        ("when on_enqueue fails", script_failure(details)),
+        ("leased", count(counts.in_flight)),
+        ("bytes", count(counts.bytes)),
+        ("consumers", count(counts.active_consumers.into())),
+        ("remembered keys", count(counts.remembered_keys)),
+        ("visibility timeout", duration(config.visibility_timeout_ms)),
+        ("ordering", ordering(&config.ordering)),
+        ("dedup key", config.dedup_key.as_deref().map(key)),
+        ("dedup window", duration(config.dedup_window_ms)),
+        ("max attempts", count(config.retry.max_attempts.into())),
+        ("backoff", Some(backoff(&config.retry))),
+        ("durability", Some(config.delivery_durability.to_string())),
+        ("reclaim grace", duration(config.reclaim_grace_ms)),
+        ("on_enqueue", config.on_enqueue.as_ref().map(script)),
+        ("on_failure", config.on_failure.as_ref().map(script)),
+        ("when on_enqueue fails", script_failure(config)),
         ("broker low on", low_on(details)),
     ];
     let known = |(label, value): (&'static str, Option<String>)| Some((label, value?));
@@ -233,53 +220,53 @@ fn facts(details: &Value) -> Vec<(&'static str, String)> {
 }
 
 /// What the broker is short of, for which publishers are asked to wait.
-fn low_on(details: &Value) -> Option<String> {
-    let names = health::alarms(details);
+fn low_on(details: &Details) -> Option<String> {
+    let names = health::alarms(&details.alarms);
     (!names.is_empty()).then(|| format!("{names}: publishers of AMQP and FireMQ wait"))
 }
 
-fn ordering(details: &Value) -> Option<String> {
-    let by = details.pointer("/config/ordering/by")?.as_str()?;
-    let Some(key) = key(details.pointer("/config/ordering/key")) else {
-        return Some(by.to_owned());
+fn ordering(ordering: &Ordering) -> Option<String> {
+    let Some(key) = ordering.key.as_deref().map(key) else {
+        return Some(ordering.by.to_string());
     };
-    let missing = details.pointer("/config/ordering/missing")?.as_str()?;
+    let missing = ordering.missing.as_ref()?;
     Some(format!("by {key}, messages without it: {missing}"))
 }
 
 /// A key in the form in which `queue create` takes it.
-fn key(parts: Option<&Value>) -> Option<String> {
-    let part = |part: &Value| {
-        let kind = match part.get("kind")?.as_str()? {
-            "all_headers" => "headers".to_owned(),
-            kind => kind.replace('_', "-"),
+fn key(parts: &[KeyPart]) -> String {
+    let part = |KeyPart { kind, name }: &KeyPart| {
+        let kind = if *kind == KeyKind::AllHeaders {
+            "headers".to_owned()
+        } else {
+            kind.to_string().replace('_', "-")
         };
-        let name = part.get("name").and_then(Value::as_str).unwrap_or("");
         let colon = if name.is_empty() { "" } else { ":" };
-        Some(format!("{kind}{colon}{}", printable(name.as_bytes())))
+        format!("{kind}{colon}{}", printable(name.as_bytes()))
     };
-    let parts: Vec<String> = parts?.as_array()?.iter().filter_map(part).collect();
-    Some(parts.join(","))
+    parts.iter().map(part).collect::<Vec<_>>().join(",")
 }
 
-fn backoff(details: &Value) -> Option<String> {
-    let retry = details.pointer("/config/retry")?;
-    let shape = retry.get("backoff")?.as_str()?;
-    let duration = |name| Some(durations::exact(retry.get(name)?.as_u64()?));
-    Some(match shape {
-        "fixed" => format!("fixed, {}", duration("initial_ms")?),
-        "exponential" => format!(
-            "exponential, {} to {}",
-            duration("initial_ms")?,
-            duration("max_ms")?
-        ),
-        other => other.to_owned(),
-    })
+fn backoff(retry: &Retry) -> String {
+    let [initial, max] = [retry.initial_ms, retry.max_ms].map(durations::exact);
+    match &retry.backoff {
+        Backoff::Fixed => format!("fixed, {initial}"),
+        Backoff::Exponential => format!("exponential, {initial} to {max}"),
+        other @ (Backoff::None | Backoff::Other(_)) => other.to_string(),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The rows that differ from those of an empty response.
+    fn changed_facts(details: &Details) -> Vec<(&'static str, String)> {
+        let defaults = facts(&Details::default());
+        let mut rows = facts(details);
+        rows.retain(|row| !defaults.contains(row));
+        rows
+    }
 
     #[test]
     fn scripts_are_shown_by_size_and_hash() {
@@ -293,8 +280,9 @@ mod tests {
             },
             "alarms": ["memory", "disk"],
         });
+        let details: Details = decode(&details).unwrap();
         assert_eq!(
-            facts(&details),
+            changed_facts(&details),
             [
                 ("  parked", "2".to_owned()),
                 ("  oldest parked", "1970-01-01 00:00:00.001 UTC".to_owned()),
@@ -309,8 +297,16 @@ mod tests {
                 ),
             ]
         );
-        assert_eq!(script_text(&details, "on_enqueue"), Some("x = 1\n"));
-        assert_eq!(script_text(&details, "on_failure"), None);
+        assert!(
+            facts(&details)
+                .iter()
+                .all(|(label, _)| !["  throttled", "on_failure"].contains(label))
+        );
+        let texts = hooks(&details.config).map(|(hook, it)| (hook, it.map(|it| &*it.text)));
+        assert_eq!(
+            texts,
+            [("on_enqueue", Some("x = 1\n")), ("on_failure", None)]
+        );
     }
 
     #[test]
@@ -328,8 +324,9 @@ mod tests {
                 "retry": {"backoff": "exponential", "initial_ms": 1_000, "max_ms": 60_000},
             },
         });
+        let details: Details = decode(&details).unwrap();
         assert_eq!(
-            facts(&details),
+            changed_facts(&details),
             [
                 ("queue", "q".to_owned()),
                 ("visibility timeout", "1m30s".to_owned()),

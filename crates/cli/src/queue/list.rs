@@ -1,12 +1,15 @@
 //! `tanda queue list`.
 
 use clap::Args;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
+use tanda_api::{queue::List, topology::Queue};
 
 use crate::{
     exchange::{life, list_path},
     failure::Failure,
-    output::{Output, text},
+    http_door::decode,
+    output::Output,
     table::{Table, grouped},
     target::{Target, TargetArgs},
 };
@@ -20,6 +23,14 @@ pub(crate) struct ListArgs {
     target: TargetArgs,
 }
 
+#[derive(Serialize)]
+struct Row {
+    name: String,
+    depth: u64,
+    in_flight: u64,
+    active_consumers: u32,
+}
+
 pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     let mut target = args.target.or(before);
     if let Some(vhost) = target.take_vhost() {
@@ -30,41 +41,37 @@ pub(super) async fn run(args: ListArgs, before: TargetArgs) -> Result<(), Failur
     } else {
         over_fila(&target).await?
     };
-    queues.sort_by_cached_key(|queue| text(queue, "name"));
+    queues.sort_by(|a, b| a.name.cmp(&b.name));
     let mut out = Output::new();
     if target.json {
-        out.document(&queues.into())?;
+        out.document(&json!(queues))?;
     } else {
         out.table(&table(&queues))?;
     }
     out.flush()
 }
 
-async fn over_fila(target: &Target) -> Result<Vec<Value>, Failure> {
+async fn over_fila(target: &Target) -> Result<Vec<Row>, Failure> {
     let queues = target.connect().await?.admin().list_queues().await;
     let queues = queues.map_err(|error| Failure::request("list the queues", &error))?;
-    let summaries = queues.iter().map(|queue| {
-        json!({
-            "name": queue.name,
-            "depth": queue.depth,
-            "in_flight": queue.in_flight,
-            "active_consumers": queue.active_consumers,
-        })
+    let summaries = queues.into_iter().map(|queue| Row {
+        name: queue.name,
+        depth: queue.depth,
+        in_flight: queue.in_flight,
+        active_consumers: queue.active_consumers,
     });
     Ok(summaries.collect())
 }
 
 /// The same list for a user, whom Fila cannot log in.
-async fn over_http(target: &Target) -> Result<Vec<Value>, Failure> {
+async fn over_http(target: &Target) -> Result<Vec<Row>, Failure> {
     let answer = target.http()?.read("/api/tanda/queues").await?;
-    let queues = answer.get("queues").and_then(Value::as_array);
-    let summaries = queues.into_iter().flatten().map(|queue| {
-        json!({
-            "name": queue.get("name"),
-            "depth": queue.pointer("/counts/depth"),
-            "in_flight": queue.pointer("/counts/in_flight"),
-            "active_consumers": queue.pointer("/counts/active_consumers"),
-        })
+    let List { queues } = decode(&answer)?;
+    let summaries = queues.into_iter().map(|queue| Row {
+        name: queue.name,
+        depth: queue.counts.depth,
+        in_flight: queue.counts.in_flight,
+        active_consumers: queue.counts.active_consumers,
     });
     Ok(summaries.collect())
 }
@@ -81,33 +88,33 @@ async fn of_vhost(vhost: &str, target: &Target) -> Result<(), Failure> {
     }
     let numbers = ["MESSAGES", "READY", "UNACKED", "CONSUMERS"];
     let mut table = Table::new(&["QUEUE", "IS"], &numbers);
-    for it in queues.as_array().into_iter().flatten() {
+    for it in decode::<Vec<Queue>>(&queues)? {
         table.row([
-            text(it, "name"),
-            life(it),
-            number(it, "messages"),
-            number(it, "messages_ready"),
-            number(it, "messages_unacknowledged"),
-            number(it, "consumers"),
+            it.name,
+            life(
+                it.durable,
+                it.auto_delete,
+                it.exclusive.then_some("exclusive"),
+            ),
+            grouped(it.messages),
+            grouped(it.messages_ready),
+            grouped(it.messages_unacknowledged),
+            grouped(it.consumers.into()),
         ]);
     }
     out.table(&table)?;
     out.flush()
 }
 
-fn table(queues: &[Value]) -> Table {
+fn table(queues: &[Row]) -> Table {
     let mut table = Table::new(&["QUEUE"], &["WAITING", "LEASED", "CONSUMERS"]);
     for queue in queues {
         table.row([
-            text(queue, "name"),
-            number(queue, "depth"),
-            number(queue, "in_flight"),
-            number(queue, "active_consumers"),
+            queue.name.clone(),
+            grouped(queue.depth),
+            grouped(queue.in_flight),
+            grouped(queue.active_consumers.into()),
         ]);
     }
     table
-}
-
-fn number(queue: &Value, key: &str) -> String {
-    grouped(queue.get(key).and_then(Value::as_u64).unwrap_or(0))
 }

@@ -1,10 +1,14 @@
 //! `tanda queue purge`.
 
 use clap::Args;
-use serde_json::Value;
+use tanda_api::queue::{Details, Purged};
 
 use crate::{
-    confirm::ConfirmArgs, failure::Failure, http_door::queue_path, output::Output, table::counted,
+    confirm::ConfirmArgs,
+    failure::Failure,
+    http_door::{decode, queue_path},
+    output::Output,
+    table::counted,
     target::TargetArgs,
 };
 
@@ -24,9 +28,8 @@ pub(super) async fn run(args: PurgeArgs, before: TargetArgs) -> Result<(), Failu
     let vhost = target.take_vhost();
     let door = target.http()?;
     let path = queue_path(vhost.as_deref(), &name);
-    let details = door.read(&path).await?;
-    let waiting = details.pointer("/counts/depth").and_then(Value::as_u64);
-    let messages = waiting.map_or_else(|| "its".to_owned(), |count| counted(count, "message"));
+    let details: Details = decode(&door.read(&path).await?)?;
+    let messages = counted(details.counts.depth, "message");
     args.confirm.ask(
         &format!("purge queue {name:?}"),
         &format!("Remove {messages} from queue {name:?} for good?"),
@@ -36,7 +39,7 @@ pub(super) async fn run(args: PurgeArgs, before: TargetArgs) -> Result<(), Failu
     if target.json {
         out.document(&answer)?;
     } else {
-        let purged = answer.get("purged").and_then(Value::as_u64).unwrap_or(0);
+        let Purged { purged } = decode(&answer)?;
         out.line(format_args!(
             "removed {} from {name}",
             counted(purged, "message")

@@ -3,11 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use serde_json::json;
+use tanda_api::{
+    Field,
+    queue::{CheckScripts, ScriptsChecked},
+};
 use tanda_client::admin::{QueueChanges, QueueSettings, ScriptFailure};
 use tanda_client::{ErrorCode, RequestError};
 
-use crate::{failure::Failure, target::Target};
+use crate::{failure::Failure, http_door::decode, target::Target};
 
 /// The scripts of a new queue, and what is fixed about them.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
@@ -124,13 +127,16 @@ pub(super) async fn failed(
     if error.code() != Some(ErrorCode::LuaCompilationError) {
         return failure;
     }
-    let [on_enqueue, on_failure] = scripts;
-    let scripts = json!({"on_enqueue": on_enqueue, "on_failure": on_failure});
+    let [on_enqueue, on_failure] = scripts.map(|it| it.map_or(Field::Absent, Field::Valid));
+    let scripts = CheckScripts {
+        on_enqueue,
+        on_failure,
+    };
     let problem = match target.http() {
         Ok(door) => door.ask("/api/tanda/scripts/check", &scripts).await.ok(),
         Err(_) => None,
     };
-    let problem = problem.as_ref().and_then(|it| it.get("problem")?.as_str());
+    let problem = problem.and_then(|it| decode::<ScriptsChecked>(&it).ok()?.problem);
     match (failure, problem) {
         (Failure::Refused(text), Some(problem)) => Failure::Refused(format!("{text}: {problem}")),
         (failure, _) => failure,

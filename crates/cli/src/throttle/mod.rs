@@ -5,6 +5,7 @@ mod stats;
 
 use clap::Subcommand;
 use serde_json::{Value, json};
+use tanda_api::queue::{self, MissingThrottleKey, Throttle};
 use tanda_client::admin::{BucketId, BucketStats, ThrottleLimit, ThrottleSummary};
 
 use crate::{
@@ -59,26 +60,21 @@ pub(crate) fn summary_json(summary: &ThrottleSummary) -> Value {
 }
 
 /// The throttles in an answer of the HTTP door about a queue.
-pub(crate) fn summaries(answer: &Value) -> Vec<ThrottleSummary> {
-    let limit = |it: &Value| {
-        Some(ThrottleLimit {
-            max_deliveries: it.get("max_deliveries")?.as_u64()?,
-            window_ms: it.get("window_ms")?.as_u64()?,
-        })
+pub(crate) fn summaries(throttles: &[Throttle]) -> Vec<ThrottleSummary> {
+    let limit = |it: &queue::ThrottleLimit| ThrottleLimit {
+        max_deliveries: it.max_deliveries,
+        window_ms: it.window_ms,
     };
-    let summary = |it: &Value| {
-        let limits = it.get("limits")?.as_array()?;
-        let subscribers = it.get("declaring_subscribers")?.as_u64()?;
+    let summary = |it: &Throttle| {
         Some(ThrottleSummary {
-            name: it.get("name")?.as_str()?.to_owned(),
-            limits: limits.iter().filter_map(limit).collect(),
-            key: key_parts::throttle_key_of(it.get("key")?)?,
-            unthrottled_without_key: it.get("missing")? == "unthrottled",
-            declaring_subscribers: u32::try_from(subscribers).ok()?,
+            name: it.name.clone(),
+            limits: it.limits.iter().map(limit).collect(),
+            key: key_parts::throttle_key_of(&it.key)?,
+            unthrottled_without_key: it.missing == MissingThrottleKey::Unthrottled,
+            declaring_subscribers: it.declaring_subscribers,
         })
     };
-    let all = answer.get("throttles").and_then(Value::as_array);
-    all.into_iter().flatten().filter_map(summary).collect()
+    throttles.iter().filter_map(summary).collect()
 }
 
 /// The values of a bucket, one per part of the key.

@@ -3,7 +3,11 @@
 mod password;
 
 use clap::{Args, Subcommand};
-use serde_json::{Map, Value, json};
+use serde_json::json;
+use tanda_api::{
+    Field,
+    user::{Authenticate, Authenticated, PutUser, Tags, User},
+};
 
 use password::PasswordArgs;
 
@@ -11,8 +15,8 @@ use crate::{
     confirm::ConfirmArgs,
     failure::Failure,
     health,
-    http_door::segment,
-    output::{Output, done, text},
+    http_door::{decode, segment},
+    output::{Output, done},
     table::Table,
     target::TargetArgs,
 };
@@ -114,10 +118,19 @@ fn path(name: &str) -> String {
     format!("/api/users/{}", segment(name))
 }
 
-fn split_tags(arguments: &[String]) -> Vec<&str> {
+fn split_tags(arguments: &[String]) -> Vec<String> {
     let lists = arguments.iter().map(String::as_str);
     let tags = lists.flat_map(tanda_text::split_list);
-    tags.map(tanda_server::config::normalize_tag).collect()
+    tags.map(tanda_server::config::normalize_tag)
+        .map(str::to_owned)
+        .collect()
+}
+
+fn with_tags(tags: &[String]) -> PutUser {
+    PutUser {
+        tags: Field::Valid(Tags::List(tags.to_vec())),
+        ..PutUser::default()
+    }
 }
 
 async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
@@ -131,17 +144,18 @@ async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
              one"
         )));
     }
-    let mut user = Map::new();
+    let mut user = with_tags(&tags);
     if args.no_password {
-        user.insert("password_hash".to_owned(), json!(""));
+        user.password_hash = Field::Valid(String::new());
     } else {
-        user.insert("password".to_owned(), json!(args.password.load()?));
+        user.password = Field::Valid(args.password.load()?);
     }
-    user.insert("tags".to_owned(), json!(tags));
-    door.put(&path(&name), &Value::Object(user)).await?;
+    door.put(&path(&name), &user).await?;
     // The user exists by now, so a failed health check does not fail the command.
-    if let Ok(answer) = door.read("/api/tanda/health").await {
-        health::note_warnings(&answer);
+    if let Ok(answer) = door.read("/api/tanda/health").await
+        && let Ok(health) = decode(&answer)
+    {
+        health::note_warnings(&health);
     }
     let sentence = format!("made the user {name}; `tanda permission set` says what it may do");
     done(target.json, &json!({"name": name, "tags": tags}), &sentence)
@@ -173,16 +187,9 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
         return out.flush();
     }
     let mut table = Table::new(&["USER", "PASSWORD", "TAGS"], &[]);
-    for user in users.as_array().into_iter().flatten() {
-        let has = user.get("has_password").and_then(Value::as_bool);
-        let has = if has == Some(true) { "yes" } else { "none" };
-        let tags = user.get("tags").and_then(Value::as_array);
-        let tags: Vec<_> = tags
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str)
-            .collect();
-        table.row([text(user, "name"), has.to_owned(), tags.join(", ")]);
+    for user in decode::<Vec<User>>(&users)? {
+        let has = if user.has_password { "yes" } else { "none" };
+        table.row([user.name, has.to_owned(), user.tags.join(", ")]);
     }
     out.table(&table)?;
     out.flush()
@@ -193,9 +200,11 @@ async fn set_password(args: SetPasswordArgs, before: TargetArgs) -> Result<(), F
     let door = target.http()?;
     let name = args.name;
     door.read(&path(&name)).await?;
-    let password = args.password.load()?;
-    door.put(&path(&name), &json!({ "password": password }))
-        .await?;
+    let user = PutUser {
+        password: Field::Valid(args.password.load()?),
+        ..PutUser::default()
+    };
+    door.put(&path(&name), &user).await?;
     let sentence =
         format!("user {name} has another password; its connections have to log in again");
     done(
@@ -210,7 +219,7 @@ async fn set_tags(args: SetTagsArgs, before: TargetArgs) -> Result<(), Failure> 
     let door = target.http()?;
     let (name, tags) = (args.name, split_tags(&args.tags));
     door.read(&path(&name)).await?;
-    door.put(&path(&name), &json!({ "tags": tags })).await?;
+    door.put(&path(&name), &with_tags(&tags)).await?;
     let shown = if tags.is_empty() {
         "no tags".to_owned()
     } else {
@@ -224,11 +233,12 @@ async fn authenticate(args: AuthenticateArgs, before: TargetArgs) -> Result<(), 
     let target = args.target.or(before);
     let door = target.http()?;
     let name = args.name;
-    let question = json!({ "password": args.password.load()? });
+    let question = Authenticate {
+        password: Field::Valid(args.password.load()?),
+    };
     let path = format!("/api/tanda/users/{}/authenticate", segment(&name));
-    let answer = door.ask(&path, &question).await?;
-    let is_right = answer.get("ok").and_then(Value::as_bool) == Some(true);
-    if !is_right {
+    let answer: Authenticated = decode(&door.ask(&path, &question).await?)?;
+    if !answer.ok {
         return Err(Failure::Refused(format!(
             "there is no user {name:?} with this password"
         )));

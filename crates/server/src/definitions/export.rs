@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
+use tanda_api::{
+    definitions::{Export, User},
+    topology::Vhost,
+};
 use tanda_engine::{Destination, QueueOrigin, VhostInfo};
 
 use crate::{
@@ -16,25 +19,28 @@ use crate::{
 ///
 /// # Errors
 /// When the broker does not answer.
-pub(crate) async fn export(asker: &Asker, newest: &Principals) -> Result<Value, AskError> {
+pub(crate) async fn export(asker: &Asker, newest: &Principals) -> Result<Export, AskError> {
     let vhosts = listing::vhosts(asker).await?;
-    let [mut exchanges, mut queues, mut bindings] = [const { Vec::new() }; 3];
+    let mut document = empty();
     for vhost in &vhosts {
-        let lists = [&mut exchanges, &mut queues, &mut bindings];
-        add_vhost(asker, vhost, lists).await?;
+        add_vhost(asker, vhost, &mut document).await?;
     }
-    let vhosts: Vec<_> = vhosts.iter().map(|it| json!({ "name": it.name })).collect();
-    Ok(json!({
-        "product_name": "Tanda",
-        "product_version": env!("CARGO_PKG_VERSION"),
-        "vhosts": vhosts,
-        "users": users(newest),
-        "permissions": permissions(newest),
-        "topic_permissions": topic_permissions(newest),
-        "exchanges": exchanges,
-        "queues": queues,
-        "bindings": bindings,
-    }))
+    let permissions = newest
+        .users
+        .iter()
+        .flat_map(|user| listing::permissions_json(user));
+    let topics = newest
+        .users
+        .iter()
+        .flat_map(|user| listing::topics_json(user));
+    let vhosts = vhosts.into_iter().map(|it| Vhost { name: it.name });
+    Ok(Export {
+        vhosts: Some(vhosts.collect()),
+        users: Some(users(newest)),
+        permissions: Some(permissions.collect()),
+        topic_permissions: Some(topics.collect()),
+        ..document
+    })
 }
 
 /// The exchanges, queues and bindings of one virtual host. As in RabbitMQ, the entries do not name
@@ -42,21 +48,21 @@ pub(crate) async fn export(asker: &Asker, newest: &Principals) -> Result<Value, 
 ///
 /// # Errors
 /// When the broker does not answer.
-pub(crate) async fn export_vhost(asker: &Asker, vhost: &VhostInfo) -> Result<Value, AskError> {
-    let mut lists = [const { Vec::new() }; 3];
-    add_vhost(asker, vhost, lists.each_mut()).await?;
-    for entry in lists.iter_mut().flatten().filter_map(Value::as_object_mut) {
-        entry.remove("vhost");
+pub(crate) async fn export_vhost(asker: &Asker, vhost: &VhostInfo) -> Result<Export, AskError> {
+    let mut document = Export {
+        original_vhost_name: Some(vhost.name.clone()),
+        ..empty()
+    };
+    add_vhost(asker, vhost, &mut document).await?;
+    Ok(document)
+}
+
+fn empty() -> Export {
+    Export {
+        product_name: "Tanda".to_owned(),
+        product_version: env!("CARGO_PKG_VERSION").to_owned(),
+        ..Export::default()
     }
-    let [exchanges, queues, bindings] = lists;
-    Ok(json!({
-        "product_name": "Tanda",
-        "product_version": env!("CARGO_PKG_VERSION"),
-        "original_vhost_name": vhost.name,
-        "exchanges": exchanges,
-        "queues": queues,
-        "bindings": bindings,
-    }))
 }
 
 /// Adds the durable exchanges, the durable queues that AMQP and FireMQ declared, and the bindings
@@ -64,14 +70,15 @@ pub(crate) async fn export_vhost(asker: &Asker, vhost: &VhostInfo) -> Result<Val
 async fn add_vhost(
     asker: &Asker,
     vhost: &VhostInfo,
-    [exchanges, queues, bindings]: [&mut Vec<Value>; 3],
+    document: &mut Export,
 ) -> Result<(), AskError> {
-    let name = &vhost.name;
+    let is_single_vhost = document.original_vhost_name.is_some();
+    let name = (!is_single_vhost).then_some(vhost.name.as_str());
     let mut ends = BTreeSet::new();
     for it in listing::exchanges(asker, vhost.id).await? {
         let is_built_in = it.name.is_empty() || it.name.starts_with("amq.");
         if it.durable && !is_built_in {
-            exchanges.push(listing::exchange_json(name, &it));
+            document.exchanges.push(listing::exchange_json(name, &it));
         }
         if it.durable {
             ends.insert(Destination::Exchange(it.name));
@@ -80,7 +87,7 @@ async fn add_vhost(
     for it in listing::queues(asker, vhost.id).await? {
         let is_declared = it.origin == QueueOrigin::Declared;
         if is_declared && it.durable && !it.exclusive {
-            queues.push(listing::queue_definition(name, &it));
+            document.queues.push(listing::queue_definition(name, &it));
             ends.insert(Destination::Queue(it.name));
         }
     }
@@ -88,52 +95,22 @@ async fn add_vhost(
         let source = Destination::Exchange(it.source.clone());
         let is_default = it.source.is_empty();
         if !is_default && ends.contains(&source) && ends.contains(&it.destination) {
-            bindings.push(listing::binding_json(name, &it));
+            document.bindings.push(listing::binding_json(name, &it));
         }
     }
     Ok(())
 }
 
-fn users(newest: &Principals) -> Vec<Value> {
+fn users(newest: &Principals) -> Vec<User> {
     let users = newest.users.iter().map(|user| {
         let hash = user.password.as_ref().map_or("", |hash| hash.reveal());
         let (algorithm, hash) = password::export(hash);
-        json!({
-            "name": &*user.name,
-            "password_hash": hash,
-            "hashing_algorithm": algorithm,
-            "tags": user.tags.iter().map(|tag| &**tag).collect::<Vec<_>>(),
-        })
+        User {
+            name: user.name.to_string(),
+            password_hash: hash.to_owned(),
+            hashing_algorithm: algorithm.to_owned(),
+            tags: user.tags.iter().map(ToString::to_string).collect(),
+        }
     });
     users.collect()
-}
-
-fn permissions(newest: &Principals) -> Vec<Value> {
-    let all = newest.users.iter().flat_map(|user| {
-        user.permissions.iter().map(|(vhost, it)| {
-            json!({
-                "user": &*user.name,
-                "vhost": &**vhost,
-                "configure": &*it.configure,
-                "write": &*it.write,
-                "read": &*it.read,
-            })
-        })
-    });
-    all.collect()
-}
-
-fn topic_permissions(newest: &Principals) -> Vec<Value> {
-    let all = newest.users.iter().flat_map(|user| {
-        user.topics.iter().map(|((vhost, exchange), it)| {
-            json!({
-                "user": &*user.name,
-                "vhost": &**vhost,
-                "exchange": &**exchange,
-                "write": &*it.write,
-                "read": &*it.read,
-            })
-        })
-    });
-    all.collect()
 }

@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeMap, fmt::Display};
 
-use serde_json::{Value, json};
+use serde_json::Value;
+use tanda_api::definitions::ImportReport;
 
 /// Messages of each kind that are kept; further ones are counted.
 const MESSAGES_MAX: usize = 10_000;
@@ -22,12 +23,16 @@ pub(crate) struct Report {
 
 impl Report {
     /// The response of the HTTP API.
-    pub(crate) fn json(&self) -> Value {
-        json!({
-            "imported": self.imported,
-            "refused": self.refused.lines(),
-            "skipped": self.skipped.lines(),
-        })
+    pub(crate) fn json(&self) -> ImportReport {
+        let imported = self.imported.iter();
+        ImportReport {
+            imported: imported
+                .map(|(list, count)| ((*list).to_owned(), *count as u64))
+                .collect(),
+            rejected: self.refused.lines(),
+            skipped: self.skipped.lines(),
+            error: None,
+        }
     }
 }
 

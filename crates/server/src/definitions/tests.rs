@@ -224,7 +224,7 @@ fn settings_without_effect_are_reported_without_secrets() {
         r#""binding": unknown key"#,
     ];
     assert_says(&report.skipped.lines(), &expected);
-    assert!(!report.json().to_string().contains("secret"));
+    assert!(!json!(report.json()).to_string().contains("secret"));
 }
 
 #[test]

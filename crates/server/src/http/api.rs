@@ -3,19 +3,25 @@
 use std::sync::Arc;
 
 use axum::{
-    Json, Router,
+    Router,
     extract::State,
     http::{Method, StatusCode, Uri},
     middleware,
     routing::{get, post},
 };
-use serde_json::{Value, json};
+use serde_json::Value;
+use tanda_api::{
+    health::Health,
+    node::Metrics,
+    queue::{CheckScripts, ScriptsChecked},
+};
 use tanda_engine::{AdminReply, AdminRequest, CheckScriptsError};
 
 use super::{
     Door,
     auth::{Asking, OPEN_PATH, authenticate},
     backup::backup,
+    body::{Json, fields},
     definitions,
     guard::guard,
     health_checks, json, overview, permissions,
@@ -23,7 +29,7 @@ use super::{
     queues, topology, users, vhosts,
 };
 
-type Answer = Result<Json<Value>, Problem>;
+type Answer<T> = Result<Json<T>, Problem>;
 
 pub(super) fn router(door: Arc<Door>) -> Router {
     Router::new()
@@ -49,12 +55,12 @@ pub(super) fn router(door: Arc<Door>) -> Router {
         .with_state(door)
 }
 
-async fn health(State(door): State<Arc<Door>>) -> Answer {
+async fn health(State(door): State<Arc<Door>>) -> Answer<Health> {
     let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     Ok(Json(json::health(&door, &snapshot)))
 }
 
-async fn node(State(door): State<Arc<Door>>, asking: Asking) -> Answer {
+async fn node(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Metrics> {
     asking.needs_all("node")?;
     let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     Ok(Json(json::node(&door, &snapshot)))
@@ -64,12 +70,12 @@ async fn node(State(door): State<Arc<Door>>, asking: Asking) -> Answer {
 async fn check_scripts(
     State(door): State<Arc<Door>>,
     _asking: Asking,
-    Json(scripts): Json<Value>,
-) -> Answer {
-    let text = |name: &str| scripts.get(name).and_then(Value::as_str).map(str::to_owned);
+    axum::Json(scripts): axum::Json<Value>,
+) -> Answer<ScriptsChecked> {
+    let scripts: CheckScripts = fields(scripts);
     let request = AdminRequest::CheckScripts {
-        on_enqueue: text("on_enqueue"),
-        on_failure: text("on_failure"),
+        on_enqueue: scripts.on_enqueue.valid().cloned(),
+        on_failure: scripts.on_failure.valid().cloned(),
     };
     let reply = door.asker.ask(request).await?;
     let AdminReply::ScriptsChecked(outcome) = reply else {
@@ -79,7 +85,10 @@ async fn check_scripts(
         CheckScriptsError::Unsupported => "this broker runs no scripts".to_owned(),
         CheckScriptsError::Refused { problem } => problem,
     });
-    Ok(Json(json!({ "ok": problem.is_none(), "problem": problem })))
+    Ok(Json(ScriptsChecked {
+        ok: problem.is_none(),
+        problem,
+    }))
 }
 
 async fn not_found(uri: Uri) -> Problem {

@@ -1,20 +1,35 @@
-//! Bodies of requests: one JSON object each.
+//! JSON bodies of requests and responses.
 
-use axum::{body::Bytes, http::StatusCode};
-use serde_json::{Map, Value};
+use axum::{
+    body::Bytes,
+    http::StatusCode,
+    response::{IntoResponse, Response},
+};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+use tanda_api::Field;
 use tanda_engine::{TopologyCode, TopologyError};
 
 use super::problem::Problem;
 
+/// A JSON response with sorted keys, so the order of fields in a struct is not part of the API.
+pub(super) struct Json<T>(pub(super) T);
+
+impl<T: Serialize> IntoResponse for Json<T> {
+    fn into_response(self) -> Response {
+        axum::Json(json!(self.0)).into_response()
+    }
+}
+
 /// The object that a body is; an empty body is an empty one. The content type does not matter:
 /// RabbitMQ asks for none either.
-pub(super) fn object(body: &Bytes) -> Result<Map<String, Value>, Problem> {
+pub(super) fn object<T: DeserializeOwned + Default>(body: &Bytes) -> Result<T, Problem> {
     if body.is_empty() {
-        return Ok(Map::new());
+        return Ok(T::default());
     }
     let text = tanda_text::decode(body).map_err(|error| bad(error.to_string()))?;
     match serde_json::from_str(&text) {
-        Ok(Value::Object(object)) => Ok(object),
+        Ok(object @ Value::Object(_)) => Ok(fields(object)),
         // Not what it says: a password may be in it.
         Ok(_) => Err(bad("the body is no JSON object")),
         Err(error) => {
@@ -26,9 +41,18 @@ pub(super) fn object(body: &Bytes) -> Result<Map<String, Value>, Problem> {
     }
 }
 
+/// Reads a request whose fields are all [`Field`]s, which accept any value. JSON that is not an
+/// object has no fields.
+pub(super) fn fields<T: DeserializeOwned + Default>(body: Value) -> T {
+    if !body.is_object() {
+        return T::default();
+    }
+    serde_json::from_value(body).unwrap_or_default()
+}
+
 /// A text that must be there.
-pub(super) fn text<'a>(object: &'a Map<String, Value>, key: &str) -> Result<&'a str, Problem> {
-    let found = object.get(key).and_then(Value::as_str);
+pub(super) fn text<'a>(field: &'a Field<String>, key: &str) -> Result<&'a str, Problem> {
+    let found = field.valid().map(String::as_str);
     found.ok_or_else(|| bad(format!("the body has no text {key:?}")))
 }
 

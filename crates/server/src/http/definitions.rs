@@ -3,17 +3,23 @@
 use std::sync::Arc;
 
 use axum::{
-    Json, Router,
+    Router,
     body::Bytes,
     extract::{DefaultBodyLimit, FromRequest, Path, Request, State},
     http::StatusCode,
     response::{IntoResponse, Response},
     routing::get,
 };
-use serde_json::{Value, json};
+use tanda_api::{Error, definitions::Export};
 use tanda_engine::VhostInfo;
 
-use super::{Door, auth::Asking, body::bad, problem::Problem, users::no_vhost};
+use super::{
+    Door,
+    auth::Asking,
+    body::{Json, bad},
+    problem::Problem,
+    users::no_vhost,
+};
 use crate::{
     definitions::{self, Broker},
     listing,
@@ -33,7 +39,7 @@ async fn export(
     State(door): State<Arc<Door>>,
     asking: Asking,
     vhost: Option<Path<String>>,
-) -> Result<Json<Value>, Problem> {
+) -> Result<Json<Export>, Problem> {
     asking.needs_superadmin("ExportDefinitions")?;
     let vhost = find_vhost(&door, vhost).await?;
     let document = match &vhost {
@@ -74,14 +80,11 @@ async fn import(
     if report.refused.count() == 0 {
         return Ok(Json(answer).into_response());
     }
-    let error = json!({
-        "code": "bad_request",
-        "message": "some entries were refused; the others were imported",
-        "hint": "correct the entries that `refused` lists and import the document again",
+    answer.error = Some(Error {
+        code: "bad_request".to_owned(),
+        message: "some entries were refused; the others were imported".to_owned(),
+        hint: "correct the entries that `refused` lists and import the document again".to_owned(),
     });
-    if let Some(answer) = answer.as_object_mut() {
-        answer.insert("error".to_owned(), error);
-    }
     Ok((StatusCode::BAD_REQUEST, Json(answer)).into_response())
 }
 

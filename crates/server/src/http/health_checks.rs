@@ -4,15 +4,15 @@
 use std::sync::Arc;
 
 use axum::{
-    Json, Router,
+    Router,
     extract::{Path, State},
     http::StatusCode,
     response::{IntoResponse, Response},
     routing::get,
 };
-use serde_json::{Value, json};
+use tanda_api::health::{Alarm, Check, CheckDetails, Status};
 
-use super::{Door, auth::Asking, overview::NODE, pages::bad_query, problem::Problem};
+use super::{Door, auth::Asking, body::Json, overview::NODE, pages::bad_query, problem::Problem};
 use crate::listing;
 
 type Checked = Result<Response, Problem>;
@@ -31,20 +31,22 @@ pub(super) fn routes() -> Router<Arc<Door>> {
         .route(&path("node-is-quorum-critical"), get(quorum_critical))
 }
 
-fn ok(more: &Value) -> Response {
-    answer(StatusCode::OK, json!({"status": "ok"}), more)
+fn ok(reason: Option<&str>, details: Option<CheckDetails>) -> Response {
+    Json(Check {
+        status: Status::Ok,
+        reason: reason.map(str::to_owned),
+        details,
+    })
+    .into_response()
 }
 
-fn failed(reason: &str, more: &Value) -> Response {
-    let status = json!({"status": "failed", "reason": reason});
-    answer(StatusCode::SERVICE_UNAVAILABLE, status, more)
-}
-
-fn answer(code: StatusCode, mut status: Value, more: &Value) -> Response {
-    if let (Value::Object(status), Value::Object(more)) = (&mut status, more) {
-        status.extend(more.clone());
-    }
-    (code, Json(status)).into_response()
+fn failed(reason: &str, details: CheckDetails) -> Response {
+    let check = Check {
+        status: Status::Failed,
+        reason: Some(reason.to_owned()),
+        details: Some(details),
+    };
+    (StatusCode::SERVICE_UNAVAILABLE, Json(check)).into_response()
 }
 
 /// There is one node: its alarms are all.
@@ -56,12 +58,15 @@ async fn alarms(State(door): State<Arc<Door>>, asking: Asking) -> Checked {
         resources.push("log");
     }
     if resources.is_empty() {
-        return Ok(ok(&json!({})));
+        return Ok(ok(None, None));
     }
-    let alarm = |resource: &&str| json!({"node": NODE, "resource": resource});
-    let alarms: Vec<Value> = resources.iter().map(alarm).collect();
+    let alarm = |resource: &str| Alarm {
+        node: NODE.to_owned(),
+        resource: resource.to_owned(),
+    };
+    let alarms = resources.into_iter().map(alarm).collect();
     let reason = "There are alarms in effect in the cluster";
-    Ok(failed(reason, &json!({ "alarms": alarms })))
+    Ok(failed(reason, CheckDetails::Alarms { alarms }))
 }
 
 async fn port_listener(
@@ -75,10 +80,13 @@ async fn port_listener(
     };
     let ports: Vec<u16> = door.listeners.iter().map(|it| it.addr.port()).collect();
     if ports.contains(&port) {
-        return Ok(ok(&json!({ "port": port })));
+        return Ok(ok(None, Some(CheckDetails::Port { port })));
     }
-    let more = json!({"missing": port, "ports": ports});
-    Ok(failed("No active listener", &more))
+    let more = CheckDetails::MissingPort {
+        missing: port,
+        ports,
+    };
+    Ok(failed("No active listener", more))
 }
 
 async fn protocol_listener(
@@ -94,10 +102,13 @@ async fn protocol_listener(
     };
     let protocols: Vec<String> = door.listeners.iter().map(|it| it.protocol()).collect();
     if protocols.contains(&wanted) {
-        return Ok(ok(&json!({ "protocol": protocol })));
+        return Ok(ok(None, Some(CheckDetails::Protocol { protocol })));
     }
-    let more = json!({"missing": protocol, "protocols": protocols});
-    Ok(failed("No active listener", &more))
+    let more = CheckDetails::MissingProtocol {
+        missing: protocol,
+        protocols,
+    };
+    Ok(failed("No active listener", more))
 }
 
 /// All virtual hosts are served by the one shard: they are there when it answers.
@@ -106,14 +117,14 @@ async fn virtual_hosts(State(door): State<Arc<Door>>, asking: Asking) -> Checked
     let vhosts = listing::vhosts(&door.asker).await?;
     let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     if snapshot.failed.is_none() {
-        return Ok(ok(&json!({})));
+        return Ok(ok(None, None));
     }
-    let names: Vec<&str> = vhosts.iter().map(|it| it.name.as_str()).collect();
-    let more = json!({ "virtual-hosts": names });
-    Ok(failed("Some virtual hosts are down", &more))
+    let vhosts = vhosts.into_iter().map(|it| it.name).collect();
+    let more = CheckDetails::VhostsDown { vhosts };
+    Ok(failed("Some virtual hosts are down", more))
 }
 
 async fn quorum_critical(asking: Asking) -> Checked {
     asking.needs_all("health check")?;
-    Ok(ok(&json!({ "reason": "single node cluster" })))
+    Ok(ok(Some("single node cluster"), None))
 }

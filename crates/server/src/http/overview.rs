@@ -4,22 +4,25 @@
 use std::sync::Arc;
 
 use axum::{
-    Json, Router,
+    Router,
     extract::{Path, State},
     http::StatusCode,
     routing::get,
 };
-use serde_json::{Value, json};
+use tanda_api::{
+    health::{Check, Status},
+    node::{self, Node, ObjectTotals, Overview, QueueTotals},
+};
 use tanda_wal::Disk;
 use tokio::task::spawn_blocking;
 
-use super::{Door, Listener, auth::Asking, problem::Problem, users::no_vhost};
+use super::{Door, Listener, auth::Asking, body::Json, problem::Problem, users::no_vhost};
 use crate::{listing, process};
 
 /// What this node is called. There is one.
 pub(super) const NODE: &str = "tanda";
 
-type Answer = Result<Json<Value>, Problem>;
+type Answer<T> = Result<Json<T>, Problem>;
 
 pub(super) fn routes() -> Router<Arc<Door>> {
     Router::new()
@@ -32,12 +35,8 @@ pub(super) fn routes() -> Router<Arc<Door>> {
 /// Sums over what who asks may touch.
 #[derive(Default)]
 struct Totals {
-    exchanges: u64,
-    queues: u64,
-    consumers: u64,
-    messages: u64,
-    ready: u64,
-    unacknowledged: u64,
+    objects: ObjectTotals,
+    messages: QueueTotals,
 }
 
 async fn totals(door: &Door, asking: &Asking) -> Result<Totals, Problem> {
@@ -48,66 +47,59 @@ async fn totals(door: &Door, asking: &Asking) -> Result<Totals, Problem> {
                 continue;
             }
             let counts = &queue.counts;
-            totals.queues += 1;
-            totals.consumers += u64::from(counts.active_consumers);
-            totals.messages += counts.depth + counts.in_flight + counts.dead_letters_waiting;
-            totals.ready += counts.ready;
-            totals.unacknowledged += counts.in_flight;
+            totals.objects.queues += 1;
+            totals.objects.consumers += u64::from(counts.active_consumers);
+            totals.messages.messages +=
+                counts.depth + counts.in_flight + counts.dead_letters_waiting;
+            totals.messages.messages_ready += counts.ready;
+            totals.messages.messages_unacknowledged += counts.in_flight;
         }
         let exchanges = listing::exchanges(&door.asker, vhost.id).await?;
         let theirs = exchanges
             .iter()
             .filter(|it| asking.who.may_touch_in(&vhost.name, &it.name));
-        totals.exchanges += theirs.count() as u64;
+        totals.objects.exchanges += theirs.count() as u64;
     }
     Ok(totals)
 }
 
-async fn overview(State(door): State<Arc<Door>>, asking: Asking) -> Answer {
+async fn overview(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Overview> {
     let totals = totals(&door, &asking).await?;
     let sees_all = asking.who.may_look_at_all();
-    let mut objects = json!({
-        "exchanges": totals.exchanges,
-        "queues": totals.queues,
-        "consumers": totals.consumers,
-    });
-    if let (Value::Object(objects), true) = (&mut objects, sees_all) {
-        objects.insert("connections".to_owned(), door.fila.now().into());
-    }
-    let mut overview = json!({
-        "product_name": "Tanda",
-        "product_version": env!("CARGO_PKG_VERSION"),
-        "cluster_name": NODE,
-        "node": NODE,
-        "object_totals": objects,
-        "queue_totals": {
-            "messages": totals.messages,
-            "messages_ready": totals.ready,
-            "messages_unacknowledged": totals.unacknowledged,
+    let listeners = || door.listeners.iter().map(listener).collect();
+    Ok(Json(Overview {
+        product_name: "Tanda".to_owned(),
+        product_version: env!("CARGO_PKG_VERSION").to_owned(),
+        cluster_name: NODE.to_owned(),
+        node: NODE.to_owned(),
+        object_totals: ObjectTotals {
+            connections: sees_all.then(|| door.fila.now()),
+            ..totals.objects
         },
-    });
-    if let (Value::Object(overview), true) = (&mut overview, sees_all) {
-        let listeners = door.listeners.iter().map(listener).collect();
-        overview.insert("listeners".to_owned(), listeners);
+        queue_totals: totals.messages,
+        listeners: sees_all.then(listeners),
+    }))
+}
+
+fn listener(it: &Listener) -> node::Listener {
+    node::Listener {
+        node: NODE.to_owned(),
+        protocol: it.protocol(),
+        ip_address: it.addr.ip().to_string(),
+        port: it.addr.port(),
     }
-    Ok(Json(overview))
 }
 
-fn listener(it: &Listener) -> Value {
-    json!({
-        "node": NODE,
-        "protocol": it.protocol(),
-        "ip_address": it.addr.ip().to_string(),
-        "port": it.addr.port(),
-    })
-}
-
-async fn nodes(State(door): State<Arc<Door>>, asking: Asking) -> Answer {
+async fn nodes(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Vec<Node>> {
     asking.needs_all("ListNodes")?;
-    Ok(Json(json!([figures(&door).await?])))
+    Ok(Json(vec![figures(&door).await?]))
 }
 
-async fn node(State(door): State<Arc<Door>>, asking: Asking, Path(name): Path<String>) -> Answer {
+async fn node(
+    State(door): State<Arc<Door>>,
+    asking: Asking,
+    Path(name): Path<String>,
+) -> Answer<Node> {
     asking.needs_all("GetNode")?;
     if name != NODE {
         return Err(Problem::new(
@@ -120,27 +112,27 @@ async fn node(State(door): State<Arc<Door>>, asking: Asking, Path(name): Path<St
     Ok(Json(figures(&door).await?))
 }
 
-async fn figures(door: &Door) -> Result<Value, Problem> {
+async fn figures(door: &Door) -> Result<Node, Problem> {
     let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     let disk = Arc::clone(&door.disk);
     // A file system over the network may hang.
     let free = spawn_blocking(move || disk.free_bytes()).await;
     let alarms = snapshot.alarms;
-    Ok(json!({
-        "name": NODE,
-        "type": "disc",
-        "running": snapshot.failed.is_none(),
-        "uptime": door.clock.uptime_ms(),
-        "os_pid": std::process::id().to_string(),
-        "mem_used": snapshot.node.memory_bytes,
-        "mem_limit": snapshot.node.memory_limit_bytes,
-        "mem_alarm": alarms.memory,
-        "resident_bytes": process::resident_bytes(),
-        "disk_free": free.ok().flatten(),
-        "disk_free_limit": door.config.disk_alarm.0,
-        "disk_free_alarm": alarms.disk_low || alarms.disk_full,
-        "partitions": [],
-    }))
+    Ok(Node {
+        name: NODE.to_owned(),
+        kind: "disc".to_owned(),
+        running: snapshot.failed.is_none(),
+        uptime: door.clock.uptime_ms(),
+        os_pid: std::process::id().to_string(),
+        mem_used: snapshot.node.memory_bytes,
+        mem_limit: snapshot.node.memory_limit_bytes,
+        mem_alarm: alarms.memory,
+        resident_bytes: process::resident_bytes(),
+        disk_free: free.ok().flatten(),
+        disk_free_limit: door.config.disk_alarm.0,
+        disk_free_alarm: alarms.disk_low || alarms.disk_full,
+        partitions: Vec::new(),
+    })
 }
 
 /// Whether the virtual host is there, and the broker answers: the answer has waited for the disk.
@@ -148,7 +140,7 @@ async fn aliveness(
     State(door): State<Arc<Door>>,
     asking: Asking,
     Path(vhost): Path<String>,
-) -> Answer {
+) -> Answer<Check> {
     asking.needs_all("aliveness-test")?;
     let vhosts = listing::vhosts(&door.asker).await?;
     if !vhosts.iter().any(|it| it.name == vhost) {
@@ -158,5 +150,9 @@ async fn aliveness(
     if snapshot.failed.is_some() {
         return Err(Problem::storage_failed());
     }
-    Ok(Json(json!({ "status": "ok" })))
+    Ok(Json(Check {
+        status: Status::Ok,
+        reason: None,
+        details: None,
+    }))
 }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use axum::http::StatusCode;
 use percent_encoding::percent_decode_str;
 use regex::RegexBuilder;
-use serde_json::{Value, json};
+use tanda_api::topology::{Listing, Page};
 
 use super::problem::Problem;
 
@@ -114,34 +114,35 @@ impl Pages {
         }
     }
 
-    /// The whole list, or the page that was asked for. Entries have a `name`.
-    pub(super) fn of(&self, mut all: Vec<Value>) -> Result<Value, Problem> {
+    /// The whole list, or the page that was asked for.
+    pub(super) fn of<T>(
+        &self,
+        mut all: Vec<T>,
+        name: fn(&T) -> &str,
+    ) -> Result<Listing<T>, Problem> {
         let total = all.len();
-        all.retain(|it| {
-            let name = it.get("name").and_then(Value::as_str);
-            self.shows(name.unwrap_or_default())
-        });
+        all.retain(|it| self.shows(name(it)));
         let Some(page) = self.page else {
-            return Ok(Value::Array(all));
+            return Ok(Listing::All(all));
         };
         let filtered = all.len();
         let pages = filtered.div_ceil(self.size).max(1);
         if page > pages {
             return Err(bad_query(format!("page is {page}, there are {pages}")));
         }
-        let items: Vec<Value> = all
+        let items: Vec<T> = all
             .into_iter()
             .skip((page - 1) * self.size)
             .take(self.size)
             .collect();
-        Ok(json!({
-            "total_count": total,
-            "filtered_count": filtered,
-            "item_count": items.len(),
-            "page": page,
-            "page_size": self.size,
-            "page_count": pages,
-            "items": items,
+        Ok(Listing::Page(Page {
+            total_count: total,
+            filtered_count: filtered,
+            item_count: items.len(),
+            page,
+            page_size: self.size,
+            page_count: pages,
+            items,
         }))
     }
 }
@@ -172,14 +173,21 @@ pub(super) fn bad_query(message: String) -> Problem {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+
+    fn name(item: &Value) -> &str {
+        item["name"].as_str().unwrap()
+    }
 
     fn list(names: &[&str]) -> Vec<Value> {
         names.iter().map(|name| json!({ "name": name })).collect()
     }
 
     fn shown(query: &str, names: &[&str]) -> Value {
-        Pages::read(Some(query)).unwrap().of(list(names)).unwrap()
+        let pages = Pages::read(Some(query)).unwrap();
+        json!(pages.of(list(names), name).unwrap())
     }
 
     #[test]
@@ -228,7 +236,7 @@ mod tests {
             "name=(&use_regex=true",
             "name=a&use_regex=yes",
         ] {
-            let refused = Pages::read(Some(query)).and_then(|pages| pages.of(Vec::new()));
+            let refused = Pages::read(Some(query)).and_then(|pages| pages.of(Vec::new(), name));
             assert!(refused.is_err(), "{query}");
         }
     }

@@ -4,16 +4,19 @@
 use std::sync::Arc;
 
 use axum::{
-    Json, Router,
+    Router,
     body::Bytes,
     extract::{Path, State},
     http::StatusCode,
     response::{IntoResponse, Response},
     routing::{delete, get},
 };
-use serde_json::{Map, Value, json};
+use tanda_api::{
+    Field,
+    user::{Permission, PutPermission, PutTopicPermission, TopicPermission},
+};
 use tanda_engine::{
-    AdminReply, NewTopicPermissions, NewVhostPermissions, PermissionError, TopicPermissions, User,
+    AdminReply, NewTopicPermissions, NewVhostPermissions, PermissionError, TopicPermissions,
     UserReply, UserRequest, VhostPermissions,
 };
 
@@ -21,13 +24,16 @@ use super::{
     Door,
     api::mismatch,
     auth::Asking,
-    body::{bad, object, text},
+    body::{Json, bad, object, text},
     problem::Problem,
     users::{ask, find, no_user, no_vhost, users},
 };
-use crate::users::{Pattern, PatternOf};
+use crate::{
+    listing::{permissions_json, topics_json},
+    users::{Pattern, PatternOf},
+};
 
-type Answer = Result<Json<Value>, Problem>;
+type Answer<T> = Result<Json<T>, Problem>;
 type Done = Result<Response, Problem>;
 
 pub(super) fn routes() -> Router<Arc<Door>> {
@@ -51,31 +57,7 @@ pub(super) fn routes() -> Router<Arc<Door>> {
         )
 }
 
-fn permissions_json(user: &User) -> impl Iterator<Item = Value> {
-    user.permissions.iter().map(|(vhost, it)| {
-        json!({
-            "user": &*user.name,
-            "vhost": &**vhost,
-            "configure": &*it.configure,
-            "write": &*it.write,
-            "read": &*it.read,
-        })
-    })
-}
-
-fn topics_json(user: &User) -> impl Iterator<Item = Value> {
-    user.topics.iter().map(|((vhost, exchange), it)| {
-        json!({
-            "user": &*user.name,
-            "vhost": &**vhost,
-            "exchange": &**exchange,
-            "write": &*it.write,
-            "read": &*it.read,
-        })
-    })
-}
-
-async fn permissions(State(door): State<Arc<Door>>, asking: Asking) -> Answer {
+async fn permissions(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Vec<Permission>> {
     let users = users(&door, &asking)?;
     let all = users.iter().flat_map(|user| permissions_json(user));
     Ok(Json(all.collect()))
@@ -85,7 +67,7 @@ async fn permissions_of_user(
     State(door): State<Arc<Door>>,
     asking: Asking,
     Path(name): Path<String>,
-) -> Answer {
+) -> Answer<Vec<Permission>> {
     let user = find(&door, &asking, &name)?;
     Ok(Json(permissions_json(&user).collect()))
 }
@@ -94,10 +76,10 @@ async fn permissions_of_vhost(
     State(door): State<Arc<Door>>,
     asking: Asking,
     Path(vhost): Path<String>,
-) -> Answer {
+) -> Answer<Vec<Permission>> {
     let users = users(&door, &asking)?;
     let all = users.iter().flat_map(|user| permissions_json(user));
-    let here = all.filter(|it| it.get("vhost").and_then(Value::as_str) == Some(&vhost));
+    let here = all.filter(|it| it.vhost == vhost);
     Ok(Json(here.collect()))
 }
 
@@ -105,10 +87,9 @@ async fn permission(
     State(door): State<Arc<Door>>,
     asking: Asking,
     Path((vhost, name)): Path<(String, String)>,
-) -> Answer {
+) -> Answer<Permission> {
     let user = find(&door, &asking, &name)?;
-    let here = |it: &Value| it.get("vhost").and_then(Value::as_str) == Some(&vhost);
-    let found = permissions_json(&user).find(here);
+    let found = permissions_json(&user).find(|it| it.vhost == vhost);
     let none = || {
         Problem::new(
             StatusCode::NOT_FOUND,
@@ -127,12 +108,12 @@ async fn set_permission(
     body: Bytes,
 ) -> Done {
     asking.needs_superadmin("SetPermissions")?;
-    let body = object(&body)?;
+    let body: PutPermission = object(&body)?;
     let new = NewVhostPermissions {
         permissions: VhostPermissions {
-            configure: pattern(&body, "configure", PatternOf::Names)?,
-            write: pattern(&body, "write", PatternOf::Names)?,
-            read: pattern(&body, "read", PatternOf::Names)?,
+            configure: pattern(&body.configure, "configure", PatternOf::Names)?,
+            write: pattern(&body.write, "write", PatternOf::Names)?,
+            read: pattern(&body.read, "read", PatternOf::Names)?,
         },
         user: user.clone(),
         vhost: vhost.clone(),
@@ -148,8 +129,8 @@ async fn set_permission(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-fn pattern(body: &Map<String, Value>, key: &str, of: PatternOf) -> Result<Arc<str>, Problem> {
-    let text = text(body, key)?;
+fn pattern(field: &Field<String>, key: &str, of: PatternOf) -> Result<Arc<str>, Problem> {
+    let text = text(field, key)?;
     Pattern::check(text, of).map_err(|problem| bad(format!("{key}: {problem}")))?;
     Ok(text.into())
 }
@@ -169,7 +150,7 @@ async fn clear_permission(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-async fn topics(State(door): State<Arc<Door>>, asking: Asking) -> Answer {
+async fn topics(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Vec<TopicPermission>> {
     let users = users(&door, &asking)?;
     Ok(Json(
         users.iter().flat_map(|user| topics_json(user)).collect(),
@@ -180,7 +161,7 @@ async fn topics_of_user(
     State(door): State<Arc<Door>>,
     asking: Asking,
     Path(name): Path<String>,
-) -> Answer {
+) -> Answer<Vec<TopicPermission>> {
     let user = find(&door, &asking, &name)?;
     Ok(Json(topics_json(&user).collect()))
 }
@@ -189,10 +170,11 @@ async fn topics_of_both(
     State(door): State<Arc<Door>>,
     asking: Asking,
     Path((vhost, name)): Path<(String, String)>,
-) -> Answer {
+) -> Answer<Vec<TopicPermission>> {
     let user = find(&door, &asking, &name)?;
-    let here = |it: &Value| it.get("vhost").and_then(Value::as_str) == Some(&vhost);
-    Ok(Json(topics_json(&user).filter(here).collect()))
+    Ok(Json(
+        topics_json(&user).filter(|it| it.vhost == vhost).collect(),
+    ))
 }
 
 async fn set_topic(
@@ -202,12 +184,12 @@ async fn set_topic(
     body: Bytes,
 ) -> Done {
     asking.needs_superadmin("SetTopicPermissions")?;
-    let body = object(&body)?;
+    let body: PutTopicPermission = object(&body)?;
     let new = NewTopicPermissions {
-        exchange: text(&body, "exchange")?.to_owned(),
+        exchange: text(&body.exchange, "exchange")?.to_owned(),
         permissions: TopicPermissions {
-            write: pattern(&body, "write", PatternOf::Topics)?,
-            read: pattern(&body, "read", PatternOf::Topics)?,
+            write: pattern(&body.write, "write", PatternOf::Topics)?,
+            read: pattern(&body.read, "read", PatternOf::Topics)?,
         },
         user: user.clone(),
         vhost: vhost.clone(),

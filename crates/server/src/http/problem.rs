@@ -1,23 +1,19 @@
 //! What is answered when something is wrong.
 
 use axum::{
-    Json,
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use serde_json::json;
+use tanda_api::{Error, ErrorResponse};
 
+use super::body::Json;
 use crate::ask::AskError;
 
 /// An answer other than success: `{"error": {"code", "message", "hint"}}`.
 #[derive(Debug)]
 pub(super) struct Problem {
     status: StatusCode,
-    /// Stable: programs decide by it.
-    code: &'static str,
-    message: String,
-    /// What to do.
-    hint: String,
+    error: Error,
 }
 
 impl Problem {
@@ -29,9 +25,11 @@ impl Problem {
     ) -> Self {
         Self {
             status,
-            code,
-            message: message.into(),
-            hint: hint.into(),
+            error: Error {
+                code: code.to_owned(),
+                message: message.into(),
+                hint: hint.into(),
+            },
         }
     }
 
@@ -98,7 +96,7 @@ impl From<AskError> for Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let error = json!({"code": self.code, "message": self.message, "hint": self.hint});
-        (self.status, Json(json!({ "error": error }))).into_response()
+        let error = Some(self.error);
+        (self.status, Json(ErrorResponse { error })).into_response()
     }
 }

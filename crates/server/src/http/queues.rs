@@ -4,13 +4,17 @@
 use std::sync::Arc;
 
 use axum::{
-    Json, Router,
+    Router,
     extract::{Path, RawQuery, State},
     http::StatusCode,
     response::{IntoResponse, Response},
     routing::{get, post},
 };
-use serde_json::{Value, json};
+use tanda_api::{
+    explain::Explanation,
+    queue::{Details, List, Purged, Stats},
+    topology::Queue,
+};
 use tanda_engine::{
     AdminReply, AdminRequest, MessageId, Permission, PurgeQueueError, QueueDetails, QueueNotFound,
     VhostId,
@@ -20,7 +24,7 @@ use super::{
     Door,
     api::mismatch,
     auth::Asking,
-    body::{bad, refused},
+    body::{Json, bad, refused},
     json,
     pages::Query,
     problem::Problem,
@@ -28,7 +32,7 @@ use super::{
 };
 use crate::listing;
 
-type Answer = Result<Json<Value>, Problem>;
+type Answer<T> = Result<Json<T>, Problem>;
 /// The names of a virtual host and of a queue in it.
 type Names = (String, String);
 
@@ -109,7 +113,7 @@ impl<'a> Named<'a> {
     }
 }
 
-async fn list(State(door): State<Arc<Door>>, asking: Asking) -> Answer {
+async fn list(State(door): State<Arc<Door>>, asking: Asking) -> Answer<List> {
     let reply = door
         .asker
         .ask(AdminRequest::ListQueues(door.fila_vhost))
@@ -125,7 +129,11 @@ async fn list(State(door): State<Arc<Door>>, asking: Asking) -> Answer {
     Ok(Json(json::queues(&queues)))
 }
 
-async fn inspect_root(door: State<Arc<Door>>, asking: Asking, Path(name): Path<String>) -> Answer {
+async fn inspect_root(
+    door: State<Arc<Door>>,
+    asking: Asking,
+    Path(name): Path<String>,
+) -> Answer<Details> {
     let vhost = door.config.fila_vhost.clone();
     inspect(door, asking, Path((vhost, name))).await
 }
@@ -135,12 +143,16 @@ async fn explain_root(
     asking: Asking,
     Path(name): Path<String>,
     query: RawQuery,
-) -> Answer {
+) -> Answer<Explanation> {
     let vhost = door.config.fila_vhost.clone();
     explain(door, asking, Path((vhost, name)), query).await
 }
 
-async fn purge_root(door: State<Arc<Door>>, asking: Asking, Path(name): Path<String>) -> Answer {
+async fn purge_root(
+    door: State<Arc<Door>>,
+    asking: Asking,
+    Path(name): Path<String>,
+) -> Answer<Purged> {
     let vhost = door.config.fila_vhost.clone();
     purge(door, asking, Path((vhost, name))).await
 }
@@ -149,7 +161,7 @@ async fn inspect(
     State(door): State<Arc<Door>>,
     asking: Asking,
     Path((vhost, name)): Path<Names>,
-) -> Answer {
+) -> Answer<Details> {
     let queue = Named::find(&door, &asking, &vhost, &name, "inspect").await?;
     let details = queue.details().await?;
     let alarms = *door.shard.alarms().borrow();
@@ -160,7 +172,7 @@ async fn stats(
     State(door): State<Arc<Door>>,
     asking: Asking,
     Path((vhost, name)): Path<Names>,
-) -> Answer {
+) -> Answer<Stats> {
     let queue = Named::find(&door, &asking, &vhost, &name, "stats").await?;
     let request = AdminRequest::QueueStats {
         vhost: queue.vhost,
@@ -179,7 +191,7 @@ async fn explain(
     asking: Asking,
     Path((vhost, name)): Path<Names>,
     RawQuery(query): RawQuery,
-) -> Answer {
+) -> Answer<Explanation> {
     let queue = Named::find(&door, &asking, &vhost, &name, "explain").await?;
     let request = AdminRequest::Explain {
         vhost: queue.vhost,
@@ -198,7 +210,7 @@ async fn purge(
     State(door): State<Arc<Door>>,
     asking: Asking,
     Path((vhost, name)): Path<Names>,
-) -> Answer {
+) -> Answer<Purged> {
     let queue = Named::find(&door, &asking, &vhost, &name, "purge").await?;
     let request = AdminRequest::PurgeQueue {
         vhost: queue.vhost,
@@ -218,7 +230,7 @@ async fn purge(
         ),
     })?;
     asking.note_done("purge", &queue.shown);
-    Ok(Json(json!({ "purged": count })))
+    Ok(Json(Purged { purged: count }))
 }
 
 /// One queue with the fields that the list of all has.
@@ -226,7 +238,7 @@ async fn one(
     State(door): State<Arc<Door>>,
     asking: Asking,
     Path((vhost, name)): Path<Names>,
-) -> Answer {
+) -> Answer<Queue> {
     if !asking.who.may_touch_in(&vhost, &name) {
         return Err(Problem::queue_not_found(&name));
     }

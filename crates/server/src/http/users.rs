@@ -4,14 +4,17 @@
 use std::sync::Arc;
 
 use axum::{
-    Json, Router,
+    Router,
     body::Bytes,
     extract::{Path, State},
     http::StatusCode,
     response::{IntoResponse, Response},
     routing::{get, post},
 };
-use serde_json::{Map, Value, json};
+use tanda_api::{
+    Field,
+    user::{self, Authenticate, Authenticated, PutUser, Tags, Whoami},
+};
 use tanda_engine::{
     AdminReply, AdminRequest, NewUser, PasswordChange, PasswordHash, PutUserError, User,
     UserNotFound, UserReply, UserRequest,
@@ -22,12 +25,12 @@ use super::{
     Door,
     api::mismatch,
     auth::Asking,
-    body::{bad, object, text},
+    body::{Json, bad, object, text},
     problem::Problem,
 };
 use crate::users::{password, tag_warning};
 
-type Answer = Result<Json<Value>, Problem>;
+type Answer<T> = Result<Json<T>, Problem>;
 type Done = Result<Response, Problem>;
 
 pub(super) fn routes() -> Router<Arc<Door>> {
@@ -38,9 +41,9 @@ pub(super) fn routes() -> Router<Arc<Door>> {
         .route("/api/tanda/users/{name}/authenticate", post(check))
 }
 
-async fn whoami(asking: Asking) -> Answer {
+async fn whoami(asking: Asking) -> Answer<Whoami> {
     let (name, tags) = asking.who.name_and_tags();
-    Ok(Json(json!({ "name": name, "tags": tags })))
+    Ok(Json(Whoami { name, tags }))
 }
 
 /// All users of the newest table, once it is known that who asks may see them.
@@ -57,20 +60,24 @@ pub(super) fn find(door: &Door, asking: &Asking, name: &str) -> Result<Arc<User>
     user.ok_or_else(|| no_user(name))
 }
 
-fn user_json(user: &User) -> Value {
-    json!({
-        "name": &*user.name,
-        "tags": user.tags.iter().map(|tag| &**tag).collect::<Vec<_>>(),
-        "has_password": user.password.is_some(),
-    })
+fn user_json(user: &User) -> user::User {
+    user::User {
+        name: user.name.to_string(),
+        tags: user.tags.iter().map(ToString::to_string).collect(),
+        has_password: user.password.is_some(),
+    }
 }
 
-async fn list(State(door): State<Arc<Door>>, asking: Asking) -> Answer {
+async fn list(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Vec<user::User>> {
     let users = users(&door, &asking)?;
     Ok(Json(users.iter().map(|user| user_json(user)).collect()))
 }
 
-async fn one(State(door): State<Arc<Door>>, asking: Asking, Path(name): Path<String>) -> Answer {
+async fn one(
+    State(door): State<Arc<Door>>,
+    asking: Asking,
+    Path(name): Path<String>,
+) -> Answer<user::User> {
     Ok(Json(user_json(&*find(&door, &asking, &name)?)))
 }
 
@@ -113,9 +120,9 @@ async fn put(
     Ok(status.into_response())
 }
 
-async fn password_of(door: &Door, body: &Map<String, Value>) -> Result<PasswordChange, Problem> {
-    if body.contains_key("password") {
-        let password = text(body, "password")?;
+async fn password_of(door: &Door, body: &PutUser) -> Result<PasswordChange, Problem> {
+    if !body.password.is_absent() {
+        let password = text(&body.password, "password")?;
         let max = password::PASSWORD_BYTES_MAX;
         if password.is_empty() || password.len() > max {
             return Err(bad(format!("a password has 1 to {max} bytes")));
@@ -123,32 +130,31 @@ async fn password_of(door: &Door, body: &Map<String, Value>) -> Result<PasswordC
         let hash = door.authenticator.hash(password.as_bytes().to_vec()).await;
         return hash.map(PasswordChange::Set).ok_or_else(Problem::busy);
     }
-    if !body.contains_key("password_hash") {
+    if body.password_hash.is_absent() {
         return Ok(PasswordChange::Keep);
     }
-    let hash = text(body, "password_hash")?;
+    let hash = text(&body.password_hash, "password_hash")?;
     if hash.is_empty() {
         return Ok(PasswordChange::Remove);
     }
-    let algorithm = body.get("hashing_algorithm").and_then(Value::as_str);
+    let algorithm = body.hashing_algorithm.valid().map(String::as_str);
     let algorithm = algorithm.unwrap_or("rabbit_password_hashing_sha256");
     let hash = password::import(algorithm, hash).map_err(bad)?;
     Ok(PasswordChange::Set(PasswordHash::new(&hash)))
 }
 
 /// An array of texts, or one text with commas.
-fn tags_of(body: &Map<String, Value>) -> Result<Option<Vec<String>>, Problem> {
+fn tags_of(body: &PutUser) -> Result<Option<Vec<String>>, Problem> {
     let wrong = || bad("\"tags\" is neither an array of texts nor a text with commas");
-    let Some(tags) = body.get("tags") else {
-        return Ok(None);
-    };
-    if let Some(text) = tags.as_str() {
-        let tags = text.split(',').map(str::trim).filter(|tag| !tag.is_empty());
-        return Ok(Some(tags.map(str::to_owned).collect()));
+    match &body.tags {
+        Field::Absent => Ok(None),
+        Field::Valid(Tags::List(tags)) => Ok(Some(tags.clone())),
+        Field::Valid(Tags::CommaSeparated(text)) => {
+            let tags = text.split(',').map(str::trim).filter(|tag| !tag.is_empty());
+            Ok(Some(tags.map(str::to_owned).collect()))
+        }
+        Field::Invalid(_) => Err(wrong()),
     }
-    let tags = tags.as_array().ok_or_else(wrong)?.iter();
-    let tags: Option<Vec<_>> = tags.map(|tag| tag.as_str().map(str::to_owned)).collect();
-    tags.map(Some).ok_or_else(wrong)
 }
 
 async fn remove(State(door): State<Arc<Door>>, asking: Asking, Path(name): Path<String>) -> Done {
@@ -168,14 +174,14 @@ async fn check(
     asking: Asking,
     Path(name): Path<String>,
     body: Bytes,
-) -> Answer {
+) -> Answer<Authenticated> {
     asking.needs_superadmin("AuthenticateUser")?;
-    let body = object(&body)?;
+    let body: Authenticate = object(&body)?;
     let login = Login {
         mechanism: "HTTP",
         proof: Proof::Password {
             user: name.clone(),
-            password: Password::new(text(&body, "password")?.into()),
+            password: Password::new(text(&body.password, "password")?.into()),
         },
     };
     // As if from here: the question is about the password.
@@ -185,7 +191,7 @@ async fn check(
         Err(LoginError::Overloaded) => return Err(Problem::busy()),
         Err(LoginError::Refused | LoginError::LoopbackOnly) => false,
     };
-    Ok(Json(json!({ "ok": ok })))
+    Ok(Json(Authenticated { ok }))
 }
 
 pub(super) async fn ask(door: &Door, request: UserRequest) -> Result<UserReply, Problem> {

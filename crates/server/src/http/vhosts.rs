@@ -3,20 +3,20 @@
 use std::sync::Arc;
 
 use axum::{
-    Json, Router,
+    Router,
     extract::{Path, State},
     http::StatusCode,
     response::{IntoResponse, Response},
     routing::get,
 };
-use serde_json::{Value, json};
+use tanda_api::topology::Vhost;
 use tanda_engine::{AdminReply, AdminRequest, VhostId};
 
 use super::{
     Door,
     api::mismatch,
     auth::Asking,
-    body::{bad, refused},
+    body::{Json, bad, refused},
     problem::Problem,
     users::no_vhost,
 };
@@ -35,22 +35,20 @@ async fn names(door: &Door) -> Result<Vec<String>, Problem> {
     Ok(vhosts.into_iter().map(|vhost| vhost.name).collect())
 }
 
-async fn list(State(door): State<Arc<Door>>, asking: Asking) -> Result<Json<Value>, Problem> {
+async fn list(State(door): State<Arc<Door>>, asking: Asking) -> Result<Json<Vec<Vhost>>, Problem> {
     asking.needs_all("ListVhosts")?;
     let names = names(&door).await?;
-    Ok(Json(
-        names.iter().map(|name| json!({ "name": name })).collect(),
-    ))
+    Ok(Json(names.into_iter().map(|name| Vhost { name }).collect()))
 }
 
 async fn one(
     State(door): State<Arc<Door>>,
     asking: Asking,
     Path(name): Path<String>,
-) -> Result<Json<Value>, Problem> {
+) -> Result<Json<Vhost>, Problem> {
     asking.needs_all("GetVhost")?;
     if names(&door).await?.contains(&name) {
-        return Ok(Json(json!({ "name": name })));
+        return Ok(Json(Vhost { name }));
     }
     Err(no_vhost(&name))
 }

@@ -1,6 +1,6 @@
 //! The explanation of the HTTP door in sentences: what waits, for what, and what to do.
 
-use serde_json::Value;
+use tanda_api::explain::{Explanation, Location};
 use tanda_client::{MessageId, admin::ThrottleStats};
 
 use crate::{
@@ -15,7 +15,7 @@ mod waiting;
 /// The sentences about a queue, or about one message of it. `throttles` are those of the queue, as
 /// far as they may be known.
 pub(super) fn of(
-    answer: &Value,
+    answer: &Explanation,
     throttles: &[ThrottleStats],
     message: Option<MessageId>,
     now_ms: u64,
@@ -25,10 +25,10 @@ pub(super) fn of(
         throttles,
         now_ms,
     };
-    match (message, answer.get("message")) {
-        (Some(id), Some(place)) if !place.is_null() => {
+    match (message, &answer.message) {
+        (Some(id), Some(place)) => {
             let mut sentences = view.message(&format!("Message {id}"), place);
-            if place.get("place").and_then(Value::as_str) == Some("ready") {
+            if matches!(place, Location::Ready(_)) {
                 sentences.extend(view.delivery());
             }
             sentences
@@ -38,23 +38,14 @@ pub(super) fn of(
 }
 
 struct View<'a> {
-    answer: &'a Value,
+    answer: &'a Explanation,
     throttles: &'a [ThrottleStats],
     now_ms: u64,
 }
 
 impl View<'_> {
-    fn number(&self, path: &str) -> u64 {
-        self.time(path).unwrap_or(0)
-    }
-
-    fn time(&self, path: &str) -> Option<u64> {
-        self.answer.pointer(path)?.as_u64()
-    }
-
     fn name(&self) -> String {
-        let name = self.answer.get("name").and_then(Value::as_str);
-        printable(name.unwrap_or_default().as_bytes())
+        printable(self.answer.name.as_bytes())
     }
 
     fn ahead(&self, time_ms: u64) -> String {
@@ -62,8 +53,8 @@ impl View<'_> {
     }
 
     fn queue(&self) -> Vec<String> {
-        let depth = self.number("/counts/depth");
-        let in_flight = self.number("/counts/in_flight");
+        let depth = self.answer.counts.depth;
+        let in_flight = self.answer.counts.in_flight;
         if depth == 0 && in_flight == 0 {
             let empty = format!(
                 "Queue {} is empty: there is nothing to deliver.",
@@ -72,7 +63,7 @@ impl View<'_> {
             return [vec![empty], self.dead_letters()].concat();
         }
         let mut sentences = vec![self.summary(depth)];
-        if self.number("/counts/ready") > 0 {
+        if self.answer.counts.ready > 0 {
             sentences.extend(self.delivery());
         }
         sentences.extend(self.waiting());
@@ -86,16 +77,16 @@ impl View<'_> {
     /// Dead letters that wait for their target queues, or never reached them.
     fn dead_letters(&self) -> Vec<String> {
         let mut sentences = Vec::new();
-        let waiting = self.number("/counts/dead_letters_waiting");
+        let waiting = self.answer.counts.dead_letters_waiting;
         if waiting > 0 {
-            let hint = self.answer.pointer("/dead_letter_problem/hint");
-            let hint = hint.and_then(Value::as_str).unwrap_or("they are retried");
+            let hint = self.answer.dead_letter_problem.as_ref();
+            let hint = hint.map_or("they are retried", |problem| &problem.hint);
             let letters = counted(waiting, "dead letter");
             sentences.push(format!(
                 "The queue holds {letters} that it cannot send: {hint}."
             ));
         }
-        let dropped = self.number("/counts/dead_letters_dropped");
+        let dropped = self.answer.counts.dead_letters_dropped;
         if dropped > 0 {
             sentences.push(format!(
                 "The queue has dropped {} since the broker started; the broker's log says why.",
@@ -108,8 +99,8 @@ impl View<'_> {
     fn summary(&self, depth: u64) -> String {
         let is_one = depth == 1;
         let verb = if is_one { "waits" } else { "wait" };
-        let ready = self.number("/counts/ready");
-        let keys = self.number("/counts/active_fairness_keys");
+        let ready = self.answer.counts.ready;
+        let keys = self.answer.counts.active_fairness_keys;
         let of = if keys > 1 {
             format!(" of {} fairness keys", grouped(keys))
         } else {
@@ -133,16 +124,16 @@ impl View<'_> {
     /// How many messages wait for what, without what none waits for.
     fn kinds(&self, ready: u64) -> String {
         let mut kinds = vec![format!("{} ready", grouped(ready))];
+        let counts = &self.answer.counts;
         let others = [
-            ("delayed", "delayed"),
-            ("throttled", "throttled"),
-            ("behind", "behind others of their ordering group"),
-            ("unclassified", "parked"),
-            ("stopped", "behind a parked one"),
-            ("departing", "on their way to another queue"),
+            (counts.delayed, "delayed"),
+            (counts.throttled, "throttled"),
+            (counts.behind, "behind others of their ordering group"),
+            (counts.unclassified, "parked"),
+            (counts.stopped, "behind a parked one"),
+            (counts.dead_lettering, "on their way to another queue"),
         ];
-        for (count, words) in others {
-            let number = self.number(&format!("/counts/{count}"));
+        for (number, words) in others {
             if number > 0 {
                 kinds.push(format!("{} {words}", grouped(number)));
             }
@@ -152,10 +143,10 @@ impl View<'_> {
 
     /// Why ready messages go or do not.
     fn delivery(&self) -> Vec<String> {
-        let consumers = self.number("/counts/active_consumers");
-        let ready = self.number("/consumers_ready");
-        let without_credit = self.number("/consumers_without_credit");
-        let full = self.number("/consumers_with_full_buffer");
+        let consumers = u64::from(self.answer.counts.active_consumers);
+        let ready = u64::from(self.answer.consumers_ready);
+        let without_credit = u64::from(self.answer.consumers_without_credit);
+        let full = u64::from(self.answer.consumers_with_full_buffer);
         if consumers == 0 {
             return vec![format!(
                 "Nothing moves because no consumer is connected: start one, for example \

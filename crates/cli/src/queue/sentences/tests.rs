@@ -1,6 +1,6 @@
 //! What is said about queues and messages.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use tanda_client::{
     PropertyKey,
@@ -8,6 +8,16 @@ use tanda_client::{
 };
 
 use super::*;
+use crate::http_door::decode;
+
+fn of(
+    answer: &Value,
+    throttles: &[ThrottleStats],
+    id: Option<MessageId>,
+    now_ms: u64,
+) -> Vec<String> {
+    super::of(&decode(answer).unwrap(), throttles, id, now_ms)
+}
 
 fn queue(counts: Value, more: Value) -> Vec<String> {
     let mut answer = json!({"name": "q", "counts": counts});

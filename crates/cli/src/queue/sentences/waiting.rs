@@ -1,6 +1,6 @@
 //! What the messages of a queue wait for that are not ready, in sentences.
 
-use serde_json::Value;
+use tanda_api::explain::Throttled;
 use tanda_client::admin::{BucketStats, ThrottleStats};
 
 use super::View;
@@ -33,7 +33,7 @@ impl View<'_> {
             "{} {verb} leased to consumers",
             counted(in_flight, "message")
         );
-        match self.time("/next_lease_end_at_ms") {
+        match self.answer.next_lease_end_at_ms {
             Some(end) => format!(
                 "{held}; the next lease ends {}, unless its message is settled or the lease is \
                  extended.",
@@ -44,7 +44,7 @@ impl View<'_> {
     }
 
     fn delays(&self) -> Vec<String> {
-        let due = self.time("/next_due_at_ms").map(|due| {
+        let due = self.answer.next_due_at_ms.map(|due| {
             format!(
                 "The next delayed message is due {}: it was sent with a delay, or failed and \
                  waits for its retry.",
@@ -55,7 +55,7 @@ impl View<'_> {
     }
 
     fn throttles(&self) -> Vec<String> {
-        let throttled = self.number("/counts/throttled");
+        let throttled = self.answer.counts.throttled;
         if throttled == 0 {
             return Vec::new();
         }
@@ -121,44 +121,30 @@ impl View<'_> {
     }
 
     /// The sentences about one message that a throttle holds.
-    pub(super) fn throttled(&self, who: &str, place: &Value) -> Vec<String> {
-        let text = |field: &str| {
-            let found = place.get(field).and_then(Value::as_str);
-            printable(found.unwrap_or_default().as_bytes())
-        };
-        let values = place.get("values").and_then(Value::as_array);
-        let values: Vec<String> = values
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str)
-            .map(|value| printable(value.as_bytes()))
-            .collect();
-        let is_shared = place.get("shared").and_then(Value::as_bool) == Some(true);
-        let bucket = if is_shared {
+    pub(super) fn throttled(&self, who: &str, place: &Throttled) -> Vec<String> {
+        let values = place.values.iter();
+        let values: Vec<String> = values.map(|value| printable(value.as_bytes())).collect();
+        let bucket = if place.shared {
             " in the bucket of messages without its key".to_owned()
         } else if values.is_empty() {
             String::new()
         } else {
             format!(" in its bucket {}", values.join(" "))
         };
-        let room = place.get("next_room_at_ms").and_then(Value::as_u64);
-        let room = room.map_or_else(
-            || "when a delivery leaves the window".to_owned(),
-            |at| self.ahead(at),
-        );
+        let room = self.ahead(place.next_capacity_at_ms);
         vec![format!(
             "{who} waits for throttle {}{bucket}: there is room {room}.",
-            text("throttle")
+            printable(place.throttle.as_bytes())
         )]
     }
 
     fn order(&self) -> Vec<String> {
-        let behind = self.number("/counts/behind");
+        let behind = self.answer.counts.behind;
         if behind == 0 {
             return Vec::new();
         }
         let verb = if behind == 1 { "waits" } else { "wait" };
-        let groups = self.number("/groups_held");
+        let groups = self.answer.groups_held;
         let (have, their) = if groups == 1 {
             ("has", "its")
         } else {
@@ -174,12 +160,12 @@ impl View<'_> {
     }
 
     fn passed_over(&self) -> Option<String> {
-        let count = self.number("/unfit_messages");
+        let count = self.answer.oversized_messages;
         if count == 0 {
             return None;
         }
-        let id = self.answer.get("first_unfit_message");
-        let first = id.and_then(Value::as_str).map_or_else(String::new, |id| {
+        let id = self.answer.first_oversized_message.as_ref();
+        let first = id.map_or_else(String::new, |id| {
             format!(" The first of them that is ready is {id}.")
         });
         let (verb, them) = if count == 1 {
@@ -195,17 +181,19 @@ impl View<'_> {
     }
 
     fn parking(&self) -> Vec<String> {
-        let parked = self.number("/counts/unclassified");
+        let parked = self.answer.counts.unclassified;
         if parked == 0 {
             return Vec::new();
         }
         let verb = if parked == 1 { "is" } else { "are" };
         let oldest = self
-            .time("/counts/oldest_unclassified_at_ms")
+            .answer
+            .counts
+            .oldest_unclassified_at_ms
             .map_or_else(String::new, |at| {
                 format!("; the oldest was sent at {}", crate::moments::utc(at))
             });
-        let error = self.answer.get("last_script_error").and_then(Value::as_str);
+        let error = self.answer.last_script_error.as_ref();
         let error = error.map_or_else(String::new, |error| {
             format!(
                 " The last error was: {}.",
@@ -219,7 +207,7 @@ impl View<'_> {
             counted(parked, "message"),
             self.name(),
         )];
-        let stopped = self.number("/counts/stopped");
+        let stopped = self.answer.counts.stopped;
         if stopped > 0 {
             let verb = if stopped == 1 { "waits" } else { "wait" };
             sentences.push(format!(

@@ -1,0 +1,95 @@
+//! Request and response bodies of the HTTP API (`docs/http-api.md`), shared by the server and the
+//! CLI. Renaming a field or variant changes the API.
+//!
+//! The CLI may talk to a server of another version, so the types that it reads ignore unknown
+//! fields, default missing ones and keep unknown names. An `Option` is `null` when empty unless it
+//! is marked `skip_serializing_if`. Fields that end in `_at_ms` are Unix times in milliseconds.
+
+#![expect(
+    missing_docs,
+    reason = "a field is documented where its name is not enough"
+)]
+
+use serde::{Deserialize, Serialize, de::IgnoredAny};
+
+/// Declares an enum that is a snake-case string in JSON and in `Display`.
+macro_rules! string_enum {
+    ($(#[$doc:meta])* $name:ident { $($variant:ident),+ $(,)? }) => {
+        $(#[$doc])*
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(rename_all = "snake_case")]
+        pub enum $name {
+            $($variant,)+
+            /// A name that this version does not know.
+            #[serde(untagged)]
+            Other(String),
+        }
+
+        impl Default for $name {
+            fn default() -> Self {
+                Self::Other("unknown".to_owned())
+            }
+        }
+
+        impl std::fmt::Display for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                self.serialize(f)
+            }
+        }
+    };
+}
+
+pub mod definitions;
+pub mod explain;
+pub mod health;
+pub mod node;
+pub mod queue;
+#[cfg(test)]
+mod tests;
+pub mod topology;
+pub mod user;
+
+/// The body of a failed request.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ErrorResponse {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<Error>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Error {
+    /// Stable: programs decide by it.
+    pub code: String,
+    pub message: String,
+    /// What to do.
+    pub hint: String,
+}
+
+/// A field of a request. A value of the wrong type does not fail the whole body, so the server can
+/// name the field without repeating its value, which may be a password.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Field<T> {
+    #[default]
+    #[serde(skip_deserializing)]
+    Absent,
+    Valid(T),
+    /// Any other JSON value, including `null`.
+    #[serde(skip_serializing)]
+    Invalid(IgnoredAny),
+}
+
+impl<T> Field<T> {
+    pub const fn is_absent(&self) -> bool {
+        matches!(self, Self::Absent)
+    }
+
+    pub const fn valid(&self) -> Option<&T> {
+        match self {
+            Self::Valid(value) => Some(value),
+            Self::Absent | Self::Invalid(_) => None,
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! Queues under `/api/tanda/`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Field;
+
+/// `GET /api/tanda/queues`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct List {
+    pub queues: Vec<Summary>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Summary {
+    pub name: String,
+    pub counts: Counts,
+}
+
+/// `GET /api/tanda/queues/{name}`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Details {
+    pub name: String,
+    pub vhost: String,
+    pub id: String,
+    pub dead_letter_queue: Option<String>,
+    /// For a dead-letter queue, the queue that its messages come from.
+    pub parent: Option<String>,
+    pub config: Config,
+    pub counts: Counts,
+    /// The resources of the broker that are low: `memory`, `disk`.
+    pub alarms: Vec<String>,
+}
+
+/// Numbers of messages, unless the name says otherwise.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Counts {
+    /// Pending: ready, delayed, behind, throttled, unclassified or stopped.
+    pub depth: u64,
+    pub ready: u64,
+    pub delayed: u64,
+    /// Waiting for an earlier message of their ordering group.
+    pub behind: u64,
+    pub throttled: u64,
+    /// Leased to consumers.
+    pub in_flight: u64,
+    pub active_fairness_keys: u64,
+    pub active_consumers: u32,
+    /// Size of the pending and leased messages.
+    pub bytes: u64,
+    /// Deduplication keys.
+    pub remembered_keys: u64,
+    /// Parked because the `on_enqueue` script failed.
+    pub unclassified: u64,
+    pub oldest_unclassified_at_ms: Option<u64>,
+    /// Waiting behind a parked message in an ordered queue.
+    pub stopped: u64,
+    /// Dropped since startup as duplicates after they were parked.
+    pub late_duplicates: u64,
+    /// Since startup.
+    pub expired: u64,
+    /// Being sent to the dead-letter exchange.
+    #[serde(rename = "departing")]
+    pub dead_lettering: u64,
+    /// Sent to the dead-letter exchange since startup.
+    pub dead_lettered: u64,
+    /// Dead letters that could not be sent and will be retried.
+    pub dead_letters_waiting: u64,
+    /// Dead letters since startup that did not reach every target queue.
+    pub dead_letters_dropped: u64,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Config {
+    /// Length of a lease.
+    pub visibility_timeout_ms: u64,
+    pub ordering: Ordering,
+    /// `null` means the producer's idempotency key.
+    pub dedup_key: Option<Vec<KeyPart>>,
+    pub dedup_window_ms: u64,
+    pub on_enqueue: Option<Script>,
+    pub on_failure: Option<Script>,
+    pub script_failure: ScriptFailure,
+    /// Failed tries before a parked message is dead-lettered; 0 means never.
+    pub park_dead_letter_after: u32,
+    pub retry: Retry,
+    pub delivery_durability: DeliveryDurability,
+    /// How long consumers of a `fast` queue may reclaim leases after a restart.
+    pub reclaim_grace_ms: u64,
+    pub max_length: Option<MaxLength>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Ordering {
+    pub by: OrderBy,
+    /// Only when ordered by key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<Vec<KeyPart>>,
+    /// Only when ordered by key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing: Option<MissingOrderingKey>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KeyPart {
+    pub kind: KeyKind,
+    /// The name of the header or attribute; otherwise empty.
+    pub name: String,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Script {
+    pub bytes: u64,
+    /// Digest of `text`, in hexadecimal.
+    pub sha256: String,
+    pub text: String,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Retry {
+    /// Deliveries before a message is dead-lettered.
+    pub max_attempts: u32,
+    pub backoff: Backoff,
+    pub initial_ms: u64,
+    pub max_ms: u64,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MaxLength {
+    pub messages: u64,
+    pub overflow: Overflow,
+}
+
+string_enum! { OrderBy { None, Queue, Key } }
+string_enum! { MissingOrderingKey { Reject, Unordered } }
+string_enum! { KeyKind { Header, FairnessKey, Attribute, IdempotencyKey, Payload, AllHeaders } }
+string_enum! { ScriptFailure { Reject, Park } }
+string_enum! { Backoff { None, Fixed, Exponential } }
+string_enum! { DeliveryDurability { Committed, Fast } }
+string_enum! { Overflow { DropHead, Reject } }
+string_enum! { MissingThrottleKey { SharedBucket, Unthrottled } }
+
+/// `GET /api/tanda/vhosts/{vhost}/queues/{name}/stats`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Stats {
+    pub counts: Counts,
+    /// Quantum of the deficit round robin.
+    pub quantum: u32,
+    pub fairness_keys: Vec<FairnessKey>,
+    pub throttles: Vec<Throttle>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FairnessKey {
+    /// Empty for messages without a fairness key.
+    pub key: String,
+    pub pending: u64,
+    pub weight: u32,
+    /// What remains of the key's turn.
+    pub deficit: i64,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Throttle {
+    pub name: String,
+    pub limits: Vec<ThrottleLimit>,
+    /// What selects a bucket; empty when all messages share one.
+    pub key: Vec<KeyPart>,
+    pub missing: MissingThrottleKey,
+    pub declaring_subscribers: u32,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ThrottleLimit {
+    pub max_deliveries: u64,
+    pub window_ms: u64,
+}
+
+/// `POST /api/tanda/queues/{name}/purge`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Purged {
+    /// Messages removed.
+    pub purged: u64,
+}
+
+/// The request of `POST /api/tanda/scripts/check`: Lua source code.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CheckScripts {
+    pub on_enqueue: Field<String>,
+    pub on_failure: Field<String>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ScriptsChecked {
+    pub ok: bool,
+    /// Why a script cannot be used.
+    pub problem: Option<String>,
+}

@@ -1,0 +1,86 @@
+//! Virtual hosts, queues, exchanges and bindings, as in RabbitMQ's management API.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// A complete list, or one page of it when the query has `page`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Listing<T> {
+    All(Vec<T>),
+    Page(Page<T>),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Page<T> {
+    pub total_count: usize,
+    /// Items that match the `name` filter.
+    pub filtered_count: usize,
+    /// Items on this page.
+    pub item_count: usize,
+    /// Starts at 1.
+    pub page: usize,
+    pub page_size: usize,
+    pub page_count: usize,
+    pub items: Vec<T>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Vhost {
+    pub name: String,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Queue {
+    pub name: String,
+    pub vhost: String,
+    /// `classic` or `quorum`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub durable: bool,
+    pub auto_delete: bool,
+    pub exclusive: bool,
+    pub arguments: Value,
+    /// All messages, including those that are neither ready nor unacknowledged.
+    pub messages: u64,
+    pub messages_ready: u64,
+    pub messages_unacknowledged: u64,
+    pub message_bytes: u64,
+    pub consumers: u32,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Exchange {
+    pub name: String,
+    /// Absent in the definitions of one virtual host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vhost: Option<String>,
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub durable: bool,
+    pub auto_delete: bool,
+    pub internal: bool,
+    pub arguments: Value,
+    /// Open watches; absent in definitions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub watches: Option<u64>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Binding {
+    /// The exchange.
+    pub source: String,
+    /// Absent in the definitions of one virtual host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vhost: Option<String>,
+    pub destination: String,
+    pub destination_type: DestinationType,
+    pub routing_key: String,
+    pub arguments: Value,
+}
+
+string_enum! { DestinationType { Queue, Exchange } }

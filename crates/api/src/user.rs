@@ -1,0 +1,98 @@
+//! Users and their permissions.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Field;
+
+/// `GET /api/whoami`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Whoami {
+    /// A user name or the ID of an API key; empty without credentials.
+    pub name: String,
+    pub tags: Vec<String>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct User {
+    pub name: String,
+    pub tags: Vec<String>,
+    pub has_password: bool,
+}
+
+/// The request of `PUT /api/users/{name}`. An absent field keeps its value.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PutUser {
+    #[serde(skip_serializing_if = "Field::is_absent")]
+    pub password: Field<String>,
+    /// Used when `password` is absent; empty removes the password.
+    #[serde(skip_serializing_if = "Field::is_absent")]
+    pub password_hash: Field<String>,
+    /// Of `password_hash`; the default is `rabbit_password_hashing_sha256`.
+    #[serde(skip_serializing_if = "Field::is_absent")]
+    pub hashing_algorithm: Field<String>,
+    #[serde(skip_serializing_if = "Field::is_absent")]
+    pub tags: Field<Tags>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Tags {
+    List(Vec<String>),
+    CommaSeparated(String),
+}
+
+/// The request of `POST /api/tanda/users/{name}/authenticate`.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Authenticate {
+    pub password: Field<String>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Authenticated {
+    /// The user exists and has this password.
+    pub ok: bool,
+}
+
+/// Regular expressions for the names of the queues and exchanges that a user may access.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Permission {
+    pub user: String,
+    pub vhost: String,
+    pub configure: String,
+    pub write: String,
+    pub read: String,
+}
+
+/// The request of `PUT /api/permissions/{vhost}/{user}`. All fields are required.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PutPermission {
+    pub configure: Field<String>,
+    pub write: Field<String>,
+    pub read: Field<String>,
+}
+
+/// Regular expressions for the routing keys that a user may use with an exchange.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TopicPermission {
+    pub user: String,
+    pub vhost: String,
+    pub exchange: String,
+    pub write: String,
+    pub read: String,
+}
+
+/// The request of `PUT /api/topic-permissions/{vhost}/{user}`. All fields are required.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PutTopicPermission {
+    pub exchange: Field<String>,
+    pub write: Field<String>,
+    pub read: Field<String>,
+}
