@@ -1,4 +1,5 @@
-//! The integration tests of the server. They are one binary, so that they link once and run together.
+//! The integration tests of the server. They are one binary, so that they link once and run
+//! together.
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,
