@@ -12,144 +12,88 @@
 //!                     └──────► Output { conn, after: Lsn, event }
 //! ```
 
-mod admin;
-mod atomic;
-mod capture;
-mod cluster;
-mod config;
-mod consumer_checks;
-mod consumers;
-mod content;
-mod counts;
-mod dead_letter;
-mod declare;
-mod engine;
-mod expand;
-mod expire;
-mod explain;
-mod explanation;
-mod find;
-mod graveyard;
-mod holds;
-mod ids;
-mod incoming;
-mod jobs;
-mod journal;
-mod key;
-mod keys;
-mod keyspace;
-mod message_ids;
-mod moves;
-mod noted;
-mod on_admin;
-mod on_get;
-mod on_pop;
-mod on_publish;
-mod on_settle;
-mod on_subscribe;
-mod on_unsubscribe;
-mod output;
-mod page;
-mod paging;
-mod placing;
-mod policy;
-mod publish;
-mod publish_routed;
-mod queue;
-mod queue_config;
-mod queue_record;
-mod queues;
+mod api;
+mod collections;
+mod kv;
+mod leader;
 mod record;
-mod release;
-mod relocate;
-mod replay;
-mod replay_queues;
-mod replay_state;
-mod request;
-mod returns;
-mod runtime_config;
-mod salvage;
-mod schedule;
-mod script;
-mod segments;
-mod settle;
-mod start;
-mod stats;
-mod steady;
-mod store;
-mod subscribe;
+mod replica;
+mod state;
+mod storage;
 mod throttle;
-mod timers;
-mod topology;
-mod transaction;
-mod users;
-mod validate;
-mod vhost_queues;
-mod watch;
-mod write_leases;
 
-pub use admin::{
+pub use api::admin::{
     AdminReply, AdminRequest, CheckScriptsError, ClusterStatus, CreateQueueError, DeleteQueueError,
     PurgeQueueError, QueueDetails, QueueNotFound, Rebalancing, Reclassify, RedriveError, Redriven,
     RuntimeConfigError, UpdateQueueError,
 };
-pub use config::{Defaults, EngineConfig, Limits};
-pub use content::{Content, ContentError, Form, Headers};
-pub use counts::QueueCounts;
-pub use dead_letter::{DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports};
-pub use engine::{Engine, ReplayError};
-pub use expand::expand_state;
-pub use explanation::{MessagePlace, QueueExplanation};
-pub use graveyard::Garbage;
-pub use ids::{ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId};
-pub use journal::{ContentRead, Journal};
-pub use key::idempotency_hash;
-pub use keys::{
-    AclOf, ApiKey, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped, Caller, CreateApiKeyError,
-    CredentialError, Grant, KeyHash, KeyTable, NewApiKey, Permission, SetAclError,
+pub use api::auth::api_key_request::{
+    AclOf, ApiKeyInfo, ApiKeyNotFound, Bootstrapped, CreateApiKeyError, NewApiKey, SetAclError,
 };
-pub use keyspace::{
-    AddedPart, Condition, Datum, DatumForm, KeyAnswer, KeyError, KeyOp, KeyRead, KeyRequest,
-    KeyScan, KeyType, KeyWrite, ListSide, Places, RankingPart, RankingSpan, RemovedPart, TakenFrom,
-    VersionedDatum,
+pub use api::auth::api_key_table::{ApiKey, ApiKeyId, KeyTable};
+pub use api::auth::caller::{Caller, CredentialError};
+pub use api::auth::grant::{Grant, Permission};
+pub use api::auth::hash::KeyHash;
+pub use api::auth::user_request::{
+    NewTopicPermissions, NewUser, NewVhostPermissions, PasswordChange, PermissionError,
+    PutUserError, UserNotFound, UserReply, UserRequest,
 };
-pub use output::{DeliveryBatch, DeliveryItem, Event, Output, SubscriptionEnd};
-pub use page::page_bytes;
-pub use paging::PageErrors;
-pub use policy::{AmqpOverflow, AmqpPolicy, QueueKind};
-pub use publish::{PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget};
-pub use queue_config::{
+pub use api::auth::user_table::{
+    PasswordHash, TopicPermissions, User, UserId, UserTable, VhostPermissions,
+};
+pub use api::config::{Defaults, EngineConfig, Limits};
+pub use api::content::{Content, ContentError, Form, Headers};
+pub use api::counts::QueueCounts;
+pub use api::explanation::{MessagePlace, QueueExplanation};
+pub use api::ids::{
+    ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId,
+};
+pub use api::output::{DeliveryBatch, DeliveryItem, Event, Output, SubscriptionEnd};
+pub use api::policy::{AmqpOverflow, AmqpPolicy, QueueKind};
+pub use api::publish::{PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget};
+pub use api::queue_config::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey, Ordering,
     Overflow, QueueChanges, QueueConfig, QueueSpec, RetryPolicy, ScriptFailure,
 };
-pub use record::{may_hold_contents, named_snapshot, snapshot_record};
-pub use relocate::{Moved, Survivor, SurvivorCursor};
-pub use replay::ReadPage;
-pub use request::{ConnLimits, Request};
-pub use salvage::{Inlined, inline_contents, record_kind};
-pub use script::{
+pub use api::request::{ConnLimits, Request};
+pub use api::script::{
     CallContent, Classification, Decision, EnqueueCall, FailureCall, FailureReason, QueueScripts,
     ScriptFault, ScriptJob, ScriptOutcome, ScriptTask,
 };
-pub use segments::SegmentUse;
-pub use settle::{SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult, Settlement};
-pub use stats::{KeyStats, QueueStats, QueueSummary, VhostCounts};
-pub use subscribe::{
+pub use api::settle::{
+    SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult, Settlement,
+};
+pub use api::stats::{KeyStats, QueueInfo, QueueOrigin, QueueStats, QueueSummary, VhostCounts};
+pub use api::subscribe::{
     FrameLimit, GetError, GetSpec, Got, Held, LeaseMode, PoolChange, SubscribeError, SubscribeSpec,
     Take,
 };
-pub use throttle::{
-    BucketStats, MissingThrottleKey, ThrottleLimit, ThrottleNotFound, ThrottleSpec, ThrottleStats,
-    ThrottleSummary,
-};
-pub use topology::{
+pub use api::throttle::{MissingThrottleKey, ThrottleSpec};
+pub use api::throttle_limit::ThrottleLimit;
+pub use api::throttle_stats::{BucketStats, ThrottleNotFound, ThrottleStats, ThrottleSummary};
+pub use api::topology::{
     BindingInfo, BindingSpec, DeclareQueue, DeclaredQueue, Destination, ExchangeInfo, ExchangeKind,
     ExchangeSpec, TopologyCode, TopologyError, VhostInfo,
 };
-pub use users::{
-    NewTopicPermissions, NewUser, NewVhostPermissions, PasswordChange, PasswordHash,
-    PermissionError, PutUserError, TopicPermissions, User, UserId, UserNotFound, UserReply,
-    UserRequest, UserTable, VhostPermissions,
+pub use api::watch::{WatchSpec, WatchedMessage};
+pub use kv::datum::{Datum, DatumForm, KeyType};
+pub use kv::op::{
+    AddedPart, Condition, KeyAnswer, KeyError, KeyOp, KeyRead, KeyRequest, KeyScan, KeyWrite,
+    ListSide, Places, RankingPart, RankingSpan, RemovedPart, TakenFrom, VersionedDatum,
 };
-pub use vhost_queues::{QueueInfo, QueueOrigin};
-pub use watch::{WatchSpec, WatchedMessage};
+pub use leader::Engine;
+pub use leader::cleanup::Garbage;
+pub use leader::dead_letter::report::{
+    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports,
+};
+pub use leader::paging::PageErrors;
+pub use leader::publish::key_hash::idempotency_hash;
+pub use leader::relocate::{Moved, Survivor, SurvivorCursor};
+pub use record::reader::ReplayError;
+pub use record::{may_hold_contents, named_snapshot, snapshot_record};
+pub use replica::ReadPage;
+pub use replica::expand::expand_state;
+pub use replica::salvage::{Inlined, inline_contents, record_kind};
+pub use storage::journal::{ContentRead, Journal};
+pub use storage::page::page_bytes;
+pub use storage::segments::SegmentUse;

@@ -1,6 +1,7 @@
 //! What scripts said of messages that are stored: tries that failed, and classifications.
 
-use super::{Reader, put_len, put_short, put_varint};
+use super::reader::Reader;
+use super::{put_len, put_short, put_varint};
 use crate::ReplayError;
 
 /// Bits of an entry of a `Classified` record: what it is and which fields follow.

@@ -1,8 +1,10 @@
 //! Records that hold state instead of changes: messages, pages and remembered keys as they were at
 //! one position of the log.
 
-use super::{Kind, Reader, UnclassifiedFields, begin, put_len, put_short, put_varint};
-use crate::queue::page_ref::PageRef;
+use super::classified::UnclassifiedFields;
+use super::reader::Reader;
+use super::{Kind, begin, put_len, put_short, put_varint};
+use crate::storage::page_ref::PageRef;
 use crate::{Form, Lsn, MessageId, Millis, PageSlot, QueueId, ReplayError, SegmentUse};
 
 /// Bits of an image's message that say which optional fields follow.

@@ -1,7 +1,8 @@
 //! Records read back. Nothing in them is trusted: every read says so when bytes are missing.
 
-use super::{Kind, UnclassifiedFields, VERSION, more, stored};
-use crate::{Form, Lsn, MessageId, Millis, QueueId, ReplayError};
+use super::classified::UnclassifiedFields;
+use super::{Kind, VERSION, more, stored};
+use crate::{Form, Lsn, MessageId, Millis, QueueId};
 
 /// A cursor over one record.
 #[derive(Clone, Copy, Debug)]
@@ -261,4 +262,11 @@ impl<'a> Reader<'a> {
         Form::from_byte(byte)
             .ok_or_else(|| self.problem(&format!("content form {byte} is unknown")))
     }
+}
+
+/// Why a record of the log cannot be applied: it is damaged, or of a newer version.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplayError {
+    /// What is wrong with it.
+    pub problem: String,
 }

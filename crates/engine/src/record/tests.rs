@@ -1,5 +1,11 @@
+use super::classified::{Classified, ClassifiedFields, FailedTry, add_classified};
+use super::image::{
+    Image, ImageContent, KeyImage, PagedLane, begin_counted, encode_page_loaded, encode_pages,
+    finish_counted,
+};
+use super::reader::Header;
 use super::*;
-use crate::queue::page_ref::PageRef;
+use crate::storage::page_ref::PageRef;
 use crate::{PageSlot, SegmentUse};
 
 fn positions_of(list: &[u64]) -> (Vec<u64>, usize) {

@@ -7,9 +7,10 @@ use ahash::RandomState;
 use super::history::{History, NextRoom};
 use super::rules::Rules;
 use crate::Millis;
-use crate::queue::entries::NIL;
-use crate::queues::QueueIndex;
-use crate::steady::{Chunks, SteadyTable};
+use crate::api::ids::QueueIndex;
+use crate::collections::chunks::Chunks;
+use crate::collections::table::SteadyTable;
+use crate::state::queue::entries::NIL;
 
 /// What a bucket counts: a throttle and the values of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,9 +7,8 @@
 
 use std::collections::VecDeque;
 
-use super::ThrottleLimit;
 use super::rules::Rules;
-use crate::Millis;
+use crate::{Millis, ThrottleLimit};
 
 /// Limits of at most this many deliveries are exact.
 pub(crate) const EXACT_MAX: u64 = 1024;

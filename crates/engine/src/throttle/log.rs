@@ -8,12 +8,13 @@
 use super::buckets::BucketKey;
 use super::permits::Released;
 use super::rules::Rules;
-use super::{ThrottleLimit, values};
-use crate::engine::{Cx, Engine};
-use crate::queue_record::{decode_key, encode_key};
-use crate::record::{Header, Kind, Reader, begin, put_len, put_long, put_short, put_varint};
-use crate::replay::Recovery;
-use crate::{KeyPart, Lsn, Millis, QueueId, ReplayError};
+use super::values;
+use crate::leader::Cx;
+use crate::record::queue::{decode_key, encode_key};
+use crate::record::reader::{Header, Reader};
+use crate::record::{Kind, begin, put_len, put_long, put_short, put_varint};
+use crate::replica::Recovery;
+use crate::{Engine, KeyPart, Lsn, Millis, QueueId, ReplayError, ThrottleLimit};
 
 /// What a record of throttles says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,27 +11,10 @@
 //!            └─► park, block a lane, close the queue ◄── wake ◄── room
 //! ```
 
-mod admit;
-mod buckets;
-mod declaration;
-mod history;
-mod limit;
-mod log;
-mod permits;
-mod registry;
-mod rules;
-mod stats;
-mod values;
-mod wake;
-mod wanted;
-
-pub(crate) use admit::{Admission, READS_MAX};
-pub(crate) use declaration::check_declarations;
-pub use declaration::{MissingThrottleKey, ThrottleSpec};
-pub use limit::ThrottleLimit;
-pub(crate) use log::{Pending, detach_state};
-pub(crate) use registry::{Scope, Throttles};
-pub(crate) use stats::BucketWalk;
-pub use stats::{BucketStats, ThrottleNotFound, ThrottleStats, ThrottleSummary};
-pub(crate) use wake::Outcome;
-pub(crate) use wanted::Scratch;
+pub(crate) mod buckets;
+pub(crate) mod history;
+pub(crate) mod log;
+pub(crate) mod permits;
+pub(crate) mod registry;
+pub(crate) mod rules;
+pub(crate) mod values;

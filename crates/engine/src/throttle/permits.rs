@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use crate::queue::entries::NIL;
+use crate::state::queue::entries::NIL;
 use crate::{Lsn, Millis};
 
 /// How long a release may go unrecorded.

@@ -8,14 +8,13 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 
-use super::ThrottleSpec;
 use super::buckets::Buckets;
 use super::history::NextRoom;
 use super::permits::Permits;
 use super::rules::Rules;
-use crate::queue::entries::NIL;
-use crate::queues::QueueIndex;
-use crate::{KeyKind, KeyPart, Millis, SubscribeError};
+use crate::api::ids::QueueIndex;
+use crate::state::queue::entries::NIL;
+use crate::{KeyKind, KeyPart, Millis, SubscribeError, ThrottleSpec};
 
 /// What of a message decides its bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,8 +1,7 @@
 //! The limits of one throttle: those that apply, and those whose windows still run.
 
 use super::history::EXACT_MAX;
-use super::{MissingThrottleKey, ThrottleLimit, ThrottleSpec};
-use crate::Millis;
+use crate::{Millis, MissingThrottleKey, ThrottleLimit, ThrottleSpec};
 
 /// Limits that nobody declares any more and whose history is kept: each costs every bucket.
 const WITHDRAWN_MAX: usize = 64;

@@ -1,0 +1,133 @@
+//! Counters for operators. What is long is gathered in slices.
+
+use super::jobs::{Job, Work};
+use crate::api::ids::QueueIndex;
+use crate::leader::Cx;
+use crate::{
+    AdminReply, Engine, KeyStats, QueueDetails, QueueNotFound, QueueStats, QueueSummary, ReplyTo,
+    VhostId,
+};
+
+/// Lanes looked at in one slice: well below a millisecond.
+const SLICE_LANES: u32 = 4096;
+/// Queues looked at in one slice.
+const SLICE_QUEUES: QueueIndex = 1024;
+
+/// How far the statistics of a queue have come.
+#[derive(Debug, Default)]
+pub(crate) struct KeyWalk {
+    next: u32,
+    keys: Vec<KeyStats>,
+}
+
+/// How far a list of the queues has come.
+#[derive(Debug, Default)]
+pub(crate) struct QueueWalk {
+    vhost: VhostId,
+    next: QueueIndex,
+    queues: Vec<QueueSummary>,
+}
+
+impl Engine {
+    pub(crate) fn stats(&mut self, cx: &mut Cx<'_>, to: ReplyTo, (vhost, name): (VhostId, &str)) {
+        let Some(index) = self.queues.find_in(vhost, name) else {
+            return self.answer(cx, to, AdminReply::Stats(Err(QueueNotFound)));
+        };
+        let queue = Some(self.queues.at(index).identity.id);
+        let work = Work::Stats(KeyWalk::default());
+        self.start_job(
+            cx,
+            Job {
+                reply: to,
+                queue,
+                work,
+            },
+        );
+    }
+
+    pub(crate) fn list(&mut self, cx: &mut Cx<'_>, to: ReplyTo, vhost: VhostId) {
+        let job = Job {
+            reply: to,
+            queue: None,
+            work: Work::List(QueueWalk {
+                vhost,
+                ..QueueWalk::default()
+            }),
+        };
+        self.start_job(cx, job);
+    }
+
+    /// Counts some lanes; the answer when it has come to the last one.
+    pub(crate) fn stats_slice(&self, index: QueueIndex, walk: &mut KeyWalk) -> Option<AdminReply> {
+        let queue = self.queues.at(index);
+        let (lanes, next) = queue.lanes.some(walk.next, SLICE_LANES);
+        let mut lanes: Vec<_> = lanes.filter(|lane| lane.pending > 0).collect();
+        // Highest priority first within a key.
+        lanes.sort_by(|a, b| a.key.cmp(&b.key).then(b.priority.cmp(&a.priority)));
+        if walk.next == 0 {
+            // Growing it would copy it in one step.
+            walk.keys
+                .reserve(usize::try_from(queue.lanes.active()).unwrap_or(0));
+        }
+        walk.keys.extend(lanes.into_iter().map(|lane| KeyStats {
+            key: lane.key.to_string(),
+            pending: u64::from(lane.pending),
+            deficit: lane.deficit,
+            weight: lane.weight,
+        }));
+        if let Some(next) = next {
+            walk.next = next;
+            return None;
+        }
+        Some(AdminReply::Stats(Ok(QueueStats {
+            counts: queue.counts(),
+            keys: core::mem::take(&mut walk.keys),
+            quantum: self.config.quantum,
+            throttles: self.queue_throttles(index),
+        })))
+    }
+
+    pub(crate) fn inspect(
+        &self,
+        (vhost, name): (VhostId, &str),
+    ) -> Result<QueueDetails, QueueNotFound> {
+        let index = self.queues.find_in(vhost, name).ok_or(QueueNotFound)?;
+        let queue = self.queues.at(index);
+        let name_of = |index: QueueIndex| self.queues.at(index).identity.name.to_string();
+        Ok(QueueDetails {
+            id: queue.identity.id.to_string(),
+            name: name.to_owned(),
+            dead_letter_queue: self.dead_letters_of(index).map(name_of),
+            parent: self.source_of(index).map(name_of),
+            config: queue.config.clone(),
+            counts: queue.counts(),
+        })
+    }
+
+    /// Lists some queues; the answer when it has come to the last one.
+    pub(crate) fn list_slice(&self, walk: &mut QueueWalk) -> Option<AdminReply> {
+        if walk.next == 0 {
+            walk.queues.reserve(self.queues.len());
+        }
+        let known = walk.queues.len();
+        let end = walk
+            .next
+            .saturating_add(SLICE_QUEUES)
+            .min(self.queues.end());
+        for index in walk.next..end {
+            let found = self.queues.get(index);
+            let Some(queue) = found.filter(|it| it.identity.vhost == walk.vhost) else {
+                continue;
+            };
+            walk.queues.push(QueueSummary {
+                name: queue.identity.name.to_string(),
+                counts: queue.counts(),
+            });
+        }
+        if let Some(found) = walk.queues.get_mut(known..) {
+            found.sort_by(|a, b| a.name.cmp(&b.name));
+        }
+        walk.next = end;
+        (end == self.queues.end()).then(|| AdminReply::Queues(core::mem::take(&mut walk.queues)))
+    }
+}

@@ -1,0 +1,215 @@
+//! Finds the queues that take a dead letter.
+
+use std::sync::Arc;
+
+use super::copies::{Copies, Hop};
+use super::death::Reason;
+use super::departures::WORK_STEPS;
+use super::{DeadLetter, Death};
+use crate::api::ids::QueueIndex;
+use crate::leader::Cx;
+use crate::leader::atomic::Room;
+use crate::leader::publish::incoming::Incoming;
+use crate::leader::publish::targets::Target;
+use crate::state::queues::Queues;
+use crate::{Content, DeadLetterProblem, Engine, MessageId, PublishError};
+
+/// A message that died, wherever it is.
+pub(super) struct Source<'a> {
+    pub(super) index: QueueIndex,
+    pub(super) id: MessageId,
+    pub(super) content: Content<'a>,
+    pub(super) reason: Reason,
+    pub(super) transient: bool,
+    pub(super) priority: u8,
+    /// It is in its queue, which has not refused it.
+    pub(super) is_stored: bool,
+    /// It goes to all of its queues or waits.
+    pub(super) at_least_once: bool,
+    /// It is stored on disk in durable queues, whatever its delivery mode.
+    pub(super) stays_on_disk: bool,
+}
+
+/// A dead letter and the queues that take it.
+pub(super) struct Addressed {
+    pub(super) letter: DeadLetter,
+    pub(super) targets: Vec<Target>,
+    /// Why a queue on its route, or any queue, does not get it.
+    pub(super) dropped: Option<DeadLetterProblem>,
+}
+
+impl Source<'_> {
+    pub(super) fn incoming<'a>(&self, letter: &'a DeadLetter) -> Incoming<'a> {
+        let transient = letter.persistent.map_or(self.transient, |it| !it);
+        Incoming {
+            content: &letter.content,
+            buffer: None,
+            attributes: &letter.attributes,
+            form: letter.form,
+            key: &letter.fairness_key,
+            weight: 1,
+            idempotency_key: &[],
+            delay_ms: 0,
+            ttl_ms: None,
+            priority: letter.priority.unwrap_or(self.priority),
+            transient: transient && !self.stays_on_disk,
+            parked: None,
+        }
+    }
+}
+
+impl Engine {
+    /// Turns a message into a dead letter and asks the queues on its route for room. Adds what
+    /// that costs to `work`.
+    ///
+    /// # Errors
+    /// Why the message has to wait. Only [`DeadLetterProblem::Storage`], which includes a lack of
+    /// `room`, applies to a message that is not at-least-once.
+    pub(super) fn address(
+        &mut self,
+        cx: &mut Cx<'_>,
+        source: &Source<'_>,
+        room: &mut Room,
+        work: &mut usize,
+    ) -> Result<Addressed, DeadLetterProblem> {
+        let steps = self.routing_steps();
+        let (mut letter, found) = self.route_dead_letter(cx, source);
+        let searched = usize::try_from((self.routing_steps() - steps) / WORK_STEPS);
+        *work += searched.unwrap_or(0) + found.as_ref().map_or(0, Vec::len).max(1);
+        let is_too_costly = found.is_none();
+        let mut found = found.unwrap_or_default();
+        let is_watched = !self.routes.watches.is_empty() && !source.at_least_once;
+        let mut dropped = match letter.exclude(&self.queues, source.reason, &mut found) {
+            _ if is_too_costly => Some(DeadLetterProblem::RouteTooCostly),
+            Some(DeadLetterProblem::NoRoute) if is_watched => None,
+            dropped => dropped,
+        };
+        if !self.has_storage_for(source, found.len()) {
+            // Copies that wait for memory would be what holds it.
+            if letter.copies == Copies::ONE || source.at_least_once || !self.lacks_only_memory {
+                return Err(DeadLetterProblem::Storage);
+            }
+            found.clear();
+            dropped = Some(DeadLetterProblem::Storage);
+        }
+        if !found.is_empty() && !cx.journal.has_room_for(letter.content.len()) {
+            return Err(DeadLetterProblem::Storage);
+        }
+        let new = source.incoming(&letter);
+        room.take_settlements(1)
+            .and_then(|()| room.take_message(&new, &self.queues, found.iter().copied()))
+            .map_err(|_too_large| DeadLetterProblem::Storage)?;
+        if let Some(problem) = dropped.filter(|_| source.at_least_once && found.is_empty()) {
+            return Err(problem);
+        }
+        let mut targets = Vec::with_capacity(found.len());
+        for index in found {
+            match self.dead_letter_target(cx, index, &letter, &new) {
+                Ok(target) => targets.push(target),
+                Err(_) if source.at_least_once => return Err(DeadLetterProblem::Refused),
+                Err(error) => {
+                    self.refuse(index, &new, error);
+                    dropped = dropped.or(Some(DeadLetterProblem::Refused));
+                }
+            }
+        }
+        if !self.routes.watches.is_empty() {
+            let seen = core::mem::take(&mut self.routes.watches);
+            let content = Content::new(letter.form, &letter.content);
+            let keys: Vec<_> = letter.keys.iter().map(String::as_str).collect();
+            self.tell_watches(cx, content, &keys, &seen);
+            self.routes.watches = seen;
+        }
+        Ok(Addressed {
+            letter,
+            targets,
+            dropped,
+        })
+    }
+
+    /// Whether a dead letter can be stored in so many queues now. A stored message that moves to
+    /// one queue frees as much memory as it takes, and a consumer there can then end the shortage.
+    const fn has_storage_for(&self, source: &Source<'_>, targets: usize) -> bool {
+        let is_move = targets == 1 && source.is_stored;
+        !self.storage_full || targets == 0 || (self.lacks_only_memory && is_move)
+    }
+
+    /// The dead letter of a message, and the queues that its exchange routes it to; `None` when
+    /// finding them takes too much work.
+    fn route_dead_letter(
+        &mut self,
+        cx: &Cx<'_>,
+        source: &Source<'_>,
+    ) -> (DeadLetter, Option<Vec<QueueIndex>>) {
+        let queue = self.queues.at(source.index);
+        let rules = queue.dead_letters.as_ref().map(Arc::clone);
+        let death = Death {
+            reason: source.reason,
+            at: cx.now,
+            queue: &queue.identity.name,
+            exchange: rules.as_ref().map_or("", |rules| &rules.exchange),
+            routing_key: rules.as_ref().and_then(|it| it.routing_key.as_deref()),
+        };
+        let letter = DeadLetter::new(source.content, source.id, &death);
+        let keys: Vec<_> = letter.keys.iter().map(String::as_str).collect();
+        let content = Content::new(letter.form, &letter.content);
+        let mut found = Vec::new();
+        // An exchange that does not exist routes to no queue.
+        let routed = self.topology.route(
+            &self.queues,
+            (queue.identity.vhost, death.exchange),
+            (&keys, content),
+            &mut self.routes,
+            &mut found,
+        );
+        (letter, routed.ok().map(|()| found))
+    }
+
+    /// Asks one queue to take a dead letter.
+    fn dead_letter_target(
+        &mut self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        letter: &DeadLetter,
+        new: &Incoming<'_>,
+    ) -> Result<Target, PublishError> {
+        let queue = self.queues.at(index);
+        // A message may return to a queue whatever waits there. Otherwise a work queue and its
+        // retry queue could each be full of dead letters that wait for the other.
+        if queue.is_full_of_dead_letters(new, 0) && !letter.history.has(&queue.identity.name) {
+            return Err(PublishError::QueueFull);
+        }
+        self.target_despite_shortage(cx, index, new)
+    }
+}
+
+impl DeadLetter {
+    /// Removes from `found` the queues that must not get this dead letter, and counts its copies.
+    /// Returns the problem when none is left or the limit on copies removed one.
+    fn exclude(
+        &mut self,
+        queues: &Queues,
+        reason: Reason,
+        found: &mut Vec<QueueIndex>,
+    ) -> Option<DeadLetterProblem> {
+        found.retain(|index| !queues.at(*index).is_dead_letter());
+        let routed = found.len();
+        found.retain(|index| !self.is_cycle(reason, &queues.at(*index).identity.name));
+        let forwards = |index: &QueueIndex| queues.at(*index).dead_letters.is_some();
+        let hop = Hop {
+            forwarders: found.iter().filter(|index| forwards(index)).count(),
+            is_cyclic: found.len() < routed,
+            deaths: self.history.deaths_since_rejection(),
+        };
+        let Some(copies) = self.copies.after(hop) else {
+            found.retain(|index| !forwards(index));
+            return Some(DeadLetterProblem::Limit);
+        };
+        self.attributes = copies.attributes();
+        match (routed, found.len()) {
+            (0, _) => Some(DeadLetterProblem::NoRoute),
+            (_, 0) => Some(DeadLetterProblem::Cycle),
+            _ => None,
+        }
+    }
+}

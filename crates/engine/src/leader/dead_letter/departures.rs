@@ -1,0 +1,439 @@
+//! Messages on their way from the queue they died in to an exchange.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::address::{Addressed, Source};
+use super::death::Reason;
+use super::waiting::{Waiter, Waiting};
+use crate::api::ids::QueueIndex;
+use crate::leader::Cx;
+use crate::leader::atomic::Room;
+use crate::leader::delivery::settle::Timed;
+use crate::leader::publish::incoming::Incoming;
+use crate::record::Kind;
+use crate::state::queue::entries::{Entry, Flags, Slot};
+use crate::{
+    AmqpOverflow, AmqpPolicy, Content, DeadLetterFate, DeadLetterProblem, DeadLetterReport,
+    DeadLetterReports, Engine, Form, Millis, PublishError, QueueId,
+};
+
+/// The work of one pass. One unit is one queue on a dead letter's route, [`WORK_BYTES`] of its
+/// content, or [`WORK_STEPS`] of the search for its route.
+const PASS_WORK: usize = 256;
+const WORK_BYTES: usize = 32 << 10;
+pub(super) const WORK_STEPS: u64 = 1024;
+/// The bytes of one queue's dead letters that a transaction takes with it, and the work.
+const TRANSACTION_WORK: usize = 16 * 1024;
+const TRANSACTION_BYTES: usize = 8 << 20;
+
+/// The routing steps for the dead letters of a queue that is deleted: enough for about 200,000
+/// with an ordinary route.
+const DELETE_STEPS: u64 = 4 << 20;
+
+/// Messages that wait for their turn, at which no more expire.
+const LINE_MAX: usize = 1024;
+
+/// Refused messages that wait to be dead-lettered; more are only refused. Queues that refuse each
+/// other's dead letters would multiply them without end.
+const REFUSED_MAX: usize = 1 << 15;
+
+/// Where a queue's dead letters go.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct DeadLetterRules {
+    pub(crate) exchange: String,
+    pub(crate) routing_key: Option<String>,
+    /// Also new messages go there that the queue refuses as it is full.
+    pub(crate) takes_refused: bool,
+    /// A dead letter waits until every queue on its route accepts it.
+    pub(crate) at_least_once: bool,
+}
+
+impl DeadLetterRules {
+    /// What a queue was declared with; `None` when its dead letters go nowhere.
+    pub(crate) fn of(policy: &AmqpPolicy) -> Option<Arc<Self>> {
+        let exchange = policy.dead_letter_exchange.clone()?;
+        Some(Arc::new(Self {
+            exchange,
+            routing_key: policy.dead_letter_routing_key.clone(),
+            takes_refused: policy.overflow == AmqpOverflow::RejectDeadLetter,
+            at_least_once: policy.dead_letters_at_least_once,
+        }))
+    }
+}
+
+/// The departing messages of a queue.
+#[derive(Debug, Default)]
+pub(crate) struct Departures {
+    line: VecDeque<(Slot, Reason)>,
+    /// Those that wait for another try.
+    pub(crate) waiting: Waiting,
+    /// Dead letters since the start that did not reach every queue they were meant for.
+    pub(crate) dropped: u64,
+    /// The queue is in the engine's list.
+    listed: bool,
+}
+
+/// A new message that its queue refused, and that goes to the exchange for dead letters.
+#[derive(Debug)]
+pub(crate) struct RefusedMessage {
+    queue: QueueId,
+    form: Form,
+    content: bytes::Bytes,
+    transient: bool,
+    priority: u8,
+}
+
+impl Departures {
+    pub(crate) fn len(&self) -> usize {
+        self.line.len() + self.waiting.len()
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.line.capacity() * size_of::<(Slot, Reason)>() + self.waiting.memory_bytes()
+    }
+
+    /// How many more messages may be put in line before others have left it.
+    pub(crate) fn room(&self) -> usize {
+        LINE_MAX.saturating_sub(self.line.len())
+    }
+
+    /// Why a message departs.
+    pub(crate) fn reason_of(&self, slot: Slot, entry: &Entry) -> Option<&'static str> {
+        let waiting = self.waiting.at(entry.position).map(|it| it.reason);
+        let in_line = || Some(self.line.iter().find(|(it, _)| *it == slot)?.1);
+        waiting.or_else(in_line).map(Reason::name)
+    }
+}
+
+impl Engine {
+    /// Messages die that are leased, or already taken out of their lane or waiting list: they go to
+    /// the queue's exchange for dead letters, or away when it has none.
+    pub(crate) fn die(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        slots: &[Slot],
+        reason: Reason,
+    ) {
+        if slots.is_empty() {
+            return;
+        }
+        let queue = self.queues.at_mut(index);
+        if queue.dead_letters.is_none() {
+            return self.remove_all(cx, index, slots);
+        }
+        for slot in slots {
+            queue.set_departing(*slot);
+            queue.departures.line.push_back((*slot, reason));
+        }
+        self.list_departures(index);
+        self.touch(index);
+    }
+
+    fn list_departures(&mut self, index: QueueIndex) {
+        let departures = &mut self.queues.at_mut(index).departures;
+        let has_work = !departures.line.is_empty() || departures.waiting.is_retrying();
+        if has_work && !core::mem::replace(&mut departures.listed, true) {
+            self.departing.push_back(index);
+        }
+    }
+
+    /// Messages that waited for another try may have it.
+    pub(crate) fn retry_departures(&mut self, index: QueueIndex, now: Millis) {
+        let waiting = &mut self.queues.at_mut(index).departures.waiting;
+        waiting.wake(now, self.topology_version);
+        self.list_departures(index);
+    }
+
+    /// Dead letters are left for the next pass.
+    pub(crate) fn has_departures(&self) -> bool {
+        !self.departing.is_empty() || !self.refused.is_empty()
+    }
+
+    /// Whether [`Self::take_dead_letter_reports`] has anything.
+    #[must_use]
+    pub fn has_dead_letter_reports(&self) -> bool {
+        !self.dead_letter_reports.is_empty()
+    }
+
+    /// The dead letters that were dropped or began to wait since the last call.
+    #[must_use]
+    pub fn take_dead_letter_reports(&mut self) -> DeadLetterReports {
+        core::mem::take(&mut self.dead_letter_reports)
+    }
+
+    /// Sends dead letters on their way, as many as one pass may.
+    pub(crate) fn run_departures(&mut self, cx: &mut Cx<'_>) {
+        let mut work = 0;
+        // Half of the pass is kept for those that were stored.
+        while work < PASS_WORK / 2
+            && let Some(refused) = self.refused.pop_front()
+        {
+            work += self.send_refused(cx, &refused);
+        }
+        work = work.min(PASS_WORK / 2);
+        while work < PASS_WORK
+            && let Some(index) = self.departing.front().copied()
+        {
+            let done = self.retry_next(cx, index);
+            match done.or_else(|| self.send_next(cx, index, &mut self.atomic_room())) {
+                Some(done) => work += done,
+                None => {
+                    self.departing.pop_front();
+                    if let Some(queue) = self.queues.get_mut(index) {
+                        queue.departures.listed = false;
+                    }
+                }
+            }
+        }
+        self.are_departures_costly = work > 2 * PASS_WORK;
+        // The queue that used up this pass is not the first of the next.
+        self.departing.rotate_left(self.departing.len().min(1));
+    }
+
+    /// Within a transaction: what died by it goes on its way with the rest of it. What is too much
+    /// for one record goes later.
+    pub(crate) fn send_within(&mut self, cx: &mut Cx<'_>, index: QueueIndex, room: &mut Room) {
+        let (mut bytes, mut work) = (0, 0);
+        while bytes < TRANSACTION_BYTES
+            && work < TRANSACTION_WORK
+            && let Some(queue) = self.queues.get(index)
+            && let Some((slot, _)) = queue.departures.line.front()
+        {
+            bytes += queue.entries.at(*slot).len as usize;
+            work += self.send_next(cx, index, room).unwrap_or(1);
+        }
+    }
+
+    /// Before a queue is deleted: what waits for its turn goes on its way, unless routing it would
+    /// stall the broker. The rest, and what waits for another try, is dropped with the queue.
+    pub(crate) fn send_all(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        let steps_end = self.routing_steps() + DELETE_STEPS;
+        while self.routing_steps() < steps_end
+            && self.send_next(cx, index, &mut self.atomic_room()).is_some()
+        {}
+        let left = self.queues.at(index).departures.len() as u64;
+        if left > 0 {
+            self.report(
+                index,
+                DeadLetterProblem::QueueDeleted,
+                DeadLetterFate::Dropped,
+                left,
+            );
+        }
+    }
+
+    /// Tries the next new dead letter of a queue. Returns the work done; `None` when there is none.
+    fn send_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex, room: &mut Room) -> Option<usize> {
+        let queue = self.queues.get_mut(index)?;
+        let (slot, reason) = queue.departures.line.pop_front()?;
+        let waiter = queue.waiter(slot, reason);
+        // With one routing key all dead letters go to the same full queue: none may overtake.
+        let rules = queue.dead_letters.as_ref();
+        let is_behind = rules.is_some_and(|it| it.routing_key.is_some())
+            && queue.departures.waiting.problem() == Some(DeadLetterProblem::Refused)
+            && !self.atomic.is_open();
+        let mut work = 0;
+        let sent = match is_behind {
+            true => Err(DeadLetterProblem::Refused),
+            false => self.send(cx, index, waiter, room, &mut work),
+        };
+        if let Err(problem) = sent {
+            let waiting = &mut self.queues.at_mut(index).departures.waiting;
+            waiting.schedule(cx.now, Some(problem));
+            self.keep_waiting(cx, index, waiter, problem);
+            self.report(index, problem, DeadLetterFate::Waiting, 1);
+        }
+        Some(work.max(1))
+    }
+
+    /// Retries the next waiting dead letter of a queue. Returns the work done; `None` when no
+    /// round of retries is running.
+    fn retry_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
+        let waiting = &mut self.queues.get_mut(index)?.departures.waiting;
+        if !waiting.is_retrying() {
+            return None;
+        }
+        let mut work = 0;
+        if let Some((position, waiter)) = waiting.next(cx.now)
+            && let Err(problem) = self.send(cx, index, waiter, &mut self.atomic_room(), &mut work)
+        {
+            let waiting = &mut self.queues.at_mut(index).departures.waiting;
+            waiting.on_failed(position, problem, work.max(1));
+            self.keep_waiting(cx, index, waiter, problem);
+        }
+        self.touch(index);
+        Some(work.max(1))
+    }
+
+    /// Keeps a dead letter that could not be sent. A problem with its route can last, so the log
+    /// records the death, and the next message of its ordering group may go.
+    fn keep_waiting(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        mut waiter: Waiter,
+        problem: DeadLetterProblem,
+    ) {
+        let entry = *self.queues.at(index).entries.at(waiter.slot);
+        if !waiter.is_recorded && problem != DeadLetterProblem::Storage {
+            waiter.is_recorded = true;
+            self.queues.at_mut(index).confirm_death(waiter.slot);
+            let is_durable = !entry.flags.has(Flags::TRANSIENT);
+            let mut dead = Timed::default();
+            dead.push(is_durable.then_some(entry.position), waiter.reason.marker());
+            self.write_timed(cx, index, Kind::Failed, &mut dead);
+            if self.atomic.is_open() {
+                self.atomic.note_touched(index);
+            }
+        }
+        let waiting = &mut self.queues.at_mut(index).departures.waiting;
+        waiting.insert(entry.position, waiter);
+        self.touch(index);
+    }
+
+    /// Stores one dead letter in its target queues and removes it from its own, atomically.
+    fn send(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        Waiter { slot, reason, .. }: Waiter,
+        room: &mut Room,
+        work: &mut usize,
+    ) -> Result<(), DeadLetterProblem> {
+        self.finish_store(cx);
+        let bytes = self.content_of(cx, index, slot);
+        let bytes = bytes.ok_or(DeadLetterProblem::Storage)?;
+        *work += bytes.len() / WORK_BYTES;
+        let queue = self.queues.at(index);
+        let entry = *queue.entries.at(slot);
+        let source = Source {
+            index,
+            id: entry.id,
+            content: Content::new(entry.flags.form(), &bytes),
+            reason,
+            // A message of a transient queue may have been a persistent one.
+            transient: entry.flags.has(Flags::TRANSIENT) && !queue.is_transient(),
+            priority: queue.lanes.priority(entry.lane),
+            is_stored: true,
+            at_least_once: queue.keeps_dead_letters(),
+            stays_on_disk: queue.keeps_dead_letters() && !entry.flags.has(Flags::TRANSIENT),
+        };
+        let addressed = self.address(cx, &source, room, work)?;
+        self.count_sent(index, &addressed);
+        let waiting = &mut self.queues.at_mut(index).departures.waiting;
+        waiting.on_sent(entry.position);
+        let new = source.incoming(&addressed.letter);
+        let step = |engine: &mut Self, cx: &mut Cx<'_>| {
+            engine.put_in_all(cx, &new, addressed.targets);
+            engine.remove_all(cx, index, &[slot]);
+            engine.atomic.note_touched(index);
+        };
+        if self.atomic.is_open() {
+            step(self, cx);
+        } else {
+            self.atomically(cx, step);
+        }
+        Ok(())
+    }
+
+    fn count_sent(&mut self, index: QueueIndex, addressed: &Addressed) {
+        self.queues.at_mut(index).dead_lettered += 1;
+        if let Some(problem) = addressed.dropped {
+            self.report(index, problem, DeadLetterFate::Dropped, 1);
+        }
+    }
+
+    fn report(
+        &mut self,
+        index: QueueIndex,
+        problem: DeadLetterProblem,
+        fate: DeadLetterFate,
+        count: u64,
+    ) {
+        if fate == DeadLetterFate::Dropped {
+            self.queues.at_mut(index).departures.dropped += count;
+        }
+        let identity = &self.queues.at(index).identity;
+        let report = DeadLetterReport {
+            vhost: self.vhost_text(identity.vhost),
+            queue: Arc::clone(&identity.name),
+            problem,
+            fate,
+            count,
+        };
+        self.dead_letter_reports.add(identity.id, report);
+    }
+
+    /// The content of a departing message.
+    fn content_of(&self, cx: &mut Cx<'_>, index: QueueIndex, slot: Slot) -> Option<bytes::Bytes> {
+        let queue = self.queues.at(index);
+        let entry = queue.entries.at(slot);
+        if entry.flags.has(Flags::TRANSIENT) {
+            return queue.transient.of(entry).map(bytes::Bytes::copy_from_slice);
+        }
+        let mut bytes = Vec::new();
+        let read = cx.journal.read_content(entry.at, entry.len, &mut bytes);
+        read.is_read().then(|| bytes.into())
+    }
+
+    /// A queue refused a new message: it may want it to be dead-lettered.
+    pub(crate) fn refuse(&mut self, index: QueueIndex, new: &Incoming<'_>, error: PublishError) {
+        let queue = self.queues.at(index);
+        let takes = queue
+            .dead_letters
+            .as_ref()
+            .is_some_and(|rules| rules.takes_refused);
+        if error != PublishError::QueueFull || !takes {
+            return;
+        }
+        if self.refused.len() >= REFUSED_MAX {
+            return self.report(index, DeadLetterProblem::Limit, DeadLetterFate::Dropped, 1);
+        }
+        // A message that many queues refuse is kept once.
+        let last = self.refused.back().map(|it| &it.content);
+        let same = last.filter(|it| it.strip_suffix(new.attributes) == Some(new.content));
+        let copy = || [new.content, new.attributes].concat().into();
+        let content = same.cloned().unwrap_or_else(copy);
+        self.refused.push_back(RefusedMessage {
+            queue: queue.identity.id,
+            form: new.form,
+            content,
+            transient: new.transient,
+            priority: new.priority,
+        });
+    }
+
+    /// Sends a message on its way that its queue never took, so it never waits: no client was told
+    /// that it is stored. Returns the work done.
+    fn send_refused(&mut self, cx: &mut Cx<'_>, refused: &RefusedMessage) -> usize {
+        self.finish_store(cx);
+        let Some(index) = self.queues.index_of(refused.queue) else {
+            return 1;
+        };
+        let source = Source {
+            index,
+            id: self.ids.next(cx.now),
+            content: Content::new(refused.form, &refused.content),
+            reason: Reason::MaxLength,
+            transient: refused.transient,
+            priority: refused.priority,
+            is_stored: false,
+            at_least_once: false,
+            stays_on_disk: false,
+        };
+        let mut work = refused.content.len() / WORK_BYTES;
+        match self.address(cx, &source, &mut self.atomic_room(), &mut work) {
+            Ok(addressed) => {
+                self.count_sent(index, &addressed);
+                let new = source.incoming(&addressed.letter);
+                self.atomically(cx, |engine, cx| {
+                    engine.put_in_all(cx, &new, addressed.targets)
+                });
+            }
+            Err(problem) => self.report(index, problem, DeadLetterFate::Dropped, 1),
+        }
+        work
+    }
+}

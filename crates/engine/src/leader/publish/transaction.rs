@@ -1,0 +1,260 @@
+//! Messages and settlements that take effect together or not at all.
+//!
+//! First everything is looked at without changing anything; when nothing is refused, everything is
+//! done in one atomic step. A settlement of what is not leased any more refuses nothing: its
+//! message has left another way, and whoever commits is not to lose what else he said.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::incoming::Incoming;
+use super::routed::watched;
+use super::targets::Target;
+use super::{LastTarget, routes_of};
+use crate::api::ids::QueueIndex;
+use crate::leader::Cx;
+use crate::leader::atomic::Room;
+use crate::leader::routing::LastRoute;
+use crate::record::POSITIONS_MAX;
+use crate::state::topology::budget::COPY_STEPS;
+use crate::state::topology::watched::Seen;
+use crate::{
+    Engine, Event, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem,
+    PublishResult, PublishTarget, ReplyTo, SettleBatch, SettleError, SettleItem, SettleQueue,
+    SettleResult, Settlement,
+};
+
+/// Stands for messages of a transaction that was refused for something else.
+const NOT_STORED: PublishResult = PublishResult::Stored(MessageId::NIL);
+
+/// Routing steps of one transaction, which is one step of the engine and cannot yield: a fixed
+/// part, and a part for each message. Copies in queues are limited by [`Room`] instead.
+const ROUTING_STEPS_MAX: u64 = 8 << 20;
+const ROUTING_STEPS_PER_MESSAGE: u64 = 32;
+
+/// What is to be stored, before anything is.
+type Checked = Result<(Vec<Target>, Vec<Seen>), PublishError>;
+
+/// Nothing may be done because of this settlement.
+fn is_refusal(result: &SettleResult) -> bool {
+    !matches!(result, Ok(_) | Err(SettleError::MessageNotFound))
+}
+
+impl Engine {
+    pub(crate) fn on_transaction(
+        &mut self,
+        cx: &mut Cx<'_>,
+        reply: ReplyTo,
+        (publish, settle): (&PublishBatch, &SettleBatch),
+    ) {
+        self.finish_store(cx);
+        let mut room = self.atomic_room();
+        let checked = match room.take_settlements(settle.items.len()) {
+            Ok(()) => self.check_publishes(cx, publish, &mut room),
+            // Also of a transaction without messages: a refusal is told by a message's result.
+            Err(error) => vec![Err(error)],
+        };
+        let settled = self.check_settlements(settle);
+        let is_refused = checked.iter().any(Result::is_err) || settled.iter().any(is_refusal);
+        let (published, settled, after) = if is_refused {
+            let published = checked.into_iter().map(|result| match result {
+                Ok(_) => NOT_STORED,
+                Err(error) => PublishResult::Refused(error),
+            });
+            (published.collect(), settled, self.queues.last_lsn)
+        } else {
+            let (published, settled) = self.atomically(cx, |engine, cx| {
+                let published = engine.publish_checked(cx, publish, checked);
+                (published, engine.settle_checked(cx, settle, &mut room))
+            });
+            (published, settled, cx.journal.end())
+        };
+        let after = if publish.confirm { after } else { Lsn::ZERO };
+        let event = Event::Committed {
+            token: reply.token,
+            published,
+            settled,
+        };
+        cx.emit(reply.conn, after, event);
+    }
+
+    fn check_publishes(
+        &mut self,
+        cx: &mut Cx<'_>,
+        batch: &PublishBatch,
+        room: &mut Room,
+    ) -> Vec<Checked> {
+        let (mut target, mut route) = (LastTarget::default(), LastRoute::default());
+        let mut coming = BTreeMap::new();
+        let mut checked: Vec<Checked> = Vec::with_capacity(batch.items.len());
+        let mut steps_limit = self.routing_steps() + ROUTING_STEPS_MAX;
+        for item in &batch.items {
+            checked.push(match checked.last() {
+                // Routing the rest would only keep others waiting.
+                Some(Err(error @ (PublishError::TooLarge | PublishError::RouteTooCostly))) => {
+                    Err(*error)
+                }
+                _ if self.routing_steps() > steps_limit => Err(PublishError::RouteTooCostly),
+                _ => {
+                    let last = (&mut target, &mut route);
+                    self.check_publish(cx, (item, batch), last, &mut coming, room)
+                }
+            });
+            let stored = checked.last().and_then(|it| it.as_ref().ok());
+            let copies = stored.map_or(0, |(targets, _)| targets.len());
+            steps_limit += ROUTING_STEPS_PER_MESSAGE + (COPY_STEPS * copies) as u64;
+        }
+        checked
+    }
+
+    fn check_publish(
+        &mut self,
+        cx: &mut Cx<'_>,
+        (item, batch): (&PublishItem, &PublishBatch),
+        (last, route): (&mut LastTarget, &mut LastRoute),
+        coming: &mut BTreeMap<QueueIndex, u64>,
+        room: &mut Room,
+    ) -> Checked {
+        let indexes = self.transaction_targets(item, batch, (last, route))?;
+        let is_routed = matches!(item.target, PublishTarget::Route | PublishTarget::Topic);
+        let watches = if is_routed { &*route.watches } else { &[] };
+        self.routes.charge_copies(indexes.len() + watches.len());
+        let new = Incoming::new(item, &batch.data);
+        room.take_message(&new, &self.queues, indexes.iter().copied())?;
+        let targets = indexes.into_iter().map(|index| {
+            let target = self.target(cx, index, &new)?;
+            // Those of the same transaction are not in the queue yet.
+            let before = coming.entry(index).or_default();
+            let queue = self.queues.at(index);
+            let rejects = queue.overflow() == Some(Overflow::Reject);
+            if (rejects && queue.is_full_for((new.form, new.content), *before))
+                || queue.is_full_of_dead_letters(&new, *before)
+            {
+                return Err(PublishError::QueueFull);
+            }
+            *before += 1;
+            Ok(target)
+        });
+        let targets = targets.collect::<Result<_, _>>()?;
+        Ok((targets, watches.to_vec()))
+    }
+
+    /// The queues that an item goes to, each once.
+    fn transaction_targets(
+        &mut self,
+        item: &PublishItem,
+        batch: &PublishBatch,
+        (last, route): (&mut LastTarget, &mut LastRoute),
+    ) -> Result<Vec<QueueIndex>, PublishError> {
+        let mut indexes = match item.target {
+            PublishTarget::Refused(error) => return Err(error),
+            PublishTarget::Route | PublishTarget::Topic => {
+                self.find_route(batch, item, route);
+                let queues = route.queues()?.to_vec();
+                if queues.iter().any(|it| self.queues.at(*it).is_dead_letter()) {
+                    return Err(PublishError::ReservedQueueName);
+                }
+                queues
+            }
+            PublishTarget::Name(name) => vec![self.publish_target(last, name, batch)?],
+            PublishTarget::Queues(routes) => {
+                let ids = routes_of(batch, routes).iter();
+                let found = ids.map(|id| {
+                    let index = self.queues.index_of(*id);
+                    let index = index.ok_or(PublishError::QueueNotFound)?;
+                    if self.queues.at(index).is_dead_letter() {
+                        return Err(PublishError::ReservedQueueName);
+                    }
+                    Ok(index)
+                });
+                found.collect::<Result<Vec<_>, _>>()?
+            }
+        };
+        indexes.sort_unstable();
+        indexes.dedup();
+        Ok(indexes)
+    }
+
+    fn publish_checked(
+        &mut self,
+        cx: &mut Cx<'_>,
+        batch: &PublishBatch,
+        checked: Vec<Checked>,
+    ) -> Vec<PublishResult> {
+        let checked = batch.items.iter().zip(checked);
+        let results = checked.map(|(item, targets)| {
+            let (targets, seen) = match targets {
+                Ok(checked) => checked,
+                Err(error) => return PublishResult::Refused(error),
+            };
+            let placed = self.put_in_all(cx, &Incoming::new(item, &batch.data), targets);
+            let stored = placed.stored.map(PublishResult::Stored);
+            let duplicate = placed.duplicate.map(PublishResult::Duplicate);
+            let result = stored.or(duplicate).unwrap_or(PublishResult::Unroutable);
+            if seen.is_empty() {
+                return result;
+            }
+            let receivers = self.tell_of(cx, (item, batch), &seen);
+            watched(result, receivers)
+        });
+        results.collect()
+    }
+
+    fn settle_queue(&self, item: &SettleItem, batch: &SettleBatch) -> Option<QueueIndex> {
+        match item.queue {
+            SettleQueue::Name(name) => self.queues.find_in(batch.vhost, name.text(&batch.data)),
+            SettleQueue::Id(id) | SettleQueue::Held { queue: id, .. } => self.queues.index_of(id),
+        }
+    }
+
+    fn check_settlements(&self, batch: &SettleBatch) -> Vec<SettleResult> {
+        let mut seen = BTreeSet::new();
+        let results = batch.items.iter().map(|item| {
+            if let Settlement::Refused(error) = item.settlement {
+                return Err(error);
+            }
+            let index = self.settle_queue(item, batch);
+            let index = index.ok_or(SettleError::MessageNotFound)?;
+            let lease = self.queues.at(index).lease_meant(item);
+            let is_new = seen.insert((index, item.id));
+            let found = lease.filter(|_| is_new);
+            found
+                .map(|_| Default::default())
+                .ok_or(SettleError::MessageNotFound)
+        });
+        results.collect()
+    }
+
+    fn settle_checked(
+        &mut self,
+        cx: &mut Cx<'_>,
+        batch: &SettleBatch,
+        room: &mut Room,
+    ) -> Vec<SettleResult> {
+        let mut results = Vec::with_capacity(batch.items.len());
+        let mut scratch = core::mem::take(&mut self.pass.settle);
+        let items = batch.items.iter();
+        let items = items.map(|item| (self.settle_queue(item, batch), item));
+        let items: Vec<_> = items.collect();
+        let runs = items.chunk_by(|a, b| a.0 == b.0);
+        for run in runs.flat_map(|run| run.chunks(POSITIONS_MAX)) {
+            let Some((Some(index), _)) = run.first() else {
+                results.extend(run.iter().map(|_| Err(SettleError::MessageNotFound)));
+                continue;
+            };
+            for (_, item) in run {
+                // No script is asked: what it says would come too late.
+                let declared = self.queues.at(*index).config.amqp.is_some();
+                let item = &item.on_queue_of(declared);
+                results.push(self.settle_one(cx.now, *index, item, &mut scratch));
+            }
+            self.finish_settle(cx, *index, &mut scratch);
+            self.atomic.note_touched(*index);
+            self.send_within(cx, *index, room);
+            if let Some(dead_letters) = self.dead_letters_of(*index) {
+                self.atomic.note_touched(dead_letters);
+            }
+        }
+        self.pass.settle = scratch;
+        results
+    }
+}

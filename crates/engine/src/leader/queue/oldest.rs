@@ -1,0 +1,169 @@
+//! The oldest ready message of a queue, for what drops or redrives the oldest first, or asks how
+//! old it is.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use super::Queue;
+use super::lanes::{Lane, Lanes};
+use super::picks::Taken;
+use crate::state::queue::entries::{Entries, Slot};
+
+/// The messages among which the oldest is looked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Among {
+    All,
+    /// Those that expire by the queue's TTL: the oldest of them expires first.
+    QueueTtl,
+}
+
+const BOTH: [Among; 2] = [Among::All, Among::QueueTtl];
+
+/// Positions of first messages with their lanes, lowest first.
+type Notes = BinaryHeap<Reverse<(u64, u32)>>;
+
+/// Lanes by the position of their first message, for each subset that the queue asks about.
+///
+/// A lane is noted when a message becomes its first one; when its first one leaves, the note is
+/// left too low and corrected when it comes up. So every lane on a ring, or blocked, has a note at
+/// or below its first message.
+#[derive(Debug, Default)]
+pub(crate) struct Oldest {
+    all: Option<Notes>,
+    queue_ttl: Option<Notes>,
+}
+
+impl Oldest {
+    const fn notes(&self, among: Among) -> Option<&Notes> {
+        match among {
+            Among::All => self.all.as_ref(),
+            Among::QueueTtl => self.queue_ttl.as_ref(),
+        }
+    }
+
+    const fn notes_mut(&mut self, among: Among) -> &mut Option<Notes> {
+        match among {
+            Among::All => &mut self.all,
+            Among::QueueTtl => &mut self.queue_ttl,
+        }
+    }
+}
+
+impl Queue {
+    /// The lane of the oldest ready message, and the message unless it is in a page. Lanes are
+    /// noted from the first question on, until the queue's configuration changes.
+    pub(crate) fn oldest_ready(&mut self) -> Option<(u32, Option<Slot>)> {
+        if self.lanes.oldest.all.is_none() {
+            self.lanes.note_all(&self.entries, Among::All);
+        }
+        self.lanes.peek_oldest(&self.entries, Among::All)
+    }
+}
+
+impl Lanes {
+    /// Notes a lane, which is on a ring, with its first message.
+    pub(super) fn note_first(&mut self, entries: &Entries, lane: u32) {
+        for among in BOTH {
+            self.note(entries, lane, among);
+        }
+    }
+
+    /// Notes a lane where the message that it just got at `position` is its first one.
+    #[inline]
+    pub(super) fn note_if_first(&mut self, entries: &Entries, lane: u32, position: u64) {
+        for among in BOTH {
+            if self.oldest.notes(among).is_some()
+                && (self.first_among(entries, lane, among)).is_some_and(|it| it.0 == position)
+            {
+                self.note(entries, lane, among);
+            }
+        }
+    }
+
+    fn note(&mut self, entries: &Entries, lane: u32, among: Among) {
+        let Some(len) = self.oldest.notes(among).map(Notes::len) else {
+            return;
+        };
+        if len > 2 * self.lanes.len() + 1024 {
+            return self.note_all(entries, among);
+        }
+        let first = self.first_among(entries, lane, among);
+        if let (Some(notes), Some((position, _))) = (self.oldest.notes_mut(among), first) {
+            notes.push(Reverse((position, lane)));
+        }
+    }
+
+    /// Notes all lanes that are on a ring, and none twice.
+    pub(super) fn note_all(&mut self, entries: &Entries, among: Among) {
+        let turns = (0..)
+            .zip(self.lanes.iter())
+            .filter(|(_, it)| it.has_first());
+        let notes = turns.filter_map(|(lane, _)| {
+            let (position, _) = self.first_among(entries, lane, among)?;
+            Some(Reverse((position, lane)))
+        });
+        *self.oldest.notes_mut(among) = Some(notes.collect());
+    }
+
+    /// Takes the oldest ready message if its position is below `limit`. A lane whose page cannot
+    /// be read is passed over.
+    pub(crate) fn take_oldest(&mut self, entries: &Entries, limit: u64) -> Taken {
+        let oldest = self.peek_oldest(entries, Among::All);
+        let below = |lane| self.first(entries, lane).is_some_and(|it| it.0 < limit);
+        match oldest.filter(|(lane, _)| below(*lane)) {
+            Some((lane, _)) => self.take_first(entries, lane),
+            None => Taken::Nothing,
+        }
+    }
+
+    /// The lane of the oldest ready message, and the message unless it is in a page. A lane whose
+    /// page cannot be read is passed over.
+    pub(super) fn peek_oldest(
+        &mut self,
+        entries: &Entries,
+        among: Among,
+    ) -> Option<(u32, Option<Slot>)> {
+        loop {
+            let Reverse((noted, lane)) = self.oldest.notes(among)?.peek().copied()?;
+            let first = self.lane(lane).filter(|it| it.is_waiting());
+            let first = first.and_then(|_| self.first_among(entries, lane, among));
+            if let Some((position, slot)) = first
+                && position == noted
+            {
+                return Some((lane, slot));
+            }
+            self.oldest.notes_mut(among).as_mut()?.pop();
+            if first.is_some() {
+                self.note(entries, lane, among);
+            }
+        }
+    }
+
+    /// Panics when a lane on a ring has no note.
+    pub(super) fn assert_notes(&self, entries: &Entries) {
+        for among in BOTH {
+            let Some(notes) = self.oldest.notes(among) else {
+                continue;
+            };
+            let notes: std::collections::BTreeSet<_> = notes.iter().map(|it| it.0).collect();
+            let lanes = (0..).zip(self.lanes.iter());
+            for (lane, _) in lanes.filter(|(_, it)| it.is_waiting()) {
+                let Some((first, _)) = self.first_among(entries, lane, among) else {
+                    continue;
+                };
+                let mut below = notes.range(..=(first, lane));
+                assert!(
+                    below.any(|(_, other)| *other == lane),
+                    "lane {lane} is not noted at or below {first} among {among:?}"
+                );
+            }
+        }
+    }
+}
+
+impl Lane {
+    /// It has ready messages that can be read.
+    fn is_waiting(&self) -> bool {
+        self.has_first() && !self.is_stalled()
+    }
+}

@@ -1,0 +1,133 @@
+//! Messages leave their place: to be delivered, as their time has come, or for a purge or a
+//! redrive.
+
+use super::Queue;
+use super::leases::Lease;
+use super::picks::Taken;
+use crate::state::queue::entries::{Place, Slot};
+use crate::{FrameLimit, MessageId, Millis};
+
+impl Queue {
+    /// Leader: a leased message was not delivered, as it does not fit such a frame: it is back at
+    /// its position, for consumers with larger ones.
+    pub(crate) fn set_unfit(&mut self, slot: Slot, limit: FrameLimit) {
+        self.preserve(slot);
+        let lane = self.lanes.widen(self.entries.at(slot).lane, limit);
+        let entry = self.entries.at_mut(slot);
+        entry.deliveries = entry.deliveries.saturating_sub(1);
+        entry.lane = lane;
+        self.give_back(slot, None);
+    }
+
+    /// Leader: a message's lease ends at another time.
+    pub(crate) fn extend_lease(&mut self, id: MessageId, lease: Lease, expires_at: Millis) {
+        self.preserve(lease.slot);
+        let renewed = Lease {
+            expires_at,
+            reclaim: false,
+            ..lease
+        };
+        self.leases.insert(id, renewed);
+    }
+
+    /// Leader: a message that was taken is leased.
+    pub(crate) fn lease(
+        &mut self,
+        slot: Slot,
+        consumer: u64,
+        (since, expires_at): (Millis, Millis),
+    ) {
+        let entry = self.entries.at_mut(slot);
+        entry.place = Place::Leased;
+        self.leases.insert(
+            entry.id,
+            Lease {
+                slot,
+                consumer,
+                since,
+                expires_at,
+                reclaim: false,
+            },
+        );
+    }
+
+    /// Leader: takes the next message, which is delivered and has no place any more: the same step
+    /// leases it, or removes it.
+    pub(crate) fn take_next(&mut self, limit: FrameLimit) -> Taken {
+        let taken = self.lanes.pick(&self.entries, limit);
+        if let Taken::Message(slot) = taken {
+            self.preserve(slot);
+            let entry = self.entries.at_mut(slot);
+            entry.place = Place::New;
+            entry.deliveries = entry.deliveries.saturating_add(1);
+            self.remove_pending(slot);
+        }
+        taken
+    }
+
+    /// Leader: messages whose time has come become ready, `budget` at most. Returns the due time
+    /// of the first one with a TTL of 0, which expires unless it is delivered in this step.
+    pub(crate) fn release_due(&mut self, now: Millis, budget: usize) -> Option<Millis> {
+        let mut instant = None;
+        for _ in 0..budget {
+            let Some((due, slot)) = self.delayed.first().filter(|(due, _)| *due <= now) else {
+                break;
+            };
+            self.take_delayed(due, slot);
+            self.settle_place(slot, None);
+            if instant.is_none() && self.own_expiry(slot) == Some(due) {
+                instant = Some(due);
+            }
+        }
+        instant
+    }
+
+    /// Leader: takes a message out of the delayed ones; false when it is not delayed until `due`.
+    pub(super) fn take_delayed(&mut self, due: Millis, slot: Slot) -> bool {
+        let found = self.delayed.remove(&self.entries, due, slot);
+        if found {
+            self.preserve_delayed(slot, due);
+        }
+        found
+    }
+
+    /// Leader: takes the delayed message that is due first and has a position below `limit`.
+    pub(crate) fn take_first_delayed(&mut self, limit: u64) -> Option<(Millis, Slot)> {
+        let below = |(_, slot): &(Millis, Slot)| self.entries.at(*slot).position < limit;
+        let (due, slot) = self.delayed.after(None).find(below)?;
+        self.take_delayed(due, slot).then_some((due, slot))
+    }
+
+    /// The position of the oldest delayed message, in a queue that drops its head.
+    pub(crate) fn oldest_delayed_position(&self) -> Option<u64> {
+        let (_, slot) = self.delayed.oldest()?;
+        Some(self.entries.at(slot).position)
+    }
+
+    /// Leader: takes that message.
+    pub(crate) fn take_oldest_delayed(&mut self) -> Option<Slot> {
+        let (due, slot) = self.delayed.oldest()?;
+        self.take_delayed(due, slot).then_some(slot)
+    }
+
+    /// Leader: takes the next delayed message after `cursor` with a position below `limit`, looking
+    /// at `looks` of them at most.
+    pub(crate) fn take_delayed_after(
+        &mut self,
+        cursor: &mut Option<(Millis, Slot)>,
+        limit: u64,
+        looks: &mut u32,
+    ) -> Option<Slot> {
+        let mut found = None;
+        for next in self.delayed.after(*cursor).take(*looks as usize) {
+            *looks -= 1;
+            *cursor = Some(next);
+            if self.entries.at(next.1).position < limit {
+                found = Some(next);
+                break;
+            }
+        }
+        let (due, slot) = found?;
+        self.take_delayed(due, slot).then_some(slot)
+    }
+}

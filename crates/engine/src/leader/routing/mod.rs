@@ -1,0 +1,330 @@
+//! Which queues a message goes to: over exchanges, each at most once, to queues, each once.
+
+pub(crate) mod plan;
+
+use std::collections::BTreeSet;
+
+use self::plan::Plan;
+use super::Topology;
+use crate::api::ids::QueueIndex;
+use crate::state::queues::Queues;
+use crate::state::topology::budget::{Budget, COPY_STEPS, Exhausted, MESSAGE_STEPS_MAX};
+use crate::state::topology::exchange::{Exchange, ExchangeId, IndexScratch, Message, Target};
+use crate::state::topology::headers::MessageHeaders;
+use crate::state::topology::watched::{Seen, WatchId};
+use crate::{Content, Engine, PublishBatch, PublishError, PublishItem, VhostId};
+
+/// Steps charged for entering an exchange.
+const EXCHANGE_STEPS: usize = 4;
+
+/// What routing works with; kept from message to message.
+#[derive(Debug, Default)]
+pub(crate) struct RouteScratch {
+    index: IndexScratch,
+    visited: Visited,
+    targets: Vec<Target>,
+    /// Watches that the message has come to, each once.
+    pub(crate) watches: Vec<Seen>,
+    found: Vec<WatchId>,
+    pub(crate) plan: Plan,
+    /// See [`Engine::routing_steps`].
+    steps: u64,
+}
+
+/// The route of the item before: most batches have one exchange and one key.
+#[derive(Debug, Default)]
+pub(crate) struct LastRoute {
+    /// Start and length of exchange and key in the batch's data, if they alone decide the route.
+    pub(crate) address: Option<(usize, usize)>,
+    error: Option<PublishError>,
+    pub(crate) queues: Vec<QueueIndex>,
+    /// Watches that it comes to.
+    pub(crate) watches: Vec<Seen>,
+    /// How many routes of the [`Plan`] were used.
+    pub(crate) recalled: usize,
+}
+
+/// The exchanges that a message has reached, in order.
+#[derive(Debug, Default)]
+struct Visited {
+    order: Vec<ExchangeId>,
+    /// Those after the first [`Self::SCANNED`].
+    later: BTreeSet<ExchangeId>,
+}
+
+/// The search for the queues of one message.
+struct Walk<'a> {
+    topology: &'a Topology,
+    queues: &'a Queues,
+    vhost: VhostId,
+    message: Message<'a>,
+    budget: Budget,
+    scratch: &'a mut RouteScratch,
+}
+
+impl Topology {
+    /// Replaces `out` with the queues that an exchange gives a message to, each once; an exchange
+    /// that is not there gives it to none. The search and the copies count towards
+    /// [`Engine::routing_steps`].
+    ///
+    /// # Errors
+    /// `RouteTooCostly` when the search is over the limit for one message.
+    pub(crate) fn route(
+        &self,
+        queues: &Queues,
+        (vhost, exchange): (VhostId, &str),
+        (keys, content): (&[&str], Content<'_>),
+        scratch: &mut RouteScratch,
+        out: &mut Vec<QueueIndex>,
+    ) -> Result<(), PublishError> {
+        let first = self.find(vhost, exchange);
+        if first.is_none() && !exchange.is_empty() {
+            out.clear();
+            scratch.watches.clear();
+            return Ok(());
+        }
+        let headers = &MessageHeaders::new(content);
+        let mut walk = Walk {
+            topology: self,
+            queues,
+            vhost,
+            message: Message { keys, headers },
+            budget: Budget::new(MESSAGE_STEPS_MAX),
+            scratch,
+        };
+        walk.run(first, out)?;
+        scratch.charge_copies(out.len() + scratch.watches.len());
+        Ok(())
+    }
+
+    /// The exchange that a client publishes to; `None` is the default exchange.
+    fn publishable(
+        &self,
+        vhost: VhostId,
+        exchange: &str,
+    ) -> Result<Option<&Exchange>, PublishError> {
+        if exchange.is_empty() {
+            return Ok(None);
+        }
+        match self.find(vhost, exchange) {
+            None => Err(PublishError::ExchangeNotFound),
+            Some(it) if it.it.internal => Err(PublishError::ExchangeInternal),
+            found => Ok(found),
+        }
+    }
+}
+
+impl Engine {
+    /// The work of all routing since the start, in steps of about one hash lookup: searching
+    /// bindings, and copying messages to the queues and watches found. The difference between two
+    /// readings is the cost of what happened in between.
+    #[must_use]
+    pub const fn routing_steps(&self) -> u64 {
+        self.routes.steps
+    }
+
+    /// Finds where an item with [`crate::PublishTarget::Route`] goes. `last` is new for the first
+    /// item of a batch, and the same for all that follow.
+    pub(crate) fn find_route(
+        &mut self,
+        batch: &PublishBatch,
+        item: &PublishItem,
+        last: &mut LastRoute,
+    ) {
+        if !last.holds_for(batch, item) && !self.routes.plan.recall(batch, item, last) {
+            self.search_route(batch, item, MESSAGE_STEPS_MAX, last);
+        }
+    }
+
+    /// Searches the bindings for an item's route, and returns the steps that this took.
+    pub(crate) fn search_route(
+        &mut self,
+        batch: &PublishBatch,
+        item: &PublishItem,
+        steps_max: usize,
+        last: &mut LastRoute,
+    ) -> usize {
+        last.clear();
+        let content = Content::new(item.form, item.content.of(&batch.data));
+        let (exchange, key) = content.address();
+        let first = match self.topology.publishable(batch.vhost, exchange) {
+            Ok(first) => first,
+            Err(error) => {
+                last.error = Some(error);
+                return 0;
+            }
+        };
+        let extra = batch.extra_keys_of(item);
+        let one = [key];
+        let mut all = Vec::new();
+        let keys = if extra.is_empty() {
+            one.as_slice()
+        } else {
+            all.push(key);
+            all.extend(extra.iter().map(|span| span.text(&batch.data)));
+            all.as_slice()
+        };
+        let headers = &MessageHeaders::new(content);
+        let mut walk = Walk {
+            topology: &self.topology,
+            queues: &self.queues,
+            vhost: batch.vhost,
+            message: Message { keys, headers },
+            budget: Budget::new(steps_max),
+            scratch: &mut self.routes,
+        };
+        last.error = walk.run(first, &mut last.queues).err();
+        last.watches.extend_from_slice(&walk.scratch.watches);
+        if !headers.were_read() && extra.is_empty() {
+            // The lengths are in it: what begins alike is of one exchange and key.
+            let start = item.content.start as usize;
+            last.address = Some((start, 2 + exchange.len() + key.len()));
+        }
+        walk.budget.spent()
+    }
+}
+
+impl RouteScratch {
+    /// Counts that a message is copied to this many queues and watches.
+    pub(crate) const fn charge_copies(&mut self, copies: usize) {
+        self.steps += (COPY_STEPS * copies) as u64;
+    }
+}
+
+impl LastRoute {
+    /// Where the item goes; none when it goes nowhere.
+    pub(crate) fn queues(&self) -> Result<&[QueueIndex], PublishError> {
+        match self.error {
+            Some(error) => Err(error),
+            None => Ok(&self.queues),
+        }
+    }
+
+    /// The number of queues and watches that get the item.
+    pub(crate) const fn copies(&self) -> usize {
+        self.queues.len() + self.watches.len()
+    }
+
+    /// Whether this is the item's route as well.
+    #[inline]
+    pub(crate) fn holds_for(&self, batch: &PublishBatch, item: &PublishItem) -> bool {
+        self.address.is_some_and(|(at, len)| {
+            let start = item.content.start as usize;
+            let before = batch.data.get(at..at + len);
+            let now = batch.data.get(start..start + len);
+            item.extra_keys.len == 0 && before.is_some() && before == now
+        })
+    }
+
+    pub(crate) fn clear(&mut self) {
+        (self.address, self.error) = (None, None);
+        self.queues.clear();
+        self.watches.clear();
+    }
+}
+
+impl Walk<'_> {
+    /// Replaces `out` with the queues found from `first` on; `None` is the default exchange.
+    fn run(
+        &mut self,
+        first: Option<&Exchange>,
+        out: &mut Vec<QueueIndex>,
+    ) -> Result<(), PublishError> {
+        out.clear();
+        self.scratch.watches.clear();
+        let walked = match first {
+            Some(first) => self.visit_all(first, out),
+            None => self.visit_default(out),
+        };
+        self.scratch.steps += self.budget.spent() as u64;
+        if walked.is_err() {
+            // What an abandoned search gathered can be large.
+            (*out, self.scratch.watches) = (Vec::new(), Vec::new());
+            (self.scratch.targets, self.scratch.found) = (Vec::new(), Vec::new());
+            return Err(PublishError::RouteTooCostly);
+        }
+        if out.len() > 1 {
+            out.sort_unstable();
+            out.dedup();
+        }
+        Ok(())
+    }
+
+    fn visit_all(&mut self, first: &Exchange, out: &mut Vec<QueueIndex>) -> Result<(), Exhausted> {
+        self.scratch.visited.restart(first.it.id);
+        self.visit(first, out)?;
+        let mut at = 1;
+        while let Some(id) = self.scratch.visited.order.get(at) {
+            if let Some(exchange) = self.topology.at(*id) {
+                self.visit(exchange, out)?;
+            }
+            at += 1;
+        }
+        Ok(())
+    }
+
+    fn visit(&mut self, exchange: &Exchange, out: &mut Vec<QueueIndex>) -> Result<(), Exhausted> {
+        let (scratch, budget) = (&mut *self.scratch, &mut self.budget);
+        budget.spend(EXCHANGE_STEPS)?;
+        scratch.targets.clear();
+        exchange.route(
+            &self.message,
+            &mut scratch.index,
+            budget,
+            &mut scratch.targets,
+        )?;
+        // Each is looked up, and sorted with the others.
+        budget.spend(2 * scratch.targets.len())?;
+        for target in &scratch.targets {
+            match target {
+                Target::Queue(id) => out.extend(self.queues.index_of(*id)),
+                Target::Exchange(id) => scratch.visited.add(*id),
+            }
+        }
+        let watches_before = scratch.watches.len();
+        if let Some(watched) = &exchange.watched {
+            let buffers = (&mut scratch.index.topic, &mut scratch.found);
+            watched.find(self.message.keys, buffers, budget, &mut scratch.watches)?;
+        }
+        let is_unrouted = scratch.targets.is_empty() && scratch.watches.len() == watches_before;
+        match exchange.alternate.as_deref().filter(|_| is_unrouted) {
+            None => {}
+            Some("") => self.visit_default(out)?,
+            Some(name) => {
+                budget.spend_on(name.as_bytes())?;
+                if let Some(alternate) = self.topology.find(self.vhost, name) {
+                    scratch.visited.add(alternate.it.id);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn visit_default(&mut self, out: &mut Vec<QueueIndex>) -> Result<(), Exhausted> {
+        for key in self.message.keys {
+            self.budget.spend_on(key.as_bytes())?;
+            out.extend(self.queues.find_in(self.vhost, key));
+        }
+        Ok(())
+    }
+}
+
+impl Visited {
+    /// Most routes pass few exchanges, and scanning those allocates nothing.
+    const SCANNED: usize = 16;
+
+    fn restart(&mut self, first: ExchangeId) {
+        if self.order.len() > Self::SCANNED {
+            self.later.clear();
+        }
+        self.order.clear();
+        self.order.push(first);
+    }
+
+    fn add(&mut self, id: ExchangeId) {
+        let is_early = self.order.iter().take(Self::SCANNED).any(|it| *it == id);
+        if !is_early && (self.order.len() < Self::SCANNED || self.later.insert(id)) {
+            self.order.push(id);
+        }
+    }
+}

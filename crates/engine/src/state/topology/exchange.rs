@@ -1,0 +1,342 @@
+//! An exchange: what it is, its bindings, and how it chooses among them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ahash::RandomState;
+use bytes::Bytes;
+use hashbrown::HashMap;
+use tanda_wire::amqp::Table;
+
+use super::args;
+use super::budget::{Budget, Exhausted};
+use super::header_index::{HeaderIndex, HeaderScratch};
+use super::headers::{MessageHeaders, Rule};
+use super::topic::{TopicScratch, TopicTree};
+use super::watched::Watched;
+use crate::{ExchangeKind, QueueId, TopologyError, VhostId};
+
+/// An exchange's identity in the log; never reused. Those that every virtual host has are not in
+/// the log: their ids follow from their virtual host's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct ExchangeId(pub(crate) u64);
+
+/// Longest name of an exchange or a virtual host, and longest key: AMQP has no longer ones.
+pub(crate) const NAME_BYTES_MAX: usize = 255;
+
+/// The first id that is not in the log.
+const PREDECLARED: u64 = 1 << 40;
+
+impl ExchangeId {
+    /// The `n`th exchange that a virtual host has from the beginning.
+    pub(crate) fn predeclared(vhost: VhostId, n: u8) -> Self {
+        Self(PREDECLARED + (u64::from(vhost.0) << 8) + u64::from(n))
+    }
+
+    /// Nobody declared it.
+    pub(crate) const fn is_predeclared(self) -> bool {
+        self.0 >= PREDECLARED
+    }
+}
+
+/// Where a binding leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Target {
+    Queue(QueueId),
+    Exchange(ExchangeId),
+}
+
+/// A binding of one exchange.
+///
+/// Bindings that differ only in the encoding of their arguments are equivalent. An existing log can
+/// hold several of those, and its records tell them apart by `args`, so that field counts for
+/// equality too. A client never creates a second one, and unbinds all of them at once.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Binding {
+    pub(crate) target: Target,
+    pub(crate) key: Box<str>,
+    /// [`args::normal`] of `args`. It stands before them so that equivalent bindings are adjacent.
+    normal_args: Box<[u8]>,
+    /// In the order of [`args::canonical`].
+    pub(crate) args: Box<[u8]>,
+}
+
+impl Binding {
+    pub(crate) fn new(target: Target, key: Box<str>, args: Box<[u8]>) -> Self {
+        Self {
+            target,
+            key,
+            normal_args: args::normal(Table::new(&args).unwrap_or_default()),
+            args,
+        }
+    }
+
+    /// Before all bindings to a target.
+    pub(crate) fn first_to(target: Target) -> Self {
+        Self::new(target, "".into(), [].into())
+    }
+
+    /// Rough bytes of memory: it is kept in order, and once more in an index, word by word or
+    /// argument by argument.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let words = self.key.split('.').count();
+        let arguments = Table::new(&self.args).unwrap_or_default().iter().count();
+        let copies = 2 * (self.key.len() + self.normal_args.len()) + self.args.len();
+        96 + 160 * (words + arguments) + copies
+    }
+}
+
+/// What an exchange was declared as.
+#[derive(Clone, Debug)]
+pub(crate) struct Declaration {
+    pub(crate) id: ExchangeId,
+    pub(crate) vhost: VhostId,
+    pub(crate) name: Arc<str>,
+    pub(crate) kind: ExchangeKind,
+    pub(crate) durable: bool,
+    pub(crate) auto_delete: bool,
+    pub(crate) internal: bool,
+    /// As they came.
+    pub(crate) args: Bytes,
+}
+
+#[derive(Debug)]
+pub(crate) struct Exchange {
+    pub(crate) it: Declaration,
+    /// Takes what goes nowhere here.
+    pub(crate) alternate: Option<Arc<str>>,
+    /// All of them, with whether they survive a restart.
+    bindings: BTreeMap<Binding, bool>,
+    found_by: FoundBy,
+    /// Who watches; `None` = nobody.
+    pub(crate) watched: Option<Box<Watched>>,
+}
+
+/// The bindings as routing looks for them. Of bindings that differ in their arguments only, which
+/// mean nothing to all kinds but one, one is here.
+#[derive(Debug)]
+enum FoundBy {
+    Key(HashMap<Box<str>, Vec<Target>, RandomState>),
+    Everything(Vec<Target>),
+    Pattern(Box<TopicTree<Target>>),
+    Headers(Box<HeaderIndex>),
+}
+
+/// Buffers that searches of the indexes reuse.
+#[derive(Debug, Default)]
+pub(crate) struct IndexScratch {
+    pub(crate) topic: TopicScratch,
+    headers: HeaderScratch,
+}
+
+/// What routing one message works with.
+pub(crate) struct Message<'a> {
+    pub(crate) keys: &'a [&'a str],
+    pub(crate) headers: &'a MessageHeaders<'a>,
+}
+
+impl Exchange {
+    pub(crate) fn new(it: Declaration, hasher: &RandomState) -> Self {
+        let found_by = match it.kind {
+            ExchangeKind::Direct => FoundBy::Key(HashMap::with_hasher(hasher.clone())),
+            ExchangeKind::Fanout => FoundBy::Everything(Vec::new()),
+            ExchangeKind::Topic => FoundBy::Pattern(Box::new(TopicTree::new(hasher))),
+            ExchangeKind::Headers => FoundBy::Headers(Box::new(HeaderIndex::new(hasher))),
+        };
+        let args = Table::new(&it.args).unwrap_or_default();
+        let alternate = args.find(super::ALTERNATE.as_bytes()).ok().flatten();
+        let alternate = alternate.as_ref().and_then(|name| name.as_long_string());
+        let alternate = alternate.and_then(|name| core::str::from_utf8(name).ok());
+        Self {
+            alternate: alternate.map(Into::into),
+            it,
+            bindings: BTreeMap::new(),
+            found_by,
+            watched: None,
+        }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.bindings.len()
+    }
+
+    /// All bindings with whether they survive a restart.
+    pub(crate) fn bindings(&self) -> impl Iterator<Item = (&Binding, bool)> {
+        self.bindings
+            .iter()
+            .map(|(binding, durable)| (binding, *durable))
+    }
+
+    /// The bindings after `after`.
+    pub(crate) fn bindings_after(
+        &self,
+        after: Option<&Binding>,
+    ) -> impl Iterator<Item = (&Binding, bool)> {
+        use core::ops::Bound::{Excluded, Unbounded};
+        let from = after.map_or(Unbounded, Excluded);
+        let bindings = self.bindings.range::<Binding, _>((from, Unbounded));
+        bindings.map(|(binding, durable)| (binding, *durable))
+    }
+
+    /// The bindings that are equivalent to this one, with whether they survive a restart.
+    pub(crate) fn equivalents(&self, to: &Binding) -> impl Iterator<Item = (&Binding, bool)> {
+        let first = Binding {
+            args: [].into(),
+            ..to.clone()
+        };
+        let from = self.bindings.range(first..);
+        let equivalent = from.take_while(|(it, _)| {
+            (it.target, &it.key, &it.normal_args) == (to.target, &to.key, &to.normal_args)
+        });
+        equivalent.map(|(binding, durable)| (binding, *durable))
+    }
+
+    /// The bindings to one target.
+    pub(crate) fn bindings_to(&self, target: Target) -> Vec<Binding> {
+        let from = self.bindings.range(Binding::first_to(target)..);
+        let to = from.take_while(|(binding, _)| binding.target == target);
+        to.map(|(binding, _)| binding.clone()).collect()
+    }
+
+    /// True when it was not there.
+    ///
+    /// # Errors
+    /// When the arguments make no sense to this kind of exchange.
+    pub(crate) fn bind(&mut self, binding: Binding, durable: bool) -> Result<bool, TopologyError> {
+        if self.bindings.contains_key(&binding) {
+            return Ok(false);
+        }
+        let is_first = self.found_here(&binding) == 0;
+        let target = binding.target;
+        match &mut self.found_by {
+            FoundBy::Key(keys) if is_first => {
+                keys.entry_ref(&*binding.key).or_default().push(target);
+            }
+            FoundBy::Everything(targets) if is_first => targets.push(target),
+            FoundBy::Pattern(tree) if is_first => tree.insert(binding.key.as_bytes(), target),
+            FoundBy::Headers(index) => index.insert(&Rule::new(&binding.args)?, target),
+            FoundBy::Key(_) | FoundBy::Everything(_) | FoundBy::Pattern(_) => {}
+        }
+        self.bindings.insert(binding, durable);
+        Ok(true)
+    }
+
+    /// True when it was there.
+    pub(crate) fn unbind(&mut self, binding: &Binding) -> bool {
+        if self.bindings.remove(binding).is_none() {
+            return false;
+        }
+        let was_last = self.found_here(binding) == 0;
+        let target = binding.target;
+        match &mut self.found_by {
+            FoundBy::Key(keys) if was_last => {
+                if let Some(targets) = keys.get_mut(&*binding.key) {
+                    forget(targets, target);
+                    if targets.is_empty() {
+                        keys.remove(&*binding.key);
+                    }
+                }
+            }
+            FoundBy::Everything(targets) if was_last => forget(targets, target),
+            FoundBy::Pattern(tree) if was_last => tree.remove(binding.key.as_bytes(), target),
+            FoundBy::Headers(index) => {
+                if let Ok(rule) = Rule::new(&binding.args) {
+                    index.remove(&rule, target);
+                }
+            }
+            FoundBy::Key(_) | FoundBy::Everything(_) | FoundBy::Pattern(_) => {}
+        }
+        true
+    }
+
+    /// Whether bindings are there (0 = none) that this kind of exchange finds as it finds this one.
+    fn found_here(&self, binding: &Binding) -> usize {
+        let mut from = Binding::first_to(binding.target);
+        let by_key = !matches!(self.found_by, FoundBy::Everything(_));
+        if by_key {
+            from.key.clone_from(&binding.key);
+        }
+        let next = self.bindings.range(from..).next();
+        let is_like = next.is_some_and(|(next, _)| {
+            next.target == binding.target && (!by_key || next.key == binding.key)
+        });
+        usize::from(is_like)
+    }
+
+    /// Appends where the message goes from here; a target may come more than once.
+    pub(crate) fn route(
+        &self,
+        message: &Message<'_>,
+        scratch: &mut IndexScratch,
+        budget: &mut Budget,
+        out: &mut Vec<Target>,
+    ) -> Result<(), Exhausted> {
+        match &self.found_by {
+            FoundBy::Key(keys) => {
+                for key in message.keys {
+                    budget.spend_on(key.as_bytes())?;
+                    if let Some(targets) = keys.get(*key) {
+                        budget.spend(targets.len())?;
+                        out.extend_from_slice(targets);
+                    }
+                }
+            }
+            FoundBy::Everything(targets) => {
+                budget.spend(targets.len())?;
+                out.extend_from_slice(targets);
+            }
+            FoundBy::Pattern(tree) => {
+                for key in message.keys {
+                    tree.matches(key.as_bytes(), &mut scratch.topic, budget, out)?;
+                }
+            }
+            FoundBy::Headers(index) => {
+                index.matches(message.headers, &mut scratch.headers, budget, out)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Panics when its two views of its bindings differ.
+    pub(crate) fn assert_invariants(&self) {
+        let name = &self.it.name;
+        if let Some(watched) = &self.watched {
+            watched.assert_invariants();
+        }
+        let targets = |by_key: bool| {
+            let mut all: Vec<_> = self
+                .bindings
+                .keys()
+                .map(|it| (it.target, if by_key { &*it.key } else { "" }))
+                .collect();
+            all.dedup();
+            all
+        };
+        match &self.found_by {
+            FoundBy::Key(keys) => {
+                let found: usize = keys.values().map(Vec::len).sum();
+                assert_eq!(found, targets(true).len(), "keys of exchange {name}");
+            }
+            FoundBy::Everything(found) => {
+                let mut found = found.clone();
+                found.sort_unstable();
+                let expected: Vec<_> = targets(false).into_iter().map(|(it, _)| it).collect();
+                assert_eq!(found, expected, "targets of exchange {name}");
+            }
+            FoundBy::Pattern(tree) => {
+                assert_eq!(
+                    tree.len(),
+                    targets(true).len(),
+                    "patterns of exchange {name}"
+                );
+            }
+            FoundBy::Headers(index) => index.assert_invariants(self.bindings.len()),
+        }
+    }
+}
+
+fn forget(targets: &mut Vec<Target>, target: Target) {
+    if let Some(at) = targets.iter().position(|it| *it == target) {
+        targets.swap_remove(at);
+    }
+}

@@ -1,0 +1,160 @@
+//! What a binding of a headers exchange asks for, and the headers of a message.
+
+use core::cell::OnceCell;
+use std::borrow::Cow;
+
+use tanda_wire::amqp::{Properties, ShortStr, Table, TableWriter, Value};
+use tanda_wire::mapping::write_amqp_table;
+
+use super::args;
+use super::budget::{Budget, Exhausted};
+use crate::{Content, Form, TopologyCode, TopologyError};
+
+/// Headers that become larger than this in AMQP's form match nothing.
+const HEADERS_BYTES_MAX: usize = 1 << 20;
+
+/// The argument that says how a binding matches.
+const MATCH: &[u8] = b"x-match";
+
+/// Most arguments of a new binding of a headers exchange.
+const ARGUMENTS_MAX: usize = 256;
+
+/// How many of a binding's arguments must be among the headers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    All,
+    Any,
+}
+
+/// A binding's arguments as they match headers.
+#[derive(Debug)]
+pub(crate) struct Rule<'a> {
+    args: Table<'a>,
+    pub(crate) mode: Mode,
+    /// Arguments that begin with `x-` count like others.
+    with_x: bool,
+}
+
+impl<'a> Rule<'a> {
+    /// # Errors
+    /// When the arguments do not say how to match as they should.
+    pub(crate) fn new(args: &'a [u8]) -> Result<Self, TopologyError> {
+        let args = args::table(args)?;
+        let (mode, with_x) = mode_of(args)?;
+        Ok(Self { args, mode, with_x })
+    }
+
+    /// Refuses a new binding that no application needs.
+    pub(crate) fn check_size(&self) -> Result<(), TopologyError> {
+        let count = self.args.iter().count();
+        if count <= ARGUMENTS_MAX {
+            return Ok(());
+        }
+        let text = format!(
+            "a binding of a headers exchange has at most {ARGUMENTS_MAX} arguments, not {count}: \
+             match on fewer headers"
+        );
+        Err(TopologyError::new(TopologyCode::PreconditionFailed, text))
+    }
+
+    /// The headers that the binding asks for; a void value asks for presence only.
+    pub(crate) fn conditions(&self) -> impl Iterator<Item = (&'a [u8], Value<'a>)> {
+        let entries = self.args.iter().map_while(Result::ok);
+        let all = entries.map(|entry| (entry.key.as_bytes(), entry.value));
+        all.filter(|(name, _)| *name != MATCH && (self.with_x || !name.starts_with(b"x-")))
+    }
+}
+
+fn mode_of(args: Table<'_>) -> Result<(Mode, bool), TopologyError> {
+    let refused = |text| Err(TopologyError::new(TopologyCode::PreconditionFailed, text));
+    let mut entries = args.iter().map_while(Result::ok);
+    let Some(entry) = entries.find(|entry| entry.key.as_bytes() == MATCH) else {
+        return Ok((Mode::All, false));
+    };
+    let Some(mode) = entry.value.as_long_string() else {
+        let (name, value) = (entry.value.type_name(), args::said(&entry.value));
+        return refused(format!(
+            "Invalid x-match field type {name} (value {value}); expected longstr"
+        ));
+    };
+    match mode {
+        b"all" => Ok((Mode::All, false)),
+        b"any" => Ok((Mode::Any, false)),
+        b"all-with-x" => Ok((Mode::All, true)),
+        b"any-with-x" => Ok((Mode::Any, true)),
+        other => {
+            let other = String::from_utf8_lossy(other);
+            refused(format!(
+                "Invalid x-match field value <<\"{other}\">>; expected all, any, all-with-x, or \
+                 any-with-x"
+            ))
+        }
+    }
+}
+
+/// A message's headers, decoded when the first headers exchange asks for them.
+#[derive(Debug)]
+pub(crate) struct MessageHeaders<'a> {
+    content: Content<'a>,
+    table: OnceCell<Cow<'a, [u8]>>,
+}
+
+impl<'a> MessageHeaders<'a> {
+    pub(crate) const fn new(content: Content<'a>) -> Self {
+        Self {
+            content,
+            table: OnceCell::new(),
+        }
+    }
+
+    /// The headers in AMQP's form. The first call pays for decoding them.
+    pub(crate) fn table(&self, budget: &mut Budget) -> Result<Table<'_>, Exhausted> {
+        if !self.were_read() {
+            let properties = self.content.properties();
+            match self.content.form() {
+                Form::Amqp | Form::Fila => budget.spend_on(properties)?,
+                // Each value is converted, and a value can be as short as one byte.
+                Form::Fire => budget.spend(properties.len() / 2)?,
+            }
+        }
+        let table = self.table.get_or_init(|| table_of(self.content));
+        Ok(Table::new(table).unwrap_or_default())
+    }
+
+    /// Whether an exchange has asked for the headers.
+    pub(crate) fn were_read(&self) -> bool {
+        self.table.get().is_some()
+    }
+}
+
+/// The entries of a message's headers as a table of AMQP.
+fn table_of(content: Content<'_>) -> Cow<'_, [u8]> {
+    match content.form() {
+        Form::Amqp => {
+            let properties = Properties::decode(content.properties()).ok();
+            let headers = properties.and_then(|properties| properties.headers());
+            Cow::Borrowed(headers.unwrap_or_default().as_bytes())
+        }
+        Form::Fire => {
+            let map = content.fire_message().headers;
+            let mut table = Vec::new();
+            match write_amqp_table(&mut table, map, HEADERS_BYTES_MAX) {
+                Ok(()) => Cow::Owned(table),
+                Err(_) => Cow::Borrowed(&[]),
+            }
+        }
+        Form::Fila => {
+            let mut table = Vec::new();
+            let mut writer = TableWriter::new(&mut table);
+            for (name, value) in content.headers() {
+                let name = core::str::from_utf8(&name).ok();
+                let name = name.and_then(|name| ShortStr::try_from(name).ok());
+                let value = core::str::from_utf8(&value).ok();
+                if let (Some(name), Some(value)) = (name, value) {
+                    writer.value(name, &Value::text(value));
+                }
+            }
+            Cow::Owned(table)
+        }
+    }
+}
