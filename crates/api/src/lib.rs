@@ -60,10 +60,10 @@ pub struct ErrorResponse {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Error {
-    /// Stable: programs decide by it.
+    /// A stable, machine-readable code.
     pub code: String,
     pub message: String,
-    /// What to do.
+    /// A suggested fix.
     pub hint: String,
 }
 

@@ -1,7 +1,7 @@
-//! The log of `tanda-wal` alone, on a real directory: what the server's figures stand beside.
+//! Measures `tanda-wal` alone on a real directory, as the baseline for the server's results.
 //!
-//! As in the server, one thread appends and one writes and syncs; nothing else is done with the
-//! records, so the difference to the server is what all the rest of a broker costs.
+//! As in the server, one thread appends and another writes and syncs, so the difference is the cost
+//! of the rest of the broker.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,26 +18,25 @@ use crate::meter::as_f64;
 use crate::process::Process;
 use crate::tally::Latencies;
 
-/// What is appended.
+/// The append load.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
     /// Bytes of one record.
     pub(crate) record_bytes: usize,
-    /// Records appended and not yet durable, at most.
+    /// Maximum records appended and not yet durable.
     pub(crate) outstanding: u64,
 }
 
-/// Fewer say nothing about a rate, however short the time.
+/// Minimum flushes for a meaningful rate, however short the run.
 const FLUSHES_MIN: u32 = 8;
 
-/// What the bare log did.
+/// The result of a throughput run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Throughput {
     /// Records made durable.
     pub(crate) records: u64,
-    /// In this time.
     pub(crate) elapsed: Duration,
-    /// With this much CPU time of this program.
+    /// CPU time of this process.
     pub(crate) cpu: Option<Duration>,
 }
 
@@ -48,7 +47,7 @@ impl Throughput {
     }
 }
 
-/// A log of its own, in a directory that is removed with it.
+/// A log in a temporary directory, which is removed on drop.
 pub(crate) struct BareLog {
     log: Log<RealDisk>,
     dir: PathBuf,
@@ -56,15 +55,15 @@ pub(crate) struct BareLog {
 
 impl Drop for BareLog {
     fn drop(&mut self) {
-        // A directory that stays behind harms no measurement.
+        // A leftover directory does not affect measurements.
         drop(fs::remove_dir_all(&self.dir));
     }
 }
 
 impl BareLog {
-    /// Makes the directory and opens a new log in it.
+    /// Creates the directory and opens a new log in it.
     pub(crate) fn create(dir: &Path) -> Result<Self, BenchError> {
-        let disk = RealDisk::open(dir).map_err(BenchError::io("making the log's directory"))?;
+        let disk = RealDisk::open(dir).map_err(BenchError::io("creating the log's directory"))?;
         let log = Log::open(
             Arc::new(disk),
             Config::new(1, 0),
@@ -78,7 +77,7 @@ impl BareLog {
         })
     }
 
-    /// Keeps the load up for `warm_up` and then `time`; counts in the latter.
+    /// Runs the load for `warm_up`, then measures it for `time`.
     pub(crate) fn throughput(
         &mut self,
         load: Load,
@@ -111,7 +110,7 @@ impl BareLog {
                 in_flight = Some(appended);
                 syncer.send(job)?;
             }
-            // Everything allowed is appended: only the sync thread can free more.
+            // The window is full, so wait for the sync thread.
             let outcome = syncer.receive()?;
             self.on_flushed(outcome)?;
             durable = in_flight.take().unwrap_or(durable);
@@ -126,7 +125,7 @@ impl BareLog {
         })
     }
 
-    /// Commits one record after the other for `time`, without a second thread.
+    /// Commits one record at a time for `time`, without a second thread.
     pub(crate) fn commit_latency(
         &mut self,
         record_bytes: usize,
@@ -202,7 +201,7 @@ impl Syncer {
     fn stop(self) {
         drop(self.jobs);
         drop(self.outcomes);
-        // A panic of the thread has shown itself already.
+        // The thread has already printed any panic.
         drop(self.thread.join());
     }
 }

@@ -1,4 +1,4 @@
-//! Opening connections and preparing queues, with blocking calls outside of what is measured.
+//! Blocking Fila connections for handshakes and queue setup, outside the measurements.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -14,19 +14,19 @@ use tanda_wire::fila::{Body, Capabilities, Opcode, PROTOCOL_VERSION};
 use crate::error::BenchError;
 use crate::link::Link;
 
-/// No answer to a preparing request takes longer.
+/// Timeout for setup requests.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
-/// Longer than any measurement: no lease may end in one.
+/// Longer than any measurement, so that no lease expires during one.
 const LEASE_MS: u64 = 3_600_000;
 
-/// A connection that waits for each answer.
+/// A blocking request-response connection.
 #[derive(Debug)]
 pub(crate) struct Door {
     stream: TcpStream,
 }
 
 impl Door {
-    /// Connects and shakes hands.
+    /// Connects and completes the handshake.
     pub(crate) fn connect(addr: SocketAddr) -> Result<Self, BenchError> {
         let stream = TcpStream::connect(addr).map_err(BenchError::io("connecting"))?;
         stream
@@ -46,12 +46,12 @@ impl Door {
         Ok(door)
     }
 
-    /// Makes a queue with all defaults but the lease, which outlasts every measurement.
+    /// Creates a queue with default settings and a lease that outlasts every measurement.
     pub(crate) fn create_queue(&mut self, name: &str) -> Result<(), BenchError> {
         self.create_scripted_queue(name, None)
     }
 
-    /// The same, with a script that classifies its messages.
+    /// Like `create_queue`, with an optional `on_enqueue` script.
     pub(crate) fn create_scripted_queue(
         &mut self,
         name: &str,
@@ -89,14 +89,13 @@ impl Door {
         }
     }
 
-    /// Sends bytes as they are.
     pub(crate) fn send_raw(&mut self, bytes: &[u8]) -> Result<(), BenchError> {
         self.stream
             .write_all(bytes)
             .map_err(BenchError::io("sending"))
     }
 
-    /// Sends a frame and waits for all frames of its answer.
+    /// Sends a frame and waits for all frames of its response.
     pub(crate) fn exchange(&mut self, frame: &[u8]) -> Result<(), BenchError> {
         self.send_raw(frame)?;
         loop {
@@ -107,7 +106,7 @@ impl Door {
         }
     }
 
-    /// Hands the connection to a load generator.
+    /// Converts to a non-blocking connection for the load generator.
     pub(crate) fn into_link(self) -> Result<Link, BenchError> {
         self.stream
             .set_nonblocking(true)
@@ -147,7 +146,7 @@ impl Door {
         let mut head = [0; FRAME_OVERHEAD_BYTES];
         self.stream
             .read_exact(&mut head)
-            .map_err(BenchError::io("waiting for an answer"))?;
+            .map_err(BenchError::io("waiting for a response"))?;
         let (length, header) = head
             .split_first_chunk()
             .map_or((0, &[][..]), |(a, b)| (u32::from_be_bytes(*a), b));
@@ -162,7 +161,7 @@ impl Door {
         let mut body = vec![0; body_bytes];
         self.stream
             .read_exact(&mut body)
-            .map_err(BenchError::io("waiting for an answer"))?;
+            .map_err(BenchError::io("waiting for a response"))?;
         Ok((header, body))
     }
 }

@@ -1,38 +1,35 @@
-//! Why a measurement could not be made.
+//! Benchmark errors.
 
 use std::io;
 
 use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::{EncodeError, ErrorCode};
 
-/// What stopped the program or one workload.
+/// An error that stops the program or one workload.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BenchError {
-    /// A system call failed; the text says what it was for.
+    /// A system call failed.
     #[error("{doing}: {source}")]
     Io {
-        /// What was being done.
+        /// The operation that failed.
         doing: &'static str,
-        /// What the system said.
         source: io::Error,
     },
-    /// The server's binary is not there, or did not start.
+    /// The server's binary is missing or did not start.
     #[error("{0}")]
     Server(String),
-    /// The server sent what the protocol does not allow here.
+    /// The server violated the protocol.
     #[error("{0}")]
     Protocol(String),
-    /// The server refused what a workload needs.
-    #[error("the server refused {what}: {} ({message})", .code.name())]
+    /// The server rejected a request that a workload needs.
+    #[error("the server rejected {what}: {} ({message})", .code.name())]
     Refused {
         /// The request.
         what: &'static str,
-        /// Its answer.
         code: ErrorCode,
-        /// Its words.
         message: String,
     },
-    /// A workload did not get done what it must within its time.
+    /// A workload did not reach its goal in time.
     #[error("{0}")]
     Stuck(String),
     /// The bare log failed.
@@ -41,12 +38,12 @@ pub(crate) enum BenchError {
 }
 
 impl BenchError {
-    /// Turns an [`io::Error`] into one of ours; for `map_err`.
+    /// Wraps an [`io::Error`], for `map_err`.
     pub(crate) fn io(doing: &'static str) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::Io { doing, source }
     }
 
-    /// The same for errors of `rustix`.
+    /// Wraps a `rustix` error, for `map_err`.
     pub(crate) fn os(doing: &'static str) -> impl FnOnce(rustix::io::Errno) -> Self {
         move |source| Self::Io {
             doing,

@@ -1,8 +1,7 @@
-//! Prebuilt frames.
+//! Prebuilt Fila frames.
 //!
-//! Owns: the bytes a load generator sends again and again, and where in them the few bytes lie
-//! that change: request ID, fairness keys, the time in the payload. Built once with the encoders
-//! of `tanda-wire`; sending one costs a few stores and a copy.
+//! A frame is encoded once with `tanda-wire`. Sending it again patches only the request ID, the
+//! fairness keys and the payload's timestamp or number, and costs a few stores and a copy.
 
 use tanda_wire::fila::Opcode;
 use tanda_wire::fila::consume::{Consume, Credit, ThrottleDeclaration};
@@ -16,7 +15,7 @@ use crate::error::BenchError;
 /// Digits of a fairness key: enough for ten million.
 const KEY_DIGITS: usize = 7;
 
-/// What an `Enqueue` frame holds.
+/// The contents of an `Enqueue` frame.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shape<'a> {
     /// The queue of all its messages.
@@ -25,7 +24,7 @@ pub(crate) struct Shape<'a> {
     pub(crate) batch: u32,
     /// Bytes of each payload.
     pub(crate) payload_bytes: usize,
-    /// Messages take keys 0 to `keys - 1` in turn; 0 = messages have no key.
+    /// Messages cycle through the keys 0 to `keys - 1`; 0 = no key.
     pub(crate) keys: u32,
 }
 
@@ -39,14 +38,14 @@ pub(crate) struct Template {
     key_places: Vec<usize>,
     keys: u32,
     next_key: u32,
-    /// Messages carry their numbers; that of the next one.
+    /// The next message number, if payloads are numbered.
     next_number: Option<u64>,
 }
 
 impl Template {
     /// Builds the frame. The first key used is `first_key`.
     pub(crate) fn new(shape: &Shape<'_>, first_key: u32) -> Result<Self, BenchError> {
-        // Not one byte repeated: nothing on the way may gain from that.
+        // Vary the bytes so that no layer benefits from a constant payload.
         let payload: Vec<u8> = (0u8..=250).cycle().take(shape.payload_bytes).collect();
         let key = "0".repeat(KEY_DIGITS);
         let item = EnqueueItem {
@@ -76,7 +75,7 @@ impl Template {
         })
     }
 
-    /// From now on each payload begins with its message's number, the first with `first`.
+    /// Starts each payload with a message number, counting from `first`.
     pub(crate) fn numbered(mut self, first: u64) -> Self {
         self.next_number = Some(first);
         self
@@ -105,7 +104,7 @@ impl Template {
         &self.bytes
     }
 
-    /// Puts a time into the first 8 bytes of the first payload, where there is room.
+    /// Writes a timestamp to the first 8 bytes of the first payload, if it fits.
     pub(crate) fn stamp(&mut self, nanos: u64) {
         if let Some(at) = self.payloads.first() {
             patch(&mut self.bytes, *at, &nanos.to_be_bytes());

@@ -1,4 +1,4 @@
-//! Where workloads get their servers, connections and sizes from.
+//! Provides workloads with servers, connections and sizes.
 
 use std::cell::Cell;
 use std::fs;
@@ -16,35 +16,31 @@ use crate::pump::{Goal, Pump, Reached, Timing};
 use crate::server::Server;
 use crate::tally::Limits;
 
-/// The server a workload is given.
+/// Where a workload's server comes from.
 #[derive(Debug, Clone)]
 pub(crate) enum Source {
     /// A new process on an empty directory for each case.
-    Fresh {
-        /// The binary.
-        binary: PathBuf,
-    },
-    /// One that runs already; its process is needed for CPU and memory.
+    Fresh { binary: PathBuf },
+    /// An already running server. CPU and memory are measured only if its process is known.
     Running {
-        /// Its Fila door.
+        /// The Fila listener.
         addr: SocketAddr,
-        /// Its process, when named.
         process: Option<Process>,
     },
 }
 
-/// How long and how much.
+/// The durations and sizes of a run.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Scale {
-    /// Before counting begins.
+    /// Time before measuring begins.
     pub(crate) warm_up: Duration,
-    /// Counted.
+    /// Time measured.
     pub(crate) measure: Duration,
-    /// No step of a workload takes longer.
+    /// Timeout for one step of a workload.
     pub(crate) step_max: Duration,
-    /// Messages of a backlog.
+    /// Messages in a backlog.
     pub(crate) backlog: u64,
-    /// Messages of the backlog with keys, and the largest number of keys.
+    /// Messages in a keyed backlog, and the maximum number of keys.
     pub(crate) keyed_backlog: u32,
     /// Rates of the latency workload, in messages per second.
     pub(crate) rates: &'static [u32],
@@ -53,7 +49,7 @@ pub(crate) struct Scale {
 }
 
 impl Scale {
-    /// For figures.
+    /// For real measurements.
     pub(crate) const FULL: Self = Self {
         warm_up: Duration::from_millis(500),
         measure: Duration::from_secs(2),
@@ -63,7 +59,7 @@ impl Scale {
         rates: &[1_000, 10_000, 50_000],
         alternations: 4,
     };
-    /// To see that all works.
+    /// For a smoke test.
     pub(crate) const QUICK: Self = Self {
         warm_up: Duration::from_millis(100),
         measure: Duration::from_millis(300),
@@ -75,26 +71,25 @@ impl Scale {
     };
 }
 
-/// What workloads work with.
+/// The environment of the workloads.
 #[derive(Debug)]
 pub(crate) struct Lab {
     source: Source,
-    /// Parent of all directories made; on the file system that is measured.
+    /// Parent of all data directories, on the file system being measured.
     data_parent: PathBuf,
     serial: Cell<u32>,
-    /// Sizes of everything.
     pub(crate) scale: Scale,
 }
 
 impl Drop for Lab {
     fn drop(&mut self) {
-        // Fails when something is left in it; then it is good to leave it.
+        // Fails if the directory is not empty, in which case it should stay.
         drop(fs::remove_dir(&self.data_parent));
     }
 }
 
 impl Lab {
-    /// A lab that makes its directories in `data_parent`.
+    /// Creates a lab whose directories are in `data_parent`.
     pub(crate) const fn new(source: Source, data_parent: PathBuf, scale: Scale) -> Self {
         Self {
             source,
@@ -109,7 +104,7 @@ impl Lab {
         self.server_with(&[])
     }
 
-    /// A server for one case, with options that one which runs already is taken to have.
+    /// Returns a server for one case. An already running server is assumed to have `options`.
     pub(crate) fn server_with(&self, options: &[String]) -> Result<Server, BenchError> {
         match &self.source {
             Source::Fresh { binary } => Server::start(binary, self.fresh_dir("server"), options),
@@ -127,21 +122,21 @@ impl Lab {
         self.data_parent.join(self.fresh_name(what))
     }
 
-    /// A name that no other run used.
+    /// A unique name.
     pub(crate) fn fresh_name(&self, what: &str) -> String {
         let serial = self.serial.get() + 1;
         self.serial.set(serial);
         format!("{what}-{}-{serial}", std::process::id())
     }
 
-    /// A new queue.
+    /// Creates a queue.
     pub(crate) fn queue(&self, server: &Server) -> Result<String, BenchError> {
         let name = self.fresh_name("bench");
         Door::connect(server.addr)?.create_queue(&name)?;
         Ok(name)
     }
 
-    /// A new queue with a script that classifies its messages.
+    /// Creates a queue with an `on_enqueue` script.
     pub(crate) fn scripted_queue(
         &self,
         server: &Server,
@@ -158,10 +153,9 @@ impl Lab {
     }
 }
 
-/// So many producers of one shape in a closed loop.
+/// A set of identical closed-loop producers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Producers {
-    /// Connections.
     pub(crate) connections: u32,
     /// Requests outstanding on each.
     pub(crate) outstanding: u32,
@@ -183,7 +177,7 @@ pub(crate) fn add_producers(
     Ok(())
 }
 
-/// Stores `messages` messages as fast as may be; they must all be confirmed.
+/// Stores `messages` messages as fast as possible. All must be confirmed.
 pub(crate) fn preload(
     lab: &Lab,
     server: &Server,
@@ -195,7 +189,7 @@ pub(crate) fn preload(
         ..Limits::NONE
     };
     let mut pump = Pump::new(limits)?;
-    // One connection: several would put the keys of one turn out of order.
+    // Several connections would reorder the keys.
     let one = Producers {
         connections: 1,
         outstanding: 4,
@@ -205,7 +199,7 @@ pub(crate) fn preload(
     check_done(&pump, reached, "storing a backlog")
 }
 
-/// A step that had to reach its goal did, and the server refused nothing.
+/// Fails unless the step reached its goal without failed messages.
 pub(crate) fn check_done(pump: &Pump, reached: Reached, what: &str) -> Result<(), BenchError> {
     let tally = &pump.tally;
     if let Some(why) = &tally.first_failure {
@@ -223,15 +217,15 @@ pub(crate) fn check_done(pump: &Pump, reached: Reached, what: &str) -> Result<()
     )))
 }
 
-/// Lets open requests be answered after a measurement in a closed loop.
+/// Waits for the pending responses after a closed-loop measurement.
 pub(crate) fn settle(lab: &Lab, pump: &mut Pump) -> Result<(), BenchError> {
     pump.stop_sending();
     let reached = pump.run(lab.scale.step_max, Goal::Quiet)?;
-    check_done(pump, reached, "waiting for the last answers")
+    check_done(pump, reached, "waiting for the last responses")
 }
 
-/// Parent of the data directories when none is named: beside the program, so on the file system
-/// of `target`.
+/// The default parent of the data directories: next to this program, on the file system of
+/// `target`.
 pub(crate) fn default_data_parent(own: &Path) -> PathBuf {
     own.with_file_name(format!("bench-data-{}", std::process::id()))
 }

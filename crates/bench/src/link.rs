@@ -1,7 +1,4 @@
-//! One connection as the load generator uses it.
-//!
-//! Owns: the socket without blocking, the bytes not yet sent, the bytes not yet read.
-//! Refuses to know: what the frames mean.
+//! A non-blocking connection with its input and output buffers.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -10,17 +7,15 @@ use tanda_wire::fila::frame::{MAX_FRAME_DEFAULT, frame_size};
 
 use crate::error::BenchError;
 
-/// Frames of at least this size go to the socket without a copy when nothing waits before them.
+/// Frames of at least this size are written without a copy if the buffer is empty.
 const DIRECT_BYTES_MIN: usize = 16 << 10;
-/// Room for one read.
+/// Size of the read buffer.
 const INBOX_BYTES: usize = 256 << 10;
 
 /// A connection after its handshake.
 #[derive(Debug)]
 pub(crate) struct Link {
-    /// The way out.
     pub(crate) outbox: Outbox,
-    /// The way in.
     pub(crate) inbox: Inbox,
 }
 
@@ -41,27 +36,26 @@ impl Link {
     }
 }
 
-/// The socket, and what it did not take yet.
+/// The socket and its unsent bytes.
 #[derive(Debug)]
 pub(crate) struct Outbox {
     stream: TcpStream,
     waiting: Vec<u8>,
-    /// Bytes at the front of `waiting` that are gone.
+    /// Bytes at the front of `waiting` that are already sent.
     sent: usize,
 }
 
 impl Outbox {
-    /// The socket.
     pub(crate) const fn stream(&self) -> &TcpStream {
         &self.stream
     }
 
-    /// A buffer to append frames to; they leave with the next [`Self::flush`].
+    /// The buffer for frames to send with the next [`Self::flush`].
     pub(crate) const fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.waiting
     }
 
-    /// Sends a frame, now when it is large, else with the next [`Self::flush`].
+    /// Sends a large frame now, or buffers a small one until the next [`Self::flush`].
     pub(crate) fn send(&mut self, frame: &[u8]) -> Result<(), BenchError> {
         let mut rest = frame;
         if self.is_empty() && frame.len() >= DIRECT_BYTES_MIN {
@@ -72,12 +66,11 @@ impl Outbox {
         Ok(())
     }
 
-    /// Whether nothing waits.
     pub(crate) const fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 
-    /// Sends what waits, as far as the socket takes it; says whether nothing is left.
+    /// Writes as much as the socket accepts. Returns whether the buffer is empty.
     pub(crate) fn flush(&mut self) -> Result<bool, BenchError> {
         while let Some(rest) = self
             .waiting
@@ -95,7 +88,7 @@ impl Outbox {
     }
 }
 
-/// How many bytes the socket took; 0 when it is full.
+/// Returns the bytes written; 0 if the socket is full.
 fn write_some(mut stream: &TcpStream, bytes: &[u8]) -> Result<usize, BenchError> {
     loop {
         match stream.write(bytes) {
@@ -111,7 +104,7 @@ fn write_some(mut stream: &TcpStream, bytes: &[u8]) -> Result<usize, BenchError>
     }
 }
 
-/// What came and was not looked at yet.
+/// Bytes received and not yet parsed.
 #[derive(Debug)]
 pub(crate) struct Inbox {
     bytes: Vec<u8>,
@@ -119,7 +112,7 @@ pub(crate) struct Inbox {
 }
 
 impl Inbox {
-    /// Reads once from the socket. 0 bytes: nothing there.
+    /// Reads once from the socket. Returns 0 if it would block.
     pub(crate) fn read_from(&mut self, mut stream: &TcpStream) -> Result<usize, BenchError> {
         self.make_room();
         let free = self.bytes.get_mut(self.filled..).unwrap_or_default();
@@ -141,19 +134,18 @@ impl Inbox {
         }
     }
 
-    /// The bytes that came.
     pub(crate) fn filled(&self) -> &[u8] {
         self.bytes.get(..self.filled).unwrap_or_default()
     }
 
-    /// Forgets bytes at the front.
+    /// Discards bytes at the front.
     pub(crate) fn consume(&mut self, count: usize) {
         let count = count.min(self.filled);
         self.bytes.copy_within(count..self.filled, 0);
         self.filled -= count;
     }
 
-    /// The frame at the front must fit, up to the largest frame there can be.
+    /// Grows the buffer to fit the first frame, up to the maximum frame size.
     fn make_room(&mut self) {
         let need = frame_size(self.filled()).unwrap_or_default();
         let need = need.min(MAX_FRAME_DEFAULT as usize + size_of::<u32>());

@@ -1,15 +1,14 @@
-//! `tanda-bench`: the load generator, and the workloads that measure a server from outside.
+//! `tanda-bench`: a load generator and workloads that measure a server over TCP.
 //!
-//! Owns: workloads, connections cheap enough not to be what is measured, results.
-//! Refuses to know: how the server works; it is a process with a TCP port. The client library is
-//! not used, because it must not be the limit. `docs/benchmarks.md` says what each figure means.
+//! It does not use the client library, which must not be the bottleneck. `docs/benchmarks.md`
+//! explains each metric.
 //!
 //! ```text
 //!  workloads ──> lab ──> server (process, directory)
-//!      │          └────> door (handshake, queues)
-//!      ├──> pump (epoll) ──> link (socket) <──> peers (producer, paced, consumer) ──> tally
-//!      ├──> flood (threads): publishers and consumers of AMQP
-//!      └──> keyed (epoll): commands on keys, of Amaquet and of Redis
+//!      │          └────> setup (handshake, queues)
+//!      ├──> pump (epoll) ──> link (socket) <──> peers (producer, paced, consumer) ──> counters
+//!      ├──> flood (threads): AMQP and FireMQ publishers and consumers
+//!      └──> keyed (epoll): key-value commands for Amaquet and Redis
 //!  meter (time, CPU, memory) ──> report (table, JSON)
 //! ```
 
@@ -52,29 +51,29 @@ use report::Report;
 #[derive(Debug, Parser)]
 #[command(name = "tanda-bench", version)]
 struct Args {
-    /// The server's binary. Default: `tanda` beside this program, built first under cargo.
+    /// The server's binary. Default: `tanda` next to this program, built first when run by cargo.
     #[arg(long, value_name = "PATH")]
     server: Option<PathBuf>,
-    /// Measure a server that runs already. Queues are left behind in it.
+    /// Measure an already running server. The benchmark's queues are not deleted.
     #[arg(long, value_name = "ADDR", conflicts_with = "server")]
     addr: Option<SocketAddr>,
     /// Process of the server at --addr, for CPU and memory.
     #[arg(long, value_name = "PID", requires = "addr")]
     pid: Option<u32>,
-    /// Parent of the data directories; its disk is what is measured. Default: beside this program.
+    /// Parent of the data directories, on the disk to measure. Default: next to this program.
     #[arg(long, value_name = "DIR")]
     data_parent: Option<PathBuf>,
     /// Times each case is measured; the table shows medians.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     runs: u32,
-    /// Short and small: shows that all works, not how fast. One run.
+    /// Run once with small sizes, as a smoke test rather than a measurement.
     #[arg(long)]
     quick: bool,
     /// Only cases whose `workload/case` contains this.
     #[arg(long, value_name = "TEXT")]
     only: Option<String>,
-    /// Before measuring, touch this much memory once. On a virtual machine a page that was never
-    /// used is fetched from the host, at a second of CPU time per GiB, which would be measured.
+    /// Touch this much memory before measuring. On a virtual machine, the first use of a page costs
+    /// about one CPU second per GiB, which would distort the results.
     #[arg(long, value_name = "GIB", default_value_t = 0)]
     touch_gib: u32,
     /// Write all values to this file.
@@ -86,11 +85,11 @@ struct Args {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Subcommand)]
 enum Action {
-    /// Measure the load generator itself against a server that does nothing.
+    /// Measure the load generator itself against a no-op server.
     SelfCheck,
-    /// Measure what it costs an engine to find the queues of a message.
+    /// Measure the engine's routing cost per message.
     Routes,
-    /// Name all workloads and cases.
+    /// List all workloads and cases.
     List,
 }
 
@@ -144,17 +143,17 @@ fn run(args: &Args) -> Result<ExitCode, BenchError> {
     })
 }
 
-/// A thousand hostile connections need file descriptors, also in the server, which inherits the
-/// limit; and sends on a schedule need a timer that is not late by its default slack of 50 us.
+/// Raises the file descriptor limit, which the server inherits, for a thousand hostile connections.
+/// Removes the default 50 us timer slack for paced sends.
 fn prepare_process() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
-    // Without either the program still works; workloads that need more will say so.
+    // Both are optional. A workload that needs more descriptors reports an error.
     setrlimit(Resource::Nofile, limit).ok();
     rustix::thread::set_current_timer_slack(NonZeroU64::new(1)).ok();
 }
 
-/// Writes to every page of so much memory and gives it back to the system.
+/// Writes to every page of `gib` GiB of memory, then frees it.
 fn touch(gib: u32) {
     const PAGE: usize = 4096;
     let mut pieces = Vec::new();
@@ -194,8 +193,8 @@ fn list(lab: &Lab) -> Result<(), BenchError> {
     print(&text)
 }
 
-/// Runs everything, all cases before the next run, so that each run sees the machine as it is in
-/// turn. Returns how many cases failed; the others are reported all the same.
+/// Runs all cases once per run, so that changes in the machine affect them evenly. Returns the
+/// number of failed cases; the others are still reported.
 fn measure(lab: &Lab, runs: u32, only: Option<&str>, report: &mut Report) -> u32 {
     let mut failed = 0;
     for run in 1..=runs {
@@ -219,13 +218,13 @@ fn measure(lab: &Lab, runs: u32, only: Option<&str>, report: &mut Report) -> u32
     failed
 }
 
-/// Progress and errors.
+/// Prints progress and errors to stderr.
 fn say(text: &str) {
-    // Nobody to tell when stderr is closed.
+    // A closed stderr cannot be reported.
     drop(io::stderr().write_all(text.as_bytes()));
 }
 
-/// Results.
+/// Prints results to stdout.
 fn print(text: &str) -> Result<(), BenchError> {
     io::stdout()
         .write_all(text.as_bytes())

@@ -1,11 +1,11 @@
-//! Time, CPU and memory between two points.
+//! Measures time, CPU and memory over an interval.
 
 use std::time::{Duration, Instant};
 
 use crate::process::Process;
 use crate::report::CaseResult;
 
-/// Where a measurement began.
+/// The start of a measurement.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Meter {
     server: Option<Process>,
@@ -14,7 +14,7 @@ pub(crate) struct Meter {
     own_cpu: Option<Duration>,
 }
 
-/// What lies between begin and end.
+/// The time and CPU used in an interval.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Lap {
     /// Wall time.
@@ -24,10 +24,10 @@ pub(crate) struct Lap {
 }
 
 impl Meter {
-    /// Begins now. The server's memory peak begins anew too.
+    /// Starts measuring and resets the server's peak memory.
     pub(crate) fn start(server: Option<Process>) -> Self {
         if let Some(process) = server {
-            // Where the system does not allow it, the peak is that of the whole life.
+            // If the reset is not permitted, the peak covers the whole process lifetime.
             let _ = process.reset_peak();
         }
         Self {
@@ -38,7 +38,7 @@ impl Meter {
         }
     }
 
-    /// Ends now.
+    /// Returns the usage since the start.
     pub(crate) fn lap(&self) -> Lap {
         let since = |now: Option<Duration>, then: Option<Duration>| now?.checked_sub(then?);
         Lap {
@@ -50,7 +50,7 @@ impl Meter {
 }
 
 impl Lap {
-    /// Per second of this lap.
+    /// `count` per second.
     pub(crate) fn rate(&self, count: u64) -> f64 {
         as_f64(count) / self.elapsed.as_secs_f64().max(1e-9)
     }
@@ -60,8 +60,8 @@ impl Lap {
         per_million(self.server_cpu, count)
     }
 
-    /// Adds rate, costs and the server's peak memory to a result. The generator's share says
-    /// how much of one core this program took: near 100 it was the limit.
+    /// Adds the rate, CPU costs and the server's peak memory to a result. A generator CPU share
+    /// near 100 % means that this program was the bottleneck.
     pub(crate) fn describe(&self, count: u64, server: Option<Process>, result: &mut CaseResult) {
         result.push("messages_per_s", self.rate(count));
         result.push_some(
@@ -82,7 +82,7 @@ impl Lap {
     }
 }
 
-/// CPU seconds per million of something.
+/// CPU seconds per million operations.
 pub(crate) fn per_million(cpu: Option<Duration>, count: u64) -> Option<f64> {
     (count > 0)
         .then_some(cpu?)
@@ -94,7 +94,6 @@ pub(crate) fn mib(bytes: u64) -> f64 {
     as_f64(bytes) / f64::from(1 << 20)
 }
 
-/// A count as a number to divide by.
 #[expect(
     clippy::cast_precision_loss,
     reason = "counts and bytes of a run are far below 2^53"

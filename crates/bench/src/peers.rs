@@ -1,4 +1,4 @@
-//! What the connections of a load generator do.
+//! The behaviours of the load generator's connections.
 
 pub(crate) mod consumer;
 pub(crate) mod paced;
@@ -13,15 +13,15 @@ use tanda_wire::fila::{ErrorCode, Opcode};
 use crate::error::BenchError;
 use crate::pump::Turn;
 
-/// Waits this long after a refusal that does not say how long.
+/// Retry delay after a rejection that specifies none.
 const RETRY_AFTER_MS_DEFAULT: u64 = 5;
 
-/// Takes an `Error` for a request of `messages` messages: a full server is counted and gets them
-/// again later, all else is a failure. Any other opcode has no place here.
+/// Handles the `Error` for a request of `messages` messages. `ChannelFull` is counted and retried,
+/// any other code is a failure, and any other opcode is a protocol error.
 fn take_refusal(frame: &Frame<'_>, messages: u64, turn: &mut Turn<'_>) -> Result<(), BenchError> {
     if frame.header.opcode != Opcode::Error {
         return Err(BenchError::Protocol(format!(
-            "the server sent a {} where none belongs",
+            "the server sent an unexpected {}",
             frame.header.opcode.name()
         )));
     }
@@ -42,8 +42,9 @@ fn take_refusal(frame: &Frame<'_>, messages: u64, turn: &mut Turn<'_>) -> Result
     Ok(())
 }
 
-/// The results of a batch answer that are not Ok. `item_bytes` is the size of one result; its
-/// first byte is the code. Reads no further than the promised count and the bytes that came.
+/// Returns a batch response's total and failed results, and the first error code. Each result is
+/// `item_bytes` long and starts with its code. Reads at most the declared count and the bytes
+/// present.
 fn failed_items(body: &[u8], item_bytes: usize) -> (u64, u64, Option<ErrorCode>) {
     let Some((count, items)) = body.split_first_chunk() else {
         return (0, 0, None);

@@ -1,6 +1,4 @@
-//! What a process has used, from `/proc`.
-//!
-//! Owns: reading CPU time and memory of a process by its id. Linux only, as the program is.
+//! Reads the CPU time and memory of a process from `/proc`. Linux only.
 
 use std::fs;
 use std::time::Duration;
@@ -12,7 +10,6 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// The process with this id.
     pub(crate) const fn new(pid: u32) -> Self {
         Self { pid }
     }
@@ -31,17 +28,17 @@ impl Process {
         Some(Duration::from_micros(ticks * 1_000_000 / per_second))
     }
 
-    /// Bytes of memory it holds now.
+    /// The current resident set size.
     pub(crate) fn rss_bytes(self) -> Option<u64> {
         status_bytes(&self.status()?, "VmRSS:")
     }
 
-    /// The most bytes it held since the start or since [`Self::reset_peak`].
+    /// The peak resident set size since the start or [`Self::reset_peak`].
     pub(crate) fn peak_rss_bytes(self) -> Option<u64> {
         status_bytes(&self.status()?, "VmHWM:")
     }
 
-    /// Begins a new peak; says whether the system allowed it.
+    /// Resets the peak. Returns whether that was permitted.
     pub(crate) fn reset_peak(self) -> bool {
         fs::write(format!("/proc/{}/clear_refs", self.pid), "5").is_ok()
     }

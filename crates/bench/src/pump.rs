@@ -1,9 +1,9 @@
-//! One thread that drives all connections of a measurement.
+//! The event loop that drives all connections of a measurement on one thread.
 //!
-//! Owns: waiting (epoll, and a timer for times closer than a millisecond), reading, cutting frames,
-//! flushing. Refuses to know: what is sent; each connection has a [`Peer`] that decides.
+//! It waits with epoll and a sub-millisecond timer, reads, splits frames and flushes. Each
+//! connection's [`Peer`] decides what to send.
 //!
-//! One thread is enough, and cheaper than several: `self-check` measures its ceiling.
+//! One thread is enough and cheaper than several; `self-check` measures its ceiling.
 
 use std::os::fd::OwnedFd;
 use std::time::{Duration, Instant};
@@ -20,49 +20,47 @@ use crate::error::BenchError;
 use crate::link::{Link, Outbox};
 use crate::tally::{Limits, Tally};
 
-/// What a connection does.
+/// The behaviour of a connection.
 pub(crate) trait Peer {
     /// Sends the first frames.
     fn start(&mut self, turn: &mut Turn<'_>) -> Result<(), BenchError>;
 
-    /// Takes a frame of the server.
+    /// Handles a frame from the server.
     fn on_frame(&mut self, frame: &Frame<'_>, turn: &mut Turn<'_>) -> Result<(), BenchError>;
 
-    /// All frames of one read were taken, or others made progress: sends what is to be sent.
+    /// Sends pending frames after a read or after other peers made progress.
     fn on_turn_end(&mut self, turn: &mut Turn<'_>) -> Result<(), BenchError>;
 
-    /// When [`Self::on_turn_end`] should be called though nothing came. Asked only of peers that
-    /// say so when they are added.
+    /// When to call [`Self::on_turn_end`] without input. Used only for peers added with
+    /// [`Timing::Timed`].
     fn next_due(&self) -> Option<Instant> {
         None
     }
 }
 
-/// What a peer may use while it is called.
+/// The context of a call to a peer.
 #[derive(Debug)]
 pub(crate) struct Turn<'a> {
-    /// Where frames go.
     pub(crate) outbox: &'a mut Outbox,
-    /// Where results go.
     pub(crate) tally: &'a mut Tally,
     /// The time when the socket was read.
     pub(crate) now: Instant,
-    /// Nothing new is to be sent.
+    /// The peer must send no new requests.
     pub(crate) is_stopping: bool,
 }
 
-/// When a run ends, besides at its deadline.
+/// The condition that ends a run before its deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Goal {
-    /// Only then.
+    /// Run until the deadline.
     Time,
-    /// So many messages confirmed.
+    /// This many messages are confirmed.
     Confirmed(u64),
-    /// So many messages delivered.
+    /// This many messages are delivered.
     Delivered(u64),
-    /// So many acks confirmed.
+    /// This many acks are confirmed.
     Acked(u64),
-    /// Every request answered.
+    /// No request is pending.
     Quiet,
 }
 
@@ -81,18 +79,16 @@ impl Goal {
 /// Why a run ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reached {
-    /// It got where it should.
     Goal,
-    /// Its time was over.
     Deadline,
 }
 
-/// Whether a peer keeps its own time.
+/// Whether a peer has its own schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Timing {
-    /// It only answers what comes.
+    /// The peer only reacts to input.
     Answering,
-    /// It has due times.
+    /// The peer has due times.
     Timed,
 }
 
@@ -111,7 +107,6 @@ pub(crate) struct Pump {
     timed: Vec<usize>,
     events: Vec<epoll::Event>,
     is_stopping: bool,
-    /// What they have done.
     pub(crate) tally: Tally,
 }
 
@@ -120,7 +115,6 @@ const EVENTS_MAX: usize = 256;
 const WAIT_MAX: Duration = Duration::from_millis(20);
 
 impl Pump {
-    /// Without connections.
     pub(crate) fn new(limits: Limits) -> Result<Self, BenchError> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC).map_err(BenchError::os("epoll"))?;
         let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
@@ -163,7 +157,7 @@ impl Pump {
         Ok(())
     }
 
-    /// From now on peers send nothing new.
+    /// Stops peers from sending new requests.
     pub(crate) const fn stop_sending(&mut self) {
         self.is_stopping = true;
     }
@@ -228,7 +222,7 @@ impl Pump {
                 self.arm(wait)?;
             }
         }
-        // The system rounds up to milliseconds; the timer is what is exact.
+        // The epoll timeout rounds up to milliseconds; the timer is exact.
         let timeout = Timespec::try_from(wait_max).unwrap_or_default();
         self.events.clear();
         let room = rustix::buffer::spare_capacity(&mut self.events);
@@ -266,7 +260,7 @@ impl Pump {
         Ok(())
     }
 
-    /// Calls everyone when somebody waits for the others, or for the end of a refusal.
+    /// Calls all peers after a wake-up request or when the retry delay has passed.
     fn serve_waiting(&mut self) -> Result<(), BenchError> {
         let retries = self.tally.retry_at.is_some_and(|at| at <= Instant::now());
         if retries {
@@ -337,7 +331,7 @@ enum Call {
     Flush,
 }
 
-/// Gives every whole frame to the peer; returns the bytes they took.
+/// Passes every complete frame to the peer and returns the bytes consumed.
 fn frames(bytes: &[u8], peer: &mut dyn Peer, turn: &mut Turn<'_>) -> Result<usize, BenchError> {
     let mut taken = 0;
     while let Some(rest) = bytes.get(taken..) {

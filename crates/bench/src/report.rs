@@ -6,28 +6,26 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-/// One number of one case.
+/// One metric of one case.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Metric {
-    /// Column of the table and key of the JSON file; its unit ends the name.
+    /// The table column and JSON key, ending in the unit.
     pub(crate) name: &'static str,
-    /// The number.
     pub(crate) value: f64,
 }
 
-/// What one case gave in one run.
+/// The result of one case in one run.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct CaseResult {
     /// The case, unique in its workload.
     pub(crate) case: String,
-    /// Its numbers, in the order of the columns.
+    /// The metrics in column order.
     pub(crate) metrics: Vec<Metric>,
-    /// What a reader must know about them.
+    /// Remarks to print with the metrics.
     pub(crate) notes: Vec<String>,
 }
 
 impl CaseResult {
-    /// Without numbers yet.
     pub(crate) fn new(case: impl Into<String>) -> Self {
         Self {
             case: case.into(),
@@ -36,18 +34,18 @@ impl CaseResult {
         }
     }
 
-    /// Adds a number.
+    /// Adds a metric.
     pub(crate) fn push(&mut self, name: &'static str, value: f64) {
         self.metrics.push(Metric { name, value });
     }
 
-    /// Adds a number if there is one.
+    /// Adds a metric if it has a value.
     pub(crate) fn push_some(&mut self, name: &'static str, value: Option<f64>) {
         self.metrics
             .extend(value.map(|value| Metric { name, value }));
     }
 
-    /// The number of this name.
+    /// Looks up a metric by name.
     pub(crate) fn value(&self, name: &str) -> Option<f64> {
         let metric = self.metrics.iter().find(|metric| metric.name == name)?;
         Some(metric.value)
@@ -59,11 +57,11 @@ impl CaseResult {
     }
 }
 
-/// One case of all runs.
+/// The results of one case across all runs.
 #[derive(Debug)]
 struct Row {
     case: String,
-    /// Values of each run, by name, in the order in which the names came.
+    /// The values of each run by metric name, in insertion order.
     columns: Vec<(&'static str, Vec<f64>)>,
     notes: Vec<String>,
 }
@@ -238,7 +236,7 @@ fn aligned(cells: &[Vec<String>]) -> String {
     text
 }
 
-/// Three significant digits or so, thousands apart.
+/// Formats a number with about three significant digits and spaces between thousands.
 fn number(value: f64) -> String {
     if value.abs() < 10.0 {
         return format!("{value:.2}");
@@ -263,7 +261,7 @@ fn unix_seconds() -> u64 {
     since.unwrap_or_default().as_secs()
 }
 
-/// What the figures were measured on.
+/// Describes the machine.
 fn machine() -> Value {
     let cpuinfo = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = cpuinfo.lines().find(|line| line.starts_with("model name"));

@@ -1,7 +1,7 @@
-//! What it costs to find the queues of a message: an engine alone, without a server.
+//! Measures the routing cost per message on an engine without a server.
 //!
-//! All bindings lead to an exchange that nothing is bound to, so that messages are routed and
-//! nothing is stored; the one more step is part of the figures.
+//! All bindings lead to an exchange without bindings, so messages are routed but not stored. The
+//! results include that extra hop.
 
 use std::time::Instant;
 
@@ -15,9 +15,9 @@ use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 
 use crate::error::BenchError;
 
-/// Bindings of the exchanges with many.
+/// Bindings in the large cases.
 const BINDINGS: usize = 10_000;
-/// Messages of one batch, each with a key of its own.
+/// Messages per batch, each with its own routing key.
 const MESSAGES: u32 = 1_000;
 const NOW: Millis = Millis(1_000_000);
 const REPLY: ReplyTo = ReplyTo {
@@ -46,9 +46,9 @@ struct Case {
     bindings: usize,
     binding_key: fn(usize) -> String,
     key: fn(usize) -> String,
-    /// Headers in bindings and messages.
+    /// Whether bindings and messages have headers.
     has_headers: bool,
-    /// An exchange that somebody watches, and by which pattern.
+    /// A watched exchange and the watch's pattern.
     watched: Option<(&'static str, &'static str)>,
 }
 
@@ -72,7 +72,7 @@ impl Case {
     }
 }
 
-/// The third one of these is the last topic exchange of the other cases once more.
+/// The cases with watches. The third repeats the last topic case as a baseline.
 fn watched_cases() -> [Case; 5] {
     let case = |name, bindings, watched| {
         let hash: fn(usize) -> String = |n| format!("#.{n}.paid");
@@ -195,7 +195,7 @@ impl Bench {
         Ok(bench)
     }
 
-    /// Somebody watches who takes everything.
+    /// Adds a watch without a buffer limit.
     fn watch(&mut self, exchange: &str, pattern: &str) -> Result<(), BenchError> {
         let (conn, token) = (REPLY.conn, REPLY.token);
         let limits = ConnLimits {
@@ -284,7 +284,7 @@ impl Bench {
         }
     }
 
-    /// Nanoseconds per message, of about a tenth of a second.
+    /// Measures nanoseconds per message for about 100 ms.
     fn measure(&mut self, batch: &PublishBatch) -> Result<f64, BenchError> {
         let mut messages = 0_u32;
         let begin = Instant::now();
@@ -307,7 +307,7 @@ impl Bench {
     }
 }
 
-/// Two headers that only one binding asks for.
+/// Two headers that match only one binding.
 fn headers(case: &Case, n: usize) -> Vec<u8> {
     let mut out = Vec::new();
     if case.has_headers {
@@ -319,7 +319,7 @@ fn headers(case: &Case, n: usize) -> Vec<u8> {
     out
 }
 
-/// A log that keeps nothing: nothing is stored.
+/// A journal that discards all records.
 struct Nowhere(Lsn);
 
 impl Journal for Nowhere {

@@ -1,4 +1,4 @@
-//! How fast the load generator itself is: the ordinary loads against a [`sink`].
+//! Measures the load generator itself by running the usual loads against a [`sink`].
 
 use crate::error::BenchError;
 use crate::flood;
@@ -11,7 +11,7 @@ use crate::report::CaseResult;
 use crate::sink;
 use crate::tally::Limits;
 
-/// Name of its table.
+/// The name of the result table.
 pub(crate) const NAME: &str = "self-check";
 
 const PAYLOAD_BYTES: usize = 100;

@@ -1,6 +1,4 @@
-//! The server under measurement.
-//!
-//! Owns: finding its binary, starting it on a fresh directory, its death, and the directory.
+//! Finds, starts and kills the server under test, and manages its directory.
 
 use std::env;
 use std::fs::{self, File};
@@ -16,19 +14,19 @@ use std::time::{Duration, Instant};
 use crate::error::BenchError;
 use crate::process::Process;
 
-/// A server that is not ready by then has failed. Some start on a large directory.
+/// Startup timeout, long enough for a large data directory.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A running server. One that was started here is killed, and its data removed, when dropped.
 #[derive(Debug)]
 pub(crate) struct Server {
-    /// Its Fila door.
+    /// The Fila listener.
     pub(crate) addr: SocketAddr,
-    /// All its doors by name.
+    /// All listeners by name.
     doors: Vec<(String, SocketAddr)>,
-    /// Its process, when known.
+    /// The process, if known.
     pub(crate) process: Option<Process>,
-    /// From starting the process to its line `ready in ..`; zero for one that ran already.
+    /// Time from spawning to the `ready in ..` line; zero for an already running server.
     pub(crate) ready: Duration,
     started: Option<Started>,
 }
@@ -42,7 +40,7 @@ struct Started {
 }
 
 impl Server {
-    /// A server that runs already.
+    /// Wraps an already running server.
     pub(crate) const fn running(addr: SocketAddr, process: Option<Process>) -> Self {
         Self {
             addr,
@@ -53,24 +51,23 @@ impl Server {
         }
     }
 
-    /// The address of a door other than Fila's.
+    /// The address of the listener `name`.
     pub(crate) fn door(&self, name: &str) -> Result<SocketAddr, BenchError> {
         let found = self.doors.iter().find(|(door, _)| door == name);
         found.map(|(_, addr)| *addr).ok_or_else(|| {
             BenchError::Server(format!(
-                "it has no door named {name}, or was not started by this program"
+                "the server has no listener named {name}, or was not started by this program"
             ))
         })
     }
 
-    /// Starts `binary` on an empty directory, which is made at `dir`, with these options beside
-    /// the usual ones.
+    /// Starts `binary` on a new directory at `dir`, with additional `options`.
     pub(crate) fn start(
         binary: &Path,
         dir: PathBuf,
         options: &[String],
     ) -> Result<Self, BenchError> {
-        fs::create_dir_all(&dir).map_err(BenchError::io("making the data directory"))?;
+        fs::create_dir_all(&dir).map_err(BenchError::io("creating the data directory"))?;
         let at = Instant::now();
         let child = spawn(binary, &dir, options)?;
         let started = Started {
@@ -96,12 +93,14 @@ impl Server {
         })
     }
 
-    /// Kills it without warning and starts it again on the same directory.
+    /// Kills the server and restarts it on the same directory.
     pub(crate) fn kill_and_restart(&mut self) -> Result<(), BenchError> {
         let Some(mut started) = self.started.take() else {
-            return Err(BenchError::Server("it was not started here".to_owned()));
+            return Err(BenchError::Server(
+                "the server was not started by this program".to_owned(),
+            ));
         };
-        // Gone already is as good.
+        // The process may have exited already.
         drop(started.child.kill());
         drop(started.child.wait());
         let at = Instant::now();
@@ -110,7 +109,7 @@ impl Server {
         Ok(())
     }
 
-    /// Bytes that its directory takes on the disk, as allocated.
+    /// Bytes allocated to the data directory.
     pub(crate) fn disk_bytes(&self) -> Option<u64> {
         let started = self.started.as_ref()?;
         Some(allocated_bytes(&started.dir.join("data")))
@@ -122,7 +121,7 @@ fn spawn(binary: &Path, dir: &Path, options: &[String]) -> Result<Child, BenchEr
         .create(true)
         .append(true)
         .open(dir.join("server.log"))
-        .map_err(BenchError::io("making the server's log file"))?;
+        .map_err(BenchError::io("creating the server's log file"))?;
     Command::new(binary)
         .arg("serve")
         .arg("--data-dir")
@@ -147,7 +146,7 @@ fn spawn(binary: &Path, dir: &Path, options: &[String]) -> Result<Child, BenchEr
         .map_err(|e| BenchError::Server(format!("cannot run {}: {e}", binary.display())))
 }
 
-/// Files that vanish meanwhile count for nothing.
+/// Ignores files that are removed during the walk.
 fn allocated_bytes(dir: &Path) -> u64 {
     const BLOCK_BYTES: u64 = 512;
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
@@ -164,14 +163,14 @@ fn allocated_bytes(dir: &Path) -> u64 {
 }
 
 impl Started {
-    /// Reads stdout up to `ready in ..`, and goes on reading it, so that the pipe never fills up.
+    /// Reads stdout up to `ready in ..`, and keeps draining it so that the pipe never fills.
     fn wait_until_ready(&mut self) -> Result<Vec<(String, SocketAddr)>, BenchError> {
         let stdout = self.child.stdout.take();
         let (lines, incoming) = mpsc::channel();
         thread::spawn(move || {
             let reader = stdout.map(BufReader::new);
             for line in reader.into_iter().flat_map(BufRead::lines) {
-                // Nobody listens any more once the server is ready.
+                // The receiver is dropped once the server is ready.
                 let Ok(line) = line else { break };
                 drop(lines.send(line));
             }
@@ -204,15 +203,14 @@ impl Started {
 
 impl Drop for Started {
     fn drop(&mut self) {
-        // It may be gone already, and a directory that stays behind harms no measurement.
+        // The process may have exited, and a leftover directory does not affect measurements.
         drop(self.child.kill());
         drop(self.child.wait());
         drop(fs::remove_dir_all(&self.dir));
     }
 }
 
-/// The binary to measure: the one named, else the one beside this program, which is built first
-/// when this program was started by cargo.
+/// Returns the named binary, or the one next to this program, which is built first under cargo.
 pub(crate) fn find_binary(named: Option<PathBuf>) -> Result<PathBuf, BenchError> {
     if let Some(path) = named {
         return Ok(path);

@@ -1,7 +1,7 @@
-//! A server that does nothing: it answers each request at once from prebuilt frames.
+//! A no-op Fila server that responds at once with prebuilt frames.
 //!
-//! The load generator is measured against it, so that one knows below which figures the generator
-//! is not the limit. It stores nothing, and a subscription to it never runs dry.
+//! Measuring against it shows the load generator's own ceiling. It stores nothing, and its
+//! subscriptions never run out of messages.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -29,7 +29,7 @@ pub(crate) fn start(payload_bytes: usize) -> Result<SocketAddr, BenchError> {
     let addr = listener.local_addr().map_err(BenchError::io("sink"))?;
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            // A connection ends with an error of its socket, as every client hangs up.
+            // Every connection ends with a socket error when its client disconnects.
             thread::spawn(move || serve(stream, payload_bytes));
         }
     });
@@ -151,7 +151,7 @@ impl Session {
         Ok(())
     }
 
-    /// Uses up the credit.
+    /// Delivers as many messages as the credit allows.
     fn deliver(&mut self, out: &mut Vec<u8>) -> Result<(), BenchError> {
         let Some(subscription) = &mut self.subscription else {
             return Ok(());

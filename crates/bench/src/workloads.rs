@@ -1,4 +1,4 @@
-//! What is measured. One file per workload; `docs/benchmarks.md` describes them all.
+//! The workloads, one per file. `docs/benchmarks.md` describes them.
 
 mod amaquet;
 mod amqp;
@@ -25,15 +25,14 @@ use crate::report::CaseResult;
 /// One workload and its cases.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Workload {
-    /// Its name.
     pub(crate) name: &'static str,
-    /// Names of its cases.
+    /// Returns the names of the cases.
     pub(crate) cases: fn(&Lab) -> Vec<String>,
-    /// Measures one case once. Results may have more rows than the case has names.
+    /// Measures one case once. A case may produce several result rows.
     pub(crate) run: fn(&Lab, &str) -> Result<Vec<CaseResult>, BenchError>,
 }
 
-/// All of them, in the order in which they run.
+/// All workloads, in the order they run.
 pub(crate) const ALL: &[Workload] = &[
     idle::WORKLOAD,
     single::WORKLOAD,
@@ -57,7 +56,7 @@ pub(crate) const ALL: &[Workload] = &[
     big::WORKLOAD,
 ];
 
-/// The cases of a workload that has one.
+/// The case list of a single-case workload.
 fn only_one(_: &Lab) -> Vec<String> {
     vec!["all".to_owned()]
 }

@@ -1,4 +1,4 @@
-//! `tanda acl ...`: what an API key allows.
+//! `tanda acl`: shows and sets the grants of an API key.
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -30,20 +30,20 @@ pub(crate) struct GetArgs {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-produce is for sending; consume for receiving and settling; admin for making, changing, looking at
-and removing queues and for redrive. admin:* is for runtime configuration and throttles too. In a
-pattern * stands for any characters, dots too, and ? for one:
+produce allows sending; consume allows receiving and settling; admin allows creating, updating,
+inspecting, deleting and redriving queues. admin:* also covers the runtime configuration and
+throttles. In a pattern, * matches any characters, including dots, and ? matches one:
   tanda acl set KEY_ID 'produce:orders.*' 'consume:orders.eu'")]
 pub(crate) struct SetArgs {
     /// The key's ID, as `tanda key list` shows it
     #[arg(value_name = "KEY_ID")]
     id: String,
-    /// What it allows from now on: produce, consume or admin, and a pattern for queue names
+    /// New grants: produce, consume or admin, and a queue name pattern
     #[arg(
         value_name = "KIND:PATTERN", value_parser = parse_grants, required_unless_present = "none",
     )]
     grants: Vec<Grants>,
-    /// Take away all grants
+    /// Remove all grants
     #[arg(long, conflicts_with = "grants")]
     none: bool,
     #[command(flatten)]
@@ -57,10 +57,9 @@ pub(crate) async fn run(command: AclCommand, before: TargetArgs) -> Result<(), F
     }
 }
 
-/// The grants of one argument.
 pub(crate) type Grants = Vec<Permission>;
 
-/// Reads `produce:a,consume:b`. A comma that no kind follows is part of its pattern.
+/// Parses `produce:a,consume:b`. A comma that is not followed by a kind is part of the pattern.
 pub(crate) fn parse_grants(text: &str) -> Result<Grants, String> {
     let mut grants = Vec::new();
     let mut rest = text;
@@ -77,7 +76,7 @@ pub(crate) fn parse_grants(text: &str) -> Result<Grants, String> {
     Ok(grants)
 }
 
-/// Reads `produce:orders.*`.
+/// Parses `produce:orders.*`.
 fn parse_grant(text: &str) -> Result<Permission, String> {
     let kind = |name: &str| {
         let kind = PermissionKind::from_name(&name.to_ascii_lowercase());
@@ -87,7 +86,7 @@ fn parse_grant(text: &str) -> Result<Permission, String> {
         .filter(|(_, pattern)| !pattern.is_empty())
         .and_then(|(name, pattern)| Some(Permission::new(kind(name)?, pattern)))
         .ok_or_else(|| {
-            "a grant is produce, consume or admin, a colon and a pattern for queue names, like \
+            "expected produce, consume or admin, a colon and a queue name pattern, like \
              consume:orders.*"
                 .to_owned()
         })
@@ -112,7 +111,7 @@ async fn read(args: GetArgs, before: TargetArgs) -> Result<(), Failure> {
     if target.json {
         out.document(&as_json(&acl))?;
     } else if acl.is_superadmin {
-        out.line("may do everything, whatever its grants say")?;
+        out.line("superadmin: has all permissions, regardless of its grants")?;
     } else {
         out.table(&table(&acl))?;
     }
@@ -132,7 +131,7 @@ fn grant_json(permission: &Permission) -> Value {
 }
 
 fn table(acl: &KeyAcl) -> Table {
-    let mut table = Table::new(&["MAY", "ON QUEUES"], &[]);
+    let mut table = Table::new(&["GRANT", "ON QUEUES"], &[]);
     for permission in &acl.permissions {
         table.row([
             printable(permission.kind.name().as_bytes()),
@@ -160,7 +159,7 @@ async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
             permissions => grants(permissions),
         };
         out.line(format_args!(
-            "the key {} may {may}",
+            "the key {} now grants {may}",
             printable(id.as_bytes())
         ))?;
     }

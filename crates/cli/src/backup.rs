@@ -17,8 +17,9 @@ use crate::{
 
 #[derive(Args, Debug)]
 #[command(
-    after_help = "The broker goes on meanwhile. The file holds everything that was confirmed \
-                        when the command began; it is there once it is whole and was read again."
+    after_help = "The broker keeps running during the backup. The file contains everything \
+         that was confirmed when the command started. It appears only after it is complete and \
+         verified."
 )]
 pub(crate) struct BackupArgs {
     /// File to write; it must not exist
@@ -30,9 +31,9 @@ pub(crate) struct BackupArgs {
 #[derive(Args, Debug)]
 #[command(after_help = "Then start the broker with this --data-dir.")]
 pub(crate) struct RestoreArgs {
-    /// Backup to read
+    /// Backup file to restore
     file: PathBuf,
-    /// Data directory to make; it must not exist or be empty
+    /// Data directory to create; it must not exist or must be empty
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
     #[command(flatten)]
@@ -44,7 +45,7 @@ pub(crate) async fn backup(args: BackupArgs, before: TargetArgs) -> Result<(), F
     let partial = partial_path(&args.file);
     if args.file.exists() {
         return Err(Failure::Usage(format!(
-            "{} exists; name a file that does not",
+            "{} exists; choose a new file name",
             args.file.display()
         )));
     }
@@ -54,10 +55,10 @@ pub(crate) async fn backup(args: BackupArgs, before: TargetArgs) -> Result<(), F
         .create_new(true)
         .mode(0o600)
         .open(&partial)
-        .map_err(|error| Failure::io(format!("make {}", partial.display()), error))?;
+        .map_err(|error| Failure::io(format!("create {}", partial.display()), error))?;
     let written = write(&door, &mut file, &partial, &args.file).await;
     if written.is_err() {
-        // Only what was made here.
+        // This command created the file, so it is safe to remove.
         drop(fs::remove_file(&partial));
     }
     let (records, bytes) = written?;
@@ -72,7 +73,7 @@ pub(crate) async fn backup(args: BackupArgs, before: TargetArgs) -> Result<(), F
     out.flush()
 }
 
-/// Downloads, reads it all again, and gives it its name. Returns records and bytes.
+/// Downloads, verifies and renames the backup. Returns its record and byte counts.
 async fn write(
     door: &crate::http_door::HttpDoor,
     file: &mut File,
@@ -94,7 +95,7 @@ async fn write(
     let checked = tanda_server::check_backup(BufReader::new(again));
     let records = checked.map_err(|error| {
         Failure::Refused(format!(
-            "the backup cannot be used: {error}; the broker's log may say why"
+            "the backup cannot be used: {error}; check the broker's log for the cause"
         ))
     })?;
     fs::rename(partial, path).map_err(failed("rename"))?;

@@ -1,4 +1,4 @@
-//! `tanda bench`: a short load through the client, for a first impression of a broker.
+//! `tanda bench`: a quick load test through the client.
 
 use std::time::{Duration, Instant};
 
@@ -18,15 +18,14 @@ use crate::{
     target::{Target, TargetArgs},
 };
 
-/// Batches of messages under way.
 const BATCHES_UNDER_WAY: usize = 8;
-/// Sends of one message at a time.
+/// Number of sequential sends used to measure latency.
 const SINGLE_SENDS: usize = 200;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-One connection, one client that shares the machine with the broker: the numbers are a first
-impression. `make bench` in the sources measures properly, with the broker's CPU time.")]
+The test uses one connection from a client that shares the machine with the broker, so the numbers
+are rough. `make bench` in the source tree runs a full benchmark with the broker's CPU time.")]
 pub(crate) struct BenchArgs {
     /// Messages to send, consume and acknowledge
     #[arg(long, value_name = "N", default_value_t = 100_000,
@@ -49,12 +48,11 @@ fn parse_payload_size(text: &str) -> Result<u32, String> {
     bytes.ok_or_else(|| "the largest payload is 1MiB".to_owned())
 }
 
-/// What was measured.
 #[derive(Clone, Copy, Debug)]
 struct Figures {
     send: Duration,
     consume: Duration,
-    /// Medians and the like of single sends.
+    /// Latency percentiles of single sends.
     single_p50: Duration,
     single_p99: Duration,
 }
@@ -70,7 +68,7 @@ pub(crate) async fn run(args: BenchArgs, before: TargetArgs) -> Result<(), Failu
         .map_err(|error| Failure::request(format!("create queue {queue:?}"), &error))?;
     let measured = measure(&client, &args, &queue).await;
     remove(&admin, &queue).await;
-    let figures = measured.map_err(|error| Failure::request("finish the load", &error))?;
+    let figures = measured.map_err(|error| Failure::request("finish the load test", &error))?;
     print(&args, &target, figures)
 }
 
@@ -124,7 +122,7 @@ async fn send(client: &Client, args: &BenchArgs, message: &Message) -> Result<()
     Ok(())
 }
 
-/// Consumes and acknowledges so many messages.
+/// Consumes and acknowledges `messages` messages.
 async fn take(client: &Client, queue: &str, messages: u64) -> Result<(), RequestError> {
     let consumer = client.consumer();
     let subscribe = consumer
@@ -195,6 +193,6 @@ fn print(args: &BenchArgs, target: &Target, figures: Figures) -> Result<(), Fail
             grouped(micros(elapsed))
         ))?;
     }
-    out.line("a first impression only: `make bench` in the sources measures properly")?;
+    out.line("these numbers are rough: run `make bench` in the source tree for a full benchmark")?;
     out.flush()
 }

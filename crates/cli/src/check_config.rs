@@ -46,7 +46,7 @@ pub(crate) fn run(args: &ConfigArgs) -> ExitCode {
     }
 }
 
-/// Prints what a start would report about the definitions file.
+/// Prints the problems that startup would report in the definitions file.
 fn definitions_are_valid(config: &Config) -> bool {
     let check = match tanda_server::check_definitions(config) {
         Ok(check) => check,

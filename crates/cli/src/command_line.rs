@@ -1,4 +1,4 @@
-//! Parses the command line, with the rules that hold for every command.
+//! Parses the command line and applies the rules common to all commands.
 
 use std::{
     env,

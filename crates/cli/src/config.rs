@@ -1,4 +1,5 @@
-//! `tanda config ...`: the runtime configuration, which is not the broker's own (`check-config`).
+//! `tanda config`: the runtime key-value configuration. For the broker's own options, see
+//! `check-config`.
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -57,7 +58,7 @@ async fn read(args: GetArgs, before: TargetArgs) -> Result<(), Failure> {
     let found = admin.config(&key).await.map_err(failed("read", &key))?;
     let Some(value) = found else {
         return Err(Failure::NotFound(format!(
-            "the key {key:?} is not set; `tanda config list` shows those that are"
+            "the key {key:?} is not set; `tanda config list` shows all keys"
         )));
     };
     let mut out = Output::new();

@@ -1,4 +1,4 @@
-//! The broker's options as flags: one for each that the server declares.
+//! One command-line flag for each of the broker's options.
 
 use std::{
     env,
@@ -10,31 +10,28 @@ use std::{
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
 use tanda_server::config::{self, Kind, Loaded, Mistakes, OPTIONS, OptionSpec, Sources};
 
-/// Read when no other file is named and it exists.
+/// Read if it exists and no other file is specified.
 const DEFAULT_FILE: &str = "tanda.toml";
 const CONFIG_ENV: &str = "TANDA_CONFIG";
 
-/// The flags that were given.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ConfigArgs {
     file: Option<PathBuf>,
-    /// Keys of options and their values.
+    /// Option keys and their values.
     flags: Vec<(String, String)>,
 }
 
-/// Why there is no configuration.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ConfigArgsError {
-    /// The file cannot be read.
     #[error("cannot read the configuration {path}: {source}")]
     File { path: PathBuf, source: io::Error },
-    /// It is wrong.
+    /// The configuration is invalid.
     #[error("{0}")]
     Mistakes(Mistakes),
 }
 
 impl ConfigArgs {
-    /// Reads file, environment and flags.
+    /// Loads the configuration from the file, the environment and the flags.
     pub(crate) fn load(&self) -> Result<Loaded, ConfigArgsError> {
         let sources = Sources {
             file: self.read_file()?,
@@ -63,7 +60,7 @@ impl ConfigArgs {
     }
 }
 
-/// Variables of ours are plain text; others do not matter.
+/// Skips variables whose name is not UTF-8; Tanda's names always are.
 fn text_of(name: OsString, value: &OsStr) -> Option<(String, String)> {
     let name = name.into_string().ok()?;
     Some((name, value.to_string_lossy().into_owned()))
@@ -102,7 +99,7 @@ impl FromArgMatches for ConfigArgs {
     }
 }
 
-/// Values are read as text and checked with those of the other sources, so that all mistakes are
+/// Values are read as text and validated together with the other sources, so that all errors are
 /// reported at once.
 fn flag(spec: &OptionSpec) -> Arg {
     let default = if spec.default.is_empty() {

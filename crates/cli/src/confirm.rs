@@ -1,13 +1,13 @@
-//! Asks before something is lost for good.
+//! Confirmation prompts for destructive commands.
 
 use std::io::{self, IsTerminal, Write};
 
 use crate::failure::Failure;
 
-/// Whether the user has agreed in advance.
+/// The `--yes` flag.
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub(crate) struct ConfirmArgs {
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
 }
@@ -16,7 +16,7 @@ impl ConfirmArgs {
     /// Asks `question` unless `--yes` was given. `action` completes "will not ...".
     ///
     /// # Errors
-    /// When the answer is no, or nobody can be asked.
+    /// If the user declines, or standard input is not a terminal.
     pub(crate) fn ask(self, action: &str, question: &str) -> Result<(), Failure> {
         if self.yes {
             return Ok(());
@@ -24,14 +24,14 @@ impl ConfirmArgs {
         let stdin = io::stdin();
         if !stdin.is_terminal() {
             return Err(Failure::Usage(format!(
-                "will not {action} without --yes: standard input is no terminal, so nobody can be \
-                 asked"
+                "will not {action} without --yes: cannot ask for confirmation because standard \
+                 input is not a terminal"
             )));
         }
         let question = tanda_text::escape_controls(question);
         let mut err = io::stderr().lock();
         let asked = write!(err, "{question} [y/N] ").and_then(|()| err.flush());
-        asked.map_err(|source| Failure::io("ask on standard error", source))?;
+        asked.map_err(|source| Failure::io("write the prompt to standard error", source))?;
         let mut answer = String::new();
         stdin
             .read_line(&mut answer)

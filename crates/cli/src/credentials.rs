@@ -1,6 +1,4 @@
-//! The API key that a command presents to the broker.
-//!
-//! Owns: where the key comes from, and that it is never shown.
+//! Loads the API key that a command presents to the broker, and keeps it out of all output.
 
 use std::{
     env, fmt,
@@ -14,7 +12,7 @@ use crate::failure::Failure;
 pub(crate) const KEY_ENV: &str = "TANDA_API_KEY";
 const FILE_ENV: &str = "TANDA_API_KEY_FILE";
 
-/// Says how a key is given, for errors.
+/// How to pass a key, for error messages.
 pub(crate) const HOW_TO_GIVE: &str = "--api-key-file FILE, or TANDA_API_KEY in the environment";
 
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
@@ -22,24 +20,23 @@ pub(crate) struct KeyArgs {
     /// File whose only line is the API key [env: TANDA_API_KEY_FILE]
     #[arg(long, value_name = "FILE")]
     api_key_file: Option<PathBuf>,
-    /// The API key itself. Other users of this machine can read it in the list of processes:
-    /// prefer --api-key-file or the environment [env: TANDA_API_KEY]
+    /// The API key. Other users of this machine can see it in the process list, so prefer
+    /// --api-key-file or the environment [env: TANDA_API_KEY]
     #[arg(long, value_name = "KEY", conflicts_with = "api_key_file")]
     api_key: Option<Secret>,
 }
 
 impl KeyArgs {
-    /// These flags, which win, and those that stood before the command.
+    /// Merges with the flags given before the subcommand; `self` takes precedence.
     pub(crate) fn or(self, before: Self) -> Self {
         if self.is_given() { self } else { before }
     }
 
-    /// Whether a flag names the key.
     pub(crate) fn is_given(&self) -> bool {
         *self != Self::default()
     }
 
-    /// Reads the key. A flag wins over the environment, and there the key over its file.
+    /// Reads the key. Precedence: flags, then `TANDA_API_KEY`, then `TANDA_API_KEY_FILE`.
     pub(crate) fn load(&self) -> Result<Option<Secret>, Failure> {
         if let Some(key) = &self.api_key {
             return checked(&key.0, "--api-key").map(Some);
@@ -61,10 +58,10 @@ impl KeyArgs {
 // Lets a script pass the same flags to every command, as it can with the variables.
 #[derive(Args, Debug)]
 pub(crate) struct UnusedKeyArgs {
-    /// Not used: this command connects to no broker
+    /// Ignored: this command does not connect to a broker
     #[arg(long = "api-key-file", value_name = "FILE")]
     _api_key_file: Option<PathBuf>,
-    /// Not used: this command connects to no broker
+    /// Ignored: this command does not connect to a broker
     #[arg(long = "api-key", value_name = "KEY")]
     _api_key: Option<Secret>,
 }
@@ -75,18 +72,18 @@ fn read(path: &Path) -> Result<Secret, Failure> {
     checked(&text, &path.display().to_string())
 }
 
-/// A key goes into a header of HTTP too, so it is text without spaces and line ends.
+/// A key is also sent in an HTTP header, so it must be printable ASCII without whitespace.
 fn checked(text: &str, from: &str) -> Result<Secret, Failure> {
     let key = text.trim();
     if key.is_empty() || !key.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(Failure::Usage(format!(
-            "{from} holds no API key: one is a single line of letters, digits and signs"
+            "{from} holds no API key: expected a single line of letters, digits and punctuation"
         )));
     }
     Ok(Secret(key.to_owned()))
 }
 
-/// Text that is shown nowhere.
+/// A string that is redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Secret(String);
 

@@ -26,7 +26,8 @@ const IMPORT_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DefinitionsCommand {
-    /// Create the objects of a document in RabbitMQ's format; with --vhost, in that virtual host.
+    /// Create the objects in a definitions file in RabbitMQ's format; with --vhost, in that virtual
+    /// host.
     Import(ImportArgs),
     /// Print the definitions. Without --vhost they include password hashes, so keep them secret.
     Export(ExportArgs),
@@ -34,7 +35,7 @@ pub(crate) enum DefinitionsCommand {
 
 #[derive(Args, Debug)]
 pub(crate) struct ImportArgs {
-    /// The document, in JSON; - is standard input
+    /// JSON definitions file; - reads standard input
     file: PathBuf,
     #[command(flatten)]
     target: TargetArgs,
@@ -109,7 +110,7 @@ async fn export(args: ExportArgs, before: TargetArgs) -> Result<(), Failure> {
     out.flush()
 }
 
-/// The definitions of the virtual host that `--vhost` names, or of the whole broker.
+/// The API path for the virtual host given by `--vhost`, or for the whole broker.
 fn path(target: &mut Target) -> String {
     match target.take_vhost() {
         Some(vhost) => format!("/api/definitions/{}", segment(&vhost)),

@@ -1,6 +1,6 @@
-//! Durations as they are shown.
+//! Duration formatting.
 
-/// Units from long to short, with their milliseconds.
+/// Units in descending order, with their length in milliseconds.
 const UNITS: [(&str, u64); 5] = [
     ("d", 86_400_000),
     ("h", 3_600_000),
@@ -26,7 +26,7 @@ pub(crate) fn exact(ms: u64) -> String {
     text
 }
 
-/// A span for people, to about three digits.
+/// A human-readable duration with about three significant digits.
 pub(crate) fn rough(ms: u64) -> String {
     match ms {
         0..1_000 => format!("{ms} ms"),

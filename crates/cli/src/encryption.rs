@@ -1,4 +1,4 @@
-//! Whether and how a command encrypts what it sends: the settings for TLS of both doors.
+//! TLS settings shared by the CLI's connections.
 
 use std::{
     fs,
@@ -18,17 +18,17 @@ const NAME_ENV: &str = "TANDA_SERVER_NAME";
 
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TlsArgs {
-    /// Speak TLS with the Fila door, which must be one for TLS; implied by the other flags about
-    /// TLS. Without --ca the authorities of the system are trusted [env: TANDA_TLS=1]
+    /// Use TLS; the Fila address must be a TLS listener. Implied by the other TLS flags. Without
+    /// --ca, the system's CAs are trusted [env: TANDA_TLS=1]
     #[arg(long)]
     tls: bool,
-    /// Trust the certificate authorities in this PEM file, and no others [env: TANDA_CA]
+    /// Trust only the CA certificates in this PEM file [env: TANDA_CA]
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// Certificate to show to the broker, a PEM file; needs --key [env: TANDA_CLIENT_CERT]
+    /// Client certificate, as a PEM file; requires --key [env: TANDA_CLIENT_CERT]
     #[arg(long = "cert", id = "tls_cert", value_name = "FILE")]
     cert: Option<PathBuf>,
-    /// Private key of --cert, a PEM file [env: TANDA_CLIENT_KEY]
+    /// Private key for --cert, as a PEM file [env: TANDA_CLIENT_KEY]
     #[arg(long = "key", id = "tls_key", value_name = "FILE")]
     key: Option<PathBuf>,
     /// Name in the broker's certificate, if it is not the host of --addr [env: TANDA_SERVER_NAME]
@@ -36,7 +36,7 @@ pub(crate) struct TlsArgs {
     server_name: Option<String>,
 }
 
-/// How streams are to be encrypted, if they are.
+/// Resolved TLS settings.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Encryption {
     is_asked: bool,
@@ -47,7 +47,8 @@ pub(crate) struct Encryption {
 }
 
 impl TlsArgs {
-    /// These flags, which win, those that stood before the command, and the environment.
+    /// Merges these flags, the flags before the subcommand, and the environment, in that order of
+    /// precedence.
     pub(crate) fn or(self, before: Self) -> Encryption {
         let path =
             |given: Option<PathBuf>, name| given.or_else(|| variable(name).map(PathBuf::from));
@@ -76,12 +77,12 @@ impl TlsArgs {
 }
 
 impl Encryption {
-    /// Whether anything says that the Fila door speaks TLS.
+    /// Whether any flag or variable enables TLS.
     pub(crate) const fn is_asked(&self) -> bool {
         self.is_asked
     }
 
-    /// Reads the files.
+    /// Reads the certificate and key files.
     pub(crate) fn load(&self) -> Result<Tls, Failure> {
         let mut builder = Tls::builder();
         if let Some(ca) = &self.ca {
@@ -94,8 +95,8 @@ impl Encryption {
             }
             (None, None) => {}
             (Some(_), None) | (None, Some(_)) => {
-                let text = "--cert and --key go together: the certificate that is shown to the \
-                            broker, and its private key";
+                let text = "--cert and --key go together: pass both the client certificate and \
+                     its private key";
                 return Err(Failure::Usage(text.to_owned()));
             }
         }
@@ -156,7 +157,7 @@ mod tests {
             ..TlsArgs::default()
         };
         let error = args.or(TlsArgs::default()).load().unwrap_err();
-        // The files are not read before it is known that both are named.
+        // The check for both flags comes before any file is read.
         assert!(error.to_string().contains("go together"), "{error}");
     }
 }

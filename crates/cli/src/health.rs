@@ -8,13 +8,13 @@ use crate::{
 };
 
 #[derive(Args, Debug)]
-#[command(after_help = "The exit code is 0 only when the broker is well.")]
+#[command(after_help = "The exit code is 0 only if the broker is healthy.")]
 pub(crate) struct HealthArgs {
     #[command(flatten)]
     target: TargetArgs,
 }
 
-/// What runs short, as the broker says it.
+/// The resources with an active alarm.
 pub(crate) fn alarms(names: &[String]) -> String {
     names.join(" and ")
 }
@@ -43,22 +43,22 @@ pub(crate) async fn run(args: HealthArgs, before: TargetArgs) -> Result<(), Fail
     match status {
         Status::Ok => Ok(()),
         Status::StorageFull => Err(Failure::Refused(format!(
-            "{}; publishes are refused, consumers go on",
+            "{}; publishes are refused, consumers keep running",
             cause.unwrap_or("the broker cannot create files")
         ))),
         Status::MemoryFull => Err(Failure::Refused(
             "memory.limit is reached: publishes are refused until messages are consumed; \
-             consumers go on"
+             consumers keep running"
                 .to_owned(),
         )),
         Status::Alarm => Err(Failure::Refused(format!(
-            "the broker is low on {}: publishers of AMQP and FireMQ are asked to wait; consumers \
-             go on",
+            "the broker is low on {}: AMQP and FireMQ publishers are blocked; consumers keep \
+             running",
             alarms(&health.alarms)
         ))),
         Status::Failed | Status::Other(_) => Err(Failure::Refused(format!(
-            "the broker is not well: {}",
-            cause.unwrap_or("it does not say why")
+            "the broker is unhealthy: {}",
+            cause.unwrap_or("no cause was reported")
         ))),
     }
 }

@@ -1,7 +1,7 @@
-//! Calls the broker's HTTP door, for what Fila has no frame for.
+//! Client for the broker's HTTP API, used for operations that Fila lacks.
 //!
-//! Owns: one request per connection, its time and size limits, and the errors of the door as
-//! failures. hyper does HTTP: the server links it already.
+//! Each request has its own connection, timeout and size limit. It uses hyper, which the server
+//! already links.
 
 use std::{fmt, io, time::Duration};
 
@@ -34,24 +34,22 @@ use crate::{
     login::Credentials,
 };
 
-/// For connecting and for the answer together; the door itself gives up after 10 s.
+/// Covers connecting and the response. The server's own timeout is 10 s.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// For the beginning of a download, and for each piece of it.
+/// Applies to the start of a download and to each chunk.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(150);
-/// The longest answer that is read.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
-/// Where the door is, and how one gets in.
 #[derive(Clone, Debug)]
 pub(crate) struct HttpDoor {
     place: Place,
     credentials: Option<Credentials>,
     tls: Option<Tls>,
-    /// For connecting and for the answer together.
+    /// Covers connecting and the response.
     pub(crate) timeout: Duration,
 }
 
-/// A place that was typed.
+/// A parsed HTTP address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     is_encrypted: bool,
@@ -60,11 +58,12 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// Reads `http://HOST:PORT`, `https://HOST:PORT` or `HOST:PORT`, and its `user:password`.
+    /// Parses `http://HOST:PORT`, `https://HOST:PORT` or `HOST:PORT`. Also returns any
+    /// `user:password`.
     pub(crate) fn parse(url: &str) -> Result<(Self, Option<&str>), String> {
         let wrong = |problem: &str| {
             let url = redact_url(url);
-            format!("cannot use the HTTP address {url:?}: {problem}; write http://HOST:PORT")
+            format!("cannot use the HTTP address {url:?}: {problem}; expected http://HOST:PORT")
         };
         let endpoint = Endpoint::parse(url).map_err(|error| wrong(&error.to_string()))?;
         let is_encrypted = match endpoint.scheme.as_deref() {
@@ -96,7 +95,6 @@ impl Place {
 }
 
 impl HttpDoor {
-    /// A door that is called with these credentials, and over TLS where there are settings for it.
     pub(crate) const fn new(
         place: Place,
         credentials: Option<Credentials>,
@@ -110,32 +108,30 @@ impl HttpDoor {
         }
     }
 
-    /// What stands at a path.
+    /// Sends a GET request.
     pub(crate) async fn read(&self, path: &str) -> Result<Value, Failure> {
         self.call(Method::GET, path, None).await
     }
 
-    /// Does what a path stands for.
+    /// Sends a POST request without a body.
     pub(crate) async fn act(&self, path: &str) -> Result<Value, Failure> {
         self.call(Method::POST, path, None).await
     }
 
-    /// Asks what a path stands for about something.
+    /// Sends a POST request with a JSON body.
     pub(crate) async fn ask(&self, path: &str, about: &impl Serialize) -> Result<Value, Failure> {
         self.call(Method::POST, path, Some(&json!(about))).await
     }
 
-    /// Puts something at a path.
     pub(crate) async fn put(&self, path: &str, what: &impl Serialize) -> Result<Value, Failure> {
         self.call(Method::PUT, path, Some(&json!(what))).await
     }
 
-    /// Removes what stands at a path.
     pub(crate) async fn delete(&self, path: &str) -> Result<Value, Failure> {
         self.call(Method::DELETE, path, None).await
     }
 
-    /// Whether something stands at a path.
+    /// Whether a resource exists at `path`.
     pub(crate) async fn finds(&self, path: &str) -> Result<bool, Failure> {
         match self.read(path).await {
             Ok(_) => Ok(true),
@@ -144,7 +140,7 @@ impl HttpDoor {
         }
     }
 
-    /// Gives what stands at a path to `take`, piece by piece; it may be long.
+    /// Streams the response body to `take`, chunk by chunk.
     pub(crate) async fn download(
         &self,
         path: &str,
@@ -195,11 +191,12 @@ impl HttpDoor {
         }
         let Ok(value) = serde_json::from_slice::<Value>(&body) else {
             return Err(Failure::Refused(format!(
-                "{} answered {status} to {path}, and no JSON; another program listens there",
+                "{} returned {status} for {path} with a body that is not JSON; another program \
+                 listens there",
                 self.place.authority
             )));
         };
-        // An answer that says what was made and what was refused, in the words of what was asked.
+        // A partly rejected import still returns a report of what was imported and rejected.
         let is_report = || decode(&value).is_ok_and(|it: ImportReport| !it.rejected.is_empty());
         if status.is_success() || is_report() {
             return Ok(value);
@@ -221,7 +218,8 @@ impl HttpDoor {
         Ok((status, body))
     }
 
-    /// Asks; the answer's body is still to come, over the connection that is driven beside it.
+    /// Sends a request. Returns the response head and the task that drives the connection while the
+    /// body is read.
     async fn begin(
         &self,
         method: Method,
@@ -259,8 +257,8 @@ impl HttpDoor {
 
     fn unreachable(&self, trouble: &Trouble) -> Failure {
         Failure::Refused(format!(
-            "cannot reach the HTTP door at {}: {trouble}; {IS_IT_RUNNING} --http URL (or \
-             TANDA_HTTP) names another place",
+            "cannot reach the HTTP API at {}: {trouble}; {IS_IT_RUNNING} --http URL (or \
+             TANDA_HTTP) sets another address",
             self.place.authority
         ))
     }
@@ -289,7 +287,7 @@ fn authorization(credentials: &Credentials) -> Vec<u8> {
 
 type Sender = http1::SendRequest<Full<Bytes>>;
 
-/// Begins HTTP on a stream, which is driven beside it.
+/// Performs the HTTP handshake and spawns the connection task.
 async fn talk<S>(stream: S) -> Result<(Sender, JoinHandle<hyper::Result<()>>), Trouble>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -300,22 +298,22 @@ where
     Ok((sender, tokio::spawn(connection)))
 }
 
-/// `{"error": {"code", "message", "hint"}}` as a failure.
+/// Converts `{"error": {"code", "message", "hint"}}` to a failure.
 fn refusal(status: StatusCode, value: &Value) -> Failure {
     let error = decode(value).ok().and_then(|it: ErrorResponse| it.error);
     let error = error.unwrap_or_default();
     let mut text = error.message;
     if text.is_empty() {
-        text = format!("the HTTP door says {status}");
+        text = format!("the HTTP API returned {status}");
     }
     if error.code == "queue_not_found" {
-        text.push_str("; `tanda queue list` shows those there are");
+        text.push_str("; `tanda queue list` shows all queues");
     } else if !error.hint.is_empty() {
         text.push_str("; ");
         text.push_str(&error.hint);
     }
     if status == StatusCode::UNAUTHORIZED {
-        text.push_str("; give a valid --user and password, or an API key that the broker knows: ");
+        text.push_str("; pass a valid --user and password, or an API key that the broker knows: ");
         text.push_str(HOW_TO_GIVE);
     }
     if status == StatusCode::NOT_FOUND {
@@ -325,14 +323,13 @@ fn refusal(status: StatusCode, value: &Value) -> Failure {
     }
 }
 
-/// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
 enum Trouble {
     #[error("{0}")]
     Connect(io::Error),
     #[error("{0}")]
     Http(String),
-    #[error("no answer within {} s", .0.as_secs())]
+    #[error("no response within {} s", .0.as_secs())]
     Slow(Duration),
 }
 
@@ -342,7 +339,7 @@ impl Trouble {
     }
 }
 
-/// The path of a queue of a virtual host, or of the one that Fila serves.
+/// The API path of a queue in `vhost`, or in the virtual host that Fila serves.
 pub(crate) fn queue_path(vhost: Option<&str>, name: &str) -> String {
     let name = segment(name);
     match vhost.map(segment) {
@@ -351,7 +348,7 @@ pub(crate) fn queue_path(vhost: Option<&str>, name: &str) -> String {
     }
 }
 
-/// A name as one segment of a path, percent-encoded (RFC 3986, section 2).
+/// Percent-encodes a name as one path segment (RFC 3986, section 2).
 pub(crate) fn segment(name: &str) -> String {
     const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
         .remove(b'-')

@@ -1,4 +1,4 @@
-//! `tanda key ...`: API keys.
+//! `tanda key`: manages API keys.
 
 use std::time::Duration;
 
@@ -18,30 +18,30 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
-    /// Make an API key and print its secret, which the broker tells only now.
+    /// Create an API key and print its secret, which is shown only once.
     Create(CreateArgs),
     /// List the API keys, without their secrets.
     List(ListArgs),
-    /// End an API key at once, also for those who are connected with it.
+    /// Revoke an API key immediately, including on open connections.
     Revoke(RevokeArgs),
 }
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-The secret is all that goes to standard output, so that it can be put where it belongs:
+Only the secret is printed on standard output, so it can be redirected to a file:
   tanda key create worker --grant consume:orders > worker.key
-Without grants a key can do nothing; `tanda acl set` replaces them.")]
+A key without grants can do nothing; `tanda acl set` replaces a key's grants.")]
 pub(crate) struct CreateArgs {
-    /// What the key is called in listings and logs
+    /// Name of the key in listings and logs
     name: String,
-    /// Let it do everything
+    /// Give the key all permissions
     #[arg(long, conflicts_with = "grant")]
     superadmin: bool,
-    /// Let it do this: produce, consume or admin, on queues whose name fits the pattern, where *
-    /// stands for any characters and ? for one; may be given several times
+    /// Grant produce, consume or admin on queues whose name matches the pattern, where * matches
+    /// any characters and ? matches one; may be repeated
     #[arg(long, value_name = "KIND:PATTERN", value_parser = parse_grants)]
     grant: Vec<Grants>,
-    /// End it after this long
+    /// Expire the key after this long
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     expires_in: Option<Duration>,
     #[command(flatten)]
@@ -78,7 +78,7 @@ async fn create(args: CreateArgs, before: TargetArgs) -> Result<(), Failure> {
     let created = admin
         .create_api_key(&args.name, expiry, args.superadmin)
         .await
-        .map_err(|error| Failure::request(format!("make the key {:?}", args.name), &error))?;
+        .map_err(|error| Failure::request(format!("create the key {:?}", args.name), &error))?;
     let granted = grant(&admin, &created, &args.grant.concat()).await;
     let mut out = Output::new();
     let id = &created.key_id;
@@ -95,19 +95,20 @@ async fn create(args: CreateArgs, before: TargetArgs) -> Result<(), Failure> {
     }
     out.flush()?;
     let may = if created.is_superadmin {
-        "may do everything".to_owned()
+        "is a superadmin key".to_owned()
     } else {
         may(&args.grant.concat(), granted.is_ok())
     };
     note(format_args!(
-        "made the key {:?} with ID {id}; it {may}, and ends {}. Its secret cannot be shown again",
+        "created the key {:?} with ID {id}; it {may}, and expires {}. Its secret cannot be \
+         shown again",
         args.name,
         shown_expiry(expiry),
     ));
     granted
 }
 
-/// Gives the grants in a request of their own; the key is there even when that fails.
+/// Sets the grants in a separate request. The key exists even if this fails.
 async fn grant(
     admin: &Admin,
     created: &CreatedApiKey,
@@ -118,16 +119,16 @@ async fn grant(
     }
     let id = &created.key_id;
     admin.set_acl(id, permissions).await.map_err(|error| {
-        let action = format!("give the new key {id} its grants (try `tanda acl set {id}`)");
+        let action = format!("set the grants of the new key {id} (try `tanda acl set {id}`)");
         Failure::request(action, &error)
     })
 }
 
 fn may(permissions: &[Permission], is_granted: bool) -> String {
     if permissions.is_empty() || !is_granted {
-        return "may do nothing yet".to_owned();
+        return "has no grants yet".to_owned();
     }
-    format!("may {}", grants(permissions))
+    format!("grants {}", grants(permissions))
 }
 
 fn expiry(after: Option<Duration>, now_ms: u64) -> Result<ApiKeyExpiry, Failure> {
@@ -138,7 +139,7 @@ fn expiry(after: Option<Duration>, now_ms: u64) -> Result<ApiKeyExpiry, Failure>
     match now_ms.checked_add(after_ms) {
         Some(at_ms) if after_ms > 0 => Ok(ApiKeyExpiry::AtMs(at_ms)),
         Some(_) | None => Err(Failure::Usage(
-            "--expires-in must be longer than nothing and end some day".to_owned(),
+            "--expires-in must be above zero and must not overflow the clock".to_owned(),
         )),
     }
 }
@@ -181,7 +182,7 @@ fn as_json(key: &ApiKeyInfo) -> Value {
 }
 
 fn table(keys: &[ApiKeyInfo], now_ms: u64) -> Table {
-    let mut table = Table::new(&["KEY ID", "NAME", "MAY", "CREATED", "ENDS"], &[]);
+    let mut table = Table::new(&["KEY ID", "NAME", "ACCESS", "CREATED", "EXPIRES"], &[]);
     for key in keys {
         let may = if key.is_superadmin {
             "everything"
@@ -189,7 +190,7 @@ fn table(keys: &[ApiKeyInfo], now_ms: u64) -> Table {
             "its grants"
         };
         let is_over = expires_at_ms(key.expiry).is_some_and(|at_ms| at_ms <= now_ms);
-        let over = if is_over { " (over)" } else { "" };
+        let over = if is_over { " (expired)" } else { "" };
         table.row([
             printable(key.key_id.as_bytes()),
             printable(key.name.as_bytes()),
@@ -251,7 +252,7 @@ mod tests {
             "{text}"
         );
         assert!(
-            lines[2].ends_with("1970-01-01 00:00:01.000 UTC (over)"),
+            lines[2].ends_with("1970-01-01 00:00:01.000 UTC (expired)"),
             "{text}"
         );
     }

@@ -1,4 +1,4 @@
-//! Property keys as they are typed: `header:account,fairness-key`.
+//! Parses and formats property keys, such as `header:account,fairness-key`.
 
 use serde_json::{Value, json};
 use tanda_api::queue::{self, KeyKind};
@@ -6,7 +6,7 @@ use tanda_client::{KeyPart, PropertyKey};
 
 use crate::output::printable;
 
-/// Where a key is used.
+/// What a key is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Ordering,
@@ -18,10 +18,10 @@ const PARTS: &str = "header:NAME, attribute:NAME and fairness-key";
 const DEDUP_PARTS: &str = "header:NAME, attribute:NAME, fairness-key, idempotency-key, payload and \
                            headers (all of them)";
 
-/// Reads parts separated by commas.
+/// Parses comma-separated key parts.
 ///
 /// # Errors
-/// Names the part that is wrong, and those there are.
+/// Names the invalid part and lists the valid ones.
 pub(crate) fn parse(text: &str, purpose: Purpose) -> Result<PropertyKey, String> {
     let parts: Result<Vec<KeyPart>, String> = text
         .split(',')
@@ -42,7 +42,7 @@ pub(crate) fn parse_dedup(text: &str) -> Result<PropertyKey, String> {
     parse(text, Purpose::Deduplication)
 }
 
-/// A key in the form in which it is typed.
+/// Formats a key in command-line syntax.
 pub(crate) fn shown(key: &PropertyKey) -> String {
     let part = |part: &KeyPart| {
         let (kind, name) = kind_and_name(part);
@@ -57,7 +57,7 @@ pub(crate) fn shown(key: &PropertyKey) -> String {
     parts.join(",")
 }
 
-/// A key as the HTTP door tells one.
+/// Formats a key as the HTTP API does.
 pub(crate) fn json(key: &PropertyKey) -> Value {
     let part = |part: &KeyPart| {
         let (kind, name) = kind_and_name(part);
@@ -66,7 +66,7 @@ pub(crate) fn json(key: &PropertyKey) -> Value {
     key.parts.iter().map(part).collect()
 }
 
-/// Reads the key of a throttle as the HTTP door tells it.
+/// Parses a throttle's key from an HTTP API response.
 pub(crate) fn throttle_key_of(parts: &[queue::KeyPart]) -> Option<PropertyKey> {
     let part = |it: &queue::KeyPart| match it.kind {
         KeyKind::Header => Some(KeyPart::Header(it.name.clone())),
@@ -116,7 +116,7 @@ fn parse_part(text: &str, purpose: Purpose) -> Result<KeyPart, String> {
             Purpose::Ordering | Purpose::Throttle => PARTS,
             Purpose::Deduplication => DEDUP_PARTS,
         };
-        format!("{text:?} is no part of such a key; parts are {allowed}, separated by commas")
+        format!("{text:?} is not a valid key part; valid parts are {allowed}, separated by commas")
     })
 }
 

@@ -19,8 +19,8 @@ const USER_ENV: &str = "TANDA_USER";
 const PASSWORD_ENV: &str = "TANDA_PASSWORD";
 const PASSWORD_FILE_ENV: &str = "TANDA_PASSWORD_FILE";
 
-/// The names that these flags also have, and are shown by, in every command that has no flag of its
-/// own by that name: `user add --password` is the new user's.
+/// Shorter names for these flags, used in every command that has no flag of its own with that name.
+/// For example, `user add --password` is the new user's password.
 pub(crate) const SHORT_NAMES: [(&str, &str); 3] = [
     ("username", "user"),
     ("login-password", "password"),
@@ -36,13 +36,13 @@ pub(crate) struct LoginArgs {
     /// [env: TANDA_PASSWORD_FILE]
     #[arg(long, value_name = "FILE")]
     login_password_file: Option<PathBuf>,
-    /// That user's password. Other users of this machine can read it in the list of processes:
-    /// prefer a file or the environment [env: TANDA_PASSWORD]
+    /// That user's password. Other users of this machine can see it in the process list, so prefer
+    /// a file or the environment [env: TANDA_PASSWORD]
     #[arg(long, value_name = "PASSWORD", conflicts_with = "login_password_file")]
     login_password: Option<Secret>,
 }
 
-/// What a command presents over HTTP or FireMQ.
+/// Credentials for HTTP or FireMQ.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Credentials {
     Key(Secret),
@@ -59,7 +59,7 @@ pub(crate) enum FireLogin {
 }
 
 impl LoginArgs {
-    /// These flags, which win, and those that stood before the command.
+    /// Merges with the flags given before the subcommand; `self` takes precedence.
     pub(crate) fn or(self, mut before: Self) -> Self {
         if self.has_password() {
             before.login_password = self.login_password;
@@ -69,7 +69,6 @@ impl LoginArgs {
         before
     }
 
-    /// Whether any of the flags is given.
     pub(crate) fn is_given(&self) -> bool {
         *self != Self::default()
     }
@@ -79,15 +78,15 @@ impl LoginArgs {
         self.username.is_some() || variable(USER_ENV).is_some()
     }
 
-    /// Takes a command's own `--user` for the login when a password flag has no other user.
+    /// Uses a command's own `--user` for the login if a password is given without another user.
     pub(crate) fn claim_user(&mut self, user: &mut Option<String>) {
         if self.has_password() && !self.has_user() {
             self.username = user.take();
         }
     }
 
-    /// Chooses the credentials: flags win over the `user:password` of a URL, and that over the
-    /// environment, where a user wins over an API key.
+    /// Chooses the credentials. Precedence: flags, the URL's `user:password`, a user in the
+    /// environment, an API key in the environment.
     pub(crate) fn credentials(
         &self,
         key: &KeyArgs,
@@ -115,7 +114,7 @@ impl LoginArgs {
         };
         let password = match self.password(in_url)? {
             Some(password) => password,
-            // FireMQ's URLs have this default.
+            // The default password in FireMQ URLs.
             None if self.username.is_none() && userinfo.is_some() => "guest".to_owned(),
             None => ask()?,
         };
@@ -143,14 +142,15 @@ impl LoginArgs {
     }
 }
 
-/// Neither the prompt nor the error names the user, who may have been typed as `user:password`.
+/// Prompts for the password. The user name is never printed, because it may have been typed as
+/// `user:password`.
 fn ask() -> Result<String, Failure> {
     if io::stdin().is_terminal() {
         return password::prompt("Login password");
     }
     Err(Failure::Usage(format!(
-        "the login has no password, and standard input is not a terminal to prompt on; give \
-         --login-password-file FILE, {PASSWORD_FILE_ENV} or {PASSWORD_ENV}"
+        "the login has no password, and standard input is not a terminal to prompt on; pass \
+         --login-password-file FILE, or set {PASSWORD_FILE_ENV} or {PASSWORD_ENV}"
     )))
 }
 

@@ -1,4 +1,4 @@
-//! The `tanda` command: each subcommand is a file; this one only tells them apart.
+//! The `tanda` command. Parses the command line and dispatches to one module per subcommand.
 
 mod acl;
 mod amaquet;
@@ -47,16 +47,16 @@ use clap::{Parser, Subcommand};
 use failure::Failure;
 use target::TargetArgs;
 
-/// Message bodies are many buffers that are made on one thread and dropped on another, and an idle
-/// broker should be small: mimalloc is good at both.
+/// Message bodies are allocated on one thread and freed on another, and an idle broker should stay
+/// small. mimalloc handles both well.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const AFTER_HELP: &str = "\
-Exit codes: 0 done; 1 the broker refused or cannot be reached; 2 wrong usage; 3 not found.
+Exit codes: 0 success; 1 the broker refused or is unreachable; 2 wrong usage; 3 not found.
 Durations are written like 250ms, 30s, 5min, 1h30m; sizes like 512MB, 512Mi, 1.5GiB.";
 
-/// A message broker: everyone gets a turn, nothing is lost, and you can see why.
+/// A message broker with fair scheduling, durable queues and built-in diagnostics.
 #[derive(Debug, Parser)]
 #[command(name = "tanda", version, arg_required_else_help = true, after_help = AFTER_HELP)]
 struct Cli {
@@ -70,66 +70,66 @@ struct Cli {
 enum Command {
     /// Run the broker.
     Serve(config_args::ConfigArgs),
-    /// Check a configuration and show what it comes to, without running anything.
+    /// Validate a configuration and print the effective values, without starting the broker.
     CheckConfig {
         #[command(flatten)]
         args: config_args::ConfigArgs,
         #[command(flatten)]
         _key: credentials::UnusedKeyArgs,
     },
-    /// Make, change, look at, empty and remove queues.
+    /// Create, update, inspect, purge and delete queues.
     #[command(subcommand)]
     Queue(queue::QueueCommand),
-    /// Send messages: arguments, files, or lines of standard input.
+    /// Send messages from arguments, files or lines of standard input.
     Send(Box<send::SendArgs>),
-    /// Receive messages: look at them, acknowledge them, or run a command for each.
+    /// Receive messages: peek at them, acknowledge them, or run a command for each.
     Consume(Box<consume::ConsumeArgs>),
-    /// Exchanges and bindings, and messages through them.
+    /// Manage exchanges and bindings, and send and receive messages through them.
     #[command(subcommand)]
     Exchange(exchange::ExchangeCommand),
-    /// Values, counters, lists, locks and more: one command, those of a script, or a shell.
+    /// Work with values, counters, lists, locks and more, as one command, a script or a shell.
     Amaquet(amaquet::AmaquetArgs),
     /// Move messages from a dead-letter queue back to its queue.
     Redrive(redrive::RedriveArgs),
-    /// Write everything a running broker holds into a file.
+    /// Back up a running broker to a file.
     Backup(backup::BackupArgs),
-    /// Make a data directory from a backup.
+    /// Create a data directory from a backup.
     Restore(backup::RestoreArgs),
-    /// Look at a data directory that no broker uses, and save what can be read of a damaged one.
+    /// Inspect the data directory of a stopped broker, or salvage a damaged one.
     #[command(subcommand)]
     Repair(repair::RepairCommand),
-    /// Runtime configuration: keys and values that scripts read.
+    /// Manage the runtime configuration: keys and values that scripts read.
     #[command(subcommand)]
     Config(config::ConfigCommand),
-    /// Throttles that consumers declare: limits, buckets, and what waits for them.
+    /// Show the throttles that consumers declare: limits, buckets and waiting messages.
     #[command(subcommand)]
     Throttle(throttle::ThrottleCommand),
-    /// API keys: make, list and revoke them.
+    /// Create, list and revoke API keys.
     #[command(subcommand)]
     Key(key::KeyCommand),
-    /// What an API key allows.
+    /// Show and set the grants of an API key.
     #[command(subcommand)]
     Acl(acl::AclCommand),
-    /// Users: who logs in with a password or a certificate.
+    /// Manage users, who log in with a password or a certificate.
     #[command(subcommand)]
     User(user::UserCommand),
-    /// What users may do in virtual hosts.
+    /// Manage user permissions in virtual hosts.
     #[command(subcommand)]
     Permission(permission::PermissionCommand),
-    /// Which routing keys users may use.
+    /// Manage the routing keys that users may use.
     #[command(subcommand)]
     TopicPermission(permission::TopicPermissionCommand),
-    /// Virtual hosts: make, list and remove them.
+    /// Create, list and delete virtual hosts.
     #[command(subcommand)]
     Vhost(vhost::VhostCommand),
-    /// Virtual hosts, users, permissions, exchanges, queues and bindings as one document.
+    /// Import and export virtual hosts, users, permissions, exchanges, queues and bindings.
     #[command(subcommand)]
     Definitions(definitions::DefinitionsCommand),
-    /// Watch the queues: what waits, for what, and whether it becomes more.
+    /// Watch queues live: backlog, why messages wait, and the trend.
     Top(top::TopArgs),
-    /// A short load on a running broker, for a first impression.
+    /// Run a quick load test against a running broker.
     Bench(bench::BenchArgs),
-    /// Whether the broker is well.
+    /// Check the broker's health.
     Health(health::HealthArgs),
 }
 
@@ -177,17 +177,17 @@ fn main() -> ExitCode {
     }
 }
 
-/// Where a broker is found says nothing to the broker itself.
+/// Rejects connection flags for commands that do not connect to a broker.
 fn with_no_target(target: &TargetArgs, run: impl FnOnce() -> ExitCode) -> ExitCode {
     if target.is_given() {
-        let text = "the flags before the command are for commands that call a broker; put the \
-                    broker's own options after `serve`";
+        let text = "flags before the command apply only to commands that connect to a broker; \
+             put the broker's own options after `serve`";
         return Failure::Usage(text.to_owned()).report();
     }
     run()
 }
 
-/// Commands wait for one connection: one thread is enough.
+/// Client commands only wait on one connection, so one thread is enough.
 fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -1,4 +1,4 @@
-//! Points in time for people.
+//! Timestamp formatting.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -15,7 +15,7 @@ pub(crate) fn now_ms() -> u64 {
     })
 }
 
-/// A time in Unix milliseconds as `2026-11-30 02:17:20.123 UTC`.
+/// Formats Unix milliseconds as `2026-11-30 02:17:20.123 UTC`.
 pub(crate) fn utc(ms: u64) -> String {
     // `humantime` fails after the year 9999, and a client can choose a later due time.
     let time = UNIX_EPOCH + Duration::from_millis(ms % MS_PER_400_YEARS);
@@ -25,7 +25,7 @@ pub(crate) fn utc(ms: u64) -> String {
     format!("{year}-{}UTC", rest.replace(['T', 'Z'], " "))
 }
 
-/// "in 12.3 s (at ...)", or "now" when the time is over.
+/// Formats as "in 12.3 s (at ...)", or "now" if the time has passed.
 pub(crate) fn ahead(ms: u64, now_ms: u64) -> String {
     match ms.checked_sub(now_ms) {
         Some(left) if left > 0 => format!("in {} (at {})", durations::rough(left), utc(ms)),

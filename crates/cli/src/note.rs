@@ -12,7 +12,7 @@ pub(crate) fn note(text: impl fmt::Display) {
     note_lines(escape_controls(&text.to_string()));
 }
 
-/// Writes a message that has several lines of its own, such as a list of mistakes.
+/// Writes a multi-line message, such as a list of errors.
 pub(crate) fn note_lines(text: impl fmt::Display) {
     let text = escape_lines(&text.to_string());
     drop(writeln!(io::stderr().lock(), "tanda: {text}"));

@@ -1,5 +1,5 @@
-//! Standard output, buffered. Commands print only through [`Output`], which escapes control
-//! characters, so no name or payload that a client chose can act on a terminal.
+//! Buffered standard output. Commands print only through [`Output`], which escapes control
+//! characters so that client-supplied names and payloads cannot control a terminal.
 
 use std::{
     fmt,
@@ -11,10 +11,10 @@ use tanda_text::{escape_controls, escape_json_controls, escape_lines};
 
 use crate::{failure::Failure, table::Table};
 
-/// Moves the cursor to the top left and clears from there on (ECMA-48: CUP, ED).
+/// Moves the cursor to the top left and clears the screen (ECMA-48: CUP, ED).
 const HOME_AND_CLEAR: &[u8] = b"\x1b[H\x1b[J";
 
-/// What a command prints. Flush it before anything that must come after the printing.
+/// Buffered output. Flush it before any action that must follow the printing.
 #[derive(Debug)]
 pub(crate) struct Output<W: Write = Stdout> {
     out: BufWriter<W>,
@@ -31,12 +31,12 @@ impl Output {
 }
 
 impl<W: Write> Output<W> {
-    /// One line for people. Line breaks in it are escaped too.
+    /// Prints one line, escaping any line breaks in it.
     pub(crate) fn line(&mut self, text: impl fmt::Display) -> Result<(), Failure> {
         self.write_line(escape_controls(&text.to_string()).as_bytes())
     }
 
-    /// Text of several lines, such as a script or a help page.
+    /// Prints multi-line text, such as a script or a help page.
     pub(crate) fn lines(&mut self, text: &str) -> Result<(), Failure> {
         self.write_line(escape_lines(text).trim_end_matches('\n').as_bytes())
     }
@@ -45,7 +45,7 @@ impl<W: Write> Output<W> {
         table.lines().iter().try_for_each(|line| self.line(line))
     }
 
-    /// Data and a line end: byte-exact for a file or a program, escaped for a terminal.
+    /// Prints data and a newline: byte-exact to a file or pipe, escaped to a terminal.
     pub(crate) fn payload(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         if self.is_terminal {
             return self.write_line(escape_lines(&String::from_utf8_lossy(bytes)).as_bytes());
@@ -53,12 +53,12 @@ impl<W: Write> Output<W> {
         self.write_line(bytes)
     }
 
-    /// JSON text and a line end.
+    /// Prints JSON text and a newline.
     pub(crate) fn json(&mut self, json: impl fmt::Display) -> Result<(), Failure> {
         self.write_line(escape_json_controls(&json.to_string()).as_bytes())
     }
 
-    /// An indented JSON value, for answers of one document.
+    /// Pretty-prints a JSON value.
     pub(crate) fn document(&mut self, value: &Value) -> Result<(), Failure> {
         self.json(format_args!("{value:#}"))
     }
@@ -79,7 +79,7 @@ impl<W: Write> Output<W> {
     }
 }
 
-/// Says what was done: a sentence, or a document.
+/// Reports success as a sentence or as JSON.
 pub(crate) fn done(is_json: bool, document: &Value, sentence: &str) -> Result<(), Failure> {
     let mut out = Output::new();
     if is_json {

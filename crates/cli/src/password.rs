@@ -22,14 +22,15 @@ pub(crate) fn from_stdin() -> Result<String, Failure> {
     Ok(checked(line.map_err(failed)?.unwrap_or_default()))
 }
 
-/// Asks on the terminal that standard input is.
+/// Prompts on the terminal attached to standard input.
 pub(crate) fn prompt(label: &str) -> Result<String, Failure> {
     let stdin = io::stdin();
     let set = |modes| tcsetattr(&stdin, OptionalActions::Flush, modes).map_err(failed);
     let before = tcgetattr(&stdin).map_err(failed)?;
     let mut silent = before.clone();
     silent.local_modes.remove(LocalModes::ECHO);
-    // Echo goes off first: what is typed as soon as the prompt appears must not be shown or lost.
+    // Disable echo first, so that input typed as soon as the prompt appears is neither shown nor
+    // lost.
     set(&silent)?;
     drop(write!(io::stderr(), "{label}: "));
     let password = from_stdin();
@@ -38,7 +39,8 @@ pub(crate) fn prompt(label: &str) -> Result<String, Failure> {
     password
 }
 
-/// Whitespace may be meant, but `echo pw > file` on Windows also writes a trailing space.
+/// Warns about surrounding whitespace. It may be intended, but `echo pw > file` on Windows also
+/// writes a trailing space.
 fn checked(password: String) -> String {
     if password.trim() != password {
         note("warning: the password starts or ends with whitespace, which counts as part of it");

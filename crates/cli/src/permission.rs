@@ -1,4 +1,4 @@
-//! `tanda permission ...` and `tanda topic-permission ...`: what users may do.
+//! `tanda permission` and `tanda topic-permission`.
 
 use clap::{Args, Subcommand};
 use serde::{Serialize, de::DeserializeOwned};
@@ -18,9 +18,9 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PermissionCommand {
-    /// Say what a user may do in a virtual host, in place of what it might before.
+    /// Set a user's permissions in a virtual host, replacing any previous ones.
     Set(SetArgs),
-    /// Close a virtual host to a user.
+    /// Remove a user's access to a virtual host.
     Clear(ClearArgs),
     /// List permissions.
     List(ListArgs),
@@ -28,17 +28,17 @@ pub(crate) enum PermissionCommand {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-CONFIGURE, WRITE and READ are regular expressions of names of exchanges and queues. They match
-anywhere in a name: write ^ and $ where that matters. '.*' is everything, '' is nothing:
+CONFIGURE, WRITE and READ are regular expressions for exchange and queue names. They match anywhere
+in a name unless anchored with ^ and $. '.*' allows everything, and '' allows nothing:
   tanda permission set anna '^anna-.*' '^(orders|amq\\.default)$' '.*'")]
 pub(crate) struct SetArgs {
-    /// The user's name
+    /// User name
     user: String,
-    /// What it may make and delete
+    /// Resources the user may declare and delete
     configure: String,
-    /// Where it may put messages
+    /// Resources the user may write to
     write: String,
-    /// Where it may take messages from
+    /// Resources the user may read from
     read: String,
     #[command(flatten)]
     target: TargetArgs,
@@ -46,7 +46,7 @@ pub(crate) struct SetArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct ClearArgs {
-    /// The user's name
+    /// User name
     user: String,
     #[command(flatten)]
     target: TargetArgs,
@@ -54,7 +54,8 @@ pub(crate) struct ClearArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct ListArgs {
-    /// Only of this user. With a password flag and no --username, the user to log in as instead
+    /// List only this user's permissions. With a password flag and no --username, this is the user
+    /// to log in as instead
     #[arg(long, value_name = "USER")]
     user: Option<String>,
     #[command(flatten)]
@@ -63,27 +64,27 @@ pub(crate) struct ListArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopicPermissionCommand {
-    /// Say which routing keys a user may use with an exchange.
+    /// Set the routing keys that a user may use with an exchange.
     Set(SetTopicArgs),
-    /// Let a user use any routing key again.
+    /// Clear a user's topic permissions, allowing any routing key.
     Clear(ClearTopicArgs),
-    /// List permissions for routing keys.
+    /// List topic permissions.
     List(ListArgs),
 }
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-WRITE and READ are regular expressions of routing keys; {username} and {vhost} in them stand for
-the user and the virtual host:
+WRITE and READ are regular expressions for routing keys. {username} and {vhost} expand to the user
+name and the virtual host:
   tanda topic-permission set anna amq.topic '^{username}\\.' '.*'")]
 pub(crate) struct SetTopicArgs {
-    /// The user's name
+    /// User name
     user: String,
-    /// The exchange
+    /// Exchange name
     exchange: String,
-    /// Keys it may publish with
+    /// Routing keys the user may publish with
     write: String,
-    /// Keys it may bind with
+    /// Routing keys the user may bind with
     read: String,
     #[command(flatten)]
     target: TargetArgs,
@@ -91,9 +92,9 @@ pub(crate) struct SetTopicArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct ClearTopicArgs {
-    /// The user's name
+    /// User name
     user: String,
-    /// Only of this exchange
+    /// Clear only for this exchange
     exchange: Option<String>,
     #[command(flatten)]
     target: TargetArgs,
@@ -168,7 +169,7 @@ async fn clear(args: ClearArgs, before: TargetArgs) -> Result<(), Failure> {
     let path = path("permissions", &vhost, &user);
     target.http()?.delete(&path).await?;
     let document = json!({"user": user, "vhost": vhost, "cleared": true});
-    let sentence = format!("{} may do nothing any more", place(&user, &vhost));
+    let sentence = format!("cleared the permissions of {}", place(&user, &vhost));
     done(target.json, &document, &sentence)
 }
 
@@ -182,7 +183,7 @@ async fn set_topic(args: SetTopicArgs, before: TargetArgs) -> Result<(), Failure
     };
     put(&target, &path("topic-permissions", &vhost, &user), &request).await?;
     let sentence = format!(
-        "set the routing keys of {} for exchange {}",
+        "set the topic permissions of {} for exchange {}",
         place(&user, &vhost),
         args.exchange
     );
@@ -211,7 +212,7 @@ async fn clear_topic(args: ClearTopicArgs, before: TargetArgs) -> Result<(), Fai
         "exchange": args.exchange,
         "cleared": true,
     });
-    let sentence = format!("{} may use any routing key", place(&user, &vhost));
+    let sentence = format!("cleared the topic permissions of {}", place(&user, &vhost));
     done(target.json, &document, &sentence)
 }
 

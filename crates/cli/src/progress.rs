@@ -1,4 +1,4 @@
-//! A line on standard error that tells how far long work has come, if a terminal shows it.
+//! A progress line on standard error, shown only on a terminal.
 
 use std::{
     io::{self, IsTerminal, Write},
@@ -7,10 +7,10 @@ use std::{
 
 use crate::table::counted;
 
-/// Between two looks; also how long work may take without any.
+/// Time between updates, and before the first one.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// See the module. Leaves no trace when dropped.
+/// Erases its line when dropped.
 #[derive(Debug)]
 pub(crate) struct Progress {
     verb: &'static str,
@@ -20,7 +20,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// `verb` says what is done with messages, like "sent".
+    /// `verb` labels the count, like "sent".
     pub(crate) fn new(verb: &'static str) -> Self {
         Self {
             verb,
@@ -30,7 +30,7 @@ impl Progress {
         }
     }
 
-    /// Shows the count now and then; `total` if it is known.
+    /// Updates the count, at most once per interval.
     pub(crate) fn at(&mut self, done: u64, total: Option<u64>) {
         if !self.is_terminal || self.shown_at.elapsed() < INTERVAL {
             return;
@@ -49,7 +49,7 @@ impl Progress {
     }
 }
 
-/// Replaces the line. Carriage return and spaces do without terminal codes.
+/// Overwrites the line, using a carriage return and padding instead of terminal codes.
 fn write_over(text: &str) {
     let mut err = io::stderr().lock();
     drop(write!(err, "\r{text:<60}").and_then(|()| err.flush()));

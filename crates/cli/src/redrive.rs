@@ -15,24 +15,24 @@ use crate::{
 };
 
 const DEAD_LETTER_SUFFIX: &str = ".dlq";
-/// Between two looks at how far it has come.
+/// How often progress is polled.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Each message keeps its ID, begins with no attempts used, and joins the back of the queue. What the
-on_enqueue script makes of it depends on --reclassify:
-  all           every message meets the script as it is now
-  unclassified  only those that no script has classified yet; the others keep what they were given
-  none          no message meets it; those without a classification stay dead letters")]
+Each message keeps its ID, has its attempt count reset, and joins the back of the queue.
+--reclassify selects the messages that run through the current on_enqueue script:
+  all           every message
+  unclassified  only messages that were never classified; the others keep their classification
+  none          no message; unclassified messages stay in the dead-letter queue")]
 pub(crate) struct RedriveArgs {
     /// The queue, or its dead-letter queue
     #[arg(value_name = "QUEUE_OR_DLQ")]
     queue: String,
-    /// Move at most so many messages [default: all that are there now]
+    /// Move at most this many messages [default: all that are in the dead-letter queue now]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// Which messages meet the on_enqueue script again, where the queue has one
+    /// Which messages to run through the queue's on_enqueue script again, if it has one
     #[arg(long, value_enum, default_value_t = Mode::All, hide_possible_values = true,
         value_name = "all|unclassified|none")]
     reclassify: Mode,
@@ -83,7 +83,7 @@ pub(crate) async fn run(args: RedriveArgs, before: TargetArgs) -> Result<(), Fai
     out.flush()
 }
 
-/// One request moves all of it; meanwhile the counts of the queue tell how far it is.
+/// Redrives in a single request, polling the queue's depth meanwhile to show progress.
 async fn redrive(
     admin: &Admin,
     dlq: &str,
@@ -99,12 +99,12 @@ async fn redrive(
     }
 }
 
-/// Shows how many messages have left, until it is dropped.
+/// Shows how many messages have moved, until dropped.
 async fn watch(admin: &Admin, dlq: &str, depth: u64, total: u64) -> std::convert::Infallible {
     let mut progress = Progress::new("moved");
     loop {
         sleep(LOOK_INTERVAL).await;
-        // The request itself will say what is wrong, if something is.
+        // Ignore errors here; the redrive request reports them.
         if let Ok(stats) = admin.queue_stats(dlq).await {
             let left = depth.saturating_sub(stats.depth);
             progress.at(left.min(total), Some(total));

@@ -1,10 +1,10 @@
-//! The wish to stop: SIGINT and SIGTERM.
+//! Stop signals: SIGINT and SIGTERM.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::failure::Failure;
 
-/// From here on the signals do not end the process; whoever made this must listen.
+/// Once this exists, the signals no longer terminate the process, so the owner must poll it.
 #[derive(Debug)]
 pub(crate) struct StopSignals {
     interrupt: Signal,
@@ -20,7 +20,7 @@ impl StopSignals {
         })
     }
 
-    /// Resolves when one comes. Nothing is lost when the future is dropped.
+    /// Waits for a signal. Cancel safe.
     pub(crate) async fn arrived(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}

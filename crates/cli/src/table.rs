@@ -1,26 +1,25 @@
-//! Tables for people: aligned columns, numbers on the right, nothing drawn.
+//! Plain-text tables with aligned columns and right-aligned numbers.
 
 use tanda_text::escape_controls;
 
-/// On which side a column is aligned.
+/// Column alignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Side {
     Left,
     Right,
 }
 
-/// A table with a heading.
 #[derive(Debug)]
 pub(crate) struct Table {
     sides: Vec<Side>,
     rows: Vec<Vec<String>>,
 }
 
-/// Between columns.
+/// Column separator.
 const GAP: &str = "  ";
 
 impl Table {
-    /// The headings of text columns, which come first, then those of number columns.
+    /// Takes the headings of the text columns, which come first, and of the number columns.
     pub(crate) fn new(texts: &[&str], numbers: &[&str]) -> Self {
         let side = |side, names: &[&str]| names.iter().map(|_| side).collect::<Vec<_>>();
         let heading = texts.iter().chain(numbers).map(|name| (*name).to_owned());
@@ -30,9 +29,8 @@ impl Table {
         }
     }
 
-    /// Adds a row with a cell for each column.
     pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        // Escaped here, so that the widths are those of what is printed.
+        // Escape now, so that widths are measured on the printed text.
         let escaped = |cell: String| escape_controls(&cell).into_owned();
         self.rows.push(cells.into_iter().map(escaped).collect());
     }
@@ -42,7 +40,7 @@ impl Table {
         cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
     }
 
-    /// The heading and the rows, without line ends.
+    /// The heading and the rows, without line endings.
     pub(crate) fn lines(&self) -> Vec<String> {
         let widths: Vec<usize> = (0..self.sides.len()).map(|at| self.width(at)).collect();
         let mut lines = Vec::new();
@@ -63,7 +61,7 @@ impl Table {
     }
 }
 
-/// A number with commas between thousands.
+/// Formats a number with thousands separators.
 pub(crate) fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);

@@ -1,4 +1,4 @@
-//! Which broker a command calls, and in which form it answers.
+//! Connection flags: which broker a command uses, how it logs in, and the output format.
 
 use std::env;
 
@@ -21,19 +21,19 @@ const ADDR_DEFAULT_TLS: &str = "127.0.0.1:5556";
 const HTTP_ENV: &str = "TANDA_HTTP";
 const HTTP_DEFAULT: &str = "http://127.0.0.1:15672";
 
-/// Flags of every command that calls a broker; they may stand before or after its name.
+/// Flags of every command that connects to a broker; they may come before or after the subcommand.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 #[command(next_help_heading = "Broker")]
 pub(crate) struct TargetArgs {
-    /// Fila door of the broker [env: TANDA_ADDR, else TANDA_FILA]
-    /// [default: 127.0.0.1:5555; with TLS port 5556]
+    /// Address of the broker's Fila listener [env: TANDA_ADDR, else TANDA_FILA] [default:
+    /// 127.0.0.1:5555; with TLS port 5556]
     #[arg(long, value_name = "HOST:PORT")]
     addr: Option<String>,
-    /// HTTP door of the broker; https:// for the one with TLS
-    /// [env: TANDA_HTTP] [default: http://127.0.0.1:15672]
+    /// URL of the broker's HTTP API; use https:// for TLS [env: TANDA_HTTP] [default:
+    /// http://127.0.0.1:15672]
     #[arg(long, value_name = "URL")]
     http: Option<String>,
-    /// Virtual host, for commands over HTTP and FireMQ [default: all in lists of exchanges,
+    /// Virtual host, for commands that use HTTP or FireMQ [default: all when listing exchanges,
     /// bindings and permissions; Fila's for queues; otherwise /]
     #[arg(long, value_name = "VHOST")]
     vhost: Option<String>,
@@ -43,17 +43,17 @@ pub(crate) struct TargetArgs {
     login: LoginArgs,
     #[command(flatten)]
     tls: TlsArgs,
-    /// Answer in JSON, for programs
+    /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
 }
 
-/// The broker to call.
+/// Resolved connection settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     addr: String,
     http: String,
-    /// Until a command takes it. A connection is refused while it is here.
+    /// Set until a command takes it. Connecting fails while it is still set.
     vhost: Option<String>,
     key: KeyArgs,
     pub(crate) login: LoginArgs,
@@ -61,12 +61,9 @@ pub(crate) struct Target {
     pub(crate) json: bool,
 }
 
-/// What happens when the connection is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WhenLost {
-    /// The command fails.
     Fail,
-    /// It is opened again.
     Reconnect,
 }
 
@@ -84,7 +81,7 @@ impl TargetArgs {
         self.login.is_given() || self.vhost.is_some()
     }
 
-    /// These flags, which win, and those that stood before the command.
+    /// Merges with the flags given before the subcommand; `self` takes precedence.
     pub(crate) fn or(self, before: Self) -> Target {
         let encryption = self.tls.or(before.tls);
         let (listener_env, addr_default) = if encryption.is_asked() {
@@ -107,7 +104,7 @@ impl TargetArgs {
     }
 }
 
-/// An environment variable, unless it is empty. An environment file with CRLF leaves a CR.
+/// Reads a non-empty environment variable, trimming the CR that a CRLF environment file leaves.
 pub(crate) fn variable(name: &str) -> Option<String> {
     let text = env::var(name).ok()?;
     let text = text.trim_end_matches(['\r', '\n']);
@@ -115,31 +112,31 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 }
 
 impl Target {
-    /// The value of `--vhost`. A command that honours it calls this before it connects; every other
-    /// command refuses the flag.
+    /// Takes the value of `--vhost`. Commands that support the flag call this before connecting;
+    /// all others reject it.
     pub(crate) const fn take_vhost(&mut self) -> Option<String> {
         self.vhost.take()
     }
 
-    /// Whether the command logs in as a user, which Fila cannot.
+    /// Whether the command logs in as a user, which Fila does not support.
     pub(crate) fn is_user(&self) -> bool {
         let in_url = Endpoint::parse(&self.http).is_ok_and(|url| url.userinfo.is_some());
         self.login.is_given() || (!self.key.is_given() && (in_url || self.login.has_user()))
     }
 
-    /// The address to connect to with Fila or Amaquet, which have neither users nor virtual hosts.
+    /// Validates an address for Fila or Amaquet, which support neither users nor virtual hosts.
     pub(crate) fn address_for(&self, protocol: &str, text: &str) -> Result<String, Failure> {
         let name = protocol.to_ascii_lowercase();
         if self.vhost.is_some() {
             return Err(Failure::Usage(format!(
                 "--vhost cannot be used: this command uses {protocol}, which serves only the \
-                 virtual host that the broker's option {name}.vhost names"
+                 virtual host set by the broker's option {name}.vhost"
             )));
         }
         if self.login.is_given() {
             return Err(Failure::Usage(format!(
-                "a user and password cannot be used: this command uses {protocol}, which accepts \
-                 only API keys; give one with {HOW_TO_GIVE}"
+                "a user and password cannot be used: this command uses {protocol}, which \
+                 accepts only API keys; pass one with {HOW_TO_GIVE}"
             )));
         }
         let invalid = |problem: &str| {
@@ -152,7 +149,9 @@ impl Target {
         let scheme = endpoint.scheme.as_deref().unwrap_or("tcp");
         let is_known = scheme == "tcp" || scheme == name;
         if !is_known || endpoint.userinfo.is_some() || !endpoint.path.is_empty() {
-            return Err(invalid(&format!("write HOST:PORT or {name}://HOST:PORT")));
+            return Err(invalid(&format!(
+                "expected HOST:PORT or {name}://HOST:PORT"
+            )));
         }
         match endpoint.port {
             Some(_) => Ok(endpoint.connect_address()),
@@ -160,12 +159,12 @@ impl Target {
         }
     }
 
-    /// Connects to the Fila door.
+    /// Connects over Fila, without reconnecting.
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
         self.connect_for(WhenLost::Fail).await
     }
 
-    /// Connects to the Fila door. The first connection is tried once.
+    /// Connects over Fila. The initial connection is not retried.
     pub(crate) async fn connect_for(&self, when_lost: WhenLost) -> Result<Client, Failure> {
         let policy = match when_lost {
             WhenLost::Fail => ReconnectPolicy::never(),
@@ -188,22 +187,19 @@ impl Target {
         })
     }
 
-    /// Whether TLS is asked for.
     pub(crate) fn is_encrypted(&self) -> bool {
         self.encryption.is_asked()
     }
 
-    /// The API key to show, if one is given.
     pub(crate) fn api_key(&self) -> Result<Option<Secret>, Failure> {
         self.key.load()
     }
 
-    /// What TLS trusts and shows.
     pub(crate) fn tls(&self) -> Result<Tls, Failure> {
         self.encryption.load()
     }
 
-    /// What to present over FireMQ, given the `user:password` of the URL. It may prompt.
+    /// Chooses the FireMQ credentials, given the URL's `user:password`. May prompt for a password.
     pub(crate) fn firemq_login(&self, userinfo: Option<&str>) -> Result<FireLogin, Failure> {
         let (key, login) = (&self.key, &self.login);
         if userinfo.is_some() && key.is_given() && !login.is_given() {
@@ -217,7 +213,7 @@ impl Target {
         Ok(FireLogin::GuestThenKey)
     }
 
-    /// A client of the HTTP listener. It may prompt for a password, so a command calls this once.
+    /// Builds an HTTP API client. May prompt for a password, so call it once per command.
     pub(crate) fn http(&self) -> Result<HttpDoor, Failure> {
         if self.vhost.is_some() {
             let text = "--vhost cannot be used: this command applies to the whole broker";

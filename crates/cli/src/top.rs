@@ -27,16 +27,16 @@ use crate::{
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-CHANGE is by how much the number of waiting messages grows or shrinks each second. A signal ends it.
-When standard output is no terminal, one table follows the other.")]
+CHANGE is the change in waiting messages per second. SIGINT or SIGTERM stops the command.
+If standard output is not a terminal, the tables are printed one after another.")]
 pub(crate) struct TopArgs {
-    /// How often the queues are looked at
+    /// Refresh interval
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = parse_duration)]
     interval: Duration,
-    /// Queues to show, those with most messages first
+    /// Number of queues to show, largest first
     #[arg(long, value_name = "N", default_value_t = 20)]
     queues: usize,
-    /// End after so many looks
+    /// Exit after this many refreshes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
     #[command(flatten)]
@@ -45,9 +45,7 @@ pub(crate) struct TopArgs {
 
 pub(crate) async fn run(args: TopArgs, before: TargetArgs) -> Result<(), Failure> {
     if args.interval.is_zero() {
-        return Err(Failure::Usage(
-            "--interval must be longer than nothing".to_owned(),
-        ));
+        return Err(Failure::Usage("--interval must be above zero".to_owned()));
     }
     let mut target = args.target.or(before);
     let vhost = target.take_vhost();
@@ -94,7 +92,7 @@ pub(crate) async fn run(args: TopArgs, before: TargetArgs) -> Result<(), Failure
     }
 }
 
-/// The queues of a virtual host with their counts, in the form of `/api/tanda/queues`.
+/// Fetches a virtual host's queues and counts, in the format of `/api/tanda/queues`.
 async fn read_queues(door: &HttpDoor, vhost: Option<&str>) -> Result<List, Failure> {
     if vhost.is_none() {
         return decode(&door.read("/api/tanda/queues").await?);
@@ -115,7 +113,7 @@ async fn read_queues(door: &HttpDoor, vhost: Option<&str>) -> Result<List, Failu
             queues.push(Summary { name, counts });
             continue;
         }
-        // The list does not say what the other messages wait for.
+        // The list does not break down the remaining messages by state.
         match door.read(&queue_path(vhost, &name)).await {
             Ok(details) => {
                 let Details { name, counts, .. } = decode(&details)?;
@@ -128,7 +126,7 @@ async fn read_queues(door: &HttpDoor, vhost: Option<&str>) -> Result<List, Failu
     Ok(List { queues })
 }
 
-/// The counts of all queues at one moment.
+/// The counts of all queues at one point in time.
 #[derive(Debug)]
 struct Look {
     at: Instant,
@@ -161,7 +159,7 @@ impl Counts {
         }
     }
 
-    /// Numbers in the order of the headings.
+    /// The counts in the order of `HEADINGS`.
     fn columns(self) -> [u64; 8] {
         [
             self.waiting,
@@ -198,7 +196,7 @@ impl Look {
         }
     }
 
-    /// Waiting messages more or less each second, since the look before.
+    /// Change in waiting messages per second since the previous sample.
     fn change(&self, name: &str, last: Option<&Self>) -> Option<i64> {
         let last = last?;
         let seconds = self.at.duration_since(last.at).as_secs_f64();
@@ -212,7 +210,7 @@ impl Look {
 
     fn table(&self, last: Option<&Self>, rows: usize) -> Table {
         let mut queues: Vec<(&String, &Counts)> = self.queues.iter().collect();
-        // Names are in order already, and the sort keeps that.
+        // The sort is stable, so ties stay ordered by name.
         queues.sort_by_key(|(_, counts)| std::cmp::Reverse(counts.waiting + counts.leased));
         let mut table = Table::new(&["QUEUE"], &HEADINGS);
         for (name, counts) in queues.into_iter().take(rows) {
@@ -248,7 +246,7 @@ impl Look {
 #[expect(
     clippy::cast_precision_loss,
     clippy::cast_possible_truncation,
-    reason = "a rate for people, of numbers far below 2^53"
+    reason = "a rate for display, of numbers far below 2^53"
 )]
 fn per_second(grown: i128, seconds: f64) -> Option<i64> {
     let rate = (grown as f64 / seconds).round();

@@ -1,4 +1,4 @@
-//! `tanda vhost ...`: virtual hosts.
+//! `tanda vhost`: manages virtual hosts.
 
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -15,9 +15,9 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum VhostCommand {
-    /// Make a virtual host; one that is there stays.
+    /// Create a virtual host; does nothing if it exists.
     Add(AddArgs),
-    /// Remove a virtual host with all its queues, exchanges, messages and permissions.
+    /// Delete a virtual host with all its queues, exchanges, messages and permissions.
     Delete(DeleteArgs),
     /// List the virtual hosts.
     List(ListArgs),
@@ -25,7 +25,7 @@ pub(crate) enum VhostCommand {
 
 #[derive(Args, Debug)]
 pub(crate) struct AddArgs {
-    /// Its name
+    /// Virtual host name
     name: String,
     #[command(flatten)]
     target: TargetArgs,
@@ -33,7 +33,7 @@ pub(crate) struct AddArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct DeleteArgs {
-    /// Its name
+    /// Virtual host name
     name: String,
     #[command(flatten)]
     confirm: ConfirmArgs,
@@ -64,7 +64,7 @@ async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
     let name = args.name;
     target.http()?.put(&path(&name), &json!({})).await?;
     let sentence =
-        format!("virtual host {name} is there; `tanda permission set --vhost` opens it to users");
+        format!("virtual host {name} is ready; grant access with `tanda permission set --vhost`");
     done(target.json, &json!({ "name": name }), &sentence)
 }
 
@@ -74,10 +74,10 @@ async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
     let name = args.name;
     args.confirm.ask(
         &format!("delete virtual host {name:?}"),
-        &format!("Remove virtual host {name:?} with everything in it for good?"),
+        &format!("Permanently delete virtual host {name:?} and everything in it?"),
     )?;
     door.delete(&path(&name)).await?;
-    let sentence = format!("removed virtual host {name}");
+    let sentence = format!("deleted virtual host {name}");
     done(
         target.json,
         &json!({"name": name, "deleted": true}),

@@ -1,6 +1,6 @@
-//! Clients of others against the binary, each check of theirs a test.
+//! Third-party clients against the binary, with one test per client check.
 //!
-//! The clients are what `make clients` installs from their packages, pinned in `tests/clients`.
+//! `make clients` installs the clients at the versions pinned in `tests/clients`.
 
 use std::{
     collections::HashMap,
@@ -13,10 +13,10 @@ use std::{
 /// A running broker, killed when dropped.
 struct Broker {
     child: Child,
-    /// Open as long as the broker runs: nobody wants it to die of what it says.
+    /// Kept open so that the broker never writes to a closed pipe.
     _stdout: BufReader<ChildStdout>,
     data_dir: PathBuf,
-    /// The open doors by name, with their ports.
+    /// Listener ports by name.
     ports: HashMap<String, String>,
 }
 
@@ -65,7 +65,7 @@ impl Broker {
         }
     }
 
-    /// Where a script of tests connects: a port for AMQP, a URL for FireMQ.
+    /// The address for a test script: a port for AMQP, a URL for FireMQ.
     fn target(&self, over: &str) -> String {
         let port = |door: &str| &self.ports[door];
         match over {
@@ -86,7 +86,7 @@ impl Drop for Broker {
     }
 }
 
-/// Writes a certificate that signs itself, and its key.
+/// Writes a self-signed certificate and its key.
 fn write_certificate(dir: &Path) {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     std::fs::write(dir.join("cert.pem"), made.cert.pem()).unwrap();
@@ -97,13 +97,13 @@ fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// Runs one check against a broker of its own: of a script of `tests/clients`, or of a program that
-/// `make clients` built in `target/clients`.
+/// Runs one check against a fresh broker. The check is in a script in `tests/clients`, or in a
+/// program that `make clients` built in `target/clients`.
 fn check(script: &str, over: &str, name: &str) {
     check_with(script, over, name, &[]);
 }
 
-/// The same, with more options for the broker.
+/// Like `check`, with extra broker options.
 fn check_with(script: &str, over: &str, name: &str, options: &[&str]) {
     let clients = repository().join("target/clients");
     assert!(
@@ -114,7 +114,7 @@ fn check_with(script: &str, over: &str, name: &str, options: &[&str]) {
     let file = repository().join("tests/clients").join(script);
     let mut command = match file.extension().and_then(OsStr::to_str) {
         Some("py") => Command::new(clients.join("bin/python")),
-        // A WebSocket without being asked for it has been in Node.js since 22.
+        // Node.js enables WebSocket by default only since version 22.
         Some("js") => {
             let mut node = Command::new("node");
             node.arg("--experimental-websocket");
@@ -144,7 +144,7 @@ fn check_with(script: &str, over: &str, name: &str, options: &[&str]) {
     assert!(output.status.success(), "{script} {name}: {said}");
 }
 
-/// A check of a broker that asks for API keys finds the first one where commands look for it.
+/// The environment variable that gives a check the bootstrap API key, if the broker has one.
 fn key_file<'a>(options: &[&'a str]) -> Option<(&'static str, &'a str)> {
     match options {
         ["--auth-bootstrap-apikey-file", path] => Some(("TANDA_API_KEY_FILE", path)),

@@ -1,4 +1,4 @@
-//! The Rust client's FireMQ against the binary, and what it makes of a broker that dies.
+//! The Rust FireMQ client against the binary, including recovery from a broker crash.
 
 use std::{
     collections::BTreeSet,
@@ -14,7 +14,7 @@ use tanda_client::fire::{
     RequestError, Subscription, SubscriptionError,
 };
 
-/// The scheme of a URL, the option of its door, and the option that closes the other one.
+/// A URL scheme, the flag for its listener, and the flag that disables the other listener.
 #[derive(Clone, Copy)]
 struct Transport {
     scheme: &'static str,
@@ -33,7 +33,7 @@ const WEB_SOCKET: Transport = Transport {
     disable_flag: "--no-firemq",
 };
 
-/// A broker on a fixed port, so that it can come back there.
+/// A broker on a fixed port, so that it can restart at the same address.
 struct Broker {
     child: Child,
     data_dir: PathBuf,
@@ -58,7 +58,7 @@ impl Broker {
         }
     }
 
-    /// SIGKILL, and another one on the same data.
+    /// Sends SIGKILL and restarts on the same data.
     fn die_and_return(&mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
@@ -79,7 +79,7 @@ impl Drop for Broker {
     }
 }
 
-/// Starts one and waits until it is ready.
+/// Starts a broker and waits until it is ready.
 fn serve(data_dir: &Path, port: u16, transport: Transport) -> Child {
     let mut child = Command::new(env!("CARGO_BIN_EXE_tanda"))
         .args([
@@ -230,7 +230,8 @@ async fn outlive_a_kill(mut broker: Broker) {
     let stale = next(&mut own_messages).await;
 
     broker.die_and_return();
-    // The loss may be seen at this publish, whose outcome is then unknown; the next one waits.
+    // This publish may detect the lost connection, leaving its outcome unknown; the next one waits
+    // for the reconnect.
     let mut taken = BTreeSet::from(["before".to_owned()]);
     while taken.len() < 3 {
         let body = format!("after {}", taken.len());
@@ -249,7 +250,7 @@ async fn outlive_a_kill(mut broker: Broker) {
     assert_ne!(client.current_queue_name(&own), own);
     assert_eq!(client.check_queue(own.as_str()).await.unwrap().consumers, 1);
 
-    // What was confirmed before is there, and the binding brought the rest.
+    // Messages confirmed before the kill survived, and the binding routed the rest.
     let mut kept = client.subscribe("kept").open().await.unwrap();
     while !taken.is_empty() {
         let delivery = next(&mut kept).await;

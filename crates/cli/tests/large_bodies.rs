@@ -1,4 +1,4 @@
-//! A message of 100 MB in frames of 16 MiB, both ways, and what it costs in memory. (fila.md,
+//! Sends and receives a 100 MB message in 16 MiB frames, and checks the memory used. (fila.md,
 //! "Continuation Frames")
 
 use std::{
@@ -10,7 +10,7 @@ use std::{
 };
 
 const MESSAGE_BYTES: usize = 100_000_000;
-/// What a frame holds at most beyond its length prefix, by default.
+/// The default maximum frame size, excluding the length prefix.
 const FRAME_BYTES: usize = 16 << 20;
 const HEADER_BYTES: usize = 6;
 
@@ -22,7 +22,7 @@ const DELIVERY: u8 = 0x14;
 const PING: u8 = 0x03;
 const PONG: u8 = 0x04;
 
-/// The program, and its directory; both gone when dropped.
+/// A broker process and its directory; both are removed when dropped.
 struct Broker {
     child: Child,
     dir: PathBuf,
@@ -48,7 +48,7 @@ impl Broker {
         Self { child, dir, addr }
     }
 
-    /// The most memory it ever had, in bytes.
+    /// Peak resident memory in bytes.
     fn peak_bytes(&self) -> usize {
         let path = format!("/proc/{}/status", self.child.id());
         let status = std::fs::read_to_string(path).unwrap();
@@ -110,7 +110,7 @@ impl Peer {
         }
     }
 
-    /// The next frame that is not the keepalive's; that one is answered.
+    /// The next frame that is not a keepalive. Keepalives are answered.
     fn answer(&mut self) -> Frame {
         loop {
             let frame = self.receive();
@@ -195,7 +195,7 @@ fn a_message_of_100_mb_goes_in_and_out_in_frames_of_16_mib() {
         mb(stored),
         mb(delivered)
     );
-    // The joined body, its copy in the log, and what of the log is cached; then what is sent.
+    // The reassembled body, its copy in the log, the log's cache, and then the outgoing frames.
     let copies = (delivered - before).div_ceil(MESSAGE_BYTES);
     assert!(copies <= 6, "{copies} times the message");
 }

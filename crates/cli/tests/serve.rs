@@ -10,8 +10,8 @@ use std::{
     time::Duration,
 };
 
-/// A directory that is removed when dropped. Programs run in it, so that no file of the place where
-/// the tests were started is read.
+/// A directory that is removed when dropped. Commands run in it, so that they read no file from the
+/// test's working directory.
 struct TempDir(PathBuf);
 
 impl TempDir {
@@ -73,7 +73,7 @@ impl Broker {
         line.trim_end().to_owned()
     }
 
-    /// The address of the next announced door.
+    /// The address of the next announced listener.
     fn address(&mut self, door: &str) -> String {
         let line = self.line();
         let address = line.strip_prefix(&format!("{door} listening on "));
@@ -88,7 +88,7 @@ impl Broker {
         );
     }
 
-    /// Memory that it has written to and that stands in no file.
+    /// Resident anonymous memory.
     fn anonymous_kib(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         let line = status.lines().find(|line| line.starts_with("RssAnon:"));
@@ -108,7 +108,7 @@ impl Broker {
         assert!(sent.success());
     }
 
-    /// Sends a signal that ends it and returns the exit code.
+    /// Sends a terminating signal and returns the exit code.
     fn signal(mut self, signal: &str) -> Option<i32> {
         self.send(signal);
         self.child.wait().unwrap().code()
@@ -163,7 +163,7 @@ fn announces_its_doors_and_ends_well_on_a_signal() {
 
 #[test]
 fn the_memory_that_a_first_start_took_is_given_back() {
-    // What the hash of a password takes, alone.
+    // The memory that hashing one password needs.
     const HASH_KIB: u64 = 19 << 10;
     let dir = TempDir::new();
     let mut broker = Broker::start(&dir.0, &FREE_PORTS);
@@ -193,7 +193,7 @@ fn a_log_that_cannot_be_written_does_not_end_the_broker() {
     assert_eq!(broker.signal("-TERM"), Some(0));
 }
 
-/// Sends one HTTP request and returns the whole answer.
+/// Sends one HTTP request and returns the whole response.
 fn http(addr: &str, request: &str) -> String {
     let mut stream = TcpStream::connect(addr).unwrap();
     let timeout = Some(Duration::from_secs(30));
@@ -203,7 +203,7 @@ fn http(addr: &str, request: &str) -> String {
     std::io::read_to_string(stream).unwrap()
 }
 
-/// A connected pair of sockets whose first takes no more bytes until the second is read.
+/// A socket pair whose first socket blocks on writes until the second is read.
 fn stalled_output() -> (Stdio, UnixStream) {
     let (mut output, reader) = UnixStream::pair().unwrap();
     output.set_nonblocking(true).unwrap();
@@ -262,7 +262,7 @@ fn connections_beyond_the_limit_of_open_files_are_refused_and_http_goes_on() {
     assert!(log.any(|line| line.unwrap().contains("only 128 files")));
 }
 
-/// Writes a certificate that signs itself, and its key.
+/// Writes a self-signed certificate and its key.
 fn write_certificate(dir: &Path) {
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     std::fs::write(dir.join("cert.pem"), made.cert.pem()).unwrap();
@@ -306,10 +306,10 @@ fn announces_its_doors_with_tls_and_reads_the_files_again_on_hangup() {
     write_certificate(&dir.0);
     broker.send("-HUP");
     until("SIGHUP");
-    until("new TLS connections use the certificate that was read again");
+    until("reloaded the TLS certificate; new connections use it");
     std::fs::write(dir.0.join("key.pem"), "nonsense").unwrap();
     broker.send("-HUP");
-    let line = until("the certificate of before stays");
+    let line = until("keeping the previous certificate");
     assert!(line.contains("key.pem (option tls.key)"), "{line}");
     assert_eq!(broker.signal("-TERM"), Some(0));
 }
@@ -428,7 +428,7 @@ fn mistakes_are_all_named_and_end_the_program() {
         let output = output(&dir.0, &[command, "--fila", "nowhere"]);
         assert_eq!(output.status.code(), Some(1));
         let text = stderr(&output);
-        assert!(text.contains("2 mistakes"), "{text}");
+        assert!(text.contains("2 errors"), "{text}");
         assert!(
             text.contains("data_dir") && text.contains("nowhere"),
             "{text}"

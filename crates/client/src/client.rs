@@ -1,4 +1,4 @@
-//! Connecting, and the three things one can do then.
+//! The Fila client and its builder.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -20,14 +20,14 @@ use crate::shell::handle::Command;
 use crate::shell::{Handle, TaskConfig, start};
 use crate::tls::Tls;
 
-/// How long opening a connection may take when nothing else is said.
+/// Default connect timeout.
 const CONNECT_TIMEOUT_MS: u64 = 5_000;
 
-/// A connection to a broker, shared by all handles made from it.
+/// A connection to a broker, shared by all handles created from it.
 ///
-/// One task on the current tokio runtime serves it. It ends, after what is under way is answered,
-/// when the client and all its handles, subscriptions and deliveries are dropped, or by
-/// [`close`](Self::close).
+/// One task on the current tokio runtime drives the connection. It closes on
+/// [`close`](Self::close), or when the client and all its handles, subscriptions and deliveries are
+/// dropped, after in-flight requests complete.
 #[derive(Debug, Clone)]
 pub struct Client {
     handle: Handle,
@@ -35,51 +35,51 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects with the default settings to `host:port`.
+    /// Connects to `host:port` with the default settings.
     ///
     /// # Errors
-    /// When the server cannot be reached or refuses the connection. The first connection is tried
-    /// once; only a lost one is opened again.
+    /// Fails if the server is unreachable or rejects the connection. The initial connection is not
+    /// retried; only a lost one is.
     pub async fn connect(address: impl Into<String>) -> Result<Self, ConnectError> {
         Self::builder().address(address).connect().await
     }
 
-    /// Begins a client with settings of its own.
+    /// Returns a builder for custom settings.
     pub fn builder() -> ClientBuilder {
         ClientBuilder::default()
     }
 
-    /// Sends messages.
+    /// Returns a handle for sending messages.
     #[must_use]
     pub fn producer(&self) -> Producer {
         Producer::new(self.handle.clone())
     }
 
-    /// Receives messages.
+    /// Returns a handle for receiving messages.
     #[must_use]
     pub fn consumer(&self) -> Consumer {
         Consumer::new(self.handle.clone(), Arc::clone(&self.newest_slot))
     }
 
-    /// Manages queues, configuration, keys and the cluster.
+    /// Returns a handle for managing queues, configuration, API keys and the cluster.
     #[must_use]
     pub fn admin(&self) -> Admin {
         Admin::new(self.handle.clone())
     }
 
-    /// Ends the client and all its handles: no more requests are taken, those under way are
-    /// answered (5 s at most), subscriptions end, then the connection closes.
+    /// Closes the client and all its handles: rejects new requests, waits up to 5 s for in-flight
+    /// ones, ends subscriptions, then closes the connection.
     pub async fn close(self) {
         let (sender, closed) = oneshot::channel();
         self.handle.send(Command::Close(sender));
-        // The sender is dropped, never used: an error is the sign that the task has ended.
+        // The sender is never used; it is dropped when the task ends.
         drop(closed.await);
     }
 }
 
 /// The settings of a [`Client`].
 #[derive(Debug, Clone)]
-#[must_use = "connect() makes the client"]
+#[must_use = "call connect() to create the client"]
 pub struct ClientBuilder {
     address: String,
     tls: Option<Tls>,
@@ -104,44 +104,44 @@ impl Default for ClientBuilder {
 }
 
 impl ClientBuilder {
-    /// The server as `host:port`; `127.0.0.1:5555` by default.
+    /// Sets the server's `host:port`; `127.0.0.1:5555` by default.
     pub fn address(mut self, address: impl Into<String>) -> Self {
         self.address = address.into();
         self
     }
 
-    /// The credential; needed where the server has authentication on.
+    /// Sets the API key, required if the server has authentication enabled.
     pub fn api_key(mut self, api_key: impl Into<String>) -> Self {
         self.config.connection.api_key = Some(api_key.into());
         self
     }
 
-    /// Encrypts the connection; the server must have a door for TLS at the address.
+    /// Enables TLS. The address must be a TLS listener.
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = Some(tls);
         self
     }
 
-    /// How long connecting and the handshake may take together; 5 s by default.
+    /// Sets the timeout for connecting, including the handshake; 5 s by default.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.config.connect_timeout_ms = whole_ms(timeout);
         self
     }
 
-    /// What happens when the connection is lost.
+    /// Sets the reconnect policy.
     pub const fn reconnect(mut self, policy: ReconnectPolicy) -> Self {
         self.config.reconnect = policy;
         self
     }
 
-    /// What happens when the server is overloaded; a [`Producer`] may have a policy of its own.
+    /// Sets the retry policy for an overloaded server. A [`Producer`] can override it.
     pub const fn overload_retry(mut self, policy: OverloadRetry) -> Self {
         self.overload = policy;
         self
     }
 
-    /// After how much silence the server is asked for a sign of life (15 s by default), and how
-    /// long to wait for it (30 s).
+    /// Sets the idle time before the client pings the server (15 s by default) and the timeout for
+    /// the pong (30 s).
     pub fn keepalive(mut self, idle: Duration, answer_timeout: Duration) -> Self {
         self.config.connection.keepalive = KeepaliveConfig {
             ping_idle_ms: whole_ms(idle),
@@ -150,17 +150,18 @@ impl ClientBuilder {
         self
     }
 
-    /// The most bytes of answers and deliveries that came in part; 256 MiB by default.
+    /// Limits the bytes buffered for partially received responses and deliveries; 256 MiB by
+    /// default.
     pub const fn body_bytes_max(mut self, bytes: usize) -> Self {
         self.config.connection.reassembly.total_bytes_max = bytes;
         self
     }
 
-    /// Connects over TCP, with [`tls`](Self::tls) over TLS.
+    /// Connects over TCP, or over TLS if [`tls`](Self::tls) was set.
     ///
     /// # Errors
-    /// When the server cannot be reached or refuses the connection, or does not prove to be the
-    /// one that was called.
+    /// Fails if the server is unreachable, rejects the connection or fails certificate
+    /// verification.
     pub async fn connect(mut self) -> Result<Client, ConnectError> {
         let tcp = TcpDial {
             address: self.address.clone(),
@@ -171,10 +172,10 @@ impl ClientBuilder {
         }
     }
 
-    /// Connects over streams the program opens itself; address and TLS settings are not used.
+    /// Connects over a custom transport, ignoring the address and TLS settings.
     ///
     /// # Errors
-    /// When no stream can be opened, or the server refuses the connection.
+    /// Fails if no stream can be opened or the server rejects the connection.
     pub async fn connect_through<D: Dial>(self, dial: D) -> Result<Client, ConnectError> {
         let (sender, commands) = mpsc::unbounded_channel();
         let driver = Driver::new(self.overload);

@@ -1,4 +1,4 @@
-//! Receiving messages, and settling them.
+//! Receiving and settling messages.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -16,9 +16,9 @@ use crate::shell::subscriptions::{Flow, NewSubscription, SlotId};
 use crate::subscription::{Source, Subscription};
 use crate::throttle::{Throttle, check_all};
 
-/// Unread deliveries of an unlimited subscription, in bytes, when nothing else is said.
+/// Default limit on the unread bytes of an unlimited subscription.
 const BUFFER_BYTES_MAX_DEFAULT: usize = 256 * 1024 * 1024;
-/// Unsettled messages of a subscription when nothing else is said.
+/// Default prefetch, in messages.
 const PREFETCH_DEFAULT: u32 = 100;
 
 /// Receives and settles messages. Cheap to clone; clones share the connection.
@@ -54,8 +54,8 @@ impl Consumer {
         }
     }
 
-    /// Begins a subscription to a queue; [`open`](Subscribe::open) makes it. A dead-letter queue is
-    /// read like any other.
+    /// Starts building a subscription to a queue or dead-letter queue. Call
+    /// [`open`](Subscribe::open) to subscribe.
     pub fn subscribe(&self, queue: impl Into<Arc<str>>) -> Subscribe {
         Subscribe {
             consumer: self.clone(),
@@ -78,11 +78,11 @@ impl Consumer {
         results
     }
 
-    /// Sends acknowledgements in one request without waiting for the answer. The places of these
-    /// messages in the prefetch are given back when the deliveries are dropped.
+    /// Sends acknowledgements in one request without waiting for the response. The messages count
+    /// against the prefetch until their deliveries are dropped.
     ///
     /// # Errors
-    /// When the client is closed.
+    /// Fails if the client is closed.
     pub async fn submit_acks(&self, deliveries: &[Delivery]) -> Result<Settled, RequestError> {
         let messages = deliveries
             .iter()
@@ -91,11 +91,11 @@ impl Consumer {
         Settled::submit(&self.handle, items).await
     }
 
-    /// Acknowledges messages by queue and ID, from this or an earlier connection, without waiting
-    /// for the answer.
+    /// Acknowledges messages by queue and ID without waiting for the response. The messages may
+    /// come from an earlier connection.
     ///
     /// # Errors
-    /// When a queue name does not fit the protocol, or the client is closed.
+    /// Fails if a queue name is too long for the protocol or the client is closed.
     pub async fn submit_ack_ids<'a>(
         &self,
         messages: impl IntoIterator<Item = (&'a str, MessageId)>,
@@ -105,9 +105,9 @@ impl Consumer {
     }
 }
 
-/// A subscription that is about to be made.
+/// A builder for a subscription.
 #[derive(Debug, Clone)]
-#[must_use = "open() makes the subscription"]
+#[must_use = "call open() to subscribe"]
 pub struct Subscribe {
     consumer: Consumer,
     queue: Arc<str>,
@@ -118,48 +118,48 @@ pub struct Subscribe {
 }
 
 impl Subscribe {
-    /// The most messages that are delivered and not yet settled; 100 by default, 0 counts as 1.
-    /// After a reconnect it may be passed by one message.
+    /// Sets the maximum number of unsettled messages; 100 by default, 0 counts as 1. After a
+    /// reconnect it may be exceeded by one.
     pub const fn prefetch(mut self, messages: u32) -> Self {
         self.prefetch = Some(messages);
         self
     }
 
-    /// Asks for at most so many messages in all, so that none is leased that will not be read. The
-    /// subscription does not end by itself. After a reconnect it may be passed by one message. No
-    /// bound by default, and none on an [`unlimited`](Self::unlimited) subscription.
+    /// Limits the total number of messages requested, so that none is leased without being read.
+    /// The subscription stays open at the limit, which may be exceeded by one after a reconnect. No
+    /// limit by default; ignored if [`unlimited`](Self::unlimited).
     pub const fn messages_max(mut self, messages: u64) -> Self {
         self.messages_max = Some(messages);
         self
     }
 
-    /// No bound on unsettled messages: the server sends as fast as it can, also what other
-    /// consumers could do at once. For a reader that settles everything at once. What it has not
-    /// read is bounded by [`buffer_bytes_max`](Self::buffer_bytes_max).
+    /// Disables the prefetch limit: the server sends as fast as it can, including messages that
+    /// idle consumers could process. Intended for consumers that settle immediately. Unread
+    /// messages are limited by [`buffer_bytes_max`](Self::buffer_bytes_max).
     pub const fn unlimited(mut self) -> Self {
         self.prefetch = None;
         self
     }
 
-    /// The most bytes an unlimited subscription keeps unread (256 MiB by default). Over it the
-    /// subscription ends with [`BufferFull`](crate::SubscriptionError::BufferFull).
+    /// Limits the unread bytes of an unlimited subscription (256 MiB by default). Exceeding the
+    /// limit ends the subscription with [`BufferFull`](crate::SubscriptionError::BufferFull).
     pub const fn buffer_bytes_max(mut self, bytes: usize) -> Self {
         self.buffer_bytes_max = bytes;
         self
     }
 
-    /// Declares a throttle for as long as the subscription stands. It applies to all messages of
-    /// the queue, whoever receives them. To change it, subscribe again.
+    /// Declares a throttle for the lifetime of the subscription. It applies to all consumers of the
+    /// queue. To change it, subscribe again.
     pub fn throttle(mut self, throttle: Throttle) -> Self {
         self.throttles.push(throttle);
         self
     }
 
-    /// Makes the subscription.
+    /// Opens the subscription.
     ///
     /// # Errors
-    /// When the server refuses it (`QueueNotFound`, `Forbidden`, `InvalidThrottle`,
-    /// `ThrottleConflict`, `NotLeader`), or there is no connection.
+    /// Fails if there is no connection or the server rejects the request (`QueueNotFound`,
+    /// `Forbidden`, `InvalidThrottle`, `ThrottleConflict`, `NotLeader`).
     pub async fn open(self) -> Result<Subscription, RequestError> {
         let Self {
             consumer,

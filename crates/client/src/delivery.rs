@@ -1,4 +1,4 @@
-//! A message on its way out.
+//! A delivered message.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,15 +16,14 @@ use crate::message_id::MessageId;
 use crate::settle::{Extension, Settlement};
 use crate::subscription::Source;
 
-/// A leased message. It is this consumer's until its lease ends
-/// ([`lease_expires_at_ms`](Self::lease_expires_at_ms)): settle it before, or extend the lease.
+/// A leased message. Settle it or extend the lease before
+/// [`lease_expires_at_ms`](Self::lease_expires_at_ms).
 ///
-/// Its texts and payload are slices of what was read from the connection, without a copy. Keeping a
-/// delivery, or a payload taken from it, keeps up to 128 KiB of its neighbours in memory: copy what
-/// is to be kept for long.
+/// Its strings and payload are zero-copy slices of the read buffer. Holding a delivery or its
+/// payload keeps up to 128 KiB of that buffer alive, so copy data that is kept for long.
 ///
-/// Dropping a delivery without settling it gives its place in the prefetch back; the broker
-/// delivers the message again when the lease ends.
+/// Dropping an unsettled delivery frees its prefetch slot; the broker redelivers the message when
+/// the lease expires.
 pub struct Delivery {
     meta: DeliveryMeta,
     source: Arc<Source>,
@@ -32,13 +31,13 @@ pub struct Delivery {
     body: Bytes,
     headers_bytes: u32,
     payload_end: u32,
-    /// `None`: the queue of the subscription.
+    /// `None` means the subscription's queue.
     queue: Option<Arc<str>>,
     is_released: AtomicBool,
 }
 
 impl Delivery {
-    /// Takes the message at `offset` of a `Delivery` body; also returns the offset of the next.
+    /// Decodes the message at `offset` of a `Delivery` body, and returns it with the next offset.
     pub(crate) fn decode(
         source: &Arc<Source>,
         frame: &Bytes,
@@ -75,7 +74,7 @@ impl Delivery {
         self.queue.as_deref().unwrap_or_else(|| self.source.queue())
     }
 
-    /// Its headers, in the order they were sent.
+    /// The headers, in the order they were sent.
     #[must_use]
     pub fn headers(&self) -> Headers<'_> {
         let bytes = self
@@ -85,13 +84,13 @@ impl Delivery {
         Headers::decode(bytes).unwrap_or_default()
     }
 
-    /// The value of a header, if it is there.
+    /// Returns the value of a header, if present.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers().find(name)
     }
 
-    /// Its content.
+    /// The payload.
     #[must_use]
     pub fn payload(&self) -> &[u8] {
         self.body
@@ -99,73 +98,73 @@ impl Delivery {
             .unwrap_or_default()
     }
 
-    /// Its content, to be kept, without a copy.
+    /// Returns an owned handle to the payload, without copying.
     #[must_use]
     pub fn payload_bytes(&self) -> Bytes {
         self.body
             .slice(self.payload_start()..self.payload_end as usize)
     }
 
-    /// Its fairness key; empty when it has none.
+    /// The fairness key; empty if there is none.
     #[must_use]
     pub fn fairness_key(&self) -> &str {
         let bytes = self
             .body
             .get(self.payload_end as usize + 2..)
             .unwrap_or_default();
-        // It was checked when the delivery was made.
+        // Validated in `decode`.
         std::str::from_utf8(bytes).unwrap_or_default()
     }
 
-    /// Its fairness weight.
+    /// The fairness weight.
     #[must_use]
     pub const fn weight(&self) -> u32 {
         self.meta.weight
     }
 
-    /// Which delivery of the message this is: 1 for the first, and for the first after a redrive.
+    /// The delivery attempt, starting at 1. A redrive resets it.
     #[must_use]
     pub const fn attempt(&self) -> u32 {
         self.meta.attempt_count
     }
 
-    /// How often it came back from the dead-letter queue.
+    /// How many times the message was redriven from the dead-letter queue.
     #[must_use]
     pub const fn redrives(&self) -> u32 {
         self.meta.redrive_count
     }
 
-    /// When it was enqueued, in Unix milliseconds.
+    /// The enqueue time, in Unix milliseconds.
     #[must_use]
     pub const fn enqueued_at_ms(&self) -> u64 {
         self.meta.enqueued_at_ms
     }
 
-    /// When it was leased, in Unix milliseconds.
+    /// The start of the lease, in Unix milliseconds.
     #[must_use]
     pub const fn leased_at_ms(&self) -> u64 {
         self.meta.leased_at_ms
     }
 
-    /// When the lease ends, in Unix milliseconds; it may end later, never earlier.
+    /// The earliest time the lease can expire, in Unix milliseconds.
     #[must_use]
     pub const fn lease_expires_at_ms(&self) -> u64 {
         self.meta.lease_expires_at_ms
     }
 
-    /// The message is done: the broker forgets it.
+    /// Acknowledges the message, removing it from the queue.
     ///
     /// # Errors
-    /// `MessageNotFound` when the lease had ended; the message may be with another consumer.
+    /// `MessageNotFound` if the lease has expired; another consumer may have the message.
     pub async fn ack(&self) -> Result<(), RequestError> {
         self.settle(Settlement::Ack).await
     }
 
-    /// The message failed. The queue's `on_failure` script or its retry policy decides what comes
-    /// next; the script sees `error`, which holds at most 65,535 bytes.
+    /// Marks the delivery as failed. The queue's `on_failure` script or retry policy decides what
+    /// happens next. The script receives `error`, which is limited to 65,535 bytes.
     ///
     /// # Errors
-    /// As for [`ack`](Self::ack).
+    /// Same as [`ack`](Self::ack).
     pub async fn nack(&self, error: &str) -> Result<(), RequestError> {
         self.settle(Settlement::Nack {
             error,
@@ -174,11 +173,11 @@ impl Delivery {
         .await
     }
 
-    /// The message failed and, if it is retried, is not to come before this delay. The queue's
-    /// `on_failure` script still decides whether; the delay replaces its and the policy's.
+    /// Marks the delivery as failed and sets the retry delay, overriding that of the script and the
+    /// retry policy. The queue's `on_failure` script still decides whether to retry.
     ///
     /// # Errors
-    /// As for [`ack`](Self::ack).
+    /// Same as [`ack`](Self::ack).
     pub async fn retry_after(&self, delay: Duration, error: &str) -> Result<(), RequestError> {
         self.settle(Settlement::Nack {
             error,
@@ -187,25 +186,24 @@ impl Delivery {
         .await
     }
 
-    /// Lets the lease end this long after the broker receives the request, and returns that time in
-    /// Unix milliseconds. It may also shorten the lease.
+    /// Sets the lease to expire `by` after the broker receives the request, and returns that time
+    /// in Unix milliseconds. This can also shorten the lease.
     ///
     /// # Errors
-    /// `MessageNotFound` when the lease had ended: stop working on the message, another consumer
+    /// `MessageNotFound` if the lease has expired. Stop processing the message: another consumer
     /// may have it.
     pub async fn extend_lease(&self, by: Duration) -> Result<u64, RequestError> {
         Extension::of(self, by).send(self.source.handle()).await
     }
 
-    /// Gives the place in the prefetch back, once.
+    /// Frees the prefetch slot, at most once.
     pub(crate) fn release(&self) {
         if self.mark_released() {
             self.source.release(1);
         }
     }
 
-    /// Whether its place in the prefetch is given back by this call; the caller then tells
-    /// [`source`](Self::source).
+    /// Returns `true` on the first call; the caller must then notify [`source`](Self::source).
     pub(crate) fn mark_released(&self) -> bool {
         !self.is_released.swap(true, Ordering::Relaxed)
     }
@@ -216,7 +214,7 @@ impl Delivery {
 
     async fn settle(&self, settlement: Settlement<'_>) -> Result<(), RequestError> {
         let result = settlement.send_one(self).await;
-        // A refusal too says that the message is not ours any more.
+        // A rejection also means that the lease is gone.
         if matches!(result, Ok(()) | Err(RequestError::Rejected(_))) {
             self.release();
         }
@@ -228,7 +226,7 @@ impl Delivery {
     }
 }
 
-/// Offsets within a message fit: a frame body of 4 GiB or more is refused before.
+/// Cannot saturate: frame bodies of 4 GiB or more are rejected earlier.
 fn bounded(offset: usize) -> u32 {
     u32::try_from(offset).unwrap_or(u32::MAX)
 }

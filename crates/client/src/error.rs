@@ -1,8 +1,5 @@
-//! What can go wrong, and what it means for the request that was made.
-//!
-//! Owns: the errors of every operation, and the two questions a caller asks of them: may the same
-//! request succeed later, and may it have taken effect although it failed.
-//! Refuses to know: how requests travel.
+//! Error types of the Fila client. A request error reports whether a retry may succeed, and whether
+//! the request may have taken effect.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,20 +13,21 @@ use crate::shared_error;
 use crate::throttle::InvalidThrottle;
 use crate::tls;
 
-/// The server's refusal of a request, or of one item of a batch.
+/// The server's rejection of a request or of a batch item.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rejection {
-    /// Why, for programs.
+    /// The error code.
     pub code: ErrorCode,
-    /// Why, for people. Items of a batch carry a code only; their text is then the code's name.
+    /// A human-readable description. For batch items, which carry only a code, it is the code's
+    /// name.
     pub message: String,
-    /// More for programs, such as `leader_addr`. Keys without a known meaning are kept. Empty for
-    /// items of a batch.
+    /// Machine-readable details, such as `leader_addr`, including unknown keys. Empty for batch
+    /// items.
     pub metadata: BTreeMap<String, String>,
 }
 
 impl Rejection {
-    /// A refusal that came as a code alone, as those in result frames do.
+    /// Creates a rejection from a bare code, as found in result frames.
     #[must_use]
     pub fn from_code(code: ErrorCode) -> Self {
         Self {
@@ -39,13 +37,13 @@ impl Rejection {
         }
     }
 
-    /// Whether the same request may succeed later without being changed.
+    /// Whether retrying the same request may succeed.
     #[must_use]
     pub const fn retryable(&self) -> bool {
         code_is_retryable(self.code)
     }
 
-    /// How long the server asks to wait before the next try, in milliseconds.
+    /// The retry delay requested by the server, in milliseconds.
     #[must_use]
     pub fn retry_after_ms(&self) -> Option<u64> {
         self.metadata.get(META_RETRY_AFTER_MS)?.parse().ok()
@@ -62,7 +60,7 @@ impl fmt::Display for Rejection {
     }
 }
 
-/// Whether a code speaks of a state that passes: load, elections, a disk that is full.
+/// Whether a code indicates a transient condition: overload, an election, a full disk.
 const fn code_is_retryable(code: ErrorCode) -> bool {
     match code {
         ErrorCode::ChannelFull
@@ -98,38 +96,38 @@ const fn code_is_retryable(code: ErrorCode) -> bool {
     }
 }
 
-/// Why a request failed: sends, settlements, subscriptions and administration alike.
+/// Why a send, settlement, subscribe or administrative request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// The server refused it; nothing took effect.
+    /// The server rejected the request; it had no effect.
     #[error("{0}")]
     Rejected(Rejection),
-    /// The connection ended before the answer came.
+    /// The connection was lost before the response arrived.
     #[error(fmt = shared_error::connection_lost)]
     ConnectionLost {
         /// `true`: the request had been handed to the connection and may have taken effect.
         /// `false`: it was never sent.
         outcome_unknown: bool,
-        /// What ended the connection.
+        /// The cause of the disconnect.
         reason: Arc<str>,
     },
-    /// An answer came that this client cannot read, so the request may have taken effect.
+    /// The response could not be decoded. The request may have taken effect.
     #[error(fmt = shared_error::invalid_reply)]
     InvalidReply {
-        /// What was wrong with it.
+        /// A description of the problem.
         reason: Arc<str>,
     },
-    /// A value does not fit the protocol; nothing was sent.
+    /// A value exceeds a protocol limit; nothing was sent.
     #[error("nothing was sent: {0}")]
     Unencodable(EncodeError),
-    /// A throttle of the subscription that no server takes; nothing was sent.
+    /// A throttle of the subscription is invalid; nothing was sent.
     #[error("{0}")]
     InvalidThrottle(InvalidThrottle),
 }
 
 impl RequestError {
-    /// The code of a refusal; `InvalidFrame` for an answer that cannot be read.
+    /// Returns the rejection's code, or `InvalidFrame` for an undecodable response.
     #[must_use]
     pub const fn code(&self) -> Option<ErrorCode> {
         match self {
@@ -140,7 +138,7 @@ impl RequestError {
         }
     }
 
-    /// The metadata of a refusal, with every key the server sent.
+    /// Returns the rejection's metadata, with every key the server sent.
     #[must_use]
     pub const fn metadata(&self) -> Option<&BTreeMap<String, String>> {
         match self {
@@ -152,8 +150,8 @@ impl RequestError {
         }
     }
 
-    /// Whether the same request may succeed later without being changed. Check
-    /// [`outcome_unknown`](Self::outcome_unknown) before doing twice what must happen once.
+    /// Whether retrying the same request may succeed. Check
+    /// [`outcome_unknown`](Self::outcome_unknown) before retrying a request that is not idempotent.
     #[must_use]
     pub const fn retryable(&self) -> bool {
         match self {
@@ -205,16 +203,16 @@ pub enum ConnectError {
         /// The timeout in milliseconds.
         timeout_ms: u64,
     },
-    /// The server refused the handshake, for its version or its API key.
+    /// The server rejected the protocol version or the API key.
     #[error("handshake refused: {0}")]
     Rejected(Rejection),
-    /// The peer does not answer as a Fila server does.
+    /// The peer is not a Fila server.
     #[error("the peer is not a Fila server: {reason}")]
     NotFila {
-        /// What was wrong with its answer.
+        /// The problem with its response.
         reason: String,
     },
-    /// The API key does not fit the protocol.
+    /// The API key is too long for the protocol.
     #[error("the API key cannot be sent: {0}")]
     Unencodable(#[source] EncodeError),
 }
@@ -234,30 +232,31 @@ impl ConnectError {
 
 shared_error::impl_shared!(RequestError, ConnectError::NotFila);
 
-/// Why a subscription ended without being cancelled. Nothing more comes from it.
+/// Why a subscription ended without being cancelled. No more deliveries follow.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SubscriptionError {
-    /// The server ended it, or refused to open it again after a reconnect.
+    /// The server ended the subscription, or rejected it after a reconnect.
     #[error("subscription ended: {0}")]
     Rejected(Rejection),
     /// The connection ended and the client does not reconnect.
     #[error("subscription lost: {reason}")]
     ConnectionLost {
-        /// What ended it.
+        /// The cause of the disconnect.
         reason: Arc<str>,
     },
     /// A delivery frame could not be read.
     #[error("unreadable delivery: {reason}")]
     InvalidDelivery {
-        /// What was wrong with it.
+        /// A description of the problem.
         reason: Arc<str>,
     },
-    /// An unlimited subscription was read more slowly than the server sent. What does not fit the
-    /// buffer is delivered again when its leases end. A prefetch avoids this.
+    /// An unlimited subscription was read more slowly than the server sent. Messages that
+    /// overflowed the buffer are redelivered when their leases expire. Set a prefetch to avoid
+    /// this.
     #[error("more than {buffer_bytes_max} bytes of deliveries were not read in time")]
     BufferFull {
-        /// The bound in bytes.
+        /// The limit, in bytes.
         buffer_bytes_max: usize,
     },
 }

@@ -1,14 +1,16 @@
-//! The Rust client of Tanda, a message broker. It speaks the Fila Binary Protocol, of which this
-//! page tells, and FireMQ: exchanges, bindings and queues as in AMQP, see [`fire`].
+//! The Rust client for Tanda, a message broker. It supports three protocols:
 //!
-//! A [`Client`] is one connection. Three handles are made from it, each cheap to clone:
+//! - the Fila Binary Protocol, described on this page;
+//! - FireMQ ([`fire`]): exchanges, bindings and queues, as in AMQP;
+//! - Amaquet ([`amaquet`]): typed keys, locks, queues and publish/subscribe.
 //!
-//! | handle | what it does |
+//! A [`Client`] is one Fila connection. It provides three handles, each cheap to clone:
+//!
+//! | handle | purpose |
 //! |---|---|
-//! | [`Producer`] | sends messages, one by one or in batches, waiting for each or with many under
-//! way |
-//! | [`Consumer`] | subscribes to queues, settles what was delivered |
-//! | [`admin::Admin`] | manages queues, runtime configuration, keys, throttles and the cluster |
+//! | [`Producer`] | sends messages, singly, in batches or pipelined |
+//! | [`Consumer`] | subscribes to queues and settles deliveries |
+//! | [`admin::Admin`] | manages queues, configuration, API keys, throttles and the cluster |
 //!
 //! ```no_run
 //! use tanda_client::admin::QueueSettings;
@@ -32,30 +34,30 @@
 //! # }
 //! ```
 //!
-//! # Delivery
-//! A message that was confirmed is on the broker's disk. A message that was delivered is leased: it
-//! comes again when it is not acknowledged before the lease ends, so a consumer must be able to see
-//! a message twice. Leases outlive connections.
+//! # Delivery guarantees
+//! A confirmed message is on the broker's disk. A delivered message is leased, and is redelivered
+//! unless it is acknowledged before the lease expires, so consumers must tolerate duplicates.
+//! Leases outlive connections.
 //!
-//! # When something fails
-//! Every request fails with a [`RequestError`], which tells whether trying again may help
-//! ([`retryable`](RequestError::retryable)) and whether the request may have taken effect although
-//! it failed ([`outcome_unknown`](RequestError::outcome_unknown)).
+//! # Errors and reconnection
+//! Requests fail with a [`RequestError`], which reports whether a retry may succeed
+//! ([`retryable`](RequestError::retryable)) and whether the request may have taken effect
+//! ([`outcome_unknown`](RequestError::outcome_unknown)).
 //!
-//! When the server is overloaded the client itself tries again, within the bounds of
-//! [`OverloadRetry`]. When the connection is lost it opens another and all subscriptions on it, as
-//! [`ReconnectPolicy`] says. Requests whose answer was due fail with an unknown outcome, except
-//! those that only read, which are made again. A producer can have messages with an idempotency key
-//! sent again too ([`resend_after_loss`](Producer::resend_after_loss)).
+//! If the server is overloaded, the client retries according to [`OverloadRetry`]. After a
+//! disconnect it reconnects according to [`ReconnectPolicy`] and restores its subscriptions.
+//! In-flight requests are retried if they are read-only, and otherwise fail with an unknown
+//! outcome. A producer can also resend messages that have an idempotency key
+//! ([`resend_after_loss`](Producer::resend_after_loss)).
 //!
-//! # Who may, and who listens
-//! Where the server asks for it, a client shows an API key ([`ClientBuilder::api_key`]); with
-//! [`ClientBuilder::tls`] the connection is encrypted and the server proves who it is. When the key
-//! is revoked, requests fail and subscriptions end with `Unauthorized`.
+//! # Authentication and TLS
+//! [`ClientBuilder::api_key`] sets the API key. If the key is revoked, requests fail and
+//! subscriptions end with `Unauthorized`. [`ClientBuilder::tls`] encrypts the connection and
+//! verifies the server.
 //!
-//! # Pace
-//! A subscription may declare [`Throttle`]s: limits on deliveries that the server keeps exactly,
-//! per value of a key if wanted. What waits for room uses no attempts.
+//! # Throttling
+//! A subscription can declare [`Throttle`]s: delivery rate limits that the server enforces exactly,
+//! optionally per value of a key. Waiting on a throttle does not use a delivery attempt.
 //!
 //! ```no_run
 //! # use std::time::Duration;
@@ -70,13 +72,13 @@
 //! # }
 //! ```
 //!
-//! # Bounds
-//! At most 64 Ki requests or 64 MiB of them are under way; further ones wait. A subscription has at
-//! most its prefetch of messages delivered and not settled. An answer or delivery that came in part
-//! is kept up to [`body_bytes_max`](ClientBuilder::body_bytes_max).
+//! # Limits
+//! At most 64 Ki requests or 64 MiB are in flight; further requests wait. A subscription's prefetch
+//! limits its unsettled deliveries. [`body_bytes_max`](ClientBuilder::body_bytes_max) limits
+//! partially received responses and deliveries.
 //!
 //! # Without tokio
-//! [`core`] is the connection as a state machine without sockets, tasks and clocks.
+//! [`core`] provides the connection as a sans-I/O state machine.
 
 pub mod admin;
 pub mod amaquet;

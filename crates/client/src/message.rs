@@ -1,13 +1,13 @@
-//! A message on its way in.
+//! Messages to send.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 
-/// A message to send, built by name: a queue, and what is to be known about it.
+/// A message to send.
 ///
-/// Cloning is cheap when there are few headers; a template can be cloned for each send.
+/// Cheap to clone if it has few headers, so a template can be cloned for each send.
 ///
 /// ```
 /// use std::time::Duration;
@@ -34,7 +34,7 @@ pub struct Message {
 }
 
 impl Message {
-    /// A message for this queue, empty so far.
+    /// Creates an empty message for `queue`.
     pub fn to(queue: impl Into<Arc<str>>) -> Self {
         Self {
             queue: queue.into(),
@@ -47,8 +47,8 @@ impl Message {
         }
     }
 
-    /// Adds a header; a name given again keeps the last value. Names and values hold at most
-    /// 65,535 bytes each.
+    /// Sets a header, replacing any with the same name. Names and values are limited to 65,535
+    /// bytes each.
     #[must_use]
     pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         let name = name.into();
@@ -60,50 +60,50 @@ impl Message {
         self
     }
 
-    /// The group that shares delivery fairly with other groups, such as a tenant. Without one the
-    /// message belongs to the group of messages without a key.
+    /// Sets the fairness key, such as a tenant. Deliveries are shared fairly among keys; messages
+    /// without a key form one group.
     #[must_use]
     pub fn fairness_key(mut self, key: impl Into<Arc<str>>) -> Self {
         self.fairness_key = Some(key.into());
         self
     }
 
-    /// The share of the message's group relative to others; 1 when not set.
+    /// Sets the fairness key's share relative to other keys; 1 by default.
     #[must_use]
     pub const fn weight(mut self, weight: u32) -> Self {
         self.weight = Some(weight);
         self
     }
 
-    /// Not to be delivered before this long after it was enqueued, in whole milliseconds.
+    /// Delays delivery until `delay` after the enqueue, rounded up to milliseconds.
     #[must_use]
     pub fn delay(mut self, delay: Duration) -> Self {
         self.delay_ms = Some(whole_ms(delay));
         self
     }
 
-    /// A key under which the queue recognizes this message when it is sent again.
+    /// Sets the key that the queue uses to detect duplicates.
     #[must_use]
     pub fn idempotency_key(mut self, key: impl Into<Arc<str>>) -> Self {
         self.idempotency_key = Some(key.into());
         self
     }
 
-    /// The content, any bytes.
+    /// Sets the payload.
     #[must_use]
     pub fn payload(mut self, payload: impl Into<Bytes>) -> Self {
         self.payload = payload.into();
         self
     }
 
-    /// The queue it is for.
+    /// The target queue.
     #[must_use]
     pub fn queue(&self) -> &str {
         &self.queue
     }
 }
 
-/// A duration in whole milliseconds, rounded up, so that what is asked to wait never waits less.
+/// Converts to milliseconds, rounding up so that a wait is never shortened.
 pub(crate) fn whole_ms(duration: Duration) -> u64 {
     let ms = duration.as_nanos().div_ceil(1_000_000);
     u64::try_from(ms).unwrap_or(u64::MAX)

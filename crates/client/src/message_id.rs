@@ -1,4 +1,4 @@
-//! The identity of a message.
+//! Message IDs.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,21 +6,21 @@ use std::str::FromStr;
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
-/// A message's ID: a UUIDv7 made by the broker, which never changes, also across a redrive.
+/// A message ID: a UUIDv7 assigned by the broker. It never changes, even across a redrive.
 ///
-/// IDs of one queue increase. Text form and parsing follow RFC 9562:
+/// IDs increase within a queue. The text form follows RFC 9562:
 /// `0190163d-8694-739b-aea5-966c26f8ad91`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageId([u8; 16]);
 
 impl MessageId {
-    /// The ID of these bytes, in network byte order.
+    /// Creates an ID from bytes in network byte order.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         Self(bytes)
     }
 
-    /// Its bytes in network byte order.
+    /// Returns the bytes in network byte order.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8; 16] {
         &self.0

@@ -1,9 +1,6 @@
-//! Bytes on their way to a socket.
-//!
-//! Owns: what was appended and not yet sent. Refuses to know: frames.
+//! The output buffer of a connection.
 
-/// What the buffer may keep allocated when it is empty, and how much of it may be sent already
-/// before the rest is moved to its front.
+/// The capacity kept when the buffer is empty, and the sent prefix size that allows compaction.
 const KEEP_BYTES: usize = 2 * 1024 * 1024;
 
 /// Output that is appended at the back and sent from the front.
@@ -15,22 +12,21 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    /// What is to be sent.
     pub(crate) fn unsent(&self) -> &[u8] {
         self.bytes.get(self.sent..).unwrap_or_default()
     }
 
-    /// Where to append.
+    /// The buffer to append to.
     pub(crate) const fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.bytes
     }
 
-    /// So many bytes of [`unsent`](Self::unsent) were sent.
+    /// Consumes `bytes` bytes of [`unsent`](Self::unsent).
     pub(crate) fn on_sent(&mut self, bytes: usize) {
         self.sent += bytes;
         debug_assert!(
             self.sent <= self.bytes.len(),
-            "no more is sent than there was"
+            "more bytes sent than buffered"
         );
         if self.sent >= self.bytes.len() {
             self.bytes.clear();

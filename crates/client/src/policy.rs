@@ -1,17 +1,13 @@
-//! How often and how long the client tries again.
-//!
-//! Owns: the policies a caller may choose, and the delays that follow from them.
-//! Refuses to know: clocks and randomness; both come in as arguments.
+//! Reconnect and retry policies.
 
 use std::time::Duration;
 
 use crate::message::whole_ms;
 
-/// What happens when the connection is lost.
+/// How the client reconnects after losing its connection.
 ///
-/// While the client reconnects, requests wait for the connection, at most
-/// [`request_wait`](Self::request_wait); requests whose answer was still due fail at once, unless
-/// they may be repeated without harm.
+/// While it reconnects, new requests wait for up to [`request_wait`](Self::request_wait). In-flight
+/// requests fail immediately unless they are safe to retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReconnectPolicy {
     pub(crate) enabled: bool,
@@ -22,7 +18,7 @@ pub struct ReconnectPolicy {
 }
 
 impl ReconnectPolicy {
-    /// Never: a lost connection ends the client.
+    /// Disables reconnection: a lost connection closes the client.
     #[must_use]
     pub const fn never() -> Self {
         Self {
@@ -34,9 +30,9 @@ impl ReconnectPolicy {
         }
     }
 
-    /// The delay before the first try (100 ms by default) and the longest one (5 s by default).
-    /// The delay doubles with each failed try; a random part of up to a half is taken off it, so
-    /// that clients of a restarted server do not all return at the same time.
+    /// Sets the initial delay (100 ms by default) and the maximum (5 s). The delay doubles after
+    /// each failed attempt. Jitter shortens it by up to half, so that clients of a restarted server
+    /// do not all reconnect at once.
     #[must_use]
     pub fn delays(mut self, initial: Duration, max: Duration) -> Self {
         self.initial_delay_ms = whole_ms(initial);
@@ -44,22 +40,22 @@ impl ReconnectPolicy {
         self
     }
 
-    /// Gives up, and closes the client, after so many failed tries in a row. No bound by default.
+    /// Closes the client after this many consecutive failed attempts. Unlimited by default.
     #[must_use]
     pub const fn attempts_max(mut self, attempts_max: u32) -> Self {
         self.attempts_max = Some(attempts_max);
         self
     }
 
-    /// How long requests wait while there is no connection (10 s by default). When it is over they
-    /// fail as not sent, and so do new ones until the connection is back.
+    /// Sets how long requests wait for a connection (10 s by default). After that, waiting and new
+    /// requests fail as not sent until the client reconnects.
     #[must_use]
     pub fn request_wait(mut self, wait: Duration) -> Self {
         self.request_wait_ms = whole_ms(wait);
         self
     }
 
-    /// The delay before try number `attempt`, counted from 0; `random` is any number.
+    /// The delay before zero-based `attempt`, with jitter taken from `random`.
     pub(crate) fn delay_ms(&self, attempt: u32, random: u64) -> u64 {
         let delay = exponential_ms(self.initial_delay_ms, self.delay_ms_max, attempt);
         delay - random % (delay / 2 + 1)
@@ -78,11 +74,11 @@ impl Default for ReconnectPolicy {
     }
 }
 
-/// What a producer does when the server is overloaded (`ChannelFull`).
+/// How the client retries when the server is overloaded (`ChannelFull`).
 ///
-/// The server then took nothing of the request, so sending it again is safe. The client waits as
-/// long as the server asks, or for a delay that doubles with each try, whichever is longer.
-/// Messages sent meanwhile may overtake those that wait.
+/// The server accepted no part of such a request, so retrying is safe. The client waits for the
+/// server's requested delay or its own exponential backoff, whichever is longer. Later messages may
+/// overtake those being retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OverloadRetry {
     pub(crate) tries_max: u32,
@@ -91,7 +87,7 @@ pub struct OverloadRetry {
 }
 
 impl OverloadRetry {
-    /// No further try: `ChannelFull` goes to the caller.
+    /// Disables retries: `ChannelFull` is returned to the caller.
     #[must_use]
     pub const fn off() -> Self {
         Self {
@@ -101,14 +97,14 @@ impl OverloadRetry {
         }
     }
 
-    /// The most times one request is sent again (8 by default) before its error goes to the caller.
+    /// Sets the maximum number of retries per request; 8 by default.
     #[must_use]
     pub const fn tries_max(mut self, tries_max: u32) -> Self {
         self.tries_max = tries_max;
         self
     }
 
-    /// The delay before the first further try (50 ms by default) and the longest one (2 s).
+    /// Sets the initial retry delay (50 ms by default) and the maximum (2 s).
     #[must_use]
     pub fn delays(mut self, initial: Duration, max: Duration) -> Self {
         self.initial_delay_ms = whole_ms(initial);
@@ -116,7 +112,7 @@ impl OverloadRetry {
         self
     }
 
-    /// The delay before further try number `tries`, counted from 0; `None` when there is none.
+    /// The delay before zero-based retry `tries`; `None` if retries are exhausted.
     pub(crate) fn delay_ms(&self, tries: u32, asked_ms: Option<u64>) -> Option<u64> {
         if tries >= self.tries_max {
             return None;
@@ -126,8 +122,7 @@ impl OverloadRetry {
     }
 }
 
-/// The longest wait a server may ask for. A larger number is a mistake of the server, and the
-/// message would seem to hang.
+/// Caps the server's requested delay, so that a faulty value cannot make a send appear to hang.
 const ASKED_MS_MAX: u64 = 60_000;
 
 impl Default for OverloadRetry {

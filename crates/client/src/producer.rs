@@ -19,18 +19,18 @@ use crate::shell::job::{EnqueueJob, Job, Overload, Reply, SendResult};
 /// The broker's confirmation: the message is on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Receipt {
-    /// The message's ID; the original's when this one was a duplicate.
+    /// The message ID; for a duplicate, the original's.
     pub id: MessageId,
-    /// A message with the same deduplication key was there, and nothing was enqueued.
+    /// Whether the message was a duplicate and so was not enqueued.
     pub duplicate: bool,
 }
 
 /// Sends messages. Cheap to clone; clones share the connection.
 ///
-/// Messages sent at the same time by several tasks share frames, which costs no waiting: a frame
-/// holds what is there when the connection is ready to write. Two sends of which one begins after
-/// the other ended, or two `submit`s in a row by one task, keep their order, unless the server was
-/// overloaded in between (see [`OverloadRetry`]) or the connection was lost.
+/// Concurrent sends are batched without added latency: a frame carries whatever is queued when the
+/// connection is ready to write. Sequential sends, and consecutive `submit` calls from one task,
+/// keep their order unless the server is overloaded (see [`OverloadRetry`]) or the connection is
+/// lost in between.
 ///
 /// ```no_run
 /// use tanda_client::{Client, Message};
@@ -40,7 +40,7 @@ pub struct Receipt {
 /// let receipt = producer.send(Message::to("orders").payload("hello")).await?;
 /// println!("stored as {}", receipt.id);
 ///
-/// // Many under way at once, from one task.
+/// // Pipelining from one task.
 /// let mut confirms = Vec::new();
 /// for number in 0..1_000 {
 ///     let message = Message::to("orders").payload(format!("order {number}"));
@@ -71,24 +71,23 @@ impl Producer {
         }
     }
 
-    /// What this producer does when the server is overloaded; the client's policy by default.
+    /// Overrides the client's overload retry policy for this producer.
     #[must_use]
     pub const fn overload_retry(mut self, policy: OverloadRetry) -> Self {
         self.overload = policy;
         self
     }
 
-    /// When the connection is lost before the answer comes, sends again what carries an
-    /// idempotency key: the queue recognizes what it already has. Off by default. A batch is sent
-    /// again only when all of its messages carry a key.
+    /// Resends unconfirmed messages that have an idempotency key after a disconnect; the queue
+    /// discards duplicates. Off by default. A batch is resent only if all its messages have a key.
     #[must_use]
     pub const fn resend_after_loss(mut self, resend: bool) -> Self {
         self.resends_after_loss = resend;
         self
     }
 
-    /// Whether single messages may share a frame (they do by default). Off, each is a request of
-    /// its own.
+    /// Sets whether single messages can share a frame (on by default). If off, each is a separate
+    /// request.
     #[must_use]
     pub const fn gather(mut self, gather: bool) -> Self {
         self.gathers = gather;
@@ -98,16 +97,16 @@ impl Producer {
     /// Sends one message and waits until it is stored.
     ///
     /// # Errors
-    /// When it was refused, or its outcome is not known; see [`RequestError`].
+    /// Fails if the message is rejected or its outcome is unknown; see [`RequestError`].
     pub async fn send(&self, message: Message) -> Result<Receipt, RequestError> {
         self.submit(message).await?.await
     }
 
-    /// Sends one message without waiting for its confirmation. This waits only while too much is
-    /// under way already. The message is sent even when the [`Confirm`] is dropped.
+    /// Sends one message without waiting for its confirmation. Waits only if too much data is in
+    /// flight. The message is sent even if the [`Confirm`] is dropped.
     ///
     /// # Errors
-    /// When the message does not fit the protocol, or the client is closed.
+    /// Fails if the message exceeds a protocol limit or the client is closed.
     pub async fn submit(&self, message: Message) -> Result<Confirm, RequestError> {
         let encoded = encode(std::slice::from_ref(&message));
         if let Some((_, error)) = encoded.refused.first() {
@@ -120,8 +119,8 @@ impl Producer {
         Ok(Confirm { result: results })
     }
 
-    /// Sends messages in one request, for any queues, and waits until they are stored. One result
-    /// per message, in order: some may be refused while others are stored.
+    /// Sends messages for any queues in one request and waits until they are stored. Returns one
+    /// result per message, in order; each can fail independently.
     pub async fn send_batch(&self, messages: Vec<Message>) -> Vec<Result<Receipt, RequestError>> {
         let count = messages.len();
         match self.submit_batch(messages).await {
@@ -134,8 +133,8 @@ impl Producer {
     /// [`submit`](Self::submit).
     ///
     /// # Errors
-    /// When the client is closed. A message that does not fit the protocol fails alone, in its
-    /// place among the results.
+    /// Fails if the client is closed. A message that exceeds a protocol limit fails individually,
+    /// in the results.
     pub async fn submit_batch(&self, messages: Vec<Message>) -> Result<BatchConfirm, RequestError> {
         let count = messages.len();
         let encoded = encode(&messages);
@@ -182,11 +181,11 @@ impl Producer {
     }
 }
 
-/// Messages as a request body, without those that do not fit the protocol.
+/// A request body, omitting messages that could not be encoded.
 struct Encoded {
     body: Bytes,
     count: usize,
-    /// Places and errors of those left out.
+    /// Indexes and errors of the omitted messages.
     refused: Vec<(usize, EncodeError)>,
 }
 
@@ -219,7 +218,7 @@ fn encode(messages: &[Message]) -> Encoded {
 
 /// Bytes of the count at the front of the body.
 const COUNT_BYTES: usize = 4;
-/// Bytes of a message besides its texts and payload, at most.
+/// The maximum per-message overhead, excluding strings and payload.
 const ITEM_BYTES_MAX: usize = 2 + 2 + 4 + (1 + 2) + (1 + 4) + (1 + 8) + (1 + 2);
 
 fn size_hint(message: &Message) -> usize {
@@ -235,9 +234,9 @@ fn size_hint(message: &Message) -> usize {
         + message.idempotency_key.as_ref().map_or(0, |key| key.len())
 }
 
-/// Resolves when the broker has confirmed or refused a message.
+/// A future that resolves when the broker confirms or rejects a message.
 #[derive(Debug)]
-#[must_use = "without awaiting it, nobody knows whether the message was stored"]
+#[must_use = "await it to learn whether the message was stored"]
 pub struct Confirm {
     result: oneshot::Receiver<SendResult>,
 }
@@ -251,10 +250,10 @@ impl Future for Confirm {
     }
 }
 
-/// Resolves when the broker has confirmed or refused each message of a batch: one result per
-/// message, in order.
+/// A future that resolves when the broker has confirmed or rejected every message of a batch, with
+/// one result per message, in order.
 #[derive(Debug)]
-#[must_use = "without awaiting it, nobody knows whether the messages were stored"]
+#[must_use = "await it to learn whether the messages were stored"]
 pub struct BatchConfirm {
     /// `None`: nothing was sent.
     result: Option<oneshot::Receiver<Result<Vec<SendResult>, RequestError>>>,

@@ -20,15 +20,15 @@ pub enum KeyPart {
     HeadersHash,
     /// A kind this version does not know, as a server reported it.
     Unknown {
-        /// Its number on the wire.
+        /// The wire value of the kind.
         kind: u8,
-        /// The name that came with it.
+        /// The name reported with it.
         name: String,
     },
 }
 
-/// Which properties of a message together identify its group: an ordering group, a throttle
-/// bucket, or a set of duplicates. Without parts there is no key.
+/// The message properties that identify an ordering group, a throttle bucket or a set of
+/// duplicates. An empty list means no key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PropertyKey {
     /// The parts, in the order in which their values are reported.
@@ -36,14 +36,14 @@ pub struct PropertyKey {
 }
 
 impl PropertyKey {
-    /// A key of one header.
+    /// Creates a key from one header.
     pub fn header(name: impl Into<String>) -> Self {
         Self {
             parts: vec![KeyPart::Header(name.into())],
         }
     }
 
-    /// A key that is the fairness key.
+    /// Creates a key from the fairness key.
     #[must_use]
     pub fn fairness_key() -> Self {
         Self {
@@ -51,7 +51,7 @@ impl PropertyKey {
         }
     }
 
-    /// A key of these parts.
+    /// Creates a key from these parts.
     pub fn of(parts: impl IntoIterator<Item = KeyPart>) -> Self {
         Self {
             parts: parts.into_iter().collect(),

@@ -1,7 +1,5 @@
-//! Settling leased messages: acknowledging, failing, extending.
-//!
-//! Owns: the bodies of these requests, their results, and when a settled message gives its place in
-//! the prefetch back. Refuses to know: subscriptions.
+//! Settling leased messages: encodes ack, nack and extend requests, and frees prefetch slots when
+//! they complete.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -24,9 +22,9 @@ use crate::shell::Handle;
 use crate::shell::job::{Job, Overload, Reply, SettleJob, SettleKind, SettleResult};
 use crate::subscription::Source;
 
-/// Resolves when the broker has answered a batch of settlements: one result per message, in order.
+/// A future for a batch of settlements, with one result per message, in order.
 #[derive(Debug)]
-#[must_use = "without awaiting it, nobody knows whether the messages were settled"]
+#[must_use = "await it to learn whether the messages were settled"]
 pub struct Settled {
     /// `None`: there was nothing to send.
     result: Option<oneshot::Receiver<Result<Vec<SettleResult>, RequestError>>>,
@@ -75,7 +73,6 @@ impl Future for Settled {
     }
 }
 
-/// What a delivery is settled with.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Settlement<'a> {
     Ack,
@@ -86,7 +83,7 @@ pub(crate) enum Settlement<'a> {
 }
 
 impl Settlement<'_> {
-    /// Settles one delivery, and waits for the answer.
+    /// Settles one delivery and waits for the response.
     pub(crate) async fn send_one(self, delivery: &Delivery) -> Result<(), RequestError> {
         let mut body = Vec::with_capacity(4 + ACK_BYTES_LIKELY);
         let kind = self.encode(delivery, &mut body)?;
@@ -143,7 +140,7 @@ impl<'a> Extension<'a> {
         }
     }
 
-    /// Extends the lease, and returns its new end in Unix milliseconds.
+    /// Extends the lease and returns its new expiry time, in Unix milliseconds.
     pub(crate) async fn send(self, handle: &Handle) -> Result<u64, RequestError> {
         let Self {
             queue,
@@ -224,14 +221,15 @@ pub(crate) fn encode_acks<'a>(
 /// Bytes of an acknowledgement with a queue name of 14 bytes.
 const ACK_BYTES_LIKELY: usize = 32;
 
-/// Gives back the places in the prefetch of what was settled, at once for each subscription.
+/// Frees the prefetch slots of settled deliveries, batching consecutive ones of the same
+/// subscription.
 pub(crate) fn release_settled(deliveries: &[Delivery], results: &[Result<(), RequestError>]) {
     let settled = deliveries
         .iter()
         .zip(results)
         .filter(|(_, result)| match result {
             Ok(()) => true,
-            // A refusal too says that the message is not ours any more.
+            // A rejection also means that the lease is gone.
             Err(error) => matches!(error, RequestError::Rejected(_)),
         });
     let mut run: Option<(&Arc<Source>, u64)> = None;

@@ -51,8 +51,7 @@ macro_rules! impl_shared {
                 }
             }
 
-            /// The task behind the client is gone, with its runtime or because the client was
-            /// closed.
+            /// The client's task has ended: the client was closed or its runtime shut down.
             pub(crate) fn closed(outcome_unknown: bool) -> Self {
                 Self::ConnectionLost {
                     outcome_unknown,
@@ -68,7 +67,7 @@ macro_rules! impl_shared {
         }
 
         impl $connect {
-            /// What TLS did not like, when the server was reached and TLS failed.
+            /// Returns the TLS problem, if the TLS handshake failed.
             #[must_use]
             pub fn tls_problem(&self) -> Option<$crate::TlsProblem> {
                 let Self::Io(error) = self else {

@@ -18,7 +18,7 @@ use crate::shell::Handle;
 use crate::shell::handle::Command;
 use crate::shell::subscriptions::{Flow, Incoming, SlotId};
 
-/// Where deliveries come from: what they need to settle themselves and to give credit back.
+/// The state that deliveries need to settle and to return credit.
 #[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) handle: Handle,
@@ -36,7 +36,7 @@ impl Source {
         &self.queue
     }
 
-    /// So many messages were settled or dropped.
+    /// Records settled or dropped messages.
     pub(crate) fn release(&self, messages: u64) {
         if let Some(window) = &self.flow.window
             && window.release(messages)
@@ -45,7 +45,7 @@ impl Source {
         }
     }
 
-    /// The reader has taken `taken` messages in all and waits for more.
+    /// Records that the reader is waiting after taking `taken` messages in total.
     fn wait(&self, taken: u64) {
         if let Some(window) = &self.flow.window
             && window.wait(taken)
@@ -63,12 +63,12 @@ struct Reading {
     left: u32,
 }
 
-/// The messages of one subscription. It is a [`Stream`], and can be read without one by
-/// [`next`](Self::next) and [`next_batch`](Self::next_batch).
+/// The messages of one subscription. Read them with [`next`](Self::next),
+/// [`next_batch`](Self::next_batch) or as a [`Stream`].
 ///
-/// It survives the loss of the connection when the client reconnects. It ends after
-/// [`cancel`](Self::cancel), or with an error, which is its last item. Dropping it cancels it; what
-/// was delivered but not read comes again when its leases end.
+/// The subscription survives reconnects. It ends after [`cancel`](Self::cancel), or with an error
+/// as its last item. Dropping it cancels it; unread messages are redelivered when their leases
+/// expire.
 pub struct Subscription {
     source: Arc<Source>,
     incoming: mpsc::UnboundedReceiver<Incoming>,
@@ -92,24 +92,23 @@ impl Subscription {
         }
     }
 
-    /// The queue it reads.
+    /// The queue name.
     #[must_use]
     pub fn queue(&self) -> &str {
         self.source.queue()
     }
 
-    /// The next message; `None` when the subscription has ended. Nothing is lost when the future
-    /// is dropped.
+    /// Returns the next message, or `None` once the subscription has ended. Cancel safe.
     pub async fn next(&mut self) -> Option<Result<Delivery, SubscriptionError>> {
         poll_fn(|cx| self.poll_delivery(cx)).await
     }
 
-    /// Waits for a message, then takes what has arrived, up to `max` messages, which is at least 1.
-    /// Cheaper than one at a time when many arrive. Nothing is lost when the future is dropped.
+    /// Waits for one message, then returns up to `max` (at least 1) of those already received.
+    /// Cheaper than `next` at high rates. An empty list means that the subscription ended normally.
+    /// Cancel safe.
     ///
     /// # Errors
-    /// When the subscription ended with an error and everything before it was read. An empty list
-    /// says that it ended without one.
+    /// Returns the error that ended the subscription, after all earlier messages.
     pub async fn next_batch(&mut self, max: usize) -> Result<Vec<Delivery>, SubscriptionError> {
         let first = match self.next().await {
             None => return Ok(Vec::new()),
@@ -124,7 +123,7 @@ impl Subscription {
         while batch.len() < max {
             match self.take_ready() {
                 Some(Ok(delivery)) => batch.push(delivery),
-                // The error, or the next frame, is for the next call.
+                // Defer the error to the next call.
                 Some(Err(error)) => return self.end_after(batch, error),
                 None => break,
             }
@@ -132,7 +131,7 @@ impl Subscription {
         Ok(batch)
     }
 
-    /// Ends the subscription. What has arrived can still be read; then the stream ends.
+    /// Cancels the subscription. The stream ends after the buffered deliveries.
     pub fn cancel(&mut self) {
         self.source.handle.send(Command::Cancel(self.source.slot));
     }
@@ -162,7 +161,7 @@ impl Subscription {
         }
     }
 
-    /// The next message that is here already.
+    /// The next buffered message, without waiting.
     fn take_ready(&mut self) -> Option<Result<Delivery, SubscriptionError>> {
         loop {
             if let Some(delivery) = self.take_read() {

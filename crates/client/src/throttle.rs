@@ -1,7 +1,4 @@
-//! Limits that a consumer declares on what is delivered to it and its like.
-//!
-//! Owns: building a declaration, and saying what is wrong with one before it is sent.
-//! Refuses to know: what other subscriptions declare under the same name.
+//! Building and validating throttle declarations.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,8 +9,8 @@ use tanda_wire::fila::consume::{ThrottleDeclaration, ThrottleLimit};
 use crate::message::whole_ms;
 use crate::property_key::{KeyPart, PropertyKey};
 
-/// A named set of limits: at most so many deliveries in any sliding window of a length, per value
-/// of the key. Subscriptions that declare the same name share the counts, across queues.
+/// A named set of delivery rate limits, each over a sliding window and counted per value of the
+/// key. Subscriptions that declare the same name share the counts, across queues.
 ///
 /// ```
 /// use std::time::Duration;
@@ -33,17 +30,16 @@ pub struct Throttle {
     when_missing: WhenThrottleKeyMissing,
 }
 
-/// A limit that lacks its window.
+/// A limit that still needs its window.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[must_use = "per() says in which window"]
+#[must_use = "call per() to set the window"]
 pub struct AtMost {
     throttle: Throttle,
     max_deliveries: u64,
 }
 
 impl AtMost {
-    /// In any window of this length, wherever it begins. Parts of a millisecond count as a whole
-    /// one.
+    /// Sets the length of the sliding window, rounded up to milliseconds.
     #[must_use]
     pub fn per(self, window: Duration) -> Throttle {
         let mut throttle = self.throttle;
@@ -56,8 +52,7 @@ impl AtMost {
 }
 
 impl Throttle {
-    /// A throttle of this name, with one bucket for all messages and no limit yet; it needs at
-    /// least one.
+    /// Creates a throttle with a single bucket. Add at least one limit.
     pub fn new(name: impl Into<String>) -> Self {
         Self {
             name: name.into(),
@@ -67,8 +62,8 @@ impl Throttle {
         }
     }
 
-    /// Adds a limit: so many deliveries, and [`per`](AtMost::per) says in which window. All limits
-    /// hold.
+    /// Adds a limit of `deliveries` per window; [`per`](AtMost::per) sets the window. All limits
+    /// apply.
     pub const fn at_most(self, deliveries: u64) -> AtMost {
         AtMost {
             throttle: self,
@@ -76,32 +71,31 @@ impl Throttle {
         }
     }
 
-    /// Counts each combination of values of these properties in a bucket of its own: headers, the
-    /// fairness key, and attributes that the queue's script returned.
+    /// Uses a separate bucket for each combination of values of these properties: headers, the
+    /// fairness key, or attributes set by the queue's script.
     #[must_use]
     pub fn keyed_by(mut self, parts: impl IntoIterator<Item = KeyPart>) -> Self {
         self.key = PropertyKey::of(parts);
         self
     }
 
-    /// What happens to messages that lack a part of the key. If nothing is said, they share one
-    /// bucket.
+    /// Sets the policy for messages that lack a part of the key. By default they share one bucket.
     #[must_use]
     pub const fn when_missing(mut self, policy: WhenThrottleKeyMissing) -> Self {
         self.when_missing = policy;
         self
     }
 
-    /// Its name.
+    /// The throttle name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Looks for what every server refuses.
+    /// Validates the throttle locally. Opening a subscription also does this.
     ///
     /// # Errors
-    /// The first problem. Opening a subscription checks too.
+    /// Returns the first problem found.
     pub fn check(&self) -> Result<(), InvalidThrottle> {
         let problem = self.problem();
         problem.map_or(Ok(()), |problem| Err(self.invalid(problem)))
@@ -136,7 +130,7 @@ impl Throttle {
         self.useless_limit()
     }
 
-    /// A limit that another one of this throttle keeps already.
+    /// Finds a limit that another limit makes redundant.
     fn useless_limit(&self) -> Option<ThrottleProblem> {
         for limit in &self.limits {
             let keeper = self
@@ -179,53 +173,52 @@ pub(crate) fn check_all(throttles: &[Throttle]) -> Result<(), InvalidThrottle> {
 const fn fits(part: &KeyPart) -> bool {
     match part {
         KeyPart::Header(_) | KeyPart::FairnessKey | KeyPart::Attribute(_) => true,
-        // A kind of a later protocol is for the server to judge.
+        // Leave kinds from newer protocol versions to the server.
         KeyPart::Unknown { .. } => true,
         KeyPart::IdempotencyKey | KeyPart::PayloadHash | KeyPart::HeadersHash => false,
     }
 }
 
-/// Whether deliveries that keep `this` can never pass `limit`: a window of `limit` is covered by
-/// so many windows of `this`.
+/// Whether `this` implies `limit`, based on how many windows of `this` cover one of `limit`.
 const fn keeps(this: &ThrottleLimit, limit: &ThrottleLimit) -> bool {
     let windows = limit.window_ms.div_ceil(this.window_ms);
     this.max_deliveries.saturating_mul(windows) <= limit.max_deliveries
 }
 
-/// A throttle that no server takes.
+/// The error for a throttle that fails validation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("throttle {name:?} is invalid: {problem}")]
 pub struct InvalidThrottle {
-    /// Its name.
+    /// The throttle name.
     pub name: String,
-    /// What is wrong.
+    /// The problem.
     pub problem: ThrottleProblem,
 }
 
-/// What is wrong with a throttle.
+/// The reason a throttle is invalid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ThrottleProblem {
-    /// Its name is empty.
+    /// The name is empty.
     NoName,
-    /// The subscription declares another one of the same name.
+    /// The subscription declares the same name twice.
     NameRepeated,
-    /// It has no limit.
+    /// The throttle has no limit.
     NoLimit,
-    /// A limit allows nothing.
+    /// A limit allows zero deliveries.
     NoDeliveries,
-    /// The window of a limit is empty.
+    /// A limit has a zero-length window.
     NoWindow,
-    /// A property that no throttle can be keyed by.
+    /// The key has a part that throttles do not support.
     KeyPart {
         /// The part of the key.
         part: KeyPart,
     },
     /// A limit that is never reached, because another one is reached first.
     NeverApplies {
-        /// The useless limit.
+        /// The redundant limit.
         limit: ThrottleLimit,
-        /// The one that is reached first.
+        /// The stricter limit.
         because: ThrottleLimit,
     },
 }
@@ -242,7 +235,8 @@ impl fmt::Display for ThrottleProblem {
             Self::NoWindow => f.write_str("a window must be at least a millisecond long"),
             Self::KeyPart { part } => write!(
                 f,
-                "its key has {part:?}, but takes headers, attributes and the fairness key only"
+                "its key has {part:?}, but only headers, attributes and the fairness key are \
+                 supported"
             ),
             Self::NeverApplies { limit, because } => write!(
                 f,

@@ -1,7 +1,4 @@
-//! TLS: whom the client believes, and what it shows of itself.
-//!
-//! Owns: turning PEM texts into the settings of rustls, and the name that the server's certificate
-//! must carry. Refuses to know: files, and what is sent over the stream.
+//! TLS configuration: trusted CAs, the client certificate and the expected server name.
 
 use std::fmt;
 use std::io;
@@ -16,7 +13,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
-/// Settings with which streams are encrypted: TLS 1.2 or 1.3. Cheap to clone.
+/// A client configuration for TLS 1.2 or 1.3. Cheap to clone.
 ///
 /// ```no_run
 /// use tanda_client::{Client, Tls};
@@ -34,16 +31,16 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Begins settings that trust the certificate authorities of the system.
+    /// Returns a builder that trusts the system's CAs by default.
     pub fn builder() -> TlsBuilder {
         TlsBuilder::default()
     }
 
-    /// Encrypts a stream to a server; `host` is the name or IP address by which it was reached.
+    /// Performs the TLS handshake on `stream`. `host` is the name or IP address used to connect.
     ///
     /// # Errors
-    /// When the two do not agree, or the server does not prove to be the one that was called. The
-    /// error then holds a rustls error.
+    /// Fails if the handshake or certificate verification fails. The error then wraps a rustls
+    /// error.
     pub async fn encrypt<S>(&self, host: &str, stream: S) -> io::Result<TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -67,9 +64,9 @@ impl fmt::Debug for Tls {
     }
 }
 
-/// Settings of [`Tls`] that are being made.
+/// A builder for [`Tls`].
 #[derive(Clone, Default)]
-#[must_use = "build() makes the settings"]
+#[must_use = "call build() to create the configuration"]
 pub struct TlsBuilder {
     ca: Option<Vec<u8>>,
     identity: Option<(Vec<u8>, Vec<u8>)>,
@@ -77,14 +74,13 @@ pub struct TlsBuilder {
 }
 
 impl TlsBuilder {
-    /// Trusts these certificate authorities, one or more in PEM form, and no others.
+    /// Trusts only these PEM-encoded CA certificates.
     pub fn ca_pem(mut self, certificates: impl Into<Vec<u8>>) -> Self {
         self.ca = Some(certificates.into());
         self
     }
 
-    /// Shows a certificate of its own to a server that asks for one: the certificate first, then
-    /// those between it and the authority, and its private key, both in PEM form.
+    /// Sets the client certificate chain (leaf first) and its private key, both PEM-encoded.
     pub fn identity_pem(
         mut self,
         certificates: impl Into<Vec<u8>>,
@@ -94,17 +90,16 @@ impl TlsBuilder {
         self
     }
 
-    /// The name or IP address that the server's certificate must carry, if not the one by which it
-    /// is reached.
+    /// Overrides the name or IP address that the server's certificate must match.
     pub fn server_name(mut self, name: impl Into<String>) -> Self {
         self.server_name = Some(name.into());
         self
     }
 
-    /// Reads the certificates and the key.
+    /// Parses the certificates and the key.
     ///
     /// # Errors
-    /// Which of them cannot be used, and why.
+    /// The error identifies the invalid setting.
     pub fn build(self) -> Result<Tls, TlsError> {
         let server_name = self.server_name.as_deref().map(server_name).transpose()?;
         let roots = match self.ca {
@@ -148,7 +143,7 @@ fn config(
     };
     let certificates = certificates_of(&certificates).map_err(TlsError::Identity)?;
     let key = PrivateKeyDer::from_pem_slice(&key)
-        .map_err(|error| TlsError::Key(format!("no private key in PEM form: {error}")))?;
+        .map_err(|error| TlsError::Key(format!("no PEM private key found: {error}")))?;
     builder
         .with_client_auth_cert(certificates, key)
         .map_err(|error| TlsError::Identity(error.to_string()))
@@ -164,8 +159,7 @@ fn given_roots(pem: &[u8]) -> Result<RootCertStore, TlsError> {
     Ok(roots)
 }
 
-/// What the system trusts. Single certificates that cannot be used are passed over, as other
-/// programs do.
+/// Loads the system's CAs, skipping invalid certificates as other clients do.
 fn system_roots() -> Result<RootCertStore, TlsError> {
     let found = rustls_native_certs::load_native_certs();
     let mut roots = RootCertStore::empty();
@@ -179,9 +173,9 @@ fn system_roots() -> Result<RootCertStore, TlsError> {
 
 fn certificates_of(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let certificates = certificates.map_err(|error| format!("no PEM form: {error}"))?;
+    let certificates = certificates.map_err(|error| format!("invalid PEM: {error}"))?;
     if certificates.is_empty() {
-        return Err("no certificate in PEM form in it".to_owned());
+        return Err("no PEM certificate found".to_owned());
     }
     Ok(certificates)
 }
@@ -194,20 +188,20 @@ fn server_name(host: &str) -> Result<ServerName<'static>, TlsError> {
     name.map_err(|_invalid| TlsError::ServerName(host.to_owned()))
 }
 
-/// What of the settings for TLS cannot be used.
+/// An invalid TLS setting.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TlsError {
-    /// The system trusts no certificate authority, or they cannot be read.
+    /// The system has no readable CA certificates.
     #[error("the system has no certificate authorities to trust; name one ({0})")]
     NoSystemRoots(String),
-    /// The certificate authorities.
+    /// The CA certificates are invalid.
     #[error("the certificate authority cannot be used: {0}")]
     Ca(String),
-    /// The own certificate, or it does not belong to the key.
+    /// The client certificate is invalid or does not match the key.
     #[error("the own certificate cannot be used: {0}")]
     Identity(String),
-    /// The private key.
+    /// The private key is invalid.
     #[error("the private key cannot be used: {0}")]
     Key(String),
     /// The name is neither a DNS name nor an IP address.
@@ -215,28 +209,28 @@ pub enum TlsError {
     ServerName(String),
 }
 
-/// Why two sides that can reach each other have no TLS connection.
+/// The reason a TLS handshake failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TlsProblem {
-    /// The server does not answer in TLS.
+    /// The server does not speak TLS.
     NotTls,
-    /// No trusted authority has signed the server's certificate.
+    /// The server's certificate is not signed by a trusted CA.
     UnknownAuthority,
     /// The server's certificate is for another name or address.
     WrongName,
     /// The server's certificate has expired, or is not valid yet.
     NotValidNow,
-    /// The server wants another certificate of this client, or wants one at all.
+    /// The server requires a client certificate, or rejected the one presented.
     ClientCertificate,
-    /// Something else; the error's text says what.
+    /// Another problem, described in the error's text.
     Other,
 }
 
 impl TlsProblem {
     #[expect(
         clippy::wildcard_enum_match_arm,
-        reason = "the enums of rustls are open, and only some of their errors have a remedy"
+        reason = "rustls's enums are non-exhaustive, and only some errors have a remedy"
     )]
     pub(crate) const fn of(error: &rustls::Error) -> Self {
         use rustls::{AlertDescription, CertificateError, Error};
@@ -269,7 +263,7 @@ impl TlsProblem {
     }
 }
 
-/// What TLS said when a stream could not be encrypted; `None` for errors of the network.
+/// The rustls error inside an I/O error; `None` for network errors.
 pub(crate) fn problem(error: &io::Error) -> Option<&rustls::Error> {
     error.get_ref()?.downcast_ref()
 }

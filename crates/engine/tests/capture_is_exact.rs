@@ -1,5 +1,6 @@
-//! Random operations with captures begun and advanced at random moments: an engine from a capture
-//! and the records after it is like one from the whole log in everything that can be seen.
+//! Runs random operations while snapshots start and advance at random points. An engine restored
+//! from a snapshot and the later records must be indistinguishable from one restored from the full
+//! log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +34,7 @@ impl Random {
 }
 
 const KEYS: [&str; 4] = ["", "a", "b", "c"];
-/// The one that is created and deleted again and again.
+/// A queue that is repeatedly created and deleted.
 const PASSING: &str = "passing";
 
 fn spec(name: &str, fast: bool) -> QueueSpec {
@@ -72,8 +73,8 @@ const QUEUES: [&str; 6] = ["plain", "whole", "grouped", "bounded", "other", PASS
 
 /// Queues with scripts; one is ordered.
 const SCRIPTED: [&str; 2] = ["scripted", "stopped"];
-/// Declared by every subscriber of a queue in some of the worlds, with and without a key: windows
-/// that a restart does not outlast, and limits that are reached.
+/// Keyed and unkeyed throttles that every subscriber declares for some seeds. The windows outlast a
+/// restart, and the limits are low enough to be reached.
 fn throttles(queue: &str) -> Vec<ThrottleSpec> {
     if !QUEUES.contains(&queue) {
         return Vec::new();
@@ -129,9 +130,9 @@ struct World {
     held: Vec<(String, MessageId)>,
     ids: BTreeSet<MessageId>,
     next_conn: u64,
-    /// No two messages are due at the same time: those would come in the order of their slots.
+    /// Keeps due times unique, because ties are broken by slot order.
     next_ms: u64,
-    /// The capture under way.
+    /// The snapshot in progress.
     capture: Option<(Lsn, Vec<Vec<u8>>)>,
     compared: u32,
     pages_seen: bool,
@@ -140,13 +141,13 @@ struct World {
     throttled: bool,
     /// Comparisons in which a bucket had deliveries in its window.
     charged: u32,
-    /// Where contents that were copied lay at first.
+    /// The original positions of relocated contents.
     origins: BTreeMap<Lsn, Lsn>,
     moved: usize,
-    /// What the host of scripts has not finished.
+    /// Unfinished script jobs.
     jobs: Vec<ScriptJob>,
     unclassified: u64,
-    /// Deliveries that will be found not to have left.
+    /// Deliveries that will be reported as undelivered.
     late: Vec<(ConnId, DeliveryBatch)>,
     next_cold: u64,
 }
@@ -154,7 +155,8 @@ struct World {
 impl World {
     fn new(seed: u64) -> Self {
         let mut random = Random(seed);
-        // Fast queues deliver what is in pages at once after a restart, so not both.
+        // Fast queues deliver paged messages immediately after a restart, so the two are not
+        // combined.
         let fast = seed.is_multiple_of(3);
         let config = EngineConfig {
             segment_shift: 12,
@@ -216,7 +218,7 @@ impl World {
         self.any_queue() + suffix
     }
 
-    /// A time that nothing else gets, spread over half a second.
+    /// A unique duration of up to half a second.
     fn some_ms(&mut self) -> u64 {
         self.next_ms += 1;
         1 + self.next_ms * 37 % 499
@@ -258,7 +260,7 @@ impl World {
             message.payload = vec![b'x'; usize::try_from(self.random.below(200)).unwrap()];
             message.transient = self.random.chance(5);
             if message.transient {
-                // It says what its key weighs, and the log does not.
+                // A transient message sets its key's weight without a log record.
                 message = message.key("transient");
             }
             if self.random.chance(70) {
@@ -279,7 +281,7 @@ impl World {
         }
     }
 
-    /// Messages for queues with scripts. The host is slow.
+    /// Publishes to the queues with scripts, whose jobs finish later.
     fn publish_scripted(&mut self) {
         let mut messages = Vec::new();
         for _ in 0..=self.random.below(5) {
@@ -308,7 +310,6 @@ impl World {
         self.take(&out);
     }
 
-    /// The host finishes a job.
     fn finish_job(&mut self) {
         let jobs = self.h.script_jobs();
         self.jobs.extend(jobs);
@@ -428,7 +429,7 @@ impl World {
         self.take(&others);
     }
 
-    /// A delivery waited for the disk, and then its content could not be read.
+    /// Reports a delivery whose content could not be read after the flush.
     fn undelivered(&mut self) {
         if let Some((conn, batch)) = self.late.pop() {
             let (now, h) = (self.h.now, &mut self.h);
@@ -531,7 +532,7 @@ impl World {
         self.capture();
     }
 
-    /// Copies what is left in some segments elsewhere; nothing needs them afterwards.
+    /// Relocates the live contents of some segments, which frees those segments.
     fn relocate(&mut self) {
         let victims = self.h.engine.segments().map(|(segment, _)| segment);
         let victims: BTreeSet<_> = victims.filter(|_| self.random.chance(40)).collect();
@@ -540,7 +541,7 @@ impl World {
         let budget = u32::try_from(1 + self.random.below(9)).unwrap();
         while !engine.survivors_slice(journal, &victims, &mut cursor, budget, &mut survivors) {}
         let mut moved = Vec::new();
-        // Into a segment that is not to be emptied itself.
+        // The target segment must not be one of those being emptied.
         self.next_cold += 1 << 12;
         for survivor in survivors {
             self.next_cold += 1_000;
@@ -555,13 +556,13 @@ impl World {
         for victim in victims {
             assert_eq!(engine.segment_use(victim), SegmentUse::default());
         }
-        // Nothing is there any more: nothing happens.
+        // Relocating again is a no-op.
         engine.relocate(journal, &moved);
         engine.assert_invariants();
         self.moved += moved.len();
     }
 
-    /// Begins a capture, or goes on with the one under way.
+    /// Starts a snapshot, or advances the one in progress.
     fn capture(&mut self) {
         let Some((from, mut records)) = self.capture.take() else {
             if self.random.chance(25) {
@@ -580,7 +581,7 @@ impl World {
         self.capture = Some((from, records));
     }
 
-    /// What a restart has to go on with, as another world.
+    /// A second harness with a copy of the persistent state.
     fn twin(&self) -> Harness {
         let journal = self.h.journal.clone();
         let mut twin = Harness::over(self.h.config.clone(), journal, self.h.now);
@@ -588,8 +589,8 @@ impl World {
         twin
     }
 
-    /// When deliveries have left is in the log some time after: a snapshot may know it before, and
-    /// then its windows end earlier than those of the log.
+    /// Forces delivery release times into the log. They are logged with a delay, so a snapshot
+    /// could know them first and end its throttle windows earlier than a replay does.
     fn record_departures(&mut self) {
         for sub in core::mem::take(&mut self.subs) {
             self.h.handle(Request::Disconnect { conn: sub.conn });
@@ -599,7 +600,7 @@ impl World {
     }
 
     fn compare(&mut self, from: Lsn, snapshot: &[Vec<u8>]) {
-        // What was left running comes to its end, so that all queues are whole.
+        // Finish background work so that all queues are consistent.
         let out = self.h.run();
         self.take(&out);
         self.compared += 1;
@@ -632,7 +633,7 @@ impl World {
         }
         assert_eq!(expected.len(), found.len());
         if self.random.chance(30) {
-            // The world goes on from the snapshot, and the whole log must still say the same.
+            // Continue from the snapshot; later comparisons with the full log must still hold.
             self.h.restart_from_snapshot(from, snapshot, down_ms);
             (self.subs, self.held) = (Vec::new(), Vec::new());
             self.jobs = Vec::new();
@@ -641,10 +642,10 @@ impl World {
     }
 }
 
-/// The fast queue, if there is one, and where copied contents lay at first.
+/// The fast queue, if any, and the original positions of relocated contents.
 type Of<'a> = (Option<&'a str>, &'a BTreeMap<Lsn, Lsn>);
 
-/// What the throttles of an engine have counted.
+/// The throttle counters.
 fn observe_throttles(h: &mut Harness) -> Vec<String> {
     let AdminReply::Queues(queues) = h.admin(AdminRequest::ListQueues(VhostId::DEFAULT)) else {
         panic!("a list of queues");
@@ -655,7 +656,7 @@ fn observe_throttles(h: &mut Harness) -> Vec<String> {
         return Vec::new();
     };
     let declared = throttles(first);
-    // They get nothing: in which order keys take what room there is depends on what is in pages.
+    // No credit: the order in which keys use the remaining capacity depends on paging.
     let subs = names.iter().map(|queue| SubscribeSpec {
         queue: queue.clone(),
         credit: Some(0),
@@ -668,7 +669,7 @@ fn observe_throttles(h: &mut Harness) -> Vec<String> {
         let (name, top_buckets) = (throttle.name.clone(), 100);
         let mut stats = h.admin(AdminRequest::ThrottleStats { name, top_buckets });
         if let AdminReply::Throttle(Ok(stats)) = &mut stats {
-            // Nothing waits for any, so they come in no order.
+            // Buckets without waiting messages are listed in arbitrary order.
             stats
                 .buckets
                 .sort_by_key(|it| (it.shared, it.values.clone()));
@@ -695,7 +696,7 @@ fn observe_throttles(h: &mut Harness) -> Vec<String> {
     seen
 }
 
-/// All that can be seen of an engine after its start; the order of what it delivers at once too.
+/// All observable state of a freshly started engine, including the order of its first deliveries.
 fn observe(h: &mut Harness, ids: &[MessageId], of: Of<'_>) -> Vec<String> {
     let mut seen = Vec::new();
     if of.1.is_empty() {
@@ -733,11 +734,11 @@ fn observe(h: &mut Harness, ids: &[MessageId], of: Of<'_>) -> Vec<String> {
             });
             if let AdminReply::Explained(Ok(mut place)) = place {
                 if let Some(MessagePlace::Ready { ahead_in_key, .. }) = &mut place.message {
-                    // How many of a page go before it is not known without reading that.
+                    // The position within a page is unknown until the page is read.
                     *ahead_in_key = 0;
                 }
                 if let Some(MessagePlace::Parked { next_try_at, .. }) = &mut place.message {
-                    // Counts from the start.
+                    // Relative to the engine's start.
                     *next_try_at = None;
                 }
                 seen.push(format!(
@@ -747,7 +748,7 @@ fn observe(h: &mut Harness, ids: &[MessageId], of: Of<'_>) -> Vec<String> {
             }
         }
     }
-    // What is remembered. The clock has passed all ids that were made.
+    // Probe the deduplication keys. The clock must be past all assigned ids.
     h.now = h.now.after_ms(2);
     for queue in QUEUES {
         for key in 0..20 {
@@ -782,7 +783,7 @@ fn drain(h: &mut Harness, names: &[String], (fast, places): Of<'_>, seen: &mut V
         for (_, batch) in deliveries(&out) {
             for item in &batch.items {
                 let key = item.fairness_key.text(&batch.keys).to_owned();
-                // Only what is on disk: a fast queue's deliveries are not.
+                // A fast queue does not persist delivery counts.
                 let is_fast = fast.is_some_and(|fast| batch.queue.starts_with(fast));
                 let deliveries = (!is_fast).then_some(item.deliveries);
                 let at = places.get(&item.at).copied().unwrap_or(item.at);
@@ -797,10 +798,10 @@ fn drain(h: &mut Harness, names: &[String], (fast, places): Of<'_>, seen: &mut V
             h.ack(&batch.queue, &half);
         }
         if step == 0 {
-            // A pass reads a few pages only, so queues may take other turns than without pages.
+            // A pass reads only a few pages, so paging can change the order between queues.
             lines.sort_by(|a, b| a.0.cmp(&b.0));
         } else {
-            // What ends at the same time ends in no order.
+            // Leases that expire together do so in arbitrary order.
             lines.sort();
         }
         seen.extend(lines.into_iter().map(|line| format!("{line:?}")));
@@ -834,9 +835,9 @@ fn a_capture_and_what_follows_it_are_the_whole_log() {
         moved += contents;
         unclassified += parked;
     }
-    // Worlds that had more than three pages at once. A third of the seeds has none by design, and
-    // of the others about half keep up with what is sent: ten of 34. Fewer would mean that pages
-    // are not tried any more, more is chance.
+    // `paged` counts seeds with more than three pages at once, about 10 of 34: a third disables
+    // paging, and half of the rest never builds a backlog. Fewer means paging is no longer
+    // exercised.
     let sums = (compared, paged, moved, unclassified, charged);
     assert!(
         compared > 60 && paged > 8 && moved > 1_000 && unclassified > 100 && charged > 5,

@@ -1,5 +1,5 @@
-//! The same random history with pages and without, and with long work in the smallest slices: every
-//! delivery, answer and counter is the same.
+//! Runs one random history with and without paging, and with minimal work slices. Deliveries,
+//! replies and counters must be identical.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -26,7 +26,7 @@ impl Random {
 }
 
 const QUEUES: [&str; 3] = ["plain", "bounded", "refusing"];
-/// One with a script, which gives attributes or fails.
+/// A queue whose script returns attributes or fails.
 const CLASSIFIED: &str = "classified";
 const SCRIPTS: [&str; 3] = ["s1", "s2", "s3"];
 
@@ -36,12 +36,12 @@ enum Step {
     Publish(Vec<Msg>),
     /// Messages that wait for a script.
     Classify(Vec<Msg>),
-    /// Another script.
+    /// Replaces the script.
     Script(&'static str),
     Settle(String, Vec<(MessageId, Settlement)>),
     Subscribe(ConnId, String, u32, LeaseMode),
     Disconnect(ConnId),
-    /// The broker stops when so many passes have followed.
+    /// Restarts the broker this many passes after the disconnect.
     DisconnectAndRestart(ConnId, usize),
     Grant(SubId, u32),
     Redrive(String, u64),
@@ -53,16 +53,16 @@ enum Step {
 struct Twins {
     paged: Harness,
     plain: Harness,
-    /// Work goes in slices, so that what is delivered meanwhile may be another message: such work
-    /// is only begun while nobody consumes.
+    /// Slicing can change which message is delivered meanwhile, so sliced work starts only when
+    /// there are no consumers.
     sliced: bool,
     random: Random,
     subs: Vec<SubId>,
     held: Vec<(String, MessageId)>,
     next_conn: u64,
-    /// No two messages are due at the same time: those would come in the order of their slots.
+    /// Keeps due times unique, because ties are broken by slot order.
     next_delay_ms: u64,
-    /// Most pages at a time.
+    /// Peak page count.
     pages_most: usize,
 }
 
@@ -214,7 +214,7 @@ impl Twins {
                 self.next_conn += 1;
                 let credit = u32::try_from(self.random.below(40)).unwrap();
                 let (queue, number) = (self.queue(), self.random.below(2));
-                // What comes back in slices may be dropped in slices, and keys change their turns.
+                // A sliced requeue can interleave with overflow drops and reorder the keys.
                 let number = number * usize::from(!self.sliced || queue != "bounded");
                 let mode = [LeaseMode::Timed, LeaseMode::Connection][number];
                 Step::Subscribe(ConnId(self.next_conn), queue, credit, mode)
@@ -223,7 +223,7 @@ impl Twins {
                 let at = self.random.below(self.subs.len() as u64);
                 let conn = self.subs.swap_remove(at).conn;
                 match self.random.below(8) {
-                    // Others would go on with what came back.
+                    // Other consumers would receive the requeued messages.
                     0..=3 if self.subs.is_empty() => {
                         Step::DisconnectAndRestart(conn, self.random.below(5))
                     }
@@ -237,10 +237,10 @@ impl Twins {
             }
             88..=90 if !self.sliced || self.subs.is_empty() => {
                 let name = [QUEUES.as_slice(), &[CLASSIFIED]].concat()[self.random.below(4)];
-                // So few are one slice with pages too.
+                // Few enough to fit one slice, even with paging.
                 Step::Redrive(format!("{name}.dlq"), 1 + self.random.below(8) as u64)
             }
-            // Slices may be shorter with pages, and what is delivered between them another message.
+            // Paging can shorten slices, which changes what is delivered between them.
             91 if self.subs.is_empty() => Step::Purge(self.queue()),
             92 => Step::Restart,
             _ => Step::Advance(self.random.below(400) as u64),
@@ -300,7 +300,7 @@ fn redrive(h: &mut Harness, name: &str, count: u64) -> AdminReply {
     })
 }
 
-/// Nobody sees what leaves meanwhile.
+/// Discards the outputs produced before the restart.
 fn disconnect_and_restart(h: &mut Harness, conn: ConnId, passes: usize) {
     h.handle(Request::Disconnect { conn });
     for _ in 0..passes {
@@ -313,7 +313,7 @@ fn disconnect_and_restart(h: &mut Harness, conn: ConnId, passes: usize) {
     h.restart(0);
 }
 
-/// What a consumer sees of messages besides who they are.
+/// The delivery fields that a consumer sees, except ids.
 fn describe(batch: &DeliveryBatch) -> Vec<String> {
     let items = batch.items.iter().map(|item| {
         let key = batch.fairness_key(item);
@@ -324,7 +324,7 @@ fn describe(batch: &DeliveryBatch) -> Vec<String> {
     items.collect()
 }
 
-/// What can be seen of one step.
+/// The observable results of one step.
 #[derive(Debug, PartialEq)]
 struct Seen {
     answer: String,

@@ -81,7 +81,6 @@ fn specs() -> Vec<QueueSpec> {
 
 const QUEUES: [&str; 5] = ["plain", "whole", "grouped", "fast", "unique"];
 
-/// What the world knows of the engine.
 struct World {
     h: Harness,
     random: Random,
@@ -89,7 +88,7 @@ struct World {
     /// Delivered and not settled, with their queue's name.
     held: Vec<(String, MessageId)>,
     next_conn: u64,
-    /// Present = confirmed and not acked; only queues that are not fast.
+    /// Confirmed and unacked messages, excluding fast queues.
     expected: BTreeMap<MessageId, String>,
 }
 
@@ -328,7 +327,7 @@ impl World {
         self.take(&out);
     }
 
-    /// What clients can see of all queues, whatever is leased.
+    /// Message totals per queue, independent of leases.
     fn totals(&mut self) -> Vec<(String, u64)> {
         let AdminReply::Queues(queues) = self.h.admin(AdminRequest::ListQueues(VhostId::DEFAULT))
         else {
@@ -347,13 +346,13 @@ impl World {
         assert_eq!(self.totals(), before, "messages per queue");
     }
 
-    /// Cuts off what the engine does not need any more, and starts from what is left.
+    /// Takes a snapshot, trims the log and restarts.
     fn release(&mut self) {
         self.h.take_snapshot();
         self.restart();
     }
 
-    /// Everything confirmed and not acked comes out, and nothing else.
+    /// Asserts that exactly the confirmed, unacked messages are delivered.
     fn drain(mut self) {
         self.subs.clear();
         self.held.clear();

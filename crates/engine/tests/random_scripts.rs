@@ -1,6 +1,5 @@
-//! Random histories of queues whose scripts fail and hang, with restarts, slow hosts and scripts
-//! that change: nothing that was accepted is lost, nothing acked comes back, an ordered queue keeps
-//! its order.
+//! Random histories with failing, hanging, slow and changing scripts, and restarts. No accepted
+//! message is lost, no acked message is redelivered, and an ordered queue keeps its order.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -36,7 +35,8 @@ impl Random {
     }
 }
 
-/// Refuses; parks; parks and keeps order; parks, gives up and drops late duplicates.
+/// On script failure the queues, in order: reject; park; park and keep order; park, give up and
+/// drop late duplicates.
 const QUEUES: [&str; 4] = ["refuses", "parks", "strict", "gives-up"];
 const SCRIPTS: [&str; 3] = ["s1", "s2", "s3"];
 
@@ -61,7 +61,7 @@ fn spec(name: &str) -> QueueSpec {
             Ordering::None
         },
         dedup_key: (name == "gives-up").then(|| vec![order]),
-        // A dead letter of the strict queue would lose its place.
+        // Dead-lettering would break the strict queue's order.
         max_attempts: if name == "strict" { u32::MAX } else { 3 },
         lease_ms: 900,
         ..QueueSpec::default()
@@ -75,11 +75,11 @@ struct World {
     jobs: Vec<ScriptJob>,
     /// Accepted messages with their queues.
     accepted: BTreeMap<MessageId, String>,
-    /// Publishes without an answer: token and queues of their items.
+    /// Unanswered publishes: the target queues by token.
     asked: BTreeMap<u32, Vec<String>>,
     acked: BTreeSet<MessageId>,
     held: Vec<(String, MessageId)>,
-    /// Whose turn it is in the strict queue: messages acked there, in order.
+    /// Messages acked in the strict queue, in order.
     strict: Vec<MessageId>,
     subs: Vec<SubId>,
     next_conn: u64,
@@ -225,7 +225,7 @@ impl World {
         self.h_jobs();
     }
 
-    /// The host finishes one of its jobs, or says that it timed out.
+    /// Finishes one job or reports it as timed out.
     fn finish_one(&mut self) {
         if self.jobs.is_empty() {
             return;
@@ -280,7 +280,7 @@ impl World {
         if self.random.chance(70) {
             changes.on_enqueue = Some(script);
         } else {
-            // Never to the dead-letter queue: the strict one would lose its order.
+            // Never dead-letter, which would break the strict queue's order.
             let decide = self.random.pick(&["retry 70", "retry"]).to_owned();
             changes.on_failure = Some(Some(decide));
         }
@@ -300,7 +300,7 @@ impl World {
             self.h.take_snapshot();
         }
         self.h.restart(self.random.below(300));
-        // What was not answered may be stored or not; the host's jobs are of another life.
+        // Unanswered publishes may or may not be stored, and old jobs are void.
         self.asked.clear();
         self.jobs.clear();
         self.subs.clear();
@@ -346,7 +346,7 @@ impl World {
         }
     }
 
-    /// Scripts that fail on nothing: everything that was accepted is delivered and acked.
+    /// Installs scripts that never fail, then delivers and acks every accepted message.
     fn heal(&mut self) {
         for job in core::mem::take(&mut self.jobs) {
             let out = self.h.finish(job);
@@ -379,7 +379,7 @@ impl World {
         }
         for name in QUEUES {
             self.h.subscribe(CONN, name, None);
-            // Some were leased there when the others left it.
+            // Some were still leased when the others were redriven.
             self.h.subscribe(CONN, &format!("{name}.dlq"), None);
         }
         for _ in 0..200 {

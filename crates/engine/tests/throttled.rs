@@ -1,5 +1,5 @@
-//! Throttles under random histories: no window ever holds more than its limit, whatever is
-//! published, taken back, restarted or waited for, and all of it gets through in the end.
+//! Throttles under random publishes, unsent deliveries, restarts and waits: no window exceeds its
+//! limit, and every message is eventually delivered.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -72,11 +72,11 @@ fn throttles() -> Vec<ThrottleSpec> {
 struct World {
     h: Harness,
     rng: Rng,
-    /// Deliveries that have not left.
+    /// Deliveries not yet released.
     held: Vec<Output>,
-    /// What each message is: header and fairness key.
+    /// Each message's header and fairness key.
     messages: BTreeMap<MessageId, (Option<String>, String, &'static str)>,
-    /// Times at which deliveries left, by throttle and bucket.
+    /// Release times by throttle and bucket.
     left: BTreeMap<(String, Vec<String>), Vec<Millis>>,
     subs: Vec<SubId>,
     next_conn: u64,
@@ -180,7 +180,7 @@ impl World {
         self.subs.push(sub);
     }
 
-    /// Takes back what did not leave for this connection, as the node does, and ends it.
+    /// Returns the connection's unsent deliveries, as the node does, and closes it.
     fn disconnect(&mut self, at: usize) {
         let sub = self.subs.swap_remove(at);
         let (gone, kept) = core::mem::take(&mut self.held)
@@ -197,7 +197,7 @@ impl World {
         self.h.handle(Request::Disconnect { conn: sub.conn });
     }
 
-    /// The oldest deliveries leave.
+    /// Releases the oldest deliveries.
     fn release(&mut self, most: usize) {
         let most = most.min(self.held.len());
         let mut out: Vec<_> = self.held.drain(..most).collect();
@@ -292,7 +292,7 @@ impl World {
         }
     }
 
-    /// Everybody works: all messages must get through.
+    /// Consumes from every queue until all messages are delivered.
     fn finish(&mut self) {
         for queue in QUEUES {
             self.subscribe(queue, None);

@@ -1,7 +1,7 @@
-//! Bytes as a stream of Amaquet frames: each is split off and written again as it came; its payload
-//! as JSON that is walked over and written again; as a command; as an answer.
+//! Decodes bytes as a stream of Amaquet frames. Each frame must round-trip, and its payload is
+//! parsed as JSON, as a command and as a response.
 //!
-//! First byte: the limit of payloads, and who sends. The rest is the stream.
+//! The first byte selects the payload limit and the sender. The rest is the stream.
 
 use tanda_wire::amaquet::command::{ArgumentLimits, COMMANDS, Command};
 use tanda_wire::amaquet::envelope::{Answer, Failure, read, write_failure};
@@ -9,13 +9,13 @@ use tanda_wire::amaquet::frame::{HEADER_BYTES, write_frame};
 use tanda_wire::amaquet::json::{DEPTH_MAX, Json, JsonKind, Writer};
 use tanda_wire::amaquet::{Frame, Header, Opcode, Payload, Sender, Split, split_frame};
 
-/// Largest payloads.
+/// Payload size limits.
 const BYTES_MAX: [u32; 4] = [16, 256, 64 << 10, 16 << 20];
 
 /// Runs one input.
 ///
 /// # Panics
-/// When a decoder and its encoder disagree, or a limit is passed.
+/// If a decoder and its encoder disagree, or a limit is exceeded.
 pub fn run(input: &[u8]) {
     let Some((first, mut stream)) = input.split_first() else {
         return;
@@ -46,7 +46,7 @@ pub fn run(input: &[u8]) {
             }
         }
     }
-    // Also what is no frame at all.
+    // Also parse the bytes that are not a frame.
     take_payload(stream);
 }
 
@@ -87,7 +87,7 @@ fn take_payload(bytes: &[u8]) {
     }
 }
 
-/// Walks over all of a value, and writes it without space.
+/// Re-encodes a value without whitespace.
 fn write(out: &mut Writer<'_>, json: Json<'_>, depth: usize) {
     assert!(depth <= DEPTH_MAX);
     match json.kind() {
@@ -113,7 +113,7 @@ fn write(out: &mut Writer<'_>, json: Json<'_>, depth: usize) {
     }
 }
 
-#[expect(clippy::panic, reason = "a fuzzer stops at what does not hold")]
+#[expect(clippy::panic, reason = "a panic reports the failure to the fuzzer")]
 fn panic_at(json: Json<'_>) {
     panic!("{} has a kind and no value", json.text());
 }
@@ -125,7 +125,7 @@ fn payload_again(payload: &Payload<'_>) {
     assert_eq!(again, Ok(Ok(payload.clone())));
 }
 
-/// An error is told in an answer that clients can read.
+/// Checks that clients can decode the error response.
 fn refusal_again(failure: &Failure) {
     let mut out = Vec::new();
     write_failure(&mut out, Header::response(Opcode::Command, 1), failure);

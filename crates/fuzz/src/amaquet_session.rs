@@ -1,10 +1,8 @@
-//! One Amaquet session under any bytes in any cuts, with any events, answers, refusals and times
-//! between.
+//! Drives an Amaquet session with arbitrary bytes, events, responses, rejections and delays.
 //!
-//! The input is a script. First byte: the bounds of the session, and whether it wants keys. Then
-//! steps (`Step`), each a byte and what it needs. After each step the session's invariants hold,
-//! its requests come in the order that is promised, and what it wrote is frames that decode and are
-//! a server's to send.
+//! The first byte selects the session's limits and whether it requires API keys. The rest is a
+//! script of `Step`s. After each step the session's invariants must hold, its requests must be in
+//! order, and its output must be valid server frames.
 
 mod answers;
 mod peer;
@@ -14,37 +12,37 @@ use peer::Peer;
 
 use crate::script::Script;
 
-/// Steps of one input: with more, a run says less per second.
+/// Maximum steps per input. Longer inputs find less per second.
 const STEPS_MAX: usize = 400;
 
-/// What a step does; its byte modulo their number is its place in this list.
+/// A script step, selected by a byte modulo the number of steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// Bytes as they are: a length and they.
+    /// Sends raw bytes: length, bytes.
     Bytes,
-    /// One frame whose length is right: opcode, id, and payload behind its length.
+    /// Sends a frame with a correct length: opcode, ID, length-prefixed payload.
     Frame,
-    /// A command of an ordinary conversation: which, and its id.
+    /// Sends a valid command: index, ID.
     Command,
-    /// Another request of an ordinary conversation: which, and its id.
+    /// Sends another valid request: index, ID.
     Known,
-    /// The answer that the engine owes longest, or another one.
+    /// The engine responds to a pending request.
     Answer,
-    /// Any event for any token.
+    /// The engine sends an arbitrary event for an arbitrary token.
     Event,
-    /// A message for a subscription: which, and what.
+    /// The engine sends a message: subscription, content.
     Watched,
-    /// The peer reads: how much.
+    /// The peer reads: byte count.
     Read,
     /// Time passes: `u16` tenths of a second.
     Wait,
-    /// The engine's channel is full for so many requests.
+    /// The engine's channel rejects some requests: count.
     Refuse,
-    /// The table of keys has changed: to which.
+    /// The API key table changes: index.
     Keys,
-    /// The server shuts down, gives the connection up, or hears that no more comes.
+    /// The server shuts down, reports overload or sees end of input.
     End,
-    /// The socket is gone.
+    /// The socket closes.
     Close,
 }
 
@@ -74,7 +72,7 @@ impl Step {
 /// Runs one input.
 ///
 /// # Panics
-/// When the session breaks a promise.
+/// If the session violates an invariant.
 pub fn run(input: &[u8]) {
     let mut script = Script::new(input);
     let mut peer = Peer::new(script.byte());

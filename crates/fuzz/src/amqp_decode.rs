@@ -1,8 +1,8 @@
-//! Bytes as a stream of AMQP frames: each is split off and decoded; what a decoder accepts encodes
-//! to bytes that decode to the same again, and edits of it leave the rest as it came.
+//! Decodes bytes as a stream of AMQP frames. Whatever decodes must round-trip, and editing it must
+//! leave the rest unchanged.
 //!
-//! First byte: the limit on frames, and what the rest is: a stream, or one payload without the
-//! frame around it, whose size and end would refuse most changes before a decoder sees them.
+//! The first byte selects the frame limit and whether the rest is a stream or a bare payload. Bare
+//! payloads reach the decoders more often, because the framing rejects most mutations.
 
 use tanda_wire::amqp::encode::{
     BodyFrames, body_frames_bytes, write_any_method, write_body, write_content_header,
@@ -13,15 +13,15 @@ use tanda_wire::amqp::{
     PropertyKind, Split, Table, TableWriter, Value, basic, connection, queue, split_frame,
 };
 
-/// Largest frames, as the peers agree on them; 0 is no limit.
+/// Negotiated frame size limits; 0 is no limit.
 const FRAME_BYTES_MAX: [u32; 4] = [64, 4096, 131_072, 0];
-/// Entries and items that are read of one input: nested ones multiply.
+/// Maximum table entries and array items read per input, because nesting multiplies them.
 const VALUES_MAX: usize = 10_000;
 
 /// Runs one input.
 ///
 /// # Panics
-/// When a decoder and its encoder disagree, or a limit is passed.
+/// If a decoder and its encoder disagree, or a limit is exceeded.
 pub fn run(input: &[u8]) {
     let Some((first, rest)) = input.split_first() else {
         return;
@@ -49,8 +49,14 @@ fn check_stream(mut rest: &[u8], frame_max: u32) {
                 rest = rest.get(frame.consumed()..).unwrap_or_default();
             }
             Ok(Split::Incomplete { need_bytes }) => {
-                assert!(need_bytes > rest.len(), "it waits for what is there");
-                assert!(need_bytes <= limit, "it waits for more than {limit} bytes");
+                assert!(
+                    need_bytes > rest.len(),
+                    "the decoder waits for bytes that it has"
+                );
+                assert!(
+                    need_bytes <= limit,
+                    "the decoder waits for more than {limit} bytes"
+                );
                 return;
             }
             Err(error) => {
@@ -70,7 +76,7 @@ fn check_frame(frame: &Frame<'_>, frame_max: u32) {
     }
 }
 
-/// The frame that fills `bytes`, which were written.
+/// Splits the single frame that was encoded into `bytes`.
 fn written(bytes: &[u8]) -> Frame<'_> {
     match split_frame(bytes, u32::MAX) {
         Ok(Split::Frame(frame)) if frame.consumed() == bytes.len() => frame,
@@ -100,7 +106,7 @@ fn check_method(channel: u16, payload: &[u8]) {
     }
 }
 
-/// The table of some methods.
+/// The arguments table of the methods that this target checks.
 fn arguments<'a>(method: &Method<'a>) -> Option<Table<'a>> {
     if let Method::Connection(connection::Method::StartOk(start_ok)) = method {
         Some(start_ok.client_properties)
@@ -165,7 +171,7 @@ fn check_table(entries: &[u8]) {
         assert_eq!(raw, entry.raw);
         Edit::Keep
     });
-    assert!(entries.starts_with(&copy), "a copy is what it was made of");
+    assert!(entries.starts_with(&copy), "a copy differs from its source");
     match table.validate() {
         Ok(()) => {
             assert_eq!(copied, Ok(()));
@@ -179,7 +185,7 @@ fn check_table(entries: &[u8]) {
     }
 }
 
-/// Reads a table that was validated: nothing in it is refused, and what is read is written alike.
+/// Checks that every value of a validated table decodes and round-trips.
 fn read_table(table: Table<'_>, left: &mut usize) {
     for entry in table {
         match entry {
@@ -216,7 +222,7 @@ fn read_value(value: &Value<'_>, raw: &[u8], left: &mut usize) {
     }
 }
 
-/// A body that is cut into frames is the same body when they are joined.
+/// Checks that a body survives splitting into frames and joining.
 fn check_body(frame: &Frame<'_>, frame_max: u32) {
     let body = frame.payload;
     let mut out = Vec::new();

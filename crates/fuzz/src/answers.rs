@@ -1,4 +1,4 @@
-//! What the engine may say to a session: right answers, wrong ones, and events out of nowhere.
+//! Engine events for a session: correct, wrong and unsolicited.
 
 use bytes::Bytes;
 use tanda_engine::{
@@ -57,7 +57,7 @@ fn reply(script: &mut Script<'_>, request: &AdminRequest) -> AdminReply {
     }
 }
 
-/// So many results, more or less.
+/// Generates `count` results, or occasionally a wrong number.
 fn results(script: &mut Script<'_>, count: usize) -> Vec<PublishResult> {
     let count = match script.byte() {
         0 => count / 2,
@@ -74,7 +74,7 @@ fn results(script: &mut Script<'_>, count: usize) -> Vec<PublishResult> {
     (0..count).map(|_| any(script)).collect()
 }
 
-/// An answer to a request that has one.
+/// Generates a response, if the request has one.
 pub(crate) fn answer(script: &mut Script<'_>, request: &Request) -> Option<Event> {
     Some(match request {
         Request::Publish { reply, batch } => Event::Published {
@@ -170,7 +170,7 @@ pub(crate) fn any(script: &mut Script<'_>, token: u32) -> Event {
     }
 }
 
-/// Deliveries of contents that are right or not.
+/// Generates deliveries with valid or arbitrary contents.
 pub(crate) fn deliveries(script: &mut Script<'_>, count: usize) -> DeliveryBatch {
     const FORMS: [Form; 3] = [Form::Amqp, Form::Fila, Form::Fire];
     let mut batch = DeliveryBatch {

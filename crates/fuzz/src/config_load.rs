@@ -1,8 +1,8 @@
-//! The broker's configuration from any file, environment and flags.
+//! Loads the broker's configuration from an arbitrary file, environment and flags.
 //!
-//! The input is a script of settings (`Part`): well-formed ones of a drawn option in a drawn
-//! place, and any text. What is wrong is named with its option, what is right is what was given by
-//! the strongest place, and the text of a secret is shown nowhere.
+//! The input is a script of `Part`s: well-formed settings and arbitrary text. Every error must name
+//! its option, every value must come from the source with the highest precedence, and no secret may
+//! be printed.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -11,18 +11,18 @@ use tanda_server::config::{Kind, Loaded, Mistake, OPTIONS, OptionSpec, Source, S
 
 use crate::script::Script;
 
-/// Parts of one input.
+/// Maximum parts per input.
 const PARTS_MAX: usize = 64;
 
-/// What every secret begins with, and nothing else.
+/// The marker text of secrets.
 const HUSH: &str = "hush-hush-hush-hush-hush-hush-hush";
 
-/// One part of the configuration; its byte modulo their number is its place in this list.
+/// A part of the configuration, selected by a byte modulo the number of parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     /// A line of the file: an option and its value, in quotes or bare.
     Line,
-    /// Any text in the file: a length and it.
+    /// Arbitrary text in the file: length, text.
     Text,
     /// The variable of an option, and its value.
     Env,
@@ -30,7 +30,7 @@ pub(crate) enum Part {
     AnyEnv,
     /// The flag of an option, and its value.
     Flag,
-    /// The secret: where it stands, and how much of it.
+    /// The secret: source, length.
     Secret,
     /// The rest of the input is the rest of the file.
     Rest,
@@ -48,7 +48,7 @@ impl Part {
     ];
 }
 
-/// Values that are drawn besides any text, an option's default and its bounds.
+/// Candidate values in addition to arbitrary text, the option's default and its bounds.
 pub(crate) const VALUES: [&str; 24] = [
     "true",
     "false",
@@ -80,18 +80,18 @@ pub(crate) const VALUES: [&str; 24] = [
 #[derive(Debug, Default)]
 struct Given {
     file: String,
-    /// The file holds nothing but lines of options, each once.
+    /// The file has only option lines, each at most once.
     is_plain: bool,
     in_file: BTreeMap<&'static str, String>,
     sources: Sources,
-    /// The word that stands for a secret may be elsewhere too.
+    /// The secret marker may also occur outside a secret.
     hush_elsewhere: bool,
 }
 
 /// Runs one input.
 ///
 /// # Panics
-/// When a promise does not hold.
+/// If an invariant is violated.
 pub fn run(input: &[u8]) {
     let given = read(&mut Script::new(input));
     match load(&given.sources) {
@@ -193,7 +193,7 @@ impl Given {
         text
     }
 
-    /// Its default, a bound, a value of the list, or any text.
+    /// Picks the option's default, a bound, a listed value or arbitrary text.
     fn value(&mut self, script: &mut Script<'_>, spec: &OptionSpec) -> String {
         let byte = usize::from(script.byte());
         match byte {
@@ -223,7 +223,7 @@ impl Given {
     }
 }
 
-/// Every mistake names the option it is about, or the line of the file.
+/// Checks that an error names its option or the line of the file.
 fn check_mistake(mistake: &Mistake) {
     let problem = &mistake.problem;
     let named = OPTIONS.iter().any(|spec| problem.contains(spec.key));
@@ -249,7 +249,7 @@ fn check_mistake(mistake: &Mistake) {
     assert!(shown.ends_with(problem.as_str()), "{shown}");
 }
 
-/// What is in force is what the strongest place says.
+/// Checks that each value comes from the source with the highest precedence.
 fn check_loaded(given: &Given, loaded: &Loaded) {
     let shown = format!("{loaded:?}");
     assert!(given.hush_elsewhere || !shown.contains("hush"), "{shown}");
@@ -308,7 +308,7 @@ fn warns_of_host_name(loaded: &Loaded, variable: &str) -> bool {
     loaded.warnings.iter().any(|it| it.contains(&start))
 }
 
-/// What it came to can be given as flags, and comes to the same.
+/// Checks that passing the loaded values as flags yields the same configuration.
 fn check_again(loaded: &Loaded) {
     let is_secret = |key: &str| {
         let of = OPTIONS.iter().find(|spec| spec.key == key);
@@ -334,7 +334,7 @@ fn check_again(loaded: &Loaded) {
             second.set_keys.clone_from(&first.set_keys);
             assert_eq!(format!("{first:?}"), format!("{second:?}"));
         }
-        Err(mistakes) => unreachable!("taken before, now {mistakes}"),
+        Err(mistakes) => unreachable!("accepted before, rejected now: {mistakes}"),
     }
 }
 

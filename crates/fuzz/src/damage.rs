@@ -1,34 +1,34 @@
-//! What happens to the files of a data directory.
+//! Damages the files of a data directory.
 
 use tanda_wal::mem_disk::MemDisk;
 
 use crate::script::Script;
 
-/// What happens to the files; its byte modulo their number is its place in this list. Files are
-/// named by their place in the sorted list of names.
+/// A kind of damage, selected by a byte modulo the number of kinds. Files are selected by their
+/// index in the sorted names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Damage {
-    /// Bits of a byte flip: file, `u16` offset in units of 1 byte, which.
+    /// Flips bits of a byte: file, `u16` offset, mask.
     Flip,
-    /// Bytes are overwritten: file, `u16` offset, a length and the bytes.
+    /// Overwrites bytes: file, `u16` offset, length, bytes.
     Overwrite,
-    /// A range becomes zeros: file, `u16` offset, `u16` length.
+    /// Zeroes a range: file, `u16` offset, `u16` length.
     Zero,
-    /// The end is lost: file, `u16` length left.
+    /// Truncates a file: file, `u16` new length.
     Cut,
-    /// The file gets longer: file, a length and the bytes.
+    /// Appends to a file: file, length, bytes.
     Extend,
-    /// A range is copied from another place: both files and `u16` offsets, length in 512 bytes.
+    /// Copies a range: both files, both `u16` offsets, length in units of 512 bytes.
     Copy,
-    /// Two files change their names.
+    /// Swaps the names of two files.
     Swap,
-    /// A file gets another name: file, number.
+    /// Renames a file: file, new number.
     Rename,
-    /// A file is there twice: file, number of the copy.
+    /// Duplicates a file: file, number of the copy.
     Double,
-    /// A file is gone.
+    /// Removes a file.
     Remove,
-    /// A file of other content: number, a length and the bytes.
+    /// Adds a file: number, length, bytes.
     Add,
 }
 
@@ -48,26 +48,25 @@ impl Damage {
     ];
 }
 
-/// How much was done to the files.
+/// The severity of the damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Harm {
-    /// Nothing.
     None,
-    /// Names are others, contents are all there.
+    /// Only file names changed.
     Names,
     /// Bytes of one block, or the end of one file.
     OnePlace,
-    /// More than that.
+    /// Anything worse.
     Any,
 }
 
 /// The block of the format: batches are aligned to it.
 const BLOCK_BYTES: usize = 4096;
 
-/// Damages of one input.
+/// Maximum damages per input.
 const DAMAGES_MAX: usize = 8;
 
-/// Does what the rest of a script says. Returns what it amounts to.
+/// Applies the damage in the rest of the script and returns its severity.
 pub(crate) fn harm(disk: &MemDisk, script: &mut Script<'_>) -> Harm {
     let mut harm = Harm::None;
     for _ in 0..DAMAGES_MAX {
@@ -110,7 +109,7 @@ fn file(disk: &MemDisk, script: &mut Script<'_>) -> Option<(String, Vec<u8>)> {
     Some((name, content))
 }
 
-/// A name that no file of these logs has by itself.
+/// Returns a name that the log itself never uses.
 fn new_name(script: &mut Script<'_>) -> String {
     let number = script.byte();
     match number {
@@ -120,7 +119,7 @@ fn new_name(script: &mut Script<'_>) -> String {
     }
 }
 
-/// Puts a content in the place of a file, which must not lie on the disk twice meanwhile.
+/// Renames a file durably, without a second copy on the disk.
 fn move_file(disk: &MemDisk, from: &str, to: &str) -> bool {
     tanda_wal::Disk::rename(disk, from, to).is_ok() && tanda_wal::Disk::sync_dir(disk).is_ok()
 }
@@ -158,7 +157,7 @@ fn overwrite_with(content: &mut [u8], at: usize, bytes: &[u8], merge: impl Fn(u8
     }
 }
 
-/// How much two contents of a file differ.
+/// Classifies the difference between two contents of a file.
 fn harm_between(before: &[u8], after: &[u8]) -> Harm {
     if before == after {
         return Harm::None;
@@ -187,7 +186,8 @@ fn copy(disk: &MemDisk, script: &mut Script<'_>) -> Harm {
     let before = content.clone();
     overwrite_with(&mut content, to, part, |_, new| new);
     disk.set_content(&name, &content);
-    // Bytes of the same log pass its checksums: that is not damage of one place, but forgery.
+    // Bytes copied from the same log pass its checksums, so this is forgery rather than damage in
+    // one location.
     harm_between(&before, &content).max(if before == content {
         Harm::None
     } else {

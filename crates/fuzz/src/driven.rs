@@ -1,5 +1,5 @@
-//! A session of AMQP, FireMQ or Amaquet as its fuzz target drives it: the time, the socket, the
-//! engine, and what must hold between them whatever is spoken.
+//! The protocol-independent driver of an AMQP, FireMQ or Amaquet session: its clock, socket, engine
+//! and invariants.
 
 use std::sync::Arc;
 
@@ -13,25 +13,25 @@ use crate::script::Script;
 
 pub(crate) const CONN: ConnId = ConnId(9);
 pub(crate) const START: Millis = Millis(1_000_000);
-/// Consumers and requests that are kept to be spoken of.
+/// Maximum consumers and requests remembered for later steps.
 const TOKENS_MAX: usize = 64;
-/// What a session may hold beyond what is bounded by its configuration: a read and its answers.
+/// Memory that a session may hold beyond its configured limits: one read and its responses.
 const HELD_BYTES_MAX: usize = 1 << 20;
 
-/// What is known of the protocol.
+/// The protocol-specific part of a driver.
 pub(crate) trait Dialect {
     type Session: Session;
 
-    /// The session wrote this.
+    /// Checks the session's output.
     fn on_output(&mut self, bytes: &[u8]);
 
-    /// The session was closed: a part of a frame may have left.
+    /// Handles the session's close, after which the output may end mid-frame.
     fn on_closed(&mut self);
 
-    /// Makes an event one that the engine may send.
+    /// Adjusts an event to one that the engine could send.
     fn make_sound(_event: &mut Event) {}
 
-    /// An answer to a request that has one.
+    /// Generates a response, if the request has one.
     fn answer(script: &mut Script<'_>, request: &Request) -> Option<Event> {
         answers::answer(script, request)
     }
@@ -42,13 +42,13 @@ pub(crate) trait Dialect {
     }
 }
 
-/// One session and what is known of it outside.
+/// A session and the state of its environment.
 pub(crate) struct Driven<D: Dialect> {
     pub(crate) session: D::Session,
     pub(crate) dialect: D,
     input: BytesMut,
     pub(crate) now: Millis,
-    /// Requests that the engine has and has not answered.
+    /// Requests that the engine has not answered.
     owed: Vec<Request>,
     /// Tokens of consumers, live or not.
     consumers: Vec<u32>,
@@ -178,7 +178,7 @@ impl<D: Dialect> Driven<D> {
         self.dialect.on_closed();
     }
 
-    /// What must hold after every step.
+    /// Checks the invariants after a step.
     pub(crate) fn check(&mut self) {
         self.session.assert_invariants();
         while let Some(request) = self.session.next_request() {
@@ -215,10 +215,10 @@ impl<D: Dialect> Driven<D> {
         }
     }
 
-    /// What must hold in the end.
+    /// Checks the invariants at the end of an input.
     pub(crate) fn finish(&mut self) {
         if !self.is_closed {
-            // What was read may make room for more.
+            // Each read may let the session write more.
             for _ in 0..TOKENS_MAX {
                 self.read(usize::MAX);
             }
@@ -229,7 +229,7 @@ impl<D: Dialect> Driven<D> {
         self.now = self.now.after_ms(1_000);
         self.session.on_timer(self.now);
         self.check();
-        assert_ne!(self.heard, Heard::Connect, "a Disconnect is owed");
+        assert_ne!(self.heard, Heard::Connect, "the session sent no Disconnect");
         assert!(!self.session.wants_read());
     }
 }

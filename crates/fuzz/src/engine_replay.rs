@@ -1,14 +1,13 @@
-//! Records, damaged or made up, are replayed: the engine refuses them, or it starts and serves.
+//! Replays damaged or fabricated records. The engine must reject them, or start and serve.
 //!
-//! The input is a script: settings, then records (`Source`) until its end. The promises:
+//! The input is a script: settings, then records (`Source`). Invariants:
 //!
-//! - always: no panic, no memory or time out of proportion, at replay, start and work;
-//! - records of a sound log, from its first to any: they are taken, and the engine's invariants
-//!   hold from then on.
+//! - Always: no panic and no excessive memory or time during replay, startup and serving.
+//! - Any prefix of a valid log is accepted, and the engine's invariants hold afterwards.
 //!
-//! A log hands its engine only records whose checksums are right, so all but the last is about a
-//! build that wrote nonsense. What such records say of a message cannot all be checked without
-//! keeping every message ever seen, so their state may be nonsense too, but nothing worse.
+//! The log verifies checksums, so invalid records can only come from a faulty build. They cannot be
+//! fully validated without keeping every message ever seen, so they may produce a meaningless
+//! state, but nothing worse.
 
 mod base;
 pub(crate) mod journal;
@@ -21,26 +20,26 @@ use crate::script::Script;
 use journal::MemJournal;
 use serve::{Checks, Driver};
 
-/// Where a record comes from; its byte modulo their number is its place in this list.
+/// The source of a record, selected by a byte modulo the number of sources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
-    /// The next records of a sound log: how many.
+    /// The next records of a valid log: count.
     Next,
-    /// The next one is left out.
+    /// Skips the next record.
     Skip,
-    /// A record of that log, again or too early: which.
+    /// Any record of that log, out of order: index.
     Any,
-    /// The next one with a byte changed: offset, value.
+    /// The next record with a byte changed: offset, value.
     Change,
-    /// The next one with a number set: offset, 8 bytes.
+    /// The next record with a number overwritten: offset, 8 bytes.
     Number,
-    /// The next one cut: length.
+    /// The next record truncated: length.
     Cut,
-    /// The next one with bytes behind it, a length and they.
+    /// The next record extended: length, bytes.
     Longer,
-    /// Bytes as they are: a length and they.
+    /// Raw bytes: length, bytes.
     Raw,
-    /// Bytes behind a header: kind, queue, a length and they.
+    /// A valid header and raw bytes: kind, queue, length, bytes.
     Made,
     /// The position jumps ahead: `u32`.
     Jump,
@@ -61,10 +60,10 @@ impl Source {
     ];
 }
 
-/// Steps of one input.
+/// Maximum steps per input.
 const STEPS_MAX: usize = 200;
 
-/// Settings under which pages are made of few messages.
+/// Settings with small pages.
 fn config(bits: u8) -> EngineConfig {
     EngineConfig {
         segment_shift: 12,
@@ -77,7 +76,7 @@ fn config(bits: u8) -> EngineConfig {
 /// Runs one input.
 ///
 /// # Panics
-/// When the engine breaks a promise.
+/// If the engine violates an invariant.
 pub fn run(input: &[u8]) {
     let mut script = Script::new(input);
     let config = config(script.byte());
@@ -93,7 +92,7 @@ pub fn run(input: &[u8]) {
             break;
         }
         if let Err(error) = log.step(&mut script, &mut engine) {
-            assert!(!log.is_sound, "a sound log is refused: {}", error.problem);
+            assert!(!log.is_sound, "a valid log is rejected: {}", error.problem);
             return;
         }
     }
@@ -108,19 +107,19 @@ pub fn run(input: &[u8]) {
             };
             serve::serve(Driver::new(engine, checks, journal, now));
         }
-        Err(error) => assert!(!log.is_sound, "a sound log is refused: {}", error.problem),
+        Err(error) => assert!(!log.is_sound, "a valid log is rejected: {}", error.problem),
     }
 }
 
 /// A clock never starts beyond this: a record that claims a later time must not break it.
 const FAR: Millis = Millis(1 << 47);
 
-/// What is replayed.
+/// The log being replayed.
 struct Log<'a> {
     base: &'a [Vec<u8>],
     next: usize,
     at: Lsn,
-    /// So far the records are those of the base, in order.
+    /// The records so far are a prefix of the valid log.
     is_sound: bool,
 }
 
@@ -182,7 +181,7 @@ impl Log<'_> {
     }
 }
 
-/// A header of version 1 and any bytes behind it.
+/// Builds a record from a version 1 header and arbitrary bytes.
 fn made(script: &mut Script<'_>) -> Vec<u8> {
     let kind = script.byte() % 24;
     let mut record = vec![kind, 1];
@@ -223,7 +222,7 @@ fn changed(how: Source, mut record: Vec<u8>, script: &mut Script<'_>) -> Vec<u8>
 mod tests {
     use super::*;
 
-    /// Ids, positions and times of records are counted on from.
+    /// The engine increments IDs, positions and times from records, which must not overflow.
     #[test]
     fn every_number_of_every_record_may_be_the_largest() {
         let next = |count: usize| {

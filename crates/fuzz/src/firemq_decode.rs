@@ -1,8 +1,7 @@
-//! Bytes as a stream of FireMQ frames: each is split off and decoded; what a decoder accepts
-//! encodes to a header that decodes to the same, and its message has a form in the other protocols
-//! or is refused within the limit.
+//! Decodes bytes as a stream of FireMQ frames. Whatever decodes must round-trip, and its message
+//! must convert to the other protocols within the size limit or be rejected.
 //!
-//! First byte: the limits of frames and of what a message becomes. The rest is the stream.
+//! The first byte selects the frame and conversion limits. The rest is the stream.
 
 use core::fmt::Debug;
 
@@ -18,13 +17,13 @@ use tanda_wire::mapping::{
     write_fila_headers_of_fire, write_fire_map, write_fire_props,
 };
 
-/// Largest frames, as their length counts, and largest forms in other protocols.
+/// Size limits for frames and for converted messages.
 const BYTES_MAX: [u32; 4] = [64, 1024, 64 << 10, 1 << 20];
 
 /// Runs one input.
 ///
 /// # Panics
-/// When a decoder and its encoder disagree, or a limit is passed.
+/// If a decoder and its encoder disagree, or a limit is exceeded.
 pub fn run(input: &[u8]) {
     let Some((first, mut stream)) = input.split_first() else {
         return;
@@ -56,7 +55,7 @@ fn limit(bits: u8) -> u32 {
     BYTES_MAX.get(at).copied().unwrap_or(1024)
 }
 
-/// The same frame is a WebSocket message, and is written as it came.
+/// Checks that the frame also parses as a WebSocket message, and re-encodes identically.
 fn framed_again(frame: &Frame<'_>, stream: &[u8], frame_max: u32) {
     let whole = stream.get(..frame.consumed).unwrap_or_default();
     let message = whole.get(4..).unwrap_or_default();
@@ -72,7 +71,7 @@ fn framed_again(frame: &Frame<'_>, stream: &[u8], frame_max: u32) {
     assert_eq!(out, whole);
 }
 
-/// What is decoded encodes to the same, and no longer than it came.
+/// Checks that a decoded header round-trips and does not grow.
 fn decode_again(frame: &Frame<'_>) {
     let header = frame.header;
     if let Ok(Some(decoded)) = ToServer::decode(frame.op, header) {
@@ -98,7 +97,7 @@ fn decode_again(frame: &Frame<'_>) {
     }
 }
 
-/// Equal as shown: a float that is no number is not equal to itself.
+/// Compares debug output, because NaN is not equal to itself.
 fn same<T: Debug>(first: &T, second: Option<&T>) {
     assert_eq!(format!("{:?}", Some(first)), format!("{second:?}"));
 }

@@ -1,10 +1,9 @@
-//! One FireMQ session under any bytes in any cuts, with any events, answers, refusals and times
-//! between.
+//! Drives a FireMQ session with arbitrary bytes, events, responses, rejections and delays.
 //!
-//! The input is a script. First byte: the bounds of the session, whether its stream begins with
-//! the protocol's name, and whether the connection begins open. Then steps (`Step`), each a byte
-//! and what it needs. After each step the session's invariants hold, its requests come in the order
-//! that is promised, and what it wrote is frames that decode and follow each other as they may.
+//! The first byte selects the session's limits, whether the stream has a preamble and whether the
+//! connection starts open. The rest is a script of `Step`s. After each step the session's
+//! invariants must hold, its requests must be in order, and its output must be valid frames in a
+//! valid order.
 
 mod peer;
 mod reader;
@@ -13,40 +12,39 @@ use peer::Peer;
 
 use crate::script::Script;
 
-/// Steps of one input: with more, a run says less per second.
+/// Maximum steps per input. Longer inputs find less per second.
 const STEPS_MAX: usize = 400;
 
-/// What a step does; its byte modulo their number is its place in this list.
+/// A script step, selected by a byte modulo the number of steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// Bytes as they are: a length and they.
+    /// Sends raw bytes: length, bytes.
     Bytes,
-    /// One frame whose lengths are right: op, and header and payload, each behind its length.
+    /// Sends a frame with correct lengths: op, length-prefixed header and payload.
     Frame,
-    /// A frame of an ordinary conversation: which.
+    /// Sends a valid frame: index.
     Known,
-    /// A message: flags, how far its number is from the one that must follow, props, headers and
-    /// body, each behind its length.
+    /// Sends a message: flags, sequence deviation, length-prefixed props, headers and body.
     Message,
-    /// The answer that the engine owes longest, or another one.
+    /// The engine responds to a pending request.
     Answer,
-    /// Any event for any token.
+    /// The engine sends an arbitrary event for an arbitrary token.
     Event,
-    /// Deliveries for a subscription: which, and what.
+    /// The engine delivers messages: subscription, contents.
     Delivery,
-    /// The peer reads: how much.
+    /// The peer reads: byte count.
     Read,
     /// Time passes: `u16` tenths of a second.
     Wait,
-    /// The engine's channel is full for so many requests.
+    /// The engine's channel rejects some requests: count.
     Refuse,
-    /// Something runs short, or not any more.
+    /// A resource alarm is raised or cleared.
     Alarm,
-    /// Who it is was found out, or that it is nobody.
+    /// Authentication succeeds or fails.
     Login,
-    /// The server shuts down, gives the connection up, or hears that no more comes.
+    /// The server shuts down, reports overload or sees end of input.
     End,
-    /// The socket is gone.
+    /// The socket closes.
     Close,
 }
 
@@ -77,7 +75,7 @@ impl Step {
 /// Runs one input.
 ///
 /// # Panics
-/// When the session breaks a promise.
+/// If the session violates an invariant.
 pub fn run(input: &[u8]) {
     let mut script = Script::new(input);
     let mut peer = Peer::new(script.byte());

@@ -1,7 +1,7 @@
-//! Bytes as a stream of frames: each is split off, joined and decoded; what a decoder accepts
-//! encodes to the bytes it came from, and decodes to the same again.
+//! Decodes bytes as a stream of Fila frames, with reassembly. Whatever decodes must re-encode to
+//! the same bytes.
 //!
-//! First byte: the limits of the stream and of what is written back. The rest is the stream.
+//! The first byte selects the read and write limits. The rest is the stream.
 
 use core::fmt::Debug;
 
@@ -40,13 +40,13 @@ use tanda_wire::fila::throttle::{
 };
 use tanda_wire::fila::{Body, Opcode};
 
-/// Largest frames, as the length prefix counts: of what is read and of what is written.
+/// Frame size limits for reading and writing, as counted by the length prefix.
 const FRAME_BYTES_MAX: [u32; 4] = [64, 1024, 64 << 10, 1 << 20];
 
 /// Runs one input.
 ///
 /// # Panics
-/// When a decoder and its encoder disagree, or a limit is passed.
+/// If a decoder and its encoder disagree, or a limit is exceeded.
 pub fn run(input: &[u8]) {
     let Some((first, mut stream)) = input.split_first() else {
         return;
@@ -82,7 +82,7 @@ fn limit(bits: u8) -> u32 {
     FRAME_BYTES_MAX.get(at).copied().unwrap_or(1024)
 }
 
-/// A body written as frames of at most `frame_bytes_max` is the same body when it is joined.
+/// Checks that a body survives splitting into frames of `frame_bytes_max` and joining.
 fn split_and_join(header: FrameHeader, body: &[u8], frame_bytes_max: u32) {
     let mut out = Vec::new();
     let written = write_frame_split(&mut out, header, frame_bytes_max, |out| {
@@ -110,14 +110,14 @@ fn split_and_join(header: FrameHeader, body: &[u8], frame_bytes_max: u32) {
     assert!(rest.is_empty(), "{rest:02x?} after the last frame");
 }
 
-/// Decodes a body, encodes what it holds, and decodes that. Returns the bytes of the body that
-/// its opcode knows; what is behind them was added by a newer version.
+/// Decodes, re-encodes and decodes a body. Returns the length of the known fields; any bytes after
+/// them belong to a newer version.
 ///
 /// # Errors
-/// When the body does not follow its layout, or the opcode is unknown.
+/// The body is malformed or the opcode is unknown.
 ///
 /// # Panics
-/// When decoder and encoder disagree.
+/// If the decoder and encoder disagree.
 pub fn check_body(opcode: Opcode, body: &[u8]) -> Result<usize, Refused> {
     let encoded = decode_and_encode(opcode, body)?;
     // An error frame may be shortened when it is written.
@@ -133,12 +133,12 @@ pub fn check_body(opcode: Opcode, body: &[u8]) -> Result<usize, Refused> {
     Ok(encoded.len())
 }
 
-/// Why a body was not decoded.
+/// The reason a body was not decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refused {
-    /// It does not follow the layout of its opcode.
+    /// The body does not match its opcode's layout.
     Layout(DecodeError),
-    /// No opcode of the protocol.
+    /// The opcode is unknown.
     Opcode(u8),
 }
 

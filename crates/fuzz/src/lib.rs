@@ -1,16 +1,16 @@
-//! What the fuzzers run: bytes in, a panic when a promise does not hold.
+//! The fuzz targets and their seed inputs. A target takes bytes and panics if an invariant is
+//! violated.
 //!
-//! Owns one function per target, and inputs to begin with. Refuses to know who finds the bytes:
-//! `fuzz/` gives these functions to libFuzzer, and the tests of this crate replay the stored
-//! inputs and small changes of them, without it (`docs/fuzzing.md`).
+//! `fuzz/` runs the targets under libFuzzer. This crate's tests replay the stored inputs and small
+//! mutations of them without it (`docs/fuzzing.md`).
 //!
 //! ```text
 //!  fuzz/corpus, fuzz/regressions, seeds::all ──► tests/replay.rs ──► targets
 //!  libFuzzer (cargo fuzz) ─────────────────────────────────────────► targets
 //! ```
 //!
-//! An input is a [`script::Script`] rather than raw bytes where a target has steps: each byte
-//! decides the next thing, whatever its value, so that any change of an input is an input too.
+//! Targets with steps read their input as a [`script::Script`], in which every byte value is valid,
+//! so that any mutation is also a valid input.
 
 pub mod amaquet_decode;
 pub mod amaquet_session;
@@ -33,12 +33,12 @@ pub mod seeds;
 pub mod session_input;
 pub mod snapshot_open;
 
-/// A function to be fuzzed.
+/// A fuzz target.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// Its name, and that of its folders in `fuzz/`.
+    /// The name of the target and of its folders in `fuzz/`.
     pub name: &'static str,
-    /// Takes one input; panics when a promise does not hold.
+    /// Runs one input. Panics if an invariant is violated.
     pub run: fn(&[u8]),
 }
 

@@ -1,13 +1,14 @@
-//! A log is written, its files are damaged, and it is opened: it is refused, or what comes out is
-//! what was written.
+//! Writes a log, damages its files and reopens it. Recovery must fail or return only what was
+//! written.
 //!
-//! The input is a script of two parts: what is written, with crashes and restarts between
-//! (`Write`), and what then happens to the files (`damage::Damage`). The promises, by damage:
+//! The input is a script of two parts: writes with crashes and restarts (`Write`), then damage
+//! (`damage::Damage`). Invariants:
 //!
-//! - always: no panic; what is replayed is a run of the written records, and the log goes on;
-//! - one place of one file is damaged: below the proven end nothing is missing, or it is refused
-//!   (more damage may hit both a record and all that proves that it was synced);
-//! - nothing but names changed: everything that was durable comes back.
+//! - Always: no panic, the replayed records are a contiguous run of the written ones, and the log
+//!   accepts new records.
+//! - If one location in one file is damaged, recovery fails or loses nothing below the proven end.
+//!   More damage may destroy both a record and its proof.
+//! - If only names changed, every durable record is recovered.
 
 mod written;
 
@@ -17,24 +18,24 @@ use crate::damage::{self, Harm};
 use crate::script::Script;
 use written::{Written, open};
 
-/// What a step of the first part does; its byte modulo their number is its place in this list.
+/// A step of the first part, selected by a byte modulo the number of steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Write {
     /// Appends a record: `u16` length.
     Append,
-    /// Appends one and flushes.
+    /// Appends a record and flushes.
     Commit,
     /// Flushes.
     Flush,
-    /// Lets the log write its marker.
+    /// Writes the idle marker.
     Idle,
-    /// The machine stops in the middle of a flush: after how many disk calls.
+    /// Loses power during a flush: number of disk calls before.
     Crash,
-    /// The process is killed.
+    /// Kills the process.
     Kill,
-    /// The log starts at one of its records from now on: which.
+    /// Advances the start of the log: record index.
     Start,
-    /// The second part begins.
+    /// Begins the second part.
     End,
 }
 
@@ -51,13 +52,13 @@ impl Write {
     ];
 }
 
-/// Steps that write, of one input.
+/// Maximum write steps per input.
 const WRITES_MAX: usize = 60;
 
 /// Runs one input.
 ///
 /// # Panics
-/// When recovery breaks a promise.
+/// If recovery violates an invariant.
 pub fn run(input: &[u8]) {
     let mut script = Script::new(input);
     let written = write(&mut script);

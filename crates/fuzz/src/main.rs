@@ -1,4 +1,4 @@
-//! Writes the inputs to begin with into folders for a fuzzer: `tanda-fuzz FOLDER`.
+//! Writes the seed inputs into folders for a fuzzer: `tanda-fuzz FOLDER`.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     let Some(folder) = std::env::args_os().nth(1) else {
-        return fail("say which folder to write the inputs to");
+        return fail("specify the folder to write the inputs to");
     };
     match write_seeds(Path::new(&folder)) {
         Ok(()) => ExitCode::SUCCESS,
@@ -15,7 +15,7 @@ fn main() -> ExitCode {
 }
 
 fn fail(problem: &str) -> ExitCode {
-    // Nobody is left to tell when this fails.
+    // A closed stderr cannot be reported.
     drop(writeln!(std::io::stderr(), "tanda-fuzz: {problem}"));
     ExitCode::FAILURE
 }

@@ -1,8 +1,8 @@
-//! Small changes of an input, from a seed: what a fuzzer does first, without its feedback.
+//! Seeded mutations of an input, like a fuzzer's but without coverage feedback.
 
 use crate::random::Random;
 
-/// The longest input that a change makes longer, in bytes.
+/// Inputs of this size are not grown further.
 const GROWN_BYTES_MAX: usize = 8 << 10;
 
 /// `input` with a few bytes changed, moved, doubled, removed, or taken from `other`.

@@ -1,22 +1,22 @@
-//! Inputs as scripts: bytes that decide one thing after the other.
+//! Reads a fuzz input as a sequence of decisions.
 //!
-//! Own and not a crate's, because stored inputs keep their meaning only while the reading of them
-//! stays as it is.
+//! This does not use a library, because stored inputs keep their meaning only while the decoding
+//! stays the same.
 
-/// Reads decisions off the front of an input. At its end everything is 0 and empty.
+/// Reads decisions from the front of an input. Past the end, all values are zero or empty.
 #[derive(Clone, Copy, Debug)]
 pub struct Script<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Script<'a> {
-    /// The script of an input.
+    /// Creates a script that reads `input`.
     #[must_use]
     pub const fn new(input: &'a [u8]) -> Self {
         Self { rest: input }
     }
 
-    /// Whether all is read.
+    /// Whether the input is exhausted.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.rest.is_empty()
@@ -46,7 +46,7 @@ impl<'a> Script<'a> {
         u64::from(self.u32()) << 32 | u64::from(self.u32())
     }
 
-    /// One of `count` things; 0 when there is none. Takes one byte, two for more than 256.
+    /// An index below `count`, or 0 if `count` is 0. Reads one byte, or two if `count` exceeds 256.
     pub fn pick(&mut self, count: usize) -> usize {
         let drawn = if count > 256 {
             usize::from(self.u16())
@@ -63,13 +63,13 @@ impl<'a> Script<'a> {
         taken
     }
 
-    /// A byte that says how many follow, and those.
+    /// Bytes with a one-byte length prefix.
     pub fn short(&mut self) -> &'a [u8] {
         let len = usize::from(self.byte());
         self.bytes(len)
     }
 
-    /// All that is left.
+    /// The rest of the input.
     pub fn rest(&mut self) -> &'a [u8] {
         core::mem::take(&mut self.rest)
     }

@@ -1,9 +1,8 @@
-//! Lua hooks: any source, for any message, under limits.
+//! Runs arbitrary Lua hooks on arbitrary messages, under limits.
 //!
-//! First byte of the input: which hook, and whether the source is text or words, each of which is
-//! one byte (`WORDS`). Then the message, then the source. Each call ends in a result that its
-//! queue can take, or in an error of bounded length; it ends soon, and in bounded memory; and a
-//! decent script of the same host does its work after it as before.
+//! The first byte selects the hook and whether the source is text or one-byte tokens (`WORDS`). The
+//! message and the source follow. Each call must end in a valid result or a bounded error, within
+//! bounded time and memory, and must not affect a benign script on the same host.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,23 +16,23 @@ use tanda_script::{
 
 use crate::script::Script;
 
-/// CPU time of a call.
+/// CPU time limit of a call.
 const LIMIT: Duration = Duration::from_millis(1);
-/// Calls of one input; each may use its limit twice, as a state that met its memory limit is made
-/// anew once.
+/// Calls per input. Each may use its limit twice, because a state that hits its memory limit is
+/// recreated once.
 const CALLS: usize = 3;
-/// CPU time of one input, in which nothing but its calls may take long: many times their limits,
-/// for the building of states, under a sanitizer too.
+/// CPU time limit of one input: many times the calls' limits, to allow for building states under a
+/// sanitizer.
 const CPU_MAX: Duration = Duration::from_secs(2);
-/// Memory of a state: what an empty one takes, the limit, and what a fragmented page wastes.
+/// Maximum memory of a state: an empty state, the limit and fragmentation.
 const STATE_BYTES_MAX: usize = 2 << 20;
-/// Words of a source, so that a loop of them stays small.
+/// Maximum tokens in a source.
 const SOURCE_WORDS_MAX: usize = 400;
 
-/// The byte of a word of the input's own: a length and its text follow.
+/// Introduces a literal token: a length and its text follow.
 pub(crate) const OWN_WORD: u8 = 0xFF;
 
-/// Words of a source.
+/// The tokens of a source.
 pub(crate) const WORDS: [&str; 128] = [
     " ",
     "\n",
@@ -165,7 +164,7 @@ pub(crate) const WORDS: [&str; 128] = [
     "{ __iter = ",
 ];
 
-/// What a decent script makes of a message.
+/// A well-behaved script.
 const DECENT: &str = "function on_enqueue(msg)
     return { fairness_key = (msg.headers.tenant or 'none') .. tostring(fila.get('plan')) }
 end";
@@ -182,7 +181,7 @@ struct Message<'a> {
 /// Runs one input.
 ///
 /// # Panics
-/// When a promise does not hold.
+/// If an invariant is violated.
 pub fn run(input: &[u8]) {
     let mut script = Script::new(input);
     let mode = script.byte();
@@ -225,7 +224,7 @@ fn message<'a>(script: &mut Script<'a>) -> Message<'a> {
     let raw = script.short();
     let mut content = Vec::new();
     if tenant == "none" {
-        // Any headers, also broken ones; none of them is the decent script's.
+        // Arbitrary, possibly malformed headers.
         content.extend_from_slice(raw);
     } else {
         let texts: [&[u8]; 4] = [b"other", raw, b"tenant", tenant.as_bytes()];
@@ -360,7 +359,7 @@ fn check_error(error: &ScriptError, source: &str) {
     }
 }
 
-/// Another queue's script sees its message and nothing of what others did.
+/// Checks that another queue's script sees only its own message and no foreign state.
 fn check_decent(host: &mut Host, message: &Message<'_>) {
     let mut results = Vec::new();
     let call = [message.enqueue()];
@@ -372,13 +371,13 @@ fn check_decent(host: &mut Host, message: &Message<'_>) {
             let expected = format!("{}gold", message.tenant);
             assert!(!named || key == expected, "{key} for {expected}");
         }
-        // A state is built in the first call: on a slow machine that alone may take too long.
+        // The first call builds the state, which alone may time out on a slow machine.
         [Err(ScriptError::TimedOut)] => {}
-        // A header of any bytes may be called like the tenant's.
+        // Arbitrary bytes may form a `tenant` header.
         [Err(ScriptError::Failed(text))] if message.tenant == "none" => {
-            assert!(text.contains("UTF-8"), "a decent script: {text}");
+            assert!(text.contains("UTF-8"), "the benign script failed: {text}");
         }
-        other => unreachable!("a decent script: {other:?}"),
+        other => unreachable!("the benign script failed: {other:?}"),
     }
 }
 

@@ -1,7 +1,7 @@
-//! Inputs to begin with, made from the published test vectors and from scripts.
+//! Seed inputs, built from the published test vectors and from scripts.
 //!
-//! They are made anew each time instead of being stored, so they cannot grow stale; `fuzz/corpus`
-//! stores what fuzzers found beyond them.
+//! They are generated rather than stored, so they cannot go stale. `fuzz/corpus` stores what
+//! fuzzers found beyond them.
 
 mod amaquet;
 mod amaquet_session;
@@ -20,18 +20,18 @@ use crate::engine_replay::Source;
 use crate::log_recovery::Write;
 use crate::session_input::{KEYS_BYTE, Step};
 
-/// An input.
+/// A seed input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seed {
     /// The target's name.
     pub target: &'static str,
-    /// Of the file it is written to.
+    /// The file name to write it to.
     pub name: String,
     /// The input.
     pub input: Vec<u8>,
 }
 
-/// All of them.
+/// Returns the seeds of all targets.
 #[must_use]
 pub fn all() -> Vec<Seed> {
     let mut seeds = frames();
@@ -76,13 +76,13 @@ fn unhex(text: &str) -> Vec<u8> {
         .unwrap_or_default()
 }
 
-/// The place of a value in the list of its kind, as the byte of a script.
+/// The script byte that selects `value` from `all`.
 fn byte_of<T: PartialEq>(all: &[T], value: &T) -> u8 {
     let at = all.iter().position(|other| other == value);
     at.and_then(|at| u8::try_from(at).ok()).unwrap_or_default()
 }
 
-/// Bytes behind their length.
+/// Prefixes bytes with their length.
 fn short(bytes: &[u8]) -> Vec<u8> {
     let len = u8::try_from(bytes.len()).unwrap_or(u8::MAX);
     let mut out = vec![len];
@@ -104,7 +104,7 @@ fn frames() -> Vec<Seed> {
             )
         })
         .collect();
-    // The same in frames of a few bytes, two bodies at a time.
+    // The same bodies in small continuation frames, two per request ID.
     let mut cut = vec![0x00];
     for (n, frame) in vectors.iter().enumerate().take(12) {
         let Ok(Some(frame)) = split_frame(frame, 1 << 20) else {
@@ -148,8 +148,8 @@ fn sessions() -> Vec<Seed> {
     seeds
 }
 
-/// The same requests where keys are needed, by keys that may do all, some, and are gone; each is
-/// answered by what an engine may answer to it.
+/// The same requests with authentication, using root, limited, expiring and unknown keys. Each gets
+/// a plausible engine response.
 fn with_keys(requests: &[Vec<u8>]) -> Vec<Seed> {
     let step = |step: Step| byte_of(&Step::ALL, &step);
     let answers = [[192_u8], [193]];
@@ -172,7 +172,7 @@ fn with_keys(requests: &[Vec<u8>]) -> Vec<Seed> {
     seeds
 }
 
-/// A subscription: consumed, delivered, partly read, refused, closed.
+/// A subscription that is opened, delivered to, partly read, rejected and closed.
 fn subscription(hello: &[u8]) -> Vec<u8> {
     let step = |step: Step| byte_of(&Step::ALL, &step);
     let consume = byte_of(Opcode::ALL, &Opcode::Consume);

@@ -1,9 +1,8 @@
-//! One session under any bytes in any cuts, with any events, answers, refusals and times between.
+//! Drives a Fila session with arbitrary bytes, events, responses, rejections and delays.
 //!
-//! The input is a script. First byte: the bounds of the session, and whether it wants keys. Then
-//! steps (`Step`), each a byte and what it needs. After each step the session's invariants hold,
-//! its requests come in the order that is promised, and what it wrote is frames that decode and are
-//! a server's to send.
+//! The first byte selects the session's limits and whether it requires API keys. The rest is a
+//! script of `Step`s. After each step the session's invariants must hold, its requests must be in
+//! order, and its output must be valid server frames.
 
 mod admin_replies;
 mod answers;
@@ -15,45 +14,45 @@ use peer::Peer;
 
 use crate::script::Script;
 
-/// Steps of one input: with more, a run says less per second.
+/// Maximum steps per input. Longer inputs find less per second.
 const STEPS_MAX: usize = 400;
 
-/// The byte of [`Step::Keys`], which came later than the others.
+/// Selects [`Step::Keys`], which is not in `ALL` so that stored inputs keep their meaning.
 pub(crate) const KEYS_BYTE: u8 = 0xFF;
 
-/// What a step does; its byte modulo their number is its place in this list.
+/// A script step, selected by a byte modulo the number of steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// Bytes as they are: a length and they.
+    /// Sends raw bytes: length, bytes.
     Bytes,
-    /// One frame whose length is right: opcode, flags, request id, a length and its body.
+    /// Sends a frame with a correct length: opcode, flags, request ID, length-prefixed body.
     Frame,
-    /// A frame of a big body: opcode, request id, `u16` length, the byte it repeats.
+    /// Sends a large frame: opcode, request ID, `u16` length, fill byte.
     Big,
-    /// A handshake: its version and capabilities.
+    /// Sends a handshake: version and capabilities.
     Handshake,
-    /// The answer that the engine owes longest, or another one: which, and what it says.
+    /// The engine responds to a pending request: index, response.
     Answer,
-    /// Any event for any token.
+    /// The engine sends an arbitrary event for an arbitrary token.
     Event,
-    /// Deliveries for a subscription.
+    /// The engine delivers messages to a subscription.
     Delivery,
-    /// The peer reads: how much.
+    /// The peer reads: byte count.
     Read,
     /// Time passes: `u16` tenths of a second.
     Wait,
-    /// The engine's channel is full for so many requests.
+    /// The engine's channel rejects some requests: count.
     Refuse,
     /// The server shuts down.
     Shutdown,
-    /// The socket is gone.
+    /// The socket closes.
     Close,
-    /// The table of keys has changed: to which.
+    /// The API key table changes: index.
     Keys,
 }
 
 impl Step {
-    /// Those with a place.
+    /// The steps selected by index.
     pub(crate) const ALL: [Self; 12] = [
         Self::Bytes,
         Self::Frame,
@@ -82,7 +81,7 @@ impl Step {
 /// Runs one input.
 ///
 /// # Panics
-/// When the session breaks a promise.
+/// If the session violates an invariant.
 pub fn run(input: &[u8]) {
     let mut script = Script::new(input);
     let mut peer = Peer::new(script.byte());

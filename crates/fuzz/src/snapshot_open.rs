@@ -1,12 +1,11 @@
-//! The files of a node with snapshot, pages and log are damaged, and the node is opened and
-//! drained.
+//! Damages the snapshot, page and log files of a node, then opens and drains it.
 //!
-//! The input is a script of damages (`crate::damage::Damage`). The promises:
+//! The input is a script of `crate::damage::Damage` steps. Invariants:
 //!
-//! - always: no panic; the node is refused, or what it delivers is what was published, each message
-//!   once;
-//! - one place of one file is damaged: it is refused, or no message is missing from its figures;
-//! - nothing but names of log files changed: it opens, and every message is delivered.
+//! - Always: no panic, and either opening fails or only published messages are delivered, each
+//!   once.
+//! - If one location in one file is damaged, opening fails or the statistics count every message.
+//! - If only log file names changed, the node opens and delivers every message.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -26,21 +25,21 @@ use crate::script::Script;
 
 const CONN: ConnId = ConnId(1);
 const START: Millis = Millis(1_700_000_000_000);
-/// The one queue.
+/// The name of the only queue.
 const QUEUE: &str = "q";
-/// Messages that are published.
+/// The number of messages published.
 const MESSAGES: u64 = 160;
-/// Of these: left in the queue.
+/// The number of messages left in the queue.
 const LEFT: u64 = MESSAGES - ACKED;
-/// Acked ones, the oldest.
+/// The number of oldest messages that are acked.
 const ACKED: u64 = 30;
-/// Rounds of work before a node that does not come to rest is a bug.
+/// A node that is not idle after this many rounds has a bug.
 const ROUNDS_MAX: usize = 10_000;
 
 /// Runs one input.
 ///
 /// # Panics
-/// When the node breaks a promise.
+/// If the node violates an invariant.
 pub fn run(input: &[u8]) {
     let disk = MemDisk::new(0);
     for (name, content) in directory() {
@@ -63,7 +62,7 @@ pub fn run(input: &[u8]) {
     let delivered = world.drain();
     let expected = ACKED..MESSAGES;
     for number in &delivered {
-        // Acks may be lost with the end of the log, never with a single place.
+        // Losing the end of the log may lose acks; damage in a single location may not.
         let is_left = expected.contains(number) || (harm == Harm::Any && *number < MESSAGES);
         assert!(is_left, "message {number} after {harm:?}");
     }
@@ -95,7 +94,7 @@ fn config() -> NodeConfig {
     }
 }
 
-/// The files, the same in every process.
+/// The undamaged files, identical in every process.
 fn directory() -> &'static [(String, Vec<u8>)] {
     static FILES: OnceLock<Vec<(String, Vec<u8>)>> = OnceLock::new();
     FILES.get_or_init(make)
@@ -190,7 +189,7 @@ impl World {
                 return;
             }
         }
-        unreachable!("the node does not come to rest");
+        unreachable!("the node does not become idle");
     }
 
     fn reply(&mut self) -> ReplyTo {
@@ -210,7 +209,7 @@ impl World {
         self.handle(Request::Admin { reply, request });
     }
 
-    /// A message that tells its number, and has some weight.
+    /// Publishes a message whose payload repeats its number.
     fn publish(&mut self, number: u64) {
         let mut data = QUEUE.as_bytes().to_vec();
         let payload = number.to_be_bytes().repeat(40);
@@ -250,7 +249,7 @@ impl World {
         self.handle(Request::Subscribe { sub, spec });
     }
 
-    /// Acks what was delivered; the numbers of the messages.
+    /// Acks the deliveries and returns their message numbers.
     fn ack(&mut self) -> Vec<u64> {
         let (mut numbers, mut ids) = (Vec::new(), Vec::<MessageId>::new());
         for (_, event) in core::mem::take(&mut self.events) {
@@ -314,7 +313,7 @@ impl World {
         }
     }
 
-    /// Takes and acks all that comes; each message comes once.
+    /// Consumes and acks all messages, and checks that each is delivered once.
     fn drain(&mut self) -> BTreeSet<u64> {
         let mut all = BTreeSet::new();
         self.subscribe(u32::MAX);
@@ -325,14 +324,14 @@ impl World {
                 break;
             }
             for number in numbers {
-                assert!(all.insert(number), "message {number} came twice");
+                assert!(all.insert(number), "message {number} was delivered twice");
             }
         }
         all
     }
 }
 
-/// The number of a message, every byte of which must be as it was published.
+/// Returns the number of a message after verifying its content.
 fn number_of(content: &[u8]) -> u64 {
     let tail = content.len().saturating_sub(8);
     let number = content.get(tail..).and_then(<[u8]>::first_chunk);

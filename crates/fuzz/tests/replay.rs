@@ -1,4 +1,4 @@
-//! What fuzzers found, the inputs to begin with, and small changes of both, through every target.
+//! Replays regression inputs, seed inputs and small mutations of both through every target.
 
 #![expect(
     clippy::panic,
@@ -14,9 +14,9 @@ use std::path::{Path, PathBuf};
 use tanda_fuzz::mutate::mutate;
 use tanda_fuzz::{TARGETS, Target, seeds};
 
-/// Changed inputs per target: a few seconds.
+/// Mutated inputs per target; takes a few seconds.
 const CHANGED: u64 = 4_000;
-/// Of scripts, many of which run until their time is over.
+/// Fewer for scripts, because many of them run until they time out.
 const CHANGED_SCRIPTS: u64 = 400;
 
 fn folder(name: &str) -> PathBuf {
@@ -25,7 +25,7 @@ fn folder(name: &str) -> PathBuf {
         .join(name)
 }
 
-/// The stored inputs of a target, by the path that a failure names.
+/// The stored inputs of a target, keyed by path for failure messages.
 fn stored(kind: &str, target: &Target) -> BTreeMap<String, Vec<u8>> {
     let folder = folder(kind).join(target.name);
     let Ok(entries) = fs::read_dir(&folder) else {

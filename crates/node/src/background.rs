@@ -1,7 +1,7 @@
-//! What takes long and can wait: writing snapshots, syncing pages, copying old contents, giving
-//! back the memory of deleted queues.
+//! Background jobs: writing snapshots, syncing pages, copying old message contents and freeing the
+//! memory of deleted queues.
 //!
-//! Owns the job that goes to another thread and what came of it. One is out at a time.
+//! One job at a time runs on another thread.
 
 use core::fmt;
 use std::sync::Arc;
@@ -16,10 +16,9 @@ use crate::pages::PAGE_FILE;
 use crate::snapshot::files::Target;
 use crate::snapshot::reserve::ReserveWork;
 
-/// Something to be done beside the log. Run it anywhere, then give what came of it to
-/// `Node::on_background`. Dropping it leaves the node as after a crash: it takes no further
-/// snapshot.
-#[must_use = "run it and give the outcome to Node::on_background"]
+/// A job that can run on any thread. Pass its outcome to `Node::on_background`; if the job is
+/// dropped, the node takes no more snapshots.
+#[must_use = "run it and pass the outcome to Node::on_background"]
 pub struct BackgroundJob<D: Disk>(pub(crate) Work<D>);
 
 pub(crate) enum Work<D: Disk> {
@@ -28,7 +27,7 @@ pub(crate) enum Work<D: Disk> {
     /// Syncs pages ahead of the next snapshot.
     Pages(Arc<D::File>),
     Copy(CopyWork<D>),
-    /// Drops what is left of deleted queues.
+    /// Frees the memory of deleted queues.
     Drop(Garbage),
 }
 
@@ -39,26 +38,26 @@ pub(crate) struct SnapshotWork<D: Disk> {
     pub(crate) step: Step<D>,
 }
 
-/// What a job does with its bytes.
+/// What a snapshot job does with its bytes.
 pub(crate) enum Step<D: Disk> {
-    /// Writes them.
+    /// Appends the bytes.
     Write,
-    /// Syncs the pages that the snapshot names, if there are any, then writes the bytes, which end
-    /// the snapshot, and syncs it.
+    /// Syncs the pages that the snapshot references, then writes the final bytes and syncs the
+    /// snapshot.
     Finish { pages: Option<Arc<D::File>> },
 }
 
 /// Contents to be copied into cold segments.
 pub(crate) struct CopyWork<D: Disk> {
     pub(crate) writer: Box<ColdWriter<D>>,
-    /// `None` = nothing more is copied: the file is closed, so that it can go when it is empty.
+    /// `None` closes the cold file, so that it can be freed once it is empty.
     pub(crate) reader: Option<Box<LogReader<D>>>,
-    /// Where they lie, and how long they are.
+    /// Position and length of each content.
     pub(crate) contents: Vec<(Lsn, u32)>,
 }
 
-/// What came of a [`BackgroundJob`].
-#[must_use = "give it to Node::on_background"]
+/// The result of a [`BackgroundJob`].
+#[must_use = "pass it to Node::on_background"]
 pub struct BackgroundOutcome<D: Disk>(pub(crate) Outcome<D>);
 
 pub(crate) enum Outcome<D: Disk> {
@@ -78,16 +77,16 @@ pub(crate) struct SnapshotOutcome<D: Disk> {
 }
 
 pub(crate) struct CopyOutcome<D: Disk> {
-    /// `None` when it was closed.
+    /// `None` if the writer was closed.
     pub(crate) writer: Option<Box<ColdWriter<D>>>,
     pub(crate) reader: Option<Box<LogReader<D>>>,
-    /// Where the copies lie, on disk.
+    /// The positions of the durable copies.
     pub(crate) result: Result<Copied<D>, CopyError>,
 }
 
 pub(crate) type Copied<D> = (Vec<Lsn>, ColdWritten<D>);
 
-/// Why contents could not be copied.
+/// An error copying contents.
 #[derive(Debug)]
 pub(crate) enum CopyError {
     Read(ReadError),
@@ -104,7 +103,7 @@ impl fmt::Display for CopyError {
 }
 
 impl<D: Disk> BackgroundJob<D> {
-    /// Does it. May block on the disk.
+    /// Runs the job. May block on the disk.
     pub fn run(self) -> BackgroundOutcome<D> {
         BackgroundOutcome(match self.0 {
             Work::Snapshot(work) => Outcome::Snapshot(work.run()),
@@ -140,7 +139,8 @@ impl<D: Disk> SnapshotWork<D> {
             Step::Finish { pages } => {
                 if let Some(pages) = pages {
                     sync_pages(&**pages)?;
-                    // The file may be new: its name must be there before a snapshot needs it.
+                    // The page file may be new, and its name must be durable before a snapshot
+                    // needs it.
                     self.target.sync_dir()?;
                 }
                 self.target.write(&self.bytes)?;

@@ -1,8 +1,7 @@
-//! Backups while the node goes on: a snapshot of its own, and nothing that it names is given up
-//! until whoever reads it is done.
+//! Online backups.
 //!
-//! Owns how far the backup is that is under way. It refuses to know snapshots, pages and the log;
-//! [`Node`] asks it before it gives something up.
+//! A backup takes its own snapshot and pins everything that the snapshot references until the
+//! reader is done. [`Node`] checks the backup state before it frees anything.
 
 mod source;
 
@@ -17,17 +16,17 @@ use crate::Node;
 use crate::snapshot::Published;
 pub use source::{BackupError, BackupSource};
 
-/// While a backup is read, how often it is looked whether it is done.
+/// Interval at which the node checks whether a backup's reader is done.
 const LOOK_MS: u64 = 500;
 
-/// Why no backup can be made now.
+/// The reason a backup was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupRefused {
-    /// One is under way.
+    /// Another backup is in progress.
     Busy,
-    /// The snapshot that it needs could not be written.
+    /// The backup's snapshot could not be written.
     Snapshot(String),
-    /// The log cannot create a file: a backup keeps what could be given back.
+    /// The log cannot create a file, and a backup would pin space that could be freed.
     NoSpace,
     /// The node has failed.
     Failed,
@@ -36,7 +35,7 @@ pub enum BackupRefused {
 impl fmt::Display for BackupRefused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Busy => f.write_str("another backup is under way"),
+            Self::Busy => f.write_str("another backup is in progress"),
             Self::Snapshot(problem) => write!(f, "its snapshot could not be written: {problem}"),
             Self::NoSpace => f.write_str("the log cannot create a file; `tanda health` says why"),
             Self::Failed => f.write_str("the log has failed"),
@@ -44,40 +43,41 @@ impl fmt::Display for BackupRefused {
     }
 }
 
-/// The backup under way.
+/// The state of the current backup.
 #[derive(Debug, Default)]
 pub(crate) enum Backup {
     #[default]
     None,
-    /// A snapshot is to be begun.
+    /// Waiting for a snapshot to begin.
     Wanted,
-    /// This one is being taken. What it names stays from now on: also what leaves before it counts.
+    /// The snapshot with this number is being taken. Its data is already pinned, including messages
+    /// that are settled before it is published.
     Taking(u64),
-    /// It counts.
+    /// The snapshot is published.
     Ready,
-    /// It is read; see [`Guard`].
+    /// The backup is being read; see [`Guard`].
     Read(Arc<AtomicBool>, Millis),
-    /// There will be none.
+    /// The backup failed.
     Refused(BackupRefused),
 }
 
-/// What it holds stays while this lives, unless the node took it back.
+/// Pins the backup's data until it is dropped or the node cancels the backup.
 pub(crate) struct Guard(Arc<AtomicBool>);
 
 impl Guard {
-    /// The node could not keep it any longer.
+    /// Whether the node cancelled the backup.
     pub(crate) fn is_cancelled(&self) -> bool {
         self.0.load(Ordering::Acquire)
     }
 }
 
 impl Backup {
-    /// Nothing may be given up that a snapshot names.
+    /// Whether the data that the snapshot references is pinned.
     pub(crate) const fn keeps_all(&self) -> bool {
         matches!(self, Self::Taking(_) | Self::Ready | Self::Read(..))
     }
 
-    /// Another snapshot would end in giving up the one that is read.
+    /// Whether new snapshots must wait, because they would replace the one being read.
     pub(crate) const fn keeps_snapshot(&self) -> bool {
         matches!(self, Self::Ready | Self::Read(..))
     }
@@ -101,8 +101,7 @@ impl Backup {
         }
     }
 
-    /// Gives up what is kept for the backup; true when something was. A source that is read learns
-    /// of it.
+    /// Cancels the backup and notifies its reader. Returns whether data was pinned.
     fn refuse(&mut self, why: BackupRefused) -> bool {
         let kept = self.keeps_all();
         match self {
@@ -116,7 +115,7 @@ impl Backup {
         kept
     }
 
-    /// True when whoever read it is done.
+    /// Ends the backup and returns `true` if its reader is done.
     fn take_done(&mut self, now: Millis) -> bool {
         let Self::Read(guard, look_at) = self else {
             return false;
@@ -133,13 +132,11 @@ impl Backup {
 }
 
 impl<D: Disk> Node<D> {
-    /// Begins a backup of everything that is confirmed by now. [`Self::take_backup`] gives it once
-    /// a
-    /// snapshot of its own is on disk; call it after [`Self::on_background`] and [`Self::run`].
+    /// Begins a backup of everything confirmed so far. [`Self::take_backup`] returns it once its
+    /// snapshot is on disk; poll it after [`Self::on_background`] and [`Self::run`].
     ///
-    /// Until it has been read, or its source is dropped, nothing that it needs is given up: the log
-    /// grows meanwhile, and no other snapshot is taken. When the disk gets full the backup is given
-    /// up instead.
+    /// Until the source is dropped, its data is pinned: the log grows and no other snapshot is
+    /// taken. The backup is cancelled if the disk fills up.
     ///
     /// # Errors
     /// See [`BackupRefused`].
@@ -164,8 +161,8 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    /// The backup that was begun, to be read on another thread; `None` while it is not ready, and
-    /// when none was begun. An error ends it.
+    /// Returns the backup, to be read on another thread, or `None` if none is ready. An error ends
+    /// the backup.
     ///
     /// # Errors
     /// See [`BackupRefused`].
@@ -192,7 +189,7 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Looks after the backup under way.
+    /// Ends the backup when its reader is done, the node fails or the disk is full.
     pub(crate) fn watch_backup(&mut self) {
         let mut is_over = self.backup.take_done(self.now);
         if self.failed().is_some() {
@@ -205,7 +202,7 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// The snapshot under way failed.
+    /// Cancels a backup whose snapshot failed.
     pub(crate) fn on_snapshot_failed(&mut self) {
         if matches!(self.backup, Backup::Taking(_)) {
             let (_, problem) = self.snapshots.failures();

@@ -1,34 +1,35 @@
-//! The settings of a node.
+//! Node configuration.
 
 use tanda_engine::EngineConfig;
 
-/// Settings of one node. They are values: nothing is read from files or the environment.
+/// The settings of one node.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// The engine's. Its `segment_shift` is replaced by the log's.
+    /// Engine settings. `segment_shift` is overridden by the log's segment size.
     pub engine: EngineConfig,
-    /// The log's.
+    /// Log settings.
     pub log: tanda_wal::Config,
-    /// Log between two snapshots, and so about the most that a start replays.
+    /// Log bytes between snapshots, which is about the most that recovery replays.
     pub snapshot_bytes: u64,
-    /// Messages stored between two snapshots: a start keeps those in memory until it is done.
+    /// Messages stored between snapshots. Recovery holds that many in memory.
     pub snapshot_messages: u64,
-    /// How fast old contents are copied out of mostly dead segments.
+    /// Rate limit for copying contents out of mostly dead segments.
     pub reclaim_bytes_per_second: u64,
-    /// What copying them out needs.
+    /// When that copying starts.
     pub reclaim: ReclaimThresholds,
-    /// Memory for the index and the log's caches; over it publishes are refused. 0 = no limit.
+    /// Memory limit for the index and the log's caches, above which publishes are rejected. 0 = no
+    /// limit.
     pub memory_limit_bytes: u64,
 }
 
-/// When contents are copied out of segments, so that these can go.
+/// Thresholds for copying contents out of segments so that the segments can be freed.
 #[derive(Clone, Copy, Debug)]
 pub struct ReclaimThresholds {
-    /// Nothing is copied while less than this many segments' worth is dead.
+    /// Minimum dead space, in segments.
     pub dead_segments_min: u64,
-    /// .. or less than this many percent of all that is kept, 1 to 100.
+    /// Minimum dead space as a percentage of all kept segments, 1 to 100.
     pub dead_percent_min: u64,
-    /// Segments with a larger share of live bytes than this, in percent, stay as they are.
+    /// Segments with a higher percentage of live bytes are not copied.
     pub live_percent_max: u64,
 }
 
@@ -43,7 +44,7 @@ impl Default for ReclaimThresholds {
 }
 
 impl NodeConfig {
-    /// Defaults for a log of this identity; see [`tanda_wal::Config::log_id`].
+    /// Returns the defaults for the log with this [`tanda_wal::Config::log_id`].
     #[must_use]
     pub fn new(log_id: u128) -> Self {
         Self {

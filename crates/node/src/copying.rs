@@ -1,4 +1,4 @@
-//! The node's part in copying reclaim: [`crate::reclaim`] says what is next.
+//! Executes the copying steps that [`crate::reclaim`] schedules.
 
 use tanda_engine::{SegmentUse, Survivor};
 use tanda_wal::Disk;
@@ -8,11 +8,11 @@ use crate::background::{CopyOutcome, CopyWork};
 use crate::node::end_of;
 use crate::reclaim::{Kept, Next};
 
-/// Messages or lanes looked at in one slice.
+/// Messages or lanes scanned per slice.
 const SLICE: u32 = 128;
 
 impl<D: Disk> Node<D> {
-    /// The next small step of copying reclaim.
+    /// Runs the next step of copying reclaim.
     pub(crate) fn advance_reclaim(&mut self) {
         if self.copy.is_some() {
             return;
@@ -20,7 +20,7 @@ impl<D: Disk> Node<D> {
         let (now, is_full) = (self.now, self.storage_full());
         match self.reclaim.next(now) {
             Next::Nothing => {}
-            // A cold file begins with the size of a segment.
+            // A new cold file takes the space of a whole segment.
             Next::Choose if is_full && !self.log.disk_has(self.log.segment_bytes()) => {}
             Next::Choose => {
                 let kept = self.kept_segments();
@@ -66,8 +66,8 @@ impl<D: Disk> Node<D> {
         .collect()
     }
 
-    /// Leaves the next piece for the background; at the end of a round its segments wait for a
-    /// snapshot.
+    /// Queues the next piece for the background thread. An empty piece ends the round, whose
+    /// segments then wait for a snapshot.
     fn copy_piece(&mut self, piece: Vec<Survivor>) {
         if piece.is_empty() {
             let begun = self.snapshots.sequence();
@@ -90,7 +90,7 @@ impl<D: Disk> Node<D> {
         });
     }
 
-    /// The file of the round that ended is closed.
+    /// Closes the cold file of the finished round.
     fn close_copies(&mut self) {
         self.copy = self.reclaim.take_writer().map(|writer| CopyWork {
             writer,
@@ -113,7 +113,7 @@ impl<D: Disk> Node<D> {
         };
         self.log.add_cold(written);
         if was_closing {
-            // What it holds may have left meanwhile.
+            // The file's messages may have been settled meanwhile.
             self.sweep_soon();
             return;
         }
@@ -123,7 +123,8 @@ impl<D: Disk> Node<D> {
         let new = moved
             .iter()
             .map(|it| self.log.segment_of(tanda_wal::Lsn(it.new_at.0)).0);
-        // Where everything moved away or left before it arrived, nothing says so later.
+        // If all copied messages were settled or moved meanwhile, the engine never reports these
+        // windows as empty.
         let end = end_of(&self.log);
         for window in new {
             self.emptied.insert(window, end);
@@ -142,7 +143,7 @@ impl<D: Disk> Node<D> {
         has_kept.then(|| self.reclaim.next_deadline()).flatten()
     }
 
-    /// The oldest segment that is kept although a start does not need it.
+    /// The oldest segment that is kept although recovery does not replay it.
     pub(crate) fn oldest_kept(&self) -> Option<u64> {
         let mut files = self.log.segment_files();
         let file = files.find(|file| !file.is_replayed && !file.is_cold)?;

@@ -1,6 +1,4 @@
-//! Contents of deliveries: from a position in the log to bytes.
-//!
-//! Knows how items share chunks. It refuses to know the log: a reader is passed in.
+//! Resolves the log positions of deliveries to their contents, sharing chunks between items.
 
 use bytes::Bytes;
 use tanda_engine::{DeliveryBatch, DeliveryItem, Lsn};
@@ -9,15 +7,15 @@ use tanda_engine::{DeliveryBatch, DeliveryItem, Lsn};
 pub(crate) struct Chunk {
     /// The position of the first byte.
     pub(crate) base: Lsn,
-    /// The bytes.
+    /// The bytes from `base` on.
     pub(crate) bytes: Bytes,
 }
 
-/// Fills [`DeliveryBatch::chunks`] and points every item into them. `read` gives a chunk that holds
-/// at least the wanted range; while the next items lie in the same chunk it is not asked again, so
-/// a batch of neighbours costs one reference count.
+/// Fills [`DeliveryBatch::chunks`] and points every item into them. `read` returns a chunk that
+/// covers the requested range. Neighbouring items reuse the chunk, so they cost one reference
+/// count.
 ///
-/// Items that cannot be read leave the batch; they come back as a batch of their own.
+/// Unreadable items are removed and returned as a separate batch.
 pub(crate) fn resolve(
     batch: &mut DeliveryBatch,
     mut read: impl FnMut(Lsn, u32) -> Option<Chunk>,
@@ -65,7 +63,7 @@ pub(crate) fn resolve(
     })
 }
 
-/// The newest chunk of a batch that came from the log.
+/// The chunk most recently read for a batch.
 struct Held {
     base: u64,
     len: u32,
@@ -73,7 +71,7 @@ struct Held {
 }
 
 impl Held {
-    /// `None` when it is too large to be pointed into.
+    /// Returns `None` if the length or index overflows `u32`.
     fn new(chunk: &Chunk, index: usize) -> Option<Self> {
         Some(Self {
             base: chunk.base.0,
@@ -82,7 +80,7 @@ impl Held {
         })
     }
 
-    /// Where the item's content starts in this chunk; `None` when it does not lie wholly inside.
+    /// Returns the offset of the item's content, or `None` if the chunk does not cover it.
     fn start_of(&self, item: &DeliveryItem) -> Option<u32> {
         let start = u32::try_from(item.at.0.checked_sub(self.base)?).ok()?;
         let end = start.checked_add(item.len)?;
@@ -160,7 +158,7 @@ mod tests {
             ..DeliveryBatch::default()
         };
         let lost = resolve(&mut batch, |at, _| (at.0 != 110).then(|| chunk_at(at))).unwrap();
-        // 296..304 does not lie wholly inside the chunk that the reader gives.
+        // 296..304 crosses the end of the reader's chunk.
         assert_eq!(lost.items, [item(110, 5), item(296, 8)]);
         assert_eq!(&*lost.queue, "jobs");
         assert_eq!(batch.items.len(), 2);

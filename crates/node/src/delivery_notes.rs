@@ -1,14 +1,13 @@
-//! The newest deliveries of fast queues, where the end of the process does not lose them
+//! The delivery journal, which keeps the latest deliveries of fast queues across a process kill
 //! (docs/formats/deliveries.md).
 //!
-//! A delivery of a fast queue leaves before the record of it is on disk. Were the process killed
-//! then, nothing would say that the message was out. So that record is also written here before the
-//! delivery leaves, in one write per call of the engine, into the page cache: what a process wrote
-//! outlives it. Nothing is ever synced; a power loss may take it.
+//! A fast queue sends a delivery before its record is durable, so a kill could lose the fact that
+//! the message was delivered. The record is therefore also written here first, in one write per
+//! engine call. The file is never synced: the page cache survives a kill, but not a power loss.
 //!
-//! The file has two areas of fixed size. Notes follow one another in one of them, and it is begun
-//! anew when the log has all that it notes on disk. When both are full of notes that it has not,
-//! there is no note: the delivery waits for the log instead.
+//! The file has two fixed-size areas. Entries are appended to one of them, which is reused once the
+//! log has made all its entries durable. If both areas are full, the delivery waits for the log
+//! instead.
 
 use std::io;
 use std::sync::Arc;
@@ -16,10 +15,10 @@ use std::sync::Arc;
 use tanda_engine::{Engine, Lsn, ReplayError};
 use tanda_wal::{Disk, DiskCall, DiskError, read_up_to, write_all_at};
 
-/// Its name in the shard's directory.
+/// The file name in the shard's directory.
 const NOTES_FILE: &str = "deliveries.notes";
 
-/// Bytes of an area. A flush that takes a millisecond sees a few notes of less than 100 bytes.
+/// Size of an area. A 1 ms flush accumulates a few entries of under 100 bytes.
 const AREA_BYTES: usize = 256 << 10;
 
 /// Checksum, length, generation.
@@ -27,49 +26,49 @@ const HEAD_BYTES: usize = 16;
 /// Length before each record.
 const LENGTH_BYTES: usize = 4;
 
-/// Part of each checksum: another layout does not pass for this one.
+/// Included in each checksum, so that another layout is never accepted.
 const VERSION: u8 = 1;
 
 /// One half of the file.
 #[derive(Clone, Copy, Debug, Default)]
 struct Area {
-    /// Where the next note goes.
+    /// Offset of the next entry.
     end: usize,
-    /// Its notes are not needed once the log is durable up to here.
+    /// The entries are obsolete once the log is durable up to here.
     needed_until: Lsn,
-    /// The same for all of its notes, and higher than that of all that stood there before.
+    /// Shared by all current entries, and higher than that of any overwritten one.
     generation: u64,
 }
 
-/// See the module head.
+/// The delivery journal of one shard.
 pub(crate) struct DeliveryNotes<D: Disk> {
     disk: Arc<D>,
     log_id: u128,
-    /// `None` until the first note.
+    /// `None` until the first entry is written.
     file: Option<D::File>,
     areas: [Area; 2],
-    /// The one that notes go to.
+    /// Index of the area being written.
     current: usize,
-    /// What a start found is taken out of the file once the log is durable up to here.
+    /// Recovered entries are erased once the log is durable up to here.
     found_until: Option<Lsn>,
-    /// Room for a head, then the records noted in the call of the engine under way; empty when
+    /// The next entry: space for its header, then the records of the current engine call. Empty if
     /// there are none.
     note: Vec<u8>,
     errors: u64,
     last_error: Option<String>,
 }
 
-/// What was read at a start.
+/// The entries read at startup.
 pub(crate) struct Found {
-    /// The notes, one after the other, without their heads.
+    /// The entries in order, without headers.
     notes: Vec<Vec<u8>>,
 }
 
 impl Found {
-    /// Tells the engine, which has replayed the log.
+    /// Applies the entries to an engine that has replayed the log.
     ///
     /// # Errors
-    /// A note is whole and makes no sense.
+    /// An entry has a valid checksum but invalid content.
     pub(crate) fn replay(&self, engine: &mut Engine) -> Result<(), ReplayError> {
         for note in &self.notes {
             let mut rest = note.as_slice();
@@ -83,11 +82,11 @@ impl Found {
 }
 
 impl<D: Disk> DeliveryNotes<D> {
-    /// Reads what the process before this one has left. Its notes are kept until
-    /// [`Self::keep_until`] says for how long.
+    /// Reads the entries of the previous process. Call [`Self::keep_until`] to set how long they
+    /// are kept.
     ///
     /// # Errors
-    /// When the file is there and cannot be read.
+    /// The file exists and cannot be read.
     pub(crate) fn open(disk: Arc<D>, log_id: u128) -> Result<(Self, Found), DiskError> {
         let mut notes = Self {
             disk,
@@ -119,7 +118,7 @@ impl<D: Disk> DeliveryNotes<D> {
         Ok((notes, found))
     }
 
-    /// What was found is in the log, on disk once that is durable up to `end`.
+    /// Keeps the recovered entries until the log, which now contains them, is durable up to `end`.
     pub(crate) const fn keep_until(&mut self, end: Lsn) {
         let [first, second] = &mut self.areas;
         (first.end, second.end) = (AREA_BYTES, AREA_BYTES);
@@ -127,8 +126,8 @@ impl<D: Disk> DeliveryNotes<D> {
         self.found_until = if self.file.is_some() { Some(end) } else { None };
     }
 
-    /// Another start would take what this one has found for news: of messages that stand where
-    /// those stood that the log has lost.
+    /// Erases the recovered entries. A later recovery would apply them to new messages that reuse
+    /// the positions of lost ones.
     fn forget_found(&mut self) {
         self.found_until = None;
         let Some(file) = self.file.take() else {
@@ -142,7 +141,7 @@ impl<D: Disk> DeliveryNotes<D> {
         self.file = Some(file);
     }
 
-    /// A full disk is told of by the log's alarm.
+    /// Counts an error. A full disk is reported by the log's alarm instead.
     fn note_error(&mut self, error: &DiskError) {
         if !error.is_no_space() {
             self.errors += 1;
@@ -150,7 +149,7 @@ impl<D: Disk> DeliveryNotes<D> {
         }
     }
 
-    /// Adds a record to the next note.
+    /// Adds a record to the next entry.
     pub(crate) fn add(&mut self, record: &[u8]) {
         if self.note.is_empty() {
             self.note.resize(HEAD_BYTES, 0);
@@ -160,8 +159,8 @@ impl<D: Disk> DeliveryNotes<D> {
         self.note.extend_from_slice(record);
     }
 
-    /// Writes what was added; the log ends at `end` and is durable up to `durable`. Returns the
-    /// log position that the deliveries wait for: none when they are noted.
+    /// Writes the pending entry. Returns the log position that its deliveries must wait for: zero
+    /// if it was written, otherwise `end`, the end of the log.
     #[must_use]
     pub(crate) fn write(&mut self, durable: Lsn, end: Lsn) -> Lsn {
         if self.found_until.is_some_and(|until| until <= durable) {
@@ -184,7 +183,7 @@ impl<D: Disk> DeliveryNotes<D> {
         }
     }
 
-    /// False when there is no room.
+    /// Returns `false` if both areas are full.
     fn try_write(&mut self, note: &mut [u8], durable: Lsn, end: Lsn) -> Result<bool, DiskError> {
         let Some((number, at, generation)) = self.place(note.len(), durable) else {
             return Ok(false);
@@ -211,7 +210,7 @@ impl<D: Disk> DeliveryNotes<D> {
         Ok(true)
     }
 
-    /// Where a note of `len` bytes goes: the area, the offset in it, and its generation.
+    /// Returns the area, offset and generation for an entry of `len` bytes.
     fn place(&self, len: usize, durable: Lsn) -> Option<(usize, usize, u64)> {
         if len > AREA_BYTES {
             return None;
@@ -229,7 +228,7 @@ impl<D: Disk> DeliveryNotes<D> {
         is_free.then_some((other, 0, next))
     }
 
-    /// Failed writes so far, and the newest of them.
+    /// The number of failed writes and the last error.
     pub(crate) fn errors(&self) -> (u64, Option<&str>) {
         (self.errors, self.last_error.as_deref())
     }
@@ -239,7 +238,7 @@ const fn base_of(area: usize) -> u64 {
     (area * AREA_BYTES) as u64
 }
 
-/// Fills in the head of a note.
+/// Fills in the header of an entry.
 fn seal(note: &mut [u8], log_id: u128, number: usize, at: usize, generation: u64) {
     let len = u32::try_from(note.len() - HEAD_BYTES).unwrap_or(u32::MAX);
     let Some((checksum, rest)) = note.split_first_chunk_mut::<4>() else {
@@ -253,8 +252,8 @@ fn seal(note: &mut [u8], log_id: u128, number: usize, at: usize, generation: u64
     *checksum = checksum_of(log_id, number, at, rest).to_be_bytes();
 }
 
-/// Adds the notes of an area to `notes`; returns their generation, 0 when there are none. What
-/// follows them was torn, or stood there before: it is not needed.
+/// Appends the entries of an area and returns their generation, or 0 if there are none. Stops at
+/// torn or stale data.
 fn read_area(log_id: u128, number: usize, area: &[u8], notes: &mut Vec<Vec<u8>>) -> u64 {
     let mut at = 0;
     let mut newest = 0;
@@ -269,7 +268,7 @@ fn read_area(log_id: u128, number: usize, area: &[u8], notes: &mut Vec<Vec<u8>>)
     newest
 }
 
-/// The note at a place, and its generation.
+/// Reads the entry at a location, with its generation.
 fn read_note(log_id: u128, number: usize, at: usize, area: &[u8]) -> Option<(u64, &[u8])> {
     let (checksum, rest) = area.get(at..)?.split_first_chunk::<4>()?;
     let (head, notes) = rest.split_first_chunk::<{ HEAD_BYTES - 4 }>()?;
@@ -280,7 +279,7 @@ fn read_note(log_id: u128, number: usize, at: usize, area: &[u8]) -> Option<(u64
     is_whole.then(|| (u64::from_be_bytes(generation), note))
 }
 
-/// A note of another log, area or place does not pass for this one.
+/// The checksum covers the log ID and the offset, so that misplaced entries are rejected.
 fn checksum_of(log_id: u128, area: usize, at: usize, bytes: &[u8]) -> u32 {
     let seed = crc32c::crc32c(&log_id.to_be_bytes());
     let seed = crc32c::crc32c_append(seed, &[VERSION]);
@@ -288,7 +287,7 @@ fn checksum_of(log_id: u128, area: usize, at: usize, bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(seed, bytes)
 }
 
-/// The first record of a note, and what follows it.
+/// Splits the first record off an entry.
 fn split_record(note: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = note.split_first_chunk::<LENGTH_BYTES>()?;
     rest.split_at_checked(u32::from_be_bytes(*len) as usize)

@@ -1,14 +1,11 @@
-//! Effects that wait for the log.
+//! Holds the engine's outputs until the log is durable.
 //!
-//! Owns the engine's outputs between decision and release. It refuses to know the engine, the log
-//! and time: positions come in, events go out.
-//!
-//! Rules:
-//! - Nothing leaves before the log is durable up to the position it waits for.
-//! - Deliveries, `Subscribed` and `SubscriptionEnded` of one connection leave in the order in which
-//!   the engine produced them.
-//! - Answers (`Published`, `Settled`, `Admin`, `SubscribeFailed`) may overtake: a session matches
-//!   them by token. So a fast queue's ack is answered while other things of its connection wait.
+//! - No output is released before the log is durable up to its position.
+//! - The deliveries, `Subscribed` and `SubscriptionEnded` events of a connection are released in
+//!   the order the engine produced them.
+//! - Responses (`Published`, `Settled`, `Admin`, `SubscribeFailed`) may overtake, because sessions
+//!   match them by token. An ack on a fast queue is thus answered while other outputs of its
+//!   connection wait.
 
 use std::collections::VecDeque;
 use std::collections::vec_deque;
@@ -28,10 +25,10 @@ const SEEDS: [u64; 4] = [
 
 /// Outputs whose log position is not durable yet, oldest first.
 pub(crate) struct EffectQueue {
-    /// `after` never falls from front to back: an output that could go a little earlier than the
-    /// one before it goes with that one, so release looks at the front only.
+    /// Sorted by `after`. An output that could be released before its predecessor waits with it, so
+    /// only the front needs checking.
     waiting: VecDeque<Waiting>,
-    /// Connections with something in `waiting`; the counts match it.
+    /// Counts of the entries in `waiting`, by connection.
     conns: HashMap<ConnId, ConnWaiting, ahash::RandomState>,
     /// Sum of `waiting[..].bytes`.
     bytes: usize,
@@ -44,11 +41,11 @@ struct Waiting {
     event: Event,
 }
 
-/// What one connection has in the queue. `ordered <= all`.
+/// The number of waiting outputs of one connection. `ordered <= all`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct ConnWaiting {
     all: u32,
-    /// Of `all`: may not be overtaken by its like.
+    /// Outputs that must be released in order.
     ordered: u32,
 }
 
@@ -62,7 +59,7 @@ impl EffectQueue {
         }
     }
 
-    /// Takes one output; gives it back when it may leave at once.
+    /// Queues an output, or returns it if it can be released now.
     #[must_use]
     pub(crate) fn offer(&mut self, output: Output, durable: Lsn) -> Option<(ConnId, Event)> {
         let Output { conn, after, event } = output;
@@ -97,8 +94,7 @@ impl EffectQueue {
         Some((released.conn, released.event))
     }
 
-    /// Removes all that waits for `conn`; what it brings goes to `undelivered`, oldest
-    /// first.
+    /// Removes all outputs for `conn` and appends what they carried to `undelivered`, oldest first.
     pub(crate) fn remove_conn(&mut self, conn: ConnId, undelivered: &mut Vec<Undelivered>) {
         if !self.conns.contains_key(&conn) {
             return;
@@ -106,7 +102,7 @@ impl EffectQueue {
         self.remove_where(|waiting| waiting.conn == conn, undelivered);
     }
 
-    /// Removes the deliveries that wait for `sub`; they go to `undelivered`, oldest first.
+    /// Removes the deliveries for `sub` and appends them to `undelivered`, oldest first.
     pub(crate) fn remove_sub(&mut self, sub: SubId, undelivered: &mut Vec<Undelivered>) {
         if !self.has_ordered(sub.conn) {
             return;
@@ -117,8 +113,8 @@ impl EffectQueue {
         );
     }
 
-    /// The log failed: nothing that waits will ever be durable. Requests that wait for an answer
-    /// are told so in `told`; the rest is discarded.
+    /// Discards all outputs after a log failure, and appends a failure response for each waiting
+    /// request.
     pub(crate) fn fail(&mut self, told: &mut Vec<(ConnId, Event)>) {
         self.conns.clear();
         self.bytes = 0;
@@ -127,12 +123,12 @@ impl EffectQueue {
         }
     }
 
-    /// Outputs that wait.
+    /// The number of waiting outputs.
     pub(crate) fn len(&self) -> usize {
         self.waiting.len()
     }
 
-    /// About how much memory they hold.
+    /// Approximate memory held by the waiting outputs.
     pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
@@ -149,7 +145,7 @@ impl EffectQueue {
             bytes += waiting.bytes;
             ordered += u64::from(is_ordered(&waiting.event));
         }
-        assert!(sorted, "waiting positions fall from front to back");
+        assert!(sorted, "waiting positions are not sorted");
         assert_eq!(bytes, self.bytes, "bytes of waiting effects");
         let all: u64 = self.conns.values().map(|c| u64::from(c.all)).sum();
         assert_eq!(
@@ -162,7 +158,7 @@ impl EffectQueue {
     }
 
     fn has_ordered(&self, conn: ConnId) -> bool {
-        // The usual case at low load: nothing waits, nothing is looked up.
+        // Skips the lookup in the common low-load case of an empty queue.
         !self.waiting.is_empty() && self.conns.get(&conn).is_some_and(|c| c.ordered > 0)
     }
 
@@ -199,7 +195,7 @@ impl EffectQueue {
     }
 }
 
-/// True when the event may not overtake its like on the same connection.
+/// Whether the event must stay in order with the connection's other ordered events.
 pub(crate) const fn is_ordered(event: &Event) -> bool {
     match event {
         Event::Delivery { .. }
@@ -219,27 +215,23 @@ pub(crate) const fn is_ordered(event: &Event) -> bool {
     }
 }
 
-/// True for deliveries of the subscription that its session calls `sub_token`.
+/// Whether the event is a delivery to the subscription `sub_token`.
 pub(crate) fn is_delivery_to(event: &Event, sub_token: u32) -> bool {
     matches!(event, Event::Delivery { token, .. } if *token == sub_token)
 }
 
-/// What an event brings, which goes back to the engine when the event never leaves.
+/// The payload of an unsent event, to be returned to the engine.
 pub(crate) enum Undelivered {
-    /// Messages.
     Messages(DeliveryBatch),
     /// An item of a list, or a lock.
     Key {
-        /// Of the answer.
         token: u32,
-        /// Of the event.
         vhost: VhostId,
-        /// What it brings.
         answer: KeyAnswer,
     },
 }
 
-/// What an event brings.
+/// Extracts the payload that must be returned if `event` is not sent.
 pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
     match event {
         Event::Delivery { batch, .. } => Some(Undelivered::Messages(batch)),
@@ -270,8 +262,8 @@ pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
     }
 }
 
-/// What is said in place of an event that can never leave: the log failed. `None` when it answers
-/// no request.
+/// The failure response that replaces `event` after a log failure; `None` if `event` is not a
+/// response.
 pub(crate) const fn failed_answer(conn: ConnId, event: &Event) -> Option<(ConnId, Event)> {
     let token = match event {
         Event::Published { token, .. }
@@ -292,7 +284,7 @@ pub(crate) const fn failed_answer(conn: ConnId, event: &Event) -> Option<(ConnId
     Some((conn, Event::StorageFailed { token }))
 }
 
-/// About how much memory the event holds besides contents that lie in the log.
+/// Approximate memory held by the event, excluding contents stored in the log.
 fn event_bytes(event: &Event) -> usize {
     let held = match event {
         Event::Published { results, .. } => size_of_val(results.as_slice()),
@@ -308,7 +300,7 @@ fn event_bytes(event: &Event) -> usize {
         }
         Event::Admin { reply, .. } => reply_bytes(reply),
         Event::Keys { result, .. } => result.as_ref().map_or(0, KeyAnswer::memory_bytes),
-        // The content is shared with others that watch.
+        // The content is shared with other watchers.
         Event::Watched { message, .. } => message.budget_bytes().try_into().unwrap_or(0),
         Event::Subscribed { .. }
         | Event::SubscribeFailed { .. }
@@ -328,7 +320,7 @@ fn delivery_bytes(batch: &DeliveryBatch) -> usize {
     batch.items.len() * size_of::<DeliveryItem>() + batch.keys.len() + chunks
 }
 
-/// The replies that grow with the broker's state; all others are small.
+/// Estimates the size of a reply. Only those that grow with the broker's state are large.
 fn reply_bytes(reply: &AdminReply) -> usize {
     const ENTRY: usize = 64;
     let entries = match reply {
@@ -341,7 +333,7 @@ fn reply_bytes(reply: &AdminReply) -> usize {
         }
         AdminReply::Vhosts(vhosts) => vhosts.len(),
         AdminReply::QueuesOf(Ok(queues)) => {
-            // Each with its counters.
+            // Each queue includes its counters.
             return queues.iter().map(|it| 5 * ENTRY + it.args.len()).sum();
         }
         AdminReply::Exchanges(Ok(exchanges)) => exchanges.len(),

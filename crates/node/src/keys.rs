@@ -1,7 +1,6 @@
-//! The tables of API keys and of users on their way out of the node: a change counts once it is on
-//! disk.
+//! Publishes changes to the API key and user tables once they are durable.
 //!
-//! Otherwise a key could be used and be gone after a crash, or be refused and come back.
+//! Otherwise a crash could remove a key that was already used, or restore a revoked one.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use tanda_wal::Disk;
 
 use crate::Node;
 
-/// Tables by the log position after the record that made them.
+/// The current table, and newer ones with the log position at which each becomes durable.
 #[derive(Debug)]
 struct Published<T> {
     /// Oldest first.
@@ -40,7 +39,7 @@ impl<T> Published<T> {
     }
 }
 
-/// What doors decide on.
+/// The tables used for authentication and authorization.
 #[derive(Debug, Default)]
 pub(crate) struct PublishedTables {
     keys: Published<KeyTable>,
@@ -48,7 +47,7 @@ pub(crate) struct PublishedTables {
 }
 
 impl PublishedTables {
-    /// What the engine changed may be used once the log is durable up to `end`.
+    /// Takes the engine's changed tables, which take effect once the log is durable up to `end`.
     pub(crate) fn take_from(&mut self, engine: &mut Engine, end: Lsn, durable: Lsn) {
         let (keys, users) = (engine.take_keys(), engine.take_users());
         if keys.is_none() && users.is_none() {
@@ -70,20 +69,21 @@ impl PublishedTables {
 }
 
 impl<D: Disk> Node<D> {
-    /// What was recovered is on disk; what the start itself writes is not yet.
+    /// Publishes the recovered tables at once: they are durable, unlike the records that startup
+    /// writes.
     pub(crate) fn publish_recovered_tables(&mut self) {
         let durable = self.durable();
         self.tables.take_from(&mut self.engine, durable, durable);
     }
 
-    /// The API keys that are on disk. A change is in it before the answer to who asked for it is
-    /// released; another table is another `Arc`.
+    /// The durable API keys. A change appears here, as a new `Arc`, before its response is
+    /// released.
     #[must_use]
     pub const fn keys(&self) -> &Arc<KeyTable> {
         &self.tables.keys.current
     }
 
-    /// The users that are on disk, as [`Node::keys`] has the keys.
+    /// The durable users; see [`Node::keys`].
     #[must_use]
     pub const fn users(&self) -> &Arc<UserTable> {
         &self.tables.users.current

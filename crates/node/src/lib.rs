@@ -1,10 +1,8 @@
-//! The deterministic heart: one shard of engine and log, driven by requests, finished flushes and
-//! time.
+//! One deterministic shard: an engine and its log, driven by requests, flush outcomes and time.
 //!
-//! Owns the order of things: what the engine decides is appended to the log, effects wait until the
-//! log is durable up to their position, delivered contents are read back, what never left is given
-//! back to the engine, dead segments are given back to the disk. It refuses to know threads,
-//! clocks, sockets and protocols; its caller runs flush jobs wherever it likes.
+//! The node appends the engine's records to the log, holds effects until the log is durable, reads
+//! the contents of deliveries, returns unsent deliveries to the engine and frees dead segments. It
+//! uses no threads, clocks, sockets or protocols; the caller runs flush jobs on any thread.
 //!
 //! ```text
 //!  Request ─► handle ─► Engine ──records──► Log ─► take_flush ─► FlushJob ─┐ run elsewhere
@@ -13,8 +11,6 @@
 //!                                            │
 //!                                            └─► drain_released ─► (ConnId, Event)
 //! ```
-//!
-//! Later: several shards, requests routed to them, a publish that joins their confirms.
 
 mod background;
 mod backup;

@@ -1,4 +1,4 @@
-//! The log as the engine sees it.
+//! Implements the engine's `Journal` on top of the log.
 
 use tanda_engine::{ContentRead, Journal, Lsn, PageSlot, may_hold_contents};
 use tanda_wal::{Disk, Log};
@@ -6,12 +6,11 @@ use tanda_wal::{Disk, Log};
 use crate::delivery_notes::DeliveryNotes;
 use crate::pages::PageFile;
 
-/// Lends the log to the engine for one call. The engine never sees an error: it gets the position
-/// that the record would have had, `refused` says why it is not there, and the node then releases
-/// nothing of that call.
+/// Lends the log to the engine for one call. A failed append is hidden from the engine: it is
+/// recorded in `refused`, and the node releases no output of that call.
 pub(crate) struct LogJournal<'a, D: Disk> {
     pub(crate) log: &'a mut Log<D>,
-    /// Why the log took no record, once it did not.
+    /// The first append error.
     pub(crate) refused: &'a mut Option<String>,
     pub(crate) pages: &'a mut PageFile<D>,
     pub(crate) notes: &'a mut DeliveryNotes<D>,

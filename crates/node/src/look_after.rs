@@ -1,5 +1,4 @@
-//! What the node does for its log and its snapshots beside requests: decides little, moves things
-//! between engine, log, pages and snapshots in the right order.
+//! Maintenance of the log and snapshots: coordinates the engine, log, pages and background jobs.
 
 use tanda_engine::{Lsn, Millis, snapshot_record};
 use tanda_wal::Disk;
@@ -10,15 +9,15 @@ use crate::node::end_of;
 use crate::snapshot::Published;
 use crate::snapshot::reserve::StateSize;
 
-/// Messages of one slice of a snapshot: well below a millisecond.
+/// Messages per snapshot slice; takes well under a millisecond.
 const SLICE_MESSAGES: usize = 256;
 
 impl<D: Disk> Node<D> {
-    /// The log's timers, the next slice of a snapshot, memory.
+    /// Runs the log's timers, the next snapshot and reclaim steps, and the memory check.
     pub(crate) fn look_after_log(&mut self) {
         self.note_emptied();
         if self.upkeep.take_idle(self.now) && !self.log.on_idle() {
-            // A slow flush is still under way, and nothing may come after it.
+            // A slow flush is in flight and may be the last one, so try again later.
             self.upkeep.want_marker(self.now);
         }
         self.advance_snapshot();
@@ -26,8 +25,8 @@ impl<D: Disk> Node<D> {
         self.watch_memory();
     }
 
-    /// What takes long and can wait; run it anywhere and give the outcome to
-    /// [`Self::on_background`]. At most one job is out.
+    /// Returns the next background job. Run it on any thread and pass the outcome to
+    /// [`Self::on_background`]. At most one job is in flight.
     #[must_use]
     pub fn take_background(&mut self) -> Option<BackgroundJob<D>> {
         if self.failed().is_some() || self.is_background_out {
@@ -52,7 +51,7 @@ impl<D: Disk> Node<D> {
         Some(BackgroundJob(work))
     }
 
-    /// A background job has ended, well or not.
+    /// Applies the outcome of a background job.
     pub fn on_background(&mut self, now: Millis, outcome: BackgroundOutcome<D>) {
         self.advance(now);
         self.is_background_out = false;
@@ -81,24 +80,24 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Takes a snapshot soon, whether one is due or not.
+    /// Requests a snapshot even if none is due.
     pub const fn want_snapshot(&mut self) {
         self.snapshots.want();
     }
 
-    /// How many snapshots failed since the start, and why the newest did.
+    /// The number of failed snapshots since startup, and the last error.
     #[must_use]
     pub fn snapshot_failures(&self) -> (u64, Option<&str>) {
         self.snapshots.failures()
     }
 
-    /// The snapshot that a start would use.
+    /// The snapshot that recovery would use.
     #[must_use]
     pub const fn published_snapshot(&self) -> Option<Published> {
         self.snapshots.published()
     }
 
-    /// When a snapshot is due although nothing comes.
+    /// When an idle node takes its next snapshot.
     pub(crate) fn snapshot_deadline(&self) -> Option<Millis> {
         if self.backup.keeps_snapshot() {
             return None;
@@ -112,7 +111,7 @@ impl<D: Disk> Node<D> {
         let idle_ms = self.upkeep.last_record_at().until(self.now);
         let stored = self.engine.stored();
         if self.storage_full() {
-            // The log lives on its reserve: each segment must be free before the next is used up.
+            // The log is using its reserve, so each segment must be freed before the next is full.
             self.snapshots.want_in_segment_of(end);
         }
         if !self.backup.keeps_snapshot() && self.snapshots.is_due(self.now, end, stored, idle_ms) {
@@ -126,8 +125,8 @@ impl<D: Disk> Node<D> {
         self.snapshots.on_slice(&mut slices, end, done);
         self.slices = slices;
         if done {
-            // What is captured must be proven to be on disk, which the next batch says. Behind the
-            // newest record there may be a marker, which nothing proves unless it is asked for.
+            // The snapshot's position must be proven. It may be after a marker, which is proven
+            // only on request.
             if let Some(at) = self.snapshots.taken_at() {
                 self.log.want_proven(tanda_wal::Lsn(at.0));
             }
@@ -152,7 +151,7 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// A start would use this snapshot from now on.
+    /// Handles a snapshot that recovery would use from now on.
     fn on_published(&mut self, published: Published) {
         self.snapshot_reserve.on_published(published.bytes);
         if self.name_snapshot(published) {
@@ -162,9 +161,9 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// The start used a snapshot; the newest that the log names is `named`. If it is an older one,
-    /// the log says now which counts: otherwise nobody would notice, once the beginning of the log
-    /// is gone, that the snapshot is gone as well.
+    /// Records the recovered snapshot in the log if the newest one recorded, `named`, is older.
+    /// Otherwise the loss of the snapshot would go unnoticed once the beginning of the log is
+    /// freed.
     pub(crate) fn name_found_snapshot(&mut self, named: u64) {
         if let Some(found) = self.snapshots.published()
             && named < found.sequence
@@ -173,23 +172,24 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// The log says that this snapshot counts and may lose its beginning.
+    /// Records the snapshot in the log and advances the start of the log to it.
     fn name_snapshot(&mut self, published: Published) -> bool {
         let record = snapshot_record(self.now, published.sequence);
         let before = end_of(&self.log);
         if self.log.append_uncached(&record).is_err() {
-            // Poisoned: the next call that writes says so.
+            // The log is poisoned. The next write reports it.
             return false;
         }
         self.snapshots.on_named(before, end_of(&self.log));
         self.log.set_start(tanda_wal::Lsn(published.at.0));
         self.upkeep.note_end(self.now, end_of(&self.log));
-        // The segments before go once the next batch after this one says where the log starts.
+        // Earlier segments can be freed once a durable batch records the new start.
         self.sweep_once_durable = Some(end_of(&self.log));
         true
     }
 
-    /// Segments whose last message left: they go when that is on disk.
+    /// Collects the segments whose last message was removed. They are freed once the removal is
+    /// durable.
     fn note_emptied(&mut self) {
         self.engine.take_unreferenced(&mut self.unreferenced);
         let end = end_of(&self.log);
@@ -199,13 +199,14 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Gives segments back that nothing needs any more. Effects up to `durable` are released by
-    /// now: until then a delivery may point into one.
+    /// Frees unused segments. Effects up to `durable` must be released first, because deliveries
+    /// may point into them.
     pub(crate) fn sweep_segments(&mut self) {
-        // A request since the last pass may have emptied one: what it wrote is not on disk yet.
+        // A request since the last pass may have emptied a segment with a record that is not
+        // durable yet.
         self.note_emptied();
         let durable = self.durable();
-        // A backup that is over sweeps soon.
+        // The end of a backup triggers another sweep.
         if self.sweep_once_durable.is_none_or(|at| durable < at) || self.backup.keeps_all() {
             return;
         }
@@ -234,14 +235,14 @@ impl<D: Disk> Node<D> {
         self.emptied.retain(|_, at| *at > durable);
     }
 
-    /// Something that was kept may go: looked for with the next flush, which is asked for.
+    /// Schedules a sweep, and a flush to trigger it.
     pub(crate) fn sweep_soon(&mut self) {
         let durable = self.durable();
         self.sweep_once_durable.get_or_insert(durable);
         self.upkeep.want_marker(self.now);
     }
 
-    /// When the log's start moves, what lies before it can go.
+    /// Schedules a sweep when the start of the log has advanced.
     pub(crate) fn note_start(&mut self) {
         let start = Lsn(self.log.claimed_start().0);
         if start != self.seen_start {
@@ -250,7 +251,7 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Over the memory limit publishes are refused.
+    /// Measures memory use and rejects publishes above the limit.
     fn watch_memory(&mut self) {
         if !self.memory.is_due(self.now) {
             return;
@@ -268,24 +269,25 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// How much memory whoever runs scripts takes for them: it counts as the node's.
+    /// Reports the memory used by the script host, which counts toward the node's limit.
     pub const fn note_script_memory(&mut self, bytes: u64) {
         self.memory.script_bytes = bytes;
     }
 
-    /// Whether the memory limit is near: publishes are still taken, but better not sent.
+    /// Whether the memory limit is near. Publishes are still accepted, but publishers should be
+    /// blocked.
     #[must_use]
     pub const fn memory_short(&self) -> bool {
         self.memory.is_short
     }
 
-    /// Whether publishes are refused because the memory limit is reached.
+    /// Whether publishes are rejected because the memory limit is reached.
     #[must_use]
     pub const fn memory_full(&self) -> bool {
         self.memory.is_full
     }
 
-    /// About what the index and the log's caches hold.
+    /// Approximate memory used by the index, the log's caches, the backlog and scripts.
     pub(crate) fn memory_bytes(&self) -> u64 {
         self.engine.memory_bytes()
             + self.log.stats().cached_bytes as u64

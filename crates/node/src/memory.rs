@@ -1,33 +1,31 @@
-//! How near the memory limit is.
-//!
-//! Owns the thresholds and how often memory is counted; refuses to know what is counted.
+//! Memory thresholds and the interval at which memory is measured.
 
 use tanda_engine::Millis;
 
-/// Memory is counted no more often than this: what a fast publisher adds meanwhile must fit between
-/// short and full.
+/// Minimum measuring interval. What a fast publisher adds in this time must fit between the short
+/// and full thresholds.
 const EVERY_MS: u64 = 5;
-/// Memory that was short is counted this often although nothing comes.
+/// Measuring interval of an idle node that is short of memory.
 const AGAIN_MS: u64 = 100;
-/// Once the limit is reached, publishes are taken again below this share of it.
+/// After the limit is reached, publishes resume below this percentage of it.
 const LOW_PERCENT: u64 = 95;
-/// Memory runs short at this share of the limit, and does so until it is below the other: who can
-/// be asked to wait should, before anybody has to be refused.
+/// Memory is short from this percentage of the limit until it falls below `EASED_PERCENT`, so that
+/// publishers are blocked before any must be rejected.
 const SHORT_PERCENT: u64 = 90;
 const EASED_PERCENT: u64 = 85;
 
-/// See the module.
+/// Tracks memory use against the limit.
 #[derive(Debug)]
 pub(crate) struct MemoryWatch {
-    /// 0 = none.
+    /// 0 = no limit.
     pub(crate) limit_bytes: u64,
-    /// The limit is reached: publishes are refused.
+    /// The limit is reached and publishes are rejected.
     pub(crate) is_full: bool,
     /// The limit is near.
     pub(crate) is_short: bool,
-    /// What scripts take outside of the node.
+    /// Memory used by the script host.
     pub(crate) script_bytes: u64,
-    /// When memory was counted.
+    /// When memory was last measured.
     at: Option<Millis>,
 }
 
@@ -42,13 +40,13 @@ impl MemoryWatch {
         }
     }
 
-    /// Whether memory is to be counted now.
+    /// Whether memory should be measured now.
     pub(crate) fn is_due(&self, now: Millis) -> bool {
         let due = self.at.map(|at| at.after_ms(EVERY_MS));
         self.limit_bytes > 0 && due.is_none_or(|due| now >= due)
     }
 
-    /// Takes what was counted.
+    /// Records a measurement.
     pub(crate) const fn note(&mut self, now: Millis, used_bytes: u64) {
         self.at = Some(now);
         let short_percent = if self.is_short {
@@ -68,7 +66,7 @@ impl MemoryWatch {
         self.limit_bytes / 100 * percent
     }
 
-    /// When memory that was short is counted again although nothing comes.
+    /// When an idle node that is short of memory measures it again.
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         let at = self.at.filter(|_| self.is_short || self.is_full);
         at.map(|at| at.after_ms(AGAIN_MS))

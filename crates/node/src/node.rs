@@ -25,23 +25,22 @@ use crate::snapshot::reserve::SnapshotReserve;
 use crate::stats::Counters;
 use crate::upkeep::Upkeep;
 
-/// One shard of the broker: engine, log, and the effects between them.
+/// One shard of the broker: an engine, its log and the effects that wait for the log.
 ///
-/// The caller's loop: [`Self::handle`] what has come, [`Self::run`] until false or its share is
-/// used up, hand the job of [`Self::take_flush`] to the sync thread, send what
-/// [`Self::drain_released`] gives, wait for the next request, finished flush or
-/// [`Self::next_deadline`].
+/// The caller loops: [`Self::handle`] incoming requests, [`Self::run`] until it returns `false` or
+/// its time slice ends, pass the job of [`Self::take_flush`] to the sync thread, send the events of
+/// [`Self::drain_released`], then wait for a request, a flush outcome or [`Self::next_deadline`].
 ///
-/// `now` never falls from call to call; a smaller one counts as the last.
+/// Time is monotonic: a `now` below the previous one is treated as the previous one.
 pub struct Node<D: Disk> {
     pub(crate) engine: Engine,
     pub(crate) log: Log<D>,
     pub(crate) effects: EffectQueue,
-    /// What the engine said in the call under way; empty between calls.
+    /// The engine's outputs of the current call; empty between calls.
     outputs: Vec<Output>,
-    /// What may leave; the caller takes it.
+    /// Released events that the caller has not drained yet.
     pub(crate) released: Vec<(ConnId, Event)>,
-    /// What goes back to the engine in the call under way; empty between calls.
+    /// Payloads being returned to the engine; empty between calls.
     pub(crate) undelivered: Vec<crate::effects::Undelivered>,
     /// Leased messages whose content could not be read, in order of `due_at`.
     pub(crate) unreadable: VecDeque<Unreadable>,
@@ -50,10 +49,10 @@ pub struct Node<D: Disk> {
     /// The newest time seen.
     pub(crate) now: Millis,
     clock_floor: Millis,
-    /// The caller says that little disk space is free.
+    /// The caller reported low disk space.
     pub(crate) is_disk_low: bool,
     failed: Option<String>,
-    /// Whoever waits for the engine has been told that the node has failed.
+    /// The requests waiting in the engine were notified of the node's failure.
     told_waiting: bool,
     pub(crate) pages: PageFile<D>,
     pub(crate) notes: DeliveryNotes<D>,
@@ -66,20 +65,20 @@ pub struct Node<D: Disk> {
     pub(crate) is_background_out: bool,
     pub(crate) backup: Backup,
     pub(crate) log_id: u128,
-    /// Records of a slice of a snapshot; empty between calls.
+    /// Records of a snapshot slice; empty between calls.
     pub(crate) slices: Vec<Vec<u8>>,
     /// Segments that no message needs any more; empty between calls.
     pub(crate) unreferenced: Vec<u64>,
-    /// Those of them whose last message's leaving is on disk once the log is durable up to here.
+    /// Emptied segments, each with the log position at which its last removal is durable.
     pub(crate) emptied: BTreeMap<u64, Lsn>,
     /// Look for segments to free once the log is durable up to here.
     pub(crate) sweep_once_durable: Option<Lsn>,
-    /// The log's claimed start when last looked at.
+    /// The log's claimed start at the last check.
     pub(crate) seen_start: Lsn,
     pub(crate) memory: MemoryWatch,
 }
 
-/// What recovery has put together.
+/// The result of recovery.
 pub(crate) struct Recovered<D: Disk> {
     pub(crate) engine: Engine,
     pub(crate) log: Log<D>,
@@ -106,8 +105,8 @@ impl<D: Disk> Node<D> {
             memory_limit,
             rates,
         } = recovered;
-        // Later than all that is recorded: message ids go on after the newest, and a message must
-        // not seem to be enqueued in the future.
+        // Start after the newest recorded time, so that message IDs keep increasing and no message
+        // appears to be enqueued in the future.
         let newest = engine.newest_time();
         let now = if newest > Millis(0) {
             now.max(newest.after_ms(1))
@@ -154,14 +153,14 @@ impl<D: Disk> Node<D> {
         Ok(node)
     }
 
-    /// The moment at which the engine was started: the caller's clock must not start before it. It
-    /// is later than the caller's own time when the log was written under a clock that was ahead.
+    /// The time at which the engine started. The caller's clock must not start before it. It is
+    /// ahead of the caller's time if the log was written under a clock that was ahead.
     #[must_use]
     pub const fn clock_floor(&self) -> Millis {
         self.clock_floor
     }
 
-    /// Requests come, but none of a client yet: see [`Engine::on_preparing`].
+    /// Signals that requests come from startup, not from clients; see [`Engine::on_preparing`].
     pub const fn on_preparing(&mut self) {
         self.engine.on_preparing();
     }
@@ -172,7 +171,7 @@ impl<D: Disk> Node<D> {
         self.engine.on_serving(self.now);
     }
 
-    /// Takes one request. Its answer is released when the log is durable up to it.
+    /// Handles one request. Its response is released once its records are durable.
     pub fn handle(&mut self, now: Millis, request: Request) {
         self.advance(now);
         if self.failed.is_some() {
@@ -219,9 +218,9 @@ impl<D: Disk> Node<D> {
         self.engine.routing_steps()
     }
 
-    /// One bounded pass: timers, slices of long work, deliveries, upkeep of the log. True when it
-    /// is to be called again at once. Call it after requests, after [`Self::on_flushed`] and when
-    /// [`Self::next_deadline`] is due; call [`Self::take_flush`] after it.
+    /// Runs one bounded pass of timers, sliced work, deliveries and log maintenance. Returns `true`
+    /// if it should be called again at once. Call it after requests, after [`Self::on_flushed`] and
+    /// at [`Self::next_deadline`]; then call [`Self::take_flush`].
     #[must_use]
     pub fn run(&mut self, now: Millis) -> bool {
         self.advance(now);
@@ -239,12 +238,12 @@ impl<D: Disk> Node<D> {
         more && self.failed.is_none()
     }
 
-    /// What is to be written and synced now. At most one job is out: `None` until it came back
-    /// through [`Self::on_flushed`], and when there is nothing to write.
+    /// Returns the next flush job, or `None` if there is nothing to write or the previous job has
+    /// not returned through [`Self::on_flushed`].
     #[must_use]
     pub fn take_flush(&mut self) -> Option<FlushJob<D>> {
         // Each flush takes at least a block. If acks used up the reserve, the snapshot that frees
-        // it could never end; so they wait for the snapshot, and then share a batch.
+        // it could never finish, so they wait for the snapshot and then share a batch.
         let (proven, durable) = (Lsn(self.log.proven().0), self.durable());
         if self.log.is_nearly_exhausted() && self.snapshots.proceeds_without_log(proven, durable) {
             return None;
@@ -252,7 +251,7 @@ impl<D: Disk> Node<D> {
         self.log.take_flush()
     }
 
-    /// A flush has ended, well or not. Releases what waited for it.
+    /// Applies the outcome of a flush and releases the effects that waited for it.
     pub fn on_flushed(&mut self, now: Millis, outcome: FlushOutcome<D>) {
         self.advance(now);
         if let Err(poisoned) = self.log.on_flushed(outcome) {
@@ -270,19 +269,19 @@ impl<D: Disk> Node<D> {
         self.note_room();
     }
 
-    /// Moves all events that may leave to the end of `out`, in the order in which they may leave:
-    /// deliveries, `Subscribed` and `SubscriptionEnded` of one connection as the engine said them;
-    /// answers may have overtaken them.
+    /// Appends all released events to `out`, in sending order. The deliveries, `Subscribed` and
+    /// `SubscriptionEnded` events of a connection keep the engine's order; responses may overtake
+    /// them.
     pub fn drain_released(&mut self, out: &mut Vec<(ConnId, Event)>) {
         if out.is_empty() {
-            // Both buffers stay in use, neither is allocated again.
+            // Swapping reuses both allocations.
             core::mem::swap(out, &mut self.released);
         } else {
             out.append(&mut self.released);
         }
     }
 
-    /// When [`Self::run`] has something to do although nothing comes.
+    /// When [`Self::run`] must be called even if no request arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
         if self.failed.is_some() {
@@ -303,36 +302,36 @@ impl<D: Disk> Node<D> {
         .min()
     }
 
-    /// About how much memory waits for the disk: above its bound the caller stops taking requests
-    /// until a flush has ended.
+    /// Approximate bytes waiting for the disk. Above its limit, the caller stops accepting requests
+    /// until a flush completes.
     #[must_use]
     pub fn backlog_bytes(&self) -> usize {
         self.log.pending_bytes() + self.log.in_flight_bytes() + self.effects.bytes()
     }
 
-    /// How often contents could not be read from the log so far.
+    /// The number of failed content reads.
     #[must_use]
     pub const fn read_errors(&self) -> u64 {
         self.counters.read_errors
     }
 
-    /// The newest of these errors.
+    /// The last read error.
     #[must_use]
     pub fn last_read_error(&self) -> Option<&str> {
         self.counters.last_read_error.as_deref()
     }
 
-    /// Why nothing is confirmed any more, if so: the log failed and the node has to be opened
-    /// again.
+    /// The log error that stopped the node, if any. Nothing is confirmed until the node is
+    /// reopened.
     #[must_use]
     pub fn failed(&self) -> Option<&str> {
         self.failed.as_deref()
     }
 
-    /// Checks what must always hold. For tests and the simulator.
+    /// Checks the internal invariants, for tests and the simulator.
     ///
     /// # Panics
-    /// When it does not: a bug.
+    /// If one is violated, which is a bug.
     pub fn assert_invariants(&self) {
         self.log.assert_invariants();
         self.effects.assert_invariants();
@@ -353,7 +352,7 @@ impl<D: Disk> Node<D> {
         self.now = self.now.max(now);
     }
 
-    /// Like [`Self::with_engine`], but the engine stores nothing new unless the log has room for
+    /// Like [`Self::with_engine`], but the engine rejects new data unless the log has space for
     /// `bytes` more.
     fn with_room_for<R>(
         &mut self,
@@ -369,7 +368,7 @@ impl<D: Disk> Node<D> {
         result
     }
 
-    /// Calls the engine, then admits what it said.
+    /// Calls the engine, then releases or queues its outputs.
     pub(crate) fn with_engine<R>(
         &mut self,
         call: impl FnOnce(&mut Engine, &mut LogJournal<'_, D>, &mut Vec<Output>) -> R,
@@ -407,7 +406,7 @@ impl<D: Disk> Node<D> {
         result
     }
 
-    /// The log is durable up to this event: it may leave.
+    /// Releases an event whose log position is durable.
     fn release(&mut self, conn: ConnId, mut event: Event) {
         if let Event::Delivery { token, batch } = &mut event {
             let sub = SubId {
@@ -444,7 +443,7 @@ impl<D: Disk> Node<D> {
         self.counters.released_messages += batch.items.len() as u64;
     }
 
-    /// Reads the contents of a delivery; what cannot be read is set aside.
+    /// Reads the contents of a delivery and defers the unreadable items.
     fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
         let (log, counters) = (&mut self.log, &mut self.counters);
         let mut damaged = true;
@@ -467,8 +466,8 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// The node has failed: nothing that waits will become durable, and what the engine knows is
-    /// ahead of the disk.
+    /// Fails all waiting requests after a log failure: the engine is ahead of the disk, and nothing
+    /// more will become durable.
     #[cold]
     fn discard_waiting(&mut self) {
         self.effects.fail(&mut self.released);

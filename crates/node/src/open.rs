@@ -1,4 +1,4 @@
-//! Opening a node: recovery, and why it can fail.
+//! Recovery of a node, and its errors.
 
 use core::fmt;
 use std::error::Error;
@@ -18,59 +18,58 @@ use crate::snapshot::{Published, Schedule, Snapshots};
 use crate::stream::{StreamError, StreamHeader};
 use crate::{Node, NodeConfig};
 
-/// How far recovery has come.
+/// The progress of recovery.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryProgress {
     /// Records applied so far.
     pub records: u64,
-    /// Their bytes.
+    /// Bytes applied so far.
     pub bytes: u64,
-    /// Position of the newest of them.
+    /// Position of the last record applied.
     pub at: Lsn,
 }
 
-/// Why a node could not be opened. Nothing was thrown away; serving from this state would lose
-/// messages.
+/// An error opening a node. No data was discarded; serving from this state would lose messages.
 #[derive(Debug)]
 pub enum OpenError {
-    /// The log does not hold what was written to it.
+    /// The log is corrupt.
     Corrupt(tanda_wal::OpenError),
-    /// A record passed its checksum but makes no sense to the engine.
+    /// A record has a valid checksum, but the engine rejects it.
     Record {
-        /// Its position.
+        /// The record's position.
         at: Lsn,
-        /// What is wrong with it.
+        /// The engine's error.
         problem: String,
     },
-    /// The snapshot that the log goes on from cannot be used.
+    /// The snapshot that the log depends on is unusable.
     Snapshot {
-        /// What is wrong.
+        /// A description of the problem.
         problem: String,
     },
     /// The page file cannot be used.
     Pages {
-        /// What is wrong.
+        /// A description of the problem.
         problem: String,
     },
-    /// The notes of deliveries cannot be used.
+    /// The delivery journal is unusable.
     Notes {
-        /// What is wrong.
+        /// A description of the problem.
         problem: String,
     },
     /// A newer build wrote this log.
     NewerVersion(tanda_wal::OpenError),
-    /// The log could not be used: in use by another process, a disk call failed, wrong settings.
+    /// The log is locked by another process, a disk call failed, or the settings are wrong.
     Log(tanda_wal::OpenError),
 }
 
 impl OpenError {
-    /// What an operator can do about it.
+    /// Advice for the operator.
     #[must_use]
     pub const fn help(&self) -> &'static str {
         match self {
             Self::Corrupt(_) => {
-                "copy the data directory before anything else; `tanda repair verify` shows what is \
-                 damaged, `tanda repair salvage` saves what can be read; docs/recovery.md says more"
+                "copy the data directory first; `tanda repair verify` shows what is damaged \
+                 and `tanda repair salvage` saves what can be read; see docs/recovery.md"
             }
             Self::Record { .. } => {
                 "start the build that wrote this log, or a newer one; if that is this build, the \
@@ -78,13 +77,13 @@ impl OpenError {
                  can be read; see docs/recovery.md"
             }
             Self::Snapshot { .. } | Self::Pages { .. } => {
-                "copy the data directory before anything else; `tanda repair` shows what is there \
-                 and saves what can be read"
+                "copy the data directory first; `tanda repair` inspects it and saves what can \
+                 be read"
             }
             Self::Notes { .. } => {
                 "start the build that wrote this directory, or a newer one; or remove \
-                 deliveries.notes: no message is lost, but some that were delivered last will not \
-                 say so when they are delivered again"
+                 deliveries.notes: no message is lost, but the most recently delivered ones may \
+                 not be marked as redelivered"
             }
             Self::NewerVersion(_) => "start the build that wrote this log, or a newer one",
             Self::Log(_) => "correct the cause and start again; nothing was changed",
@@ -122,17 +121,17 @@ impl Error for OpenError {
 }
 
 impl<D: Disk> Node<D> {
-    /// Recovers the node that `disk` holds; an empty directory becomes a new node.
+    /// Recovers the node on `disk`, or creates one if the directory is empty.
     ///
     /// # Errors
-    /// See [`OpenError`]. Do not serve, and do not create a new node in its place.
+    /// See [`OpenError`]. The caller must not serve or create a new node instead.
     pub fn open(disk: Arc<D>, config: NodeConfig, now: Millis) -> Result<Self, OpenError> {
         Self::open_with_progress(disk, config, || now, &mut |_| ())
     }
 
-    /// Like [`Self::open`]; tells `progress` about every 16 MiB or 65,536 records, and at the end.
-    /// Reads `clock` when the log has been read: leases that are kept for their holders count from
-    /// then, however long that took.
+    /// Like [`Self::open`], but calls `progress` about every 16 MiB or 65,536 records, and at the
+    /// end. `clock` is read after replay, so that a slow recovery does not shorten recovered
+    /// leases.
     ///
     /// # Errors
     /// See [`OpenError`].
@@ -211,15 +210,15 @@ impl<D: Disk> Node<D> {
     }
 }
 
-/// Takes the log's records behind the snapshot that was loaded.
+/// Applies the log records after the loaded snapshot.
 struct Records<'a, D: Disk> {
     engine: &'a mut Engine,
     pages: &'a mut PageFile<D>,
-    /// Its number.
+    /// The number of the loaded snapshot.
     snapshot: u64,
-    /// The newest snapshot that a record named.
+    /// The newest snapshot that a record refers to.
     newest_named: u64,
-    /// The disk failed to read a page, which is no damage.
+    /// An I/O error reading a page, which must not be reported as corruption.
     unread: Option<DiskError>,
 }
 
@@ -243,7 +242,7 @@ impl<D: Disk> Records<'_, D> {
         applied.map_err(refusal)
     }
 
-    /// Why the log cannot be used.
+    /// Converts a log error to its root cause.
     fn why(
         self,
         error: tanda_wal::OpenError,
@@ -257,7 +256,7 @@ impl<D: Disk> Records<'_, D> {
     }
 }
 
-/// What was loaded of a snapshot; all zero when there is none.
+/// The loaded snapshot; all zero if there is none.
 #[derive(Clone, Copy, Debug, Default)]
 struct Loaded {
     sequence: u64,
@@ -277,7 +276,7 @@ impl Loaded {
     }
 }
 
-/// Puts a snapshot into the engine.
+/// Loads a snapshot into the engine.
 fn load<D: Disk>(
     found: &Found<D>,
     engine: &mut Engine,
@@ -311,7 +310,7 @@ fn load<D: Disk>(
     Ok(loaded)
 }
 
-/// Tells the engine, which has replayed the log, what else was delivered.
+/// Opens the delivery journal and applies it to an engine that has replayed the log.
 fn notes_of<D: Disk>(
     disk: &Arc<D>,
     log_id: u128,
@@ -322,12 +321,12 @@ fn notes_of<D: Disk>(
     match found.replay(engine) {
         Ok(()) => Ok(notes),
         Err(error) => Err(OpenError::Notes {
-            problem: format!("deliveries.notes makes no sense: {}", error.problem),
+            problem: format!("deliveries.notes is invalid: {}", error.problem),
         }),
     }
 }
 
-/// The disk failed: nothing is wrong with what is on it, and it can be tried again.
+/// An I/O error: the data is intact and opening can be retried.
 const fn disk_failed(error: DiskError) -> OpenError {
     OpenError::Log(tanda_wal::OpenError::Disk(error))
 }
@@ -343,11 +342,11 @@ fn pages_failed(error: DiskError) -> OpenError {
 }
 
 fn snapshot_missing(named: u64, invalid: &[(&'static str, StreamError)]) -> OpenError {
-    let problem = format!("the log goes on from snapshot {named}, which is not there");
+    let problem = format!("the log continues from snapshot {named}, which is missing");
     snapshot_gone(&problem, invalid)
 }
 
-/// The log goes on from a snapshot that does not count, or has a problem of its own.
+/// Distinguishes a missing or invalid snapshot from a problem in the log itself.
 fn refused(error: tanda_wal::OpenError, invalid: &[(&'static str, StreamError)]) -> OpenError {
     if matches!(error, tanda_wal::OpenError::StartsLater { .. }) {
         return snapshot_gone(&error.to_string(), invalid);
@@ -358,7 +357,7 @@ fn refused(error: tanda_wal::OpenError, invalid: &[(&'static str, StreamError)])
 fn snapshot_gone(problem: &str, invalid: &[(&'static str, StreamError)]) -> OpenError {
     let mut problem = problem.to_owned();
     for (name, error) in invalid {
-        problem.push_str(&format!("; {name} does not count: {error}"));
+        problem.push_str(&format!("; {name} is invalid: {error}"));
     }
     OpenError::Snapshot { problem }
 }

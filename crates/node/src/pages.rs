@@ -1,12 +1,9 @@
-//! The page file: pages of the index in slots of one file (docs/formats/pages.md).
+//! The page file, which stores index pages in fixed-size, checksummed slots
+//! (docs/formats/pages.md).
 //!
-//! Owns the slots: which are free, when one may be written again, their checksums. It refuses to
-//! know what a page holds.
-//!
-//! A slot that a snapshot may name is not written again until a snapshot that does not name it is
-//! published. Pages made since the newest snapshot began can be in none, so their slots are free at
-//! once. What is written is synced only for a snapshot: without one that names it a page is
-//! nothing.
+//! A slot that a snapshot may reference is not reused until a snapshot without it is published.
+//! Pages written since the newest snapshot began are in no snapshot, so their slots are reusable at
+//! once. Pages are synced only for snapshots, because recovery ignores unreferenced ones.
 
 use core::fmt;
 use std::collections::BTreeSet;
@@ -16,24 +13,24 @@ use std::sync::Arc;
 use tanda_engine::PageSlot;
 use tanda_wal::{Disk, DiskCall, DiskError, DiskFile, read_up_to, write_all_at};
 
-/// Its name in the shard's directory.
+/// The file name in the shard's directory.
 pub(crate) const PAGE_FILE: &str = "index.pages";
 
 /// Length and checksum before each page.
 const SLOT_HEAD_BYTES: usize = 8;
-/// Slots end on blocks of the disk.
+/// Slots are aligned to disk blocks.
 const BLOCK_BYTES: usize = 4096;
-/// The file grows and shrinks by so many slots.
+/// The file grows and shrinks in steps of this many slots.
 const GROWTH_SLOTS: u32 = 64;
-/// So many pages are written before they are synced, so that no snapshot has to sync more.
+/// Pages are synced after this many writes, which bounds the sync of a snapshot.
 const UNSYNCED_PAGES_MAX: u32 = 64;
 
-/// Why a page could not be read.
+/// An error reading a page.
 #[derive(Debug)]
 pub(crate) enum PageError {
-    /// The disk failed: try again.
+    /// An I/O error. The read can be retried.
     Disk(DiskError),
-    /// The slot's bytes are not what was written.
+    /// The slot is corrupt.
     Damaged(PageSlot),
 }
 
@@ -50,11 +47,11 @@ impl fmt::Display for PageError {
     }
 }
 
-/// A slot that a snapshot may still name.
+/// A freed slot that a snapshot may still reference.
 #[derive(Clone, Copy, Debug)]
 struct Retired {
     slot: u32,
-    /// The newest snapshot begun when it was freed.
+    /// The newest snapshot begun when the slot was freed.
     begun: u64,
 }
 
@@ -65,12 +62,12 @@ pub(crate) struct PageFile<D: Disk> {
     slot_bytes: usize,
     /// `None` until the first page is written.
     file: Option<Arc<D::File>>,
-    /// For each slot the newest snapshot begun when its page was written; the file has them all.
+    /// For every slot in the file, the newest snapshot begun when its page was written.
     born: Vec<u64>,
-    /// Free slots, the lowest first, so that the end of the file becomes free.
+    /// Free slots. The lowest is used first so that the file can shrink.
     free: BTreeSet<u32>,
     retired: Vec<Retired>,
-    /// Pages written since the file was last given away to be synced.
+    /// Pages written since the last sync was scheduled.
     unsynced: u32,
     /// Snapshots begun so far.
     begun: u64,
@@ -90,11 +87,11 @@ impl<D: Disk> PageFile<D> {
         slot_len(page_bytes) as u64
     }
 
-    /// Opens the file with these slots in use, all others free. `page_bytes` is the largest page,
-    /// `begun` the number of the snapshot that names the slots.
+    /// Opens the file with the `used` slots in use and all others free. `page_bytes` is the maximum
+    /// page size, and `begun` the number of the snapshot that references the slots.
     ///
     /// # Errors
-    /// When the file cannot be opened, or is missing or too short although slots are in use.
+    /// The file cannot be opened, or is missing or too short for the used slots.
     pub(crate) fn open(
         disk: Arc<D>,
         log_id: u128,
@@ -122,12 +119,12 @@ impl<D: Disk> PageFile<D> {
         })
     }
 
-    /// Writes a page into a free slot. `None` when there is no room or the disk failed.
+    /// Writes a page to a free slot. Returns `None` if the disk is full or fails.
     pub(crate) fn write(&mut self, page: &[u8]) -> Option<PageSlot> {
         match self.try_write(page) {
             Ok(slot) => Some(slot),
             Err(error) => {
-                // A full disk is told of by the log's alarm.
+                // A full disk is reported by the log's alarm.
                 if !error.is_no_space() {
                     self.note(&error);
                 }
@@ -159,7 +156,7 @@ impl<D: Disk> PageFile<D> {
         Ok(PageSlot(slot))
     }
 
-    /// Makes room for more slots; returns the first of them.
+    /// Extends the file and returns the first new slot.
     fn grow(&mut self, file: &D::File) -> Result<u32, DiskError> {
         let first = u32::try_from(self.born.len()).unwrap_or(u32::MAX);
         let full = || DiskError::new(DiskCall::Allocate, PAGE_FILE, no_space());
@@ -209,7 +206,8 @@ impl<D: Disk> PageFile<D> {
         read_slot(file, self.log_id, self.slot_bytes, slot, into)
     }
 
-    /// What reads pages on another thread: those that are on disk now and are not written over.
+    /// Creates a reader for another thread. It can read existing pages until their slots are
+    /// reused.
     pub(crate) fn reader(&self) -> PageReader<D::File> {
         PageReader {
             file: self.file.clone(),
@@ -218,7 +216,7 @@ impl<D: Disk> PageFile<D> {
         }
     }
 
-    /// The engine needs the page of a slot no more.
+    /// Frees a slot, or retires it if a snapshot may reference it.
     pub(crate) fn free(&mut self, slot: PageSlot) {
         let (slot, begun) = (slot.0, self.begun);
         if self.born.get(slot as usize) == Some(&begun) {
@@ -228,13 +226,13 @@ impl<D: Disk> PageFile<D> {
         }
     }
 
-    /// Snapshot number `sequence` begins: it may name every page there is.
+    /// Snapshot `sequence` begins and may reference every existing page.
     pub(crate) const fn on_begun(&mut self, sequence: u64) {
         self.begun = sequence;
     }
 
-    /// Snapshot number `sequence` is the one a start would use from now on: slots freed before it
-    /// began are in no snapshot. Gives a free end of the file back to the disk.
+    /// Snapshot `sequence` is published. Makes the slots freed before it began reusable, and
+    /// shrinks the file.
     pub(crate) fn on_published(&mut self, sequence: u64) {
         let free = &mut self.free;
         self.retired.retain(|retired| {
@@ -258,25 +256,25 @@ impl<D: Disk> PageFile<D> {
         if end as usize == self.born.len() {
             return;
         }
-        // A file that stays long takes space and harms nothing.
+        // A failed truncation only wastes space.
         if file.set_len(self.offset(end)).is_ok() {
             self.born.truncate(end as usize);
             self.free.split_off(&end);
         }
     }
 
-    /// The file, to be synced now; `None` when there is none.
+    /// Returns the file, if any, for the caller to sync.
     pub(crate) fn take_to_sync(&mut self) -> Option<Arc<D::File>> {
         self.unsynced = 0;
         self.file.clone()
     }
 
-    /// The file, if it is time to sync it although no snapshot needs it yet.
+    /// Returns the file if enough pages are unsynced to sync them ahead of a snapshot.
     pub(crate) fn overdue(&mut self) -> Option<Arc<D::File>> {
         (self.unsynced >= UNSYNCED_PAGES_MAX).then(|| self.take_to_sync())?
     }
 
-    /// Pages in use, those that only a snapshot names included.
+    /// Pages in use, including those that only a snapshot references.
     pub(crate) fn used(&self) -> usize {
         self.born.len() - self.free.len()
     }
@@ -286,7 +284,7 @@ impl<D: Disk> PageFile<D> {
         self.offset(u32::try_from(self.born.len()).unwrap_or(u32::MAX))
     }
 
-    /// Failed reads and writes so far, and the newest of them.
+    /// The number of failed reads and writes, and the last error.
     pub(crate) fn errors(&self) -> (u64, Option<&str>) {
         (self.errors, self.last_error.as_deref())
     }
@@ -348,14 +346,14 @@ fn read_slot<F: DiskFile>(
     Ok(())
 }
 
-/// A page of another slot or another log does not pass for this one.
+/// The checksum covers the log ID and the slot, so that misplaced pages are rejected.
 fn checksum(log_id: u128, slot: u32, page: &[u8]) -> u32 {
     let seed = crc32c::crc32c(&log_id.to_be_bytes());
     let seed = crc32c::crc32c_append(seed, &slot.to_be_bytes());
     crc32c::crc32c_append(seed, page)
 }
 
-/// The file if there is one; at least `bytes` long, and empty when nothing in it is in use.
+/// Opens the file, if it exists, and truncates it to `bytes`. Fails if it is shorter.
 fn open_file<D: Disk>(disk: &D, bytes: u64) -> Result<Option<D::File>, DiskError> {
     let failed = |call| move |error| DiskError::new(call, PAGE_FILE, error);
     let file = match disk.open(PAGE_FILE) {
@@ -365,7 +363,7 @@ fn open_file<D: Disk>(disk: &D, bytes: u64) -> Result<Option<D::File>, DiskError
     };
     let found = file.len_bytes().map_err(failed(DiskCall::Len))?;
     if found < bytes {
-        let problem = format!("it has {found} bytes and should have {bytes} at least");
+        let problem = format!("it has {found} bytes and should have at least {bytes}");
         let error = io::Error::new(io::ErrorKind::UnexpectedEof, problem);
         return Err(failed(DiskCall::Open)(error));
     }

@@ -1,12 +1,9 @@
-//! Copying reclaim: contents that remain in mostly dead segments move to cold segments, so that a
-//! few
-//! old messages keep no disk.
+//! Copying reclaim: moves the live contents of mostly dead segments to cold segments, so that a few
+//! old messages do not pin disk space.
 //!
-//! Owns which segments are to be emptied and how far that has come. One step at a time: choose,
-//! look
-//! for what remains, copy it in pieces at a bounded rate, then wait for a snapshot that knows the
-//! new
-//! places. It refuses to know the engine and the log; [`crate::Node`] moves things between them.
+//! A round chooses segments, finds their live messages, copies them in pieces at a limited rate,
+//! and waits for a snapshot with the new positions. This module tracks the round; [`crate::Node`]
+//! executes its steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,27 +12,28 @@ use tanda_wal::{ColdWriter, Disk, LogReader};
 
 use crate::{NodeConfig, ReclaimThresholds};
 
-/// How often segments are looked at.
+/// Interval between searches for segments to reclaim.
 const CHOOSE_MS: u64 = 1_000;
-/// After copying failed.
+/// Delay after a failed copy.
 const RETRY_MS: u64 = 5_000;
-/// Contents copied in one go: what is looked for is kept in memory.
+/// Content bytes per round. Bounds the memory for the list of survivors.
 const ROUND_BYTES_MAX: u64 = 32 << 20;
-/// Segments emptied in one go.
+/// Segments emptied per round.
 const ROUND_SEGMENTS_MAX: usize = 256;
-/// Contents of one background job.
+/// Content bytes per background job.
 const PIECE_BYTES: usize = 1 << 20;
 const PIECE_MESSAGES: usize = 1024;
-/// Contents farther apart than this are in different batches: each costs a read, and a piece has
-/// one.
+/// Contents this far apart are in different batches and need separate reads, so they go into
+/// different pieces.
 const NEAR_BYTES: u64 = 64 << 10;
-/// About what such a read costs, in bytes copied.
+/// The approximate cost of one read, in bytes copied.
 const READ_BYTES: u64 = 512 << 10;
 
-/// Survivors are kept in lists of about this many: one list of all would be copied as it grows.
+/// Survivors are kept in lists of about this length, because one large list would be copied as it
+/// grows.
 const LIST_MESSAGES: usize = 4096;
 
-/// What reads what is left, on another thread, and what writes it elsewhere.
+/// The cold writer and log reader of a background copy.
 pub(crate) type Tools<D> = (Box<ColdWriter<D>>, Box<LogReader<D>>);
 
 /// A segment that is not replayed.
@@ -46,16 +44,16 @@ pub(crate) struct Kept {
     pub(crate) needed: SegmentUse,
 }
 
-/// What is dead and what is alive in segments that are not replayed.
+/// Disk usage of the segments that recovery does not replay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pinned {
-    /// Bytes of their files.
+    /// Total size of the segment files.
     pub file_bytes: u64,
-    /// Bytes of contents that messages need.
+    /// Bytes of live message contents.
     pub live_bytes: u64,
 }
 
-/// How fast and when contents are copied, and the size of a segment.
+/// The rate limit and thresholds for copying.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rates {
     pub(crate) bytes_per_second: u64,
@@ -73,22 +71,23 @@ impl Rates {
     }
 }
 
-/// See the module.
+/// The state of copying reclaim.
 pub(crate) struct Reclaim<D: Disk> {
     bytes_per_second: u64,
     thresholds: ReclaimThresholds,
     segment_bytes: u64,
     stage: Stage<D>,
-    /// Not before this: the rate, or a pause after a failure.
+    /// The time of the next step, set by the rate limit or the retry delay.
     not_before: Millis,
     writer: Option<Box<ColdWriter<D>>>,
-    /// The writer is away, to close its file. There is no other until it has: a round waits.
+    /// A background job is closing the writer. The next round must wait, because a log has only
+    /// one.
     is_closing: bool,
-    /// Emptied segments, with the number of the newest snapshot begun when the last content moved:
-    /// a later one must count before they go.
+    /// Emptied segments, each with the newest snapshot begun when its last content moved. A later
+    /// snapshot must be published before they are freed.
     blocked: BTreeMap<u64, u64>,
     pub(crate) pinned: Pinned,
-    /// Messages and bytes copied since the start.
+    /// Messages and bytes copied since startup.
     pub(crate) copied: SegmentUse,
     failures: u64,
     last_error: Option<String>,
@@ -96,29 +95,29 @@ pub(crate) struct Reclaim<D: Disk> {
 
 enum Stage<D: Disk> {
     Idle,
-    /// Looks for what remains in `segments`.
+    /// Finding the live messages in `segments`.
     Search {
         segments: BTreeSet<u64>,
         cursor: SurvivorCursor,
         found: Survivors,
     },
-    /// Copies what was found, from the end on.
+    /// Copying the survivors, last first.
     Copy {
         segments: BTreeSet<u64>,
         found: Survivors,
-        /// What the background job has.
+        /// The piece that the background job is copying.
         out: Vec<Survivor>,
         /// `None` while the background job has it.
         reader: Option<Box<LogReader<D>>>,
     },
 }
 
-/// What was found, in the order of the walk.
+/// The live messages found, in scan order.
 #[derive(Default)]
 pub(crate) struct Survivors(Vec<Vec<Survivor>>);
 
 impl Survivors {
-    /// Where the next ones are to be added.
+    /// Returns the list to append to.
     pub(crate) fn list(&mut self) -> &mut Vec<Survivor> {
         match self.0.pop_if(|list| list.len() < LIST_MESSAGES) {
             Some(list) => self.0.push_mut(list),
@@ -126,7 +125,7 @@ impl Survivors {
         }
     }
 
-    /// Takes the last of them that make the next piece; none when there are no more.
+    /// Removes the next piece from the end. Returns an empty one when no survivors are left.
     pub(crate) fn take_piece(&mut self) -> Vec<Survivor> {
         while self.0.last().is_some_and(Vec::is_empty) {
             self.0.pop();
@@ -143,7 +142,7 @@ impl Survivors {
     }
 }
 
-/// How many survivors at the end of `found` make the next piece.
+/// The number of survivors at the end of `found` that form the next piece.
 fn piece_of(found: &[Survivor]) -> usize {
     let (mut bytes, mut near) = (0, None);
     let last = found.iter().rev().take(PIECE_MESSAGES);
@@ -157,7 +156,7 @@ fn piece_of(found: &[Survivor]) -> usize {
     .count()
 }
 
-/// The next thing to do.
+/// The next step of a round.
 pub(crate) enum Next<'a> {
     Nothing,
     Choose,
@@ -203,7 +202,7 @@ impl<D: Disk> Reclaim<D> {
         is_emptied_now || self.blocked.contains_key(&window)
     }
 
-    /// A snapshot counts.
+    /// Unblocks the segments whose moves the published snapshot contains.
     pub(crate) fn on_published(&mut self, sequence: u64) {
         self.blocked.retain(|_, begun| *begun >= sequence);
     }
@@ -217,7 +216,7 @@ impl<D: Disk> Reclaim<D> {
         }
     }
 
-    /// What to do now.
+    /// Returns the step that is due.
     pub(crate) fn next(&mut self, now: Millis) -> Next<'_> {
         if now < self.not_before || self.is_closing {
             return Next::Nothing;
@@ -237,8 +236,8 @@ impl<D: Disk> Reclaim<D> {
         }
     }
 
-    /// Chooses among the segments that are not replayed the emptiest, if enough is dead. On a short
-    /// disk it is enough that copying frees half a segment.
+    /// Starts a round with the emptiest kept segments if enough space is dead. When disk space is
+    /// low, freeing half a segment is enough.
     pub(crate) fn choose(&mut self, kept: Vec<Kept>, is_disk_short: bool) {
         self.pinned = Pinned::default();
         for it in &kept {
@@ -280,8 +279,8 @@ impl<D: Disk> Reclaim<D> {
         }
     }
 
-    /// Everything was looked at. What was found lies in the order of the log, so that it is read in
-    /// order; survivors of one page stand together.
+    /// Switches from searching to copying. The survivors are in log order for sequential reads, and
+    /// those of one page are adjacent.
     pub(crate) fn on_searched(&mut self, reader: LogReader<D>) {
         if let Stage::Search {
             segments, found, ..
@@ -296,7 +295,7 @@ impl<D: Disk> Reclaim<D> {
         }
     }
 
-    /// Begins with the next piece. Returns what copies it; `None` when no writer is to be had now.
+    /// Starts a piece and returns its writer and reader, or `None` if no writer is available.
     pub(crate) fn begin_piece(
         &mut self,
         now: Millis,
@@ -316,7 +315,7 @@ impl<D: Disk> Reclaim<D> {
         Some((writer, reader))
     }
 
-    /// Copies are on disk, at these places: the messages that moved, to be told to the engine.
+    /// Completes a piece whose copies are durable, and returns the moves to apply to the engine.
     pub(crate) fn on_copied(
         &mut self,
         writer: Option<Box<ColdWriter<D>>>,
@@ -345,8 +344,8 @@ impl<D: Disk> Reclaim<D> {
             .collect()
     }
 
-    /// Nothing more is to be copied in this round: its segments wait for a snapshot that is begun
-    /// after `begun`. False when there is more.
+    /// Ends the round; its segments then wait for a snapshot newer than `begun`. Returns `false` if
+    /// there is more to copy.
     pub(crate) fn end_round(&mut self, begun: u64) -> bool {
         match &self.stage {
             Stage::Copy { found, out, .. } if found.is_empty() && out.is_empty() => {}
@@ -359,8 +358,8 @@ impl<D: Disk> Reclaim<D> {
         true
     }
 
-    /// The writer, when no round is under way: its file is to be closed, which ends with
-    /// [`Self::on_closed`].
+    /// Takes the writer between rounds to close its file. Call [`Self::on_closed`] when that is
+    /// done.
     pub(crate) const fn take_writer(&mut self) -> Option<Box<ColdWriter<D>>> {
         let writer = match self.stage {
             Stage::Idle => self.writer.take(),
@@ -370,13 +369,13 @@ impl<D: Disk> Reclaim<D> {
         writer
     }
 
-    /// The writer has closed its file, well or not. Whether it was away for that.
+    /// Ends a close, successful or not. Returns whether one was in progress.
     pub(crate) const fn on_closed(&mut self) -> bool {
         std::mem::replace(&mut self.is_closing, false)
     }
 
-    /// Copying or reading failed: the round is given up, a later one finds what remains. What moved
-    /// before stays blocked.
+    /// Abandons the round after a read or write error; a later round copies the rest. The segments
+    /// stay blocked because some contents may have moved.
     pub(crate) fn on_failed(
         &mut self,
         now: Millis,

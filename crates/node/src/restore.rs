@@ -1,25 +1,22 @@
-//! A log from the records of a backup.
-//!
-//! Owns writing them into a directory that holds no log yet. It refuses to know where they come
-//! from, and what they mean: opening the node says whether they make sense.
+//! Writes the records of a backup into a new log. They are validated only when the node is opened.
 
 use std::sync::Arc;
 
 use tanda_wal::{Disk, Log};
 
-/// Records wait in memory up to this many bytes; then they are written.
+/// Records are buffered up to this size before they are written.
 const PENDING_BYTES_MAX: usize = 8 << 20;
 
-/// Why records could not be put into a log.
+/// An error restoring a log.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     /// The directory holds a log with records.
-    #[error("the directory holds a log already; name a new one")]
+    #[error("the directory already holds a log; choose a new one")]
     NotEmpty,
     /// The log could not be opened.
     #[error("{0}")]
     Open(#[source] tanda_wal::OpenError),
-    /// A record is larger than a log takes.
+    /// A record exceeds the log's size limit.
     #[error("{0}")]
     Record(#[source] tanda_wal::AppendError),
     /// The disk failed.
@@ -30,7 +27,7 @@ pub enum RestoreError {
     NoSpace,
 }
 
-/// A new log that takes records and nothing else.
+/// A new log being filled with restored records.
 pub struct Restore<D: Disk> {
     log: Log<D>,
 }
@@ -53,10 +50,10 @@ impl<D: Disk> Restore<D> {
         Ok(Self { log })
     }
 
-    /// Adds a record; writes what has gathered when it is much.
+    /// Appends a record, and flushes when the buffer is full.
     ///
     /// # Errors
-    /// `Record`, `Failed`, `NoSpace`: the directory is of no use then.
+    /// `Record`, `Failed` or `NoSpace`. The directory is then unusable.
     pub fn push(&mut self, record: &[u8]) -> Result<(), RestoreError> {
         self.log.append(record).map_err(RestoreError::Record)?;
         if self.log.pending_bytes() >= PENDING_BYTES_MAX {
@@ -65,10 +62,10 @@ impl<D: Disk> Restore<D> {
         Ok(())
     }
 
-    /// Writes the rest, and what says that all of it is on disk.
+    /// Flushes the remaining records and a marker that proves them.
     ///
     /// # Errors
-    /// `Failed`, `NoSpace`.
+    /// `Failed` or `NoSpace`.
     pub fn finish(mut self) -> Result<(), RestoreError> {
         self.flush()?;
         self.log.on_idle();

@@ -1,4 +1,4 @@
-//! Deliveries that never left: back to the engine, uncounted.
+//! Returns unsent deliveries to the engine without counting an attempt.
 
 use tanda_engine::{ConnId, DeliveryBatch, Event, Millis, ReplyTo, Request, SubId};
 use tanda_wal::Disk;
@@ -6,22 +6,22 @@ use tanda_wal::Disk;
 use crate::Node;
 use crate::effects::{Undelivered, is_delivery_to, undelivered_of};
 
-/// A delivery whose content cannot be read is given back to the engine after this long, not at
-/// once: the engine would deliver it again at once, and fail again.
+/// Delay before an unreadable delivery is requeued. Without it the engine would redeliver and fail
+/// in a tight loop.
 const UNREADABLE_PAUSE_MS: u64 = 1_000;
 
-/// Leased messages of one delivery whose contents could not be read. There are no more of them than
-/// fit the outbound budget of their connection, because they still weigh on it.
+/// Leased messages of one delivery whose contents could not be read. They still count against their
+/// connection's outbound budget, which bounds their number.
 pub(crate) struct Unreadable {
     pub(crate) due_at: Millis,
     pub(crate) sub: SubId,
     pub(crate) batch: DeliveryBatch,
-    /// What the disk holds is not what was written: no later try will do better.
+    /// The content is corrupt, so a retry cannot succeed.
     damaged: bool,
 }
 
 impl<D: Disk> Node<D> {
-    /// Deliveries of a connection that goes away go back to the engine, its other effects go.
+    /// Requeues the unsent deliveries of a closed connection and drops its other effects.
     pub(crate) fn return_of_conn(&mut self, conn: ConnId) {
         self.effects.remove_conn(conn, &mut self.undelivered);
         self.take_released(|to, _| to == conn);
@@ -29,7 +29,7 @@ impl<D: Disk> Node<D> {
         self.give_back(conn);
     }
 
-    /// Deliveries of a subscription that ends go back to the engine.
+    /// Requeues the unsent deliveries of a cancelled subscription.
     pub(crate) fn return_of_sub(&mut self, sub: SubId) {
         self.effects.remove_sub(sub, &mut self.undelivered);
         self.take_released(|to, event| to == sub.conn && is_delivery_to(event, sub.token));
@@ -37,7 +37,7 @@ impl<D: Disk> Node<D> {
         self.give_back(sub.conn);
     }
 
-    /// What was released but not drained has not left either.
+    /// Takes back events that were released but not drained yet.
     fn take_released(&mut self, gone: impl Fn(ConnId, &Event) -> bool) {
         if !self.released.iter().any(|(to, event)| gone(*to, event)) {
             return;
@@ -66,7 +66,7 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Keeps what could not be read until it is due.
+    /// Holds an unreadable delivery until its retry is due.
     pub(crate) fn set_aside(&mut self, sub: SubId, batch: DeliveryBatch, damaged: bool) {
         let pause_ms = if damaged { 0 } else { UNREADABLE_PAUSE_MS };
         let unreadable = Unreadable {
@@ -75,7 +75,7 @@ impl<D: Disk> Node<D> {
             batch,
             damaged,
         };
-        // In order of `due_at`: what is due now goes first.
+        // Keeps the queue sorted by `due_at`.
         if damaged {
             self.unreadable.push_front(unreadable);
         } else {
@@ -100,9 +100,9 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Leaves damaged messages to their leases: as failed attempts they end among the dead letters,
-    /// whereas given back they would come first again, for ever, and take all of the consumer's
-    /// credit and room from the sound ones behind them. Both return at once.
+    /// Lets the leases of corrupt messages expire, so that they end up dead-lettered, and restores
+    /// the consumer's credit and budget now. Requeued, they would always be delivered first and
+    /// starve the intact messages.
     fn give_up(&mut self, sub: SubId, batch: &DeliveryBatch) {
         let now = self.now;
         let credit = u32::try_from(batch.items.len()).unwrap_or(u32::MAX);
@@ -115,10 +115,10 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Gives all of `undelivered` back to the engine.
+    /// Returns all of `undelivered` to the engine.
     fn give_back(&mut self, conn: ConnId) {
         let now = self.now;
-        // The newest first: items of a list then come before each other as they were.
+        // Newest first, so that list items regain their original order.
         while let Some(undelivered) = self.undelivered.pop() {
             match undelivered {
                 Undelivered::Messages(batch) => {

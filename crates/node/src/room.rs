@@ -1,19 +1,19 @@
-//! Whether the node has room for new messages, and the cause that it names when it has not.
+//! Whether the node has capacity for new messages, and the reason if it does not.
 
 use tanda_wal::{Disk, DiskError};
 
 use crate::Node;
 
 impl<D: Disk> Node<D> {
-    /// Whether more than two segments wait to be written. The caller then takes no requests until
-    /// a flush has ended, so that a small volume raises its alarm before it has to refuse.
+    /// Whether more than two segments wait to be written. The caller then accepts no requests until
+    /// a flush completes, so that a small volume raises its alarm before it must reject publishes.
     #[must_use]
     pub fn is_log_behind(&self) -> bool {
         let undurable = self.log.pending_bytes() + self.log.in_flight_bytes();
         undurable as u64 > 2 * self.log.segment_bytes()
     }
 
-    /// Whether publishes are refused because the log cannot create a file.
+    /// Whether publishes are rejected because the log cannot create a file.
     #[must_use]
     pub fn storage_full(&self) -> bool {
         self.storage_error().is_some()
@@ -25,7 +25,7 @@ impl<D: Disk> Node<D> {
         self.log.room_error()
     }
 
-    /// [`Self::storage_error`] in words for the operator.
+    /// [`Self::storage_error`] as a message for the operator.
     #[must_use]
     pub fn storage_problem(&self) -> Option<String> {
         let error = self.storage_error()?;
@@ -37,8 +37,8 @@ impl<D: Disk> Node<D> {
         Some(format!("{} ({error}){advice}", self.shortage()))
     }
 
-    /// Says whether free disk space is below the alarm threshold. While it is, the node frees dead
-    /// segments and pages as early as it can.
+    /// Reports whether free disk space is below the alarm threshold. While it is, the node frees
+    /// dead segments and pages as early as it can.
     pub fn note_disk_low(&mut self, is_low: bool) {
         self.is_disk_low = is_low;
         self.snapshots.is_disk_short = is_low || self.storage_full();
@@ -61,7 +61,7 @@ impl<D: Disk> Node<D> {
         self.engine.set_lacks_only_memory(only_memory);
     }
 
-    /// The cause that a refusal names.
+    /// The reason given when a publish is rejected.
     fn shortage(&self) -> &'static str {
         match self.storage_error() {
             Some(error) if error.is_out_of_descriptors() => "the broker is out of file descriptors",

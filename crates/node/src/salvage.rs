@@ -1,9 +1,7 @@
-//! What is still readable of a damaged directory, as records of a new log.
+//! Salvages the readable data of a damaged directory into a new log.
 //!
-//! Owns the order: the newest snapshot that is whole, if there is one, then every batch of the log
-//! that is whole, applied leniently; the state that comes of it is written with all contents
-//! inside. Refuses to write to the damaged directory, and to decide whether what comes out is
-//! enough.
+//! Loads the newest intact snapshot, if any, leniently applies every intact log batch, and writes
+//! the resulting state with all contents inlined. The damaged directory is never modified.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,38 +17,38 @@ use crate::pages::{PAGE_FILE, PageFile};
 use crate::snapshot::files::{Found, look};
 use crate::{NodeConfig, Restore, RestoreError};
 
-/// Messages captured at once.
+/// Messages per snapshot slice.
 const SLICE_MESSAGES: usize = 4096;
 
-/// What was rescued, and what was not.
+/// The result of a salvage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Salvaged {
-    /// Messages in the new log, and bytes of their contents.
+    /// Messages in the new log.
     pub messages: u64,
-    /// See `messages`.
+    /// Content bytes of those messages.
     pub bytes: u64,
-    /// Messages that are known of, but whose contents cannot be read.
+    /// Known messages whose contents cannot be read.
     pub lost_contents: u64,
     /// Messages that were listed in pages that cannot be read.
     pub lost_pages: u64,
-    /// Records that made no sense without those that are lost, with file and offset.
+    /// Records that depend on lost records, with file and offset.
     pub skipped: Vec<Fault>,
-    /// Queues whose own record is lost: their messages are in queues of these names now.
+    /// Names of the queues created for messages whose queue's record is lost.
     pub lost_queues: Vec<String>,
-    /// What cannot be read.
+    /// The unreadable parts of the directory.
     pub faults: Vec<Fault>,
     /// The log position of the snapshot that was used.
     pub snapshot_at: Option<Lsn>,
 }
 
-/// Why nothing was rescued.
+/// An error that aborts a salvage.
 #[derive(Debug, thiserror::Error)]
 pub enum SalvageError {
-    /// The damaged directory cannot even be listed.
+    /// The damaged directory cannot be listed.
     #[error("{0}")]
     Disk(#[source] DiskError),
-    /// What was read makes no sense together.
-    #[error("what can be read makes no sense to this build: {problem}", problem = .0)]
+    /// The readable data is inconsistent.
+    #[error("this build cannot apply the readable data: {problem}", problem = .0)]
     State(String),
     /// The new log cannot be written.
     #[error("the new directory cannot be written: {error}", error = .0)]
@@ -58,7 +56,7 @@ pub enum SalvageError {
 }
 
 impl Salvaged {
-    /// Whether nothing is wrong and nothing is lost.
+    /// Whether there were no faults and no losses.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         self.lost_contents == 0
@@ -69,14 +67,13 @@ impl Salvaged {
     }
 }
 
-/// Reads what is readable in `from`, which is only read, and writes it as a new log into `to`.
-/// `log_id` is what the damaged data directory says, if that can be read; `config` is for the new
-/// log.
+/// Writes the readable data of `from` as a new log in `to`, without modifying `from`. `log_id` is
+/// the ID in the damaged data directory, if readable; `config` applies to the new log.
 ///
-/// Messages that were acked come back if the record of it is lost.
+/// Acked messages reappear if their ack record is lost.
 ///
 /// # Errors
-/// See [`SalvageError`]; `to` is of no use then.
+/// See [`SalvageError`]. `to` is then unusable.
 pub fn salvage<D: Disk, T: Disk>(
     from: &Arc<D>,
     log_id: Option<u128>,
@@ -90,8 +87,7 @@ pub fn salvage<D: Disk, T: Disk>(
     Ok(salvaged)
 }
 
-/// Like [`salvage`] without writing anything: says what would come of it. Everything is read, also
-/// the contents of all messages.
+/// A dry run of [`salvage`]. It reads everything, including all message contents.
 ///
 /// # Errors
 /// See [`SalvageError`].
@@ -103,7 +99,7 @@ pub fn examine<D: Disk>(
     read_all(from, survey, config, &mut |_| Ok(()))
 }
 
-/// Takes the records of what is left.
+/// Receives the salvaged records.
 type Sink<'a> = dyn FnMut(&[u8]) -> Result<(), RestoreError> + 'a;
 
 fn read_all<D: Disk>(
@@ -137,7 +133,7 @@ fn read_all<D: Disk>(
     Ok(salvaged)
 }
 
-/// The state so far.
+/// The state of a salvage in progress.
 struct Rescue<'a, D: Disk> {
     engine: &'a mut Engine,
     pages: Option<&'a mut PageFile<D>>,
@@ -146,8 +142,8 @@ struct Rescue<'a, D: Disk> {
 }
 
 impl<D: Disk> Rescue<'_, D> {
-    /// Loads the newest snapshot that is whole. True when the log must be read from before its
-    /// start on: what stands in for that part is lost or older.
+    /// Loads the newest intact snapshot. Returns `true` if the required snapshot is unusable, so
+    /// that the segments before the start of the log must be read too.
     fn snapshot(&mut self, from: &Arc<D>, survey: &Survey<D>) -> bool {
         let look = match look(&**from, survey.log_id()) {
             Ok(look) => look,
@@ -157,14 +153,14 @@ impl<D: Disk> Rescue<'_, D> {
                 return true;
             }
         };
-        // The records say which snapshot a start needs. One that is half written is none.
+        // The log records which snapshot recovery needs. A half-written one is not recorded.
         let mut needed = 0;
         survey.replay(false, &mut |_, record| {
             needed = needed.max(named_snapshot(record).unwrap_or(0));
         });
         let there = look.found.as_ref().map_or(0, |found| found.header.sequence);
         if there < needed {
-            let detail = format!("the log goes on from snapshot {needed}, which is not there");
+            let detail = format!("the log continues from snapshot {needed}, which is missing");
             self.fault("", 0, detail);
             for (name, error) in &look.invalid {
                 self.fault(name, 0, error.to_string());
@@ -194,7 +190,7 @@ impl<D: Disk> Rescue<'_, D> {
         Ok(())
     }
 
-    /// Applies the whole batches of the log, from the snapshot on.
+    /// Applies the intact batches of the log after the snapshot.
     fn log(&mut self, survey: &Survey<D>, kept_too: bool) {
         let from = self.salvaged.snapshot_at.unwrap_or(Lsn::ZERO);
         survey.replay(kept_too, &mut |at, record| {
@@ -245,7 +241,7 @@ fn fault(file: &str, offset: u64, detail: String) -> Fault {
     }
 }
 
-/// All slots of the page file, if there is one that can be opened.
+/// Opens the page file, if possible, with all slots in use.
 fn open_pages<D: Disk>(disk: &Arc<D>, log_id: u128, page_bytes: usize) -> Option<PageFile<D>> {
     let bytes = disk.open(PAGE_FILE).ok()?.len_bytes().ok()?;
     let slots = bytes / PageFile::<D>::slot_bytes(page_bytes);
@@ -253,7 +249,7 @@ fn open_pages<D: Disk>(disk: &Arc<D>, log_id: u128, page_bytes: usize) -> Option
     PageFile::open(Arc::clone(disk), log_id, page_bytes, &used, 0).ok()
 }
 
-/// Writes the state with all contents inside.
+/// Writes the engine's state with all contents inlined.
 fn write<D: Disk>(
     engine: &mut Engine,
     survey: &Survey<D>,
@@ -290,7 +286,7 @@ fn write<D: Disk>(
     }
 }
 
-/// Where the records go that the start of the engine writes: the capture has what they say.
+/// Discards the records that starting the engine writes. The snapshot includes their effect.
 #[derive(Debug, Default)]
 struct Nowhere {
     end: u64,

@@ -1,6 +1,4 @@
-//! Jobs for the host of scripts, on their way out.
-//!
-//! Owns putting the contents that lie in the log into them. It refuses to know what is run.
+//! Hands jobs to the script host, with message contents read from the log.
 
 use tanda_engine::{CallContent, ScriptJob, ScriptTask};
 use tanda_wal::{Disk, Log};
@@ -8,13 +6,13 @@ use tanda_wal::{Disk, Log};
 use crate::node::Node;
 
 impl<D: Disk> Node<D> {
-    /// Moves the jobs that the host of scripts is to run to the end of `out`; each must come back
-    /// in a [`tanda_engine::Request::ScriptDone`]. Ask after [`Self::handle`] and [`Self::run`].
+    /// Appends the pending script jobs to `out`. Each must be completed with a
+    /// [`tanda_engine::Request::ScriptDone`]. Call it after [`Self::handle`] and [`Self::run`].
     pub fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
         let first = out.len();
         self.engine.take_script_jobs(out);
         if self.failed().is_some() {
-            // Nothing that follows from them could be confirmed.
+            // Their results could not be confirmed.
             out.truncate(first);
         }
         for job in out.iter_mut().skip(first) {
@@ -39,7 +37,7 @@ impl<D: Disk> Node<D> {
     }
 }
 
-/// Small contents are copied: they may stay out for long, and must not keep a large buffer.
+/// Copies small contents, so that a long-running job does not pin a large buffer.
 fn read<D: Disk>(
     log: &mut Log<D>,
     at: tanda_engine::Lsn,

@@ -1,8 +1,6 @@
-//! Snapshots: when one is taken, how far it has come, when it counts
-//! (docs/formats/record-stream.md).
+//! Schedules, writes and publishes snapshots (docs/formats/record-stream.md).
 //!
-//! Owns the state of the one that is being taken, and what is known of the last one. It refuses to
-//! know the engine and the log: positions come in, jobs go out.
+//! Takes log positions and records from the node, and returns background jobs.
 
 pub(crate) mod files;
 mod pieces;
@@ -22,14 +20,15 @@ use crate::stream::{StreamHeader, StreamKind, StreamWriter};
 use files::{Opener, SNAPSHOT_FILES, Target};
 use pieces::Pieces;
 
-/// Slices stop while so much waits to be written: taking them goes no faster than the disk, so it
-/// takes no more of the shard's thread.
+/// No more slices are taken while this many bytes wait to be written, which paces the shard thread
+/// to the disk.
 const PENDING_BYTES_MAX: usize = 512 << 10;
-/// After a snapshot that failed.
+/// Delay after a failed snapshot.
 const RETRY_MS: u64 = 5_000;
-/// A log that is idle gets a snapshot when it has grown by a segment, after this long.
+/// Idle time after which a log that has grown by a segment gets a snapshot.
 const IDLE_MS: u64 = 1_000;
-/// Log per byte of snapshot at least: so a large one costs a quarter of what is written anyway.
+/// Minimum log bytes per snapshot byte, so that large snapshots add at most a quarter to the
+/// writes.
 const LOG_PER_SNAPSHOT: u64 = 4;
 
 /// While the disk is short, snapshots of an idle log take at most a tenth of the time.
@@ -38,9 +37,9 @@ const IDLE_TIME_PER_SNAPSHOT: u64 = 10;
 /// When snapshots are taken.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Schedule {
-    /// Log between two.
+    /// Log bytes between snapshots.
     pub(crate) log_bytes: u64,
-    /// Messages stored between two: a start keeps these in memory.
+    /// Messages stored between snapshots. Recovery holds that many in memory.
     pub(crate) messages: u64,
     pub(crate) segment_bytes: u64,
 }
@@ -55,55 +54,55 @@ impl Schedule {
     }
 }
 
-/// A snapshot that a start would use.
+/// A snapshot that recovery would use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Published {
-    /// Its number.
+    /// The snapshot's number.
     pub sequence: u64,
-    /// The log position as of which it holds the state.
+    /// The log position whose state it holds.
     pub at: Lsn,
-    /// When it was begun.
+    /// When the snapshot began.
     pub taken_at: Millis,
-    /// Its size.
+    /// The snapshot's size.
     pub bytes: u64,
-    /// From its beginning until it was on disk; 0 for one of an earlier run.
+    /// Time until it was on disk; 0 for a snapshot of an earlier process.
     pub took_ms: u64,
 }
 
-/// See the module.
+/// The published snapshot and the one in progress.
 pub(crate) struct Snapshots<D: Disk> {
     disk: Arc<D>,
     schedule: Schedule,
-    /// Number of the newest one begun.
+    /// Number of the newest snapshot begun.
     sequence: u64,
     published: Option<Published>,
-    /// Place of its file; the next one goes to the other.
+    /// Index of the published snapshot's file. The next snapshot uses the other file.
     published_index: usize,
     taking: Option<Taking<D>>,
     retry_at: Millis,
-    /// Somebody asked for one, whether it is due or not.
+    /// A snapshot was requested explicitly.
     wanted: bool,
     /// Disk space is short: snapshots are taken as soon as they may free some.
     pub(crate) is_disk_short: bool,
     /// While the log ends here, the newest snapshot begun holds all of the state.
     unchanged_end: Lsn,
-    /// Messages stored when the last one began.
+    /// Messages stored when the last snapshot began.
     messages_then: u64,
-    /// A sync of the pages failed: the system may have dropped what was not synced, so nothing that
-    /// names pages may be published before the pages are written again, which a start does.
+    /// A sync of the page file failed, so the OS may have dropped unsynced pages. No snapshot may
+    /// be published until a restart rewrites them.
     pages_lost: bool,
     failures: u64,
     last_error: Option<String>,
 }
 
-/// The one under way.
+/// The snapshot in progress.
 struct Taking<D: Disk> {
     header: StreamHeader,
     began: Millis,
-    /// `None` once its end is among the bytes that wait.
+    /// `None` once the end marker is in `pending`.
     writer: Option<StreamWriter>,
     pending: Pieces,
-    /// `None` while a job is out.
+    /// `None` while a job is in flight.
     target: Option<Box<Target<D>>>,
     /// The log's end when the last slice was taken.
     captured: Option<Lsn>,
@@ -117,7 +116,7 @@ impl<D: Disk> Taking<D> {
 }
 
 impl<D: Disk> Snapshots<D> {
-    /// `found` is what a start used, with its place.
+    /// `found` is the snapshot that recovery used, with its file index.
     pub(crate) fn new(disk: Arc<D>, schedule: Schedule, found: Option<(usize, Published)>) -> Self {
         Self {
             disk,
@@ -145,7 +144,7 @@ impl<D: Disk> Snapshots<D> {
         self.sequence
     }
 
-    /// The position of the one under way.
+    /// The log position of the snapshot in progress.
     pub(crate) fn taken_at(&self) -> Option<Lsn> {
         self.taking.as_ref().map(|taking| taking.header.at)
     }
@@ -154,33 +153,32 @@ impl<D: Disk> Snapshots<D> {
         self.taking.is_some()
     }
 
-    /// Whether the one under way can proceed without another flush of the log.
+    /// Whether the snapshot in progress can proceed without another flush of the log.
     pub(crate) fn proceeds_without_log(&self, proven: Lsn, durable: Lsn) -> bool {
         self.taking.as_ref().is_some_and(|taking| {
             !taking.failed && (taking.captured.is_none() || taking.may_end(proven, durable))
         })
     }
 
-    /// The record that names a snapshot moved the log's end from `before` to `after`; it is no
-    /// change of the state.
+    /// Ignores the record of a published snapshot, from `before` to `after`, as a state change.
     pub(crate) fn on_named(&mut self, before: Lsn, after: Lsn) {
         if self.unchanged_end >= before {
             self.unchanged_end = after;
         }
     }
 
-    /// How many failed, and why the newest did.
+    /// The number of failed snapshots and the last error.
     pub(crate) fn failures(&self) -> (u64, Option<&str>) {
         (self.failures, self.last_error.as_deref())
     }
 
-    /// Why there will be none before the next start, if so.
+    /// The error that prevents snapshots until the next restart, if any.
     pub(crate) fn hopeless(&self) -> Option<&str> {
         self.pages_lost
             .then(|| self.last_error.as_deref().unwrap_or_default())
     }
 
-    /// The way to the one that is published.
+    /// Returns an opener for the published snapshot.
     pub(crate) fn opener(&self) -> Opener<D> {
         Opener {
             disk: Arc::clone(&self.disk),
@@ -189,12 +187,12 @@ impl<D: Disk> Snapshots<D> {
         }
     }
 
-    /// Takes one as soon as may be.
+    /// Requests a snapshot as soon as possible.
     pub(crate) const fn want(&mut self) {
         self.wanted = true;
     }
 
-    /// Takes one unless there is one already of a position in the same segment.
+    /// Requests a snapshot unless the newest one is in the same segment as `end`.
     pub(crate) fn want_in_segment_of(&mut self, end: Lsn) {
         let newest = self.taken_at().or_else(|| Some(self.published?.at));
         // A segment's last batch may end where the next segment begins.
@@ -202,8 +200,8 @@ impl<D: Disk> Snapshots<D> {
         self.wanted |= segment(newest.unwrap_or(Lsn::ZERO)) < segment(end);
     }
 
-    /// Whether one is to be begun now: the log ends at `end`, so many messages were stored so far,
-    /// and the last record came `idle_ms` ago.
+    /// Whether a snapshot should begin, given the end of the log, the messages stored so far and
+    /// the time since the last record.
     pub(crate) fn is_due(&self, now: Millis, end: Lsn, stored: u64, idle_ms: u64) -> bool {
         if self.taking.is_some() || now < self.retry_at || self.pages_lost {
             return false;
@@ -220,7 +218,7 @@ impl<D: Disk> Snapshots<D> {
             || (idle_ms >= IDLE_MS && self.due_when_idle(end).is_some_and(|at| at <= now))
     }
 
-    /// When a log that stays as it is gets one; `since` is when its last record came.
+    /// When an idle log gets a snapshot. `since` is the time of its last record.
     pub(crate) fn idle_deadline(&self, end: Lsn, since: Millis) -> Option<Millis> {
         if self.taking.is_some() || self.pages_lost {
             return None;
@@ -229,8 +227,9 @@ impl<D: Disk> Snapshots<D> {
         Some(due_at.max(self.retry_at).max(since.after_ms(IDLE_MS)))
     }
 
-    /// From when on an idle log that ends at `end` needs a snapshot. On a short disk any change
-    /// counts: a purge is one small record, and only a snapshot frees its pages and last segment.
+    /// The earliest time at which an idle log that ends at `end` needs a snapshot. When disk space
+    /// is low, any change qualifies: a purge is one small record, and only a snapshot frees its
+    /// pages and last segment.
     fn due_when_idle(&self, end: Lsn) -> Option<Millis> {
         if self.wanted || self.grown(end) >= self.schedule.segment_bytes {
             return Some(Millis(0));
@@ -245,7 +244,7 @@ impl<D: Disk> Snapshots<D> {
         end.0.saturating_sub(at)
     }
 
-    /// Begins one of the state as of `at`; returns its number.
+    /// Begins a snapshot of the state at `at` and returns its number.
     pub(crate) fn begin(&mut self, now: Millis, log_id: u128, at: Lsn, stored: u64) -> u64 {
         self.sequence += 1;
         self.wanted = false;
@@ -281,7 +280,7 @@ impl<D: Disk> Snapshots<D> {
         })
     }
 
-    /// Takes a slice; `end` is the log's end, `done` says that it was the last.
+    /// Adds a slice. `end` is the end of the log, and `done` marks the last slice.
     pub(crate) fn on_slice(&mut self, records: &mut Vec<Vec<u8>>, end: Lsn, done: bool) {
         let Some(taking) = &mut self.taking else {
             records.clear();
@@ -300,8 +299,8 @@ impl<D: Disk> Snapshots<D> {
         }
     }
 
-    /// What is to be done in the background now. The end of a snapshot is written when everything
-    /// below its position is `proven` and the log is `durable` up to where it was captured.
+    /// Returns the next background job. The end marker is written once the snapshot's position is
+    /// `proven` and the log is `durable` up to its last slice.
     pub(crate) fn take_job(
         &mut self,
         proven: Lsn,
@@ -331,14 +330,14 @@ impl<D: Disk> Snapshots<D> {
         })
     }
 
-    /// A job failed: there is nothing to be had of the snapshot under way, if there is one.
+    /// Abandons the snapshot in progress, if any, after a failed job.
     pub(crate) fn on_failed(&mut self, now: Millis, error: &DiskError) {
         self.failures += 1;
         self.unchanged_end = Lsn::ZERO;
         self.pages_lost |= error.call == DiskCall::Sync && error.file == PAGE_FILE;
         self.last_error = Some(error.to_string());
         self.retry_at = now.after_ms(RETRY_MS);
-        // The engine goes on with its slices until it has gone over everything.
+        // The engine keeps producing slices until its pass is complete.
         if let Some(taking) = &mut self.taking {
             taking.failed = true;
             taking.pending = Pieces::default();
@@ -346,7 +345,7 @@ impl<D: Disk> Snapshots<D> {
         self.taking.take_if(|taking| taking.captured.is_some());
     }
 
-    /// A job came back. The snapshot that is published by it, if it was the last of one.
+    /// Applies the outcome of a job. Returns the snapshot if the job published it.
     pub(crate) fn on_outcome(
         &mut self,
         now: Millis,

@@ -1,4 +1,4 @@
-//! What a node tells operators.
+//! Node statistics.
 
 use tanda_engine::{Lsn, SegmentUse};
 use tanda_wal::{Disk, LogStats};
@@ -6,80 +6,79 @@ use tanda_wal::{Disk, LogStats};
 use crate::node::end_of;
 use crate::{Node, Pinned, Published};
 
-/// Figures of a node. Counters start at zero with the process and only grow.
+/// Statistics of a node. Counters start at zero with the process.
 #[derive(Clone, Debug)]
 pub struct NodeStats {
-    /// The log's.
+    /// Log statistics.
     pub log: LogStats,
-    /// Everything below survives a crash. `durable` and `end` differ by what is not written yet.
+    /// Everything below this position survives a crash.
     pub durable: Lsn,
     /// The position after the newest record.
     pub end: Lsn,
     /// Effects that wait for the log.
     pub waiting_effects: usize,
-    /// About how much memory they hold.
+    /// Approximate memory held by those effects.
     pub waiting_bytes: usize,
     /// Counter: events released to connections, deliveries included.
     pub released_events: u64,
     /// Counter: messages in released deliveries.
     pub released_messages: u64,
-    /// Counter: messages given back to the engine because they never left.
+    /// Counter: unsent messages returned to the engine.
     pub returned_messages: u64,
     /// Counter: contents that could not be read back from the log.
     pub read_errors: u64,
-    /// What the newest of them was, with its position.
+    /// The last read error, with its position.
     pub last_read_error: Option<String>,
-    /// Messages with unreadable contents that wait to be tried again.
+    /// Messages with unreadable contents that wait for a retry.
     pub unreadable_messages: usize,
-    /// The snapshot that a start would use.
+    /// The snapshot that recovery would use.
     pub snapshot: Option<Published>,
-    /// One is being taken.
+    /// Whether a snapshot is in progress.
     pub taking_snapshot: bool,
-    /// Counter: snapshots that could not be written, and why the newest could not.
+    /// Counter: snapshots that could not be written.
     pub snapshot_failures: u64,
-    /// See `snapshot_failures`.
+    /// The last snapshot error.
     pub last_snapshot_error: Option<String>,
-    /// Pages in the page file, those included that only the snapshot needs, and its bytes.
+    /// Pages in the page file, including those that only a snapshot references.
     pub pages: usize,
-    /// See `pages`.
+    /// Size of the page file.
     pub page_file_bytes: u64,
     /// Counter: pages that could not be read or written.
     pub page_errors: u64,
-    /// What the newest of them was.
+    /// The last page error.
     pub last_page_error: Option<String>,
-    /// Counter: notes of deliveries that could not be written: those deliveries waited for the log.
+    /// Counter: failed writes to the delivery journal. Those deliveries waited for the log instead.
     pub note_errors: u64,
-    /// What the newest of them was.
+    /// The last delivery journal error.
     pub last_note_error: Option<String>,
-    /// Segments that a start does not replay, as of the last look: their bytes, and how many of
-    /// them
-    /// are contents that messages need. The difference is pinned by those messages.
+    /// Total and live bytes of the segments that recovery does not replay, as of the last check.
+    /// The difference is dead space pinned by live messages.
     pub pinned: Pinned,
     /// The oldest of these segments.
     pub oldest_kept_segment: Option<u64>,
     /// Counter: messages whose contents were copied out of mostly dead segments, and their bytes.
     pub copied: SegmentUse,
-    /// Counter: times that copying failed, and why it did last.
+    /// Counter: failed copy jobs.
     pub copy_failures: u64,
-    /// See `copy_failures`.
+    /// The last copy error.
     pub last_copy_error: Option<String>,
-    /// About how much memory the index, the log's caches and scripts take.
+    /// Approximate memory used by the index, the log's caches and scripts.
     pub memory_bytes: u64,
-    /// The scripts' part of it.
+    /// The part of `memory_bytes` used by scripts.
     pub script_bytes: u64,
-    /// Above this, publishes are refused; 0 = no limit.
+    /// Publishes are rejected above this; 0 = no limit.
     pub memory_limit_bytes: u64,
-    /// It is reached.
+    /// Whether the memory limit is reached.
     pub memory_full: bool,
-    /// The log cannot create a file: publishes are refused, settling goes on.
+    /// Whether the log cannot create a file. Publishes are rejected, but settling continues.
     pub storage_full: bool,
-    /// Why it cannot.
+    /// The reason for `storage_full`.
     pub storage_problem: Option<String>,
-    /// Why the node confirms nothing any more, if so.
+    /// The log error that stopped the node, if any.
     pub failed: Option<String>,
 }
 
-/// The counters among them.
+/// The counters that the node keeps itself.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counters {
     pub(crate) released_events: u64,
@@ -90,7 +89,7 @@ pub(crate) struct Counters {
 }
 
 impl<D: Disk> Node<D> {
-    /// Figures for operators; allocates, so not for every pass.
+    /// Returns the node's statistics. Allocates, so do not call it on every pass.
     #[must_use]
     pub fn stats(&self) -> NodeStats {
         let counters = self.counters.clone();

@@ -1,8 +1,6 @@
-//! Records in a file or on their way over a connection (docs/formats/record-stream.md): snapshots
-//! and backups.
+//! The record stream format of snapshots and backups (docs/formats/record-stream.md).
 //!
-//! Owns the framing: chunks, each with a checksum that goes on from the one before, and an end. It
-//! refuses to know what a record means, and where bytes come from or go.
+//! A stream is a header, chunks of opaque records with chained checksums, and an end marker.
 
 mod reader;
 #[cfg(test)]
@@ -16,42 +14,41 @@ pub use writer::StreamWriter;
 const MAGIC: [u8; 7] = *b"TANDARS";
 /// The version this build writes and reads.
 const VERSION: u16 = 1;
-/// Magic, kind, version, two zero bytes, sequence, time, identity of the log, log position,
-/// checksum.
+/// Magic, kind, version, two zero bytes, sequence, time, log ID, log position, checksum.
 const HEADER_BYTES: usize = 7 + 1 + 2 + 2 + 8 + 8 + 16 + 8 + 4;
 /// Length and checksum before each chunk.
 const CHUNK_HEAD_BYTES: usize = 8;
-/// Records are gathered into chunks of about this size; a larger record has one for itself. Each is
-/// put together in one go, on the shard's thread.
+/// Target size of a chunk; a larger record gets its own. Each chunk is built in one step on the
+/// shard thread.
 const CHUNK_BYTES: usize = 64 << 10;
-/// A chunk longer than this is damage. The largest record of a log, its length, and some: there
-/// were writers that gathered 1 MiB.
+/// A longer chunk is corrupt. Allows the largest log record plus 1 MiB, the chunk size of older
+/// writers.
 const CHUNK_BYTES_MAX: usize = tanda_wal::RECORD_BYTES_MAX + (1 << 20);
-/// Stands for the length of the last chunk, which holds the number of records.
+/// The length value of the end marker, which holds the number of records.
 const END: u32 = u32::MAX;
 
-/// What a stream is.
+/// The kind of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum StreamKind {
-    /// The state of a shard, which needs the contents in its log and the pages beside it.
+    /// The state of a shard, with references to its log and page file.
     Snapshot = 1,
-    /// The state of a shard with everything inside.
+    /// The self-contained state of a shard.
     Backup = 2,
 }
 
-/// What a stream says of itself.
+/// The header of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StreamHeader {
-    /// What it is.
+    /// Snapshot or backup.
     pub kind: StreamKind,
-    /// Number of the snapshot; a backup has that of the snapshot it was made from.
+    /// The snapshot's number. A backup has the number of its source snapshot.
     pub sequence: u64,
-    /// When it was begun, in Unix milliseconds.
+    /// When the snapshot began, in Unix milliseconds.
     pub taken_at_ms: u64,
-    /// Identity of the log whose state it holds.
+    /// ID of the log whose state the stream holds.
     pub log_id: u128,
-    /// Position of that log as of which it holds the state.
+    /// The log position of that state.
     pub at: tanda_engine::Lsn,
 }
 
@@ -75,8 +72,7 @@ impl StreamHeader {
         header
     }
 
-    /// The checksum of the first chunk goes on from here, of each later one from the one before:
-    /// chunks cannot be exchanged, left out or taken from another stream.
+    /// Seeds the checksum chain, which detects reordered, missing and foreign chunks.
     fn seed(header: &[u8; HEADER_BYTES]) -> u32 {
         crc32c::crc32c(header)
     }

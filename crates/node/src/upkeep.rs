@@ -1,23 +1,21 @@
-//! When to look after the log: idle markers and a full disk.
-//!
-//! Decides only when; [`crate::Node`] does it. Nothing here happens on every pass.
+//! Timers for the log's idle marker and for retries on a full disk. [`crate::Node`] acts on them.
 
 use tanda_engine::{Lsn, Millis};
 
 /// A log that got no record for this long is idle and may write a marker.
 const IDLE_MS: u64 = 300;
 
-/// While the disk is full, how often the log may look for space again.
+/// Interval between checks for space while the disk is full.
 const ROOM_RETRY_MS: u64 = 500;
 
 /// The node's timers for its log.
 pub(crate) struct Upkeep {
-    /// The log's end when `note_end` last looked, and when it got there.
+    /// The end of the log at the last `note_end`, and when it last changed.
     seen_end: Lsn,
     seen_at: Millis,
-    /// When the log counts as idle; `None` when that is known and done.
+    /// When the log becomes idle; `None` once that was handled.
     idle_at: Option<Millis>,
-    /// When to look for space again; `None` while there is room.
+    /// When to check for space again; `None` while there is space.
     room_retry_at: Option<Millis>,
 }
 
@@ -41,18 +39,17 @@ impl Upkeep {
         }
     }
 
-    /// Something that the next batch says should be on disk soon: a marker says it when nothing
-    /// else comes.
+    /// Schedules a marker in case no other batch is written soon.
     pub(crate) const fn want_marker(&mut self, now: Millis) {
         self.idle_at = Some(now.after_ms(IDLE_MS));
     }
 
-    /// When the newest record came.
+    /// The time of the newest record.
     pub(crate) const fn last_record_at(&self) -> Millis {
         self.seen_at
     }
 
-    /// Whether the disk has room, as of the last flush.
+    /// Records whether the disk had space at the last flush.
     pub(crate) const fn note_room(&mut self, now: Millis, has_room: bool) {
         if has_room {
             self.room_retry_at = None;
@@ -61,7 +58,7 @@ impl Upkeep {
         }
     }
 
-    /// True when the log is to be told that it is idle, or to look for room again.
+    /// Returns whether the idle timer or the retry timer has fired, and resets it.
     #[must_use]
     pub(crate) fn take_idle(&mut self, now: Millis) -> bool {
         let is_idle = self.idle_at.take_if(|at| *at <= now).is_some();
@@ -72,7 +69,7 @@ impl Upkeep {
         is_idle || is_retry
     }
 
-    /// When something is due although nothing happens.
+    /// The next timer deadline.
     #[must_use]
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         [self.idle_at, self.room_retry_at]

@@ -1,5 +1,4 @@
-//! A node on a memory disk, driven step by step. Nothing happens by itself: a test decides when a
-//! pass runs and when a flush is written.
+//! A node on an in-memory disk. The test decides when passes and flushes run.
 
 use std::sync::Arc;
 
@@ -42,13 +41,13 @@ impl World {
         Self::reopened(MemDisk::new(1), START, config())
     }
 
-    /// The node that `disk` holds.
+    /// Opens the node on `disk`.
     pub(crate) fn reopened(disk: MemDisk, now: Millis, config: NodeConfig) -> Self {
         let node = Node::open(Arc::new(disk.clone()), config, now).unwrap();
         Self::of(node, disk, now)
     }
 
-    /// That node, with its three connections.
+    /// Wraps `node` and opens its three connections.
     pub(crate) fn of(node: Node<MemDisk>, disk: MemDisk, now: Millis) -> Self {
         let now = now.max(node.clock_floor());
         let mut world = Self {
@@ -77,7 +76,7 @@ impl World {
         self.after_call();
     }
 
-    /// Passes until nothing is left to do without the disk.
+    /// Runs passes until only disk work is left.
     pub(crate) fn run(&mut self) {
         for _ in 0..10_000 {
             let more = self.node.run(self.now);
@@ -89,7 +88,7 @@ impl World {
         panic!("the node never comes to rest");
     }
 
-    /// Writes what is pending, if anything is.
+    /// Runs the pending flush, if any.
     pub(crate) fn flush(&mut self) -> bool {
         let Some(job) = self.node.take_flush() else {
             return false;
@@ -100,7 +99,7 @@ impl World {
         true
     }
 
-    /// Does what waits in the background, if anything does.
+    /// Runs the pending background job, if any.
     pub(crate) fn background(&mut self) -> bool {
         let Some(job) = self.node.take_background() else {
             return false;
@@ -123,7 +122,7 @@ impl World {
         panic!("the node never comes to rest");
     }
 
-    /// Lets time pass in steps of at most `step_ms`, doing what is due.
+    /// Advances time in steps of at most `step_ms` and runs due work.
     pub(crate) fn pass(&mut self, total_ms: u64, step_ms: u64) {
         let end = self.now.after_ms(total_ms);
         while self.now < end {
@@ -190,7 +189,7 @@ impl World {
         }
     }
 
-    /// Sends one batch; the answer comes by `published(token)`.
+    /// Sends one batch. `published(token)` returns the response.
     pub(crate) fn publish(&mut self, queue: &str, payloads: &[Vec<u8>]) -> u32 {
         let token = self.token();
         let reply = ReplyTo {
@@ -257,7 +256,7 @@ impl World {
         self.handle(Request::Subscribe { sub, spec });
     }
 
-    /// Deliveries released so far to `sub`, which are taken and leave for the peer.
+    /// Takes the deliveries released to `sub` and reports them as sent.
     pub(crate) fn deliveries(&mut self, sub: SubId) -> Vec<DeliveryBatch> {
         let mut found = Vec::new();
         for (conn, event) in std::mem::take(&mut self.events) {

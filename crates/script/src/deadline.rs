@@ -1,11 +1,10 @@
-//! The limit on time: when a call has used it up, and that nothing revives it then.
+//! The CPU time limit of a hook call. Once exceeded, it stays exceeded until the next call.
 //!
-//! Luau asks at every call, return and turn of a loop, and in every step of a pattern, so asking
-//! must cost next to nothing. It does not ask within a statement, so the clock is read once more at
-//! the end of each call. The first few times cost only a counter; then the clock is read; the
-//! thread's own CPU time only when the clock says that it might be over. It is CPU time that
-//! counts: a script cannot wait for anything, and on a busy machine a thread that was not running
-//! for 10 ms must not fail its message.
+//! Luau interrupts at every call, return, loop iteration and pattern step, so the check must be
+//! nearly free: the first few only increment a counter, later ones read the clock, and thread CPU
+//! time is read only when the clock says the limit may be reached. Luau does not interrupt within a
+//! statement, so the clock is also read after each call. The limit is on CPU time because scripts
+//! cannot block, and a thread that was descheduled for 10 ms must not fail its message.
 
 use std::{
     cell::Cell,
@@ -14,24 +13,24 @@ use std::{
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// Times it may be asked before it reads the clock.
+/// Interrupts before the clock is first read.
 const FREE_TICKS: u32 = 16;
-/// One part in this many of the limit passes on the clock before CPU time is read at all.
+/// CPU time is first read after `limit / EARLY_SHARE` of wall time.
 const EARLY_SHARE: u32 = 10;
 
-/// The time of one call of a hook; reused for all calls of one state.
+/// Tracks the time of one hook call; reused for all calls of a Lua state.
 #[derive(Debug)]
 pub(crate) struct Deadline {
     limit: Duration,
     ticks: Cell<u32>,
-    /// Nothing is to be looked at before; unknown until the clock was read once.
+    /// When to check CPU time next; `None` until the clock is first read.
     look_at: Cell<Option<Instant>>,
-    /// The thread's CPU time at the first closer look.
+    /// The thread's CPU time at this call's first CPU check.
     cpu_mark: Cell<Option<Duration>>,
     expired: Cell<bool>,
-    /// When the turn began, and the thread's CPU time then.
+    /// Wall time and thread CPU time at the start of the turn.
     turn: Cell<(Instant, Duration)>,
-    /// When the call before ended, or the turn began.
+    /// When the previous call ended, or the turn began.
     mark: Cell<Instant>,
 }
 
@@ -48,15 +47,14 @@ impl Deadline {
         }
     }
 
-    /// Begins a turn: calls one after the other on this thread.
+    /// Starts a turn: a run of consecutive calls on this thread.
     pub(crate) fn start_turn(&self) {
         let now = Instant::now();
         self.turn.set((now, thread_cpu_time()));
         self.mark.set(now);
     }
 
-    /// Ends the time of a call. What Luau does between two questions may take long, too; it is
-    /// found out here. Returns when that was.
+    /// Ends a call and detects overruns between interrupts. Returns the current time.
     pub(crate) fn end(&self) -> Instant {
         let now = Instant::now();
         let began = self.mark.replace(now);
@@ -66,8 +64,8 @@ impl Deadline {
         now
     }
 
-    /// A call has taken all of its time on the clock. Calls before it in this turn took no more CPU
-    /// time than they took on the clock.
+    /// Checks a call whose wall time reached the limit. The wall time of the turn's earlier calls
+    /// bounds their CPU time.
     #[cold]
     fn look_back(&self, began: Instant) {
         let (turn, cpu) = self.turn.get();
@@ -78,12 +76,11 @@ impl Deadline {
         }
     }
 
-    /// When the last call ended.
     pub(crate) fn ended_at(&self) -> Instant {
         self.mark.get()
     }
 
-    /// Begins the time of a call.
+    /// Starts timing a call.
     pub(crate) fn start(&self) {
         self.ticks.set(0);
         self.look_at.set(None);
@@ -91,7 +88,7 @@ impl Deadline {
         self.expired.set(false);
     }
 
-    /// Whether the call may go on. Once it may not, it never may again before the next `start`.
+    /// Whether the call may continue. Once false, it stays false until the next `start`.
     #[inline]
     pub(crate) fn may_go_on(&self) -> bool {
         let ticks = self.ticks.get();
@@ -113,7 +110,7 @@ impl Deadline {
         }
     }
 
-    /// Whether the time of the last call ran out, whatever the script made of it.
+    /// Whether the last call timed out, even if the script caught the error.
     pub(crate) fn has_expired(&self) -> bool {
         self.expired.get()
     }
@@ -126,7 +123,7 @@ impl Deadline {
         let allowed = self.limit - self.limit / EARLY_SHARE;
         let left = allowed.saturating_sub(used.saturating_sub(mark));
         self.expired.set(left.is_zero());
-        // CPU time passes no faster than the clock.
+        // CPU time cannot advance faster than wall time.
         self.look_at.set(Some(now + left));
         !left.is_zero()
     }

@@ -1,4 +1,4 @@
-//! `on_enqueue`: what a message is, and how it is classified.
+//! The `on_enqueue` hook's input and result.
 
 use mlua::Buffer;
 
@@ -8,13 +8,13 @@ use crate::{
     packed::Packed,
 };
 
-/// A message that asks for its classification.
+/// A message to classify.
 #[derive(Clone, Copy, Debug)]
 pub struct EnqueueCall<'a> {
-    /// The message's content, or the headers at its beginning: big-endian `u16 count`, then
-    /// `u16 length, name, u16 length, value` each. Of two headers with one name the last counts.
+    /// The message's content, or just its leading headers: big-endian `u16 count`, then `u16
+    /// length, name, u16 length, value` each. The last of duplicate headers wins.
     pub content: &'a [u8],
-    /// Size of its payload.
+    /// The payload size.
     pub payload_bytes: u64,
     /// The producer's fairness key, if there is one.
     pub fairness_key: Option<&'a [u8]>,
@@ -22,19 +22,19 @@ pub struct EnqueueCall<'a> {
     pub weight: u32,
 }
 
-/// What the hook decided; a field that is `None` or empty changes nothing.
+/// The hook's result. A field that is `None` or empty changes nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Classification {
-    /// The fairness key; empty for the group without one.
+    /// The fairness key; empty for the unkeyed group.
     pub fairness_key: Option<String>,
     /// The weight, at least 1.
     pub weight: Option<u32>,
-    /// Names and values, in no order that means anything; each name once.
+    /// Attributes with unique names, in arbitrary order.
     pub attributes: Vec<(String, String)>,
 }
 
-/// What `lua/on_enqueue.lua` returns: weight, bytes of the key, count of attributes, bytes
-/// written, a larger buffer.
+/// The return values of `lua/on_enqueue.lua`: weight, key length, attribute count, bytes written,
+/// overflow buffer.
 type Returned = (u32, i64, usize, usize, Option<Buffer>);
 
 /// Calls the hook for one message.
@@ -52,7 +52,7 @@ pub(crate) fn call(
         handed.shape,
         packed.values_at(),
         packed.values().len() - packed.values_at(),
-        // Numbers of Lua are exact up to 2^53.
+        // Lua numbers are exact up to 2^53.
         call.payload_bytes as f64,
         call.weight,
         call.fairness_key.map_or(-1, |key| key.len() as i64),
@@ -111,5 +111,5 @@ fn take_u16(rest: &mut &[u8]) -> Result<usize, Broken> {
 
 #[cold]
 fn cut_short() -> Broken {
-    Broken::Failed("a bug: the result of on_enqueue is cut short".to_owned())
+    Broken::Failed("internal error: the result of on_enqueue is truncated".to_owned())
 }

@@ -1,28 +1,28 @@
-//! Why a script gave no result.
+//! Script errors.
 
-/// Longest text of an error, in bytes; what a script says may be as long as its memory.
+/// Maximum length of an error message, in bytes. A script could raise one as large as its memory.
 pub const ERROR_BYTES_MAX: usize = 512;
 
-/// Why a hook gave no result for one message.
+/// Why a hook produced no result for a message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScriptError {
-    /// It raised an error, used up its memory, or returned what it may not. Trying again with the
-    /// same message will not help. At most [`ERROR_BYTES_MAX`] bytes.
+    /// The script raised an error, ran out of memory or returned an invalid value. Retrying will
+    /// not help. The text has at most [`ERROR_BYTES_MAX`] bytes.
     #[error("{0}")]
     Failed(String),
-    /// It used up its time. Trying again may help.
-    #[error("the script used up its time")]
+    /// The script exceeded its time limit. Retrying may help.
+    #[error("the script exceeded its time limit")]
     TimedOut,
 }
 
-/// How one call ended without a result, before it is decided what becomes of the state.
+/// A failed call, classified by whether the Lua state can be reused.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Broken {
-    /// The script's own fault; the state is sound.
+    /// A script error; the state is reusable.
     Failed(String),
-    /// The memory limit was met. The state may hold too much to go on with.
+    /// The memory limit was reached; the state may hold too much to continue.
     Memory,
-    /// The time limit was met. The state was stopped wherever it was.
+    /// The time limit was reached; the state was interrupted at an arbitrary point.
     Time,
 }
 
@@ -41,7 +41,7 @@ impl Broken {
     }
 }
 
-/// The error inside what callbacks were wrapped in.
+/// Unwraps nested callback errors.
 fn root(mut error: &mlua::Error) -> &mlua::Error {
     while let mlua::Error::CallbackError { cause, .. } = error {
         error = cause;
@@ -49,8 +49,8 @@ fn root(mut error: &mlua::Error) -> &mlua::Error {
     error
 }
 
-/// Without the stack, which names nothing of the script that the first line does not, and without
-/// addresses of tables, which mean nothing outside.
+/// Removes the stack trace, which adds nothing to the first line, and table addresses, which are
+/// meaningless to users.
 fn strip(text: &str) -> &str {
     let text = text.split("\nstack traceback:").next().unwrap_or(text);
     if text.starts_with("table: 0x") {
@@ -59,7 +59,7 @@ fn strip(text: &str) -> &str {
     text
 }
 
-/// At most [`ERROR_BYTES_MAX`] bytes of `text`.
+/// Truncates `text` to [`ERROR_BYTES_MAX`] bytes.
 pub(crate) fn bounded(text: &str) -> String {
     const MORE: &str = "..";
     if text.len() <= ERROR_BYTES_MAX {

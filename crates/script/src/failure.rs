@@ -1,40 +1,40 @@
-//! `on_failure`: how a delivery failed, and what becomes of its message.
+//! The `on_failure` hook's input and result.
 
 use crate::{error::Broken, hook::Hook, packed::Packed};
 
-/// A failed delivery that asks for a decision.
+/// A failed delivery to decide on.
 #[derive(Clone, Copy, Debug)]
 pub struct FailureCall<'a> {
     /// As in [`crate::EnqueueCall::content`].
     pub content: &'a [u8],
-    /// The message's id; the script sees it in the usual form of a UUID.
+    /// The message id, which the script sees as a hyphenated UUID.
     pub id: u128,
     /// Deliveries so far, at least 1.
     pub attempts: u32,
-    /// Times it came back from the dead-letter queue.
+    /// Number of redrives from the dead-letter queue.
     pub redrives: u32,
-    /// How it failed.
+    /// Why the delivery failed.
     pub reason: Reason<'a>,
 }
 
-/// How a delivery failed.
+/// Why a delivery failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason<'a> {
-    /// The consumer said so, with this error.
+    /// The consumer nacked with this error text.
     Nack(&'a str),
-    /// Its lease ran out.
+    /// The lease expired.
     LeaseExpired,
 }
 
-/// What the hook decided.
+/// The hook's decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// Deliver it again.
+    /// Redeliver the message.
     Retry {
-        /// After so long; without it the queue's backoff says.
+        /// The retry delay; `None` uses the queue's backoff.
         delay_ms: Option<u64>,
     },
-    /// Move it to the dead-letter queue.
+    /// Move the message to the dead-letter queue.
     DeadLetter,
 }
 
@@ -74,7 +74,7 @@ pub(crate) fn call(
     })
 }
 
-/// The usual form of a UUID.
+/// Formats an id as a hyphenated UUID.
 fn uuid(id: u128) -> String {
     uuid::Uuid::from_u128(id).to_string()
 }

@@ -1,4 +1,4 @@
-//! One script, loaded for one of its hooks, and the way strings take into it and out of it.
+//! A script loaded for one hook, and the buffers that pass strings in and out.
 
 use std::{
     collections::HashMap,
@@ -48,40 +48,40 @@ impl HookKind {
     }
 }
 
-/// Strings of a message up to this size use the state's own buffer.
+/// Size of the state's reusable input buffer.
 const INPUT_BYTES: usize = 4 << 10;
-/// Room for every permitted set of attributes after a fairness key of 4 KiB.
+/// Fits a 4 KiB fairness key plus any valid set of attributes.
 const OUTPUT_BYTES: usize = (4 << 10) + ATTRIBUTE_BYTES_MAX + 4 * ATTRIBUTES_MAX;
 
-/// Shapes of headers that a state remembers.
+/// Maximum header shapes (lists of header names) cached per state.
 const SHAPES_MAX: usize = 16;
-/// The number of a shape that is learnt for one message only.
+/// The slot for a shape that is not cached.
 const PASSING_SHAPE: usize = 0;
-/// Longer names are not remembered, so that shapes take little of a state's memory.
+/// Shapes with longer names are not cached, to limit their memory use.
 const SHAPE_BYTES_MAX: usize = 1 << 10;
 
 trait Port: Read + Seek {}
 impl<T: Read + Seek> Port for T {}
 
-/// A state with one hook loaded.
+/// A Lua state with one hook loaded.
 pub(crate) struct Hook {
     sandbox: Sandbox,
-    /// Function of ours that learns a shape of headers.
+    /// Driver function that registers a header shape.
     learn: Function,
-    /// Function of ours that calls the script.
+    /// Driver function that calls the script.
     pub(crate) run: Function,
     input: Buffer,
     shapes: Shapes,
     output: Box<dyn Port>,
-    /// Calls that came to an end.
+    /// Completed calls.
     pub(crate) calls: u64,
 }
 
-/// Names of headers, packed, and the number of their shape from 1 on.
+/// Maps packed header names to shape numbers, starting at 1.
 #[derive(Debug, Default)]
 struct Shapes {
     known: HashMap<Box<[u8]>, usize>,
-    /// That of the message before.
+    /// The previous message's shape.
     last: (Vec<u8>, usize),
 }
 
@@ -93,11 +93,11 @@ impl Shapes {
     }
 }
 
-/// A message's strings where the script's side finds them.
+/// A message's input, as passed to the Lua driver.
 pub(crate) struct Handed {
-    /// A buffer of their own when they are too long for that of the state.
+    /// A dedicated buffer, if the strings exceed the reusable one.
     pub(crate) large: Option<Buffer>,
-    /// The shape of the headers.
+    /// The header shape number.
     pub(crate) shape: usize,
 }
 
@@ -143,7 +143,7 @@ impl Hook {
         source: &str,
     ) -> mlua::Result<(Function, Function, Buffer, Buffer)> {
         let lua = &sandbox.lua;
-        // Before the script, so that what it shadows is not what this uses.
+        // Load the driver first, so that the script cannot shadow the globals it uses.
         let driver: Function = own(lua, kind.name(), kind.driver()).into_function()?;
         let globals = sandbox.load(kind.name(), source)?;
         let hook = globals.raw_get(kind.name())?;
@@ -162,7 +162,7 @@ impl Hook {
         Ok((learn, run, input, output))
     }
 
-    /// Starts the time of a call and hands over its strings.
+    /// Starts the deadline and passes in the call's strings.
     pub(crate) fn begin(&mut self, packed: &Packed) -> Result<Handed, Broken> {
         self.sandbox.deadline.start();
         let shape = self.shape_of(packed).map_err(|error| Broken::of(&error))?;
@@ -204,7 +204,7 @@ impl Hook {
         self.sandbox.lua.create_buffer(bytes).map(Some)
     }
 
-    /// Judges how a call ended.
+    /// Ends the deadline and classifies the result.
     pub(crate) fn end<T>(&mut self, result: mlua::Result<T>) -> Result<T, Broken> {
         self.calls += 1;
         self.sandbox.deadline.end();
@@ -214,7 +214,7 @@ impl Hook {
         result.map_err(|error| Broken::of(&error))
     }
 
-    /// Reads what the call wrote: `len` bytes of `larger`, or of the state's buffer without it.
+    /// Reads `len` output bytes from `larger`, or else from the reusable buffer.
     pub(crate) fn read(
         &mut self,
         into: &mut Vec<u8>,
@@ -229,21 +229,18 @@ impl Hook {
                 .and_then(|_| self.output.read_exact(into)),
             Some(larger) => larger.cursor().read_exact(into),
         };
-        // It never fails: the chunk of ours wrote as many.
+        // Cannot fail: the driver wrote `len` bytes.
         read.map_err(|error| Broken::Failed(bounded(&error.to_string())))
     }
 
-    /// Begins a turn of calls.
     pub(crate) fn start_turn(&self) {
         self.sandbox.deadline.start_turn();
     }
 
-    /// When the last call ended.
     pub(crate) fn ended_at(&self) -> Instant {
         self.sandbox.deadline.ended_at()
     }
 
-    /// Memory of the state.
     pub(crate) fn used_bytes(&self) -> usize {
         self.sandbox.lua.used_memory()
     }

@@ -1,10 +1,9 @@
-//! The states of many scripts, loaded when they are needed.
+//! A cache of Lua states, loaded on demand.
 //!
-//! Owns when a state is kept, thrown away and loaded again:
-//! - after a call that used up time or memory it is thrown away;
-//! - a call that met the memory limit in a state that served others before is made once more in a
-//!   fresh one, so that what a script gathered in its locals fails no message;
-//! - the one that was used least recently goes when all together take too much memory.
+//! - A state is discarded after a call that runs out of time or memory.
+//! - A call that runs out of memory in a reused state is retried in a fresh one, so that data
+//!   accumulated in a script's locals never fails a message.
+//! - The least recently used states are evicted when the total exceeds the memory limit.
 
 use std::{
     cell::RefCell,
@@ -26,15 +25,15 @@ use crate::{
 /// The script of one hook of a queue.
 #[derive(Clone, Copy, Debug)]
 pub struct Script<'a> {
-    /// Tells scripts apart: two sources never share one, nor do two queues.
+    /// Identifies the script; unique across sources and queues.
     pub version: u64,
     /// The queue's name, which the script sees.
     pub queue: &'a str,
-    /// Its source.
+    /// The Lua source.
     pub source: &'a str,
 }
 
-/// A state that waits for its next turn.
+/// A cached, idle Lua state.
 #[derive(Debug)]
 struct Kept {
     hook: Hook,
@@ -42,19 +41,19 @@ struct Kept {
     used_at: u64,
 }
 
-/// See the module. It stays on the thread that made it.
+/// Runs hooks and caches their Lua states. Bound to the thread that created it.
 #[derive(Debug)]
 pub struct Host {
     limits: Limits,
     runtime: RuntimeCell,
     kept: HashMap<(u64, HookKind), Kept>,
     kept_bytes: usize,
-    /// Counts turns, to know which state was used last.
+    /// Turn counter for LRU eviction.
     clock: u64,
     scratch: Scratch,
 }
 
-/// Memory that calls use in turn.
+/// Buffers reused across calls.
 #[derive(Debug, Default)]
 struct Scratch {
     packed: Packed,
@@ -68,7 +67,7 @@ struct Batch<I> {
 }
 
 impl Host {
-    /// A host without any state yet.
+    /// Creates an empty host.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
         Self {
@@ -81,15 +80,15 @@ impl Host {
         }
     }
 
-    /// What `fila.get` reads from now on.
+    /// Replaces the configuration that `fila.get` reads.
     pub fn set_runtime(&mut self, runtime: Runtime) {
         self.runtime.replace(runtime);
     }
 
-    /// Whether a source compiles, runs under the limits and defines its hook. Nothing is kept.
+    /// Checks that a source compiles, loads within the limits and defines its hook. Caches nothing.
     ///
     /// # Errors
-    /// Says what is wrong, with the line.
+    /// Returns the error message, with its line number.
     pub fn check(&self, kind: HookKind, queue: &str, source: &str) -> Result<(), String> {
         let loaded = self.load(kind, queue, source);
         loaded.map(|_| ()).map_err(|broken| {
@@ -105,8 +104,8 @@ impl Host {
         })
     }
 
-    /// Classifies messages in turn and adds a result for each to `results`. It ends early once
-    /// `budget` is used up, after one message at least.
+    /// Classifies messages in order, appending to `results`. Stops once `budget` is spent, but
+    /// handles at least one message.
     pub fn on_enqueue<'a>(
         &mut self,
         script: &Script<'_>,
@@ -121,7 +120,7 @@ impl Host {
         });
     }
 
-    /// Decides on failed deliveries in turn, likewise; `None` leaves one to the retry policy.
+    /// Like [`Self::on_enqueue`], for failed deliveries. `None` defers to the retry policy.
     pub fn on_failure<'a>(
         &mut self,
         script: &Script<'_>,
@@ -143,7 +142,7 @@ impl Host {
         }
     }
 
-    /// Memory of all states.
+    /// Memory used by all cached states.
     #[must_use]
     pub const fn used_bytes(&self) -> usize {
         self.kept_bytes
@@ -176,7 +175,7 @@ impl Host {
         }
     }
 
-    /// One call. The state it leaves is none when it broke.
+    /// Makes one call. Leaves `state` empty if the state must be discarded.
     fn call<T>(
         &mut self,
         state: &mut Option<Hook>,
@@ -200,7 +199,7 @@ impl Host {
                     *state = Some(hook);
                     return Err(ScriptError::Failed(text));
                 }
-                // It served others before: once more in a fresh one.
+                // Earlier calls may have filled the state, so retry in a fresh one.
                 Err(Broken::Memory) if hook.calls > 1 => {}
                 Err(broken) => return Err(self.error_of(broken)),
             }
@@ -234,7 +233,7 @@ impl Host {
         Some(kept.hook)
     }
 
-    /// Keeps a state for later, and drops the oldest ones when there is no room for it.
+    /// Caches a state, evicting the least recently used ones as needed.
     fn keep(&mut self, key: (u64, HookKind), hook: Hook) {
         let used_bytes = hook.used_bytes();
         while self.kept_bytes + used_bytes > self.limits.states_bytes_max {

@@ -1,15 +1,15 @@
-//! Lua hooks of queues: a script in, a decision out.
+//! Runs the Lua hooks of queues.
 //!
-//! Owns sandboxed Luau states, their limits on time and memory, and the form in which messages go
-//! in and results come out. Refuses to know queues, threads and what becomes of a result.
+//! This crate owns the sandboxed Luau states, their time and memory limits, and the encoding of
+//! messages and results. It knows nothing of queues, threads or how results are applied.
 //!
 //! ```text
 //!  Host ── one state per queue and hook ──► Hook ──► lua/on_enqueue.lua ──► the script's function
-//!    │  drops states that broke, or that          ◄── result checked there ◄──
-//!    └─ were used least recently
+//!    │  drops failed and least                    ◄── result checked there ◄──
+//!    └─ recently used states
 //! ```
 //!
-//! `docs/scripts.md` is the page for those who write scripts.
+//! Script authors should read `docs/scripts.md`.
 
 mod deadline;
 mod enqueue;

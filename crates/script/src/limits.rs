@@ -1,4 +1,4 @@
-//! What a script may use.
+//! Resource limits of scripts.
 
 use std::time::Duration;
 
@@ -7,11 +7,11 @@ use std::time::Duration;
 pub struct Limits {
     /// CPU time of one call of a hook, or of loading the script.
     pub time: Duration,
-    /// Memory of one state beside the 0.6 MiB that an empty one takes: the script and its data, the
-    /// message, and what waits to be collected.
+    /// Memory per state, in addition to the 0.6 MiB of an empty one. Covers the script, its data,
+    /// the message and uncollected garbage.
     pub memory_bytes: usize,
-    /// Memory of all states of a host together, before those that were used least recently are
-    /// dropped; they are loaded again when they are needed.
+    /// Total memory of a host's states. Above it, the least recently used are evicted and later
+    /// reloaded on demand.
     pub states_bytes_max: usize,
 }
 
@@ -25,15 +25,15 @@ impl Default for Limits {
     }
 }
 
-/// Longest source of a script, in bytes.
+/// Maximum script size, in bytes.
 pub const SOURCE_BYTES_MAX: usize = 1 << 20;
-/// Longest fairness key a hook may return; the wire carries no longer one.
+/// Longest fairness key a hook may return, set by the wire format.
 pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
-/// Most attributes a hook may return for one message.
+/// Maximum attributes a hook may return for one message.
 pub const ATTRIBUTES_MAX: usize = 64;
-/// Most bytes of their names and values together.
+/// Maximum total size of attribute names and values, in bytes.
 pub const ATTRIBUTE_BYTES_MAX: usize = 16 << 10;
-/// Longest delay that `on_failure` may ask for: about 317 years, as for a queue's own delays.
+/// Longest delay that `on_failure` may return: about 317 years, as for a queue's own delays.
 pub const DELAY_MS_MAX: u64 = 10_000_000_000_000;
 
 const _: () = assert!(

@@ -1,15 +1,14 @@
-//! Strings on their way into a script.
+//! The encoding of strings passed to a script.
 //!
 //! ```text
 //! names    u16 name_bytes (little-endian) of each header, then all names
-//! values   u16 value_bytes of each header, then all values, then whatever else the hook takes
+//! values   u16 value_bytes of each header, then all values, then the hook's other strings
 //! ```
 //!
-//! So the script's side reads lengths from a buffer and cuts the texts out of one string, which
-//! costs a fraction of what a call from outside costs for each of them. Names are handed over only
-//! when they are not those of a message before.
+//! The Lua driver reads lengths from a buffer and slices one string, which is much cheaper than one
+//! host call per string. Names are passed only when their shape is not cached.
 
-/// A message's strings in the form above; its memory is reused.
+/// A message's packed strings, in reusable buffers.
 #[derive(Debug, Default)]
 pub(crate) struct Packed {
     names: Vec<u8>,
@@ -18,8 +17,8 @@ pub(crate) struct Packed {
 }
 
 impl Packed {
-    /// Begins with the headers of `content`: big-endian `u16 count`, then `u16 length, name, u16
-    /// length, value` each; what follows them is ignored. Malformed ones end early.
+    /// Resets to the headers of `content`: big-endian `u16 count`, then `u16 length, name, u16
+    /// length, value` each. Stops at a malformed header and ignores trailing bytes.
     pub(crate) fn begin(&mut self, content: &[u8]) {
         self.names.clear();
         self.values.clear();
@@ -35,27 +34,24 @@ impl Packed {
         }
     }
 
-    /// Adds one more text to the values; its length goes beside.
+    /// Appends a string to the values. The caller passes its length separately.
     pub(crate) fn push(&mut self, text: &[u8]) {
         self.values.extend_from_slice(text);
     }
 
-    /// Names of the headers.
     pub(crate) fn names(&self) -> &[u8] {
         &self.names
     }
 
-    /// Values of the headers and what was added.
     pub(crate) fn values(&self) -> &[u8] {
         &self.values
     }
 
-    /// How many headers there are.
     pub(crate) const fn headers(&self) -> usize {
         self.headers
     }
 
-    /// Where the texts of the values begin.
+    /// Offset of the first value, after the lengths.
     pub(crate) const fn values_at(&self) -> usize {
         2 * self.headers
     }

@@ -1,9 +1,8 @@
-//! A Lua state in which nothing of this machine can be reached.
+//! A Lua state with no access to the host system.
 //!
-//! Owns which libraries there are and how the state is closed. Libraries and globals cannot be
-//! written once a script is loaded; there is no `os`, `io`, `debug`, `require`, `loadstring` nor
-//! `getfenv`, and no bytecode is taken. Locals of a script outside its hooks live as long as its
-//! state, which may be dropped after any call; see `docs/scripts.md`.
+//! Libraries and globals are read-only once a script is loaded. There is no `os`, `io`, `debug`,
+//! `require`, `loadstring` or `getfenv`, and bytecode is rejected. A script's top-level locals live
+//! as long as its state, which may be dropped after any call; see `docs/scripts.md`.
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc};
 
@@ -14,30 +13,30 @@ use crate::{deadline::Deadline, limits::Limits};
 /// Runtime configuration as scripts see it.
 pub type Runtime = Arc<BTreeMap<String, String>>;
 
-/// The runtime configuration that `fila.get` reads now, shared by all states of a host.
+/// The current configuration for `fila.get`, shared by all states of a host.
 pub(crate) type RuntimeCell = Rc<RefCell<Runtime>>;
 
 const SANDBOX: &str = include_str!("lua/sandbox.lua");
-/// Objects of a state grow to so much of what is in use before they are collected, at most.
+/// Upper bound of the GC goal: heap size as a percentage of live data.
 const GOAL_PERCENT_MAX: i32 = 400;
-/// Library functions that take as long as their strings are.
+/// Builtins whose running time grows with the length of their string argument.
 const UNASKED: [&str; 3] = ["string.sub", "tonumber", "string.byte"];
 const RETURNED: &str = include_str!("lua/returned.lua");
 
-/// A state and what every hook needs of it.
+/// A sandboxed Lua state with the helpers that every hook needs.
 #[derive(Debug)]
 pub(crate) struct Sandbox {
     pub(crate) lua: Lua,
     pub(crate) deadline: Rc<Deadline>,
-    /// Names a value in an error.
+    /// Formats a value for an error message.
     pub(crate) describe: Function,
-    /// KiB of the objects in the state.
+    /// Returns the heap size in KiB.
     count: Function,
     limit_bytes: usize,
 }
 
 impl Sandbox {
-    /// A closed state without a script. Its limits hold from here on.
+    /// Creates a sandbox without a script. Its limits apply immediately.
     pub(crate) fn open(limits: &Limits, runtime: &RuntimeCell) -> mlua::Result<Self> {
         let libraries = StdLib::COROUTINE
             | StdLib::TABLE
@@ -46,7 +45,7 @@ impl Sandbox {
             | StdLib::BIT
             | StdLib::MATH
             | StdLib::BUFFER;
-        // Nothing here panics on purpose, and `pcall` stays the one that Luau knows.
+        // No callback panics on purpose, and this option keeps Luau's native `pcall`.
         let lua = Lua::new_with(libraries, LuaOptions::new().catch_rust_panics(true))?;
         let count: Function = lua.globals().raw_get("gcinfo")?;
         let runtime = Rc::clone(runtime);
@@ -67,7 +66,7 @@ impl Sandbox {
                 Err(out_of_time())
             }
         });
-        // An empty state takes a page for every size of its objects, about 0.6 MiB.
+        // An empty state allocates a page per size class, about 0.6 MiB.
         lua.set_memory_limit(lua.used_memory() + limits.memory_bytes)?;
         Ok(Self {
             lua,
@@ -78,8 +77,8 @@ impl Sandbox {
         })
     }
 
-    /// After loading: lets a quarter of the limit be waiting to be collected, so that little time
-    /// goes into collecting and most of the memory is the script's.
+    /// Tunes the GC after loading. Garbage may use a quarter of the limit, which keeps collection
+    /// cheap and leaves most memory to the script.
     pub(crate) fn tune(&self) -> mlua::Result<()> {
         let live_bytes = 1024 * self.count.call::<usize>(())?.max(1);
         let goal_percent = 100 + 25 * self.limit_bytes / live_bytes;
@@ -90,12 +89,12 @@ impl Sandbox {
         Ok(())
     }
 
-    /// Loads and runs a script, and closes its globals.
+    /// Loads and runs a script, then makes its globals read-only.
     pub(crate) fn load(&self, name: &str, source: &str) -> mlua::Result<Table> {
         self.deadline.start();
         let chunk = self.lua.load(source);
         let chunk = chunk.set_name(format!("={name}"));
-        // Otherwise they are called without a question for the time.
+        // As fast builtins, these would be called without an interrupt check.
         let compiler = Compiler::new().set_disabled_builtins(UNASKED);
         let chunk = chunk.set_compiler(compiler);
         chunk.set_mode(ChunkMode::Text).exec()?;
@@ -105,7 +104,7 @@ impl Sandbox {
     }
 }
 
-/// A chunk of ours.
+/// Loads one of this crate's own Lua chunks.
 pub(crate) fn own(lua: &Lua, name: &str, source: &'static str) -> mlua::Chunk<'static> {
     lua.load(source)
         .set_name(format!("=[{name}]"))

@@ -1,39 +1,39 @@
-//! What runs short: memory, the disk, file descriptors. While anything does, publishers are asked
-//! to wait; consumers go on.
+//! Resource alarms for memory, disk space and file descriptors. While an alarm is active,
+//! publishers are blocked and consumers keep running.
 //!
-//! Owns what is short and the look at the free space of the disk. The shard says what it knows of
-//! memory and of its log; connections tell their peers.
+//! This module polls the free disk space. The shard reports the state of memory and of its log, and
+//! connections notify their peers.
 
 use std::time::Duration;
 
 use tokio::{sync::watch, task::spawn_blocking, time::sleep};
 
-/// How often the free space is looked at.
+/// How often the free space is polled.
 pub(crate) const DISK_EVERY: Duration = Duration::from_millis(500);
 const DISK_EVERY_MIN: Duration = Duration::from_millis(20);
 const FILL_BYTES_PER_MS: u64 = 1 << 20;
 
-/// What runs short now.
+/// The active alarms.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Alarms {
-    /// `memory.limit` is near.
+    /// Memory use is close to `memory.limit`.
     pub(crate) memory: bool,
-    /// Less is free on the disk than `disk.alarm`.
+    /// Free disk space is below `disk.alarm`.
     pub(crate) disk_low: bool,
-    /// The log has no room for more messages.
+    /// The log has no space for more messages.
     pub(crate) disk_full: bool,
     /// The log cannot open another file.
     pub(crate) descriptors: bool,
 }
 
 impl Alarms {
-    /// What is short, in words for peers.
+    /// The reason given to blocked peers.
     pub(crate) fn reason(self) -> Option<String> {
         let names = self.names();
         (!names.is_empty()).then(|| names.join(" & ").replace('_', " "))
     }
 
-    /// What is short, as a list.
+    /// The names of the active alarms.
     pub(crate) fn names(self) -> Vec<&'static str> {
         let all = [
             (self.memory, "memory"),
@@ -45,8 +45,8 @@ impl Alarms {
     }
 }
 
-/// Raises the alarm while `free` says less than `least` bytes; ends it when there is a tenth more.
-/// Asks at each `every`, and more often near the threshold. Never returns.
+/// Raises the alarm when `free` returns less than `least` bytes, and clears it at 10% above that.
+/// Polls at the interval `every`, and more often near the threshold. Never returns.
 pub(crate) async fn watch_disk(
     free: impl Fn() -> Option<u64> + Clone + Send + 'static,
     least: u64,
@@ -54,7 +54,7 @@ pub(crate) async fn watch_disk(
     alarms: watch::Sender<Alarms>,
 ) {
     loop {
-        // A file system over the network may hang.
+        // A network file system may block.
         let bytes = spawn_blocking(free.clone()).await.ok().flatten();
         if let Some(bytes) = bytes {
             note_free(bytes, least, &alarms);
@@ -84,8 +84,8 @@ fn note_free(free: u64, least: u64, alarms: &watch::Sender<Alarms>) {
         tracing::warn!(
             free_bytes = free,
             least_bytes = least,
-            "the disk has less free space than disk.alarm: publishers of AMQP and FireMQ are asked \
-             to wait, consumers go on"
+            "free disk space is below disk.alarm: AMQP and FireMQ publishers are blocked, \
+             consumers keep running"
         );
     } else {
         tracing::info!(free_bytes = free, "the disk has enough free space again");

@@ -1,5 +1,5 @@
-//! Asks the shard, as one connection shared by all who are no connection of their own: HTTP
-//! requests, logins, definitions.
+//! Sends admin requests to the shard over one shared connection, for callers that have none of
+//! their own: HTTP requests, logins and definitions.
 
 use std::{
     collections::HashMap,
@@ -12,23 +12,22 @@ use tokio::{sync::oneshot, time::timeout};
 
 use crate::shard::{Mailbox, Shard};
 
-/// Questions under way at a time.
+/// Maximum number of requests in flight.
 const QUESTIONS_MAX: usize = 64;
-/// How long an answer may take. It waits for the disk like any other.
+/// Reply timeout. Replies wait for the disk like any other.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why there is no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AskError {
-    /// Too much waits for the shard.
+    /// The shard is overloaded.
     Busy,
-    /// The broker is about to end, or hangs.
+    /// The broker is shutting down or unresponsive.
     Stopped,
     /// The log failed.
     StorageFailed,
 }
 
-/// See the module. Cheap to clone.
+/// A handle for admin requests. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Asker {
     shard: Shard,
@@ -43,7 +42,7 @@ struct Pending {
 }
 
 impl Asker {
-    /// Connects to the shard. `serve` must run for answers to come.
+    /// Connects to the shard. `serve` must be running for replies to arrive.
     pub(crate) fn connect(shard: &Shard) -> (Self, Arc<Mailbox>) {
         let conn = shard.new_conn();
         let mailbox = Arc::new(Mailbox::default());
@@ -61,7 +60,7 @@ impl Asker {
         (asker, mailbox)
     }
 
-    /// Hands answers to those who asked, for as long as the process lives.
+    /// Routes replies to their callers. Never returns.
     pub(crate) async fn serve(self, mailbox: Arc<Mailbox>) {
         let mut events = Vec::new();
         loop {
@@ -72,14 +71,14 @@ impl Asker {
                 self.heed(&event);
                 let answer = token_of(&event).and_then(|token| pending.answers.remove(&token));
                 if let Some(answer) = answer {
-                    // Whoever asked may have given up.
+                    // The caller may have timed out.
                     drop(answer.send(event));
                 }
             }
         }
     }
 
-    /// What connections must know, whoever asked for it and has given up.
+    /// Notifies connections of a deleted virtual host, even if the caller has timed out.
     fn heed(&self, event: &Event) {
         if let Event::Admin { reply, .. } = event
             && let AdminReply::VhostDeleted(Ok(id)) = **reply
@@ -88,7 +87,7 @@ impl Asker {
         }
     }
 
-    /// Asks, and waits for the answer.
+    /// Sends a request and waits for the reply.
     pub(crate) async fn ask(&self, request: AdminRequest) -> Result<AdminReply, AskError> {
         let (answer, coming) = oneshot::channel();
         let token = self.register(answer).ok_or(AskError::Busy)?;

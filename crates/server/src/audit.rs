@@ -1,5 +1,5 @@
-//! Writes down what happened to keys and who was turned away: lines that begin with `audit:`, with
-//! the target `audit`, whatever `log.level` says. Secrets are in none of them.
+//! The audit log: changes to credentials and denied requests. Its lines start with `audit:`, have
+//! the target `audit`, ignore `log.level` and never contain secrets.
 
 use std::{
     net::SocketAddr,
@@ -10,19 +10,18 @@ use std::{
 use tanda_session::audit::{AuditEvent, AuditOutcome};
 use tokio::time::Instant;
 
-/// The target of these lines.
+/// The tracing target of audit lines.
 pub(crate) const TARGET: &str = "audit";
 
-/// Denials that are written down in one second; peers can cause as many as they like.
+/// Rate limit for logging denials, since peers can cause any number of them.
 const DENIALS_PER_SECOND: u32 = 10;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
     denials: Mutex<Denials>,
 }
 
-/// How many denials were written down of late.
+/// Rate limiter state for denials.
 #[derive(Debug, Default)]
 struct Denials {
     second: Option<Instant>,
@@ -31,7 +30,7 @@ struct Denials {
 }
 
 impl Audit {
-    /// Writes one event of this peer down, unless it is one of too many.
+    /// Logs an event, unless it is a denial over the rate limit.
     pub(crate) fn note(&self, peer: Option<SocketAddr>, event: &AuditEvent) {
         let untold = if event.is_denial() {
             let mut denials = self.denials.lock().unwrap_or_else(PoisonError::into_inner);
@@ -44,7 +43,7 @@ impl Audit {
         };
         write(peer, event);
         if untold > 0 {
-            tracing::info!(target: TARGET, untold, "audit: denials that were not written down");
+            tracing::info!(target: TARGET, untold, "audit: denials that were not logged");
         }
     }
 }
@@ -61,7 +60,7 @@ fn write(peer: Option<SocketAddr>, event: &AuditEvent) {
     let key = by
         .as_ref()
         .map_or_else(|| "-".to_owned(), |key| key.id.to_string());
-    // Names and objects are said by peers: escaped.
+    // Names and objects come from peers, so they are escaped.
     let name = by.as_ref().map_or("", |key| &*key.name);
     let user = user.as_deref().unwrap_or_default();
     let (outcome, reason) = match outcome {
@@ -84,7 +83,8 @@ fn write(peer: Option<SocketAddr>, event: &AuditEvent) {
 }
 
 impl Denials {
-    /// Counts one. When it is to be written down: how many were not since the last that was.
+    /// Counts a denial. If it should be logged, returns how many were suppressed since the last
+    /// logged one.
     fn note(&mut self, now: Instant) -> Option<u64> {
         let recent = |at: Instant| now.duration_since(at) < Duration::from_secs(1);
         if !self.second.is_some_and(recent) {

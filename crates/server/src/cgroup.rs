@@ -42,7 +42,7 @@ pub(crate) fn memory_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64
         for directory in hierarchy.directories(&groups, &mounts) {
             for (file, prefix) in hierarchy.limits {
                 let text = read(&directory.join(file)).unwrap_or_default();
-                // "max" is no number.
+                // "max" does not parse, and means no limit.
                 let number = |line: &str| line.strip_prefix(prefix)?.trim().parse::<u64>().ok();
                 limits.extend(text.lines().find_map(number));
             }
@@ -89,7 +89,7 @@ impl Hierarchy {
 mod tests {
     use super::*;
 
-    /// Paths that are not absolute lie under `/sys/fs/cgroup`.
+    /// Relative paths are under `/sys/fs/cgroup`.
     fn limit(groups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<u64> {
         let proc = [
             ("/proc/self/cgroup", groups),

@@ -1,11 +1,11 @@
-//! The broker's time.
+//! The broker's clock.
 
 use std::time::{Duration, Instant, SystemTime};
 
 use tanda_engine::Millis;
 
-/// Unix milliseconds, read from the wall once and advanced by the monotonic clock, so that it
-/// neither jumps nor runs backwards while the process lives.
+/// Unix milliseconds, read once from the wall clock and advanced by the monotonic clock, so that
+/// time never jumps or runs backwards within a process.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     start: Instant,
@@ -22,7 +22,6 @@ impl Clock {
         }
     }
 
-    /// The time now.
     #[must_use]
     pub(crate) fn now(&self) -> Millis {
         Millis(self.start_ms.saturating_add(self.uptime_ms()))
@@ -42,18 +41,17 @@ impl Clock {
         u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// When `time` comes, on the monotonic clock; the start when it is before that.
+    /// The monotonic instant of `time`, or the start if `time` is earlier.
     #[must_use]
     pub(crate) fn instant_of(&self, time: Millis) -> Instant {
         let after = Duration::from_millis(time.0.saturating_sub(self.start_ms));
-        // A time too far away to be represented is as good as a year.
+        // Clamp an unrepresentable time to one year.
         self.start
             .checked_add(after)
             .unwrap_or_else(|| self.start + Duration::from_hours(24 * 365))
     }
 }
 
-/// The wall clock's time.
 #[must_use]
 pub(crate) fn wall_now() -> Millis {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);

@@ -1,7 +1,7 @@
-//! The data directory: who may use it, and whose it is.
+//! The data directory: its lock and its identity.
 //!
-//! Layout (`docs/formats/data-directory.md`): `identity` names the log; `shard-0/` holds it;
-//! `node-key` is what the node proves itself with.
+//! Layout (`docs/formats/data-directory.md`): `identity` holds the log's ID, `shard-0/` the log,
+//! and `node-key` the key that authenticates the node.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -31,15 +31,15 @@ const SHARD: &str = "shard-0";
 pub struct DataDir {
     path: PathBuf,
     log_id: u128,
-    /// Keep other processes out: the directory, and the identity file, because NFS locks a
-    /// directory for the local machine only.
+    /// Exclude other processes. The identity file is locked as well as the directory, because NFS
+    /// locks a directory only on the local machine.
     _locks: (DirLock, File),
 }
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    /// Another process uses it.
+    /// Another process is using it.
     #[error(
         "another tanda process uses the data directory {path}; stop it, or choose another \
          --data-dir"
@@ -48,17 +48,17 @@ pub enum DataDirError {
         /// The directory.
         path: PathBuf,
     },
-    /// The system refused something.
+    /// An I/O operation failed.
     #[error("cannot {action} the data directory {path}: {source}")]
     Io {
         /// The directory.
         path: PathBuf,
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The file of its node's key cannot be used; nothing was changed.
+    /// The node key file is unusable; nothing was changed.
     #[error("{path}: {problem}")]
     NodeKey {
         /// The file.
@@ -66,7 +66,7 @@ pub enum DataDirError {
         /// What is wrong.
         problem: NodeKeyProblem,
     },
-    /// Its identity file cannot be read; nothing was changed.
+    /// The identity file is unreadable; nothing was changed.
     #[error("{path}: {problem}")]
     Identity {
         /// The file.
@@ -77,7 +77,7 @@ pub enum DataDirError {
 }
 
 impl DataDir {
-    /// Takes the directory for this process; makes it when it does not exist.
+    /// Locks the directory for this process, creating it if needed.
     ///
     /// # Errors
     /// See [`DataDirError`].
@@ -106,30 +106,30 @@ impl DataDir {
         })
     }
 
-    /// The segment size and room of its log. A new log is sized to the volume.
+    /// The log's segment size and space settings. A new log is sized to the volume.
     pub(crate) fn layout(&self) -> Result<Layout, DataDirError> {
         let disk = self.shard()?;
         let volume = disk.volume().map_err(failed(&self.path, "measure"))?;
         Ok(volume.layout(stored_segment_bytes(&disk, self.log_id)))
     }
 
-    /// The settings with which a restore or a repair writes its log.
+    /// The node settings for a restore or a repair.
     pub(crate) fn node_config(&self) -> Result<NodeConfig, DataDirError> {
         let mut config = NodeConfig::new(self.log_id);
         config.log.set_segment_bytes(self.layout()?.segment_bytes);
         Ok(config)
     }
 
-    /// The identity of the log in it.
+    /// The ID of the directory's log.
     #[must_use]
     pub const fn log_id(&self) -> u128 {
         self.log_id
     }
 
-    /// What this node proves itself with; drawn and written when there is none yet.
+    /// Loads the node key, or generates and stores one.
     ///
     /// # Errors
-    /// When the file is damaged, or cannot be read or written.
+    /// If the file is damaged, or cannot be read or written.
     pub(crate) fn node_key(&self) -> Result<NodeKey, DataDirError> {
         let failed = |action| failed(&self.path, action);
         let path = self.path.join(NODE_KEY);
@@ -153,7 +153,7 @@ impl DataDir {
     /// The directory of the shard's log.
     ///
     /// # Errors
-    /// When it cannot be made or opened.
+    /// If it cannot be created or opened.
     pub fn shard(&self) -> Result<RealDisk, DataDirError> {
         RealDisk::open(&self.path.join(SHARD)).map_err(|source| DataDirError::Io {
             path: self.path.clone(),
@@ -163,10 +163,10 @@ impl DataDir {
     }
 }
 
-/// The identity in the directory, which is only read.
+/// Reads the log ID without modifying the directory.
 ///
 /// # Errors
-/// What is wrong with it.
+/// If the identity file is unreadable or invalid.
 pub(crate) fn read_identity(path: &Path) -> Result<u128, String> {
     let path = path.join(IDENTITY);
     let failed = |problem: String| format!("{}: {problem}", path.display());
@@ -174,16 +174,15 @@ pub(crate) fn read_identity(path: &Path) -> Result<u128, String> {
     parse(&text).map_err(failed)
 }
 
-/// The directory of the shard's log in a data directory.
 pub(crate) fn shard_path(path: &Path) -> PathBuf {
     path.join(SHARD)
 }
 
-/// Keeps brokers out of the directory without changing it. `None` when it has no readable identity,
-/// in which case no broker can use it.
+/// Locks out brokers without modifying the directory. Returns `None` if the identity file is
+/// unreadable, in which case no broker can use the directory anyway.
 ///
 /// # Errors
-/// `WouldBlock` when a broker uses it.
+/// `WouldBlock` if a broker is using it.
 pub(crate) fn lock_for_reading(path: &Path) -> io::Result<Option<File>> {
     let Ok(identity) = File::open(path.join(IDENTITY)) else {
         return Ok(None);
@@ -207,19 +206,19 @@ fn failed(path: &Path, action: &'static str) -> impl FnOnce(io::Error) -> DataDi
     }
 }
 
-/// Opens it for writing too where that is allowed, because an exclusive lock on NFS needs that.
+/// Opens for writing too if permitted, because an exclusive lock on NFS requires it.
 fn open_identity(path: &Path) -> io::Result<File> {
     let writable = OpenOptions::new().read(true).write(true).open(path);
     writable.or_else(|_| File::open(path))
 }
 
-/// Draws an identity and writes it; returns its file, locked.
+/// Generates and writes an identity, and returns the locked file.
 fn create_identity(path: &Path, disk: &RealDisk) -> Result<File, DataDirError> {
     if path.join(SHARD).exists() {
         return Err(DataDirError::Identity {
             path: path.join(IDENTITY),
             problem: format!(
-                "it is missing although {SHARD} exists; bring it back, or name an empty directory"
+                "it is missing although {SHARD} exists; restore it, or use an empty directory"
             ),
         });
     }
@@ -227,10 +226,10 @@ fn create_identity(path: &Path, disk: &RealDisk) -> Result<File, DataDirError> {
     write_new(path, disk, IDENTITY, &text).map_err(failed(path, "write the identity of"))
 }
 
-/// Creates a small file, whole or not at all, and returns it locked and ready for reading.
+/// Atomically creates a small file and returns it locked and ready for reading.
 ///
 /// # Errors
-/// `WouldBlock` when another process creates the same file.
+/// `WouldBlock` if another process is creating the same file.
 fn write_new(path: &Path, disk: &RealDisk, name: &str, text: &str) -> io::Result<File> {
     let new = format!("{name}.new");
     let file = OpenOptions::new()
@@ -244,7 +243,7 @@ fn write_new(path: &Path, disk: &RealDisk, name: &str, text: &str) -> io::Result
     if path.join(name).exists() {
         return Err(io::ErrorKind::WouldBlock.into());
     }
-    // An earlier attempt may have left something.
+    // An earlier attempt may have left content behind.
     file.set_len(0)?;
     file.write_all_at(text.as_bytes(), 0)?;
     file.sync_all()?;

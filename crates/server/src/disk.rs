@@ -1,6 +1,6 @@
-//! The real disk: one directory of files, by system calls.
+//! The real disk: one directory of files, accessed through system calls.
 //!
-//! It decides how bytes reach the disk fastest; what the results mean is the log's business.
+//! This module chooses the fastest way to write. The log interprets the results.
 
 use std::{
     fs::{self, DirBuilder, File, OpenOptions, TryLockError},
@@ -22,22 +22,22 @@ use crate::{open_files, volume::Volume};
 #[derive(Debug)]
 pub struct RealDisk {
     path: PathBuf,
-    /// Open on the directory itself: for its lock, its fsync and its free space.
+    /// The directory itself, for locking, fsync and free space.
     dir: File,
 }
 
-/// The directory's lock; released when it is dropped, and by the system when the process dies.
+/// The directory's lock. Released when dropped, or by the OS when the process dies.
 #[derive(Debug)]
 pub struct DirLock {
     _dir: File,
 }
 
 impl DirLock {
-    /// Locks the directory at `path`. A file system that cannot lock directories is no error: the
-    /// data directory's identity file is locked as well.
+    /// Locks the directory at `path`. It is not an error if the file system cannot lock
+    /// directories, because the identity file is locked as well.
     ///
     /// # Errors
-    /// `WouldBlock` when another process holds the lock.
+    /// `WouldBlock` if another process holds the lock.
     pub(crate) fn take(path: &Path) -> io::Result<Self> {
         let dir = File::open(path)?;
         match dir.try_lock() {
@@ -60,26 +60,26 @@ impl DirLock {
 #[derive(Debug)]
 pub struct RealFile {
     file: File,
-    /// The same file, written without the page cache; `None` where the file system cannot.
+    /// The same file opened with `O_DIRECT`; `None` if the file system does not support it.
     direct: Option<File>,
-    /// Up to here batches, or zeros ahead of them, have been written through this handle.
+    /// End offset of the batches, or the zeros ahead of them, written through this handle.
     written_to: AtomicU64,
 }
 
-/// Writes of at least this many bytes go past the page cache: copying them there, and back out
-/// from there, cost half of an enqueue of 1 KiB (ADR-0004). Batches of the log always do.
+/// Writes of at least this size bypass the page cache: copying through it accounted for half the
+/// cost of a 1 KiB enqueue (ADR-0004). Log batches always bypass it.
 const DIRECT_BYTES_MIN: usize = 64 << 10;
-/// The sync of a batch up to this size is mostly metadata, unless zeros went ahead (ADR-0008).
+/// For batches up to this size, the sync mostly writes metadata unless zeros were written ahead
+/// (ADR-0008).
 const SMALL_BATCH_BYTES: usize = 16 << 10;
-/// Zeros that are written ahead at once.
+/// Bytes of zeros written ahead at a time.
 const AHEAD_BYTES: usize = 1 << 20;
-/// What a write past the page cache must be a multiple of: offset, length and address.
+/// Required alignment of the offset, length and address of a direct write.
 const DIRECT_ALIGNMENT: usize = 4096;
 
-/// Attempts of an interrupted `fallocate`. Some file systems undo its work at each signal.
+/// Maximum attempts of an interrupted `fallocate`. Some file systems undo its work on each signal.
 const ALLOCATE_TRIES: usize = 8;
 
-/// Whether a write may go past the page cache.
 fn is_aligned(offset: u64, bytes: &[u8]) -> bool {
     offset.is_multiple_of(DIRECT_ALIGNMENT as u64)
         && bytes.len().is_multiple_of(DIRECT_ALIGNMENT)
@@ -87,10 +87,10 @@ fn is_aligned(offset: u64, bytes: &[u8]) -> bool {
 }
 
 impl RealDisk {
-    /// Opens the directory, and makes it (readable by its owner only) when it does not exist.
+    /// Opens the directory, creating it with owner-only permissions if needed.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     pub fn open(path: &Path) -> io::Result<Self> {
         let is_new = !path.is_dir();
         DirBuilder::new().recursive(true).mode(0o700).create(path)?;
@@ -104,7 +104,7 @@ impl RealDisk {
         })
     }
 
-    /// The volume that the directory lies on.
+    /// The volume that holds the directory.
     pub(crate) fn volume(&self) -> io::Result<Volume> {
         let space = fstatvfs(&self.dir).ok().filter(|it| it.f_blocks > 0);
         let Some(space) = space else {
@@ -130,7 +130,7 @@ impl RealDisk {
             .write(true)
             .custom_flags(flags)
             .open(self.at(name));
-        // Not every file system has it; then everything goes through the page cache.
+        // Without `O_DIRECT` support, everything goes through the page cache.
         RealFile {
             file,
             direct: direct.ok(),
@@ -139,20 +139,19 @@ impl RealDisk {
     }
 }
 
-/// Names of the files in a directory.
 pub(crate) fn file_names(path: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         if entry.file_type()?.is_file() {
-            // A name that is no UTF-8 is not one of ours.
+            // Tanda's file names are always UTF-8.
             names.extend(entry.file_name().into_string());
         }
     }
     Ok(names)
 }
 
-/// Makes the directory's own entry survive a crash.
+/// Makes the directory's entry in its parent durable.
 fn sync_parent(parent: &Path) -> io::Result<()> {
     let parent = if parent.as_os_str().is_empty() {
         Path::new(".")
@@ -161,7 +160,7 @@ fn sync_parent(parent: &Path) -> io::Result<()> {
     };
     match File::open(parent) {
         Ok(dir) => dir.sync_all(),
-        // A parent that may not be read cannot be synced by us; the system made the entry.
+        // An unreadable parent cannot be synced; rely on the OS for the entry.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
         Err(error) => Err(error),
     }
@@ -265,11 +264,11 @@ impl DiskFile for RealFile {
 }
 
 impl RealFile {
-    /// Writes past the page cache where that can be done.
+    /// Bypasses the page cache if possible.
     fn write_direct(&self, offset: u64, bytes: &[u8]) -> io::Result<usize> {
         if let Some(direct) = self.direct.as_ref().filter(|_| is_aligned(offset, bytes)) {
             match direct.write_at(bytes, offset) {
-                // The disk wants more alignment than a block.
+                // The device needs a larger alignment than `DIRECT_ALIGNMENT`.
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
                 outcome => return outcome,
             }
@@ -277,8 +276,9 @@ impl RealFile {
         self.file.write_at(bytes, offset)
     }
 
-    /// Writes zeros where the next batches go. The first write to an allocated block changes the
-    /// file's metadata, which its sync must write too: now one sync does that for many batches.
+    /// Writes zeros where the next batches will go. The first write to an allocated block changes
+    /// file metadata that its sync must also write; this way one sync pays that cost for many
+    /// batches.
     fn write_ahead(&self, from: u64) -> io::Result<()> {
         let left = usize::try_from(self.len_bytes()?.saturating_sub(from));
         let len = left.unwrap_or(usize::MAX).min(AHEAD_BYTES);
@@ -309,7 +309,7 @@ impl RealFile {
         self.fill_with_zeros(len_bytes)
     }
 
-    /// What `fallocate` does, for file systems that have no such call.
+    /// Emulates `fallocate` on file systems that lack it.
     fn fill_with_zeros(&self, len_bytes: u64) -> io::Result<()> {
         const ZEROS: &[u8] = &[0; 64 << 10];
         let mut at = self.len_bytes()?;

@@ -1,21 +1,21 @@
-//! Memory that is free goes back to the system, also while the broker is at rest.
+//! Returns freed memory to the OS even while the broker is idle.
 //!
-//! The allocator of `tanda` keeps what was freed for a second, in case it is needed again, and
-//! gives it back when the next large buffer is freed after that. At rest none is: the 19 MiB that
-//! checking a password takes stayed resident, and so did what a busy time had needed.
+//! The allocator of `tanda` keeps freed memory for a second, and releases it only when another
+//! large buffer is freed after that. An idle broker frees none, so the 19 MiB of a password check
+//! and the memory of a load peak would stay resident.
 
 use std::{hint::black_box, time::Duration};
 
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often a large buffer is freed. Each takes some microseconds.
+/// How often a large buffer is freed. Each time takes a few microseconds.
 const EVERY: Duration = Duration::from_secs(2);
 
-/// Bytes of that buffer: above half a MiB the allocator gives a buffer pages of its own, and takes
-/// them back at once when it is freed. Nothing is written to it, so it takes no memory.
+/// Above 0.5 MiB, the allocator gives a buffer its own pages and reclaims them as soon as it is
+/// freed. The buffer is never written, so it uses no memory.
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// Gives back what is free from time to time, for as long as the process lives.
+/// Periodically triggers the release of freed memory. Never returns.
 pub(crate) async fn give_back() {
     let mut ticks = interval(EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

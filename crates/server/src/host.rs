@@ -11,10 +11,10 @@ use crate::{
 
 /// Share of the host's memory that may be used when `memory.limit` is not set.
 const DEFAULT_MEMORY_PERCENT: u64 = 60;
-/// The log cache takes at most one part in this many of the memory limit, unless it is set.
+/// By default, the log cache takes at most 1/N of the memory limit.
 const CACHE_OF_LIMIT: u64 = 8;
 
-/// What the host offers to the process.
+/// The host's resources.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Host {
     pub(crate) memory_bytes: Option<u64>,

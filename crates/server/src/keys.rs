@@ -1,4 +1,4 @@
-//! Whether clients must show a key, and the first key there is.
+//! Creates the bootstrap API key and decides whether clients must present a key.
 
 use std::{
     fmt, fs, io,
@@ -19,36 +19,36 @@ use crate::{
     config::{Authenticate, Config, ConfiguredSecret},
 };
 
-/// Whose request the bootstrap key is: nobody's, connections are numbered from 1.
+/// The reply address for requests at startup. Real connections are numbered from 1.
 const NOBODY: ReplyTo = ReplyTo {
     conn: ConnId(0),
     token: 0,
 };
 
-/// Why there is no bootstrap key.
+/// Why the bootstrap key cannot be created.
 #[derive(Debug)]
 pub enum BootstrapError {
     /// Its file cannot be read.
     File {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// What is in the file cannot be a secret.
+    /// The file does not contain a valid secret.
     Secret {
         /// The file.
         path: PathBuf,
         /// What is wrong.
         problem: String,
     },
-    /// The broker makes no key.
+    /// The engine rejected the key.
     Refused(CreateApiKeyError),
-    /// The key could not be written down.
+    /// The key could not be stored.
     Storage,
 }
 
-/// The configured secret, wherever it stands.
+/// The bootstrap secret, from the option or from its file.
 pub(crate) fn bootstrap_secret(
     config: &Config,
 ) -> Result<Option<ConfiguredSecret>, BootstrapError> {
@@ -71,7 +71,7 @@ fn read_secret(path: &Path) -> Result<ConfiguredSecret, BootstrapError> {
     let mode = fs::metadata(path).map_err(failed)?.permissions().mode();
     if mode & 0o077 != 0 {
         let path = path.display();
-        tracing::warn!(%path, "others than its owner may read the file of the bootstrap key");
+        tracing::warn!(%path, "the bootstrap key's file is readable by other users");
     }
     ConfiguredSecret::new(text.trim()).map_err(|problem| BootstrapError::Secret {
         path: path.to_owned(),
@@ -79,8 +79,8 @@ fn read_secret(path: &Path) -> Result<ConfiguredSecret, BootstrapError> {
     })
 }
 
-/// Makes the bootstrap key if it is new, and says whether clients must show a key. Writes the log:
-/// call it before the node's threads are started.
+/// Creates the bootstrap key if it is new, and returns whether clients must present a key. Writes
+/// to the log, so call it before the node's threads start.
 pub(crate) fn prepare<D: Disk>(
     mode: Authenticate,
     secret: Option<&ConfiguredSecret>,
@@ -99,8 +99,8 @@ pub(crate) fn prepare<D: Disk>(
                 );
             }
             Bootstrapped::Known { is_revoked: true } => tracing::warn!(
-                "the configured bootstrap key was revoked and stays so: remove it from the \
-                 configuration, or give another one"
+                "the configured bootstrap key was revoked and remains revoked: remove it from \
+                 the configuration, or set a new one"
             ),
             Bootstrapped::Known { is_revoked: false } => {}
         }
@@ -116,8 +116,8 @@ pub(crate) fn prepare<D: Disk>(
         |key: &&std::sync::Arc<tanda_engine::ApiKey>| key.is_superadmin && !key.is_expired(now);
     match authentication {
         Authentication::On if keys.iter().find(is_root).is_none() => tracing::warn!(
-            "authentication is on, but no API key is a superadmin, so nobody can create keys: set \
-             auth.bootstrap_apikey_file to a file with a new secret"
+            "authentication is on, but no API key is a superadmin, so no keys can be created: \
+             set auth.bootstrap_apikey_file to a file with a new secret"
         ),
         Authentication::Off if !keys.is_empty() => tracing::warn!(
             keys = keys.len(),
@@ -150,8 +150,8 @@ fn make<D: Disk>(hash: KeyHash, node: &mut Node<D>) -> Result<Bootstrapped, Boot
     }
 }
 
-/// Asks a node whose threads are not started, and waits until the answer is on disk. `None` when
-/// the log failed.
+/// Runs a request on a node whose threads have not started, and waits until the result is on disk.
+/// `None` if the log failed.
 pub(crate) fn ask<D: Disk>(node: &mut Node<D>, request: AdminRequest) -> Option<AdminReply> {
     let now = node.clock_floor();
     node.handle(
@@ -190,15 +190,15 @@ impl fmt::Display for BootstrapError {
                 write!(f, "{path} (auth.bootstrap_apikey_file): {problem}")
             }
             Self::Refused(CreateApiKeyError::SecretInUse) => f.write_str(
-                "the secret of the bootstrap key is that of another API key: give another one",
+                "another API key already has the bootstrap key's secret: choose a different one",
             ),
             Self::Refused(CreateApiKeyError::TooMany { max }) => write!(
                 f,
-                "there are {max} API keys, so no bootstrap key can be made: raise \
-                 limits.api_keys_max"
+                "cannot create the bootstrap key: the limit of {max} API keys is reached; \
+                 raise limits.api_keys_max"
             ),
             Self::Refused(CreateApiKeyError::BadName { problem }) => {
-                write!(f, "no bootstrap key can be made: {problem}")
+                write!(f, "cannot create the bootstrap key: {problem}")
             }
             Self::Refused(CreateApiKeyError::Storage) | Self::Storage => f.write_str(
                 "the first user or key cannot be stored: storage or memory is full, or the log \

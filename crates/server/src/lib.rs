@@ -1,8 +1,7 @@
-//! The broker as a process: listeners, threads, the real disk and clock, configuration.
+//! The broker process: listeners, threads, the real disk and clock, and configuration.
 //!
-//! Owns everything that touches the outside world and hands it to the deterministic crates below:
-//! bytes from sockets to sessions, requests to the shard's node, log writes to the disk. It refuses
-//! to know what a queue is.
+//! This crate does all I/O on behalf of the deterministic crates: it passes bytes from sockets to
+//! sessions, requests to the shard's node, and log writes to the disk. It contains no queue logic.
 //!
 //! ```text
 //!  socket ⇄ connection task (session) ──requests──► shard thread (node) ──► sync thread (disk)
@@ -56,7 +55,7 @@ pub use run::{RunError, run};
 pub use server::{Server, StartError};
 pub use tls::{TlsFileError, TlsFileProblem, check_tls_files};
 
-/// What a survey of a directory says, and what a rescue did; see [`Inspection`].
+/// The results of inspecting and salvaging a data directory; see [`Inspection`].
 pub mod rescue {
     pub use tanda_engine::record_kind;
     pub use tanda_node::Salvaged;

@@ -1,5 +1,5 @@
-//! What is in virtual hosts, asked of the shard, and as JSON with the field names of RabbitMQ's
-//! management.
+//! Lists the contents of virtual hosts, and formats them with the JSON field names of RabbitMQ's
+//! management API.
 
 use tanda_api::{
     definitions,
@@ -16,7 +16,7 @@ use crate::{
     definitions::arguments_json,
 };
 
-/// All virtual hosts, by name.
+/// All virtual hosts, sorted by name.
 pub(crate) async fn vhosts(asker: &Asker) -> Result<Vec<VhostInfo>, AskError> {
     let reply = asker.ask(AdminRequest::ListVhosts).await?;
     let AdminReply::Vhosts(vhosts) = reply else {
@@ -25,7 +25,7 @@ pub(crate) async fn vhosts(asker: &Asker) -> Result<Vec<VhostInfo>, AskError> {
     Ok(vhosts)
 }
 
-/// The exchanges of a virtual host, by name; one that is gone meanwhile has none.
+/// A virtual host's exchanges, sorted by name; empty if it has been deleted.
 pub(crate) async fn exchanges(
     asker: &Asker,
     vhost: VhostId,
@@ -37,7 +37,7 @@ pub(crate) async fn exchanges(
     Ok(result.unwrap_or_default())
 }
 
-/// The bindings of a virtual host; one that is gone meanwhile has none.
+/// A virtual host's bindings; empty if it has been deleted.
 pub(crate) async fn bindings(asker: &Asker, vhost: VhostId) -> Result<Vec<BindingInfo>, AskError> {
     let reply = asker.ask(AdminRequest::ListBindings { vhost }).await?;
     let AdminReply::Bindings(result) = reply else {
@@ -46,7 +46,7 @@ pub(crate) async fn bindings(asker: &Asker, vhost: VhostId) -> Result<Vec<Bindin
     Ok(result.unwrap_or_default())
 }
 
-/// The queues of a virtual host, by name; one that is gone meanwhile has none.
+/// A virtual host's queues, sorted by name; empty if it has been deleted.
 pub(crate) async fn queues(asker: &Asker, vhost: VhostId) -> Result<Vec<QueueInfo>, AskError> {
     let reply = asker.ask(AdminRequest::ListQueuesOf { vhost }).await?;
     let AdminReply::QueuesOf(result) = reply else {
@@ -56,11 +56,11 @@ pub(crate) async fn queues(asker: &Asker, vhost: VhostId) -> Result<Vec<QueueInf
 }
 
 fn mismatch(reply: &AdminReply) -> AskError {
-    tracing::error!(?reply, "a bug: the engine answered another question");
+    tracing::error!(?reply, "bug: the engine's reply does not match the request");
     AskError::Stopped
 }
 
-/// An exchange of this virtual host, as lists and definitions have it.
+/// An exchange, as it appears in lists and definitions.
 pub(crate) fn exchange_json(vhost: Option<&str>, it: &ExchangeInfo) -> Exchange {
     Exchange {
         name: it.name.clone(),
@@ -74,7 +74,7 @@ pub(crate) fn exchange_json(vhost: Option<&str>, it: &ExchangeInfo) -> Exchange 
     }
 }
 
-/// A binding of this virtual host, as lists and definitions have it.
+/// A binding, as it appears in lists and definitions.
 pub(crate) fn binding_json(vhost: Option<&str>, it: &BindingInfo) -> Binding {
     let (kind, destination) = match &it.destination {
         Destination::Queue(name) => (DestinationType::Queue, name),
@@ -90,8 +90,8 @@ pub(crate) fn binding_json(vhost: Option<&str>, it: &BindingInfo) -> Binding {
     }
 }
 
-/// A queue of this virtual host, as lists have it. `messages` is all it holds: those that wait for
-/// a time, their turn or room in a throttle are neither ready nor unacknowledged.
+/// A queue, as it appears in lists. `messages` is the total: messages that are delayed, behind
+/// their ordering group or throttled are neither ready nor unacknowledged.
 pub(crate) fn queue_json(vhost: &str, it: &QueueInfo) -> Queue {
     let kind = match it.kind {
         QueueKind::Classic => "classic",
@@ -113,7 +113,7 @@ pub(crate) fn queue_json(vhost: &str, it: &QueueInfo) -> Queue {
     }
 }
 
-/// A queue of this virtual host, as definitions have it.
+/// A queue, as it appears in definitions.
 pub(crate) fn queue_definition(vhost: Option<&str>, it: &QueueInfo) -> definitions::Queue {
     definitions::Queue {
         name: it.name.clone(),

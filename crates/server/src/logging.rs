@@ -1,5 +1,5 @@
-//! Log lines on standard error. A thread of their own writes them, so that a reader that stalls
-//! never blocks the broker.
+//! Logging to standard error. A dedicated thread writes the lines, so that a stalled reader never
+//! blocks the broker.
 
 mod queue;
 
@@ -21,10 +21,10 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 static QUEUE: LineQueue = LineQueue::new(1 << 20);
 
-/// Starts logging. Does nothing when the process logs already.
+/// Starts logging. Does nothing if a subscriber is already set.
 ///
 /// # Errors
-/// The writing thread cannot be started.
+/// If the writer thread cannot be started.
 pub(crate) fn init(level: LogLevel) -> io::Result<()> {
     let level = match level {
         LogLevel::Error => Level::ERROR,

@@ -1,7 +1,4 @@
-//! What a node proves itself with: an Ed25519 key pair.
-//!
-//! Owns its text form, its checks, and signing. Refuses to know where the file lies, and what is
-//! signed.
+//! The Ed25519 key pair that authenticates a node: its text format, validation and signing.
 
 use std::fmt;
 
@@ -13,35 +10,35 @@ use crate::random;
 
 /// First line of the file.
 const HEADER: &str = "tanda node key, version 1";
-/// Before the two values, each 32 bytes as hexadecimal digits.
+/// Prefixes of the two values, each 32 bytes in hex.
 const SEED: &str = "ed25519 seed ";
 const PUBLIC: &str = "ed25519 public ";
-/// Bytes of the hash of the public key that name the node.
+/// Bytes of the public key's hash that form the node ID.
 const ID_BYTES: usize = 16;
 
-/// The key pair of a node, and the name that follows from it.
+/// A node's key pair and the ID derived from it.
 pub(crate) struct NodeKey {
     pair: Ed25519KeyPair,
     public: [u8; 32],
     id: String,
 }
 
-/// Why there is no key.
+/// Why the node key is unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeKeyProblem {
-    /// The file is not as one was written, in this respect.
+    /// The file is damaged in this way.
     #[error(
         "{0}, so the key of this node cannot be read; bring the file back, or remove it \
          if clients may see another node from now on"
     )]
     Damaged(&'static str),
-    /// The system draws no random bits.
-    #[error("the system draws no random bits for the node's key")]
+    /// The OS provides no random bytes.
+    #[error("the OS provides no random bytes for the node's key")]
     NoEntropy,
 }
 
 impl NodeKey {
-    /// A new one, and the text to keep it by.
+    /// Generates a key, and returns it with its file contents.
     pub(crate) fn draw() -> Result<(Self, String), NodeKeyProblem> {
         let seed = random::secret().ok_or(NodeKeyProblem::NoEntropy)?;
         let pair = Ed25519KeyPair::from_seed_unchecked(&seed);
@@ -52,13 +49,14 @@ impl NodeKey {
         Ok((key, text))
     }
 
-    /// The one that a file holds.
+    /// Parses a key file.
     ///
     /// # Errors
-    /// When anything in it is not as it was written: a node must not become another one unnoticed.
+    /// If the file differs in any way from the written format: a node must not change its identity
+    /// unnoticed.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, NodeKeyProblem> {
-        let text =
-            str::from_utf8(bytes).map_err(|_other| NodeKeyProblem::Damaged("it is no text"))?;
+        let text = str::from_utf8(bytes)
+            .map_err(|_other| NodeKeyProblem::Damaged("it is not valid UTF-8"))?;
         let mut lines = text.lines();
         if lines.next() != Some(HEADER) {
             let why = "its first line is not \"tanda node key, version 1\"";
@@ -68,10 +66,13 @@ impl NodeKey {
             let line = lines.next().and_then(|line| line.strip_prefix(name));
             line.and_then(unhex).ok_or(NodeKeyProblem::Damaged(why))
         };
-        let seed: [u8; 32] = value(SEED, "its second line is no seed of 64 hex digits")?;
-        let public: [u8; 32] = value(PUBLIC, "its third line is no public key of 64 hex digits")?;
+        let seed: [u8; 32] = value(SEED, "its second line is not a seed of 64 hex digits")?;
+        let public: [u8; 32] = value(
+            PUBLIC,
+            "its third line is not a public key of 64 hex digits",
+        )?;
         if lines.next().is_some() {
-            return Err(NodeKeyProblem::Damaged("something follows its third line"));
+            return Err(NodeKeyProblem::Damaged("it has more than three lines"));
         }
         let pair = Ed25519KeyPair::from_seed_and_public_key(&seed, &public);
         let why = "its public key does not belong to its seed";
@@ -80,24 +81,22 @@ impl NodeKey {
 
     fn of(pair: Ed25519KeyPair) -> Result<Self, NodeKeyProblem> {
         let public = pair.public_key().as_ref().try_into();
-        let public: [u8; 32] =
-            public.map_err(|_length| NodeKeyProblem::Damaged("its public key has not 32 bytes"))?;
+        let public: [u8; 32] = public
+            .map_err(|_length| NodeKeyProblem::Damaged("its public key is not 32 bytes long"))?;
         let digest = Sha256::digest(public);
         let id = HEXLOWER.encode(digest.get(..ID_BYTES).unwrap_or_default());
         Ok(Self { pair, public, id })
     }
 
-    /// What the node is called: 32 hex digits.
+    /// The node ID: 32 hex digits.
     pub(crate) fn id(&self) -> &str {
         &self.id
     }
 
-    /// By which others check what it signs.
     pub(crate) const fn public(&self) -> [u8; 32] {
         self.public
     }
 
-    /// The signature of these bytes.
     pub(crate) fn sign(&self, bytes: &[u8]) -> [u8; 64] {
         let signature = self.pair.sign(bytes);
         let mut out = [0; 64];
@@ -108,7 +107,7 @@ impl NodeKey {
     }
 }
 
-/// Without the secret.
+/// Omits the secret.
 impl fmt::Debug for NodeKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NodeKey")

@@ -15,10 +15,9 @@ const OTHER_FILES: u64 = 40;
 const FILES_PER_SEGMENT: u64 = 2;
 /// Descriptors that the log leaves free. Connections leave a third of them free.
 const HEADROOM_MAX: u64 = 24;
-/// HTTP connections at a time.
 const HTTP_CONNECTIONS_MAX: u32 = 256;
 
-/// Connections at a time.
+/// Maximum concurrent connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ConnectionLimits {
     /// Fila, AMQP, FireMQ and Amaquet together.

@@ -1,17 +1,17 @@
-//! What the system knows of this process.
+//! Process statistics from the OS.
 
 use std::fs;
 
 use crate::cgroup;
 
-/// Resident memory in bytes; `None` where the system does not say.
+/// `None` if the OS does not report it.
 #[must_use]
 pub(crate) fn resident_bytes() -> Option<u64> {
     kib_field("/proc/self/status", "VmRSS:")
 }
 
-/// Memory that this process may use: the machine's, or its cgroup's where that is less; `None`
-/// where the system does not say.
+/// The memory available to this process: the machine's, or its cgroup's limit if lower. `None` if
+/// unknown.
 #[must_use]
 pub(crate) fn memory_bytes() -> Option<u64> {
     let machine = kib_field("/proc/meminfo", "MemTotal:");
@@ -19,7 +19,7 @@ pub(crate) fn memory_bytes() -> Option<u64> {
     machine.into_iter().chain(group).min()
 }
 
-/// The bytes of a line like `VmRSS: 1024 kB`.
+/// Parses a line like `VmRSS: 1024 kB` into bytes.
 fn kib_field(path: &str, name: &str) -> Option<u64> {
     let text = fs::read_to_string(path).ok()?;
     let value = text.lines().find_map(|line| line.strip_prefix(name))?;

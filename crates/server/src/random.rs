@@ -1,9 +1,9 @@
-//! Randomness from the system.
+//! Randomness from the OS.
 
 use rustix::rand::{GetRandomFlags, getrandom};
 use tanda_session::secret::Entropy;
 
-/// Secrets of the system's making; where the system makes none, there are none.
+/// Entropy for secrets, from the OS only, with no fallback.
 #[derive(Debug)]
 pub(crate) struct SystemEntropy;
 
@@ -15,25 +15,23 @@ impl Entropy for SystemEntropy {
     }
 }
 
-/// 256 random bits for a secret; `None` where the system makes none.
+/// 256 random bits for a secret; `None` if the OS provides none.
 pub(crate) fn secret() -> Option<[u8; 32]> {
     SystemEntropy.draw()
 }
 
-/// 128 random bits.
 pub(crate) fn u128() -> u128 {
     u128::from_ne_bytes(bytes())
 }
 
-/// Four times 64 random bits.
 pub(crate) fn seed() -> [u64; 4] {
     [0; 4].map(|_: u64| u64::from_ne_bytes(bytes()))
 }
 
 fn bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    // Up to 256 bytes the call is whole, and fails only where the kernel has no such call; then
-    // the hasher's keys, which the standard library draws from the system, have to do.
+    // Up to 256 bytes, `getrandom` never returns short and fails only if the kernel lacks it. Fall
+    // back to the hasher's keys, which the standard library gets from the OS.
     if getrandom(&mut bytes, GetRandomFlags::empty()).is_err() {
         for chunk in bytes.chunks_mut(8) {
             use std::hash::{BuildHasher, Hasher, RandomState};

@@ -1,4 +1,4 @@
-//! A directory that is looked at and never changed.
+//! A read-only view of a directory.
 
 use std::{
     fs::{self, File},
@@ -11,7 +11,7 @@ use tanda_wal::{Disk, DiskFile};
 
 use crate::disk::{DirLock, file_names};
 
-/// A directory on a real file system, opened for reading: whatever would change it is refused.
+/// A directory opened for reading. Every modification fails.
 #[derive(Debug)]
 pub struct ReadOnlyDisk {
     path: PathBuf,
@@ -22,10 +22,10 @@ pub struct ReadOnlyDisk {
 pub struct ReadOnlyFile(File);
 
 impl ReadOnlyDisk {
-    /// The directory, which must exist.
+    /// Opens an existing directory.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     pub fn open(path: &Path) -> io::Result<Self> {
         fs::read_dir(path)?;
         let path = path.to_owned();
@@ -36,7 +36,7 @@ impl ReadOnlyDisk {
 fn refused() -> io::Error {
     io::Error::new(
         io::ErrorKind::PermissionDenied,
-        "the directory is only read",
+        "the directory is opened read-only",
     )
 }
 

@@ -1,7 +1,6 @@
-//! `tanda repair`: looking at a data directory, and saving what can be read of it.
+//! `tanda repair`: inspects a data directory and salvages its readable data.
 //!
-//! Owns keeping the broker out meanwhile and the directory as it is: everything is opened for
-//! reading.
+//! The directory is locked against brokers and opened read-only.
 
 use std::{
     fs, io,
@@ -23,7 +22,7 @@ use crate::{
     restore::{RestoreFailure, check_free, partial_path, publish},
 };
 
-/// A data directory that no broker uses, and that nothing here changes.
+/// A locked, read-only data directory.
 #[derive(Debug)]
 pub struct Inspection {
     shard: PathBuf,
@@ -32,58 +31,58 @@ pub struct Inspection {
     _locks: (DirLock, Option<fs::File>),
 }
 
-/// What is wrong with a data directory.
+/// The result of verifying a data directory.
 #[derive(Debug)]
 pub struct Verdict {
-    /// What can be read and what cannot.
+    /// The readable and the lost data.
     pub found: Salvaged,
-    /// What is wrong with the identity file.
+    /// The problem with the identity file, if any.
     pub identity: Option<String>,
-    /// Why a broker would not start with it.
+    /// Why a broker would refuse to start, if it would.
     pub refusal: Option<String>,
 }
 
 impl Verdict {
-    /// Whether a broker starts with it and everything in it can be read.
+    /// Whether a broker would start and all data is readable.
     #[must_use]
     pub fn is_sound(&self) -> bool {
         self.identity.is_none() && self.refusal.is_none() && self.found.is_whole()
     }
 }
 
-/// Why a data directory cannot be looked at, or nothing could be saved.
+/// Why a data directory cannot be inspected or salvaged.
 #[derive(Debug, thiserror::Error)]
 pub enum RepairError {
-    /// A broker has it.
+    /// A broker is using the directory.
     #[error("a broker uses the data directory {0}; stop it first, or name a copy")]
     InUse(PathBuf),
-    /// The system refused something.
+    /// An I/O operation failed.
     #[error("cannot {action}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         action: String,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
     /// The directory cannot be listed.
     #[error("{0}")]
     Disk(#[source] DiskError),
-    /// Nothing could be saved.
+    /// Nothing could be salvaged.
     #[error("{0}")]
     Salvage(#[source] SalvageError),
-    /// The new directory cannot be made.
+    /// The new directory cannot be created.
     #[error("{0}")]
     New(#[source] RestoreFailure),
-    /// What was saved cannot be opened.
+    /// The salvaged data cannot be opened.
     #[error("what was saved cannot be opened, which is a bug of this build: {0}")]
     Open(String),
 }
 
 impl Inspection {
-    /// Keeps brokers out of the directory for as long as this lives.
+    /// Locks the directory against brokers until this is dropped.
     ///
     /// # Errors
-    /// `InUse`, or `Io` when there is no such directory.
+    /// `InUse`, or `Io` if the directory does not exist.
     pub fn open(path: &Path) -> Result<Self, RepairError> {
         let shard = shard_path(path);
         let failed = |source| RepairError::Io {
@@ -106,7 +105,7 @@ impl Inspection {
         })
     }
 
-    /// What is wrong with the identity file.
+    /// The problem with the identity file, if any.
     #[must_use]
     pub fn identity_problem(&self) -> Option<&str> {
         self.identity.as_ref().err().map(String::as_str)
@@ -120,11 +119,11 @@ impl Inspection {
         Survey::of(&*self.disk, self.log_id()).map_err(RepairError::Disk)
     }
 
-    /// Reads everything, checks every checksum, and opens the directory as a broker would, with
-    /// what it would write kept in memory.
+    /// Reads all data, verifies every checksum, and opens the directory as a broker would, keeping
+    /// any writes in memory.
     ///
     /// # Errors
-    /// When the directory cannot be listed or what is in it makes no sense at all.
+    /// If the directory cannot be listed or its contents cannot be interpreted at all.
     pub fn verify(&self) -> Result<Verdict, RepairError> {
         let survey = self.survey()?;
         let mut config = NodeConfig::new(survey.log_id());
@@ -145,11 +144,10 @@ impl Inspection {
         opened.map(drop).map_err(|error| error.to_string())
     }
 
-    /// Writes everything that can be read into a new data directory, which must not exist or be
-    /// empty.
+    /// Copies all readable data into a new data directory, which must not exist or must be empty.
     ///
     /// # Errors
-    /// See [`RepairError`]; no directory of that name is left then.
+    /// See [`RepairError`]. A failure leaves no new directory behind.
     pub fn salvage(&self, to: &Path) -> Result<Salvaged, RepairError> {
         let partial = partial_path(to);
         check_free(to, &partial).map_err(RepairError::New)?;
@@ -157,7 +155,8 @@ impl Inspection {
         let salvaged = match outcome {
             Ok(salvaged) => salvaged,
             Err(error) => {
-                // Only what was made here; when even that fails, the next try names it.
+                // This call created the directory. If the removal fails, the next attempt reports
+                // it.
                 drop(fs::remove_dir_all(&partial));
                 return Err(error);
             }

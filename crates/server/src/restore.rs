@@ -1,7 +1,7 @@
-//! `tanda restore`: a data directory from a backup.
+//! `tanda restore`: creates a data directory from a backup.
 //!
-//! Owns making the directory under another name and giving it its own when it is complete, so that
-//! a broker never serves from a part.
+//! The directory is built under a temporary name and renamed when complete, so that a broker never
+//! serves a partial restore.
 
 use std::{
     fs::{self, File},
@@ -18,36 +18,36 @@ use crate::{
     data_dir::{DataDir, DataDirError},
 };
 
-/// What is added to the name of a directory that is not complete.
+/// Suffix of an incomplete directory.
 const PARTIAL_SUFFIX: &str = ".restoring";
 
-/// What was restored.
+/// A summary of a restore.
 #[derive(Clone, Copy, Debug)]
 pub struct Restored {
-    /// What the backup says of itself.
+    /// The backup's header.
     pub header: StreamHeader,
-    /// Its records.
+    /// Number of records.
     pub records: u64,
-    /// Their bytes.
+    /// Total size of the records.
     pub bytes: u64,
 }
 
-/// Why a backup was not restored. The named directory is as it was.
+/// Why a restore failed. The target directory is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreFailure {
-    /// The backup cannot be read to its end.
+    /// The backup is truncated or unreadable.
     #[error("the backup cannot be used: {0}")]
     Archive(#[source] StreamError),
     /// The directory exists and is not empty.
     #[error("{0} exists and is not empty; name a directory that does not exist")]
     Exists(PathBuf),
-    /// The directory is where a file system is mounted, so no other can take its name.
+    /// The directory is a mount point, so it cannot be replaced by a rename.
     #[error(
         "{0} is a mount point; name a directory in it, such as {example}",
         example = .0.join("data").display()
     )]
     MountPoint(PathBuf),
-    /// An earlier restore was interrupted, or is under way.
+    /// Another restore is in progress or was interrupted.
     #[error("{0} exists: another restore is under way, or was interrupted; remove it if none is")]
     LeftBehind(PathBuf),
     /// The new directory cannot be used.
@@ -56,30 +56,30 @@ pub enum RestoreFailure {
     /// The records cannot be written.
     #[error("cannot write the new data directory: {0}")]
     Write(#[source] tanda_node::RestoreError),
-    /// The records were written and make no sense to this build.
+    /// The records were written, but this build cannot load them.
     #[error("the backup is whole, and this build cannot use it: {0}")]
     Open(#[source] Box<OpenError>),
-    /// The system refused something.
+    /// An I/O operation failed.
     #[error("cannot {action}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         action: String,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// Reads a backup to its end and returns its records.
+/// Reads a whole backup and returns its number of records.
 ///
 /// # Errors
-/// When it is not whole.
+/// If the backup is incomplete or damaged.
 pub fn check_backup(backup: impl Read) -> Result<u64, StreamError> {
     let mut archive = open(backup)?;
     while archive.next_record()?.is_some() {}
     Ok(archive.records())
 }
 
-/// A snapshot has the same form and not everything inside.
+/// Rejects snapshots, which have the same format but are not self-contained.
 fn open<R: Read>(backup: R) -> Result<StreamReader<R>, StreamError> {
     let archive = StreamReader::open(backup)?;
     match archive.header().kind {
@@ -88,7 +88,7 @@ fn open<R: Read>(backup: R) -> Result<StreamReader<R>, StreamError> {
     }
 }
 
-/// Makes the data directory `data_dir`, which must not exist or be empty, from a backup.
+/// Creates `data_dir` from a backup. The directory must not exist or must be empty.
 ///
 /// # Errors
 /// See [`RestoreFailure`].
@@ -100,7 +100,7 @@ pub fn restore(backup: impl Read, data_dir: &Path) -> Result<Restored, RestoreFa
     let bytes = match outcome {
         Ok(bytes) => bytes,
         Err(failure) => {
-            // Only what was made here; when even that fails, the next restore names it.
+            // This call created the directory. If the removal fails, the next restore reports it.
             drop(fs::remove_dir_all(&partial));
             return Err(failure);
         }
@@ -114,7 +114,7 @@ pub fn restore(backup: impl Read, data_dir: &Path) -> Result<Restored, RestoreFa
 }
 
 pub(crate) fn partial_path(data_dir: &Path) -> PathBuf {
-    // By its components, or after a last slash it would lie inside.
+    // Normalize first: after a trailing slash, the suffix would name a subdirectory.
     let mut name = data_dir.components().collect::<PathBuf>().into_os_string();
     name.push(PARTIAL_SUFFIX);
     PathBuf::from(name)
@@ -132,7 +132,7 @@ pub(crate) fn check_free(data_dir: &Path, partial: &Path) -> Result<(), RestoreF
         Ok(false) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(source) => Err(RestoreFailure::Io {
-            action: format!("look at {}", data_dir.display()),
+            action: format!("read {}", data_dir.display()),
             source,
         }),
     }
@@ -143,8 +143,8 @@ fn is_mount_point(dir: &Path) -> bool {
     device(dir) != device(&dir.join(".."))
 }
 
-/// Writes all records into a new directory and opens it once, so that a backup that makes no sense
-/// is refused now. Returns the bytes of records.
+/// Writes all records into a new directory and opens it once, so that an unusable backup fails now.
+/// Returns the total size of the records.
 fn fill<R: Read>(archive: &mut StreamReader<R>, partial: &Path) -> Result<u64, RestoreFailure> {
     let dir = DataDir::open(partial).map_err(RestoreFailure::DataDir)?;
     let disk = Arc::new(dir.shard().map_err(RestoreFailure::DataDir)?);
@@ -162,7 +162,7 @@ fn fill<R: Read>(archive: &mut StreamReader<R>, partial: &Path) -> Result<u64, R
     Ok(bytes)
 }
 
-/// The complete directory gets its name, for good.
+/// Durably renames the complete directory.
 pub(crate) fn publish(partial: &Path, data_dir: &Path) -> Result<(), RestoreFailure> {
     let failed = |source| RestoreFailure::Io {
         action: format!("rename {} to {}", partial.display(), data_dir.display()),

@@ -1,4 +1,4 @@
-//! `tanda serve`: a broker from start to signal.
+//! `tanda serve`: runs a broker until a signal stops it.
 
 use std::{
     io::{self, Write},
@@ -14,33 +14,33 @@ use crate::{
     server::{Server, StartError},
 };
 
-/// Why `serve` ended badly.
+/// Why `serve` failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The broker did not start.
     #[error("{0}")]
     Start(#[source] StartError),
-    /// The system refused something.
+    /// An I/O operation failed.
     #[error("cannot {action}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// It was told to stop and could not finish in time.
-    #[error("stopped before everything was written; what was confirmed is safe")]
+    /// Shutdown did not finish in time.
+    #[error("stopped before everything was written; all confirmed data is safe")]
     Unfinished,
 }
 
-/// Runs a broker until SIGTERM or SIGINT. Says on standard output, a line per door, where it
-/// listens, then `ready in N ms`.
+/// Runs a broker until SIGTERM or SIGINT. Prints one line per listener on standard output, then
+/// `ready in N ms`.
 ///
 /// # Errors
 /// See [`RunError`].
 pub fn run(loaded: Loaded) -> Result<(), RunError> {
     let began = Instant::now();
-    logging::init(loaded.config.log_level).map_err(io_error("start the log's thread"))?;
+    logging::init(loaded.config.log_level).map_err(io_error("start the logging thread"))?;
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }
@@ -52,22 +52,23 @@ pub fn run(loaded: Loaded) -> Result<(), RunError> {
         .map_err(io_error("start the runtime"))?;
     open_files::raise_limit();
     let outcome = runtime.block_on(serve(loaded, began));
-    // Not waited for: a thread may hang in a disk call that never returns.
+    // Do not wait: a thread may be stuck in a disk call that never returns.
     runtime.shutdown_background();
     logging::flush();
     outcome
 }
 
-/// One thread for sockets per core, but for the core of the shard. On two cores one thread instead
-/// of two took a lonely message from 1.6 to 1.5 times the commit it waits for, and 20 % off the CPU
-/// of delivering to four consumers: nobody is woken to look for work (2026-11, `make bench`).
+/// One I/O thread per core, minus one core for the shard. On two cores, one thread instead of two
+/// wakes no idle worker: it cut a single message's latency from 1.6 to 1.5 times its commit, and
+/// the CPU time of delivering to four consumers by 20% (`make bench`).
 fn io_threads() -> usize {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     cores.saturating_sub(1).max(1)
 }
 
 async fn serve(loaded: Loaded, began: Instant) -> Result<(), RunError> {
-    // Before anything is announced: whoever reads the announcement may signal at once.
+    // Install the handlers first: a supervisor may send a signal as soon as it reads the
+    // announcement.
     let mut terminate = on_signal(SignalKind::terminate())?;
     let mut interrupt = on_signal(SignalKind::interrupt())?;
     let mut hangup = on_signal(SignalKind::hangup())?;
@@ -89,7 +90,7 @@ async fn serve(loaded: Loaded, began: Instant) -> Result<(), RunError> {
     }
     let finished = tokio::select! {
         finished = server.stop() => finished,
-        // Whoever asks twice means it.
+        // A second signal forces the exit.
         _ = terminate.recv() => false,
         _ = interrupt.recv() => false,
     };
@@ -102,15 +103,15 @@ async fn serve(loaded: Loaded, began: Instant) -> Result<(), RunError> {
 
 fn on_hangup(server: &Server) {
     if server.uses_tls() {
-        // First: what comes of it is logged by another thread.
-        tracing::info!("SIGHUP: reading the files of TLS again");
+        // Log this first, because another thread logs the result.
+        tracing::info!("SIGHUP: reloading the TLS files");
         server.reload_certificates();
     } else {
-        tracing::info!("SIGHUP: nothing to read again, since no door uses TLS");
+        tracing::info!("SIGHUP: nothing to reload, since no listener uses TLS");
     }
 }
 
-/// Writes on another thread, because standard output may be a pipe that nobody reads.
+/// Writes on another thread, because standard output may be a pipe that is never read.
 fn announce(server: &Server, began: Instant) {
     let addresses = server.addresses().iter();
     let listeners: String = addresses
@@ -118,7 +119,7 @@ fn announce(server: &Server, began: Instant) {
         .collect();
     let text = format!("{listeners}ready in {} ms\n", began.elapsed().as_millis());
     tokio::task::spawn_blocking(move || {
-        // A reader of both streams finds the warnings of the start before `ready`.
+        // Flush so that startup warnings precede `ready` for a reader of both streams.
         logging::flush();
         let mut out = io::stdout().lock();
         if let Err(error) = out.write_all(text.as_bytes()).and_then(|()| out.flush()) {

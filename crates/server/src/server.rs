@@ -1,4 +1,4 @@
-//! A running broker: started, addressed, stopped.
+//! Starts and stops a broker.
 
 mod sockets;
 mod start_error;
@@ -43,11 +43,11 @@ use crate::{
 use sockets::{Socket, SocketPair, Sockets};
 pub use start_error::StartError;
 
-/// What connections get to finish once the broker is told to stop.
+/// Time for connections to finish at shutdown.
 const GRACE: Duration = Duration::from_secs(6);
-/// What the shard gets after that to finish and sync.
+/// Further time for the shard to finish and sync.
 const SYNC_GRACE: Duration = Duration::from_secs(3);
-/// How often a long recovery says how far it is.
+/// How often a long recovery logs its progress.
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
 /// A running broker.
@@ -57,7 +57,7 @@ pub struct Server {
     threads: Threads,
     stop: watch::Sender<bool>,
     doors: JoinSet<()>,
-    /// Tasks that end with the process and not before.
+    /// Background tasks that run until shutdown.
     helpers: JoinSet<()>,
     certificates: Option<Arc<Certificates>>,
     addresses: Vec<(&'static str, SocketAddr)>,
@@ -81,12 +81,12 @@ impl ConnectionLimit {
 }
 
 impl Server {
-    /// Recovers what the data directory holds and opens the doors. Needs a tokio runtime.
+    /// Recovers the data directory and opens the listeners. Requires a tokio runtime.
     ///
     /// # Errors
     /// See [`StartError`].
     pub async fn start(config: Arc<Config>) -> Result<Self, StartError> {
-        // First what fails fast: an address in use should not wait for recovery.
+        // Do the steps that fail fast first: an address in use should not wait for recovery.
         let files = TlsFiles::of(&config);
         let certificates = files.map(Certificates::load).transpose();
         let certificates = certificates.map_err(StartError::Tls)?;
@@ -284,7 +284,7 @@ impl Server {
         }
     }
 
-    /// Opens the sockets of one protocol, with and without TLS.
+    /// Starts one protocol's listeners, with and without TLS.
     fn listen_all<P: door::Protocol>(
         &mut self,
         config: &Config,
@@ -320,30 +320,29 @@ impl Server {
         self.addresses.push((socket.door, socket.addr));
     }
 
-    /// Whether any door uses TLS.
+    /// Whether any listener uses TLS.
     #[must_use]
     pub const fn uses_tls(&self) -> bool {
         self.certificates.is_some()
     }
 
-    /// Reads the files of TLS, if any door uses it, again and uses what they hold for new
-    /// connections. Happens soon, and is logged; a file that cannot be used leaves the certificate
-    /// of before.
+    /// Reloads the TLS files, if any, for new connections. The reload runs in the background and is
+    /// logged. If a file is unusable, the previous certificate stays in use.
     pub fn reload_certificates(&self) {
         if let Some(certificates) = &self.certificates {
             certificates.reload();
         }
     }
 
-    /// The open doors by name, with the addresses they listen on.
+    /// The name and address of each listener.
     #[must_use]
     pub fn addresses(&self) -> &[(&'static str, SocketAddr)] {
         &self.addresses
     }
 
-    /// Stops: accepts no more, lets connections finish what is under way, makes everything durable.
-    /// Takes at most about nine seconds. False when it gave up before all was done; then what was
-    /// not confirmed may be lost, and nothing else.
+    /// Stops accepting, lets connections finish their work in progress, and syncs everything to
+    /// disk. Takes at most about nine seconds. Returns false on a timeout, in which case only
+    /// unconfirmed data may be lost.
     pub async fn stop(mut self) -> bool {
         self.stop.send_replace(true);
         while self.doors.join_next().await.is_some() {}
@@ -357,7 +356,7 @@ impl Server {
     }
 }
 
-/// Makes what the configuration says is there from the start.
+/// Creates the users and definitions that the configuration specifies.
 async fn load_objects(
     config: &Config,
     asker: &Asker,
@@ -379,13 +378,13 @@ async fn load_objects(
     })
 }
 
-/// Returns once the broker is to stop; at once when that was said before.
+/// Returns once the broker has been asked to stop.
 pub(crate) async fn is_set(stop: &mut watch::Receiver<bool>) {
-    // An error means that the server is gone, which is the same.
+    // An error means that the server was dropped, which also means stop.
     drop(stop.wait_for(|stop| *stop).await);
 }
 
-/// What doors need beside their sockets.
+/// The state that listeners need besides their sockets.
 struct Inside {
     fila_vhost: VhostId,
     clock: Clock,

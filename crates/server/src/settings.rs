@@ -1,4 +1,4 @@
-//! What the crates below are told of the configuration, once it is fitted to the host.
+//! Converts the configuration, once fitted to the host, into the settings of the lower crates.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,25 +18,24 @@ use crate::{
     users::Rules,
 };
 
-/// Ready messages of one queue that are not in pages take about one part in this many of it.
+/// One queue's ready messages that are not paged out take about 1/N of the memory limit.
 const HOT_OF_LIMIT: u64 = 4;
 
-/// What the index keeps of a message.
+/// Index memory per message.
 const MESSAGE_BYTES: u64 = 64;
 
-/// The log's read cache takes at most one part in this many of the memory limit.
+/// The log's read cache takes at most 1/N of the memory limit.
 const READ_CACHE_OF_LIMIT: u64 = 16;
 
-/// States of scripts of each of two threads take at most this much memory together, and at most one
-/// part in so many of the memory limit.
+/// The script states of each of the two threads take at most this much memory, and at most
+/// 1/`STATES_OF_LIMIT` of the memory limit.
 const STATES_BYTES_MAX: usize = 64 << 20;
 const STATES_OF_LIMIT: u64 = 16;
 
-/// What a message takes that waits for a throttle by itself, in a bucket of its own: its entry, its
-/// line and the bucket.
+/// Memory of a throttled message that is alone in its bucket: its entry, its wait list and the
+/// bucket.
 const THROTTLED_BYTES: u64 = 512;
 
-/// The node's settings.
 pub(crate) fn node(config: &Config, log_id: u128) -> NodeConfig {
     let mut node = NodeConfig::new(log_id);
     node.engine = EngineConfig {
@@ -92,7 +91,7 @@ fn defaults(config: &Config) -> Defaults {
     }
 }
 
-/// The settings of Fila connections. `advertised_addr` is used when none is configured.
+/// Settings for Fila connections. `advertised_addr` is used if none is configured.
 pub(crate) fn session(
     config: &Config,
     advertised_addr: String,
@@ -124,7 +123,6 @@ pub(crate) fn session(
     }
 }
 
-/// The settings of AMQP connections.
 pub(crate) fn amqp(config: &Config) -> AmqpConfig {
     let heartbeat_s = config.limits_heartbeat.as_secs();
     let ack_timeout_ms = ms(config.limits_ack_timeout);
@@ -145,7 +143,6 @@ pub(crate) fn amqp(config: &Config) -> AmqpConfig {
     }
 }
 
-/// The settings of FireMQ connections.
 pub(crate) fn fire(config: &Config) -> FireConfig {
     let heartbeat_s = u16::try_from(config.limits_heartbeat.as_secs()).unwrap_or(u16::MAX);
     let ack_timeout_ms = ms(config.limits_ack_timeout);
@@ -165,7 +162,6 @@ pub(crate) fn fire(config: &Config) -> FireConfig {
     }
 }
 
-/// The settings of Amaquet connections.
 pub(crate) fn amaquet(
     config: &Config,
     authentication: Authentication,
@@ -199,8 +195,8 @@ fn amaquet_limits(config: &Config) -> AmaquetLimits {
     }
 }
 
-/// Time without progress after which an Amaquet connection is closed without a word: only after its
-/// session has had the time to say so.
+/// Stall timeout after which an Amaquet connection is closed silently. It exceeds the session's own
+/// timeout, so that the session can send its error first.
 pub(crate) fn amaquet_frame_timeout(config: &Config) -> Duration {
     let session = config.amaquet_partial_frame_timeout;
     config
@@ -208,7 +204,7 @@ pub(crate) fn amaquet_frame_timeout(config: &Config) -> Duration {
         .max(session + Duration::from_secs(1))
 }
 
-/// How large messages of a WebSocket may be: each is a frame of FireMQ.
+/// Size limits for WebSocket messages, each of which is one FireMQ frame.
 pub(crate) fn web_messages(config: &Config) -> MessageLimits {
     MessageLimits {
         stranger_bytes_max: count(MAX_FRAME_BEFORE_WELCOME),
@@ -216,7 +212,7 @@ pub(crate) fn web_messages(config: &Config) -> MessageLimits {
     }
 }
 
-/// Who may log in beside what the catalog says.
+/// The login rules that come from the configuration.
 pub(crate) fn logins(config: &Config, authentication: Authentication) -> Rules {
     Rules {
         default_password: match config.auth_guest {
@@ -236,7 +232,6 @@ pub(crate) fn inbox(config: &Config) -> InboxLimits {
     }
 }
 
-/// Limits of scripts.
 pub(crate) fn scripts(config: &Config) -> tanda_script::Limits {
     tanda_script::Limits {
         time: config.script_time_limit,
@@ -261,7 +256,7 @@ pub(crate) fn usize_of(size: ByteSize) -> usize {
     usize::try_from(size.0).unwrap_or(usize::MAX)
 }
 
-/// Every target has at least 32 bits.
+/// Every supported target has a `usize` of at least 32 bits.
 pub(crate) fn count(number: u32) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }

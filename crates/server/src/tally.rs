@@ -1,4 +1,4 @@
-//! Counts what is inside, up to a maximum, and what was turned away.
+//! Connection limits, and rate-limited counting of rejected connections.
 
 use std::{
     sync::{
@@ -10,14 +10,14 @@ use std::{
 
 use tokio::time::Instant;
 
-/// A number of places.
+/// A limit on concurrent connections.
 #[derive(Debug)]
 pub(crate) struct Tally {
     now: AtomicUsize,
     max: usize,
 }
 
-/// A taken place; free again when dropped.
+/// One connection's permit. Released when dropped.
 #[derive(Debug)]
 pub(crate) struct Place(Arc<Tally>);
 
@@ -27,7 +27,7 @@ impl Tally {
         Arc::new(Self { now, max })
     }
 
-    /// Takes a place; `None` when all are taken.
+    /// `None` if the limit is reached.
     pub(crate) fn enter(self: &Arc<Self>) -> Option<Place> {
         let place = |now: usize| (now < self.max).then_some(now + 1);
         let entered = self
@@ -51,7 +51,8 @@ impl Drop for Place {
     }
 }
 
-/// Refused connections, told of at most once a second so that they cannot flood the log.
+/// Counts rejected connections, and reports them at most once a second so that they cannot flood
+/// the log.
 #[derive(Debug, Default)]
 pub(crate) struct Refusals {
     told_at: Option<Instant>,
@@ -59,7 +60,7 @@ pub(crate) struct Refusals {
 }
 
 impl Refusals {
-    /// Notes one. When it is time to tell: how many there were since the last time.
+    /// Counts a rejection. If a report is due, returns the number since the last one.
     pub(crate) fn note(&mut self, now: Instant) -> Option<u64> {
         self.untold += 1;
         let recent = |at: Instant| now.duration_since(at) < Duration::from_secs(1);

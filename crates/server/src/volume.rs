@@ -8,10 +8,10 @@ const SEGMENT_BYTES_MAX: u64 = 64 * MIB;
 const SEGMENTS_MIN: u64 = 32;
 /// An empty log holds its newest segment, the next one, and a reserve of two.
 const EMPTY_SEGMENTS: u64 = 4;
-/// Thresholds assume this much room if the volume is large enough, because another program may
-/// have filled it only for the moment.
+/// Thresholds assume this much space if the volume is large enough, because another program may
+/// have filled it only temporarily.
 const ROOM_BYTES_MIN: u64 = 128 * MIB;
-/// How far the alarm lies above the reserve on a large volume.
+/// The alarm's margin above the reserve on a large volume.
 const ALARM_MARGIN_BYTES_MAX: u64 = 256 * MIB;
 
 /// The space of a file system, as one data directory sees it.
@@ -117,7 +117,7 @@ mod tests {
         for (volume_mib_min, stored) in [(40, None), (330, Some(64))] {
             for mib in volume_mib_min..5000 {
                 let [segment, reserve, alarm, _] = sizes(mib, mib, stored);
-                // Snapshot files and delivery notes take the 4 MiB.
+                // Snapshot files and the delivery journal take the 4 MiB.
                 let free = mib - 4 * segment - 4;
                 assert!(reserve < alarm && alarm + alarm / 10 < free, "{mib} MiB");
             }

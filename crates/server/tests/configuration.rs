@@ -1,4 +1,4 @@
-//! Configuration: which source wins, what is reported, and that its page is true.
+//! Configuration: precedence, error reports, and that the reference page is up to date.
 
 use tanda_server::config::{self, ConfiguredPassword, Mistakes, OPTIONS, Source, Sources};
 
@@ -78,7 +78,7 @@ fn all_mistakes_are_reported_at_once_with_where_they_are() {
         "--fila: fila = \"nowhere\": expected an IP address and a port, \
          like \"127.0.0.1:5555\" or \"[::1]:5555\"",
         "TANDA_LOG_LEVEL: log.level = \"loud\": expected error, warn, info, debug or trace",
-        "tanda.toml: limits.connections_max = \"0\": allowed is 1 to 1000000",
+        "tanda.toml: limits.connections_max = \"0\": the allowed range is 1 to 1000000",
         "tanda.toml: limits.max_frame = \"big\": expected a size, like 512MB, 512Mi, \
          1.5GiB or a whole number of bytes",
     ];
@@ -308,7 +308,7 @@ fn the_payloads_of_amaquet_have_a_hard_limit() {
     assert_eq!(mistakes(&with("65MiB"), &[], &[]).len(), 1);
 }
 
-/// TOML takes no `amaquet = "..."` beside a section `[amaquet]`.
+/// TOML does not allow `amaquet = "..."` together with an `[amaquet]` section.
 #[test]
 fn the_address_of_a_door_may_stand_in_its_section() {
     let file = "[amaquet]\naddress = \"127.0.0.1:1\"\nvhost = \"shop\"\n\
@@ -356,7 +356,7 @@ fn options_of_tls_belong_together() {
     ];
     let closed = closed.map(|door| (door, "true"));
     let unused = mistakes(files, &[], &closed);
-    assert!(unused[0].contains("no door uses it"), "{unused:?}");
+    assert!(unused[0].contains("no listener uses it"), "{unused:?}");
     let same = mistakes(files, &[], &[("fila_tls", "127.0.0.1:5555")]);
     assert!(same[0].contains("fila and fila_tls are both"), "{same:?}");
 }
@@ -415,7 +415,7 @@ fn a_secret_is_never_shown() {
         assert!(found[0].contains("auth.bootstrap_apikey"), "{found:?}");
         assert!(!found[0].contains(bad), "{found:?}");
     }
-    // A file that is wrong, and wrong in that very line.
+    // A syntax error on the line that holds the secret.
     for bad in [
         format!("[auth]\nbootstrap_apikey = \"{SECRET}\nenabled = true\n"),
         format!("[auth]\nbootstrap_apikey = {SECRET}\n"),
@@ -436,7 +436,7 @@ fn a_secret_is_never_shown() {
 fn a_key_makes_a_door_safe_to_open() {
     let open = [("fila", "0.0.0.0:5555"), ("http", "0.0.0.0:15672")];
     let found = mistakes("", &[], &open);
-    assert_eq!(found.len(), 2, "both doors: {found:?}");
+    assert_eq!(found.len(), 2, "both listeners: {found:?}");
     assert!(found[0].contains("auth.enabled"), "{found:?}");
     let with = |option| {
         let flags = [open[0], open[1], option];
@@ -478,7 +478,7 @@ fn users_stand_in_the_file() {
     assert_eq!((&*anna.name, &*bert.name), ("anna", "bert"));
     assert_eq!(anna.permissions.len(), 1);
     assert_eq!(bert.password, ConfiguredPassword::None);
-    // Nowhere is the hash shown.
+    // The hash does not appear in debug output.
     assert!(!format!("{:?}", loaded.config).contains(hash));
 }
 
@@ -489,7 +489,7 @@ fn mistakes_in_users_are_told_without_their_secrets() {
     for (file, says) in [
         (
             user("password = \"hush-hush\""),
-            "a password does not stand here",
+            "a plain password is not allowed here",
         ),
         (
             user("password_hash = \"hush-hush\""),
@@ -517,7 +517,7 @@ fn mistakes_in_users_are_told_without_their_secrets() {
             user("[[users.permissions]]\nread = \"(\"\nwrite = \"\"\nconfigure = \"\""),
             "permissions in \"/\": read: cannot use the regular expression",
         ),
-        (user("[[users]]\nname = \"anna\""), "is there twice"),
+        (user("[[users]]\nname = \"anna\""), "is defined twice"),
         (
             "[[users]]\ntags = []".to_owned(),
             "[[users]] number 1: it has no name",

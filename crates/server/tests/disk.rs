@@ -18,14 +18,14 @@ fn zeros_ahead_harm_no_batch_and_do_not_lengthen_the_file() {
     let dir = TempDir::new();
     let file = RealDisk::open(dir.path()).unwrap().create("a").unwrap();
     file.allocate(FILE_BYTES as u64).unwrap();
-    // The second time as a file that is used again.
+    // The second pass reuses the file.
     for first in [1, 100] {
         let mut expected = Vec::new();
         let blocks = [1, 4, 70, 1, 5, 2].into_iter().cycle();
         for (byte, blocks) in (first..first + 30).zip(blocks) {
             let len = (blocks * BLOCK).min(FILE_BYTES - expected.len());
             let buffer = vec![byte; len + BLOCK];
-            // Each other one cannot go past the page cache.
+            // Every other batch is misaligned, so it cannot bypass the page cache.
             let start = buffer.as_ptr().align_offset(BLOCK) + usize::from(byte % 2);
             let batch = &buffer[start..start + len];
             file.write_batch_at(expected.len() as u64, batch).unwrap();
@@ -51,7 +51,8 @@ fn the_identity_file_is_locked_from_its_creation_on() {
 #[test]
 fn a_lock_on_the_identity_file_alone_keeps_brokers_and_repairs_out() {
     let dir = TempDir::new();
-    // As a process on another machine holds it on NFS, while it creates the directory and later.
+    // Hold the lock as a process on another NFS client would, during and after the directory's
+    // creation.
     let creating = File::create(dir.path().join("identity.new")).unwrap();
     creating.try_lock().unwrap();
     let is_in_use = || matches!(DataDir::open(dir.path()), Err(DataDirError::InUse { .. }));

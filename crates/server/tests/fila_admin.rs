@@ -1,4 +1,4 @@
-//! Every frame of operators over a socket, with what its answer holds. (fila.md, "Admin Operation
+//! Every admin frame over a socket, and the contents of its response. (fila.md, "Admin Operation
 //! Frames")
 
 use crate::support::frames::nack;
@@ -65,7 +65,7 @@ fn queues_are_made_listed_changed_and_deleted() {
         answer.parse::<UpdateQueueResult>().error_code,
         ErrorCode::Ok
     );
-    // One attempt is all now.
+    // The queue now allows only one attempt.
     fail(&mut peer, "q");
     assert_eq!(depth(&mut peer, "q.dlq"), 1);
     let answer = peer.ask(4, &DeleteQueue { queue: "q" });
@@ -77,7 +77,7 @@ fn queues_are_made_listed_changed_and_deleted() {
     assert!(answer.parse::<ListQueuesResult<'_>>().queues.is_empty());
 }
 
-/// Takes one message and fails it.
+/// Consumes one message and nacks it.
 fn fail(peer: &mut Peer, queue: &str) -> MessageId {
     peer.consume(queue, 50);
     let (id, _) = deliveries(&peer.answer()).remove(0);

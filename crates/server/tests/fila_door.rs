@@ -1,4 +1,4 @@
-//! The Fila door over real sockets: what bytes it takes, what it refuses, what it bounds.
+//! The Fila listener over real sockets: accepted and rejected input, and its limits.
 
 use std::io::{ErrorKind, Write};
 
@@ -137,7 +137,7 @@ fn connections_over_the_limit_are_refused_until_one_leaves() {
     first.send(DISCONNECT, 1, &[]);
     first.wait_closed();
     drop(first);
-    // The place is free a moment after the peer saw the close.
+    // The permit is released shortly after the peer sees the close.
     loop {
         let mut third = server.dial();
         third.send(crate::support::HANDSHAKE, 0, &[0, 1, 0, 0, 0, 0, 1]);
@@ -197,7 +197,7 @@ fn what_was_confirmed_is_there_after_a_restart_and_what_was_acked_is_not() {
     }
     peer.ack("kept", first);
     assert!(server.stop());
-    // A lease outlives the restart: it must run out before the message comes again.
+    // A lease survives the restart, and must expire before the message is redelivered.
     let server = TestServer::start(dir.path(), &[]);
     let (status, queue) = server.get("/api/tanda/queues/kept");
     assert_eq!(status, 200);
@@ -218,8 +218,8 @@ fn a_peer_that_does_not_read_holds_a_bounded_part_of_the_backlog() {
         producer.send(crate::support::ENQUEUE, 2, &enqueue("slow", &batch));
         assert_eq!(producer.answer().opcode, ENQUEUE_RESULT);
     }
-    // It subscribes without a limit and never reads. 32 MB wait: much more than the sockets'
-    // buffers and its budget take.
+    // The peer subscribes with unlimited credit and never reads. The 32 MB backlog far exceeds the
+    // socket buffers and its outbound limit.
     let mut slow = server.connect();
     slow.consume("slow", 10);
     let mut fast = server.connect();
@@ -255,7 +255,7 @@ fn a_peer_that_ends_its_side_after_its_requests_still_gets_every_answer() {
     let server = TestServer::start(dir.path(), &[("limits.requests_max", "8")]);
     let mut peer = server.connect();
     peer.create_queue("q");
-    // Far more than may wait for an answer at a time, so that frames are left when the end comes.
+    // Far more than the in-flight limit, so that frames are still buffered at EOF.
     let mut bytes = Vec::new();
     for id in 1..=1000 {
         bytes.extend(frame(crate::support::ENQUEUE, id, &enqueue("q", &[b"x"])));
@@ -283,7 +283,7 @@ fn a_full_door_takes_the_place_of_who_never_introduced_itself() {
     let mut second = server.connect();
     let mut third = server.connect();
     silent.wait_closed();
-    // All three have introduced themselves, so the door is full.
+    // All three have completed the handshake, so none can be evicted.
     server.dial().wait_closed();
     for peer in [&mut first, &mut second, &mut third] {
         peer.send(PING, 1, &[]);

@@ -1,4 +1,4 @@
-//! Every error code that a single node can give, as a client meets it. (fila.md, "Error Codes")
+//! Provokes every error code that a single node can return. (fila.md, "Error Codes")
 
 use std::{collections::BTreeSet, io::Write};
 
@@ -19,14 +19,14 @@ use tanda_wire::fila::{
     throttle::{GetThrottleStats, GetThrottleStatsResult},
 };
 
-/// What only a cluster can say.
+/// Codes that only a cluster returns.
 const CLUSTER_ONLY: [ErrorCode; 3] = [
     ErrorCode::NotLeader,
     ErrorCode::NodeNotReady,
     ErrorCode::AuthStateStale,
 ];
 
-/// What this broker never has a reason to say.
+/// Codes that this broker never returns.
 const NEVER: [(ErrorCode, &str); 3] = [
     (
         ErrorCode::ParentQueueNotFound,
@@ -39,7 +39,7 @@ const NEVER: [(ErrorCode, &str); 3] = [
     (ErrorCode::InternalError, "only a bug is"),
 ];
 
-/// What the tests of API keys and permissions show.
+/// Codes covered by the API key and permission tests.
 const ELSEWHERE: [ErrorCode; 2] = [ErrorCode::Unauthorized, ErrorCode::Forbidden];
 
 struct Case {
@@ -56,7 +56,7 @@ const fn case(code: ErrorCode, meet: fn(&mut Peer) -> ErrorCode) -> Case {
     }
 }
 
-/// How each is met. The peer has a queue `q`.
+/// How to provoke each code. The queue `q` exists.
 const CASES: [Case; 22] = [
     case(ErrorCode::Ok, |peer| enqueue(peer, "q")),
     case(ErrorCode::QueueNotFound, |peer| enqueue(peer, "none")),
@@ -146,7 +146,7 @@ const CASES: [Case; 22] = [
         enqueue_scripted(peer, "function on_enqueue(msg) while true do end end")
     }),
     case(ErrorCode::OrderingKeyMissing, |peer| {
-        // By the header "account".
+        // Ordered by the header "account".
         let mut body = bytes(&named("ordered"));
         let ordering = 2 + "ordered".len() + 2 + 8;
         body.splice(ordering..ordering + 3, [2, 0, 1, 0]);
@@ -235,7 +235,7 @@ fn enqueue_scripted(peer: &mut Peer, script: &str) -> ErrorCode {
     enqueue(peer, "scripted")
 }
 
-/// More requests at once than may wait. Whoever is refused is told how long to wait.
+/// Sends more requests than the inbox holds. Each rejection carries a retry delay.
 fn flood(peer: &mut Peer) -> ErrorCode {
     const REQUESTS: u32 = 1000;
     let body = crate::support::enqueue("q", &[b"x"]);
@@ -255,7 +255,7 @@ fn flood(peer: &mut Peer) -> ErrorCode {
     error.error_code
 }
 
-/// On a connection of its own, since this one has had its handshake.
+/// Uses a new connection, since `peer` has already completed its handshake.
 fn refused_handshake(peer: &mut Peer, protocol_version: u16) -> ErrorCode {
     let mut other = Peer::dial(peer.stream.peer_addr().unwrap());
     let greeting = Handshake {

@@ -1,4 +1,5 @@
-//! Every request may be longer than this version knows it. (fila.md, "Schema Evolution")
+//! Every request may have trailing bytes that this version does not know. (fila.md, "Schema
+//! Evolution")
 
 use crate::support::frames::{ack, bytes, enqueue, extend, nack};
 use crate::support::{Frame, PING, Peer, TempDir, TestServer};
@@ -16,7 +17,7 @@ use tanda_wire::fila::{
     throttle::{GetThrottleBucket, GetThrottleStats},
 };
 
-/// A request, its answer, and where in the body of the answer its code is.
+/// A request, its expected response, and the offset of the error code in that response.
 struct Exchange {
     opcode: Opcode,
     body: Vec<u8>,
@@ -43,10 +44,10 @@ fn without_code<'a, B: Body<'a>>(body: &B, answer: Option<Opcode>) -> Exchange {
     }
 }
 
-/// Behind the number of results.
+/// The offset after the result count.
 const FIRST_RESULT: usize = 4;
 
-/// One of each request about queues, in an order in which each finds what it needs.
+/// One of each queue request, ordered so that each one's preconditions hold.
 fn about_queues() -> Vec<Exchange> {
     let (ok, unknown) = (ErrorCode::Ok, ErrorCode::MessageNotFound);
     let queue = CreateQueue {
@@ -176,7 +177,7 @@ fn about_keys() -> Vec<Exchange> {
     ]
 }
 
-/// What has no answer of its own; a ping behind it shows that it did no harm.
+/// Requests without a response. A ping after each shows that the connection survived.
 fn silent() -> Vec<Exchange> {
     let credit = Credit {
         additional_credit: 1,
@@ -242,7 +243,7 @@ fn trailing_bytes_change_no_answer() {
         peer.send(Opcode::Disconnect.to_wire(), 9, tail);
         assert!(peer.try_receive().is_none());
     }
-    // No request is missing.
+    // Every request opcode is covered.
     let apart = [Opcode::Handshake, <Disconnect as Body<'_>>::OPCODE];
     for opcode in Opcode::ALL {
         let is_request = matches!(opcode.direction(), Direction::ToServer | Direction::Either);

@@ -1,5 +1,5 @@
-//! What goes on beside requests: keepalive, credit or none, large batches, memory. (fila.md,
-//! "Keepalive", "Flow Control", "Capabilities", "Continuation Frames")
+//! Keepalive, flow control, large batches and memory limits. (fila.md, "Keepalive", "Flow Control",
+//! "Capabilities", "Continuation Frames")
 
 use std::{
     io::Write,
@@ -30,7 +30,7 @@ fn silence_is_pinged_with_ids_of_the_server_until_nobody_answers() {
     let server = TestServer::start(dir.path(), &limits);
     let mut peer = server.connect();
     let mut seen = Vec::new();
-    // Longer than a ping may go unanswered.
+    // Longer than the pong timeout.
     let began = Instant::now();
     while began.elapsed() < Duration::from_millis(600) {
         let ping = peer.receive();
@@ -39,13 +39,13 @@ fn silence_is_pinged_with_ids_of_the_server_until_nobody_answers() {
         seen.push(ping.id);
         peer.send(PONG, ping.id, &[]);
     }
-    // Now without an answer: one more ping, then the end.
+    // Without a pong, the server sends one more ping and then closes.
     let last = peer.receive();
     assert_eq!(last.opcode, PING);
     assert!(peer.try_receive().is_none());
 }
 
-/// A connection whose client offers nothing.
+/// A connection whose client offers no capabilities.
 fn connect_without_credit(server: &TestServer) -> Peer {
     let mut peer = server.dial();
     let greeting = Handshake {
@@ -55,7 +55,7 @@ fn connect_without_credit(server: &TestServer) -> Peer {
     };
     let answer = peer.ask(0, &greeting);
     let accepted: HandshakeOk = answer.parse();
-    // The server still says what it could.
+    // The server still lists its own capabilities.
     assert_ne!(accepted.server_capabilities, Capabilities::default());
     peer
 }
@@ -99,7 +99,7 @@ fn without_credit_a_slow_reader_gets_no_more_than_its_bound() {
         ..Consume::default()
     };
     slow.ask(3, &consume).parse::<ConsumeOk<'_>>();
-    // What the system's buffers take, and the bound; far from all of the 512.
+    // Only the socket buffers and the outbound limit fill up: far fewer than all 512.
     let (mut before, mut same) = (0, 0);
     while same < 20 {
         let answer = other.ask(5, &GetStats { queue: "q" });
@@ -148,7 +148,7 @@ fn a_batch_of_many_items_gets_one_answer_in_order_and_what_follows_waits() {
     while taken < COUNT {
         taken += deliveries(&peer.answer()).len();
     }
-    // Every second one is not there: the answer keeps the order of the request.
+    // Every second message is missing, which shows that the response keeps the request's order.
     let mut body = Vec::new();
     let mut writer = AckWriter::new(&mut body);
     for item in &result.results {
@@ -170,7 +170,7 @@ fn a_batch_of_many_items_gets_one_answer_in_order_and_what_follows_waits() {
     assert!(codes.chunks(2).all(|pair| pair == expected));
 }
 
-/// Sends parts of a request that do not end.
+/// Sends continuation frames of a request without finishing it.
 fn begin(peer: &mut Peer, bytes: usize) {
     const PART: usize = 100 << 10;
     for _ in 0..bytes / PART {
@@ -198,7 +198,8 @@ fn connections_that_hold_more_than_their_share_of_a_full_memory_end() {
         assert_eq!(answer.error(), ErrorCode::ChannelFull);
     }
     greedy.wait_closed();
-    // The other one goes on, also with what it began: this ends it, and it is nonsense.
+    // The other connection survives with its partial request: this frame completes it, though as an
+    // invalid request.
     modest.send(ENQUEUE, 5, &[0]);
     assert_eq!(modest.answer().opcode, ENQUEUE_RESULT);
     modest.enqueue("q", b"x");

@@ -1,4 +1,4 @@
-//! FireMQ over WebSocket as one of the broker's connections: its place, its limits, its end.
+//! FireMQ over WebSocket: the connection limit, size limits and closing.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -21,7 +21,7 @@ fn hello() -> Message {
     Message::binary(frame)
 }
 
-/// A WebSocket, or the status of the answer.
+/// A WebSocket, or the HTTP status of the rejection.
 fn connect(server: &TestServer) -> Result<WebSocket<TcpStream>, u16> {
     let addr = server.address("http");
     match client(format!("ws://{addr}/fire"), dial(addr)) {
@@ -40,7 +40,7 @@ fn read(web: &mut WebSocket<TcpStream>) -> (u8, Vec<u8>) {
     (frame[0], frame.to_vec())
 }
 
-/// Reads the end; the code in it.
+/// Reads until the close frame and returns its code.
 fn close_code(web: &mut WebSocket<TcpStream>) -> CloseCode {
     loop {
         if let Message::Close(Some(CloseFrame { code, .. })) = web.read().unwrap() {
@@ -58,10 +58,10 @@ fn a_websocket_counts_among_the_connections_until_it_ends() {
     assert_eq!(read(&mut first).0, WELCOME);
     let second = connect(&server).unwrap();
     assert_eq!(connect(&server).unwrap_err(), 503);
-    // The HTTP door has places of its own.
+    // The HTTP listener has its own connection limit.
     assert_eq!(server.get("/api/tanda/health").0, 200);
     drop(second);
-    // The broker sees that soon.
+    // The broker notices the close shortly.
     while connect(&server).is_err() {
         std::thread::yield_now();
     }
@@ -84,7 +84,7 @@ fn the_end_of_the_broker_is_told_in_both_protocols() {
     let stopping = std::thread::spawn(move || server.stop());
     let (op, close) = read(&mut web);
     assert_eq!(op, CLOSE);
-    // 320, as MessagePack writes it.
+    // 320 in MessagePack.
     assert!(
         close.windows(3).any(|bytes| bytes == b"\xcd\x01\x40"),
         "{close:?}"
@@ -142,7 +142,7 @@ fn who_stops_in_the_middle_of_a_message_is_not_waited_for() {
     let mut web = connect(&server).unwrap();
     web.send(hello()).unwrap();
     assert_eq!(read(&mut web).0, WELCOME);
-    // The head of a message of a thousand bytes, its mask, and three bytes.
+    // The header of a 1000-byte message, its mask, and three bytes.
     let begun = b"\x82\xfe\x03\xe8\x00\x00\x00\x00abc";
     web.get_mut().write_all(begun).unwrap();
     assert!(web.read().is_err(), "the connection ended");

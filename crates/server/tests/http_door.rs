@@ -1,4 +1,4 @@
-//! The HTTP door over real sockets.
+//! The HTTP API over real sockets.
 
 use std::{
     io::{Read, Write},
@@ -40,14 +40,14 @@ fn health_and_figures() {
 #[test]
 fn a_disk_that_runs_short_is_told_in_health_and_beside_a_queue() {
     let dir = TempDir::new();
-    // No disk has so much.
+    // No disk has this much free space.
     let server = TestServer::start(dir.path(), &[("disk.alarm", "1024TiB")]);
     let mut peer = server.connect();
     peer.create_queue("q");
     let health = loop {
         let (status, health) = server.get("/api/tanda/health");
         assert_eq!(status, 200);
-        // It is looked at soon after the start.
+        // The free space is polled shortly after startup.
         if health["status"] != "ok" {
             break health;
         }
@@ -61,7 +61,7 @@ fn a_disk_that_runs_short_is_told_in_health_and_beside_a_queue() {
     let (_, node) = server.get("/api/tanda/node");
     assert_eq!(node["storage_low"], true);
     assert_eq!(node["storage_full"], false);
-    // Who is not asked to wait goes on.
+    // The alarm does not block Fila publishers.
     peer.enqueue("q", b"hello");
 }
 
@@ -195,7 +195,7 @@ fn half_open_requests_do_not_keep_others_out() {
         })
         .collect();
     assert_eq!(server.get("/api/tanda/health").0, 200);
-    // The oldest made room, and the newest are still there.
+    // The oldest was evicted, and the newest are still open.
     let mut oldest = halves.remove(0);
     assert!(matches!(oldest.read(&mut [0]), Ok(0) | Err(_)));
     let newest = halves.last_mut().unwrap();

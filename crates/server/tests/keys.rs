@@ -23,7 +23,7 @@ fn start(dir: &Path) -> TestServer {
     TestServer::start(dir, &[("auth.bootstrap_apikey", BOOTSTRAP)])
 }
 
-/// A connection with a key; what its handshake was answered.
+/// Connects with `key` and returns the handshake response.
 fn knock(server: &TestServer, key: Option<&str>) -> (Peer, Frame) {
     let mut peer = server.dial();
     peer.send(HANDSHAKE, 0, &handshake(key));
@@ -31,7 +31,7 @@ fn knock(server: &TestServer, key: Option<&str>) -> (Peer, Frame) {
     (peer, answer)
 }
 
-/// The key lets nobody in.
+/// Asserts that the handshake with `key` is rejected.
 fn is_shut_out(server: &TestServer, key: Option<&str>) {
     let (mut peer, answer) = knock(server, key);
     let head = (answer.opcode, answer.id, answer.body[0]);
@@ -63,7 +63,7 @@ fn only_keys_that_are_good_get_in() {
     is_shut_out(&server, Some(&past.secret));
     let worker = create_key(&mut root, "worker", 0, false);
     let mut peer = enter(&server, &worker.secret);
-    // A key may nothing until it is given something.
+    // A key without grants may do nothing.
     assert_eq!(enqueue_codes(&mut peer, &["q"]), [FORBIDDEN]);
     assert_eq!(ask(&mut peer, LIST_KEYS, &[]).body, [FORBIDDEN, 0, 0, 0, 0]);
     assert_eq!(ask(&mut root, LIST_KEYS, &[]).body[..5], [OK, 0, 0, 0, 3]);
@@ -91,7 +91,7 @@ fn a_mixed_batch_is_refused_item_by_item() {
     let queues = ["orders.eu", "bills", "orders.us", "none", "orders.none"];
     let codes = enqueue_codes(&mut peer, &queues);
     assert_eq!(codes, [OK, FORBIDDEN, OK, FORBIDDEN, 1]);
-    // The rest went on.
+    // The permitted messages were stored.
     peer.consume("orders.eu", 9);
     let delivery = peer.answer();
     let (message, _) = deliveries(&delivery)[0].clone();
@@ -122,7 +122,7 @@ fn a_revocation_stops_a_consumer_in_the_middle_of_its_deliveries() {
     for _ in 0..50 {
         root.enqueue("q", b"before");
     }
-    // The deliveries have begun, and most are not read yet.
+    // Deliveries have started, and most are still unread.
     assert_eq!(peer.answer().opcode, DELIVERY);
     revoke(&mut root, &key.id);
     // From here on nothing may be delivered under the key.
@@ -151,7 +151,7 @@ fn a_revocation_stops_a_consumer_in_the_middle_of_its_deliveries() {
     assert!(head == (ERROR, 5, UNAUTHORIZED) || head == (ERROR, 0, UNAUTHORIZED));
     assert!(idle.try_receive().is_none());
     is_shut_out(&server, Some(&key.secret));
-    // Everybody else goes on.
+    // Other connections are unaffected.
     root.send(PING, 6, &[]);
     assert_eq!(root.receive().opcode, PONG);
 }

@@ -1,4 +1,4 @@
-//! What monitoring reads over HTTP, and queues of any virtual host.
+//! The HTTP monitoring endpoints, and queues in any virtual host.
 
 mod blocked;
 
@@ -11,7 +11,7 @@ fn started(options: &[(&str, &str)]) -> (TempDir, TestServer) {
     (dir, server)
 }
 
-/// Queues `jobs` in `/`, with two messages, and in `dev`.
+/// Creates the queue `jobs` in `/`, with two messages, and in `dev`.
 fn with_queues(server: &TestServer) {
     let mut peer = server.connect();
     peer.create_queue("jobs");
@@ -119,11 +119,11 @@ fn health_checks_say_what_is_well() {
 
 #[test]
 fn alarms_fail_their_checks() {
-    // No disk has so much.
+    // No disk has this much free space.
     let (_dir, server) = started(&[("disk.alarm", "1024TiB")]);
     let failed = loop {
         let (status, answer) = server.get("/api/health/checks/alarms");
-        // It is looked at soon after the start.
+        // The free space is polled shortly after startup.
         if status != 200 {
             assert_eq!(status, 503);
             break answer;

@@ -1,5 +1,5 @@
-//! Scripts on a server with its threads: what clients see of them, and that one without end holds
-//! nobody up but its own queue. (fila.md, "Enqueue", "CreateQueue", "Nack")
+//! Scripts on a running server: what clients see, and that an endless script delays only its own
+//! queue. (fila.md, "Enqueue", "CreateQueue", "Nack")
 
 use std::io::ErrorKind;
 
@@ -34,7 +34,7 @@ fn scripted<'a>(name: &'a str, on_enqueue: &'a str) -> CreateQueue<'a> {
     }
 }
 
-/// The body of an `Enqueue` of so many messages of one tenant.
+/// The body of an `Enqueue` with `count` messages of one tenant.
 fn messages(queue: &str, tenant: &str, count: usize) -> Vec<u8> {
     let item = EnqueueItem {
         queue,
@@ -50,7 +50,7 @@ fn messages(queue: &str, tenant: &str, count: usize) -> Vec<u8> {
     body
 }
 
-/// What became of each message of a batch.
+/// Enqueues a batch and returns each message's result.
 fn enqueue(peer: &mut Peer, queue: &str, tenant: &str, count: usize) -> Vec<ErrorCode> {
     let answer = peer.ask_bytes(Opcode::Enqueue, 2, &messages(queue, tenant, count));
     let result = answer.parse::<EnqueueResult<'_>>();
@@ -133,7 +133,7 @@ fn a_script_that_cannot_be_used_is_refused_and_changes_nothing() {
     assert_eq!(enqueue(&mut peer, "broken", "acme", 1), [ErrorCode::Ok]);
 }
 
-/// The protocol has no room for it; the command line asks here.
+/// Fila cannot carry the reason, so the CLI asks over HTTP.
 #[test]
 fn what_is_wrong_with_a_script_is_told_over_http() {
     let dir = TempDir::new();
@@ -155,7 +155,8 @@ fn what_is_wrong_with_a_script_is_told_over_http() {
     assert!(server.stop());
 }
 
-/// fila.md, 'UpdateQueue' and 'Redrive': parked messages meet the new script, dead letters too.
+/// fila.md, 'UpdateQueue' and 'Redrive': parked messages and dead letters run through the new
+/// script.
 #[test]
 fn a_parked_message_is_classified_by_a_later_script() {
     let dir = TempDir::new();
@@ -279,8 +280,8 @@ fn on_failure_decides_what_follows() {
     assert_eq!(first(&dead.answer()).0, "");
 }
 
-/// Ten thousand messages of one queue pass while another's script runs out of time with every
-/// message; and the broker stops although those are not done.
+/// Ten thousand messages pass through one queue while another queue's script times out on every
+/// message. The broker then stops without waiting for those calls.
 #[test]
 fn a_queue_whose_script_has_no_end_holds_nobody_up() {
     let dir = TempDir::new();

@@ -1,5 +1,5 @@
-//! The doors with TLS: who gets in, who does not, what that costs others, and how certificates are
-//! replaced. (fila.md, "TLS")
+//! The TLS listeners: accepted and rejected clients, isolation between connections, and certificate
+//! reloading. (fila.md, "TLS")
 
 use std::{
     io::{ErrorKind, Read, Write},
@@ -17,7 +17,7 @@ use rustls::{
 static ONLY_1_2: [&SupportedProtocolVersion; 1] = [&TLS12];
 static ONLY_1_3: [&SupportedProtocolVersion; 1] = [&TLS13];
 
-/// A server with TLS for Fila on a free port, and with these options.
+/// Starts a server with a Fila TLS listener on a free port, and these options.
 fn start(dir: &TempDir, identity: &Identity, options: &[(&str, &str)]) -> TestServer {
     let files = identity.write(dir.path());
     let mut all: Vec<(&str, &str)> = files.iter().map(|(k, v)| (*k, v.as_str())).collect();
@@ -54,7 +54,7 @@ fn tls_1_2_and_1_3_carry_the_protocol() {
         assert_eq!(peer.stream.conn.alpn_protocol(), None);
         talk(&mut peer, &format!("{expected:?}"));
     }
-    // The door without TLS is still there.
+    // The plaintext listener still works.
     talk(&mut server.connect(), "plain");
     assert!(server.stop());
 }
@@ -111,7 +111,7 @@ fn plain_bytes_to_the_tls_door_end_that_connection_only() {
     let mut peer = authority.client().connect(addr);
     let mut plain = Peer::dial(addr);
     plain.send(crate::support::HANDSHAKE, 0, &[0, 1, 0, 0, 0, 0, 1]);
-    // What comes is an alert of TLS, then the end.
+    // The server sends a TLS alert and closes.
     let mut rest = Vec::new();
     let read = plain.stream.read_to_end(&mut rest);
     assert!(read.is_ok() || read.unwrap_err().kind() == ErrorKind::ConnectionReset);
@@ -152,7 +152,7 @@ fn with_client_ca_only_its_certificates_get_in() {
     }
 }
 
-/// Refused with an alert; at times the system throws it away with the connection.
+/// Asserts a rejection with an alert, which the OS sometimes discards with the connection.
 fn assert_refused(client: &Client, addr: std::net::SocketAddr, what: &str) {
     let refusal = client.refusal(addr);
     let refused = ["alert", "reset", "Broken pipe"];
@@ -206,7 +206,7 @@ fn a_changed_certificate_serves_new_connections_and_old_ones_go_on() {
 fn a_bad_certificate_is_not_put_in_place_and_asking_reads_again() {
     let dir = TempDir::new();
     let (before, after) = (Authority::new("before"), Authority::new("after"));
-    // Nothing is noticed by itself.
+    // Effectively disable polling.
     let options = [("tls.reload_interval", "1d")];
     let server = start(&dir, &before.issue(), &options);
     let addr = server.address("fila tls");
@@ -227,7 +227,7 @@ impl Client {
     }
 }
 
-/// Tries until it is so. Each try is a whole handshake, so this does not spin.
+/// Retries until the condition holds. Each try is a full handshake, so this does not spin.
 fn wait_until(mut is_so: impl FnMut() -> bool) {
     while !is_so() {
         std::thread::yield_now();
@@ -245,7 +245,7 @@ fn half_a_handshake_costs_only_its_own_connection() {
     let server = start(&dir, &authority.issue(), &options);
     let addr = server.address("fila tls");
     let mut peer = authority.client().connect(addr);
-    // Silent ones, and ones that stop inside of a record.
+    // Some send nothing, and some stop inside a record.
     let halves: Vec<TcpStream> = (0..32)
         .map(|index| {
             let mut half = crate::support::dial(addr);
@@ -255,11 +255,11 @@ fn half_a_handshake_costs_only_its_own_connection() {
             half
         })
         .collect();
-    // Others get in meanwhile, and who is in is served.
+    // Meanwhile new clients can connect, and existing ones are served.
     talk(&mut authority.client().connect(addr), "q");
     peer.send(PING, 1, &[]);
     assert_eq!(peer.receive().opcode, PONG);
-    // All of them are closed when their time is over.
+    // All of them are closed at the handshake timeout.
     for mut half in halves {
         let read = half.read_to_end(&mut Vec::new());
         assert!(read.is_ok() || read.unwrap_err().kind() == ErrorKind::ConnectionReset);
@@ -283,7 +283,7 @@ fn unfinished_handshakes_count_and_make_room_when_the_door_is_full() {
         peer.send(PING, 1, &[]);
         assert_eq!(peer.receive().opcode, PONG);
     }
-    // Two places are left for the halves, and the oldest of them gave theirs away.
+    // Only two permits are left for the partial handshakes, so the oldest were evicted.
     for mut half in halves.into_iter().take(6) {
         let read = half.read_to_end(&mut Vec::new());
         assert!(read.is_ok() || read.unwrap_err().kind() == ErrorKind::ConnectionReset);
@@ -307,7 +307,7 @@ fn https_answers_like_http() {
     assert!(answer.contains("\"status\":\"ok\""), "{answer}");
 }
 
-/// A client that shares no code with us: Python with OpenSSL.
+/// An independent client: Python with OpenSSL.
 const PYTHON: &str = r#"
 import socket, ssl, struct, sys
 context = ssl.create_default_context(cafile=sys.argv[2])
@@ -354,7 +354,7 @@ fn a_certificate_is_a_login_of_the_user_it_names() {
     };
     let tune = login_by_certificate(stream("anna")).unwrap();
     assert_eq!(tune[..4], [0, 10, 0, 30]);
-    // Without a word, as other logins of clients that bear no close.
+    // Closed silently, like any failed login of a client that cannot handle a close frame.
     assert_eq!(login_by_certificate(stream("berta")), None);
 }
 

@@ -1,11 +1,11 @@
-//! Files of TLS that cannot be used, or should not be.
+//! Unusable and suspicious TLS files.
 
 use std::path::{Path, PathBuf};
 
 use crate::support::TempDir;
 use crate::support::certificates::{Authority, write};
 
-/// A good certificate and key, and room for worse.
+/// A valid certificate and key, and a directory for invalid ones.
 struct Files {
     dir: TempDir,
     authority: Authority,
@@ -30,7 +30,7 @@ impl Files {
         write(self.dir.path(), "bad", text)
     }
 
-    /// What both a start and a check say of these files.
+    /// The error that both startup and `check_tls_files` report for these files.
     fn refusal(&self, certificate: &str, key: &str, client_ca: &str) -> String {
         let options = [
             ("tls.certificate", certificate),
@@ -84,7 +84,7 @@ fn a_bad_certificate_is_named_with_what_is_wrong() {
         ),
         (
             "-----BEGIN CERTIFICATE-----\nAA".to_owned(),
-            "is no PEM file: a section has no end",
+            "is not a PEM file: a section has no end",
         ),
         (
             pem("CERTIFICATE"),
@@ -140,10 +140,7 @@ fn bad_authorities_are_named_with_what_is_wrong() {
             String::new(),
             "has no \"-----BEGIN CERTIFICATE-----\" in it",
         ),
-        (
-            pem("CERTIFICATE"),
-            "holds no usable certificate of an authority",
-        ),
+        (pem("CERTIFICATE"), "holds no usable CA certificate"),
     ];
     for (text, expected) in cases {
         let said = files.refusal(&files.certificate, &files.key, &files.write(&text));
@@ -172,7 +169,7 @@ fn suspicious_files_are_warned_of() {
     let said = warnings();
     assert_eq!(said.len(), 1, "{said:?}");
     assert!(said[0].contains("it expired "), "{said:?}");
-    // What `openssl req -x509` makes when it is told nothing else.
+    // The default output of `openssl req -x509`.
     let key = rcgen::KeyPair::generate().unwrap();
     let mut params = rcgen::CertificateParams::default();
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);

@@ -1,22 +1,20 @@
-//! Answers of the engine that doors of AMQP's model have to tell in words of their own.
+//! Engine replies shared by the AMQP and FireMQ sessions.
 
 use tanda_engine::{AdminReply, DeclaredQueue, SubscribeError, TopologyCode, TopologyError};
 
-/// What a request about exchanges, queues and bindings is answered with.
+/// The result of a topology request.
 pub(crate) enum Answer {
-    /// It is done.
     Done,
-    /// The queue is there.
     Queue(DeclaredQueue),
-    /// So many messages are gone.
+    /// The number of messages removed.
     Count(u64),
 }
 
 impl Answer {
-    /// `None` when it answers another question.
+    /// `None` if the reply is not a topology result.
     #[expect(
         clippy::wildcard_enum_match_arm,
-        reason = "most replies answer questions of other doors"
+        reason = "most replies belong to other protocols"
     )]
     pub(crate) fn of(reply: AdminReply) -> Option<Result<Self, TopologyError>> {
         Some(match reply {
@@ -33,8 +31,7 @@ impl Answer {
     }
 }
 
-/// Why there is no consumer of a queue of a virtual host. `consumers` is what the protocol calls
-/// them.
+/// Converts a subscribe error. `consumers` is the protocol's word for them.
 pub(crate) fn subscribe_refusal(
     error: SubscribeError,
     queue: &str,

@@ -1,46 +1,47 @@
-//! What happened to keys and who was turned away, for the operator's log.
+//! Audit events: API key changes and denied access.
 //!
-//! Sessions say it as values; the driver adds the peer's address and writes it down. Secrets are in
-//! none of it.
+//! Sessions return events as values; the driver adds the peer's address and logs them. They never
+//! contain secrets.
 
 use std::sync::Arc;
 
 use tanda_engine::{ApiKey, CredentialError};
 
-/// Bytes of a peer's text that are repeated.
+/// Maximum bytes of peer-supplied text in an event.
 const OBJECT_BYTES_MAX: usize = 255;
 
-/// One thing to write down.
+/// An entry for the audit log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditEvent {
-    /// Whose doing it was; `None` when authentication is off, or the key is unknown.
+    /// The acting API key; `None` if authentication is off or the key is unknown.
     pub by: Option<Arc<ApiKey>>,
-    /// The user whose doing it was, when it was not a key's.
+    /// The acting user, if the actor is not an API key.
     pub user: Option<String>,
-    /// What was asked for, in the protocol's words.
+    /// The operation, as the protocol names it.
     pub action: String,
-    /// With what: a queue's name, or a key's id and name. At most 255 bytes of what the peer said,
-    /// which may be anything: escape it.
+    /// The target: a queue name, or a key's id and name. Up to 255 bytes of untrusted text; escape
+    /// it.
     pub object: String,
-    /// What came of it.
+    /// The result.
     pub outcome: AuditOutcome,
 }
 
-/// What came of it.
+/// The result of an audited operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuditOutcome {
-    /// It was done.
+    /// The operation succeeded.
     Done,
-    /// It was not done, for this reason.
+    /// The operation was rejected for this reason.
     Refused(&'static str),
-    /// The peer may not do it. Comes as often as peers ask: bound how often it is written down.
+    /// The peer lacks the permission. Peers control how often this occurs, so rate-limit its
+    /// logging.
     Forbidden,
-    /// The peer's credential is no good (any more). Comes as often as peers connect, too.
+    /// The peer's credential is invalid, expired or revoked. Rate-limit this too.
     Denied(CredentialError),
 }
 
 impl AuditEvent {
-    /// Makes one; a long object is cut.
+    /// Creates an event, truncating a long `object`.
     #[must_use]
     pub fn new(
         by: Option<&Arc<ApiKey>>,
@@ -61,14 +62,14 @@ impl AuditEvent {
         }
     }
 
-    /// As the doing of this user.
+    /// Attributes the event to a user.
     #[must_use]
     pub fn by_user(mut self, user: Option<&str>) -> Self {
         self.user = user.map(str::to_owned);
         self
     }
 
-    /// Whether peers can cause it as often as they like.
+    /// Whether peers can trigger this event at will.
     #[must_use]
     pub const fn is_denial(&self) -> bool {
         match self.outcome {

@@ -1,4 +1,4 @@
-//! Messages of one read on their way to becoming one request.
+//! Collects the messages of one read into one publish request.
 
 use bytes::Bytes;
 use tanda_engine::{PublishBatch, PublishItem, Span, VhostId};
@@ -9,35 +9,34 @@ use crate::envelope::Envelope;
 pub(crate) const ROUTE_TOO_COSTLY: &str =
     "routing the message takes too much work: use fewer routing keys, or fewer or simpler bindings";
 
-/// Messages that are sent together; all their bytes stand in one buffer.
+/// Messages that are sent together and share one buffer.
 #[derive(Debug)]
 pub(crate) struct Batch<K> {
-    /// Envelopes, back to back; the last may be unfinished. See [`crate::envelope`].
+    /// Consecutive envelopes; the last may be partial. See [`crate::envelope`].
     pub(crate) data: Vec<u8>,
-    /// The finished ones.
+    /// The complete messages.
     pub(crate) items: Vec<PublishItem>,
-    /// More routing keys of items.
+    /// Additional routing keys of the items.
     pub(crate) extra_keys: Vec<Span>,
     /// Runs of items of one kind.
     pub(crate) segments: Vec<Segment<K>>,
-    /// Somebody wants to hear that the messages are safe.
+    /// Whether any message needs a publisher confirm.
     pub(crate) confirm: bool,
 }
 
-/// A run of messages of one kind whose envelopes follow each other.
+/// A run of messages of one kind with contiguous envelopes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Segment<K> {
-    /// What they have in common for their protocol.
+    /// The protocol-specific grouping key.
     pub(crate) kind: K,
     /// The confirm tag of the first message, when they are confirmed.
     pub(crate) first_tag: Option<u64>,
-    /// They come back when they reach no queue.
+    /// Return the messages if they are unroutable.
     pub(crate) mandatory: bool,
-    /// Where the first envelope begins.
+    /// Offset of the first envelope.
     pub(crate) start: usize,
-    /// Messages.
     pub(crate) count: usize,
-    /// Something else stands behind the last envelope: no more can be added.
+    /// Other data follows the last envelope, so the run cannot grow.
     pub(crate) is_closed: bool,
 }
 
@@ -54,7 +53,7 @@ impl<K> Default for Batch<K> {
 }
 
 impl<K: Copy + PartialEq> Batch<K> {
-    /// Whether there is no message, finished or not.
+    /// Whether there is no message, complete or partial.
     pub(crate) fn is_empty(&self) -> bool {
         self.data.is_empty() && self.items.is_empty()
     }
@@ -66,7 +65,7 @@ impl<K: Copy + PartialEq> Batch<K> {
             .filter(|last| last.kind == kind && last.mandatory == mandatory && !last.is_closed)
     }
 
-    /// Counts a finished message whose envelope begins at `start`.
+    /// Adds a complete message, extending the last segment if possible.
     pub(crate) fn push(&mut self, item: PublishItem, segment: Segment<K>) {
         self.confirm |= segment.first_tag.is_some();
         let joins = self.joins(segment.kind, segment.mandatory).is_some();
@@ -82,7 +81,7 @@ impl<K: Copy + PartialEq> Batch<K> {
 }
 
 impl<K> Batch<K> {
-    /// What is sent, and what is remembered of it.
+    /// Splits the batch into the state to keep and the request to send.
     pub(crate) fn into_request(self, vhost: VhostId) -> (Published<K>, PublishBatch) {
         let data = Bytes::from(self.data);
         let published = Published {
@@ -100,7 +99,7 @@ impl<K> Batch<K> {
         (published, request)
     }
 
-    /// Puts bytes that a range of an item shall mean behind the last envelope.
+    /// Appends bytes after the last envelope and returns their span.
     pub(crate) fn append(&mut self, bytes: &[u8]) -> Span {
         let start = position(self.data.len());
         self.data.extend_from_slice(bytes);
@@ -111,12 +110,11 @@ impl<K> Batch<K> {
     }
 }
 
-/// Messages on their way.
+/// A batch that awaits the engine's reply.
 #[derive(Debug)]
 pub(crate) struct Published<K> {
-    /// Their envelopes.
+    /// The envelopes.
     pub(crate) data: Bytes,
-    /// Where they stand and whose they are.
     pub(crate) segments: Vec<Segment<K>>,
 }
 
@@ -142,7 +140,6 @@ impl<K> Published<K> {
     }
 }
 
-/// A range moved by `base` bytes.
 #[inline]
 pub(crate) fn shifted(span: Span, base: u32) -> Span {
     Span {

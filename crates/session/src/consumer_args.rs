@@ -1,6 +1,6 @@
-//! The arguments of consumers, as tables of AMQP.
+//! Parses consumer arguments from AMQP field tables.
 //!
-//! `x-priority` is a number; the larger is served first. `x-consumer-timeout` is the time in
+//! `x-priority` is a number; higher is served first. `x-consumer-timeout` is the time in
 //! milliseconds to settle a delivery. `x-throttles` is an array of tables, one per throttle:
 //!
 //! ```text
@@ -8,23 +8,22 @@
 //!   "when_key_missing": "shared" | "unthrottled" }
 //! ```
 //!
-//! `limits`, an array of tables with `max_deliveries` and `window_ms`, stands for several limits
-//! at once. What the values must be to each other the engine checks.
+//! For several limits, use `limits`: an array of tables with `max_deliveries` and `window_ms`. The
+//! engine checks that the values are consistent.
 
 use tanda_engine::{KeyKind, KeyPart, MissingThrottleKey, ThrottleLimit, ThrottleSpec};
 use tanda_wire::amqp::{Table, Value};
 
 use tanda_wire::cursor::DecodeError;
 
-/// More are refused by the engine; this bounds what is read.
+/// Bounds parsing; the engine rejects more anyway.
 const THROTTLES_MAX: usize = 64;
 
-/// Why arguments are refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ArgumentError {
-    /// They cannot be read.
+    /// The table is malformed.
     Layout(DecodeError),
-    /// One has another form than above.
+    /// An argument has the wrong type or value.
     Invalid(String),
 }
 
@@ -34,10 +33,10 @@ impl From<DecodeError> for ArgumentError {
     }
 }
 
-/// `x-priority` for a consumer of this queue, as texts call it; 0 when there is none.
+/// `x-priority`, or 0 if absent. `queue` describes the queue in errors.
 ///
 /// # Errors
-/// It is no number.
+/// It is not a number.
 pub(crate) fn priority(arguments: Table<'_>, queue: &str) -> Result<i32, ArgumentError> {
     let Some(value) = arguments.find(b"x-priority")? else {
         return Ok(0);
@@ -71,23 +70,23 @@ pub(crate) fn timeout_ms(arguments: Table<'_>, queue: &str) -> Result<Option<u64
     )))
 }
 
-/// The throttles they declare.
+/// Parses `x-throttles`.
 ///
 /// # Errors
-/// Not of the form above.
+/// It does not have the documented form.
 pub(crate) fn throttles(arguments: Table<'_>) -> Result<Vec<ThrottleSpec>, ArgumentError> {
     let value = arguments.find(b"x-throttles")?;
     let Some(value) = value else {
         return Ok(Vec::new());
     };
     let Value::Array(items) = value else {
-        return Err(invalid("it is an array of tables"));
+        return Err(invalid("it must be an array of tables"));
     };
     let mut specs = Vec::new();
     for item in items {
         let item = item?;
         let Value::Table(table) = item.value else {
-            return Err(invalid("it is an array of tables"));
+            return Err(invalid("it must be an array of tables"));
         };
         if specs.len() == THROTTLES_MAX {
             return Err(invalid("too many throttles"));
@@ -98,11 +97,15 @@ pub(crate) fn throttles(arguments: Table<'_>) -> Result<Vec<ThrottleSpec>, Argum
 }
 
 fn spec(table: Table<'_>) -> Result<ThrottleSpec, ArgumentError> {
-    let name = text(table.find(b"name")?).ok_or_else(|| invalid("each has a name"))?;
+    let name = text(table.find(b"name")?).ok_or_else(|| invalid("each throttle needs a name"))?;
     let missing = match text(table.find(b"when_key_missing")?).as_deref() {
         None | Some("shared") => MissingThrottleKey::SharedBucket,
         Some("unthrottled") => MissingThrottleKey::Unthrottled,
-        Some(_) => return Err(invalid("when_key_missing is \"shared\" or \"unthrottled\"")),
+        Some(_) => {
+            return Err(invalid(
+                "when_key_missing must be \"shared\" or \"unthrottled\"",
+            ));
+        }
     };
     let mut limits = Vec::new();
     if let Some(value) = table.find(b"limits")? {
@@ -132,7 +135,7 @@ fn spec(table: Table<'_>) -> Result<ThrottleSpec, ArgumentError> {
 }
 
 fn part(value: Option<Value<'_>>) -> Result<KeyPart, ArgumentError> {
-    let name = text(value).ok_or_else(|| invalid("key is an array of header names"))?;
+    let name = text(value).ok_or_else(|| invalid("key must be an array of header names"))?;
     Ok(KeyPart {
         kind: KeyKind::Header,
         name,
@@ -141,13 +144,13 @@ fn part(value: Option<Value<'_>>) -> Result<KeyPart, ArgumentError> {
 
 fn tables(value: Value<'_>) -> Result<Vec<Table<'_>>, ArgumentError> {
     let Value::Array(items) = value else {
-        return Err(invalid("limits is an array of tables"));
+        return Err(invalid("limits must be an array of tables"));
     };
     let mut tables = Vec::new();
     for item in items {
         let item = item?;
         let Value::Table(table) = item.value else {
-            return Err(invalid("limits is an array of tables"));
+            return Err(invalid("limits must be an array of tables"));
         };
         if tables.len() == THROTTLES_MAX {
             return Err(invalid("too many limits"));
@@ -167,7 +170,7 @@ fn limit(table: Table<'_>) -> Result<ThrottleLimit, ArgumentError> {
             window_ms,
             max_deliveries,
         }),
-        _ => Err(invalid("a limit has max_deliveries and window_ms")),
+        _ => Err(invalid("a limit needs max_deliveries and window_ms")),
     }
 }
 

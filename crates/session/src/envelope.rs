@@ -1,29 +1,25 @@
-//! The envelope around messages that came through AMQP or FireMQ.
+//! The stored envelope of AMQP and FireMQ messages.
 //!
 //! ```text
 //! u8 length, exchange | u8 length, routing key | u32 length, properties | u32 length, body
 //! ```
 
-/// A message in its envelope.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Envelope<'a> {
-    /// Exchange and routing key with their lengths, as AMQP frames have them too.
+    /// Length-prefixed exchange and routing key, as in AMQP frames.
     pub(crate) names: &'a [u8],
     /// The exchange; empty for the default one.
     pub(crate) exchange: &'a [u8],
-    /// The routing key.
     pub(crate) routing_key: &'a [u8],
-    /// The properties in their protocol's bytes.
+    /// The properties in their protocol's encoding.
     pub(crate) properties: &'a [u8],
-    /// The body.
     pub(crate) body: &'a [u8],
-    /// Bytes of all this.
+    /// Total encoded length.
     pub(crate) len: usize,
 }
 
 impl<'a> Envelope<'a> {
-    /// Appends everything before the properties, of which the exchange and the routing key have at
-    /// most 255 bytes.
+    /// Appends the exchange and routing key, each at most 255 bytes.
     #[inline]
     pub(crate) fn write_names(out: &mut Vec<u8>, exchange: &[u8], routing_key: &[u8]) {
         for name in [exchange, routing_key] {
@@ -33,7 +29,7 @@ impl<'a> Envelope<'a> {
         }
     }
 
-    /// Reads the one at the front of `bytes`; `None` when it is cut short.
+    /// Reads the envelope at the start of `bytes`; `None` if truncated.
     #[inline]
     pub(crate) fn read(bytes: &'a [u8]) -> Option<Self> {
         let (exchange, rest) = short(bytes)?;

@@ -1,31 +1,28 @@
 //! Heartbeats in both directions (§4.2.7).
 //!
-//! The server sends one when it has said nothing for half the interval, and gives the peer up when
-//! nothing came for two intervals. While the server does not read the socket, silence says nothing.
+//! The server sends one after half an interval without output, and disconnects a peer that is
+//! silent for two intervals. Silence does not count while the socket is not read.
 
 use tanda_engine::Millis;
 
-/// What is to be done now.
+/// The heartbeat action that is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Due {
-    /// Nothing yet.
     Nothing,
-    /// Send a heartbeat.
     Send,
-    /// The peer is gone.
+    /// The peer timed out.
     Dead,
 }
 
-/// The heartbeats of one connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Heartbeat {
-    /// 0: none.
+    /// 0 disables heartbeats.
     interval_ms: u64,
     heard_at: Millis,
     said_at: Millis,
-    /// Bytes said by then.
+    /// Total output bytes at `sent_at`.
     said: u64,
-    /// When the newest bytes were said, and how many these were in all.
+    /// The time of the latest output, and the total bytes at that time.
     spoke: (Millis, u64),
     deaf: bool,
 }
@@ -42,20 +39,20 @@ impl Heartbeat {
         }
     }
 
-    /// `said` bytes were said in all. Who does not call this is taken to have spoken when
-    /// [`Heartbeat::due`] asks, so its heartbeats are late by half an interval at most.
+    /// Records that the output totals `sent` bytes. Without this call, output is dated to the next
+    /// [`Heartbeat::due`], which delays heartbeats by up to half an interval.
     pub(crate) const fn on_said(&mut self, now: Millis, said: u64) {
         if self.spoke.1 != said {
             self.spoke = (now, said);
         }
     }
 
-    /// Bytes came.
+    /// Records received bytes.
     pub(crate) const fn on_heard(&mut self, now: Millis) {
         self.heard_at = now;
     }
 
-    /// The session wants the socket read, or not.
+    /// Pauses the peer's timeout while the socket is not read, and restarts it afterwards.
     pub(crate) const fn on_reading(&mut self, now: Millis, reading: bool) {
         if self.deaf && reading {
             self.heard_at = now;
@@ -63,7 +60,7 @@ impl Heartbeat {
         self.deaf = !reading;
     }
 
-    /// When [`Heartbeat::due`] says something new.
+    /// When to call [`Heartbeat::due`].
     pub(crate) fn deadline(&self) -> Option<Millis> {
         if self.interval_ms == 0 {
             return None;
@@ -77,7 +74,8 @@ impl Heartbeat {
         })
     }
 
-    /// What is due now, when `said` bytes were said in all. A heartbeat counts as sent.
+    /// The action due at `now`, given `sent` total output bytes. A returned heartbeat is recorded
+    /// as sent.
     pub(crate) fn due(&mut self, now: Millis, said: u64) -> Due {
         if self.deadline().is_none_or(|at| at > now) {
             return Due::Nothing;
@@ -99,7 +97,7 @@ impl Heartbeat {
         Due::Send
     }
 
-    /// A heartbeat was appended: it is nothing that was said.
+    /// Records an appended heartbeat, which does not count as other output.
     pub(crate) const fn on_sent(&mut self, said: u64) {
         self.said = said;
         self.spoke = (self.said_at, said);
@@ -117,7 +115,7 @@ mod tests {
         assert_eq!(beat.due(Millis(499), 0), Due::Nothing);
         assert_eq!(beat.due(Millis(500), 0), Due::Send);
         beat.on_sent(8);
-        // Something was said meanwhile.
+        // Other output was sent in the meantime.
         assert_eq!(beat.due(Millis(1_000), 50), Due::Nothing);
         assert_eq!(beat.due(Millis(1_500), 50), Due::Send);
         beat.on_sent(58);

@@ -1,8 +1,8 @@
-//! One connection as a state machine.
+//! Per-connection protocol state machines.
 //!
-//! Owns: what a peer may say when, which request each of its frames becomes, and how the engine's
-//! events look in its protocol. One folder per protocol; the folders know nothing of each other.
-//! Refuses to know: sockets, clocks, threads, and how the engine does what it is asked.
+//! This crate decides which frames a peer may send, converts them to engine requests, and encodes
+//! the engine's events. Each protocol has its own independent folder. The crate knows nothing of
+//! sockets, clocks, threads or the engine's internals.
 //!
 //! ```text
 //!  socket bytes ──► on_bytes ─► next_request ──► engine
@@ -40,8 +40,8 @@ mod unacked;
 pub use lifecycle::Lifecycle;
 pub use session::Session;
 
-/// The earlier of two deadlines, where `None` is never. It is asked after every read, and the
-/// minimum of a flattened array took a fortieth of a connection's time.
+/// The earlier of two deadlines, where `None` is never. It runs after every read, where the minimum
+/// of a flattened array costs 2.5% of a connection's time.
 pub fn earlier<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
     match (one, other) {
         (Some(one), Some(other)) => Some(one.min(other)),

@@ -1,31 +1,31 @@
-//! Who a peer is and what it may do, asked of the world outside the session.
+//! Authentication and authorization interfaces.
 //!
-//! Checking a password takes long on purpose, so a session only puts the question; the driver
-//! finds the answer elsewhere. What comes back answers questions of permission from then on.
+//! Password checks are deliberately slow, so a session only produces a [`Login`] and the driver
+//! verifies it elsewhere. The resulting [`Identity`] decides all later permission checks.
 
 use core::fmt;
 
-/// Whether peers of a door without users must show an API key.
+/// Whether clients of a protocol without users must present an API key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Authentication {
-    /// No: everybody may do everything.
+    /// No key is needed, and everything is permitted.
     #[default]
     Off,
-    /// Yes, one that is good.
+    /// A valid key is required.
     On,
 }
 
-/// Somebody asks to be let in.
+/// A login attempt.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Login {
-    /// The name of the mechanism, as the protocol spells it.
+    /// The mechanism's name in its protocol.
     pub mechanism: &'static str,
-    /// What it shows.
+    /// The credentials.
     pub proof: Proof,
 }
 
 impl Login {
-    /// Who wants to be let in, and how: for those who look into refusals.
+    /// The claimed name and mechanism, for the audit log.
     #[must_use]
     pub fn account(&self) -> String {
         let mechanism = self.mechanism;
@@ -37,26 +37,26 @@ impl Login {
     }
 }
 
-/// What somebody shows to be let in.
+/// A client's credentials.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Proof {
     /// A user's name and password.
     Password {
         /// The name; at most 255 bytes.
         user: String,
-        /// The password. It shows itself only where it is asked to.
+        /// The password.
         password: Password,
     },
-    /// The name in the certificate that the peer showed in its TLS handshake.
+    /// A TLS client certificate.
     Certificate {
-        /// As the driver told the session when the connection was made.
+        /// The certificate's name, as the driver passed it to the session.
         name: String,
     },
     /// An opaque token.
     Token(Password),
 }
 
-/// A secret on its way to be checked.
+/// A secret to verify. `Debug` output redacts it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(Vec<u8>);
 
@@ -67,7 +67,7 @@ impl Password {
         Self(bytes)
     }
 
-    /// The bytes, for whoever checks them and for nobody else.
+    /// The secret bytes. Use them only for verification.
     #[must_use]
     pub fn reveal(&self) -> &[u8] {
         &self.0
@@ -96,30 +96,30 @@ impl fmt::Debug for Proof {
     }
 }
 
-/// Why somebody was not let in. Peers are told no difference between the first two.
+/// Why a login failed. Peers cannot distinguish the first two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoginError {
-    /// No such user, or the wrong password.
+    /// Unknown user or wrong password.
     Refused,
-    /// This user may not come over the network (`guest`).
+    /// The user may connect only from loopback (`guest`).
     LoopbackOnly,
-    /// Too many checks are waiting: try again later.
+    /// Too many checks are pending; the client should retry later.
     Overloaded,
 }
 
-/// What can be done to an exchange or a queue.
+/// A permission on an exchange or queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Permission {
-    /// Make it, delete it.
+    /// Create or delete the resource.
     Configure,
-    /// Put messages into it.
+    /// Publish or route messages to the resource.
     Write,
-    /// Take messages out of it.
+    /// Consume or route messages from the resource.
     Read,
 }
 
 impl Permission {
-    /// Its name in texts.
+    /// The name used in error messages.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -130,7 +130,7 @@ impl Permission {
     }
 }
 
-/// A publish or binding with a routing key, whose words may be restricted.
+/// A use of a routing key, which topic permissions may restrict.
 #[derive(Clone, Copy, Debug)]
 pub struct TopicAccess<'a> {
     /// The virtual host's name.
@@ -143,51 +143,52 @@ pub struct TopicAccess<'a> {
     pub permission: Permission,
 }
 
-/// Who a peer is, once it was let in.
+/// An authenticated user and its permissions.
 pub trait Identity: fmt::Debug + Send + Sync {
     /// The user's name, at most 255 bytes.
     fn name(&self) -> &str;
 
-    /// Whether every question below is answered with yes; saves asking.
+    /// Whether every permission check below succeeds, so that callers can skip them.
     fn is_unrestricted(&self) -> bool {
         false
     }
 
-    /// Whether messages may carry another `user_id` than the name.
+    /// Whether messages may carry a `user_id` other than the user's name.
     fn may_impersonate(&self) -> bool {
         false
     }
 
-    /// Whether it stays good however long the connection lasts, as a user does and a key need not.
+    /// Whether the identity never expires. That holds for users, but not for all API keys.
     fn needs_no_renewal(&self) -> bool {
         false
     }
 
-    /// Whether it may open a virtual host at all.
+    /// Whether the user may open a virtual host.
     fn may_open(&self, vhost: &str) -> bool;
 
-    /// Whether it may do something to the exchange or queue of this name in a virtual host.
+    /// Whether the user has a permission on the named exchange or queue.
     fn may(&self, permission: Permission, vhost: &str, name: &str) -> bool;
 
-    /// Whether [`Identity::may_use_key`] can say no for this exchange; saves asking per message.
+    /// Whether [`Identity::may_use_key`] can fail for this exchange. If not, callers skip the
+    /// per-message check.
     fn restricts_keys(&self, _vhost: &str, _exchange: &str) -> bool {
         false
     }
 
-    /// Whether it may use a routing key with a topic exchange.
+    /// Whether the user may use a routing key with a topic exchange.
     fn may_use_key(&self, _access: TopicAccess<'_>) -> bool {
         true
     }
 }
 
-/// Somebody who may do everything.
+/// An identity with all permissions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unrestricted {
     name: String,
 }
 
 impl Unrestricted {
-    /// With this name.
+    /// Creates an identity with this user name.
     #[must_use]
     pub fn new(name: impl Into<String>) -> Self {
         Self { name: name.into() }
@@ -212,7 +213,7 @@ impl Identity for Unrestricted {
     }
 }
 
-/// Whoever has not logged in.
+/// The identity before login, without any permission.
 #[derive(Debug)]
 pub(crate) struct Nobody;
 

@@ -1,34 +1,33 @@
-//! Bytes on their way to a peer, and how much of them are deliveries.
+//! A connection's output buffer, with accounting for deliveries.
 //!
-//! Frames are appended to `filling`; what the server writes comes from `writing`. Answers are
-//! bounded by the requests under way; deliveries by a budget that the engine keeps, for which it
-//! must hear what has left ([`Outflow::take_drained`]). Refuses to know what a frame is: the doors'
-//! outbound sides put them together.
+//! Frames are appended to `filling`, and the server writes from `writing`. In-flight requests bound
+//! the replies. The engine's budget bounds the deliveries, so written ones must be reported to it
+//! ([`Outflow::take_drained`]). Each protocol's `Outbound` does the framing.
 
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 
-/// Below this, frames are copied to what is being written; above it the buffers change places.
+/// Up to this size, `filling` is copied to `writing`; above it the buffers are swapped.
 const COPY_BYTES_MAX: usize = 8 << 10;
 
 /// Capacity an idle connection may keep.
 const IDLE_CAPACITY_MAX: usize = 16 << 10;
 
-/// Deliveries that have not left yet.
+/// A run of unwritten deliveries.
 #[derive(Debug)]
 struct Mark<L> {
-    /// The stream position after them.
+    /// The stream offset of their end.
     end: u64,
-    /// Their size, in bytes of the stream.
+    /// Their encoded size.
     wire_bytes: u64,
-    /// What they weigh in the engine's budget.
+    /// Their cost in the engine's budget.
     budget_bytes: u64,
-    /// What they are, where they may have to be taken back.
+    /// What to return to the engine if they are withdrawn.
     lot: Option<L>,
 }
 
-/// The outbound side of one connection. `written <= queued`, both counted from the first byte.
+/// A connection's output. `written <= queued`, both counted from the start of the stream.
 #[derive(Debug)]
 pub(crate) struct Outflow<L> {
     filling: Vec<u8>,
@@ -39,9 +38,9 @@ pub(crate) struct Outflow<L> {
     marks: VecDeque<Mark<L>>,
     /// Sum of the marks' `wire_bytes`.
     delivery_bytes: u64,
-    /// Budget bytes that left since the last report.
+    /// Budget bytes written since the last report.
     drained: u64,
-    /// The stream was cut, maybe inside a frame: nothing may follow.
+    /// The stream was cut, possibly inside a frame, so nothing may follow.
     is_shut: bool,
 }
 
@@ -61,7 +60,7 @@ impl<L> Default for Outflow<L> {
 }
 
 impl<L> Outflow<L> {
-    /// The bytes to write next. The server takes what it writes off the front.
+    /// The bytes to write next. The server removes what it writes from the front.
     pub(crate) fn writing(&mut self) -> &mut BytesMut {
         if self.filling.is_empty() {
             return &mut self.writing;
@@ -70,7 +69,7 @@ impl<L> Outflow<L> {
             self.writing.extend_from_slice(&self.filling);
             self.filling.clear();
         } else if self.writing.is_empty() {
-            // `writing` owns its memory alone after it was written, so both conversions move.
+            // `writing` is uniquely owned once written, so neither conversion copies.
             let mut empty = Vec::from(core::mem::take(&mut self.writing));
             empty.clear();
             let full = core::mem::replace(&mut self.filling, empty);
@@ -79,7 +78,6 @@ impl<L> Outflow<L> {
         &mut self.writing
     }
 
-    /// Bytes that wait to be written.
     pub(crate) fn held_bytes(&self) -> usize {
         self.filling.len() + self.writing.len()
     }
@@ -89,17 +87,16 @@ impl<L> Outflow<L> {
         self.queued - self.written
     }
 
-    /// Bytes queued from the first on: tells whether anything was said since.
+    /// Total bytes ever queued.
     pub(crate) const fn queued(&self) -> u64 {
         self.queued
     }
 
-    /// Of the unwritten bytes, what is not deliveries.
+    /// Unwritten bytes that are not deliveries.
     pub(crate) const fn unwritten_replies(&self) -> u64 {
         self.unwritten().saturating_sub(self.delivery_bytes)
     }
 
-    /// The server wrote this many bytes.
     pub(crate) fn on_written(&mut self, bytes: usize) {
         self.written = self.written.saturating_add(bytes as u64).min(self.queued);
         while self
@@ -115,22 +112,21 @@ impl<L> Outflow<L> {
         }
     }
 
-    /// Budget bytes that left and were not reported.
+    /// Budget bytes written but not yet reported.
     pub(crate) const fn drained(&self) -> u64 {
         self.drained
     }
 
-    /// Reports them.
     pub(crate) const fn take_drained(&mut self) -> u64 {
         core::mem::replace(&mut self.drained, 0)
     }
 
-    /// Deliveries that will not be sent no longer weigh on the budget.
+    /// Releases the budget of deliveries that will not be sent.
     pub(crate) const fn count_drained(&mut self, budget_bytes: u64) {
         self.drained += budget_bytes;
     }
 
-    /// Panics when the counters contradict each other.
+    /// Panics if the counters are inconsistent.
     pub(crate) fn assert_invariants(&self) {
         let (written, queued) = (self.written, self.queued);
         assert!(written <= queued, "{written} written of {queued}");
@@ -140,8 +136,8 @@ impl<L> Outflow<L> {
         assert!(held <= unwritten, "{held} held, {unwritten} unwritten");
     }
 
-    /// Forgets what cannot be sent any more, now and later: a part of a frame may have left, and
-    /// what follows it would be taken for its rest.
+    /// Discards current and future output. A frame may be partly written, and later bytes would be
+    /// read as its remainder.
     pub(crate) fn shut(&mut self) {
         self.is_shut = true;
         self.filling = Vec::new();
@@ -151,13 +147,13 @@ impl<L> Outflow<L> {
         self.written = self.queued;
     }
 
-    /// What the deliveries are that were not wholly written: the newest first.
+    /// Takes the lots of deliveries not completely written, newest first.
     pub(crate) fn unwritten_lots(&mut self) -> Vec<L> {
         let marks = self.marks.iter_mut().rev();
         marks.filter_map(|mark| mark.lot.take()).collect()
     }
 
-    /// Takes back the deliveries of which no byte was written and which may not leave any more.
+    /// Withdraws the completely unwritten deliveries that `may_send` rejects.
     #[must_use]
     pub(crate) fn take_back(&mut self, may_leave: impl Fn(&L) -> bool) -> Vec<L> {
         let is_gone = |mark: &Mark<L>| mark.lot.as_ref().is_some_and(|lot| !may_leave(lot));
@@ -173,7 +169,7 @@ impl<L> Outflow<L> {
         let (mut from, mut gone_bytes) = (first, 0);
         for mut mark in core::mem::take(&mut self.marks) {
             let start = mark.end - mark.wire_bytes;
-            // Of one that has begun, the rest has to follow.
+            // A partly written delivery must be completed.
             if start < first || !is_gone(&mark) {
                 mark.end -= gone_bytes;
                 self.marks.push_back(mark);
@@ -193,7 +189,7 @@ impl<L> Outflow<L> {
         lots
     }
 
-    /// Gives large buffers back when nothing is in them.
+    /// Frees large buffers when they are empty.
     pub(crate) fn on_idle(&mut self) {
         if self.unwritten() == 0 && self.writing.is_empty() && self.filling.is_empty() {
             self.writing = BytesMut::new();
@@ -203,7 +199,7 @@ impl<L> Outflow<L> {
         }
     }
 
-    /// Appends whole frames, unless nothing may follow any more.
+    /// Appends complete frames, unless the stream is shut.
     pub(crate) fn raw(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         if !self.is_shut {
             let before = self.filling.len();
@@ -212,8 +208,8 @@ impl<L> Outflow<L> {
         }
     }
 
-    /// Appends a message that was asked for. It weighs `budget_bytes` like a delivery, but the
-    /// engine gives it whatever the budget says: so it is bounded as an answer.
+    /// Appends the reply to a get. It costs `budget_bytes` like a delivery, but the engine ignores
+    /// the budget for gets, so it counts against the reply limit.
     pub(crate) fn got(&mut self, budget_bytes: u64, write: impl FnOnce(&mut Vec<u8>)) {
         let marked = self.marks.len();
         self.deliveries(budget_bytes, write);
@@ -222,7 +218,7 @@ impl<L> Outflow<L> {
         }
     }
 
-    /// Appends deliveries that `write` encodes, which weigh `budget_bytes` for the engine.
+    /// Appends the deliveries that `write` encodes, at a cost of `budget_bytes`.
     pub(crate) fn deliveries(&mut self, budget_bytes: u64, write: impl FnOnce(&mut Vec<u8>)) {
         if self.is_shut {
             return self.count_drained(budget_bytes);
@@ -232,24 +228,23 @@ impl<L> Outflow<L> {
         self.count_deliveries(before, budget_bytes);
     }
 
-    /// Where frames are appended; who does, counts them with one of the next two.
+    /// The append buffer. Callers must then call `count` or `count_deliveries`.
     pub(crate) const fn filling(&mut self) -> &mut Vec<u8> {
         &mut self.filling
     }
 
-    /// Nothing may be appended any more.
     pub(crate) const fn is_shut(&self) -> bool {
         self.is_shut
     }
 
-    /// Counts what was appended since `filling` was `before` bytes long; returns how much.
+    /// Accounts for the bytes appended after offset `before`, and returns their number.
     pub(crate) fn count(&mut self, before: usize) -> u64 {
         let wire_bytes = self.filling.len().saturating_sub(before) as u64;
         self.queued += wire_bytes;
         wire_bytes
     }
 
-    /// The same of deliveries, which weigh `budget_bytes` for the engine.
+    /// Like `count`, for deliveries that cost `budget_bytes`.
     pub(crate) fn count_deliveries(&mut self, before: usize, budget_bytes: u64) {
         let wire_bytes = self.count(before);
         self.delivery_bytes += wire_bytes;
@@ -261,7 +256,7 @@ impl<L> Outflow<L> {
         });
     }
 
-    /// What the deliveries are that were just counted.
+    /// Attaches a lot to the deliveries just counted.
     pub(crate) fn note_lot(&mut self, lot: L) {
         if let Some(mark) = self.marks.back_mut() {
             mark.lot = Some(lot);

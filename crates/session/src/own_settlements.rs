@@ -1,6 +1,5 @@
-//! Deliveries that a session settles by itself: those that fit no frame of the peer, which stay in
-//! their queue for others, and those that the engine waits for although the peer acknowledges
-//! nothing.
+//! Settlements that a session originates: oversized deliveries, which are requeued for other
+//! consumers, and no-ack deliveries that the engine holds until they are sent.
 
 use tanda_engine::{DeliveryBatch, DeliveryItem, FrameLimit, SettleItem, SettleQueue, Settlement};
 
@@ -10,12 +9,12 @@ use crate::unacked::HeldMessage;
 #[derive(Debug, Default)]
 pub(crate) struct OwnSettlements {
     pub(crate) items: Vec<SettleItem>,
-    /// How many of them the peer did not get.
+    /// How many were oversized.
     pub(crate) unfit: u32,
 }
 
 impl OwnSettlements {
-    /// A message fits no frame of the peer.
+    /// Returns a message that exceeds the peer's frame size.
     pub(crate) fn unfit(&mut self, batch: &DeliveryBatch, item: &DeliveryItem, limit: FrameLimit) {
         self.unfit += 1;
         self.items.push(SettleItem {
@@ -30,7 +29,7 @@ impl OwnSettlements {
         });
     }
 
-    /// A message was written for a peer that acknowledges nothing.
+    /// Acks a written no-ack delivery if the engine leased it.
     pub(crate) fn sent(&mut self, batch: &DeliveryBatch, item: &DeliveryItem) {
         if item.is_leased {
             let held = HeldMessage {

@@ -1,20 +1,20 @@
-//! Requests the engine has not answered, by the token that the answer carries.
+//! Unanswered engine requests, indexed by token.
 //!
-//! Tokens are given in order and answered nearly in order, so they stand in a ring.
+//! Tokens are sequential and answered nearly in order, so the entries form a ring buffer.
 
 use std::collections::VecDeque;
 
-/// Consumers have tokens with this bit, requests have not.
+/// Distinguishes consumer tokens from request tokens.
 pub(crate) const CONSUMER_BIT: u32 = 1 << 31;
 
-/// The token of requests whose answer nobody waits for.
+/// The token of requests whose reply is ignored.
 pub(crate) const NO_ANSWER: u32 = u32::MAX;
 
-/// Unanswered requests of one connection that are small and may have a very large answer. What the
-/// engine builds for them counts against no bound before it has arrived.
+/// Maximum in-flight requests per connection that may have a very large reply. No limit covers such
+/// a reply until it arrives.
 pub(crate) const LARGE_READS_MAX: usize = 4;
 
-/// A consumer's token that is not in use and was not for long. `made` counts those given.
+/// Allocates a consumer token that has not been used recently. `created` counts the allocations.
 pub(crate) fn consumer_token(made: &mut u32, is_used: impl Fn(u32) -> bool) -> u32 {
     loop {
         *made = made.wrapping_add(1);
@@ -25,27 +25,25 @@ pub(crate) fn consumer_token(made: &mut u32, is_used: impl Fn(u32) -> bool) -> u
     }
 }
 
-/// What a session remembers of a request.
+/// The state that a session keeps for a pending request.
 pub(crate) trait Awaited {
-    /// Bytes of messages in it.
+    /// Message bytes in the request.
     fn published_bytes(&self) -> usize;
 
-    /// It is one of those that [`LARGE_READS_MAX`] counts.
+    /// Whether the request counts against [`LARGE_READS_MAX`].
     fn is_large_read(&self) -> bool {
         false
     }
 
-    /// Its answer must come before the peer hears that the connection is closed.
+    /// Whether the reply must arrive before a close is confirmed to the peer.
     fn delays_close(&self) -> bool;
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Pending<W> {
     /// The token of the first entry.
     first: u32,
     entries: VecDeque<Option<W>>,
-    /// Bytes of messages in them.
     published_bytes: usize,
     large_reads: usize,
 }
@@ -62,22 +60,22 @@ impl<W> Default for Pending<W> {
 }
 
 impl<W: Awaited> Pending<W> {
-    /// Tokens from the oldest that waits to the newest.
+    /// The span of tokens from the oldest pending one to the newest.
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Bytes of messages in requests that wait.
+    /// Message bytes in pending requests.
     pub(crate) const fn published_bytes(&self) -> usize {
         self.published_bytes
     }
 
-    /// Whether one more may have a very large answer.
+    /// Whether another large read may start.
     pub(crate) const fn may_read(&self) -> bool {
         self.large_reads < LARGE_READS_MAX
     }
 
-    /// Gives a token.
+    /// Tracks a request and returns its token.
     pub(crate) fn insert(&mut self, waiting: W) -> u32 {
         self.published_bytes += waiting.published_bytes();
         self.large_reads += usize::from(waiting.is_large_read());
@@ -86,7 +84,6 @@ impl<W: Awaited> Pending<W> {
         self.first.wrapping_add(offset) & !CONSUMER_BIT
     }
 
-    /// The answer to a token has come.
     pub(crate) fn remove(&mut self, token: u32) -> Option<W> {
         if token & CONSUMER_BIT != 0 {
             return None;
@@ -102,7 +99,7 @@ impl<W: Awaited> Pending<W> {
         Some(waiting)
     }
 
-    /// Whether an answer is due that must come before the answer to a close.
+    /// Whether any pending request delays a close.
     pub(crate) fn delays_close(&self) -> bool {
         let mut all = self.entries.iter();
         all.any(|entry| entry.as_ref().is_some_and(Awaited::delays_close))
@@ -113,7 +110,7 @@ impl<W: Awaited> Pending<W> {
 mod tests {
     use super::*;
 
-    /// Messages of so many bytes.
+    /// A request with this many message bytes.
     #[derive(Debug)]
     struct Messages(usize);
 
@@ -151,7 +148,7 @@ mod tests {
     fn consumers_have_tokens_of_their_own() {
         let mut made = CONSUMER_BIT - 3;
         assert_eq!(consumer_token(&mut made, |_| false), 0xFFFF_FFFE);
-        // The one that means no answer is passed over, and what is in use.
+        // `NO_ANSWER` and tokens in use are skipped.
         let next = consumer_token(&mut made, |token| token == CONSUMER_BIT);
         assert_eq!(next, CONSUMER_BIT | 1);
     }

@@ -1,35 +1,33 @@
-//! What a peer may do to exchanges and queues, and the texts that say it may not.
+//! Permission checks on exchanges and queues. Each error is the text to send to the peer.
 
 use tanda_engine::{BindingSpec, Destination};
 use tanda_wire::amqp::Table;
 
 use crate::login::{Identity, Permission, TopicAccess};
 
-/// What a restricted user must be allowed to name for the server to name its queue.
+/// The name that a restricted user must be permitted in order to declare a server-named queue.
 const GENERATED_NAME: &str = "amq.gen-AAAAAAAAAAAAAAAAAAAAAA";
 
-/// Whose permissions, and in which virtual host.
+/// An identity's permissions in one virtual host.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Permits<'a> {
-    /// The peer.
     pub(crate) identity: &'a dyn Identity,
-    /// The virtual host's name.
     pub(crate) vhost: &'a str,
 }
 
-/// An exchange the peer may publish to.
+/// An exchange that passed the write permission check.
 #[derive(Debug)]
 pub(crate) struct Written {
     exchange: Vec<u8>,
-    /// Routing keys must be asked for one by one.
+    /// Each routing key must still be checked.
     restricts_keys: bool,
 }
 
 impl Permits<'_> {
-    /// Whether the peer may do something to an exchange or queue, which `kind` says.
+    /// Checks a permission on a resource. `kind` is "exchange" or "queue".
     ///
     /// # Errors
-    /// It may not.
+    /// Access is denied.
     pub(crate) fn demand(
         &self,
         permission: Permission,
@@ -52,10 +50,10 @@ impl Permits<'_> {
         ))
     }
 
-    /// Whether the peer may use a routing key, if keys of that exchange are restricted at all.
+    /// Checks the topic permission for a routing key, if the exchange has any.
     ///
     /// # Errors
-    /// It may not.
+    /// Access is denied.
     pub(crate) fn demand_key(
         &self,
         permission: Permission,
@@ -83,11 +81,10 @@ impl Permits<'_> {
         ))
     }
 
-    /// Whether the peer may declare an exchange: with an alternate one, messages move from it
-    /// there.
+    /// Checks an exchange declaration, including forwarding to its alternate exchange.
     ///
     /// # Errors
-    /// It may not.
+    /// Access is denied.
     pub(crate) fn demand_exchange(&self, name: &str, arguments: Table<'_>) -> Result<(), String> {
         self.demand(Permission::Configure, "exchange", name)?;
         if let Some(alternate) = text_argument(arguments, b"alternate-exchange") {
@@ -97,11 +94,11 @@ impl Permits<'_> {
         Ok(())
     }
 
-    /// Whether the peer may declare a queue; an empty name is one that the server gives. With a
-    /// dead-letter exchange, messages move from it there.
+    /// Checks a queue declaration, including forwarding to its dead-letter exchange. An empty name
+    /// means a server-named queue.
     ///
     /// # Errors
-    /// It may not.
+    /// Access is denied.
     pub(crate) fn demand_queue(&self, name: &str, arguments: Table<'_>) -> Result<(), String> {
         let name = if name.is_empty() {
             GENERATED_NAME
@@ -117,22 +114,22 @@ impl Permits<'_> {
         Ok(())
     }
 
-    /// Whether the peer may let the broker pass messages on to an exchange, with this key or their
-    /// own. At the default exchange a key names a queue, which the peer may be kept from.
+    /// Checks forwarding to an exchange, with `key` or the messages' own keys. On the default
+    /// exchange the key names a queue, which may be restricted.
     fn demand_forwarding(&self, exchange: &str, key: Option<&str>) -> Result<(), String> {
         self.demand(Permission::Write, "exchange", exchange)?;
         if !exchange.is_empty() {
             return Ok(());
         }
-        // Their own may be any: the empty name is covered only by what covers all names.
+        // The messages' own keys can be anything, and only a match-all pattern covers the empty
+        // name.
         self.demand_key(Permission::Write, exchange, key.unwrap_or_default())
     }
 
-    /// Whether the peer may make or remove a binding, which takes from its source and gives to its
-    /// destination.
+    /// Checks a bind or unbind: read on the source, write on the destination.
     ///
     /// # Errors
-    /// It may not.
+    /// Access is denied.
     pub(crate) fn demand_binding(&self, spec: &BindingSpec) -> Result<(), String> {
         match &spec.destination {
             Destination::Queue(name) => self.demand(Permission::Write, "queue", name)?,
@@ -142,11 +139,10 @@ impl Permits<'_> {
         self.demand_key(Permission::Read, &spec.source, &spec.key)
     }
 
-    /// Whether the peer may publish there. `known` is what was found out before, which saves
-    /// asking for each of many messages to one exchange.
+    /// Checks a publish. `known` caches the last permitted exchange.
     ///
     /// # Errors
-    /// It may not.
+    /// Access is denied.
     #[inline]
     pub(crate) fn demand_publish(
         &self,
@@ -171,11 +167,10 @@ impl Permits<'_> {
         self.demand_key_of(known.as_ref(), key)
     }
 
-    /// Whether the peer may use another routing key with the exchange it publishes to, which the
-    /// message names in its headers.
+    /// Checks an additional routing key from a message's headers.
     ///
     /// # Errors
-    /// It may not.
+    /// Access is denied.
     #[inline]
     pub(crate) fn demand_key_of(&self, known: Option<&Written>, key: &[u8]) -> Result<(), String> {
         let Some(written) = known.filter(|written| written.restricts_keys) else {
@@ -187,7 +182,7 @@ impl Permits<'_> {
     }
 }
 
-/// An argument that is text; others the engine refuses.
+/// A string argument. The engine rejects other types.
 fn text_argument(arguments: Table<'_>, key: &[u8]) -> Option<String> {
     let value = arguments.find(key).ok()??;
     let bytes = value.as_long_string()?;

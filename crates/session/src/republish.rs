@@ -43,7 +43,7 @@ impl<'a> Republish<'a> {
         found
     }
 
-    /// Takes one header of an AMQP message.
+    /// Records one header of an AMQP message.
     pub(crate) fn note_amqp(&mut self, name: &[u8], value: &amqp::Value<'a>) {
         let number = value.as_i64().and_then(|it| u64::try_from(it).ok());
         self.note(name, number, value.as_long_string());

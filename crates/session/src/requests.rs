@@ -1,39 +1,35 @@
-//! Requests on their way to the engine, in order.
+//! The ordered queue of requests for the engine.
 //!
-//! A client of these protocols is never told to repeat something, so nothing is given up when the
-//! engine's channel is full: what was refused waits, everything behind it too, and no more frames
-//! are decoded meanwhile.
+//! AMQP and FireMQ clients cannot be told to retry, so nothing is dropped when the engine's inbox
+//! is full: the rejected request and all later ones wait, and decoding pauses.
 //!
-//! That deliveries have left is told together with something else, or when it is much, or after a
-//! moment.
+//! Drained bytes are reported along with another request, at a threshold, or after a short delay.
 
 use std::collections::VecDeque;
 
 use tanda_engine::{ConnId, Millis, Request};
 
-/// How long refused requests wait before they are offered again.
+/// Delay before rejected requests are retried.
 const RETRY_MS: u64 = 2;
 
-/// How long the engine may wait to hear that deliveries have left, unless something else is said
-/// to it meanwhile.
+/// How long a drain report may wait for another request to accompany.
 const DRAINED_HOLD_MS: u64 = 20;
 
-/// The queue of one connection.
+/// One connection's request queue.
 #[derive(Debug)]
 pub(crate) struct Requests {
     conn: ConnId,
     queue: VecDeque<Request>,
-    /// Refused, in order; ahead of `queue`.
+    /// Rejected requests in order, ahead of `queue`.
     kept: VecDeque<Request>,
     retry_at: Option<Millis>,
-    /// Budget bytes that have left and were not told.
+    /// Budget bytes written but not yet reported.
     drained: u64,
-    /// When they must be told at the latest.
+    /// When they must be reported.
     drained_due: Option<Millis>,
 }
 
 impl Requests {
-    /// Of this connection.
     pub(crate) const fn new(conn: ConnId) -> Self {
         Self {
             conn,
@@ -45,7 +41,7 @@ impl Requests {
         }
     }
 
-    /// Deliveries of so many budget bytes have left. `at_once` of them are told at once.
+    /// Records drained budget bytes, and reports them immediately once they total `at_once`.
     pub(crate) fn on_drained(&mut self, now: Millis, bytes: u64, at_once: u64) {
         self.drained += bytes;
         if self.drained >= at_once {
@@ -65,12 +61,11 @@ impl Requests {
         }
     }
 
-    /// Adds a request behind all others.
     pub(crate) fn push(&mut self, request: Request) {
         self.queue.push_back(request);
     }
 
-    /// The next request, in the order of `push`. Nothing while refused ones wait for their time.
+    /// The next request in FIFO order; `None` while rejected ones await their retry.
     pub(crate) fn pop(&mut self, now: Millis) -> Option<Request> {
         let is_due = self.drained_due.is_some_and(|at| at <= now);
         if self.drained > 0 && (is_due || !self.queue.is_empty()) {
@@ -92,25 +87,25 @@ impl Requests {
         }
     }
 
-    /// Keeps a request the channel had no room for. Called in the order in which they were popped.
+    /// Keeps a rejected request for a retry. Call it in the order of `pop`.
     pub(crate) fn keep(&mut self, now: Millis, request: Request) {
         self.retry_at.get_or_insert_with(|| now.after_ms(RETRY_MS));
         self.kept.push_back(request);
     }
 
-    /// When `pop` has something to offer that it has not now.
+    /// When `pop` next has a retry or a drain report to offer.
     pub(crate) fn deadline(&self) -> Option<Millis> {
         let both = [self.retry_at, self.drained_due];
         both.into_iter().flatten().min()
     }
 
-    /// Whether refused requests wait.
+    /// Whether rejected requests await a retry.
     pub(crate) const fn is_held_up(&self) -> bool {
         self.retry_at.is_some()
     }
 
-    /// The connection is gone: drops what has no meaning without it, and says `Disconnect` last,
-    /// unless the engine never heard of the connection: then it is false.
+    /// Drops requests that a closed connection no longer needs and appends `Disconnect`. If
+    /// `Connect` was never sent, drops everything and returns false.
     pub(crate) fn on_gone(&mut self) -> bool {
         self.unkeep();
         self.drained = 0;

@@ -1,33 +1,33 @@
-//! Secrets of API keys: made here of random bytes that come from outside, shown once, kept nowhere.
+//! API key secrets: generated from supplied entropy, shown once and never stored.
 
 use core::fmt;
 
 use tanda_engine::KeyHash;
 
-/// What every secret begins with, so that programs that look for leaked keys can find it.
+/// The prefix of every secret, so that secret scanners can find leaked keys.
 pub const SECRET_PREFIX: &str = "tanda_";
 
 /// Digits of 256 bits in base 62.
 const DIGITS: usize = 43;
 const ALPHABET: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
-/// Where random bytes come from.
+/// A source of random bytes.
 pub trait Entropy: fmt::Debug + Send + Sync {
-    /// 256 bits that nobody can foresee; `None` when there are none.
+    /// 256 unpredictable bits; `None` if the source fails.
     fn draw(&self) -> Option<[u8; 32]>;
 }
 
-/// The text of a secret. It shows itself only where it is asked to.
+/// An API key secret. `Debug` output redacts it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
 
 impl Secret {
-    /// The secret of 256 random bits: the prefix, then 43 letters and digits.
+    /// Encodes 256 random bits as the prefix and 43 alphanumeric characters.
     #[must_use]
     pub fn of(mut bits: [u8; 32]) -> Self {
         let mut digits = [b'0'; DIGITS];
         for digit in digits.iter_mut().rev() {
-            // Divides the number by 62, from its highest byte on.
+            // Long division by 62, most significant byte first.
             let mut rest = 0_u32;
             for byte in &mut bits {
                 let value = rest << 8 | u32::from(*byte);
@@ -40,13 +40,13 @@ impl Secret {
         Self(SECRET_PREFIX.chars().chain(digits).collect())
     }
 
-    /// What is kept of it.
+    /// The hash that the broker stores.
     #[must_use]
     pub fn hash(&self) -> KeyHash {
         KeyHash::of(self.0.as_bytes())
     }
 
-    /// The text, to be shown to who asked for the key and to nobody else.
+    /// The secret text. Show it only to the client that created the key.
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0

@@ -1,7 +1,7 @@
-//! The text of a refusal for lack of memory or storage.
+//! The error text for a memory or storage shortage.
 
-/// Why the engine refused with `Storage`, given the alarm that the session has been told of.
-/// Without an alarm the message was too large for the free disk space, or the log failed.
+/// Explains a `Storage` rejection from the session's current alarm. Without an alarm, the message
+/// exceeded the free disk space or the log failed.
 pub(crate) fn cause(alarm: Option<&str>) -> String {
     match alarm {
         Some(resources) => format!("the broker is low on {resources}"),

@@ -1,4 +1,4 @@
-//! API keys for tests, made by an engine, and items of its lists.
+//! Test helpers that get API keys and list items from a real engine.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -13,10 +13,9 @@ use tanda_engine::{
     Millis, NewApiKey, PageSlot, Permission, ReplyTo, Request, VhostId,
 };
 
-/// When the engine starts.
 const START: Millis = Millis(1_000_000);
 
-/// A journal that keeps nothing.
+/// A journal that discards everything.
 struct NoJournal;
 
 impl Journal for NoJournal {
@@ -43,7 +42,7 @@ impl Journal for NoJournal {
     fn free_page(&mut self, _slot: PageSlot) {}
 }
 
-/// The keys of an engine.
+/// An engine used only for its API keys.
 pub(crate) struct Keys {
     engine: Engine,
 }
@@ -69,7 +68,7 @@ impl Keys {
         }
     }
 
-    /// Makes a key whose secret is its name; returns its id.
+    /// Creates a key whose secret is its name, and returns its id.
     pub(crate) fn create(&mut self, name: &str, expires_at: Option<Millis>) -> String {
         let new = NewApiKey {
             name: name.to_owned(),
@@ -105,7 +104,7 @@ impl Keys {
     }
 }
 
-/// An item, as an engine gives it to who pops it.
+/// The engine's reply to popping `item`.
 pub(crate) fn taken(item: Datum) -> KeyAnswer {
     let mut engine = Engine::new(EngineConfig::default());
     engine.start(START, &mut NoJournal).unwrap();

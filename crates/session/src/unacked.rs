@@ -1,28 +1,26 @@
-//! What a channel's peer has received and not settled, by delivery tag.
+//! Unacknowledged deliveries, indexed by delivery tag.
 //!
-//! Tags only grow, and most are settled in order, so the entries stand in a ring: the tag minus
-//! that of the first is usually the index. Settled entries inside stay as holes until there are
-//! more of them than others.
+//! Tags increase and are mostly settled in order, so the entries form a ring buffer whose index is
+//! usually the tag minus the first tag. Settled entries remain as holes until they are the
+//! majority.
 
 use std::collections::VecDeque;
 
 use tanda_engine::{MessageId, QueueId, SettleItem, SettleQueue, Settlement};
 
-/// Holes that do not matter.
+/// Up to this many holes are never compacted.
 const HOLES_MIN: usize = 1024;
 
-/// A message the peer holds.
+/// An unacknowledged message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct HeldMessage {
-    /// Which.
     pub(crate) id: MessageId,
-    /// Where it was taken from.
     pub(crate) queue: QueueId,
-    /// The token of the consumer that got it; [`HeldMessage::GET`] for `basic.get`,
-    /// [`HeldMessage::LOST`] when the broker took it back.
+    /// The receiving consumer's token; [`HeldMessage::GET`] for `basic.get`, [`HeldMessage::LOST`]
+    /// once the broker has reclaimed it.
     pub(crate) consumer: u32,
-    /// Whom the broker gave it to, [`tanda_engine::DeliveryBatch::holder`]: nobody else's lease is
-    /// meant.
+    /// The lease's [`tanda_engine::DeliveryBatch::holder`], so that a settlement cannot affect
+    /// another lease.
     pub(crate) holder: u32,
 }
 
@@ -30,14 +28,14 @@ impl HeldMessage {
     /// No consumer has this token.
     pub(crate) const GET: u32 = 0;
 
-    /// Nor this one. Somebody else may have the message by now: what the peer says of it counts no
-    /// more.
+    /// No consumer has this token. The message may have been redelivered, so the peer's settlement
+    /// is ignored.
     pub(crate) const LOST: u32 = u32::MAX;
 
-    /// What it costs to remember one, in bytes.
+    /// Memory per entry, in bytes.
     pub(crate) const BYTES: usize = size_of::<Entry>();
 
-    /// Its settlement, by the queue's number.
+    /// Its settlement item, addressed by queue id.
     #[inline]
     pub(crate) const fn settled(&self, settlement: Settlement) -> SettleItem {
         SettleItem {
@@ -58,7 +56,7 @@ struct Entry {
     message: Option<HeldMessage>,
 }
 
-/// See the module. The first entry is never a hole.
+/// The first entry is never a hole.
 #[derive(Debug, Default)]
 pub(crate) struct Unacked {
     entries: VecDeque<Entry>,
@@ -66,17 +64,15 @@ pub(crate) struct Unacked {
 }
 
 impl Unacked {
-    /// How many messages are held.
     pub(crate) fn len(&self) -> usize {
         self.entries.len() - self.holes
     }
 
-    /// Bytes it takes to remember them.
     pub(crate) fn held_bytes(&self) -> usize {
         self.entries.len() * HeldMessage::BYTES
     }
 
-    /// Adds the newest; its tag is above all others.
+    /// Appends a message. Its tag must exceed all others.
     pub(crate) fn push(&mut self, tag: u64, message: HeldMessage) {
         debug_assert!(self.entries.back().is_none_or(|last| last.tag < tag));
         self.entries.push_back(Entry {
@@ -94,14 +90,12 @@ impl Unacked {
         self.entries.binary_search_by_key(&tag, |it| it.tag).ok()
     }
 
-    /// Whether the message of this tag is held.
     pub(crate) fn contains(&self, tag: u64) -> bool {
         self.position(tag)
             .and_then(|at| self.entries.get(at))
             .is_some_and(|entry| entry.message.is_some())
     }
 
-    /// Takes one out.
     pub(crate) fn take(&mut self, tag: u64) -> Option<HeldMessage> {
         let at = self.position(tag)?;
         let message = self.entries.get_mut(at)?.message.take()?;
@@ -110,7 +104,7 @@ impl Unacked {
         Some(message)
     }
 
-    /// Takes all up to and including `tag` out, in order.
+    /// Removes all messages up to and including `tag`, in order.
     pub(crate) fn take_upto(&mut self, tag: u64, mut each: impl FnMut(u64, HeldMessage)) {
         while self.entries.front().is_some_and(|entry| entry.tag <= tag) {
             match self.entries.pop_front() {
@@ -125,7 +119,7 @@ impl Unacked {
         self.trim();
     }
 
-    /// Drops those that the peer holds no longer; returns how many these are.
+    /// Removes the messages that match `is_gone`, and returns their number.
     pub(crate) fn forget(&mut self, is_gone: impl Fn(&HeldMessage) -> bool) -> usize {
         let before = self.holes;
         for entry in &mut self.entries {
@@ -139,8 +133,7 @@ impl Unacked {
         gone
     }
 
-    /// The broker took back what a consumer had; the peer does not know it yet. Returns how many
-    /// these are.
+    /// Marks a consumer's messages as reclaimed by the broker, and returns their number.
     pub(crate) fn lose(&mut self, consumer: u32) -> usize {
         let messages = self.entries.iter_mut();
         let messages = messages.filter_map(|entry| entry.message.as_mut());
@@ -149,7 +142,7 @@ impl Unacked {
             .count()
     }
 
-    /// Puts back what was taken, in any order.
+    /// Restores removed messages, given in any order.
     pub(crate) fn put_back(&mut self, messages: Vec<(u64, HeldMessage)>) {
         let mut all: Vec<Entry> = self.entries.drain(..).collect();
         all.retain(|entry| entry.message.is_some());
@@ -162,12 +155,12 @@ impl Unacked {
         self.entries = all.into();
     }
 
-    /// All that are held, in order.
+    /// The messages in tag order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = HeldMessage> {
         self.entries.iter().filter_map(|entry| entry.message)
     }
 
-    /// Holes at the front go at once, those inside when they are most.
+    /// Drops leading holes, and compacts once holes are the majority.
     fn trim(&mut self) {
         while self.entries.front().is_some_and(|it| it.message.is_none()) {
             self.entries.pop_front();

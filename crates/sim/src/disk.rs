@@ -1,4 +1,4 @@
-//! The simulated disk as the node sees it, and the ways in which a canary breaks it.
+//! The simulated disk, and the canaries that break it.
 
 use std::io;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use tanda_wal::{Disk, DiskFile};
 
 use crate::Canary;
 
-/// A [`MemDisk`] that keeps its promises, unless a canary says otherwise.
+/// A [`MemDisk`] that behaves correctly unless a canary is active.
 pub(crate) struct SimDisk {
     inner: MemDisk,
     canary: Canary,
@@ -43,7 +43,7 @@ pub(crate) struct SimFile {
     writes: Arc<AtomicU64>,
 }
 
-/// What a file is for.
+/// The role of a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Content {
     Pages,

@@ -1,6 +1,6 @@
-//! How a run ends when a promise was broken.
+//! Invariant violations and failed runs.
 
-/// A promise that was broken.
+/// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Violation {
     pub(crate) invariant: &'static str,
@@ -10,7 +10,7 @@ pub(crate) struct Violation {
 /// The outcome of a check.
 pub(crate) type Check = Result<(), Violation>;
 
-/// `Ok` when `holds`; else the violation that `what` describes.
+/// Returns a violation with the given description unless `holds`.
 pub(crate) fn ensure(holds: bool, invariant: &'static str, what: impl FnOnce() -> String) -> Check {
     if holds {
         return Ok(());
@@ -21,18 +21,18 @@ pub(crate) fn ensure(holds: bool, invariant: &'static str, what: impl FnOnce() -
     })
 }
 
-/// A run that found a bug. Its text begins with the seed.
+/// A run that found a bug. Its message begins with the seed.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("seed {seed}, step {step}: {invariant}: {what}")]
 pub struct Failure {
-    /// Draws the same run again.
+    /// The seed that reproduces the run.
     pub seed: u64,
-    /// Steps done before.
+    /// Steps completed before the failure.
     pub step: u64,
     /// The invariant, or `panic`.
     pub invariant: &'static str,
-    /// What was seen.
+    /// A description of the violation.
     pub what: String,
-    /// Every event, when the run kept them.
+    /// All events, if the run recorded them.
     pub log: Vec<String>,
 }

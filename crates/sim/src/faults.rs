@@ -1,6 +1,6 @@
-//! The faults, and how often each strikes in a run.
+//! Fault injection: the kinds of fault and their rates.
 //!
-//! A fault belongs here only when the broker promises to survive it; `docs/simulator.md` lists them
+//! Only faults that the broker guarantees to survive belong here. `docs/simulator.md` lists them
 //! with their sources.
 
 use std::io::ErrorKind;
@@ -11,7 +11,7 @@ use tanda_wal::mem_disk::Fault;
 use crate::host::{Host, Pace};
 use crate::random::Random;
 
-/// One thing that goes wrong.
+/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Strike {
     /// The machine loses power now.
@@ -24,30 +24,30 @@ pub(crate) enum Strike {
     DiskError,
     /// A read or write is cut short soon.
     ShortCall,
-    /// The disk is full, but for a little.
+    /// The disk is nearly full.
     Full,
-    /// The disk has room again.
+    /// The disk has free space again.
     Room,
     /// A connection breaks.
     Cut,
-    /// A client ends its sending side and reads on.
+    /// A client shuts down its sending side and keeps reading.
     HalfClose,
     /// One direction of a connection stops for a while: a slow network, or a slow reader.
     Stall,
-    /// A client is gone, and nothing tells the broker.
+    /// A client disappears without closing its connection.
     Vanish,
     /// The disk becomes slow, at flushes, reads and background jobs.
     Slow,
-    /// The disk is as quick as before.
+    /// The disk returns to normal speed.
     Quick,
-    /// A bit of a file turns while the broker runs.
+    /// A bit of a file flips while the broker runs.
     Rot,
-    /// Whatever turned bits is mended.
+    /// All flipped bits are restored.
     Mend,
 }
 
 impl Strike {
-    /// A call of the disk may fail, or the process end.
+    /// Whether the fault can fail a disk call or end the process.
     const fn is_of_disk(self) -> bool {
         match self {
             Self::PowerLoss
@@ -69,7 +69,7 @@ impl Strike {
     }
 }
 
-/// How often each fault strikes: once in so many steps, `None` never.
+/// The faults of a run, each with its rate as once per this many steps.
 pub(crate) struct Plan {
     rates: Vec<(Strike, u64)>,
     random: Random,
@@ -95,7 +95,7 @@ const RATES: &[(Strike, u64, u64)] = &[
 ];
 
 impl Plan {
-    /// Every seed has a mixture of its own; one in ten has none.
+    /// Picks a random subset of faults. One seed in ten has none.
     pub(crate) fn draw(seed: u64) -> Self {
         let mut random = Random::stream(seed, "faults");
         let share = random.below(10);
@@ -103,7 +103,7 @@ impl Plan {
         for (strike, low, high) in RATES {
             let is_in = random.below(10) < share;
             let rate = random.between(*low, *high);
-            // What goes wrong for a while always ends.
+            // Temporary faults must always end.
             if is_in || matches!(strike, Strike::Room | Strike::Quick | Strike::Mend) {
                 rates.push((*strike, rate));
             }
@@ -111,12 +111,12 @@ impl Plan {
         Self { rates, random }
     }
 
-    /// The disk may fail calls in this run.
+    /// Whether disk calls may fail in this run.
     pub(crate) fn has_disk_faults(&self) -> bool {
         self.rates.iter().any(|(strike, _)| strike.is_of_disk())
     }
 
-    /// What strikes in this step.
+    /// Returns the fault for this step, if any.
     pub(crate) fn next(&mut self) -> Option<Strike> {
         let mut struck = None;
         for (strike, rate) in &self.rates {
@@ -127,7 +127,7 @@ impl Plan {
         struck
     }
 
-    /// Sets up a fault of the disk.
+    /// Injects a disk fault.
     pub(crate) fn prepare(&mut self, strike: Strike, host: &mut Host) {
         let random = &mut self.random;
         let disk = &host.disk;
@@ -143,7 +143,8 @@ impl Plan {
                 if random.one_in(2) {
                     disk.inject(DiskCall::Read, nth, Fault::Short(random.length(8192)));
                 } else {
-                    // The rest may be lost alone, and no disk writes a part of a sector.
+                    // Whole sectors only: the rest may be lost separately, and disks write sectors
+                    // atomically.
                     let bytes = 512 * random.length(16);
                     disk.inject(DiskCall::Write, nth, Fault::Short(bytes));
                 }
@@ -170,7 +171,7 @@ impl Plan {
     }
 }
 
-/// One bit of any file, or a few of one.
+/// Flips up to eight bits in a random file.
 fn rot(random: &mut Random, host: &Host) {
     let names = host.disk.names();
     let Some(name) = random.pick(&names) else {

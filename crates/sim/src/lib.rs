@@ -1,9 +1,9 @@
-//! The broker under a fake clock, disk and network: one seed draws everything.
+//! A deterministic simulation of the broker with a fake clock, disk and network, all driven by one
+//! seed.
 //!
-//! Owns: clients that speak Fila bytes, a network that cuts them anywhere, a process that dies at
-//! any step, the choice of what happens next, and the promises that are checked. Refuses to know
-//! the broker's inside: node and sessions are driven as `server` drives them, and judged by what
-//! clients see.
+//! Clients speak the wire protocols, the network splits their bytes anywhere, and the process may
+//! die at any step. The node and sessions are driven as `server` drives them, and are checked only
+//! against what clients observe.
 //!
 //! ```text
 //!  clients ──bytes──► network ──► sessions ──requests──► channel ──► node ──► disk
@@ -12,8 +12,8 @@
 //!  history ──► invariants
 //! ```
 //!
-//! A run has a phase of faults, then it heals: no more faults, everything is drained and counted.
-//! `docs/simulator.md` says what is promised under which faults, and how to replay a seed.
+//! A run has a fault phase and a healing phase, in which everything is drained and counted.
+//! `docs/simulator.md` lists the guarantees under each fault and shows how to replay a seed.
 
 mod clients;
 mod disk;
@@ -35,9 +35,9 @@ pub use world::{Report, run};
 /// Settings of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Steps of the phase with faults.
+    /// Steps in the fault phase.
     pub steps: u64,
-    /// The bug to build in.
+    /// The bug to inject.
     pub canary: Canary,
     /// Keeps a line per event, for [`Failure::log`].
     pub keeps_log: bool,
@@ -53,72 +53,72 @@ impl Default for Options {
     }
 }
 
-/// A bug in the simulator's own glue, to see that it would be found.
+/// A deliberate bug in the simulator's glue code, to verify that the invariants detect it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Canary {
-    /// None: the broker as it is.
+    /// No bug.
     #[default]
     None,
     /// Syncs do nothing, so effects are released before their records are on disk.
     SyncLies,
     /// One write in sixteen is dropped.
     LostWrites,
-    /// One batch of acks in twenty is answered and forgotten.
+    /// One batch of acks in twenty is confirmed but dropped.
     ForgottenAcks,
-    /// One batch of messages in twenty is confirmed and forgotten.
+    /// One batch of messages in twenty is confirmed but dropped.
     ForgottenMessages,
     /// One delivery in fifty reaches its session twice.
     RepeatedDelivery,
-    /// Syncs of the page file do nothing: snapshots name pages that are not on disk.
+    /// Syncs of the page file do nothing, so snapshots reference pages that are not on disk.
     UnsyncedPages,
-    /// Syncs of snapshot files do nothing: one counts before it is on disk.
+    /// Syncs of snapshot files do nothing, so a snapshot is published before it is on disk.
     UnsyncedSnapshots,
-    /// A page is written over the page in the slot before, as if that were free already.
+    /// A page overwrites the previous slot, as if that were free.
     ReusedSlot,
-    /// Deliveries are reported as having left when they have only come.
+    /// Deliveries are reported as sent as soon as they reach the session.
     DrainedEarly,
-    /// Purges are answered and forgotten.
+    /// Purges are confirmed but dropped.
     ForgottenPurges,
-    /// Backups leave records out.
+    /// Backups omit records.
     BackupGaps,
-    /// Deliveries of one turn come sorted by key.
+    /// The deliveries of one turn are sorted by key.
     SortedDeliveries,
-    /// A bit of what is read from the disk has turned, and nobody looks.
+    /// A bit of delivered content is flipped without being detected.
     TurnedBits,
-    /// Files are removed by name only: they stay.
+    /// Removing a file does nothing.
     KeptFiles,
-    /// What `on_enqueue` returned is ignored.
+    /// The result of `on_enqueue` is ignored.
     IgnoredScripts,
-    /// What `on_failure` decided becomes another try at once.
+    /// Every `on_failure` decision becomes an immediate retry.
     ForgottenDecisions,
-    /// Throttles are declared and forgotten.
+    /// Throttle declarations are dropped.
     ForgottenThrottles,
-    /// Live connections never hear that keys have changed.
+    /// Open connections are not notified of API key changes.
     StaleKeys,
-    /// Revocations are answered and forgotten.
+    /// Revocations are confirmed but dropped.
     ForgottenRevocations,
-    /// Timers of connections never ring.
+    /// Connection timers never fire.
     NoTimers,
-    /// The oldest segment is gone after a crash, as if nothing in it were needed any more.
+    /// A crash deletes the oldest segment, even if it is needed.
     FreedSegment,
-    /// One binding in three is answered and forgotten.
+    /// One binding in three is confirmed but dropped.
     ForgottenBindings,
-    /// Rejected messages leave their queue, and arrive nowhere.
+    /// Rejected messages are dropped instead of dead-lettered.
     LostDeadLetters,
     /// AMQP messages are confirmed before they are on disk.
     EarlyConfirms,
-    /// One in five messages that come again come twice.
+    /// One redelivery in five is delivered twice.
     DoubleRequeues,
-    /// Alternate exchanges are declared and forgotten.
+    /// Alternate exchange arguments are dropped.
     ForgottenAlternates,
-    /// Messages of FireMQ are kept as if they were transient.
+    /// FireMQ messages are stored as transient.
     TransientFire,
-    /// Messages of FireMQ always come as if for the first time.
+    /// FireMQ messages are never marked as redelivered.
     FreshFire,
-    /// Exclusive queues and those that are deleted with their last consumer are declared as others.
+    /// The exclusive and auto-delete flags are dropped.
     ImmortalQueues,
-    /// One addition to a counter in five is answered and forgotten.
+    /// One counter addition in five is confirmed but dropped.
     ForgottenAdditions,
-    /// One in five items of lists goes back to its list when its client gets it.
+    /// One popped item in five is also put back in its list.
     DoubleItems,
 }

@@ -1,4 +1,4 @@
-//! Runs seeds of the simulator and names those that found something.
+//! Runs simulator seeds and reports those that fail.
 //!
 //! `tanda-sim [--seeds A..B | --seed N] [--steps N] [--log] [--canary NAME]`
 

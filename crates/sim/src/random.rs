@@ -22,7 +22,7 @@ impl Random {
         Self(generator)
     }
 
-    /// Any number.
+    /// A uniformly random number.
     pub(crate) fn draw(&mut self) -> u64 {
         self.0.next_u64()
     }
@@ -35,7 +35,7 @@ impl Random {
         self.draw() % bound
     }
 
-    /// An index into something of this length.
+    /// A random index below `len`.
     pub(crate) fn index(&mut self, len: usize) -> usize {
         usize::try_from(self.below(len as u64)).unwrap_or(0)
     }

@@ -1,10 +1,9 @@
-//! What happened, as a digest, and as text on demand.
+//! The event trace of a run: a digest, and optionally text.
 
 use sha2::{Digest, Sha256};
 use tanda_engine::Millis;
 
-/// Digest of every event of a run, so that two runs can be compared; keeps lines for people when
-/// it was asked to.
+/// Hashes every event so that two runs can be compared. Also keeps readable lines if requested.
 pub(crate) struct Trace {
     hasher: Sha256,
     lines: Option<Vec<String>>,
@@ -20,7 +19,7 @@ impl Trace {
         }
     }
 
-    /// One event: what it was, whom it concerns, its bytes.
+    /// Records an event with its name, subject and bytes.
     pub(crate) fn event(&mut self, now: Millis, name: &str, whom: u64, bytes: &[u8]) {
         self.events += 1;
         self.hasher.update(name.as_bytes());
@@ -33,7 +32,7 @@ impl Trace {
         }
     }
 
-    /// A line for people only.
+    /// Adds a line that is not part of the digest.
     pub(crate) fn note(&mut self, now: Millis, text: impl FnOnce() -> String) {
         if let Some(lines) = &mut self.lines {
             lines.push(format!("{} {}", now.0, text()));
@@ -54,7 +53,7 @@ impl Trace {
     }
 }
 
-/// Eight bytes are a count; more are what was carried.
+/// Formats an event. Exactly eight bytes are shown as a count.
 fn line(now: Millis, name: &str, whom: u64, bytes: &[u8]) -> String {
     match bytes.try_into().map(u64::from_be_bytes) {
         Ok(count) => format!("{} {name} {whom}: {count}", now.0),

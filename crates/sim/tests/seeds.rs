@@ -1,8 +1,8 @@
-//! A fixed set of seeds, the same bytes twice, and bugs built in on purpose.
+//! Runs a fixed set of seeds, and checks determinism and the canaries.
 
 use tanda_sim::{AmaquetCounts, AmqpCounts, Canary, Counts, Options, Report, run};
 
-/// Seeds of the fixed set. Others are run with the program of this crate.
+/// The number of fixed seeds. `tanda-sim` runs others.
 const SEEDS: u64 = 90;
 
 #[expect(clippy::panic, reason = "a failure's own text begins with the seed")]
@@ -25,7 +25,7 @@ fn add(sum: &mut AmaquetCounts, counts: AmaquetCounts) {
     sum.unknown += counts.unknown;
 }
 
-/// Amaquet's clients did everything they can do.
+/// Asserts that the Amaquet clients exercised every operation.
 fn assert_is_busy(amaquet: &AmaquetCounts) {
     let all = [
         amaquet.answered,
@@ -125,33 +125,30 @@ fn the_same_seed_gives_the_same_bytes() {
     assert_ne!(passes(1).digest, passes(2).digest);
 }
 
-/// Each found a bug of the broker. A change of the simulator changes what a seed draws, so the bug
-/// has a test of its own as well where one can be written.
+/// Regression seeds. Changing the simulator changes what a seed generates, so each bug also has its
+/// own test where possible.
 const FOUND: &[u64] = &[
-    // A segment went before the ack that emptied it was on disk.
+    // A segment was freed before the ack that emptied it was durable.
     2_937,   // The name of a new page file was not on disk when a snapshot needed it.
-    201_823, // What is known of tries stayed under the slots of dead letters that went into pages.
+    201_823, // Attempt counts stayed attached to the slots of dead letters that were paged out.
     301_531,
-    // The log's beginning went before it said that the snapshot found by a start counts.
+    // The beginning of the log was freed before the log recorded the recovered snapshot.
     705_709,
-    // A round of copying began while the file of the one before was being closed: its file never
-    // was.
-    713_438,
-    // The power went in the middle of a start, which took a page that it could not read for damage.
+    // A round of copying began while the previous file was being closed, and never closed its own.
+    713_438, // A power loss during recovery made an unreadable page look corrupt.
     3_288,
-    // A log with a slow flush under way was looked at as idle, and never again: the snapshot that a
-    // backup waits for did not end.
+    // The idle timer fired during a slow flush and was not rearmed, so a backup's snapshot never
+    // finished.
     10_129,
-    // Among AMQP clients. A body that the start had moved, named in another queue's record; returns
-    // of a transaction by each other's results; credit for who got a message that never left;
-    // messages that were got and weighed nothing on their way.
+    // AMQP: another queue's record referenced a body that recovery had moved; a transaction's
+    // returns used each other's results; credit was wrong after an unsent delivery; gets did not
+    // count toward the outbound budget.
     112, 161, 164, 2_237,
-    // Of the checker: a last consumer's end was heard of before a declaration that it followed.
-    3_157,
-    // The time that a start took counted as time in which a queue was not used: it expired at once.
+    // Checker: the end of a last consumer was observed before a declaration that preceded it.
+    3_157, // Startup time counted toward a queue's expiry, so it expired at once.
     2_090, 4_049, 7_480, 8_988,
-    // Of the checker: deliveries that a crash did not undo; a restored queue that expired while
-    // others were drained; a removal that was overtaken.
+    // Checker: deliveries that a crash did not undo; a restored queue that expired while others
+    // were drained; an overtaken deletion.
     10_242, 15_501, 16_141,
 ];
 
@@ -170,7 +167,7 @@ fn further_seeds_hold_every_invariant() {
     }
 }
 
-/// How many of the first seeds find a bug, and what they call it.
+/// The invariants that the first seeds violate with this canary.
 fn found(canary: Canary) -> Vec<&'static str> {
     let options = Options {
         canary,
@@ -329,7 +326,7 @@ fn segments_freed_too_early_are_found() {
     assert!(found.contains(&"the broker recovers"), "{found:?}");
 }
 
-/// What the first seed that finds a bug among AMQP clients calls it, within so many seeds.
+/// The first invariant violated with this canary in a run with AMQP clients, within `seeds` seeds.
 fn found_by_amqp(canary: Canary, seeds: u64) -> Option<&'static str> {
     let options = Options {
         canary,
@@ -344,7 +341,7 @@ fn found_by_amqp(canary: Canary, seeds: u64) -> Option<&'static str> {
     })
 }
 
-/// What a message that is lost is called: missing in the end, or in a copy of a crashed disk.
+/// The invariants that report a lost message: at the end, or on a copy of a crashed disk.
 const LOST: [Option<&str>; 2] = [
     Some("nothing that AMQP confirmed is lost"),
     Some("a copy of AMQP queues is one moment"),
@@ -400,7 +397,7 @@ fn messages_of_firemq_that_seem_new_are_found() {
     assert_eq!(found, Some("redelivered is never missing"));
 }
 
-/// What the first seed that finds a bug among Amaquet clients calls it.
+/// The first invariant violated with this canary in a run with Amaquet clients.
 fn found_by_amaquet(canary: Canary) -> Option<&'static str> {
     let options = Options {
         canary,

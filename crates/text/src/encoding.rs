@@ -6,7 +6,8 @@ pub(crate) const BOM: char = '\u{feff}';
 /// Bytes at the start of an input from which its encoding is detected.
 pub(crate) const SAMPLE_BYTES: usize = 4096;
 
-/// Why bytes are not text. It holds a position and never the content, which may be a secret.
+/// Why bytes cannot be decoded as text. It holds a position but never the content, which may be a
+/// secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The input is neither UTF-8 nor UTF-16.

@@ -22,10 +22,10 @@ pub struct Endpoint<'a> {
     pub path: &'a str,
 }
 
-/// Why a text is no address. It never repeats the text, which may hold a password.
+/// Why an address is invalid. It never repeats the input, which may contain a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EndpointError {
-    /// The host is empty or has characters that no host has.
+    /// The host is empty or contains invalid characters.
     #[error("the host is missing or invalid")]
     Host,
     /// The port is not a `u16`.
@@ -97,7 +97,7 @@ pub fn redact_url(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// In `http://anna:s3cret`, where `@host` was forgotten, the password has the place of the port.
+/// In `http://anna:s3cret`, where `@host` was forgotten, the password is in the port's position.
 fn hide_bad_port(text: &str) -> Cow<'_, str> {
     let Some((host, rest)) = split_scheme(text).1.split_once(':') else {
         return text.into();

@@ -1,4 +1,4 @@
-//! Text that people write and read, shared by the server and the CLI so that both agree.
+//! Parses and escapes human-readable text, identically for the server and the CLI.
 
 mod encoding;
 mod endpoint;

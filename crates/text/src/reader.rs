@@ -41,8 +41,8 @@ impl<R: Read> Utf8Reader<R> {
         }
     }
 
-    /// For message payloads: input without a BOM is converted only when it has a UTF-16 line feed.
-    /// `on_conversion` is told once what is changed, if anything.
+    /// For message payloads: input without a BOM is converted only if it has a UTF-16 line feed.
+    /// `on_conversion` is called once with a description of any conversion.
     pub fn for_payloads(source: R, on_conversion: fn(&str)) -> Self {
         Self {
             detect: Encoding::detect_in_payloads,

@@ -12,7 +12,7 @@ pub enum ValueError {
     #[error("the unit is missing; {DURATION}")]
     DurationWithoutUnit,
     /// The unit `M` could mean minutes or months.
-    #[error("the unit M is ambiguous; write min or months")]
+    #[error("the unit M is ambiguous; use min or months")]
     AmbiguousUnit,
     /// The duration is not a whole number of milliseconds.
     #[error("expected a whole number of milliseconds")]
@@ -25,10 +25,10 @@ pub enum ValueError {
     NotSize,
 }
 
-/// Reads `250ms`, `30 s`, `5min`, `1h30m` or `1.5h`, in any case. Only `0` needs no unit.
+/// Parses `250ms`, `30 s`, `5min`, `1h30m` or `1.5h`, ignoring case. Only `0` needs no unit.
 ///
 /// # Errors
-/// The text is no duration, or the result is not a `u64` of milliseconds.
+/// The text is not a duration, or is not a whole number of milliseconds that fits a `u64`.
 pub fn parse_duration(text: &str) -> Result<Duration, ValueError> {
     if text.trim() == "0" {
         return Ok(Duration::ZERO);
@@ -83,11 +83,11 @@ fn parse_term(number: &str, unit: &str) -> Result<Duration, ValueError> {
     humantime::parse_duration(&format!("{number}{unit}")).map_err(|_error| ValueError::NotDuration)
 }
 
-/// Reads a size in bytes, in any case: `512MB` and `512M` are powers of 1000, `512Mi` and `1.5GiB`
-/// powers of 1024, and a whole number is bytes.
+/// Parses a size in bytes, ignoring case: `512MB` and `512M` are powers of 1000, `512Mi` and
+/// `1.5GiB` are powers of 1024, and a whole number is bytes.
 ///
 /// # Errors
-/// The text is no size, or the result is not a `u64`.
+/// The text is not a size, or the result does not fit a `u64`.
 pub fn parse_size(text: &str) -> Result<u64, ValueError> {
     let (number, unit) = match terms(text.trim()).as_slice() {
         // The library would read "1 5MB" as 15MB.
@@ -104,7 +104,7 @@ pub fn parse_size(text: &str) -> Result<u64, ValueError> {
     parse_size::parse_size(format!("{number}{unit}")).map_err(|_error| ValueError::NotSize)
 }
 
-/// Reads `true`, `yes`, `on`, `1` and their opposites, in any case.
+/// Parses `true`, `yes`, `on`, `1` and their opposites, ignoring case.
 #[must_use]
 pub fn parse_bool(text: &str) -> Option<bool> {
     match text.trim().to_ascii_lowercase().as_str() {

@@ -1,13 +1,9 @@
-//! Documents that point at what exists.
-//!
-//! Owns the link rule and the index of decisions. It checks links between files of the repository;
-//! addresses of the web are not asked.
+//! Checks relative links in documents, and the ADR index. Web links are not checked.
 
 use crate::Finding;
 use crate::tree::{SourceFile, resolve};
 use std::collections::BTreeSet;
 
-/// Folder of the decisions.
 const ADR_FOLDER: &str = "docs/adr/";
 
 /// Every relative link of a Markdown file leads to a file or folder of the repository.
@@ -26,7 +22,7 @@ pub fn broken_links(files: &[SourceFile]) -> Vec<Finding> {
                 continue;
             }
             if resolve(&file.path, path).is_none_or(|path| !known.contains(&path)) {
-                let what = format!("the link `{target}` leads nowhere");
+                let what = format!("the link `{target}` is broken");
                 findings.push(Finding::at(&file.path, index + 1, what));
             }
         }
@@ -67,7 +63,7 @@ fn links(text: &str) -> Vec<(usize, &str)> {
     found
 }
 
-/// Every decision stands in `docs/adr/README.md`, and no two have one number.
+/// Every ADR is listed in `docs/adr/README.md` and has a unique number.
 #[must_use]
 pub fn adr_index(files: &[SourceFile]) -> Vec<Finding> {
     let index_path = format!("{ADR_FOLDER}README.md");

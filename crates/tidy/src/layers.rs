@@ -1,18 +1,15 @@
-//! Which crate may use which.
-//!
-//! Owns the order of the layers, the crates that a deterministic layer must never link, and the
-//! rule that its direct dependencies stand in the short list of ADR 0003. Looks at normal
-//! dependencies only: what tests use is free.
+//! Dependency rules: the order of the layers, the crates that a deterministic layer must never
+//! link, and the allowlist of ADR 0003. Dev-dependencies are not checked.
 
 use crate::Finding;
 use crate::workspace::Package;
 
-/// A crate and the crates of ours that it may use.
+/// A crate and the workspace crates it may depend on.
 #[derive(Debug, Clone, Copy)]
 pub struct Layer {
     /// Name of the package.
     pub name: &'static str,
-    /// Our packages that it may name as normal dependencies.
+    /// Workspace packages allowed as normal dependencies.
     pub may_use: &'static [&'static str],
     /// Below `server`: no runtime, sockets, files, clock or randomness of its own.
     pub deterministic: bool,
@@ -34,9 +31,8 @@ const fn outer(name: &'static str, may_use: &'static [&'static str]) -> Layer {
     }
 }
 
-/// All crates, bottom first. `wal` uses nothing of ours on purpose: the log knows no message. The
-/// engine knows no protocol's frames; of `wire` it uses field tables and maps, which messages carry
-/// as they came.
+/// All crates, bottom first. `wal` deliberately has no workspace dependencies. The engine uses
+/// `wire` only for the field tables and maps that messages carry verbatim, never for frames.
 pub const LAYERS: &[Layer] = &[
     pure("tanda-wire", &[]),
     pure("tanda-engine", &["tanda-wire"]),
@@ -121,7 +117,7 @@ pub const FORBIDDEN_BELOW_SERVER: &[&str] = &[
     "getrandom",
 ];
 
-/// The direct dependencies between our crates follow [`LAYERS`], and every crate has its place.
+/// Every crate is listed in [`LAYERS`], and its direct dependencies follow it.
 #[must_use]
 pub fn order(packages: &[Package]) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -156,7 +152,7 @@ pub fn order(packages: &[Package]) -> Vec<Finding> {
     findings
 }
 
-/// `closure` is what the deterministic crate `package` links in all; none of it is forbidden.
+/// The transitive dependencies (`closure`) of a deterministic crate include no forbidden crate.
 #[must_use]
 pub fn purity(package: &str, closure: &[String]) -> Vec<Finding> {
     let linked = closure
@@ -181,7 +177,7 @@ pub fn short_list(adr: &str) -> Vec<String> {
         .collect()
 }
 
-/// Every direct dependency of a deterministic crate that is not ours stands in `short_list`.
+/// Every direct external dependency of a deterministic crate is in `short_list`.
 #[must_use]
 pub fn listed(packages: &[Package], short_list: &[String]) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -201,7 +197,7 @@ pub fn listed(packages: &[Package], short_list: &[String]) -> Vec<Finding> {
     findings
 }
 
-/// Whether `package` stands below `server` (the simulator counts, so that a seed replays).
+/// Whether `package` is below `server`. The simulator counts, so that a seed replays.
 #[must_use]
 pub fn is_deterministic(package: &str) -> bool {
     LAYERS

@@ -1,10 +1,9 @@
-//! The rules of this repository as tests.
+//! Repository rules, enforced as tests.
 //!
-//! Owns every rule that neither the compiler nor clippy can state: which crate may depend on
-//! which, how long a file may grow, what must not be left behind, and that documents point at
-//! what exists. Each rule is a pure function from the files (or from cargo's metadata) to a list
-//! of [`Finding`]s, so that each has a test with a bad sample; `tests/repo.rs` runs them all on
-//! the repository itself. The crate stands outside the layers: nothing may depend on it.
+//! These are the rules that the compiler and clippy cannot express: crate layering, file sizes,
+//! leftover markers and document links. Each rule is a pure function from files or cargo metadata
+//! to [`Finding`]s, so each can be tested with a bad sample; `tests/repo.rs` runs them on the
+//! repository. Nothing may depend on this crate.
 //!
 //! ```text
 //! disk ──> tree::read ──> SourceFile ─┐
@@ -25,14 +24,14 @@ pub mod workspace;
 
 use std::fmt;
 
-/// One breach of a rule, with the place and what to do about it.
+/// A rule violation, with its location and remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// Path from the root of the repository, with `/` between the parts.
+    /// The `/`-separated path from the repository root.
     pub path: String,
     /// Line counted from 1, or 0 when the finding is about the whole file.
     pub line: usize,
-    /// The rule, the value found, and the way out.
+    /// The rule, the value found and the remedy.
     pub what: String,
 }
 

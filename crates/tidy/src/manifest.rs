@@ -1,14 +1,12 @@
-//! Manifests and lint settings.
-//!
-//! Owns the rules that every crate inherits the workspace lints, and that the crates below
-//! `server` carry one and the same `clippy.toml`, with at least the thresholds of the root.
+//! Checks that every crate inherits the workspace lints, and that the crates below `server` share
+//! one `clippy.toml` that includes the root's settings.
 
 use crate::Finding;
 use crate::layers::is_deterministic;
 use crate::tree::SourceFile;
 use crate::workspace::Package;
 
-/// `[lints] workspace = true` stands in the manifest of every crate.
+/// Every crate's manifest has `[lints] workspace = true`.
 #[must_use]
 pub fn inherits_lints(packages: &[Package], files: &[SourceFile]) -> Vec<Finding> {
     let mut findings = Vec::new();

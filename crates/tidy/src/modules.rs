@@ -1,14 +1,14 @@
-//! Dead files and names that say nothing.
+//! Finds uncompiled files and uninformative module names.
 //!
-//! Owns the walk from the roots of cargo's targets along `mod x;`, `#[path]` and `include!`. It
-//! reads text, not syntax: a file that only a macro declares is reported, and should not exist.
+//! Follows `mod x;`, `#[path]` and `include!` from the roots of cargo's targets. The scan is
+//! textual, so a file declared only by a macro is reported.
 
 use crate::Finding;
 use crate::tree::{SourceFile, resolve};
 use crate::workspace::Package;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Module names that hide what a file is about. Test folders may share code under such a name.
+/// Uninformative module names. They are allowed in test folders.
 const EMPTY_NAMES: &[&str] = &[
     "utils", "util", "common", "types", "helpers", "helper", "manager", "misc", "shared",
 ];
@@ -48,7 +48,7 @@ pub fn dead_files(packages: &[Package], files: &[SourceFile]) -> Vec<Finding> {
         .collect()
 }
 
-/// The files that `text` may declare: for each module both places that Rust looks at.
+/// The files that `text` may declare, with both candidate paths for each module.
 fn declared(path: &str, text: &str, is_root: bool) -> Vec<String> {
     let stem = path.strip_suffix(".rs").unwrap_or(path);
     let own_folder = is_root || path.ends_with("/mod.rs");
@@ -108,7 +108,7 @@ pub fn empty_names(files: &[SourceFile]) -> Vec<Finding> {
     .map(|file| {
         Finding::whole(
             &file.path,
-            "the name says nothing; name it after what it owns",
+            "the module name is too generic; name it after its contents",
         )
     })
     .collect()

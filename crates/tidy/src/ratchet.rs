@@ -1,15 +1,12 @@
-//! Known exceptions that may only shrink.
-//!
-//! Owns the reading of `ratchet.txt` and the judgement of a measured value against it. Knows
-//! nothing of what is measured.
+//! The list of size exceptions in `ratchet.txt`, whose values may only shrink.
 
 use crate::Finding;
 use std::fmt;
 
-/// Where the exceptions stand, from the root of the repository.
+/// Relative to the repository root.
 pub const RATCHET_PATH: &str = "crates/tidy/ratchet.txt";
 
-/// An entry must be lowered once the file is this many lines below it; less would make every
+/// An entry must be lowered once its file is this many lines below it. Less slack would make every
 /// small edit touch the list.
 const SLACK_LINES: usize = 20;
 
@@ -28,7 +25,7 @@ impl Kind {
     /// Every kind.
     pub const ALL: [Self; 3] = [Self::Code, Self::InlineTests, Self::Wide];
 
-    /// The word of this kind in the list.
+    /// The keyword for this kind in the list.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -53,7 +50,7 @@ impl fmt::Display for Kind {
     }
 }
 
-/// Up to where a file needs no entry, and from where no entry helps.
+/// The size limits of a file, without and with a ratchet entry.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// Largest value without an entry.
@@ -77,10 +74,10 @@ pub struct Ratchet {
 }
 
 impl Ratchet {
-    /// Reads lines of `kind path value`; `#` starts a comment.
+    /// Parses lines of `kind path value`; `#` starts a comment.
     ///
     /// # Errors
-    /// The lines that do not have this form, or name a pair twice.
+    /// Returns the malformed and duplicate lines.
     pub fn parse(text: &str) -> Result<Self, Vec<Finding>> {
         let mut entries: Vec<Entry> = Vec::new();
         let mut findings = Vec::new();
@@ -110,7 +107,7 @@ impl Ratchet {
         }
     }
 
-    /// Judges one measured file.
+    /// Checks one measured file against its limits and entry.
     #[must_use]
     pub fn judge(
         &self,
@@ -153,7 +150,7 @@ impl Ratchet {
             .iter()
             .filter(|entry| !paths.contains(&entry.path.as_str()));
         gone.map(|entry| {
-            let what = format!("{} is not there any more; remove the line", entry.path);
+            let what = format!("{} no longer exists; remove the line", entry.path);
             Finding::at(RATCHET_PATH, entry.line, what)
         })
         .collect()

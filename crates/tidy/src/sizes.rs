@@ -1,8 +1,8 @@
-//! How wide and how long a Rust file may be.
+//! Limits on the width and length of Rust files.
 //!
-//! Owns the counting. A line of code is one that is neither blank nor only a comment. Test modules
-//! inside a file (`#[cfg(test)]` before `mod x {`) are counted apart; files that hold nothing but
-//! tests have the hard limit only.
+//! A line of code is one that is neither blank nor only a comment. Inline test modules
+//! (`#[cfg(test)]` before `mod x {`) are counted separately; test-only files have only the hard
+//! limit.
 
 use crate::Finding;
 use crate::ratchet::{Kind, Limits, Ratchet};
@@ -10,17 +10,17 @@ use crate::tree::SourceFile;
 
 /// Longest line, in characters; rustfmt breaks code here, but not strings and comments.
 pub const WIDTH_MAX: usize = 100;
-/// Lines of code up to which a file needs no entry, and with an entry.
+/// Limits on lines of code.
 pub const CODE_LIMITS: Limits = Limits {
     free_max: 400,
     hard_max: 800,
 };
-/// Lines of inline tests; beyond, they move to `tests.rs` in the folder of the module.
+/// Limits on lines of inline tests. Longer tests move to the module's `tests.rs`.
 pub const INLINE_TESTS_LIMITS: Limits = Limits {
     free_max: 200,
     hard_max: 400,
 };
-/// Files of tests only.
+/// Limits for test-only files.
 pub const TEST_FILE_LIMITS: Limits = Limits {
     free_max: 800,
     hard_max: 800,
@@ -31,16 +31,16 @@ pub const WIDE_LIMITS: Limits = Limits {
     hard_max: 200,
 };
 
-/// Lines of one file, by what they hold.
+/// The line counts of one file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Count {
     /// Lines of code outside inline test modules.
     pub code: usize,
-    /// Lines of code inside them.
+    /// Lines of code inside inline test modules.
     pub inline_tests: usize,
 }
 
-/// Every Rust file keeps the limits or stands in the ratchet, which names no file that is gone.
+/// Every Rust file is within the limits or has a ratchet entry, and no entry is stale.
 #[must_use]
 pub fn sizes(files: &[SourceFile], ratchet: &Ratchet) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -70,7 +70,7 @@ pub fn sizes(files: &[SourceFile], ratchet: &Ratchet) -> Vec<Finding> {
     findings
 }
 
-/// Names the first wide line too, so that the finding leads to a place.
+/// Checks line widths and reports the first wide line.
 fn width(file: &SourceFile, text: &str, ratchet: &Ratchet) -> Option<Finding> {
     let is_wide = |line: &str| line.chars().count() > WIDTH_MAX && !is_unbreakable(line);
     let wide = text.lines().filter(|line| is_wide(line)).count();
@@ -81,7 +81,7 @@ fn width(file: &SourceFile, text: &str, ratchet: &Ratchet) -> Option<Finding> {
     Some(finding)
 }
 
-/// An address, or a row of a table in a documentation comment.
+/// A URL, or a table row in a doc comment.
 fn is_unbreakable(line: &str) -> bool {
     let line = line.trim_start();
     let is_row = line.starts_with("//! |") || line.starts_with("/// |");
@@ -113,7 +113,8 @@ pub fn count(text: &str) -> Count {
     count
 }
 
-/// Where a line stands. Rustfmt puts items of a file, and the brace that ends them, at column 0.
+/// The section a line belongs to. Relies on rustfmt putting top-level items and their closing
+/// braces at column 0.
 #[derive(Clone, Copy)]
 enum Place {
     Code,

@@ -1,7 +1,5 @@
-//! The files of the repository.
-//!
-//! Owns the walk and what it leaves out (build output, version control, data directories). It
-//! does not ask git, so that the tests run from a plain copy of the sources too.
+//! Reads the repository's files, skipping build output, version control and data directories. It
+//! does not use git, so the tests also run from a plain copy of the sources.
 
 use std::fs;
 use std::io;
@@ -10,14 +8,14 @@ use std::path::Path;
 /// One file of the repository.
 #[derive(Debug, Clone)]
 pub struct SourceFile {
-    /// Path from the root of the repository, with `/` between the parts.
+    /// The `/`-separated path from the repository root.
     pub path: String,
-    /// The text; `None` for a file that is not text or not of a kind that the rules read.
+    /// The contents; `None` for binary files and file types that no rule reads.
     pub text: Option<String>,
 }
 
 impl SourceFile {
-    /// A text file; tests of the rules make their samples with it.
+    /// Creates a text file, for test samples.
     #[must_use]
     pub fn new(path: &str, text: &str) -> Self {
         Self {
@@ -34,12 +32,12 @@ impl SourceFile {
     }
 }
 
-/// What the rules read; other files are known by their path only.
+/// The file types whose contents are read; other files are listed by path only.
 pub const TEXT_ENDINGS: &[&str] = &[
     ".rs", ".md", ".toml", ".sh", ".py", ".js", ".css", ".html", ".txt", "Makefile", ".ci/run",
 ];
 
-/// Folders that hold no source, wherever they stand.
+/// Folders that are skipped at any depth.
 const SKIPPED_FOLDERS: &[&str] = &[
     ".git",
     "target",
@@ -81,7 +79,7 @@ fn read_folder(folder: &Path, prefix: &str, files: &mut Vec<SourceFile>) -> io::
     Ok(())
 }
 
-/// Cargo marks its output with `CACHEDIR.TAG`, under whatever name `CARGO_TARGET_DIR` gave it.
+/// Cargo marks its output directory with `CACHEDIR.TAG`, whatever `CARGO_TARGET_DIR` names it.
 fn is_skipped(name: &str, folder: &Path) -> bool {
     let hidden = name.starts_with('.') && name != ".ci";
     hidden || SKIPPED_FOLDERS.contains(&name) || folder.join("CACHEDIR.TAG").exists()

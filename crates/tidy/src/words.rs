@@ -1,13 +1,10 @@
-//! Words that must not stand in the repository.
-//!
-//! Owns three lists: leftovers of unfinished work, words of advertising, and places outside the
-//! repository. Every word below is put together from two halves, so that this file passes its own
-//! rules.
+//! Banned words: markers of unfinished work, marketing terms, and paths outside the repository.
+//! Each is written in two halves so that this file passes its own rules.
 
 use crate::Finding;
 use crate::tree::{SourceFile, TEXT_ENDINGS, resolve};
 
-/// Marks of unfinished work, and of tests that are skipped without a word why.
+/// Markers of unfinished work, and of tests ignored without a reason.
 const LEFTOVERS: &[&str] = &[
     concat!("FIX", "ME"),
     concat!("TO", "DO"),
@@ -19,7 +16,7 @@ const LEFTOVERS: &[&str] = &[
     concat!("#[ig", "nore]"),
 ];
 
-/// Words that promise instead of telling. A number or a fact goes in their place.
+/// Marketing terms. Use a number or a fact instead.
 const ADVERTISING: &[&str] = &[
     concat!("bla", "zing"),
     concat!("lightning", "-fast"),
@@ -54,7 +51,7 @@ const ADVERTISING: &[&str] = &[
     concat!("top", "-notch"),
 ];
 
-/// Places of one machine. The repository must make sense on every other.
+/// Machine-specific paths.
 const PLACES: &[&str] = &[
     concat!("../sha", "red"),
     concat!("/wo", "rk/"),
@@ -106,7 +103,7 @@ pub fn outside_paths(files: &[SourceFile]) -> Vec<Finding> {
     findings
 }
 
-/// The runs of `../` in a line, each as far as it goes up.
+/// The runs of `../` in a line.
 fn climbs(line: &str) -> impl Iterator<Item = &str> {
     let starts = line.match_indices("../").map(|(index, _)| index);
     starts.filter_map(|start| {
@@ -137,7 +134,7 @@ fn find(
     findings
 }
 
-/// Whether `word` stands in `line` and not as a part of a longer word.
+/// Whether `line` contains `word` as a whole word.
 fn has_word(line: &str, word: &str) -> bool {
     let is_part =
         |byte: Option<char>| byte.is_some_and(|byte| byte.is_alphanumeric() || byte == '_');

@@ -1,7 +1,4 @@
-//! What cargo says about the workspace.
-//!
-//! Owns the reading of `cargo metadata` (format version 1) and `cargo tree`. Knows nothing of the
-//! rules.
+//! Runs and parses `cargo metadata` (format version 1) and `cargo tree`.
 
 use serde_json::Value;
 use std::path::Path;
@@ -20,36 +17,36 @@ pub struct Package {
     pub roots: Vec<String>,
 }
 
-/// Why cargo's answer could not be used.
+/// An error from running cargo or parsing its output.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Cargo could not be started, or ended with this text.
+    /// Cargo could not be started, or failed with this message.
     #[error("cargo failed: {text}", text = .0)]
     Cargo(String),
-    /// The answer is not the JSON that is expected; names the missing field.
-    #[error("cargo metadata has no usable `{field}`", field = .0)]
+    /// The output lacks this field.
+    #[error("cargo metadata has no valid `{field}`", field = .0)]
     Shape(&'static str),
-    /// The answer is no JSON.
-    #[error("cargo metadata is no JSON: {error}", error = .0)]
+    /// The output is not valid JSON.
+    #[error("cargo metadata is not valid JSON: {error}", error = .0)]
     Json(serde_json::Error),
 }
 
-/// Asks cargo for the crates of the workspace at `root`.
+/// Lists the crates of the workspace at `root`.
 ///
 /// # Errors
-/// Cargo failed, or answered in another shape than format version 1.
+/// Fails if cargo fails or its output is not format version 1.
 pub fn packages(root: &Path) -> Result<Vec<Package>, Error> {
     let args = ["metadata", "--format-version", "1", "--no-deps"];
     parse_metadata(&cargo(root, &args)?)
 }
 
-/// Names of all crates that `package` links in normal use, itself included.
+/// Lists `package` and its transitive normal dependencies.
 ///
-/// Asks `cargo tree` and not the resolve graph of `cargo metadata`, which joins the features that
-/// all crates of the workspace ask for, and so shows dependencies that `package` does not have.
+/// Uses `cargo tree` because the graph of `cargo metadata` unifies features across the workspace,
+/// and so shows dependencies that `package` does not have.
 ///
 /// # Errors
-/// Cargo failed, with what it wrote.
+/// Fails if cargo fails.
 pub fn closure(root: &Path, package: &str) -> Result<Vec<String>, Error> {
     let args = [
         "tree", "-p", package, "-e", "normal", "--prefix", "none", "--locked",
@@ -73,10 +70,10 @@ fn cargo(root: &Path, args: &[&str]) -> Result<String, Error> {
     }
 }
 
-/// Reads the answer of `cargo metadata --format-version 1 --no-deps`.
+/// Parses the output of `cargo metadata --format-version 1 --no-deps`.
 ///
 /// # Errors
-/// The text is no JSON, or a field is missing.
+/// Fails if the JSON is invalid or a field is missing.
 pub fn parse_metadata(json: &str) -> Result<Vec<Package>, Error> {
     let value: Value = serde_json::from_str(json).map_err(Error::Json)?;
     let root = text(&value, "workspace_root")?;
@@ -111,7 +108,7 @@ fn parse_package(package: &Value, root: &str) -> Result<Package, Error> {
     })
 }
 
-/// Each line of `cargo tree --prefix none` is `name vX.Y.Z (...)`, and may stand there again.
+/// Each line of `cargo tree --prefix none` is `name vX.Y.Z (...)`; names may repeat.
 fn parse_tree(text: &str) -> Vec<String> {
     let mut names: Vec<String> = text
         .lines()

@@ -1,4 +1,4 @@
-//! What of the log is in memory: its own newest batches, and some that were read back.
+//! In-memory caches of the log: recently written batches and batches read back from disk.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use crate::format::BATCH_HEADER_BYTES;
 use crate::lsn::in_memory;
 use crate::tail::SealedBatch;
 
-/// The log's own batches, from the oldest kept to the newest handed out for writing.
+/// Recently written batches, oldest first, including those being flushed.
 pub(crate) struct WriteCache {
     batches: VecDeque<SealedBatch>,
     bytes: usize,
@@ -28,7 +28,8 @@ impl WriteCache {
         self.bytes
     }
 
-    /// Adds a batch, unless it is here already because its first flush found no space.
+    /// Adds a batch unless it is already cached, as it is when a flush is retried after a full
+    /// disk.
     pub(crate) fn push(&mut self, batch: &SealedBatch) {
         let is_newer = self
             .batches
@@ -44,8 +45,8 @@ impl WriteCache {
         find_in(&self.batches, at, len)
     }
 
-    /// Lets the oldest batches go until the rest fits and begins with one that is wanted, but none
-    /// that is not durable. Those behind a wanted one stay: they may share its buffer.
+    /// Evicts the oldest durable batches until the cache is within its limit and starts with a
+    /// wanted batch. Unwanted batches after a wanted one stay because they may share its buffer.
     pub(crate) fn evict(&mut self, durable: u64) {
         while let Some(oldest) = self.batches.front()
             && oldest.end() <= durable
@@ -55,7 +56,7 @@ impl WriteCache {
         }
     }
 
-    /// Lets go of everything below `start`.
+    /// Evicts all batches below `start`.
     pub(crate) fn drop_before(&mut self, start: u64) {
         while let Some(oldest) = self.batches.front()
             && oldest.end() <= start
@@ -71,7 +72,7 @@ impl WriteCache {
     }
 }
 
-/// A batch in memory that holds the bytes that were asked for.
+/// A cached batch that contains the requested bytes.
 pub(crate) struct Found {
     /// Position of its first byte.
     pub(crate) position: u64,
@@ -79,7 +80,8 @@ pub(crate) struct Found {
 }
 
 impl Found {
-    /// `batch` stands at `position`; `None` when it does not hold all of the bytes as records.
+    /// Returns `None` unless the range lies within the records of `batch`, which starts at
+    /// `position`.
     fn new(position: u64, batch: &Bytes, at: u64, len: u32) -> Option<Self> {
         let from = usize::try_from(at.checked_sub(position)?).ok()?;
         let to = from.checked_add(len as usize)?;
@@ -89,10 +91,10 @@ impl Found {
         })
     }
 
-    /// The bytes that were asked for.
+    /// Returns the requested bytes.
     pub(crate) fn into_range(self, at: u64, len: u32) -> Bytes {
         let mut bytes = self.batch;
-        // Bounded by `new`, so neither of the two can exceed the batch.
+        // `new` checked that the range is within the batch.
         let from = in_memory(at - self.position).min(bytes.len());
         bytes.advance(from);
         bytes.truncate(len as usize);
@@ -100,14 +102,14 @@ impl Found {
     }
 }
 
-/// The one of these batches (in order) that holds the bytes at `at`.
+/// Finds the batch that contains the bytes at `at`. `batches` must be sorted by position.
 pub(crate) fn find_in(batches: &VecDeque<SealedBatch>, at: u64, len: u32) -> Option<Found> {
     let after = batches.partition_point(|batch| batch.position <= at);
     let batch = batches.get(after.checked_sub(1)?)?;
     Found::new(batch.position, &batch.bytes, at, len)
 }
 
-/// Verified batches read back in one go.
+/// Consecutive verified batches from one disk read.
 pub(crate) struct Run {
     pub(crate) position: u64,
     pub(crate) end: u64,
@@ -129,7 +131,7 @@ impl Run {
     }
 }
 
-/// The runs read back last, newest first.
+/// Recently read runs, most recently used first.
 pub(crate) struct ReadCache {
     runs: VecDeque<Run>,
     bytes: usize,
@@ -149,7 +151,7 @@ impl ReadCache {
         self.bytes
     }
 
-    /// The batch that holds the bytes at `at`; its run becomes the newest.
+    /// Finds the batch that contains the bytes at `at` and marks its run as most recently used.
     pub(crate) fn find(&mut self, at: u64, len: u32) -> Option<Found> {
         let place = self
             .runs
@@ -171,7 +173,7 @@ impl ReadCache {
         }
     }
 
-    /// Adds a run; older ones go, but the new one always stays.
+    /// Adds a run and evicts older ones. The new run is kept even if it exceeds the limit.
     pub(crate) fn insert(&mut self, run: Run) {
         self.bytes += run.bytes();
         self.runs.push_front(run);

@@ -1,9 +1,7 @@
-//! Cold segments: copies of what is still needed of segments that are mostly dead.
+//! Cold segments: copies of the live records of mostly dead segments.
 //!
-//! Owns their files and the writing of them, on any thread, beside the log's own. Refuses to know
-//! who needs what: it takes bytes and says where they lie now. Cold segments are never replayed;
-//! what
-//! nobody refers to after a restart goes. Their batches are those of the log, without claims.
+//! They can be written on any thread, alongside the log. They are never replayed, and unreferenced
+//! ones are deleted after a restart. Their batches have the log's format, without claims.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,11 +19,10 @@ use crate::lsn::{Geometry, Lsn, SegmentIndex, in_memory};
 use crate::slots::{Slot, number_in, sync};
 use crate::tail::{Place, Window};
 
-/// Writes cold segments. At most one exists per log; [`crate::Log::cold_writer`] makes it.
+/// Writes cold segments. Created by [`crate::Log::cold_writer`]; a log has at most one.
 ///
-/// Every call blocks on the disk. It may run on another thread while the log goes on. After an
-/// error
-/// nothing that was appended since the last [`Self::sync`] counts: append it again.
+/// Every call blocks on the disk and may run on another thread. An error discards everything
+/// appended since the last [`Self::sync`].
 #[must_use = "it holds the log's files until it is dropped"]
 pub struct ColdWriter<D: Disk> {
     disk: Arc<D>,
@@ -35,21 +32,21 @@ pub struct ColdWriter<D: Disk> {
     chunk_bytes: usize,
     next: Arc<ColdNumbers>,
     file: Option<ColdFile<D::File>>,
-    /// Files that were filled since the last sync; synced.
+    /// Files filled since the last call of `sync`. They are already synced.
     filled: Vec<Filled<D::File>>,
     batch: Batch,
     _lock: Arc<D::Lock>,
 }
 
-/// What became readable; give it to [`crate::Log::add_cold`].
-#[must_use = "give it to Log::add_cold"]
+/// Synced cold data, to be passed to [`crate::Log::add_cold`].
+#[must_use = "pass it to Log::add_cold"]
 pub struct ColdWritten<D: Disk> {
     pub(crate) parts: Vec<ColdPart<D::File>>,
-    /// Index of the file that the writer goes on with.
+    /// Index of the file that the writer still has open.
     pub(crate) open: Option<u64>,
 }
 
-/// A cold segment as far as it is synced.
+/// The synced part of a cold segment.
 pub(crate) struct ColdPart<F> {
     pub(crate) window: Window,
     pub(crate) epoch: u64,
@@ -57,7 +54,7 @@ pub(crate) struct ColdPart<F> {
     pub(crate) slot: Slot<F>,
 }
 
-/// Hands out windows of cold segments; shared, because a writer makes files on its own.
+/// Allocates cold segment windows. Shared because the writer creates files on its own thread.
 pub(crate) struct ColdNumbers(AtomicU64);
 
 impl ColdNumbers {
@@ -77,7 +74,7 @@ struct ColdFile<F> {
     end: u64,
     synced: u64,
     file_end: u64,
-    /// The log was told of it: what was synced before counts, whatever happens now.
+    /// The log knows this file, so its synced data must survive a later error.
     is_reported: bool,
     slot: Slot<F>,
 }
@@ -87,7 +84,7 @@ struct Filled<F> {
     was_reported: bool,
 }
 
-/// The records of the batch that is being put together, behind the place of its header.
+/// The batch being built: space for the header, then the records.
 #[derive(Default)]
 struct Batch {
     bytes: Vec<u8>,
@@ -124,11 +121,11 @@ impl<D: Disk> ColdWriter<D> {
         }
     }
 
-    /// Writes records and says where they lie. They can be read once [`Self::sync`] has returned
-    /// and its result was given to the log.
+    /// Writes records and returns their positions. They become readable once the result of
+    /// [`Self::sync`] is passed to the log.
     ///
     /// # Errors
-    /// See [`ColdError`]. Nothing appended since the last sync counts then.
+    /// See [`ColdError`]. Everything appended since the last sync is discarded.
     pub fn append(&mut self, records: &[Bytes]) -> Result<Vec<Lsn>, ColdError> {
         if let Some(large) = records.iter().find(|it| it.len() > RECORD_BYTES_MAX) {
             return Err(ColdError::TooLarge {
@@ -139,10 +136,10 @@ impl<D: Disk> ColdWriter<D> {
         written.map_err(|e| self.give_up(e))
     }
 
-    /// Makes what was appended survive a crash.
+    /// Makes the appended records durable.
     ///
     /// # Errors
-    /// A disk call failed. Nothing appended since the last sync counts.
+    /// A disk call failed. Everything appended since the last sync is discarded.
     pub fn sync(&mut self) -> Result<ColdWritten<D>, ColdError> {
         if let Some(file) = &mut self.file
             && file.synced < file.end
@@ -162,10 +159,10 @@ impl<D: Disk> ColdWriter<D> {
         })
     }
 
-    /// Like [`Self::sync`], and gives back the space that the last file does not need.
+    /// Like [`Self::sync`], but also truncates the last file to its content.
     ///
     /// # Errors
-    /// A disk call failed. Nothing appended since the last sync counts.
+    /// A disk call failed. Everything appended since the last sync is discarded.
     pub fn finish(mut self) -> Result<ColdWritten<D>, ColdError> {
         self.close_file().map_err(|e| self.give_up(e))?;
         self.sync()
@@ -195,7 +192,7 @@ impl<D: Disk> ColdWriter<D> {
         Ok(places)
     }
 
-    /// What fits one batch of small records at the current place.
+    /// Maximum size of a batch of small records at the current position.
     fn batch_bytes_max(&self) -> usize {
         let room = self.file.as_ref().map_or(0, |it| it.file_end - it.end);
         in_memory(room.min(self.chunk_bytes as u64))
@@ -236,13 +233,13 @@ impl<D: Disk> ColdWriter<D> {
         Ok(())
     }
 
-    /// Ends the current file: cut to what is in it, and synced.
+    /// Truncates the current file to its content and syncs it.
     fn close_file(&mut self) -> Result<(), DiskError> {
         let Some(file) = &mut self.file else {
             return Ok(());
         };
         let needed = file.end - file.base;
-        // Ignored: a file that stays long only takes space.
+        // A failed truncation only wastes space.
         if needed < file.slot.bytes && file.slot.file.set_len(needed).is_ok() {
             file.slot.bytes = needed;
         }
@@ -253,7 +250,8 @@ impl<D: Disk> ColdWriter<D> {
         Ok(())
     }
 
-    /// A new file for a first batch of `batch_bytes`, durable under its final name.
+    /// Creates a file large enough for a first batch of `batch_bytes`, durable under its final
+    /// name.
     fn create_file(&self, batch_bytes: u64) -> Result<ColdFile<D::File>, DiskError> {
         let place = Place::for_batch(self.geometry, SegmentIndex(0), batch_bytes);
         let span = place.segment.span;
@@ -276,7 +274,7 @@ impl<D: Disk> ColdWriter<D> {
         };
         let made = self.fill_new(&mut slot, window, number);
         if made.is_err() {
-            // Ignored: a file that stays is removed at the next start.
+            // A leftover file is removed at the next startup.
             self.disk.remove(&slot.name).ok();
         }
         made?;
@@ -325,7 +323,7 @@ impl<D: Disk> ColdWriter<D> {
             .map_err(|e| DiskError::new(DiskCall::SyncDir, "", e))
     }
 
-    /// Forgets what was not synced: its files are left, and removed if nothing in them counts.
+    /// Discards unsynced data and removes the files that were never reported to the log.
     fn give_up(&mut self, e: DiskError) -> ColdError {
         self.batch.records = 0;
         let mut left = std::mem::take(&mut self.filled);
@@ -333,7 +331,7 @@ impl<D: Disk> ColdWriter<D> {
             left.push(file.filled(self.template.epoch));
         }
         for filled in left.iter().filter(|it| !it.was_reported) {
-            // Ignored: a file that stays goes at the next start.
+            // A leftover file is removed at the next startup.
             self.disk.remove(&filled.part.slot.name).ok();
         }
         if e.is_no_space() {

@@ -1,42 +1,42 @@
-//! The settings of one log.
+//! Log configuration.
 
 use crate::format::BLOCK_BYTES;
 use crate::lsn::in_memory;
 
-/// The largest record: 256 MiB of body and 1 KiB for what the caller puts around it.
+/// Maximum record size: a 256 MiB body plus 1 KiB for the caller's framing.
 pub const RECORD_BYTES_MAX: usize = (256 << 20) + 1024;
 
 /// Settings of one log; `Config::new` gives the defaults.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Random identity of this log, drawn once by the caller and kept with the data directory.
-    /// Files of another log are refused.
+    /// Random ID, generated once by the caller and stored in the data directory. Files with another
+    /// ID are rejected.
     pub log_id: u128,
     /// The shard this log belongs to; checked like `log_id`.
     pub shard: u32,
-    /// Size of a segment window and file: a power of two, 16 KiB to 1 GiB. Fixed for the life of
-    /// a log, because positions are cut into windows of this size.
+    /// Size of a segment window and file: a power of two, 16 KiB to 1 GiB. It cannot change later,
+    /// because it maps positions to segments.
     pub segment_bytes: u64,
     /// Size of a write buffer and so the largest batch of small records: a multiple of 4096, at
     /// most `segment_bytes`.
     pub chunk_bytes: usize,
-    /// How much of the newest written data stays in memory for reads.
+    /// Bytes of recently written data kept in memory for reads.
     pub cache_bytes: usize,
-    /// How much read-back data stays in memory (at least one batch always does).
+    /// Bytes of data read from disk that stay cached. At least one batch always does.
     pub read_cache_bytes: usize,
-    /// How far a read-back reads ahead over small batches.
+    /// Read-ahead size for small batches.
     pub read_ahead_bytes: usize,
-    /// Preallocated segments kept back so that acks and reclaim go on when the disk is full. With
-    /// two they go on without end: a snapshot frees one while the other is written.
+    /// Preallocated segments reserved for acks and reclamation on a full disk. Two suffice
+    /// indefinitely: a snapshot frees one while the other is written.
     pub reserve_segments: usize,
     /// Free segment files kept for reuse; more are removed. At least `reserve_segments + 1`.
     pub spare_segments_max: usize,
-    /// A spare file that would leave less than this free on the disk counts as "disk full".
+    /// The disk is treated as full if a new spare file would leave fewer free bytes than this.
     pub keep_free_bytes: u64,
 }
 
 impl Config {
-    /// The defaults for a log of this identity: 64 MiB segments, 1 MiB chunks, 64 MiB of cache.
+    /// Returns the defaults: 64 MiB segments, 1 MiB chunks and a 64 MiB cache.
     #[must_use]
     pub const fn new(log_id: u128, shard: u32) -> Self {
         Self {
@@ -75,10 +75,10 @@ impl Config {
         }
     }
 
-    /// Checks the relations between the settings.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// The first rule that does not hold.
+    /// The first invalid setting.
     pub const fn validate(&self) -> Result<(), ConfigError> {
         if !self.segment_bytes.is_power_of_two()
             || self.segment_bytes < SEGMENT_BYTES_MIN
@@ -102,7 +102,7 @@ impl Config {
     }
 }
 
-/// A setting out of its range.
+/// An invalid setting.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ConfigError {
     /// `segment_bytes` is not a power of two from 16 KiB to 1 GiB.

@@ -1,10 +1,10 @@
-//! What the log needs of a disk: one directory of files.
+//! The disk abstraction of the log: one directory of files.
 //!
-//! The traits map one to one on system calls, so that the real implementation holds no logic:
-//! `read_at` = pread, `write_at` = pwrite, `sync_data` = fdatasync, `allocate` = fallocate,
-//! `set_len` = ftruncate, `sync_dir` = fsync of the directory, `lock` = flock, `free_bytes` =
-//! statvfs. [`io::Error`] is used as a value: its kind decides (`StorageFull` and `QuotaExceeded`
-//! are "disk full"; `Interrupted` is retried here).
+//! The traits map one to one to system calls, so the real implementation has no logic: `read_at` =
+//! pread, `write_at` = pwrite, `sync_data` = fdatasync, `allocate` = fallocate, `set_len` =
+//! ftruncate, `sync_dir` = fsync of the directory, `lock` = flock, `free_bytes` = statvfs. The
+//! error kinds `StorageFull` and `QuotaExceeded` mean that the disk is full; `Interrupted` is
+//! retried.
 
 use std::fmt;
 use std::io;
@@ -22,50 +22,50 @@ pub trait Disk: Send + Sync + 'static {
     /// `WouldBlock` when another process holds it.
     fn lock(&self) -> io::Result<Self::Lock>;
 
-    /// Names of all files in the directory, in any order.
+    /// Lists the files in the directory, in any order.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn list(&self) -> io::Result<Vec<String>>;
 
-    /// Creates a new, empty file for reading and writing.
+    /// Creates an empty file for reading and writing.
     ///
     /// # Errors
-    /// `AlreadyExists`, or what the system says.
+    /// `AlreadyExists` or any other I/O error.
     fn create(&self, name: &str) -> io::Result<Self::File>;
 
     /// Opens an existing file for reading and writing.
     ///
     /// # Errors
-    /// `NotFound`, or what the system says.
+    /// `NotFound` or any other I/O error.
     fn open(&self, name: &str) -> io::Result<Self::File>;
 
-    /// Removes a file; open handles keep working.
+    /// Removes a file. Open handles keep working.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn remove(&self, name: &str) -> io::Result<()>;
 
     /// Renames a file, replacing `to` if it exists.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Makes creations, renames and removals so far survive a crash.
+    /// Makes earlier creations, renames and removals durable.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn sync_dir(&self) -> io::Result<()>;
 
-    /// Bytes that can still be allocated, or `None` when the system does not say.
+    /// Bytes that can still be allocated, or `None` if unknown.
     fn free_bytes(&self) -> Option<u64>;
 
-    /// Checks that the log may keep one more file open and still leave file descriptors for
-    /// snapshots and for the connections that drain it.
+    /// Checks that the log can open another file and still leave descriptors for snapshots and for
+    /// consumer connections.
     ///
     /// # Errors
-    /// `EMFILE` when it may not.
+    /// `EMFILE` if it cannot.
     fn check_descriptors(&self) -> io::Result<()> {
         Ok(())
     }
@@ -74,23 +74,23 @@ pub trait Disk: Send + Sync + 'static {
 /// One open file. Calls take `&self`: positions are explicit, so a reader and the sync thread may
 /// share a handle.
 pub trait DiskFile: Send + Sync + 'static {
-    /// Reads up to `into.len()` bytes at `offset`; 0 at or beyond the end.
+    /// Reads up to `into.len()` bytes at `offset`. Returns 0 at or past the end.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize>;
 
-    /// Writes up to `bytes.len()` bytes at `offset` and says how many (a short write is allowed).
+    /// Writes up to `bytes.len()` bytes at `offset` and returns the number written.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<usize>;
 
-    /// Writes all of a batch of the log. It is synced next and not read soon, and what the file
-    /// holds behind it is not needed: a disk may make use of that.
+    /// Writes a complete log batch. An implementation may assume that the batch is synced next, is
+    /// not read soon, and that the file content after it is unused.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn write_batch_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>
     where
         Self: Sized,
@@ -98,32 +98,32 @@ pub trait DiskFile: Send + Sync + 'static {
         write_all_at(self, offset, bytes)
     }
 
-    /// Makes the data written so far, and the file's length, survive a crash.
+    /// Makes the written data and the file length durable.
     ///
     /// # Errors
-    /// What the system says. After an error nothing is known about the data.
+    /// Any I/O error. The state of the data is then unknown.
     fn sync_data(&self) -> io::Result<()>;
 
-    /// The file's length in bytes.
+    /// The file length in bytes.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn len_bytes(&self) -> io::Result<u64>;
 
-    /// Extends the file to `len_bytes` with the space reserved; it reads as zeros.
+    /// Extends the file to `len_bytes` and reserves the space, which reads as zeros.
     ///
     /// # Errors
-    /// `StorageFull` when the space is not there.
+    /// `StorageFull` if there is not enough space.
     fn allocate(&self, len_bytes: u64) -> io::Result<()>;
 
-    /// Cuts the file to `len_bytes` and gives the space back.
+    /// Truncates the file to `len_bytes` and frees the space.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn set_len(&self, len_bytes: u64) -> io::Result<()>;
 }
 
-/// The calls a log makes, to name them in errors, counters and injected faults.
+/// The kind of a disk call, for errors, counters and fault injection.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum DiskCall {
     /// [`Disk::lock`]
@@ -155,7 +155,7 @@ pub enum DiskCall {
 }
 
 impl DiskCall {
-    /// The word used in error texts.
+    /// The name used in error messages.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -181,14 +181,14 @@ impl DiskCall {
 pub struct DiskError {
     /// The call.
     pub call: DiskCall,
-    /// The file it was made on; empty for calls on the directory.
+    /// The file name; empty for calls on the directory.
     pub file: String,
-    /// What the system said.
+    /// The underlying I/O error.
     pub source: io::Error,
 }
 
 impl DiskError {
-    /// The call failed on this file; empty for calls on the directory.
+    /// Creates an error. `file` is empty for calls on the directory.
     #[must_use]
     pub fn new(call: DiskCall, file: &str, source: io::Error) -> Self {
         Self {
@@ -212,7 +212,7 @@ impl DiskError {
     }
 }
 
-/// These two have the same numbers on every Unix, and no [`io::ErrorKind`].
+/// `ENFILE` and `EMFILE` have the same numbers on every Unix, and no [`io::ErrorKind`].
 const ENFILE: i32 = 23;
 pub(crate) const EMFILE: i32 = 24;
 
@@ -226,10 +226,10 @@ impl fmt::Display for DiskError {
     }
 }
 
-/// Writes all of `bytes`, going on after short and interrupted writes.
+/// Writes all of `bytes`, retrying short and interrupted writes.
 ///
 /// # Errors
-/// What the system says; `WriteZero` when it takes nothing.
+/// Any I/O error; `WriteZero` if a write makes no progress.
 pub fn write_all_at<F: DiskFile>(file: &F, offset: u64, bytes: &[u8]) -> io::Result<()> {
     let mut rest = bytes;
     let mut at = offset;
@@ -247,10 +247,10 @@ pub fn write_all_at<F: DiskFile>(file: &F, offset: u64, bytes: &[u8]) -> io::Res
     Ok(())
 }
 
-/// Reads until `into` is full or the file ends; says how much was read.
+/// Reads until `into` is full or the file ends, and returns the number of bytes read.
 ///
 /// # Errors
-/// What the system says.
+/// Any I/O error.
 pub fn read_up_to<F: DiskFile>(file: &F, offset: u64, into: &mut [u8]) -> io::Result<usize> {
     let mut filled = 0;
     while let Some(rest) = into.get_mut(filled..).filter(|rest| !rest.is_empty()) {

@@ -1,4 +1,4 @@
-//! What can go wrong, one type per operation.
+//! Error types, one per operation.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use crate::config::{ConfigError, RECORD_BYTES_MAX};
 use crate::disk::DiskError;
 use crate::lsn::Lsn;
 
-/// A write or sync failed; nothing after it is confirmed until the log is opened again.
+/// A write or sync failed. Nothing more becomes durable until the log is reopened.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
     "the log stopped after a failed disk call ({}); restart the shard once the disk is \
@@ -19,30 +19,29 @@ pub struct Poisoned {
     pub cause: Arc<DiskError>,
 }
 
-/// Why a record was not taken.
+/// An error appending a record.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum AppendError {
     /// The record is longer than [`RECORD_BYTES_MAX`].
-    #[error("a record of {record_bytes} bytes is more than the {RECORD_BYTES_MAX} a log takes")]
+    #[error("a record of {record_bytes} bytes exceeds the log's limit of {RECORD_BYTES_MAX} bytes")]
     TooLarge {
-        /// Its length.
+        /// The record's length.
         record_bytes: usize,
     },
-    /// The log stopped earlier.
+    /// An earlier write or sync failed.
     #[error("{0}")]
     Poisoned(Poisoned),
 }
 
-/// Why a cold copy could not be written. It can be tried again.
+/// An error writing a cold segment. The write can be retried.
 #[derive(Debug, thiserror::Error)]
 pub enum ColdError {
     /// A record is longer than [`RECORD_BYTES_MAX`].
     #[error(
-        "a record of {record_bytes} bytes is more than the {RECORD_BYTES_MAX} a segment \
-         takes"
+        "a record of {record_bytes} bytes exceeds the segment limit of {RECORD_BYTES_MAX} bytes"
     )]
     TooLarge {
-        /// Its length.
+        /// The record's length.
         record_bytes: usize,
     },
     /// The disk is full.
@@ -53,37 +52,37 @@ pub enum ColdError {
     Disk(DiskError),
 }
 
-/// Why bytes could not be read.
+/// An error reading from the log.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// No record of the log covers these bytes; the caller's position is wrong.
     #[error("no record covers {len} bytes at log position {at}")]
     OutOfRange {
-        /// Where it tried to read.
+        /// The requested position.
         at: Lsn,
-        /// How much.
+        /// The requested length.
         len: u32,
     },
-    /// The segment was given up.
-    #[error("log position {at} is gone; the oldest is {oldest}")]
+    /// The segment was reclaimed.
+    #[error("log position {at} was reclaimed; the oldest is {oldest}")]
     Reclaimed {
-        /// Where it tried to read.
+        /// The requested position.
         at: Lsn,
-        /// The oldest position there is.
+        /// The oldest readable position.
         oldest: Lsn,
     },
     /// The disk failed.
     #[error("{0}")]
     Disk(DiskError),
-    /// The bytes on disk are not what was written.
+    /// The data on disk is corrupt.
     #[error("{0}")]
     Corrupt(Corruption),
 }
 
-/// Bytes on disk that are not what was written there.
+/// Corrupt data on disk.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "{} is corrupt at byte {}: {}; change nothing there, see {}",
+    "{} is corrupt at byte {}: {}; do not modify the data directory, see {}",
     .file,
     .offset,
     .detail,
@@ -92,23 +91,23 @@ pub enum ReadError {
 pub struct Corruption {
     /// The file.
     pub file: String,
-    /// Where in the file, in bytes.
+    /// Byte offset in the file.
     pub offset: u64,
-    /// What is wrong, and how it is known.
+    /// A description of the damage and the evidence for it.
     pub detail: String,
 }
 
 impl Corruption {
-    /// What shows the damage and saves what can be read, and the page that says what to do.
+    /// The repair command and guide that error messages refer to.
     pub const HELP: &'static str = "`tanda repair` and docs/recovery.md";
 }
 
-/// The caller could not take a record at replay.
+/// An error returned by the replay callback.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct ReplayError(pub Box<dyn std::error::Error + Send + Sync>);
 
-/// Why a log could not be opened. Nothing of it was thrown away.
+/// An error opening a log. No data was discarded.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// A setting is out of range.
@@ -120,56 +119,55 @@ pub enum OpenError {
     /// A disk call failed, `NotFound` and "disk full" included.
     #[error("{0}")]
     Disk(#[from] DiskError),
-    /// A file does not hold what was written to it.
+    /// A file is corrupt.
     #[error("{0}")]
     Corrupt(#[from] Corruption),
-    /// The segment that ended at `before` is not there.
+    /// The segment that ends at `before` is missing.
     #[error(
-        "the segment that ends at {before} is missing, although {named_by} follows it; \
-         bring the file back, or see {}",
+        "the segment that ends at {before} is missing, although {named_by} follows it; restore \
+         the file, or see {}",
         Corruption::HELP
     )]
     MissingSegment {
-        /// The position up to which the log must reach in the missing segment.
+        /// The position at which the missing segment ends.
         before: Lsn,
-        /// The file that says so.
+        /// The file that refers to the missing segment.
         named_by: String,
     },
-    /// A segment that the caller still needs something of is not there.
+    /// A segment that the caller still needs is missing.
     #[error(
-        "segment {index:#x} ({}) holds bodies of messages and is missing; bring the file \
-         back, or see {}",
+        "segment {index:#x} ({}) holds message bodies and is missing; restore the file, or see {}",
         .file.as_deref().unwrap_or("a .seg file"),
         Corruption::HELP
     )]
     MissingKept {
-        /// Its index (the window that was asked for).
+        /// The requested window.
         index: u64,
-        /// Its file; the files of segments that are not cold can have any number.
+        /// The file name, which is known only for cold segments.
         file: Option<String>,
     },
-    /// The log starts behind the position that it was to be replayed from: what lies before was
-    /// given up for a newer one.
+    /// The log starts after the replay position: the records between were reclaimed after a newer
+    /// snapshot.
     #[error(
-        "the log starts at {start}: what lies between {from}, where it was to be read \
-         from, and there was given up for a newer snapshot"
+        "the log starts at {start}, after the replay position {from}: the records between were \
+         reclaimed after a newer snapshot"
     )]
     StartsLater {
-        /// Where it starts.
+        /// The start of the log.
         start: Lsn,
-        /// Where it was to be replayed from.
+        /// The requested replay position.
         from: Lsn,
     },
     /// The log ends before a position that was known to be synced.
     #[error(
-        "the log ends at {end}, although it was synced up to {needed}: its newest files \
-         are missing or from an older copy; bring them back, or see {}",
+        "the log ends at {end}, although it was synced up to {needed}: its newest files are \
+         missing or from an older copy; restore them, or see {}",
         Corruption::HELP
     )]
     EndsEarly {
-        /// Where the log is known to be synced to.
+        /// The synced end of the log.
         end: Lsn,
-        /// What it was known to be synced to when that was written down elsewhere.
+        /// The synced position recorded outside the log.
         needed: Lsn,
     },
     /// A newer build wrote this file.
@@ -180,7 +178,7 @@ pub enum OpenError {
     UnknownVersion {
         /// The file.
         file: String,
-        /// Its version.
+        /// The file's format version.
         version: u16,
     },
     /// The file belongs to another log or shard.
@@ -194,28 +192,28 @@ pub enum OpenError {
     WrongLog {
         /// The file.
         file: String,
-        /// Log id and shard in it.
+        /// The log ID and shard in the file.
         found: (u128, u32),
         /// Log id and shard of this log.
         expected: (u128, u32),
     },
-    /// `segment_bytes` may not change in the life of a log.
+    /// `segment_bytes` differs from the value the log was created with.
     #[error(
-        "the log was made with segments of {found} bytes and cannot be opened with \
+        "the log was created with segments of {found} bytes and cannot be opened with \
          {configured}"
     )]
     SegmentBytesChanged {
-        /// What the files were made with.
+        /// The segment size of the files.
         found: u64,
-        /// What was configured.
+        /// The configured segment size.
         configured: u64,
     },
-    /// The caller refused a record.
+    /// The replay callback rejected a record.
     #[error("the record at {at} could not be applied: {source}")]
     Replay {
         /// The record's position.
         at: Lsn,
-        /// What the caller said.
+        /// The callback's error.
         source: ReplayError,
     },
 }

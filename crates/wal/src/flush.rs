@@ -1,15 +1,15 @@
-//! The blocking half of a commit: write the batches, sync, look after the files.
+//! The blocking half of a commit: writing and syncing batches, and maintaining spare files.
 
 use crate::disk::{Disk, DiskError};
 use crate::slots::{NoSlot, Opened, Slot, Slots};
 use crate::tail::SealedBatch;
 
-/// Everything that is to be written now. At most one exists per log.
+/// The pending writes of a log. A log has at most one job at a time.
 ///
-/// It owns the log's file handles and shares the bytes, so it may run on another thread while
-/// the log takes more records. Dropping it without running it leaves the log as it would be
-/// after a crash: it never becomes durable again and has to be opened anew.
-#[must_use = "run it and give the outcome to Log::on_flushed"]
+/// The job owns the file handles and shares the batch buffers, so it can run on another thread
+/// while the log accepts more records. Dropping it unrun is like a crash: nothing more becomes
+/// durable until the log is reopened.
+#[must_use = "run it and pass the outcome to Log::on_flushed"]
 pub struct FlushJob<D: Disk> {
     pub(crate) slots: Box<Slots<D>>,
     pub(crate) batches: Vec<SealedBatch>,
@@ -17,13 +17,13 @@ pub struct FlushJob<D: Disk> {
     pub(crate) retry_space: bool,
 }
 
-/// What came of a [`FlushJob`]; give it to `Log::on_flushed`.
-#[must_use = "give it to Log::on_flushed"]
+/// The result of a [`FlushJob`], to be passed to `Log::on_flushed`.
+#[must_use = "pass it to Log::on_flushed"]
 pub struct FlushOutcome<D: Disk> {
     pub(crate) slots: Box<Slots<D>>,
     /// Written and synced.
     pub(crate) written: Vec<SealedBatch>,
-    /// Not begun, because the disk is full.
+    /// Not attempted because the disk is full.
     pub(crate) unwritten: Vec<SealedBatch>,
     pub(crate) opened: Vec<Opened<D::File>>,
     pub(crate) ended: Ended,
@@ -42,17 +42,17 @@ impl<D: Disk> FlushJob<D> {
         self.batches.iter().map(|batch| batch.bytes.len()).sum()
     }
 
-    /// Writes and syncs everything. Blocks on the disk; the only part of the log that does,
-    /// beside opening it and reading back evicted data.
+    /// Writes and syncs all batches, blocking on the disk. Only opening the log and reading evicted
+    /// data also block.
     ///
-    /// A segment is synced before the next one is written. Free files are taken back and the
-    /// next segment is made after the sync, so that it does not delay what it can.
+    /// Each segment is synced before the next is written. Spare files are prepared after the sync
+    /// so that they do not delay it.
     pub fn run(mut self) -> FlushOutcome<D> {
         let mut progress = Progress {
             synced: 0,
             opened: Vec::new(),
         };
-        // Freed files first: they may be the only ones to go on with.
+        // Recycle freed files first: they may be the only space left.
         let may_make_spares =
             self.slots.alarm().is_none() || self.retry_space || !self.freed.is_empty();
         self.slots.take_back(std::mem::take(&mut self.freed));
@@ -108,7 +108,7 @@ impl<D: Disk> FlushJob<D> {
 }
 
 struct Progress<D: Disk> {
-    /// Batches known to be on disk.
+    /// Number of batches synced so far.
     synced: usize,
     opened: Vec<Opened<D::File>>,
 }

@@ -1,7 +1,7 @@
-//! The segmented log of one shard, over a [`Disk`].
+//! The segmented write-ahead log of one shard, on top of a [`Disk`].
 //!
-//! Owns: positions, batches, segment files, group commit, recovery, reading records back, disk
-//! space. Refuses to know: what a record means, time, threads, real files.
+//! This crate handles positions, batches, segment files, group commit, recovery, reads and disk
+//! space. Records are opaque to it, and it uses no clock, threads or real files.
 //!
 //! ```text
 //!  append ──> open batch ──seal──> sealed batches ──take_flush──> FlushJob
@@ -12,18 +12,18 @@
 //!                                                     on_flushed ──> durable
 //! ```
 //!
-//! - [`Log::append`] copies a record into the open batch. Nothing waits.
-//! - [`Log::take_flush`] seals what is pending into a [`FlushJob`]; at most one is out. It runs
-//!   on the shard's sync thread, or inline in a simulator, while appends go on.
-//! - [`Log::on_flushed`] moves [`Log::durable`]; effects up to there may be released.
-//! - [`Log::open`] recovers: it tells a torn tail (cut) from corruption (refused), replays every
-//!   record, and begins a new epoch.
+//! - [`Log::append`] copies a record into the open batch without blocking.
+//! - [`Log::take_flush`] seals pending records into a [`FlushJob`]. One job at a time runs on the
+//!   shard's sync thread, or inline in the simulator, while appends continue.
+//! - [`Log::on_flushed`] advances [`Log::durable`]; effects up to there may be released.
+//! - [`Log::open`] recovers: it truncates a torn tail, rejects corruption, replays every record and
+//!   begins a new epoch.
 //!
-//! The bytes on disk and the reasoning of recovery are in `docs/formats/log.md`.
+//! `docs/formats/log.md` specifies the on-disk format and recovery.
 //!
-//! A caller that writes snapshots opens the log at the position of one and moves the start on with
-//! [`Log::set_start`]. What lies in segments before the start stays readable until
-//! [`Log::free_segment`]; [`ColdWriter`] copies what is left of a mostly dead one elsewhere.
+//! A caller that writes snapshots opens the log at a snapshot's position and advances the start
+//! with [`Log::set_start`]. Segments before the start stay readable until [`Log::free_segment`].
+//! [`ColdWriter`] copies the live records out of mostly dead segments.
 
 mod cache;
 mod cold;

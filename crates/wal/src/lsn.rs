@@ -12,16 +12,14 @@ use crate::format::BLOCK_BYTES;
 pub struct Lsn(pub u64);
 
 impl Lsn {
-    /// Whether it lies in a cold segment: a copy that is never replayed.
+    /// Whether the position is in a cold segment, which is never replayed.
     #[must_use]
     pub const fn is_cold(self) -> bool {
         self.0 >> COLD_SHIFT != 0
     }
 }
 
-/// The bit of a position that says that it lies in a cold segment. The log's own positions are
-/// bytes
-/// written and never come near it.
+/// The bit that marks a position as cold. Log positions count bytes written and never reach it.
 pub(crate) const COLD_SHIFT: u32 = 63;
 
 impl fmt::Display for Lsn {
@@ -68,7 +66,7 @@ impl Geometry {
         SegmentIndex(position >> self.shift)
     }
 
-    /// The first position of a window; its header block lies there.
+    /// The first position of a window, where its header block is.
     pub(crate) const fn base(self, index: SegmentIndex) -> u64 {
         index.0 << self.shift
     }
@@ -78,7 +76,7 @@ impl Geometry {
         self.base(index) + BLOCK_BYTES
     }
 
-    /// The bit of a segment's index that says that it is cold; bit 37 with segments of 64 MiB.
+    /// The bit that marks a segment index as cold; bit 37 with 64 MiB segments.
     pub(crate) const fn cold_bit(self) -> u64 {
         1 << (COLD_SHIFT - self.shift)
     }

@@ -14,11 +14,11 @@ pub(crate) struct Segment<F> {
     pub(crate) base: u64,
     /// Epoch of its batches.
     pub(crate) epoch: u64,
-    /// Position after its last durable batch; after its last window where that is not known.
+    /// Position after the last durable batch, or after the last window if unknown.
     pub(crate) end: u64,
     pub(crate) slot: Slot<F>,
-    /// Block numbers of its batches, ascending: 4 bytes a batch, at most 0.1 % of the disk. `None`
-    /// for a segment that was not read when the log was opened: a batch of it has to be looked for.
+    /// Block numbers of the batches, ascending: 4 bytes per batch, at most 0.1 % of the disk.
+    /// `None` if recovery did not read the segment, in which case reads search for the batch.
     batches: Option<Vec<u32>>,
 }
 
@@ -47,22 +47,20 @@ impl<F> Segment<F> {
         }
     }
 
-    /// Whether its batches have to be looked for.
+    /// Whether the segment has no batch table.
     pub(crate) const fn is_unread(&self) -> bool {
         self.batches.is_none()
     }
 
-    /// Whether `window` is one of its windows.
     pub(crate) fn covers(&self, window: u64) -> bool {
         self.windows().contains(&window)
     }
 
-    /// The numbers of its windows.
     pub(crate) fn windows(&self) -> std::ops::Range<u64> {
         self.window.numbers()
     }
 
-    /// Notes that the batch from `position` to `end` is on disk.
+    /// Records that the batch from `position` to `end` is on disk.
     pub(crate) fn push_batch(&mut self, position: u64, end: u64) {
         let block = (position - self.base) / BLOCK_BYTES;
         if let Some(batches) = &mut self.batches {
@@ -71,8 +69,8 @@ impl<F> Segment<F> {
         self.end = end;
     }
 
-    /// Bounds of a run of whole batches: from the one that holds `at` on, at least `run_bytes`
-    /// if there are that many.
+    /// Returns the bounds of a run of batches that starts with the one containing `at` and spans at
+    /// least `run_bytes` if possible.
     pub(crate) fn run_at(&self, at: u64, run_bytes: usize) -> Option<(u64, u64)> {
         if at < self.base || at >= self.end {
             return None;
@@ -98,12 +96,12 @@ impl<F> Segment<F> {
     }
 }
 
-/// All segments that hold needed data.
+/// All segments in use.
 pub(crate) struct Segments<F> {
-    /// The log's own, oldest first: those that are replayed, and before them those that are only
-    /// kept because of what lies in them.
+    /// Log segments, oldest first: those kept only for their message bodies, then those that are
+    /// replayed.
     list: VecDeque<Segment<F>>,
-    /// Cold ones, by index.
+    /// Cold segments, by index.
     cold: BTreeMap<u64, Segment<F>>,
     shift: u32,
 }
@@ -125,12 +123,12 @@ impl<F> Segments<F> {
         self.cold.get_mut(&index)
     }
 
-    /// All of them, cold ones last.
+    /// Iterates over all segments, cold ones last.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Segment<F>> {
         self.list.iter().chain(self.cold.values())
     }
 
-    /// The segment that `window` is one of.
+    /// Finds the segment that covers `window`.
     pub(crate) fn covering(&self, window: u64) -> Option<&Segment<F>> {
         let cold = self.cold.range(..=window).next_back();
         if let Some((_, segment)) = cold.filter(|(_, segment)| segment.covers(window)) {
@@ -177,8 +175,8 @@ impl<F> Segments<F> {
             .filter(|segment| at < segment.end)
     }
 
-    /// Base of the newest segment such that nothing at or above `needed` lies before it. The
-    /// newest segment of all is never passed: the log is still writing to it.
+    /// Returns the base of the first segment with data at or above `needed`, or of the newest
+    /// segment, which is still being written.
     pub(crate) fn start_for(&self, needed: u64) -> u64 {
         let mut start = 0;
         for (segment, next) in self.list.iter().zip(self.list.iter().skip(1)) {
@@ -191,7 +189,7 @@ impl<F> Segments<F> {
         start
     }
 
-    /// Takes out those segments before `start` that are `free`, and returns their files.
+    /// Removes the segments before `start` that match `free`, and returns their files.
     pub(crate) fn remove_before(
         &mut self,
         start: u64,
@@ -213,7 +211,7 @@ impl<F> Segments<F> {
         freed
     }
 
-    /// Takes out those cold segments that are `free`, and returns their files.
+    /// Removes the cold segments that match `free`, and returns their files.
     pub(crate) fn remove_cold(
         &mut self,
         mut free: impl FnMut(&Segment<F>) -> bool,

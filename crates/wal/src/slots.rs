@@ -1,8 +1,7 @@
-//! The segment files: made ahead, filled, taken back.
+//! Preallocation, writing and recycling of segment files.
 //!
-//! [`Slots`] travels with the flush job, so that files are made, written and synced in one place
-//! and one thread at a time. It knows which file is written now and which are spare; it does
-//! not know which segments are still needed.
+//! [`Slots`] moves with the flush job, so only one thread at a time creates, writes and syncs
+//! files. It tracks the current and spare files, but not which segments are still needed.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -17,25 +16,25 @@ use crate::tail::{SealedBatch, Window};
 pub(crate) struct Slot<F> {
     pub(crate) name: String,
     pub(crate) file: Arc<F>,
-    /// Its length.
+    /// The file length.
     pub(crate) bytes: u64,
 }
 
-/// A segment that was begun.
+/// A segment that a flush started.
 pub(crate) struct Opened<F> {
     pub(crate) window: Window,
     pub(crate) slot: Slot<F>,
 }
 
-/// Why a file could not be had.
+/// An error obtaining a segment file.
 pub(crate) enum NoSlot {
-    /// Space or file descriptors ran out; nothing is lost, it can be tried again.
+    /// Space or file descriptors ran out. Nothing is lost and the call can be retried.
     NoSpace(DiskError),
-    /// Anything else.
+    /// Any other error.
     Failed(DiskError),
 }
 
-/// The files of one log. See the module head.
+/// The current and spare files of one log.
 pub(crate) struct Slots<D: Disk> {
     disk: Arc<D>,
     template: SegmentHeader,
@@ -45,10 +44,10 @@ pub(crate) struct Slots<D: Disk> {
     keep_free_bytes: u64,
     current: Option<Current<D::File>>,
     spares: Vec<Slot<D::File>>,
-    /// Spare files whose header still says that they are the segment they were.
+    /// Recycled files whose header still marks them as a segment.
     unmarked: Vec<Slot<D::File>>,
     next_number: u32,
-    /// Why the reserve is not complete.
+    /// The error that keeps the reserve incomplete.
     alarm: Option<Arc<DiskError>>,
     /// A segment took a new file instead of a spare one, and descriptors were not checked since.
     has_grown: bool,
@@ -60,13 +59,13 @@ struct Current<F> {
     base: u64,
     /// Position after the last batch written.
     end: u64,
-    /// Start of the log as that batch has it.
+    /// The start of the log according to the last batch written.
     start: u64,
     slot: Slot<F>,
     dirty: bool,
 }
 
-/// What `Slots` starts from.
+/// The initial state of `Slots`, found by recovery.
 pub(crate) struct Inventory<D: Disk> {
     pub(crate) lock: Arc<D::Lock>,
     pub(crate) spares: Vec<Slot<D::File>>,
@@ -106,12 +105,12 @@ impl<D: Disk> Slots<D> {
         self.template.epoch = epoch;
     }
 
-    /// Why the reserve cannot be kept complete, if so.
+    /// The error that keeps the reserve incomplete, if any.
     pub(crate) fn alarm(&self) -> Option<Arc<DiskError>> {
         self.alarm.clone()
     }
 
-    /// The lock of the directory, for who writes files beside these.
+    /// The directory lock, for the cold writer.
     pub(crate) fn lock(&self) -> Arc<D::Lock> {
         Arc::clone(&self.lock)
     }
@@ -136,7 +135,7 @@ impl<D: Disk> Slots<D> {
             .is_none_or(|current| current.window != batch.segment)
     }
 
-    /// A file for `window`: a spare one if there is, otherwise a new one. Its header is spare.
+    /// Returns a spare file for `window`, or creates one.
     pub(crate) fn take_slot(
         &mut self,
         window: Window,
@@ -148,7 +147,7 @@ impl<D: Disk> Slots<D> {
             return Ok(slot);
         }
         self.has_grown = true;
-        // Nothing goes on without this one: it is what space was kept free for.
+        // The log cannot continue without this file, so it may use `keep_free_bytes`.
         self.create_slot(file_bytes, 0)
     }
 
@@ -179,7 +178,7 @@ impl<D: Disk> Slots<D> {
         Ok(header)
     }
 
-    /// Goes on in the segment just begun from `end`: recovery has put batches there already.
+    /// Continues the new segment at `end`, after the batches that recovery copied into it.
     pub(crate) const fn resume_at(&mut self, end: u64) {
         if let Some(current) = &mut self.current {
             current.end = end;
@@ -194,8 +193,8 @@ impl<D: Disk> Slots<D> {
         } else {
             batch.end() - self.geometry.base(window.index)
         };
-        // The start that is on disk already, not that of `batch`: the records because of which it
-        // is no longer needed may be in this very batch.
+        // Use the start that is already on disk: the records that justify the newer start of
+        // `batch` may be in `batch` itself.
         let (previous_end, start) = self
             .current
             .as_ref()
@@ -234,17 +233,16 @@ impl<D: Disk> Slots<D> {
         Ok(())
     }
 
-    /// Takes back the files of segments that are no longer needed.
+    /// Keeps the files of freed segments as spares, or removes them.
     pub(crate) fn take_back(&mut self, freed: Vec<Slot<D::File>>) {
         for slot in freed {
-            // Cold files are not used again: their names say what they are.
+            // Cold files have their own names and cannot be reused.
             let reusable =
                 slot.bytes == self.geometry.segment_bytes() && slot_number(&slot.name).is_some();
             if reusable && self.wants_spare() {
                 self.unmarked.push(slot);
             } else {
-                // A file that stays is found again at the next start, when it is removed or
-                // reused; nothing depends on it.
+                // A leftover file is removed or reused at the next startup.
                 self.disk.remove(&slot.name).ok();
             }
         }
@@ -259,7 +257,8 @@ impl<D: Disk> Slots<D> {
         self.check_free(bytes, "").is_ok()
     }
 
-    /// More than the next segment and the reserve are kept only where the disk does not miss them.
+    /// Spares beyond the next segment and the reserve are kept only if the disk has plenty of
+    /// space.
     fn wants_spare(&self) -> bool {
         let plenty = PLENTY_SEGMENTS * self.geometry.segment_bytes();
         let is_plenty = |free: u64| free.saturating_sub(self.keep_free_bytes) >= plenty;
@@ -268,8 +267,7 @@ impl<D: Disk> Slots<D> {
             || spares < self.spare_max && self.disk.free_bytes().is_none_or(is_plenty)
     }
 
-    /// Writes spare headers into the files taken back, so that recovery need not take them for
-    /// segments that may still be needed.
+    /// Writes spare headers to recycled files so that recovery does not treat them as segments.
     pub(crate) fn mark_spares(&mut self) -> Result<(), DiskError> {
         while let Some(slot) = self.unmarked.last() {
             self.write_header(slot, SlotState::Spare)?;
@@ -278,10 +276,11 @@ impl<D: Disk> Slots<D> {
         Ok(())
     }
 
-    /// Makes the next segment and the reserve; a full disk raises the alarm, success ends it.
+    /// Creates the next segment and the reserve. A full disk raises the alarm, and success clears
+    /// it.
     ///
     /// # Errors
-    /// Only a failed write or sync.
+    /// A write or sync failed.
     pub(crate) fn make_spares(&mut self) -> Result<(), DiskError> {
         self.alarm = match self.fill_reserve() {
             Ok(()) => None,
@@ -326,7 +325,7 @@ impl<D: Disk> Slots<D> {
             .map_err(named(DiskCall::Create))
             .map_err(sort)?;
         if let Err(e) = file.allocate(file_bytes) {
-            // Ignored: a temporary file that stays is removed at the next start.
+            // A leftover temporary file is removed at the next startup.
             self.disk.remove(&temporary).ok();
             return Err(sort(named(DiskCall::Allocate)(e)));
         }
@@ -367,7 +366,7 @@ impl<D: Disk> Slots<D> {
         }
     }
 
-    /// Writes and syncs it.
+    /// Writes and syncs the header of `slot`.
     pub(crate) fn write_header(
         &self,
         slot: &Slot<D::File>,
@@ -406,7 +405,7 @@ pub(crate) fn number_in<T: FromStr>(name: &str, suffix: &str) -> Option<T> {
     (found == suffix).then(|| number.parse().ok())?
 }
 
-/// A disk with room for so many more segments is not short.
+/// Free space, in segments, above which extra spares are kept.
 const PLENTY_SEGMENTS: u64 = 16;
 
 const SLOT_SUFFIX: &str = "seg";
@@ -420,8 +419,8 @@ fn sort(e: DiskError) -> NoSlot {
     }
 }
 
-/// A failed write or sync is never taken lightly, even of a file that holds nothing yet: the
-/// disk can no longer be trusted.
+/// A failed write or sync is fatal even on an empty spare file, because the disk can no longer be
+/// trusted.
 const fn is_fatal_ahead(call: DiskCall) -> bool {
     matches!(call, DiskCall::Write | DiskCall::Sync | DiskCall::SyncDir)
 }

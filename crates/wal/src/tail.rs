@@ -1,8 +1,8 @@
-//! The growing end of the log: the open batch, the sealed ones behind it, and their buffers.
+//! The tail of the log: the open batch, the sealed batches and their buffers.
 //!
-//! A chunk is one buffer that takes several batches in a row. A sealed batch is split off it
-//! without copying; when every batch of a chunk is gone from the cache and from readers, the
-//! chunk's memory is used again, so a busy log allocates nothing and touches no fresh pages.
+//! A chunk is one buffer that holds several consecutive batches. Sealed batches are split off
+//! without copying. A chunk is reused once the cache and all readers have dropped its batches, so a
+//! busy log allocates nothing and touches no fresh pages.
 
 use std::collections::VecDeque;
 
@@ -20,7 +20,7 @@ pub(crate) struct SealedBatch {
     /// Header, records and padding: whole blocks.
     pub(crate) bytes: Bytes,
     pub(crate) records: u32,
-    /// One of its records may be read while the log is open.
+    /// Whether a record may be read before the next recovery, so that the batch should stay cached.
     pub(crate) is_wanted: bool,
     pub(crate) claims: Claims,
     pub(crate) segment: Window,
@@ -32,7 +32,7 @@ impl SealedBatch {
     }
 }
 
-/// Who is expected to read a record.
+/// The expected readers of a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ReadBy {
     Anybody,
@@ -47,7 +47,6 @@ pub(crate) struct Window {
 }
 
 impl Window {
-    /// The numbers of its windows.
     pub(crate) fn numbers(self) -> std::ops::Range<u64> {
         self.index.0..self.index.0 + u64::from(self.span)
     }
@@ -63,7 +62,6 @@ pub(crate) struct Place {
     pub(crate) segment_end: u64,
 }
 
-/// The growing end of the log. See the module head.
 pub(crate) struct Tail {
     geometry: Geometry,
     seed: Seed,
@@ -71,9 +69,9 @@ pub(crate) struct Tail {
     chunk_bytes: usize,
     /// Claims of the next batch to be sealed.
     pub(crate) claims: Claims,
-    /// The open batch, starting with the place of its header, and room behind it.
+    /// The open batch, starting with space for its header.
     chunk: BytesMut,
-    /// Record bytes that the open batch still takes; 0 when no batch is open.
+    /// Record bytes that still fit in the open batch; 0 if none is open.
     room: usize,
     records: u32,
     is_wanted: bool,
@@ -176,7 +174,7 @@ impl Tail {
         std::mem::take(&mut self.sealed)
     }
 
-    /// Gives back batches that could not be written yet.
+    /// Requeues batches that could not be written yet.
     pub(crate) fn put_back(&mut self, batches: Vec<SealedBatch>) {
         for batch in batches.into_iter().rev() {
             self.sealed_bytes += batch.bytes.len();
@@ -197,7 +195,7 @@ impl Tail {
         (self.place.position, &self.chunk)
     }
 
-    /// Slow path: seals what is open and opens a batch that takes `need` bytes of records.
+    /// Slow path: seals the open batch and opens one with space for `need` bytes of records.
     #[cold]
     fn open_batch(&mut self, need: usize) {
         self.seal();
@@ -250,7 +248,7 @@ impl Tail {
 }
 
 impl Place {
-    /// The start of segment `index`, made for a first batch of `batch_bytes`.
+    /// Returns the start of segment `index`, sized for a first batch of `batch_bytes`.
     pub(crate) fn for_batch(geometry: Geometry, index: SegmentIndex, batch_bytes: u64) -> Self {
         let position = geometry.first_batch(index);
         let file_bytes = BLOCK_BYTES + batch_bytes;
@@ -278,13 +276,12 @@ struct ChunkPool {
     retired_max: usize,
     /// A chunk put aside while a record larger than a chunk has a buffer of its own.
     standby: Option<BytesMut>,
-    /// The buffer in use was made for one large record (or is the empty one at the start): it is
-    /// not kept for reuse.
+    /// The current buffer holds one large record, or is the initial empty one, and is not reused.
     dedicated: bool,
 }
 
 impl ChunkPool {
-    /// Puts a buffer with at least `need` bytes of room in place of `chunk`, which is empty.
+    /// Replaces the empty `chunk` with a buffer of at least `need` bytes.
     fn replace(&mut self, chunk: &mut BytesMut, need: usize, chunk_bytes: usize) {
         let old = std::mem::take(chunk);
         if self.dedicated {
@@ -311,7 +308,7 @@ impl ChunkPool {
 
     fn retire(&mut self, chunk: BytesMut) {
         if self.retired.len() >= self.retired_max {
-            // The oldest is still pinned by a reader: let its memory go with that reader.
+            // A reader still pins the oldest chunk, which is freed when the reader drops it.
             self.retired.pop_front();
         }
         self.retired.push_back(chunk);
@@ -334,8 +331,7 @@ impl ChunkPool {
 /// Bytes that a buffer needs beyond its blocks so that its first block can be aligned.
 const ALIGNMENT_ROOM: usize = in_memory(BLOCK_BYTES) - 1;
 
-/// An empty buffer whose blocks lie at multiples of their size in memory, so that a disk may write
-/// them without copying them first.
+/// Allocates a block-aligned buffer, which the disk can write without a copy.
 fn aligned(bytes: usize) -> BytesMut {
     let mut chunk = BytesMut::with_capacity(bytes + ALIGNMENT_ROOM);
     align(&mut chunk);
@@ -351,8 +347,8 @@ fn align(chunk: &mut BytesMut) {
     }
 }
 
-/// How many of the oldest chunks are asked for their memory before a new one is made; a few,
-/// because a slow reader may hold on to the very oldest.
+/// How many of the oldest chunks are tried for reuse before allocating. More than one, because a
+/// slow reader may pin the oldest.
 const REUSE_TRIES: usize = 4;
 
 const fn whole_blocks(bytes: usize) -> usize {

@@ -1,36 +1,36 @@
-//! Base64 (RFC 4648, section 4): the standard alphabet.
+//! Base64 with the standard alphabet (RFC 4648, section 4).
 //!
-//! Amaquet wants padding, and unused bits zero, so that every text that is taken is given back as
-//! it came. HTTP and hashes of passwords from elsewhere are taken as they come.
+//! Amaquet requires padding and zero unused bits, so that accepted text round-trips exactly. HTTP
+//! input and imported password hashes are decoded leniently.
 
 use std::sync::LazyLock;
 
 use data_encoding::{BASE64, BASE64_NOPAD, DecodeKind, Encoding};
 
-/// Why a text is no base64.
+/// An error from decoding base64.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Base64Error {
-    /// Its length is no multiple of four.
-    #[error("{len} characters of base64 are no multiple of 4 (padding is wanted)")]
+    /// The length is not a multiple of four.
+    #[error("{len} characters of base64 are not a multiple of 4 (padding is required)")]
     Length {
         /// The length in bytes.
         len: usize,
     },
-    /// A byte that is no digit, or padding where none may be.
-    #[error("no digit of standard base64 at character {at}")]
+    /// An invalid character or misplaced padding.
+    #[error("invalid base64 character at position {at}")]
     Digit {
-        /// Where, in bytes.
+        /// The byte offset.
         at: usize,
     },
-    /// Bits of the last digit that stand for nothing are set.
+    /// The unused bits of the last digit are not zero.
     #[error("the unused bits of the last digit are not zero")]
     UnusedBits,
 }
 
-/// Decodes it.
+/// Decodes canonical, padded base64.
 ///
 /// # Errors
-/// `Base64Error` when it is none.
+/// Fails on any other input.
 pub fn decode(text: &str) -> Result<Vec<u8>, Base64Error> {
     let text = text.as_bytes();
     if !text.len().is_multiple_of(4) {
@@ -47,7 +47,7 @@ pub fn decode(text: &str) -> Result<Vec<u8>, Base64Error> {
     })
 }
 
-/// Decodes it with or without padding, whatever its unused bits are; `None` when it is none.
+/// Decodes base64 with optional padding, ignoring unused bits. Returns `None` if it is invalid.
 #[must_use]
 pub fn decode_leniently(text: &str) -> Option<Vec<u8>> {
     static LENIENT: LazyLock<Option<Encoding>> = LazyLock::new(|| {
@@ -59,7 +59,7 @@ pub fn decode_leniently(text: &str) -> Option<Vec<u8>> {
     LENIENT.as_ref()?.decode(digits.as_bytes()).ok()
 }
 
-/// Appends its text.
+/// Appends the padded base64 encoding of `bytes`.
 pub fn encode(out: &mut Vec<u8>, bytes: &[u8]) {
     let start = out.len();
     out.resize(start + BASE64.encode_len(bytes.len()), 0);

@@ -1,23 +1,21 @@
-//! Reading integers and slices from a byte slice, front to back, and saying exactly what was wrong.
-//!
-//! Owns: the position, the bounds checks, and the one decode error of this crate.
-//! Refuses to know: what the bytes mean; length prefixes and text rules belong to each protocol.
+//! A bounds-checked reader over a byte slice, and its decode error. Length prefixes and text rules
+//! belong to each protocol.
 
 use core::fmt;
 
-/// Why bytes could not be decoded, and where.
+/// A decode error and its position.
 ///
-/// `offset` is in bytes from the start of the slice the reader was made from. Every kind means the
-/// sender broke the layout, so a session answers all of them alike; the text says what to look at.
+/// `offset` is relative to the slice the reader was created from. Every kind means malformed input,
+/// so sessions handle them all alike and the text supplies the detail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub struct DecodeError {
-    /// Bytes from the start of the decoded body to the value at fault.
+    /// The byte offset of the invalid value.
     pub offset: usize,
-    /// What was wrong there.
+    /// The problem.
     pub kind: DecodeErrorKind,
 }
 
-/// What was wrong with the bytes at an offset.
+/// The kind of a decode error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DecodeErrorKind {
     /// A value needs more bytes than are left.
@@ -43,39 +41,39 @@ pub enum DecodeErrorKind {
         /// The byte found.
         value: u8,
     },
-    /// A count promises more items than the bytes left could hold.
+    /// A count declares more items than the remaining bytes can hold.
     CountTooLarge {
         /// What is counted.
         what: &'static str,
-        /// The promised number of items.
+        /// The declared number of items.
         count: usize,
-        /// The least bytes that many items need.
+        /// The minimum size of that many items, in bytes.
         need: usize,
         /// Bytes left.
         have: usize,
     },
-    /// A value begins with a tag that names no layout.
+    /// A value has an unknown type tag.
     UnknownTag {
         /// What the tag belongs to.
         what: &'static str,
         /// The tag found.
         tag: u8,
     },
-    /// Values stand in values more levels deep than anyone reads.
+    /// Values are nested too deeply.
     TooDeep {
-        /// The most levels.
+        /// The maximum depth.
         depth_max: u8,
     },
-    /// Flags are set that name no value, so what follows them cannot be read.
+    /// Unknown flags are set, so the values after them cannot be parsed.
     UnknownFlags {
         /// What the flags belong to.
         what: &'static str,
         /// The flag word found.
         flags: u16,
     },
-    /// Bytes follow the last value of a layout that ends there.
+    /// Unexpected bytes follow the last value.
     TrailingBytes {
-        /// How many.
+        /// The number of trailing bytes.
         have: usize,
     },
     /// The body is too long for the 32-bit offsets that batches carry.
@@ -111,10 +109,7 @@ impl fmt::Display for DecodeError {
                  {have} bytes left"
             ),
             DecodeErrorKind::UnknownTag { what, tag } => {
-                write!(
-                    f,
-                    "{what} at offset {at} is 0x{tag:02X}: no layout has this tag"
-                )
+                write!(f, "{what} at offset {at} is 0x{tag:02X}: unknown tag")
             }
             DecodeErrorKind::TooDeep { depth_max } => {
                 write!(
@@ -125,7 +120,7 @@ impl fmt::Display for DecodeError {
             DecodeErrorKind::UnknownFlags { what, flags } => {
                 write!(
                     f,
-                    "{what} at offset {at} are 0x{flags:04X}: some name no value"
+                    "{what} at offset {at} are 0x{flags:04X}: unknown flags are set"
                 )
             }
             DecodeErrorKind::TrailingBytes { have } => {
@@ -138,10 +133,10 @@ impl fmt::Display for DecodeError {
     }
 }
 
-/// A position in a byte slice that only moves forward.
+/// A forward-only cursor over a byte slice.
 ///
-/// A failed read leaves the position where it was or at the start of the value at fault; after an
-/// error the reader is of no further use.
+/// A failed read leaves the position unchanged or at the start of the invalid value. Do not use the
+/// reader after an error.
 #[derive(Debug, Clone, Copy)]
 pub struct Reader<'a> {
     rest: &'a [u8],
@@ -315,8 +310,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Refuses a count whose items cannot fit in the bytes left, so that nothing is ever
-    /// allocated for items that are not there. `item_bytes_min` is the least size of one item.
+    /// Rejects a count whose items cannot fit in the remaining bytes, so that nothing is allocated
+    /// for absent items. `item_bytes_min` is the minimum size of one item.
     ///
     /// # Errors
     /// `CountTooLarge`.

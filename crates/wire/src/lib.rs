@@ -1,8 +1,7 @@
-//! Tanda's protocols as bytes.
+//! Codecs for Tanda's protocols: Fila, AMQP 0-9-1, FireMQ and Amaquet, plus conversions between
+//! their messages.
 //!
-//! Owns: cursors over byte slices, the code tables of each protocol, and one codec per frame.
-//! Refuses to know: sockets, connections, what a request means, and the broker behind it.
-//! Everything here is pure: bytes in, values out, and no input can make it panic.
+//! The crate is pure: it does no I/O and holds no connection state, and no input can make it panic.
 
 pub mod amaquet;
 pub mod amqp;

@@ -13,13 +13,13 @@ use tanda_wire::amqp::{
 use super::{Dialect, QueueShape, Seen, Settling};
 use crate::error::BenchError;
 
-/// No answer to a preparing method takes longer.
+/// Timeout for setup methods.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const CHANNEL: u16 = 1;
 const FRAME_MAX: u32 = 128 << 10;
 const READ_BYTES: usize = 64 << 10;
 
-/// Class and method as they stand at the front of a payload.
+/// The class and method IDs at the start of a payload.
 const DELIVER: [u8; 4] = basic::Deliver::ID.to_bytes();
 const ACK: [u8; 4] = basic::Ack::ID.to_bytes();
 
@@ -27,7 +27,7 @@ const ACK: [u8; 4] = basic::Ack::ID.to_bytes();
 #[derive(Debug)]
 pub(crate) struct Amqp {
     stream: TcpStream,
-    /// Read and not yet looked at.
+    /// Bytes read and not yet parsed.
     rest: Vec<u8>,
 }
 
@@ -38,7 +38,7 @@ impl Amqp {
             .map_err(BenchError::io("sending"))
     }
 
-    /// Sends a method and waits for one of `answer`'s kind; other frames are dropped.
+    /// Sends a method and waits for one that `take` accepts. Other frames are dropped.
     fn call<'a, M: Arguments<'a>, T>(
         &mut self,
         channel: u16,
@@ -76,7 +76,7 @@ impl Amqp {
     }
 }
 
-/// The frame at the front, when it is whole: what `take` makes of it, and its length.
+/// If the first frame is complete, returns the result of `take` and the frame's length.
 fn first_method<T>(
     bytes: &[u8],
     take: impl Fn(&Method<'_>) -> Option<T>,
@@ -100,14 +100,14 @@ fn refuse_close(method: &Method<'_>) -> Result<(), BenchError> {
     } else if let Method::Channel(channel::Method::Close(it)) = method {
         (it.reply_code, it.reply_text)
     } else if let Method::Basic(basic::Method::Nack(_)) = method {
-        let text = "the server refused a message".to_owned();
+        let text = "the server rejected a message".to_owned();
         return Err(BenchError::Protocol(text));
     } else {
         return Ok(());
     };
     let text = String::from_utf8_lossy(text.as_bytes());
     Err(BenchError::Protocol(format!(
-        "the server said {code}: {text}"
+        "the server closed with {code}: {text}"
     )))
 }
 
@@ -220,10 +220,10 @@ impl Dialect for Amqp {
         self.call(CHANNEL, &consume, |method| {
             matches!(method, Method::Basic(basic::Method::ConsumeOk(_))).then_some(())
         })?;
-        // From now on silence is no failure.
+        // A consumer may wait indefinitely.
         self.stream
             .set_read_timeout(None)
-            .map_err(BenchError::io("a socket"))
+            .map_err(BenchError::io("configuring a socket"))
     }
 
     fn publishes(queue: &QueueShape, payload: &[u8], _: bool, count: usize) -> Vec<u8> {

@@ -1,4 +1,4 @@
-//! How fast publishers and consumers are against a server that does nothing.
+//! Measures the publishers and consumers against a no-op server.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,7 +11,7 @@ use crate::lab::Scale;
 use crate::meter::Meter;
 use crate::report::CaseResult;
 
-/// Bytes, and how many may be sent and not confirmed.
+/// Payload size and confirm window.
 const PUBLISHES: &[(usize, Option<u64>)] = &[
     (16, None),
     (1024, None),
@@ -20,7 +20,7 @@ const PUBLISHES: &[(usize, Option<u64>)] = &[
 ];
 const CONSUMES: &[usize] = &[16, 1024];
 
-/// Measures all once.
+/// Measures each case once.
 pub(crate) fn run(scale: Scale) -> Result<Vec<CaseResult>, BenchError> {
     let mut results = Vec::new();
     for (payload_bytes, window) in PUBLISHES {
@@ -46,7 +46,7 @@ fn publish(scale: Scale, load: Load) -> Result<CaseResult, BenchError> {
     let flood = Flood::new(u64::MAX, u64::MAX);
     let mut crew = Crew::new(Arc::clone(&flood));
     let stream = publisher.dialect().stream().try_clone();
-    let stream = stream.map_err(BenchError::io("a socket"))?;
+    let stream = stream.map_err(BenchError::io("cloning a socket"))?;
     crew.spawn(&stream, move |flood| publisher.run(flood).map(drop))?;
     let name = match load.window {
         Some(window) => format!("amqp, {} B, 1 x {window} confirmed", load.payload_bytes),
@@ -62,7 +62,7 @@ fn consume(scale: Scale, payload_bytes: usize) -> Result<CaseResult, BenchError>
     let flood = Flood::new(u64::MAX, u64::MAX);
     let mut crew = Crew::new(Arc::clone(&flood));
     let stream = dialect.stream().try_clone();
-    let stream = stream.map_err(BenchError::io("a socket"))?;
+    let stream = stream.map_err(BenchError::io("cloning a socket"))?;
     crew.spawn(&stream, |flood| {
         consumer::run(dialect, Settling::None, flood)
     })?;

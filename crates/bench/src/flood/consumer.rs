@@ -1,4 +1,4 @@
-//! A connection that consumes.
+//! A consuming connection.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -7,10 +7,10 @@ use std::sync::atomic::Ordering;
 use super::{Dialect, Flood, Seen, Settling};
 use crate::error::BenchError;
 
-/// Room for one read.
+/// Size of the read buffer.
 const READ_BYTES: usize = 256 << 10;
 
-/// Bytes of the server that are not whole frames yet.
+/// Buffers the server's bytes until frames are complete.
 #[derive(Debug)]
 pub(crate) struct Reader {
     bytes: Vec<u8>,
@@ -25,7 +25,7 @@ impl Reader {
         Self { bytes, filled }
     }
 
-    /// Reads once and looks through what came.
+    /// Reads once and scans the complete frames.
     pub(crate) fn read<D: Dialect>(&mut self, mut stream: &TcpStream) -> Result<Seen, BenchError> {
         let room = self.bytes.get_mut(self.filled..).unwrap_or_default();
         let count = stream.read(room).map_err(BenchError::io("receiving"))?;
@@ -48,7 +48,7 @@ impl Reader {
     }
 }
 
-/// Consumes until the socket ends.
+/// Consumes until the socket closes.
 pub(crate) fn run<D: Dialect>(
     mut dialect: D,
     settling: Settling,

@@ -17,23 +17,23 @@ use tanda_wire::firemq::{Header, Op, PROTOCOL_VERSION, peek_uint};
 use super::{Dialect, QueueShape, Seen, Settling};
 use crate::error::BenchError;
 
-/// No answer to a preparing request takes longer.
+/// Timeout for setup requests.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const READ_BYTES: usize = 64 << 10;
 /// The only subscription.
 const SUB: u64 = 1;
-/// Credit of who settles nothing: more than any measurement delivers.
+/// Credit of a no-ack consumer: more than any measurement delivers.
 const CREDIT_ENDLESS: u64 = u32::MAX as u64;
-/// A number that takes four bytes, as all that take its place do.
+/// A placeholder sequence number that encodes as four bytes, like those that replace it.
 const SEQ: u64 = 0x8000_0000;
-/// Its encoding, with its key.
+/// The placeholder's encoding, including its key.
 const SEQ_BYTES: &[u8] = b"\xa3seq\xce\x80\0\0\0";
 
-/// A connection after its welcome.
+/// A connection after its handshake.
 #[derive(Debug)]
 pub(crate) struct Fire {
     stream: TcpStream,
-    /// Read and not yet looked at.
+    /// Bytes read and not yet parsed.
     rest: Vec<u8>,
 }
 
@@ -99,7 +99,7 @@ fn refuse_error(op: Op, header: &[u8]) -> Result<(), BenchError> {
     }
     let error = ErrorReply::decode(header).map_err(not_understood)?;
     Err(BenchError::Protocol(format!(
-        "the server said: {}",
+        "the server returned an error: {}",
         error.msg
     )))
 }
@@ -152,7 +152,7 @@ impl Dialect for Fire {
     }
 
     fn confirm(&mut self) -> Result<(), BenchError> {
-        // Numbers ask for it.
+        // A sequence number in the publish requests the confirm.
         Ok(())
     }
 
@@ -170,10 +170,10 @@ impl Dialect for Fire {
             ..Subscribe::default()
         })?;
         self.await_answer(Op::Ok)?;
-        // From now on silence is no failure.
+        // A consumer may wait indefinitely.
         self.stream
             .set_read_timeout(None)
-            .map_err(BenchError::io("a socket"))
+            .map_err(BenchError::io("configuring a socket"))
     }
 
     fn publishes(queue: &QueueShape, payload: &[u8], confirmed: bool, count: usize) -> Vec<u8> {
@@ -192,7 +192,7 @@ impl Dialect for Fire {
 
     fn number(frames: &mut [u8], frame_bytes: usize, first: u64) {
         let mut places = frames.windows(SEQ_BYTES.len());
-        // The number itself changes, its key does not.
+        // Search for the key only, because the number changes.
         let key = SEQ_BYTES.get(..5).unwrap_or_default();
         let Some(at) = places.position(|bytes| bytes.starts_with(key)) else {
             return;
@@ -218,7 +218,7 @@ impl Dialect for Fire {
             } else if frame.op == Confirm::OP {
                 let confirm = Confirm::decode(frame.header).map_err(not_understood)?;
                 if confirm.nack {
-                    let text = format!("the server refused a message: {}", confirm.msg);
+                    let text = format!("the server rejected a message: {}", confirm.msg);
                     return Err(BenchError::Protocol(text));
                 }
                 seen.confirmed_to = seen.confirmed_to.max(confirm.upto);

@@ -1,11 +1,11 @@
-//! Load for protocols in which publishers and consumers do not wait for each message.
+//! Load generation for streaming protocols, whose clients do not wait for each message.
 //!
-//! One blocking thread per connection. A publisher writes slices of one prebuilt buffer of equal
-//! frames, as large as its window allows; a consumer reads into a large buffer and looks at no more
-//! than frame headers. What one protocol needs of it is a [`Dialect`].
+//! A publisher writes slices of a prebuilt buffer of identical frames, as large as its window
+//! allows. A consumer reads into a large buffer and parses only frame headers. Each protocol
+//! implements [`Dialect`].
 //!
-//! Threads rather than the pump's one: a blocking write of many frames wakes nobody but the server,
-//! and there are few connections.
+//! Each connection has a blocking thread, unlike in the pump: there are few connections, and a
+//! blocking write of many frames wakes only the server.
 
 pub(crate) mod amqp;
 pub(crate) mod check;
@@ -22,76 +22,75 @@ use std::time::{Duration, Instant};
 
 use crate::error::BenchError;
 
-/// A queue that a measurement makes.
+/// A queue that a measurement declares.
 #[derive(Clone, Debug)]
 pub(crate) struct QueueShape {
-    /// Its name.
     pub(crate) name: String,
-    /// It and its messages outlive a restart.
+    /// Whether the queue and its messages survive a restart.
     pub(crate) durable: bool,
 }
 
 /// How a consumer settles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Settling {
-    /// Messages are gone once they are sent.
+    /// No acknowledgements.
     None,
-    /// So many may be held; half of them are acknowledged at once.
+    /// Holds up to this many messages and acknowledges half of them at a time.
     Window(u16),
 }
 
-/// What was found in bytes of the server.
+/// The result of scanning the server's bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Seen {
-    /// Bytes that were understood; the rest is the beginning of a frame.
+    /// Bytes parsed. The rest is an incomplete frame.
     pub(crate) taken: usize,
-    /// Deliveries.
+    /// The number of deliveries.
     pub(crate) delivered: u64,
-    /// What the last of them is settled by.
+    /// The delivery tag of the last one.
     pub(crate) last_tag: u64,
-    /// Publishes confirmed up to here; 0: nothing said.
+    /// The highest confirmed publish, or 0.
     pub(crate) confirmed_to: u64,
 }
 
-/// One connection in the terms of one protocol.
+/// A connection of one protocol.
 pub(crate) trait Dialect: Sized + Send + 'static {
-    /// Connects, and comes as far as requests can be made.
+    /// Connects and completes the handshake.
     fn connect(addr: SocketAddr) -> Result<Self, BenchError>;
 
-    /// Makes a queue.
+    /// Declares a queue.
     fn declare(&mut self, queue: &QueueShape) -> Result<(), BenchError>;
 
-    /// Asks how many messages a queue holds, behind all that was sent before on this connection.
+    /// Returns a queue's message count, after all earlier frames on this connection.
     fn count(&mut self, queue: &str) -> Result<u64, BenchError>;
 
-    /// Asks for confirms of all publishes that follow.
+    /// Enables publisher confirms.
     fn confirm(&mut self) -> Result<(), BenchError>;
 
-    /// Becomes a consumer. Deliveries follow, some of which may have come already.
+    /// Starts consuming. Some deliveries may already be buffered.
     fn consume(&mut self, queue: &str, settling: Settling) -> Result<(), BenchError>;
 
-    /// Frames of `count` equal messages to a queue; confirmed ones where that is said of each.
+    /// Builds the frames of `count` identical messages. `load` is the payload and whether to
+    /// request confirms.
     fn publishes(queue: &QueueShape, payload: &[u8], confirmed: bool, count: usize) -> Vec<u8>;
 
-    /// Numbers frames that [`Self::publishes`] made, where publishes carry numbers.
+    /// Sets the sequence numbers in frames from [`Self::publishes`], if the protocol has them.
     fn number(frames: &mut [u8], frame_bytes: usize, first: u64) {
         let _ = (frames, frame_bytes, first);
     }
 
-    /// Looks through bytes of the server.
+    /// Scans the complete frames in `bytes`.
     fn scan(bytes: &[u8]) -> Result<Seen, BenchError>;
 
-    /// Appends what settles all deliveries up to `tag`, `count` of them.
+    /// Appends the frames that acknowledge `count` deliveries up to `tag`.
     fn settle(out: &mut Vec<u8>, tag: u64, count: u64);
 
-    /// The socket.
     fn stream(&self) -> &TcpStream;
 
-    /// Takes what was read and not yet understood.
+    /// Takes the bytes read and not yet parsed.
     fn take_rest(&mut self) -> Vec<u8>;
 }
 
-/// What all connections of a measurement have done, and how far they may go.
+/// The counters and limits shared by all connections of a measurement.
 #[derive(Debug)]
 pub(crate) struct Flood {
     /// Messages handed to a socket.
@@ -100,9 +99,9 @@ pub(crate) struct Flood {
     pub(crate) confirmed: AtomicU64,
     /// Messages delivered.
     pub(crate) delivered: AtomicU64,
-    /// Messages that may be published and not yet delivered.
+    /// Maximum messages published and not yet delivered.
     pub(crate) lag_max: u64,
-    /// Messages that may be published in all.
+    /// Maximum messages published in total.
     pub(crate) total: u64,
     stopping: AtomicBool,
     failure: Mutex<Option<BenchError>>,
@@ -125,7 +124,7 @@ impl Flood {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    /// Takes up to `want` messages out of what may still be published.
+    /// Reserves up to `want` messages to publish.
     pub(crate) fn reserve(&self, want: u64) -> u64 {
         let published = self.published.load(Ordering::Relaxed);
         let delivered = self.delivered.load(Ordering::Relaxed);
@@ -137,27 +136,27 @@ impl Flood {
         count
     }
 
-    /// Whether nothing more is to be published.
+    /// Whether all messages are published.
     pub(crate) fn is_spent(&self) -> bool {
         self.published.load(Ordering::Relaxed) >= self.total
     }
 
     fn fail(&self, error: BenchError) {
         let mut failure = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
-        // What follows the end is what ended it.
+        // Errors during shutdown are caused by the shutdown.
         if !self.is_stopping() && failure.is_none() {
             *failure = Some(error);
         }
     }
 
-    /// Fails when a connection did.
+    /// Returns the first connection error, if any.
     pub(crate) fn check(&self) -> Result<(), BenchError> {
         let mut failure = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
         failure.take().map_or(Ok(()), Err)
     }
 }
 
-/// Threads and sockets of a measurement. Dropping it ends them.
+/// The threads and sockets of a measurement, which are stopped on drop.
 #[derive(Debug)]
 pub(crate) struct Crew {
     flood: Arc<Flood>,
@@ -174,13 +173,15 @@ impl Crew {
         }
     }
 
-    /// Runs `work` beside the others until it ends or the socket does.
+    /// Runs `work` on a new thread until it finishes or the socket closes.
     pub(crate) fn spawn(
         &mut self,
         stream: &TcpStream,
         work: impl FnOnce(&Flood) -> Result<(), BenchError> + Send + 'static,
     ) -> Result<(), BenchError> {
-        let stream = stream.try_clone().map_err(BenchError::io("a socket"))?;
+        let stream = stream
+            .try_clone()
+            .map_err(BenchError::io("cloning a socket"))?;
         self.streams.push(stream);
         let flood = Arc::clone(&self.flood);
         self.threads.push(thread::spawn(move || {
@@ -191,7 +192,7 @@ impl Crew {
         Ok(())
     }
 
-    /// Waits for a time, or for the first connection that fails.
+    /// Sleeps for `time`, or until a connection fails.
     pub(crate) fn sleep(&self, time: Duration) -> Result<(), BenchError> {
         let end = Instant::now() + time;
         while Instant::now() < end {
@@ -224,10 +225,10 @@ impl Crew {
         }
     }
 
-    /// Waits for threads that end by themselves.
+    /// Waits for threads that finish on their own.
     pub(crate) fn join(mut self) -> Result<(), BenchError> {
         for thread in self.threads.drain(..) {
-            // One that panicked has said so.
+            // The thread has already printed any panic.
             drop(thread.join());
         }
         self.flood.check()

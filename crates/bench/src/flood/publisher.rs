@@ -1,4 +1,4 @@
-//! A connection that publishes.
+//! A publishing connection.
 
 use std::io::Write;
 use std::sync::atomic::Ordering;
@@ -11,19 +11,18 @@ use crate::error::BenchError;
 
 /// Bytes of one write.
 const WRITE_BYTES: usize = 256 << 10;
-/// How long to wait for the consumers at a time.
+/// Pause while waiting for the consumers to catch up.
 const PAUSE: Duration = Duration::from_micros(100);
 
-/// What is published.
+/// The publish load.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
     /// Bytes of each body.
     pub(crate) payload_bytes: usize,
-    /// Messages sent and not confirmed; `None`: nothing is confirmed.
+    /// Maximum unconfirmed messages; `None` disables confirms.
     pub(crate) window: Option<u64>,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Publisher<D> {
     dialect: D,
@@ -40,7 +39,7 @@ impl<D: Dialect> Publisher<D> {
         if window.is_some() {
             dialect.confirm()?;
         }
-        // Not one byte repeated: nothing on the way may gain from that.
+        // Vary the bytes so that no layer benefits from a constant payload.
         let payload: Vec<u8> = (0_u8..=250).cycle().take(load.payload_bytes).collect();
         let confirmed = window.is_some();
         let frame_bytes = D::publishes(queue, &payload, confirmed, 1).len().max(1);
@@ -58,8 +57,7 @@ impl<D: Dialect> Publisher<D> {
         &self.dialect
     }
 
-    /// Publishes until it is told to stop or all is published and confirmed; gives the connection
-    /// back.
+    /// Publishes until it is stopped or all messages are confirmed, then returns the connection.
     pub(crate) fn run(mut self, flood: &Flood) -> Result<D, BenchError> {
         let mut reader = Reader::new(self.dialect.take_rest());
         let (mut sent, mut confirmed) = (0_u64, 0_u64);

@@ -1,7 +1,6 @@
-//! An AMQP server that does nothing, to measure the load generator against.
+//! A no-op AMQP server for measuring the load generator.
 //!
-//! It confirms all that came with one read together, and sends deliveries without end to who
-//! consumes.
+//! It confirms the publishes of each read together, and sends endless deliveries to consumers.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -22,7 +21,7 @@ const READ_BYTES: usize = 256 << 10;
 /// Deliveries in one write.
 const DELIVERIES: u64 = 500;
 
-/// Listens until the program ends. Counted are the messages it was sent.
+/// Listens until the program ends. Returns the address and a counter of received messages.
 pub(crate) fn start(payload_bytes: usize) -> Result<(SocketAddr, Arc<AtomicU64>), BenchError> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(BenchError::io("sink"))?;
     let addr = listener.local_addr().map_err(BenchError::io("sink"))?;
@@ -31,7 +30,7 @@ pub(crate) fn start(payload_bytes: usize) -> Result<(SocketAddr, Arc<AtomicU64>)
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let count = Arc::clone(&count);
-            // A connection ends with an error of its socket, as every client hangs up.
+            // Every connection ends with a socket error when its client disconnects.
             thread::spawn(move || serve(&stream, payload_bytes, &count));
         }
     });
@@ -96,7 +95,7 @@ fn serve(
 }
 
 impl Session {
-    /// Answers whole frames; returns the bytes they took.
+    /// Responds to the complete frames and returns the bytes consumed.
     fn take(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Result<usize, BenchError> {
         let protocol = |text: String| BenchError::Protocol(text);
         let publish = const { basic::Publish::ID.to_bytes() };

@@ -1,4 +1,4 @@
-//! Keys of Tanda, by the Amaquet door.
+//! Key-value load over Amaquet.
 
 use tanda_wire::amaquet::frame::{self, Header};
 use tanda_wire::amaquet::{Kind, Opcode, Sender, Split, split_frame};
@@ -6,7 +6,6 @@ use tanda_wire::amaquet::{Kind, Opcode, Sender, Split, split_frame};
 use super::{Dialect, Op, VALUE_BYTES};
 use crate::error::BenchError;
 
-/// See the module.
 pub(crate) enum Amaquet {}
 
 const OK: &[u8] = br#"{"ok":true"#;
@@ -37,7 +36,7 @@ impl Dialect for Amaquet {
                 Split::Frame(found) => {
                     if found.header.kind != Kind::Response || !found.payload.starts_with(OK) {
                         let said = found.payload.escape_ascii();
-                        return Err(BenchError::Protocol(format!("it was answered {said}")));
+                        return Err(BenchError::Protocol(format!("unexpected response {said}")));
                     }
                     taken += found.consumed();
                     answers += 1;

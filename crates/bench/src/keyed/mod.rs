@@ -1,8 +1,8 @@
-//! Load on keys: small requests of one kind in a closed loop, over Amaquet or over Redis.
+//! Closed-loop key-value load: small requests of one kind, over Amaquet or Redis.
 //!
-//! One thread drives all connections. Each has a ring of prebuilt requests with keys of its own and
-//! a window of requests that may be without an answer; whatever is answered is sent again. What one
-//! protocol needs of it is a [`Dialect`].
+//! One thread drives all connections. Each has a ring of prebuilt requests with its own keys, and
+//! sends a new request for each response to keep its window full. Each protocol implements
+//! [`Dialect`].
 
 pub(crate) mod amaquet;
 pub(crate) mod redis;
@@ -20,18 +20,18 @@ use rustix::time::Timespec;
 use crate::error::BenchError;
 use crate::tally::Latencies;
 
-/// What is done to keys.
+/// A key-value operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Op {
-    /// A value is set.
+    /// Sets a value.
     Set,
-    /// A value is read.
+    /// Reads a value.
     Get,
-    /// A counter is counted up.
+    /// Increments a counter.
     Count,
-    /// An item is pushed to a list.
+    /// Pushes an item to a list.
     Push,
-    /// A message is published to a channel that one connection subscribes to.
+    /// Publishes to a channel with one subscriber.
     Publish,
 }
 
@@ -52,7 +52,7 @@ impl Op {
 
 /// Bytes of values, items and messages.
 pub(crate) const VALUE_BYTES: usize = 100;
-/// Requests of a connection's ring, and its keys.
+/// Requests and keys per connection.
 const RING: usize = 1024;
 const READ_BYTES: usize = 64 << 10;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -63,13 +63,13 @@ const WAIT: Timespec = Timespec {
 
 /// A protocol.
 pub(crate) trait Dialect {
-    /// Appends one request. `id` tells requests apart that are without an answer.
+    /// Appends one request. `id` is unique among the requests in flight.
     fn request(op: Op, key: &str, id: u64, out: &mut Vec<u8>);
 
-    /// Counts the whole answers at the front; bytes that they take, and how many.
+    /// Returns the total size and the number of the complete responses in `bytes`.
     fn scan(bytes: &[u8]) -> Result<(usize, usize), BenchError>;
 
-    /// What subscribes to the channel that [`Op::Publish`] publishes to.
+    /// The request that subscribes to the channel of [`Op::Publish`].
     fn subscribe() -> Vec<u8>;
 }
 
@@ -77,11 +77,11 @@ pub(crate) trait Dialect {
 struct Member {
     stream: TcpStream,
     ring: Vec<Vec<u8>>,
-    /// Place in the ring of the next request.
+    /// Ring index of the next request.
     next: usize,
-    /// When requests without an answer were sent, with how many of them.
+    /// Send time and size of each group of requests in flight.
     open: VecDeque<(Instant, usize)>,
-    /// Read and not yet understood.
+    /// Bytes read and not yet parsed.
     rest: Vec<u8>,
 }
 
@@ -90,14 +90,13 @@ pub(crate) struct Herd {
     epoll: OwnedFd,
     members: Vec<Member>,
     window: usize,
-    /// Answers.
+    /// The number of responses.
     pub(crate) answered: u64,
-    /// From a request's write to its answer's read.
+    /// From writing a request to reading its response.
     pub(crate) latencies: Latencies,
 }
 
 impl Herd {
-    /// Connects.
     pub(crate) fn connect<D: Dialect>(
         addr: SocketAddr,
         connections: usize,
@@ -127,7 +126,7 @@ impl Herd {
         })
     }
 
-    /// Sends requests for so long, and waits for the last answers.
+    /// Sends requests for `length`, then waits for the last responses.
     pub(crate) fn run<D: Dialect>(&mut self, length: Duration) -> Result<(), BenchError> {
         let (until, window) = (Instant::now() + length, self.window);
         self.members.iter_mut().try_for_each(|it| it.send(window))?;
@@ -137,7 +136,9 @@ impl Herd {
         while open > 0 {
             let now = Instant::now();
             if now > until + ANSWER_TIMEOUT {
-                return Err(BenchError::Stuck(format!("{open} requests have no answer")));
+                return Err(BenchError::Stuck(format!(
+                    "{open} requests have no response"
+                )));
             }
             events.clear();
             let spare = rustix::buffer::spare_capacity(&mut events);
@@ -172,20 +173,22 @@ impl Member {
             self.next = (self.next + 1) % self.ring.len().max(1);
         }
         self.open.push_back((Instant::now(), count));
-        // Blocks for no longer than the server takes to read: the windows fit its buffers.
+        // Blocks only until the server reads, because the windows fit its buffers.
         self.stream
             .write_all(&out)
             .map_err(BenchError::io("sending requests"))
     }
 
-    /// Reads once; how many answers are whole now.
+    /// Reads once and returns the number of complete responses.
     fn receive<D: Dialect>(&mut self, buffer: &mut [u8]) -> Result<usize, BenchError> {
         let count = self
             .stream
             .read(buffer)
-            .map_err(BenchError::io("reading answers"))?;
+            .map_err(BenchError::io("reading responses"))?;
         if count == 0 {
-            return Err(BenchError::Protocol("the server closed".to_owned()));
+            return Err(BenchError::Protocol(
+                "the server closed the connection".to_owned(),
+            ));
         }
         self.rest
             .extend_from_slice(buffer.get(..count).unwrap_or_default());
@@ -223,7 +226,7 @@ fn ring<D: Dialect>(op: Op, connection: usize) -> Vec<Vec<u8>> {
 }
 
 impl Op {
-    /// What comes first in the names of its keys.
+    /// The prefix of the operation's keys.
     const fn family(self) -> &'static str {
         match self {
             Self::Set | Self::Get => "value",
@@ -242,14 +245,14 @@ fn connect(addr: SocketAddr) -> Result<TcpStream, BenchError> {
     Ok(stream)
 }
 
-/// A connection that subscribes and throws away what comes. Ends when dropped.
+/// A subscriber that discards its messages. Closed on drop.
 pub(crate) struct Listener {
     stream: TcpStream,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Listener {
-    /// Returns once the server has said that it listens.
+    /// Returns once the server has confirmed the subscription.
     pub(crate) fn start<D: Dialect>(addr: SocketAddr) -> Result<Self, BenchError> {
         let mut stream = connect(addr)?;
         let mut buffer = vec![0; READ_BYTES];
@@ -257,7 +260,9 @@ impl Listener {
             .write_all(&D::subscribe())
             .and_then(|()| stream.read(&mut buffer))
             .map_err(BenchError::io("subscribing"))?;
-        let mut reading = stream.try_clone().map_err(BenchError::io("a socket"))?;
+        let mut reading = stream
+            .try_clone()
+            .map_err(BenchError::io("cloning a socket"))?;
         let thread = thread::spawn(
             move || {
                 while reading.read(&mut buffer).is_ok_and(|count| count > 0) {}
@@ -286,7 +291,7 @@ pub(crate) fn fill<D: Dialect>(addr: SocketAddr, connections: usize) -> Result<(
     let mut herd = Herd::connect::<D>(addr, connections, Op::Set, 16)?;
     let end = Instant::now() + FILL_MAX;
     let all = (connections * RING) as u64;
-    // A connection that is ahead sets its own again.
+    // Twice the total, because faster connections wrap around and set their keys again.
     while herd.answered < all * 2 {
         if Instant::now() > end {
             let done = herd.answered;

@@ -1,4 +1,4 @@
-//! The same on Redis, with every write on disk before its answer.
+//! Key-value load on Redis, with every write synced before its response.
 
 use std::env;
 use std::fs;
@@ -13,7 +13,6 @@ use super::{Dialect, Op, VALUE_BYTES};
 use crate::error::BenchError;
 use crate::process::Process;
 
-/// See the module.
 pub(crate) enum Redis {}
 
 const START_TIMEOUT: Duration = Duration::from_secs(10);
@@ -75,7 +74,7 @@ fn write(words: &[&str], out: &mut Vec<u8>) {
     }
 }
 
-/// The program, when it is installed.
+/// Finds `redis-server` on the `PATH`.
 pub(crate) fn find() -> Option<PathBuf> {
     let path = env::var_os("PATH")?;
     let mut found = env::split_paths(&path).map(|dir| dir.join("redis-server"));
@@ -90,9 +89,9 @@ pub(crate) struct RedisServer {
 }
 
 impl RedisServer {
-    /// Starts one on an empty directory, with `appendfsync always`.
+    /// Starts a server on an empty directory, with `appendfsync always`.
     pub(crate) fn start(binary: &PathBuf, dir: PathBuf) -> Result<Self, BenchError> {
-        fs::create_dir_all(&dir).map_err(BenchError::io("making the data directory"))?;
+        fs::create_dir_all(&dir).map_err(BenchError::io("creating the data directory"))?;
         let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
         let addr = free
             .and_then(|it| it.local_addr())
@@ -113,7 +112,6 @@ impl RedisServer {
         Ok(server)
     }
 
-    /// Its process.
     pub(crate) fn process(&self) -> Process {
         Process::new(self.child.id())
     }
@@ -142,7 +140,7 @@ fn ping(addr: SocketAddr) -> std::io::Result<bool> {
 
 impl Drop for RedisServer {
     fn drop(&mut self) {
-        // It may be gone already, and a directory that stays behind harms no measurement.
+        // The process may have exited, and a leftover directory does not affect measurements.
         drop(self.child.kill());
         drop(self.child.wait());
         drop(fs::remove_dir_all(&self.dir));

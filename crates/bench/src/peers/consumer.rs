@@ -16,31 +16,29 @@ use crate::pump::{Peer, Turn};
 /// What a consumer does with deliveries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Acks {
-    /// Nothing: they stay leased.
+    /// Never acks, so messages stay leased.
     Never,
-    /// Acks them once it holds this many, or the last has come. 1: after each read.
+    /// Acks once it holds this many messages or has the last one. 1 acks after each read.
     Batches(usize),
 }
 
-/// How a consumer reads.
+/// A consumer's settings.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Reading {
-    /// Messages it may hold unacked; 0 = no limit.
+    /// Maximum unacked messages; 0 = no limit.
     pub(crate) window: u32,
-    /// See [`Acks`].
     pub(crate) acks: Acks,
-    /// What it takes from payloads.
     pub(crate) payloads: Payloads,
 }
 
-/// What the first eight bytes of a payload are to a consumer.
+/// How a consumer interprets the first eight bytes of a payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Payloads {
-    /// Nothing.
+    /// Ignored.
     Opaque,
-    /// When the message should have been sent: gives an end-to-end latency.
+    /// The intended send time, for end-to-end latency.
     Timed,
-    /// The message's number: one after the other is expected, from 0 on.
+    /// The message number, expected to count up from 0.
     Numbered,
 }
 
@@ -53,7 +51,7 @@ pub(crate) struct Consumer {
     /// Delivered, ack not sent.
     held: Vec<MessageId>,
     next_id: u32,
-    /// Number of the message that should come next.
+    /// The next expected message number.
     next_number: u64,
 }
 
@@ -61,7 +59,7 @@ pub(crate) struct Consumer {
 const SUBSCRIPTION_ID: u32 = 1;
 
 impl Consumer {
-    /// Subscribes when started.
+    /// Creates a consumer that subscribes when started.
     pub(crate) fn new(queue: &str, reading: Reading) -> Self {
         Self {
             queue: queue.to_owned(),
@@ -73,7 +71,7 @@ impl Consumer {
         }
     }
 
-    /// Declares these when it subscribes.
+    /// Sets the throttles to declare on subscribing.
     pub(crate) fn throttled(mut self, throttles: Vec<ThrottleDeclaration<'static>>) -> Self {
         self.throttles = throttles;
         self
@@ -86,7 +84,7 @@ impl Consumer {
             self.held.push(message.meta.message_id);
             self.look_at(message.payload, turn);
         }
-        // Whoever got the last one wakes the others, which may hold less than a batch.
+        // The last delivery wakes the other consumers, which may hold a partial batch.
         turn.tally.wake_all |= turn.tally.delivered >= turn.tally.limits.delivered_expected;
         Ok(())
     }
@@ -106,8 +104,9 @@ impl Consumer {
                 let expected = self.next_number;
                 self.next_number = word.wrapping_add(1);
                 if word != expected {
-                    turn.tally
-                        .fail(1, || format!("message {word} came for {expected}"));
+                    turn.tally.fail(1, || {
+                        format!("received message {word} instead of {expected}")
+                    });
                 }
             }
         }
@@ -142,7 +141,7 @@ impl Consumer {
         self.grant(turn)
     }
 
-    /// Gives back the credit of what is held, and holds it no more.
+    /// Returns the credit for the held messages and forgets them.
     fn grant(&mut self, turn: &mut Turn<'_>) -> Result<(), BenchError> {
         let count = u32::try_from(self.held.len()).unwrap_or(u32::MAX);
         self.held.clear();
@@ -162,7 +161,7 @@ impl Peer for Consumer {
     }
 
     fn on_frame(&mut self, frame: &Frame<'_>, turn: &mut Turn<'_>) -> Result<(), BenchError> {
-        // Compared one by one: a match would have to name every opcode there is.
+        // A match would have to list every opcode.
         let opcode = frame.header.opcode;
         if opcode == Opcode::Delivery {
             self.take_delivery(frame.body, turn)
@@ -174,7 +173,7 @@ impl Peer for Consumer {
         } else {
             take_refusal(frame, 0, turn)?;
             Err(BenchError::Protocol(
-                "the server refused a subscription or an ack".to_owned(),
+                "the server rejected a subscription or an ack".to_owned(),
             ))
         }
     }

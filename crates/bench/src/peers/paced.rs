@@ -1,8 +1,8 @@
-//! A producer at a fixed rate.
+//! A fixed-rate producer.
 //!
-//! Every message has a time at which it should be sent, which does not depend on how fast the
-//! server is. Latencies count from that time, so a stall of the server, or of this program, shows
-//! in all messages that fell into it (no coordinated omission).
+//! Each message has an intended send time that is independent of the server's speed. Latency counts
+//! from that time, so a stall in the server or in this program shows in every affected message (no
+//! coordinated omission).
 
 use std::time::{Duration, Instant};
 
@@ -14,8 +14,8 @@ use crate::error::BenchError;
 use crate::frames::Template;
 use crate::pump::{Peer, Turn};
 
-/// Requests that may be open, a power of two. Over it, sending stops until answers come; the
-/// schedule goes on.
+/// Maximum requests in flight, a power of two. At the limit sending pauses, but the schedule
+/// continues.
 const OPEN_MAX: u32 = 1 << 9;
 
 /// Sends one template on a schedule.
@@ -24,7 +24,7 @@ pub(crate) struct PacedProducer {
     template: Template,
     interval: Duration,
     next_at: Instant,
-    /// When the request of each slot should have been sent; the slot is the ID modulo the length.
+    /// The intended send time of each request, indexed by ID modulo the length.
     intended: Vec<Option<Instant>>,
     next_id: u32,
 }

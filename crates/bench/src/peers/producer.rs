@@ -1,4 +1,4 @@
-//! A producer in a closed loop: so many requests outstanding, a new one for each answer.
+//! A closed-loop producer, which sends a new request for each response.
 
 use std::time::Instant;
 
@@ -20,7 +20,7 @@ pub(crate) struct Producer {
 }
 
 impl Producer {
-    /// Keeps `outstanding` requests on the way.
+    /// Creates a producer with `outstanding` requests in flight.
     pub(crate) fn new(template: Template, outstanding: u32) -> Self {
         Self {
             template,

@@ -1,8 +1,8 @@
-//! Values, counters, lists and publishes of 50 connections, without and with pipelining, on Tanda
-//! and on Redis.
+//! Values, counters, lists and publishes over 50 connections, with and without pipelining, on Tanda
+//! and Redis.
 //!
-//! The two are loaded in turns of a fraction of a second, so that a machine that gets slower for a
-//! while does so for both.
+//! The servers are loaded alternately in sub-second turns, so that a temporary slowdown affects
+//! both.
 
 use std::marker::PhantomData;
 use std::net::SocketAddr;
@@ -25,9 +25,9 @@ pub(super) const WORKLOAD: Workload = Workload {
 };
 
 const CONNECTIONS: usize = 50;
-/// Requests of a connection without an answer.
+/// Requests in flight per connection.
 const WINDOWS: [usize; 2] = [1, 16];
-/// Turns of each server in one measuring time.
+/// Turns per server in one measurement.
 const TURNS: u32 = 8;
 
 fn all() -> impl Iterator<Item = (Op, usize)> {
@@ -54,7 +54,7 @@ fn of(case: &str) -> Result<(Op, usize), BenchError> {
 fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
     let (op, window) = of(case)?;
     let server = lab.server()?;
-    // Where it is not installed there is nothing to compare with.
+    // The comparison is skipped if Redis is not installed.
     let peer = redis::find().map(|binary| RedisServer::start(&binary, lab.fresh_dir("redis")));
     let peer = peer.transpose()?;
     let mut ours = Side::<Amaquet>::warm(lab, server.door("amaquet")?, server.process, op, window)?;
@@ -80,7 +80,7 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
     Ok(vec![result])
 }
 
-/// The load on one server, and what its turns have come to.
+/// The load on one server and its accumulated results.
 struct Side<D> {
     herd: Herd,
     _listener: Option<Listener>,

@@ -1,4 +1,4 @@
-//! Consuming and acking what is stored already.
+//! Consuming and acking a stored backlog.
 
 use super::Workload;
 use crate::error::BenchError;

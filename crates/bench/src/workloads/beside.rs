@@ -1,5 +1,4 @@
-//! Latency at a fixed rate beside one client that asks for something large again and again, against
-//! the same load without it.
+//! Fixed-rate latency with and without a client that repeats a large request.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -30,7 +29,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     run,
 };
 
-/// What is asked beside, as a frame.
+/// Prepares a case and returns the frame of its large request.
 type Prepare = fn(&Lab, &Server) -> Result<Vec<u8>, BenchError>;
 
 const CASES: &[(&str, Prepare)] = &[
@@ -42,7 +41,7 @@ const CASES: &[(&str, Prepare)] = &[
 /// Messages whose latency is measured, per second.
 const RATE: u32 = 2_000;
 const PAYLOAD_BYTES: usize = 100;
-/// Before the first message is due.
+/// Delay before the first message is due.
 const HEAD_START: Duration = Duration::from_millis(20);
 /// Messages of one byte that fit a frame of 16 MiB.
 const BATCH: u32 = 400_000;
@@ -144,7 +143,7 @@ fn batches(lab: &Lab, server: &Server) -> Result<Vec<u8>, BenchError> {
     Ok(Template::new(&shape, 0)?.frame(1).to_vec())
 }
 
-/// A thread that asks until it is stopped.
+/// A thread that repeats a request until it is stopped.
 struct Asker {
     stop: Arc<AtomicBool>,
     answers: Arc<AtomicU64>,
@@ -170,10 +169,10 @@ impl Asker {
         }
     }
 
-    /// How many answers came.
+    /// Stops the thread and returns the number of responses.
     fn stop(self) -> Result<u64, BenchError> {
         self.stop.store(true, Ordering::Relaxed);
-        let gone = |_panic| BenchError::Protocol("the asking thread panicked".to_owned());
+        let gone = |_panic| BenchError::Protocol("the requesting thread panicked".to_owned());
         self.thread.join().map_err(gone)??;
         Ok(self.answers.load(Ordering::Relaxed))
     }

@@ -53,14 +53,14 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
     Ok(vec![result])
 }
 
-/// A step of these workloads moves ten times what the others move.
+/// These workloads move ten times as much data as the others.
 fn step_max(lab: &Lab) -> Duration {
     lab.scale.step_max * 10
 }
 
 /// Messages in one request.
 const BATCH: u32 = 1000;
-/// Requests outstanding: few, so that what is measured is the backlog and not what is on its way.
+/// Few requests in flight, so that the backlog dominates the measurement.
 const OUTSTANDING: u32 = 4;
 
 const READING: Reading = Reading {
@@ -69,7 +69,7 @@ const READING: Reading = Reading {
     payloads: Payloads::Opaque,
 };
 
-/// Stores numbered messages; all must be confirmed. One connection, so that they lie in order.
+/// Stores numbered messages over one connection to keep their order. All must be confirmed.
 fn store(
     lab: &Lab,
     server: &Server,

@@ -1,4 +1,5 @@
-//! Durable enqueue in a closed loop, beside the bare log with the same records outstanding.
+//! Closed-loop durable enqueue, compared with the bare log at the same number of outstanding
+//! records.
 
 use super::Workload;
 use crate::bare_log::{BareLog, Load};

@@ -1,5 +1,4 @@
-//! Workloads of protocols in which nobody waits for each message; `amqp` and others give them
-//! their frames.
+//! Workloads for streaming protocols, shared by `amqp` and `firemq`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,10 +14,10 @@ use crate::server::Server;
 
 /// Messages published and not yet delivered.
 const LAG_MAX: u64 = 50_000;
-/// Messages a consumer holds at most when it acknowledges.
+/// Prefetch of an acknowledging consumer.
 const PREFETCH: u16 = 1000;
 
-/// One stream.
+/// A case of the stream workload.
 #[derive(Clone, Copy, Debug)]
 struct Stream {
     /// Publishers, and as many consumers.
@@ -81,11 +80,11 @@ fn publish<D: Dialect>(
 ) -> Result<(), BenchError> {
     let publisher = Publisher::new(D::connect(server.door(door)?)?, queue, load)?;
     let stream = publisher.dialect().stream().try_clone();
-    let stream = stream.map_err(BenchError::io("a socket"))?;
+    let stream = stream.map_err(BenchError::io("cloning a socket"))?;
     let name = queue.name.clone();
     crew.spawn(&stream, move |flood| {
         let mut dialect = publisher.run(flood)?;
-        // All is taken when this is answered.
+        // The response proves that all publishes were processed.
         dialect.count(&name).map(drop)
     })
 }
@@ -100,13 +99,13 @@ fn consume<D: Dialect>(
     let mut dialect = D::connect(server.door(door)?)?;
     dialect.consume(&queue.name, settling)?;
     let stream = dialect.stream().try_clone();
-    let stream = stream.map_err(BenchError::io("a socket"))?;
+    let stream = stream.map_err(BenchError::io("cloning a socket"))?;
     crew.spawn(&stream, move |flood| {
         consumer::run(dialect, settling, flood)
     })
 }
 
-/// Counts for a while what `count` counts.
+/// Measures the rate of the counter `count`.
 fn measure(
     lab: &Lab,
     server: &Server,

@@ -1,4 +1,4 @@
-//! A thousand connections that send half a frame and stop, and what another client feels of it.
+//! The effect on one client's latency of a thousand connections that stall mid-frame.
 
 use super::{Workload, only_one};
 use crate::door::Door;
@@ -23,7 +23,7 @@ const ONE: Producers = Producers {
     outstanding: 1,
 };
 
-/// Calm and hostile times alternate, so that a disk that gets slower does so in both.
+/// Alternates calm and hostile phases, so that a disk slowdown affects both.
 fn run(lab: &Lab, _: &str) -> Result<Vec<CaseResult>, BenchError> {
     let server = lab.server()?;
     let queue = lab.queue(&server)?;

@@ -1,4 +1,4 @@
-//! A server with nothing to do: how soon it is ready, what it holds, what it burns.
+//! An idle server: startup time, memory and CPU use.
 
 use std::thread;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Few and many fairness keys: storing them, and picking from them.
+//! The cost of storing and scheduling with few and many fairness keys.
 //!
-//! Picks are measured as deliveries without acks: what acks cost has nothing to do with keys and
-//! would hide a difference.
+//! Scheduling is measured as deliveries without acks, whose cost is independent of keys and would
+//! hide a difference.
 
 use super::{Workload, only_one};
 use crate::error::BenchError;
@@ -21,7 +21,7 @@ pub(super) const WORKLOAD: Workload = Workload {
 };
 
 const PAYLOAD_BYTES: usize = 100;
-/// What the others are compared with.
+/// The baseline number of keys.
 const FEW: u32 = 10;
 const KEYS: &[u32] = &[1, FEW, 10_000];
 const PICKS: &str = "picks_per_s";
@@ -74,7 +74,7 @@ fn with_keys(lab: &Lab, keys: u32) -> Result<CaseResult, BenchError> {
     Ok(result)
 }
 
-/// One connection, so that keys come strictly in turn.
+/// Uses one connection so that the keys alternate strictly.
 fn store(
     lab: &Lab,
     server: &Server,

@@ -1,4 +1,4 @@
-//! From when a message should be sent to its delivery, at fixed rates.
+//! Latency from the intended send time to delivery, at fixed rates.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ pub(super) const WORKLOAD: Workload = Workload {
 /// Producers, and as many consumers.
 const CONNECTIONS: u32 = 4;
 const PAYLOAD_BYTES: usize = 100;
-/// Before the first message is due.
+/// Delay before the first message is due.
 const HEAD_START: Duration = Duration::from_millis(20);
 
 fn name(rate: u32) -> String {
@@ -74,7 +74,7 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
     Ok(vec![result])
 }
 
-/// The producers' schedules are shifted so that all together send at even distances.
+/// Staggers the producers' schedules so that messages are evenly spaced.
 fn connect(lab: &Lab, server: &Server, rate: u32, pump: &mut Pump) -> Result<(), BenchError> {
     let queue = lab.queue(server)?;
     let shape = Shape {

@@ -1,7 +1,7 @@
-//! Memory of a queued message besides its body.
+//! Memory per queued message, excluding its body.
 //!
-//! The server keeps the newest bodies in memory up to a fixed size. The first part of the messages
-//! fills that; what the second part adds is the price of having them queued.
+//! The server caches the newest bodies up to a fixed size. The first part of the messages fills
+//! that cache, so the growth from the second part is the cost of queueing.
 
 use std::thread;
 use std::time::Duration;
@@ -21,10 +21,10 @@ pub(super) const WORKLOAD: Workload = Workload {
 };
 
 const PAYLOAD_BYTES: usize = 100;
-/// Times the backlog of the scale.
+/// Multiples of the scale's backlog.
 const FIRST: u64 = 1;
 const SECOND: u64 = 3;
-/// For buffers on their way to be given back.
+/// Time for in-flight buffers to be freed.
 const REST: Duration = Duration::from_millis(500);
 
 fn run(lab: &Lab, _: &str) -> Result<Vec<CaseResult>, BenchError> {

@@ -1,4 +1,4 @@
-//! Scripts: what one costs per message, and what a script without end costs other queues.
+//! The cost of a script per message, and the effect of an endless script on other queues.
 
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     run,
 };
 
-/// Three headers read, a table returned.
+/// Reads three headers and returns a table.
 const TYPICAL: &str = "function on_enqueue(msg)
     local headers = msg.headers
     return {
@@ -39,7 +39,7 @@ end";
 const ENDLESS: &str = "function on_enqueue() while true do pcall(error) end end";
 const PLAIN: &str = "function on_enqueue(msg) return { fairness_key = msg.queue, weight = 2 } end";
 
-/// In this process, so that nothing but the scripts is measured.
+/// Run in this process, so that only the scripts are measured.
 const COSTS: &[(&str, &str)] = &[
     ("cost, with an attribute", TYPICAL),
     ("cost", WITHOUT_ATTRIBUTES),
@@ -47,7 +47,7 @@ const COSTS: &[(&str, &str)] = &[
 const BESIDE: &str = "beside a script without end";
 
 const MESSAGES: usize = 1000;
-/// Messages of the script without end; with 10 ms each and a quarter of a core, for minutes.
+/// Messages for the endless script. At 10 ms each on a quarter of a core, they last for minutes.
 const ENDLESS_BATCH: u32 = 10_000;
 const BATCH: u32 = 100;
 const PAYLOAD_BYTES: usize = 100;
@@ -68,7 +68,7 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
     Ok(vec![beside(lab)?])
 }
 
-/// CPU time per message, of turns of a thousand, each with values of its own.
+/// Measures CPU time per message, in turns of a thousand distinct messages.
 fn cost(lab: &Lab, name: &str, source: &str) -> Result<CaseResult, BenchError> {
     let contents: Vec<Vec<u8>> = (0..MESSAGES).map(content).collect();
     let script = Script {
@@ -96,14 +96,14 @@ fn cost(lab: &Lab, name: &str, source: &str) -> Result<CaseResult, BenchError> {
         }
     }
     let mut result = CaseResult::new(name);
-    // A turn's microseconds are a message's nanoseconds.
+    // Microseconds per turn equal nanoseconds per message.
     result.push("us_per_message_p50", turns.micros(50.0) / 1e3);
     result.push("us_per_message_p10", turns.micros(10.0) / 1e3);
     result.push("us_per_message_p90", turns.micros(90.0) / 1e3);
     Ok(result)
 }
 
-/// Headers of a message as on the wire; what follows them is not looked at.
+/// The wire encoding of a message's headers. The script does not read the payload.
 fn content(number: usize) -> Vec<u8> {
     let tenant = format!("tenant-{number}");
     let headers = [
@@ -120,9 +120,8 @@ fn content(number: usize) -> Vec<u8> {
     bytes
 }
 
-/// Enqueue rate of a queue with a script, alone and beside one whose script runs out of time with
-/// every message, on one server. Whoever comes second gains or loses by that, so a third time
-/// alone would be fairer; but the other script goes on for minutes.
+/// The enqueue rate of a scripted queue, alone and next to a queue whose script always times out. A
+/// second run alone would cancel order effects, but the endless script runs for minutes.
 fn beside(lab: &Lab) -> Result<CaseResult, BenchError> {
     let server = lab.server()?;
     let good = lab.scripted_queue(&server, PLAIN)?;

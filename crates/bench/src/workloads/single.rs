@@ -1,7 +1,7 @@
-//! One message at a time: the latency of its confirm beside a commit of the bare log.
+//! Confirm latency with one message in flight, compared with a commit of the bare log.
 //!
-//! Both write to the same file system in turns of a fraction of a second, so that a disk that gets
-//! slower for a while does so for both.
+//! Both write to the same file system in alternating sub-second turns, so that a disk slowdown
+//! affects both.
 
 use super::{Workload, only_one};
 use crate::bare_log::BareLog;
@@ -24,7 +24,7 @@ const ONE: Producers = Producers {
     connections: 1,
     outstanding: 1,
 };
-/// Turns of each side in one measuring time.
+/// Turns per side in one measurement.
 const TURNS: u32 = 8;
 
 fn run(lab: &Lab, _: &str) -> Result<Vec<CaseResult>, BenchError> {

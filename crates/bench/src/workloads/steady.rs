@@ -1,4 +1,4 @@
-//! Producers and consumers together, as fast as the pair goes, with a bounded backlog.
+//! Concurrent producers and consumers at full speed, with a bounded backlog.
 
 use super::Workload;
 use crate::error::BenchError;

@@ -1,5 +1,5 @@
-//! What a delivery costs while many messages wait for throttles, against the same on a queue in
-//! which nothing waits, and without a throttle.
+//! The cost of a delivery with many throttled messages waiting, with none waiting, and without a
+//! throttle.
 
 use std::time::Duration;
 
@@ -25,14 +25,14 @@ pub(super) const WORKLOAD: Workload = Workload {
 };
 
 const PAYLOAD_BYTES: usize = 100;
-/// Messages of each key that waits; one of them goes, then its bucket is full for an hour.
+/// Messages per waiting key. One is delivered, and then its bucket is full for an hour.
 const PER_KEY: u32 = 10;
-/// Keys from here on have not been used: each of their buckets has room.
+/// Keys from this number on are unused, so their buckets have capacity.
 const FRESH_KEYS: u32 = 2_000_000;
 const KEYS_MAX: u32 = 9_999_999;
 /// Messages sent and not yet acked.
 const LAG_MAX: u64 = 20_000;
-/// A server that used no processor time for so long is at rest.
+/// A server that uses no CPU time for this long is idle.
 const REST_STEP: Duration = Duration::from_millis(300);
 const REST_STEPS_MAX: u32 = 100;
 
@@ -100,7 +100,7 @@ fn throttle() -> ThrottleDeclaration<'static> {
     }
 }
 
-/// Waits until the server does nothing: each key is looked at once more before it waits.
+/// Waits until the server is idle: it checks each key once more before the key waits.
 fn rest(pump: &mut Pump, server: Option<Process>) -> Result<(), BenchError> {
     let cpu = || server.and_then(Process::cpu);
     for _ in 0..REST_STEPS_MAX {
@@ -113,7 +113,7 @@ fn rest(pump: &mut Pump, server: Option<Process>) -> Result<(), BenchError> {
     Ok(())
 }
 
-/// Sends, delivers and acks messages whose buckets have room while those of `keys` others wait.
+/// Sends, delivers and acks unthrottled messages while those of `keys` other keys wait.
 fn deliver(lab: &Lab, keys: u32, throttled: Throttled) -> Result<Cost, BenchError> {
     let server = lab.server()?;
     let queue = lab.queue(&server)?;
@@ -148,7 +148,7 @@ fn deliver(lab: &Lab, keys: u32, throttled: Throttled) -> Result<Cost, BenchErro
     let reached = pump.run(lab.scale.step_max, Goal::Acked(first))?;
     check_done(&pump, reached, "filling the buckets")?;
     rest(&mut pump, server.process)?;
-    // Others sent these: counted here, they would let this producer run as far ahead again.
+    // These acks are for preloaded messages, and would let the producer exceed its lag limit.
     pump.tally.acked = 0;
     let template = Template::new(&shape(KEYS_MAX), FRESH_KEYS)?;
     pump.add(
@@ -159,7 +159,7 @@ fn deliver(lab: &Lab, keys: u32, throttled: Throttled) -> Result<Cost, BenchErro
     let meter = Meter::start(server.process);
     let reached = pump.run(lab.scale.step_max, Goal::Delivered(first + messages))?;
     let lap = meter.lap();
-    check_done(&pump, reached, "delivering beside what waits")?;
+    check_done(&pump, reached, "delivering while other messages wait")?;
     Ok(Cost {
         rate: lap.rate(messages),
         cpu: lap.server_cpu_per_million(messages),

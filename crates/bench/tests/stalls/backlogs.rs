@@ -70,7 +70,7 @@ fn a_purge() {
     assert_eq!(reply, AdminReply::QueuePurged(Ok(u64::from(MILLION))));
     lab.report("a queue of 1 M keys is purged");
     for n in 0..2 {
-        // All is newer than what the purge is to take: it walks over it.
+        // All messages are newer than the purge's cutoff, so it only scans them.
         let reply = lab.reply();
         lab.measure();
         if n == 1 {

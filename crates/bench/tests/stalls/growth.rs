@@ -1,4 +1,4 @@
-//! What has to grow with the number of messages.
+//! Structures that grow with the number of messages.
 
 use tanda_engine::{Held, LeaseMode, Request, SettleBatch, SettleItem, SettleQueue, Settlement};
 
@@ -58,7 +58,7 @@ fn leases_are_added_and_settled() {
         if backwards {
             items.reverse();
         } else {
-            // One stays; the others leave in another order than they came.
+            // One message stays; the others are settled out of order.
             items.remove(0);
             items.rotate_left(1000);
         }

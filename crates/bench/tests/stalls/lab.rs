@@ -18,7 +18,7 @@ pub(crate) const BATCH: u32 = 1000;
 pub(crate) const CONN: ConnId = ConnId(1);
 pub(crate) const QUEUE: &str = "q";
 
-/// A log that is not kept, but for what has to be read of it. Nothing goes into pages.
+/// A log that keeps only the records that must be read back. It stores no pages.
 struct Log {
     end: Lsn,
     kept: Option<Vec<(Lsn, Vec<u8>)>>,
@@ -58,12 +58,12 @@ impl Journal for Log {
     fn free_page(&mut self, _: PageSlot) {}
 }
 
-/// What a message of a case looks like.
+/// The messages of a case.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Shape {
     /// Fairness keys; 0 = none.
     pub(crate) keys: u32,
-    /// The header `h` of each is its own.
+    /// Whether each message has a unique header `h`.
     pub(crate) header: bool,
     pub(crate) idempotency: bool,
     pub(crate) delay_ms: u64,
@@ -80,7 +80,7 @@ pub(crate) struct Lab {
     total: Duration,
     steps: u64,
     token: u32,
-    /// What the host says of each message.
+    /// The script host's result for every message.
     pub(crate) fault: ScriptFault,
 }
 
@@ -89,7 +89,7 @@ impl Lab {
         Self::with_log(None)
     }
 
-    /// Contents can be read.
+    /// Creates a lab whose message contents can be read back.
     pub(crate) fn keeping() -> Self {
         Self::with_log(Some(Vec::new()))
     }
@@ -124,7 +124,7 @@ impl Lab {
         self.handle(Request::Connect { conn, limits });
     }
 
-    /// From here on the longest step counts.
+    /// Resets the measurement.
     pub(crate) fn measure(&mut self) {
         (self.longest, self.total, self.steps) = Default::default();
     }
@@ -142,7 +142,7 @@ impl Lab {
         self.steps += 1;
     }
 
-    /// One request; its outputs stay for [`Lab::outputs`].
+    /// Handles one request and keeps its outputs for [`Lab::outputs`].
     pub(crate) fn handle(&mut self, request: Request) {
         let began = thread_cpu_time();
         self.engine
@@ -159,7 +159,7 @@ impl Lab {
         }
     }
 
-    /// One pass.
+    /// Runs one pass.
     pub(crate) fn pass(&mut self) -> bool {
         let began = thread_cpu_time();
         let more = self.engine.run(self.now, &mut self.log, &mut self.out);
@@ -168,7 +168,7 @@ impl Lab {
         more
     }
 
-    /// Passes until nothing more can be done now, scripts included.
+    /// Runs passes and scripts until the engine is idle.
     pub(crate) fn run(&mut self) {
         loop {
             while self.pass() {}
@@ -220,7 +220,7 @@ impl Lab {
         }
     }
 
-    /// Asks, and passes until the answer is there.
+    /// Sends a request and runs passes until it is answered.
     pub(crate) fn admin(&mut self, request: AdminRequest) -> AdminReply {
         let reply = self.reply();
         self.handle(Request::Admin { reply, request });
@@ -317,7 +317,7 @@ fn batch(numbers: core::ops::Range<u32>, shape: Shape) -> PublishBatch {
     }
 }
 
-/// A queue of Fila.
+/// The default Fila queue.
 pub(crate) fn queue() -> QueueSpec {
     QueueSpec {
         name: QUEUE.to_owned(),

@@ -1,12 +1,12 @@
-//! The longest single step of the engine on queues of a million messages: as long as one lasts,
-//! every other queue of the shard waits.
+//! The longest single step of the engine on queues of a million messages. Every other queue of the
+//! shard waits during a step.
 //!
 //! ```sh
 //! cargo test --release -p tanda-bench --test stalls -- --ignored --nocapture --test-threads=1
 //! ```
 //!
-//! Prints a line of a table for each case: the longest step and the sum of all, in milliseconds of
-//! CPU time, and how many they were. What is asserted is what comes out, not how long it took.
+//! Prints a table row per case: the longest step and the total in milliseconds of CPU time, and the
+//! number of steps. Only results are asserted, not durations.
 
 #![expect(
     clippy::expect_used,

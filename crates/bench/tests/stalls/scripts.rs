@@ -1,10 +1,10 @@
-//! Scripts that try to run for longer than they may.
+//! Scripts that try to exceed their time limit.
 
 use std::time::Duration;
 
 use tanda_script::{EnqueueCall, Host, Limits, Script, thread_cpu_time};
 
-/// A call of each, and how long it took at most.
+/// Reports the longest call of each script.
 #[test]
 #[ignore = "a measurement"]
 fn hostile_scripts() {

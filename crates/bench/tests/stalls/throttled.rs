@@ -35,7 +35,8 @@ fn an_hour(kind: KeyKind, name: &str) -> SubscribeSpec {
 
 const WORKER: ConnId = ConnId(2);
 
-/// A queue whose messages wait: those of half a million keys, or each with a header of its own.
+/// Creates a queue of throttled messages, over half a million fairness keys or with a unique header
+/// each.
 fn waiting(kind: KeyKind, what: &str) -> Lab {
     let by_header = kind == KeyKind::Header;
     let mut lab = if by_header {

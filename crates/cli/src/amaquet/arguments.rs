@@ -1,7 +1,5 @@
-//! What is typed as a command.
-//!
-//! Owns: how words become arguments of the types that the table of commands declares.
-//! Refuses to know: lines and their quotes, and what commands do.
+//! Parses command-line words into an Amaquet command, using the argument types of the command
+//! table.
 
 use std::fs;
 
@@ -10,15 +8,15 @@ use tanda_client::amaquet::{
     ArgumentSpec, COMMANDS, Command, Json, JsonText, Payload, Spec, ValueType,
 };
 
-/// The command that these words are: a name, then arguments as `name=value`, or values alone for
-/// the arguments that must be there, in their order.
+/// Parses a command name followed by `name=value` arguments. Required arguments may also be given
+/// by position.
 pub(super) fn command(words: &[String]) -> Result<Command, String> {
     let Some((name, rest)) = words.split_first() else {
-        return Err("there is no command".to_owned());
+        return Err("no command given".to_owned());
     };
     if name.starts_with('{') {
         if !rest.is_empty() {
-            return Err("nothing can stand behind a command that is JSON".to_owned());
+            return Err("a JSON command takes no further arguments".to_owned());
         }
         return Command::from_json(name).map_err(|error| error.to_string());
     }
@@ -35,23 +33,22 @@ pub(super) fn command(words: &[String]) -> Result<Command, String> {
     given.finish()
 }
 
-/// The command of a name.
 pub(super) fn find(name: &str) -> Result<&'static Spec, String> {
     let found = COMMANDS.iter().find(|spec| spec.name == name);
     found.ok_or_else(|| {
         let near = nearest(name, COMMANDS.iter().map(|spec| spec.name));
         match near {
-            Some(near) => format!("there is no command {name:?}; did you mean {near}?"),
-            None => format!("there is no command {name:?}; `help` lists all"),
+            Some(near) => format!("unknown command {name:?}; did you mean {near}?"),
+            None => format!("unknown command {name:?}; `help` lists all commands"),
         }
     })
 }
 
-/// The name that was meant, if one is near.
+/// Returns the closest name, if it is close enough to be a likely typo.
 pub(super) fn nearest<'a>(name: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let near = |it: &'a str| {
         let score = levenshtein(name, it);
-        // Of those equally near one that begins alike is likelier.
+        // On a tie, prefer a name with the same first letter.
         let begins_otherwise = it.chars().next() != name.chars().next();
         (score <= 1 + name.len() / 3).then_some((score, begins_otherwise, it))
     };
@@ -70,11 +67,11 @@ fn from_object(spec: &Spec, json: &str) -> Result<Command, String> {
     Ok(command)
 }
 
-/// What was given for one argument.
+/// The JSON values given for one argument.
 #[derive(Debug, Default)]
 struct Values(Vec<String>);
 
-/// The arguments of a command so far, each as JSON.
+/// The arguments parsed so far.
 struct Given {
     spec: &'static Spec,
     values: Vec<(&'static ArgumentSpec, Values)>,
@@ -97,7 +94,7 @@ impl Given {
             None => match self.next_place() {
                 Some(argument) => self.add(argument, None, word),
                 None => Err(format!(
-                    "{} takes no further value without a name, and {word:?} has none; {}",
+                    "{} takes no further positional value, but got {word:?}; {}",
                     self.spec.name,
                     usage(self.spec)
                 )),
@@ -113,7 +110,7 @@ impl Given {
         let near = nearest(name, self.spec.arguments.iter().map(|it| it.name));
         let meant = near.map(|it| format!("; did you mean {it}?"));
         format!(
-            "{} has no argument {name:?}{}; {} (a value with a = in it needs its name too, as in \
+            "{} has no argument {name:?}{}; {} (a value that contains = must be named, as in \
              key=a=b)",
             self.spec.name,
             meant.unwrap_or_default(),
@@ -121,7 +118,7 @@ impl Given {
         )
     }
 
-    /// The argument that a value without a name is for.
+    /// The argument that the next positional value belongs to.
     fn next_place(&self) -> Option<&'static ArgumentSpec> {
         let required = self.spec.arguments.iter().filter(|it| it.required);
         let is_open = |it: &&ArgumentSpec| !self.has(it.name) || is_list(it.value_type);
@@ -147,7 +144,7 @@ impl Given {
         {
             if !is_list(argument.value_type) {
                 return Err(format!(
-                    "{} {} is there twice",
+                    "{} {} is given twice",
                     self.spec.name, argument.name
                 ));
             }
@@ -188,7 +185,7 @@ impl Given {
     }
 }
 
-/// The arguments of a command that these words, which stand behind its name, do not give.
+/// The arguments that `words`, the words after the command name, do not supply.
 pub(super) fn left(spec: &'static Spec, words: &[String]) -> Vec<&'static ArgumentSpec> {
     let mut left: Vec<&ArgumentSpec> = spec.arguments.iter().collect();
     for word in words {
@@ -201,7 +198,6 @@ pub(super) fn left(spec: &'static Spec, words: &[String]) -> Vec<&'static Argume
     left
 }
 
-/// How a command is written.
 pub(super) fn usage(spec: &Spec) -> String {
     let mut text = spec.name.to_owned();
     for argument in spec.arguments {
@@ -212,10 +208,10 @@ pub(super) fn usage(spec: &Spec) -> String {
             false => format!(" [{name}={value}]"),
         });
     }
-    format!("write {text}")
+    format!("usage: {text}")
 }
 
-/// `name=value` or `name:form=value`.
+/// Splits `name=value` or `name:form=value`.
 pub(super) fn named(word: &str) -> Option<(&str, Option<&str>, &str)> {
     let (left, value) = word.split_once('=')?;
     let (name, form) = match left.split_once(':') {
@@ -237,7 +233,7 @@ const fn is_list(value_type: ValueType) -> bool {
     )
 }
 
-/// The JSON of a value: of a list all its items, one by one.
+/// Converts a value to JSON. A list yields one entry per item.
 fn values_of(
     argument: &ArgumentSpec,
     form: Option<&str>,
@@ -248,7 +244,9 @@ fn values_of(
             argument.value_type,
             ValueType::Payload | ValueType::Payloads | ValueType::Messages
         ) {
-            return Err(format!("only payloads have forms, and {form:?} is given"));
+            return Err(format!(
+                "only payloads have forms, but the form {form:?} was given"
+            ));
         }
         let payload = payload_as(form, text)?;
         let is_message = argument.value_type == ValueType::Messages;
@@ -274,14 +272,14 @@ fn values_of(
             .to_string(),
         ValueType::I64 | ValueType::U64 => integer(argument, text)?,
         ValueType::Number | ValueType::Object => JsonText::parse(text)
-            .map_err(|error| format!("{text:?} is no JSON: {error}"))?
+            .map_err(|error| format!("{text:?} is not valid JSON: {error}"))?
             .as_str()
             .to_owned(),
     };
     Ok(vec![value])
 }
 
-/// An integer; where it is a time in milliseconds, a duration with units will do.
+/// Parses an integer. Arguments in milliseconds also accept a duration with units.
 fn integer(argument: &ArgumentSpec, text: &str) -> Result<String, String> {
     let is_integer = text.parse::<u64>().is_ok()
         || (argument.value_type == ValueType::I64 && text.parse::<i64>().is_ok());
@@ -299,7 +297,7 @@ fn integer(argument: &ArgumentSpec, text: &str) -> Result<String, String> {
     ))
 }
 
-/// JSON where the text is that, otherwise a text.
+/// Keeps valid JSON as is, and wraps anything else as a text payload.
 fn payload(text: &str) -> String {
     match JsonText::parse(text) {
         Ok(json) => json.as_str().to_owned(),
@@ -318,7 +316,9 @@ fn message(text: &str) -> String {
 fn payload_as(form: &str, text: &str) -> Result<String, String> {
     let payload = match form {
         "text" => Payload::text(text),
-        "json" => Payload::json(text).map_err(|error| format!("{text:?} is no JSON: {error}"))?,
+        "json" => {
+            Payload::json(text).map_err(|error| format!("{text:?} is not valid JSON: {error}"))?
+        }
         "file" => {
             let bytes = fs::read(text).map_err(|error| format!("cannot read {text:?}: {error}"))?;
             Payload::bytes(bytes)
@@ -329,7 +329,7 @@ fn payload_as(form: &str, text: &str) -> Result<String, String> {
         }
         _ => {
             return Err(format!(
-                "there is no form {form:?}: text, json, base64 and file are"
+                "unknown form {form:?}: the forms are text, json, base64 and file"
             ));
         }
     };
@@ -421,18 +421,18 @@ mod tests {
             ("frobnicate", "`help` lists all"),
             (
                 "value.set a",
-                "misses value; write value.set key=string value=payload",
+                "misses value; usage: value.set key=string value=payload",
             ),
             ("value.get a kye=b", "did you mean key?"),
-            ("value.get a b", "takes no further value"),
-            ("value.get a key=b", "is there twice"),
+            ("value.get a b", "takes no further positional value"),
+            ("value.get a key=b", "is given twice"),
             ("counter.add n by=x", "\"x\" is not an integer of 64 bits"),
             ("value.set a b ttl_ms=5x", "like 250ms"),
             ("value.set a b if_absent=maybe", "neither true nor false"),
             ("value.set a value:xml=b", "text, json, base64 and file"),
             ("value.get key:text=b", "only payloads have forms"),
             ("value.set a value:file=/no/such", "cannot read"),
-            ("{} x", "nothing can stand behind"),
+            ("{} x", "takes no further arguments"),
             ("{}", "\"command\""),
         ];
         for (line, said) in cases {

@@ -1,4 +1,4 @@
-//! Where the Amaquet door is, and why there is no connection to it.
+//! Connects to the Amaquet listener and explains connection failures.
 
 use std::io;
 
@@ -18,24 +18,23 @@ const ADDR_ENV: &str = "TANDA_AMAQUET";
 const ADDR_DEFAULT: &str = "127.0.0.1:7272";
 const ADDR_DEFAULT_TLS: &str = "127.0.0.1:7273";
 const NODE_KEY_ENV: &str = "TANDA_AMAQUET_NODE_KEY";
-const NO_TLS_THERE: &str = "it does not speak TLS: name the door for TLS by --amaquet, or leave \
-                            out --tls and what implies it";
+const NO_TLS_THERE: &str = "it does not speak TLS: pass the TLS listener's address with \
+     --amaquet, or omit --tls and the flags that imply it";
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DoorArgs {
-    /// Amaquet door of the broker
-    /// [env: TANDA_AMAQUET] [default: 127.0.0.1:7272; with TLS port 7273]
+    /// Address of the broker's Amaquet listener [env: TANDA_AMAQUET] [default: 127.0.0.1:7272; with
+    /// TLS port 7273]
     #[arg(long, value_name = "HOST:PORT")]
     amaquet: Option<String>,
-    /// The public key that the broker must prove to have, in base64, as `status` in the shell shows
-    /// it [env: TANDA_AMAQUET_NODE_KEY]
+    /// Expected public key of the broker, in base64, as shown by `status` in the shell [env:
+    /// TANDA_AMAQUET_NODE_KEY]
     #[arg(long, value_name = "KEY")]
     node_key: Option<String>,
     #[command(flatten)]
     target: TargetArgs,
 }
 
-/// The door to call, and how.
 pub(super) struct Door {
     pub(super) addr: String,
     node_key: Option<String>,
@@ -59,7 +58,7 @@ impl DoorArgs {
 }
 
 impl Door {
-    /// Connects; a lost connection is opened again as the policy says.
+    /// Connects, and reconnects later according to `policy`.
     pub(super) async fn connect(&self, policy: ReconnectPolicy) -> Result<AmaquetClient, Failure> {
         let mut builder = AmaquetClient::builder()
             .address(&self.addr)
@@ -82,7 +81,9 @@ impl Door {
     fn explain(&self, has_key: bool, error: &ConnectError) -> String {
         let addr = &self.addr;
         if matches!(error, ConnectError::KeyWanted) {
-            return format!("the broker at {addr} asks for an API key; give one by {HOW_TO_GIVE}");
+            return format!(
+                "the broker at {addr} requires an API key; pass one with {HOW_TO_GIVE}"
+            );
         }
         if let ConnectError::Refused(refusal) = error
             && has_key
@@ -96,7 +97,7 @@ impl Door {
         let what = if let ConnectError::Io(source) = error
             && error.tls_problem().is_none()
         {
-            // The error without a second "cannot connect".
+            // Use the source to avoid repeating "cannot connect".
             source.to_string()
         } else {
             error.to_string()
@@ -107,11 +108,11 @@ impl Door {
         };
         let remedy = remedy.map(|remedy| format!("; {remedy}"));
         let remedy = remedy.unwrap_or_default();
-        format!("cannot reach the Amaquet door at {addr}: {what}{remedy}")
+        format!("cannot reach the Amaquet listener at {addr}: {what}{remedy}")
     }
 }
 
-/// The door without TLS answers nothing to what is no frame: it closes.
+/// The plaintext listener closes the connection without a reply when it gets an invalid frame.
 fn is_end(error: &ConnectError) -> bool {
     matches!(error, ConnectError::Io(source) if source.kind() == io::ErrorKind::UnexpectedEof)
 }
@@ -121,35 +122,37 @@ fn remedy(error: &ConnectError) -> Option<String> {
         return tls_remedy(problem).map(String::from);
     }
     if matches!(error, ConnectError::NotAmaquet { .. }) {
-        let text = "another program listens there, or it is another door; when it is the door for \
-                    TLS, say --tls";
+        let text =
+            "another program or protocol listens there; if it is the TLS listener, pass --tls";
         return Some(text.to_owned());
     }
     if matches!(error, ConnectError::NotGenuine { .. }) {
-        let text = "no API key was shown to it; when the broker was made anew, take its key from \
-                    `status` in a shell that you trust, or leave out --node-key";
+        let text = "no API key was sent to it; if the broker was recreated, get its key from \
+             `status` in a trusted shell, or omit --node-key";
         return Some(text.to_owned());
     }
-    error
-        .retryable()
-        .then(|| format!("{IS_IT_RUNNING} --amaquet HOST:PORT (or {ADDR_ENV}) names another place"))
+    error.retryable().then(|| {
+        format!("{IS_IT_RUNNING} --amaquet HOST:PORT (or {ADDR_ENV}) sets another address")
+    })
 }
 
 const fn tls_remedy(problem: TlsProblem) -> Option<&'static str> {
     Some(match problem {
         TlsProblem::NotTls => NO_TLS_THERE,
         TlsProblem::UnknownAuthority => {
-            "nobody whom this client trusts has signed the broker's certificate: --ca FILE names \
-             the authority that did"
+            "the broker's certificate is not signed by a trusted CA: pass the CA certificate \
+             with --ca FILE"
         }
         TlsProblem::WrongName => {
-            "the broker's certificate is for another name: call it by that in --amaquet, or give \
-             the name by --server-name"
+            "the broker's certificate is for another name: use that name in --amaquet, or pass \
+             it with --server-name"
         }
-        TlsProblem::NotValidNow => "renew the broker's certificate, or set this machine's clock",
+        TlsProblem::NotValidNow => {
+            "renew the broker's certificate, or correct this machine's clock"
+        }
         TlsProblem::ClientCertificate => {
-            "the broker wants a certificate of an authority that it trusts: --cert FILE and --key \
-             FILE give one"
+            "the broker requires a client certificate from a CA that it trusts: pass one with \
+             --cert FILE and --key FILE"
         }
         TlsProblem::Other | _ => return None,
     })
@@ -159,7 +162,7 @@ fn read_key(text: &str) -> Result<[u8; 32], Failure> {
     let bytes = tanda_client::amaquet::server_key_of(text);
     bytes.ok_or_else(|| {
         Failure::Usage(format!(
-            "--node-key {text:?} is no public key: it is 32 bytes in base64"
+            "--node-key {text:?} is not a public key: expected 32 bytes in base64"
         ))
     })
 }

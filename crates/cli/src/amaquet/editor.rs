@@ -1,7 +1,4 @@
-//! Lines typed on a terminal.
-//!
-//! Owns: the thread that waits for keys, its history, and printing above what is typed.
-//! Refuses to know: what lines mean.
+//! Line editing for the shell: the input thread, history, and printing above the prompt.
 
 use std::borrow::Cow;
 use std::path::PathBuf;
@@ -24,26 +21,24 @@ use super::suggest::{self, KeyNames};
 use super::words;
 use crate::failure::Failure;
 
-/// Lines that are kept.
 const HISTORY_LINES_MAX: usize = 1000;
-/// How long a completion may ask the broker.
+/// Timeout for fetching key completions from the broker.
 const KEYS_WAIT: Duration = Duration::from_millis(500);
-/// Keys that a completion shows.
+/// Maximum number of keys offered as completions.
 const KEYS_MAX: u64 = 50;
 
-/// What was typed.
 #[derive(Debug)]
 pub(super) enum Typed {
     Line(String),
     /// Ctrl-C.
     Interrupt,
-    /// Ctrl-D, or the terminal is gone.
+    /// Ctrl-D, or the terminal was closed.
     End,
 }
 
 type LineEditor = Editor<Suggestions, FileHistory>;
 
-/// A terminal with a thread that reads it when it is asked for.
+/// A terminal whose input thread reads one line per prompt.
 pub(super) struct Terminal {
     asks: mpsc::Sender<String>,
     typed: tasks::UnboundedReceiver<Typed>,
@@ -51,7 +46,7 @@ pub(super) struct Terminal {
 }
 
 impl Terminal {
-    /// Takes the terminal. Lines are kept in the file, if there is one.
+    /// Opens the terminal. History is saved to `history`, if given.
     pub(super) fn open(client: &AmaquetClient, history: Option<PathBuf>) -> Result<Self, Failure> {
         let mut editor = editor(client).map_err(|error| failed(&error))?;
         if let Some(path) = &history
@@ -71,18 +66,18 @@ impl Terminal {
         })
     }
 
-    /// Shows the prompt; what is typed comes by [`typed`](Self::typed).
+    /// Shows the prompt. [`typed`](Self::typed) returns the input.
     pub(super) fn ask(&self, prompt: &str) {
-        // When the thread is gone, the channel of what was typed has ended.
+        // If the thread has exited, `typed` sees the closed channel.
         drop(self.asks.send(prompt.to_owned()));
     }
 
-    /// What was typed at the last prompt. Nothing is lost when the future is dropped.
+    /// Waits for the input to the last prompt. Cancel safe.
     pub(super) async fn typed(&mut self) -> Typed {
         self.typed.recv().await.unwrap_or(Typed::End)
     }
 
-    /// Prints lines, above what is being typed.
+    /// Prints above the prompt.
     pub(super) fn print(&mut self, text: &str) -> Result<(), Failure> {
         let printed = self.printer.print(tanda_text::escape_lines(text) + "\n");
         printed.map_err(|error| failed(&error))
@@ -111,7 +106,7 @@ fn editor(client: &AmaquetClient) -> rustyline::Result<LineEditor> {
     Ok(editor)
 }
 
-/// Reads a line for each that is asked for, until nobody asks any more.
+/// Reads one line per prompt until the channel closes.
 fn read(
     editor: &mut LineEditor,
     history: Option<&PathBuf>,
@@ -125,7 +120,7 @@ fn read(
             Err(_) => Typed::End,
         };
         if let (Typed::Line(_), Some(path)) = (&line, history) {
-            // A line that is not kept is no reason not to run it.
+            // Run the line even if it cannot be saved to the history.
             drop(editor.append_history(path));
         }
         if typed.send(line).is_err() {
@@ -134,7 +129,7 @@ fn read(
     }
 }
 
-/// Keys of the broker, asked for while a line is typed.
+/// Fetches key names from the broker for completion.
 struct Keys {
     client: AmaquetClient,
     runtime: Handle,
@@ -158,7 +153,7 @@ impl KeyNames for Keys {
     }
 }
 
-/// What the editor asks while a line is typed.
+/// Completion, hints and validation for the line editor.
 struct Suggestions {
     keys: Keys,
 }
@@ -195,7 +190,7 @@ impl Hinter for Suggestions {
     }
 }
 
-/// The arguments still to come: shown, never taken over by a key.
+/// A hint of the remaining arguments. It is only displayed and cannot be accepted as a completion.
 struct Remaining(String);
 
 impl rustyline::hint::Hint for Remaining {
@@ -215,7 +210,7 @@ impl Highlighter for Suggestions {
 }
 
 impl Validator for Suggestions {
-    /// JSON and quotes may go on in the next line.
+    /// Unclosed JSON and quotes continue on the next line.
     fn validate(&self, context: &mut ValidationContext<'_>) -> rustyline::Result<ValidationResult> {
         Ok(match words::is_open(context.input()) {
             true => ValidationResult::Incomplete,

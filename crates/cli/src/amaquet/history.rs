@@ -1,4 +1,4 @@
-//! Where the lines that were typed are kept.
+//! The shell's history file.
 
 use std::env;
 use std::fs::{self, DirBuilder, OpenOptions, Permissions};
@@ -6,11 +6,11 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// The file of this user, which nobody else can read: made when it is not there. `None` where no
-/// place for it is known.
+/// Returns the user's history file, creating it with owner-only permissions if needed. `None` if no
+/// state directory is known.
 ///
 /// # Errors
-/// When it cannot be made.
+/// If the file cannot be created.
 pub(super) fn file() -> io::Result<Option<PathBuf>> {
     let Some(folder) = folder() else {
         return Ok(None);
@@ -18,7 +18,7 @@ pub(super) fn file() -> io::Result<Option<PathBuf>> {
     prepare(&folder).map(Some)
 }
 
-/// As the XDG Base Directory Specification says: state that outlives restarts.
+/// The state directory, per the XDG Base Directory Specification.
 fn folder() -> Option<PathBuf> {
     let absolute = |name| {
         let path = env::var_os(name).map(PathBuf::from);
@@ -40,7 +40,7 @@ fn prepare(folder: &Path) -> io::Result<PathBuf> {
         .append(true)
         .mode(0o600)
         .open(&path)?;
-    // One that was there may be open to others.
+    // An existing file may have wider permissions.
     fs::set_permissions(&path, Permissions::from_mode(0o600))?;
     Ok(path)
 }

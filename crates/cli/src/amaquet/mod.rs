@@ -1,4 +1,4 @@
-//! `tanda amaquet`: commands of the Amaquet door, one, those of a script, or typed one by one.
+//! `tanda amaquet`: runs one Amaquet command, a script, or an interactive shell.
 
 mod arguments;
 mod door;
@@ -18,19 +18,19 @@ use clap::Args;
 use crate::{failure::Failure, target::TargetArgs};
 
 const AFTER_HELP: &str = "\
-Without a command it is a shell when standard input is a terminal; otherwise each line of standard \
-input is a command, and the first that fails ends it. `tanda amaquet help` lists the commands, \
-`tanda amaquet help COMMAND` tells all of one.
+Without a command, this starts a shell if standard input is a terminal. Otherwise it runs each \
+line of standard input as a command and stops at the first failure. `tanda amaquet help` lists \
+the commands, and `tanda amaquet help COMMAND` describes one.
 
-Results are JSON on standard output, one line each, errors go to standard error. SIGINT cancels \
-the command that runs.";
+Each result is one line of JSON on standard output; errors go to standard error. SIGINT cancels \
+the running command.";
 
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct AmaquetArgs {
     /// A command, `subscribe KEY CHANNEL [count=N]`, or `help`
     command: Option<String>,
-    /// Its arguments as NAME=VALUE, or values alone for those that are required
+    /// Arguments as NAME=VALUE; required arguments may be given by position
     #[arg(value_name = "ARGUMENT", allow_negative_numbers = true)]
     arguments: Vec<String>,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! Commands without a shell: one of the command line, or the lines of standard input.
+//! Non-interactive mode: one command from the command line, or a script from standard input.
 
 use std::io;
 use std::thread;
@@ -15,10 +15,9 @@ use super::{
 };
 use crate::{failure::Failure, note::note, output::Output, signals::StopSignals};
 
-/// Lines read ahead of the command that runs.
+/// Maximum number of lines read ahead of the running command.
 const LINES_AHEAD: usize = 64;
 
-/// Runs the command of the command line.
 pub(super) async fn command(door: &Door, words: &[String]) -> Result<(), Failure> {
     let mut out = Output::new();
     if let Some(about) = asks_for_help(words) {
@@ -26,7 +25,7 @@ pub(super) async fn command(door: &Door, words: &[String]) -> Result<(), Failure
         out.lines(&help)?;
         return out.flush();
     }
-    // What cannot be sent needs no connection.
+    // Validate the command before connecting.
     let task = Task::of(words)?;
     let mut signals = StopSignals::listen()?;
     let client = tokio::select! {
@@ -46,7 +45,7 @@ fn asks_for_help(words: &[String]) -> Option<Option<&str>> {
     }
 }
 
-/// Runs the commands of standard input, up to the first that fails.
+/// Runs commands from standard input and stops at the first failure.
 pub(super) async fn script(door: &Door) -> Result<(), Failure> {
     let mut signals = StopSignals::listen()?;
     let client = tokio::select! {
@@ -79,12 +78,13 @@ pub(super) async fn script(door: &Door) -> Result<(), Failure> {
     if let Err(failure) = &outcome
         && !matches!(failure, Failure::Output(_))
     {
-        note(format_args!("line {number} failed, and ended the script:"));
+        note(format_args!(
+            "the script stopped because line {number} failed:"
+        ));
     }
     outcome
 }
 
-/// Whether a script goes on.
 enum Next {
     Go,
     Stop,
@@ -118,7 +118,6 @@ async fn run_line(
     Task::of(&words)?.run(client, signals, out).await
 }
 
-/// What a line asks for.
 enum Task<'a> {
     Command(tanda_client::amaquet::Command),
     Subscribe(Channel<'a>),
@@ -129,7 +128,7 @@ impl<'a> Task<'a> {
         match words.first().map(String::as_str) {
             Some("subscribe") => talk::channel(words, &["buffer", "count"]).map(Self::Subscribe),
             Some(word @ ("unsubscribe" | "status")) => Err(Failure::Usage(format!(
-                "{word} is a word of the shell: run `tanda amaquet` on a terminal"
+                "{word} works only in the shell: run `tanda amaquet` on a terminal"
             ))),
             _ => arguments::command(words)
                 .map(Self::Command)
@@ -156,7 +155,7 @@ impl<'a> Task<'a> {
     }
 }
 
-/// Prints events until there were enough, or a signal comes.
+/// Prints events until `count` is reached or a signal arrives.
 async fn listen(
     client: &AmaquetClient,
     asked: Channel<'_>,
@@ -187,12 +186,13 @@ async fn listen(
     Ok(Next::Go)
 }
 
-/// Payloads come back laid out as they were sent. A line break in JSON is never inside a text.
+/// Payloads keep their original formatting. JSON strings never contain a raw line break, so
+/// replacing line breaks is safe.
 fn on_one_line(json: &str) -> String {
     json.replace(['\n', '\r'], " ")
 }
 
-/// The lines of standard input, read by a thread of its own, which ends with the process.
+/// Reads standard input on a detached thread.
 fn lines() -> mpsc::Receiver<Result<String, Failure>> {
     let (sender, lines) = mpsc::channel(LINES_AHEAD);
     thread::spawn(move || {

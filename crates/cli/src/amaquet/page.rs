@@ -1,7 +1,4 @@
-//! What is shown of commands and results to people.
-//!
-//! Owns: the texts of `help`, and JSON as it is laid out on a terminal.
-//! Refuses to know: where it is shown.
+//! Help text and JSON formatting for the terminal.
 
 use std::fmt::Write as _;
 
@@ -9,41 +6,44 @@ use tanda_client::amaquet::{COMMANDS, Json, Permission, Spec};
 
 use super::arguments::{find, nearest};
 
-/// Results up to so many bytes stay on one line.
+/// Results up to this many bytes stay on one line.
 const LINE_BYTES: usize = 96;
 
-/// Words of the shell that are no commands of the broker, with what they do.
+/// The shell's built-in commands and their descriptions.
 pub(super) const OWN_WORDS: [(&str, &str); 6] = [
     (
         "help",
-        "help [COMMAND or FAMILY]: what there is, and how it is written",
+        "help [COMMAND or FAMILY]: lists commands, or describes one",
     ),
     (
         "subscribe",
         "subscribe KEY CHANNEL [buffer=N]: prints what is published to a channel or pattern from \
          now on (* is one word, # any number)",
     ),
-    ("unsubscribe", "unsubscribe KEY CHANNEL: ends that"),
+    (
+        "unsubscribe",
+        "unsubscribe KEY CHANNEL: ends a subscription",
+    ),
     (
         "status",
-        "the broker, who you are there, and what you are subscribed to",
+        "shows the broker, your identity and your subscriptions",
     ),
-    ("exit", "ends the shell, as Ctrl-D does"),
-    ("quit", "the same"),
+    ("exit", "exits the shell, like Ctrl-D"),
+    ("quit", "same as exit"),
 ];
 
 const HOW_TO_WRITE: &str = "\
-Arguments are written name=value, or as values alone for those that are required, in their order:
-  value.set greeting hello          is  value.set key=greeting value=hello
-  value.set doc {\"a\": [1, 2]}       what is JSON stays JSON, anything else is a text
-  value.set n value:text=1          value:text, value:json, value:base64, value:file=PATH say which
+Arguments are written name=value. Required arguments may also be given by position:
+  value.set greeting hello          same as value.set key=greeting value=hello
+  value.set doc {\"a\": [1, 2]}       valid JSON is stored as JSON, anything else as text
+  value.set n value:text=1          value:text, :json, :base64 and :file=PATH set the form
   set.add colors red green blue     lists take several values, or a JSON array
   list.pop jobs wait_ms=30s         times in milliseconds may have units
-  {\"command\":\"value.get\",\"key\":\"a\"}  and a whole command may be JSON
-Ctrl-C cancels the command that runs, Tab completes, a line with a space before it is not kept.
+  {\"command\":\"value.get\",\"key\":\"a\"}  a whole command may be JSON
+Ctrl-C cancels the running command and Tab completes. Lines starting with a space are not saved.
 ";
 
-/// The page of `help`, with or without a word behind it.
+/// The output of `help` or `help TOPIC`.
 pub(super) fn help(about: Option<&str>) -> Result<String, String> {
     let Some(about) = about else {
         return Ok(overview());
@@ -61,13 +61,13 @@ pub(super) fn help(about: Option<&str>) -> Result<String, String> {
     let families = COMMANDS.iter().map(Spec::family);
     let words = OWN_WORDS.iter().map(|(word, _)| *word);
     Err(match nearest(about, families.chain(words)) {
-        Some(near) => format!("there is no help about {about:?}; did you mean {near}?"),
-        None => format!("there is no help about {about:?}; `help` alone lists all"),
+        Some(near) => format!("no help for {about:?}; did you mean {near}?"),
+        None => format!("no help for {about:?}; `help` lists all commands"),
     })
 }
 
 fn overview() -> String {
-    let mut page = String::from("Commands of the broker (`help COMMAND` tells all of one):\n");
+    let mut page = String::from("Broker commands (`help COMMAND` shows details):\n");
     let mut family = "";
     for spec in COMMANDS {
         if spec.family() != family {
@@ -77,7 +77,7 @@ fn overview() -> String {
         let verb = spec.name.split_once('.').map_or("", |(_, verb)| verb);
         add(&mut page, format_args!(" {verb}"));
     }
-    page.push_str("\n\nWords of this shell:\n\n");
+    page.push_str("\n\nShell commands:\n\n");
     for (word, text) in OWN_WORDS {
         let text = text.strip_prefix(word).unwrap_or(text);
         let text = text.trim_start_matches(':').trim_start();
@@ -88,18 +88,18 @@ fn overview() -> String {
     page
 }
 
-/// A command on a line.
+/// A one-line summary of a command.
 fn line(spec: &Spec) -> String {
     let summary = spec.summary.split_inclusive(". ").next();
     let summary = summary.unwrap_or_default().trim();
     format!("  {:<16} {summary}\n", spec.name)
 }
 
-/// All of a command.
+/// The full help for a command.
 fn whole(spec: &Spec) -> String {
     let mut page = format!("{}: {}\n", spec.name, spec.summary.replace('`', ""));
     if !spec.arguments.is_empty() {
-        page.push_str("\nArguments ([] may be left out):\n");
+        page.push_str("\nArguments ([] marks optional ones):\n");
     }
     let width = |names: &mut dyn Iterator<Item = usize>| names.max().unwrap_or_default();
     let longest = width(&mut spec.arguments.iter().map(|it| it.name.len() + 2));
@@ -138,7 +138,7 @@ fn whole(spec: &Spec) -> String {
     add(&mut page, format_args!("\nPermission: {permission}"));
     match (spec.permission, spec.on) {
         (Permission::Nothing, _) => {}
-        (Permission::Read, []) => page.push_str(" on what is shown"),
+        (Permission::Read, []) => page.push_str(" on the items shown"),
         (Permission::Write | Permission::Admin, []) => page.push_str(" on *"),
         (_, on) => add(&mut page, format_args!(" on {}", on.join(" and "))),
     }
@@ -148,11 +148,11 @@ fn whole(spec: &Spec) -> String {
 
 fn add(page: &mut String, text: std::fmt::Arguments<'_>) {
     let written = page.write_fmt(text);
-    debug_assert!(written.is_ok(), "a string takes everything");
+    debug_assert!(written.is_ok(), "writing to a String cannot fail");
 }
 
-/// JSON for a terminal: on one line when it is short, otherwise laid out; control characters, and
-/// those that reorder text, are escaped as JSON does it.
+/// Formats JSON for a terminal: short values on one line, long ones indented. Control and
+/// bidirectional characters become JSON escapes.
 pub(super) fn json(text: &str) -> String {
     let mut page = String::new();
     match Json::parse(text.as_bytes()) {
@@ -162,7 +162,6 @@ pub(super) fn json(text: &str) -> String {
     tanda_text::escape_json_controls(&page)
 }
 
-/// What is short stays on its line; what is long has its entries on lines of their own.
 fn lay_out(page: &mut String, value: Json<'_>, depth: usize) {
     let indent = |depth: usize| "  ".repeat(depth);
     if value.text().len() + 2 * depth <= LINE_BYTES {
@@ -234,7 +233,7 @@ mod tests {
         let expected = lines.join("\n");
         assert_eq!(json(&long), expected);
         assert_eq!(json("\"a\u{7f}\u{202e}\""), "\"a\\u007f\\u202e\"");
-        // Layout of its own does not reach the terminal within a short part.
+        // Whitespace inside a short value is flattened.
         let spaced = format!("[\n\"{word}\",\n[1,\r\n2]\n]");
         assert_eq!(json(&spaced), format!("[\n  \"{word}\",\n  [1,  2]\n]"));
     }

@@ -1,7 +1,4 @@
-//! Commands typed one by one.
-//!
-//! Owns: what is printed between the lines that are typed, and subscriptions meanwhile.
-//! Refuses to know: keys of the keyboard.
+//! The interactive shell: runs commands and prints subscription events between them.
 
 use std::io::{self, IsTerminal};
 use std::pin::pin;
@@ -20,12 +17,12 @@ use editor::{Terminal, Typed};
 
 const PROMPT: &str = "amaquet> ";
 const PROMPT_WITHOUT_CONNECTION: &str = "amaquet (no connection)> ";
-/// How long a command waits for a lost connection.
+/// How long a command waits for a reconnect.
 const RECONNECT_WAIT: std::time::Duration = std::time::Duration::from_secs(3);
-/// Events that wait to be printed.
+/// Maximum number of events waiting to be printed.
 const EVENTS_AHEAD: usize = 1024;
 
-/// What comes from a subscription.
+/// A subscription's event or error; `None` when it has ended.
 type Told = (Place, Option<Result<Event, SubscriptionError>>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,14 +42,13 @@ struct Shell {
     tell: mpsc::Sender<Told>,
 }
 
-/// Whether the shell goes on.
 #[derive(Debug, PartialEq, Eq)]
 enum Next {
     Go,
     End,
 }
 
-/// What interrupts the waiting for a line or a result.
+/// An event that arrives while waiting for input or a result.
 enum Meanwhile {
     Told(Told),
     Link(Link),
@@ -60,14 +56,15 @@ enum Meanwhile {
 
 pub(super) async fn run(door: Door) -> Result<(), Failure> {
     if !io::stdout().is_terminal() {
-        let text = "standard output is no terminal: give a command, or commands on standard input";
+        let text = "standard output is not a terminal: pass a command, or pipe commands to \
+             standard input";
         return Err(Failure::Usage(text.to_owned()));
     }
     let signals = StopSignals::listen()?;
     let policy = ReconnectPolicy::default().request_wait(RECONNECT_WAIT);
     let client = door.connect(policy).await?;
     let history = history::file().unwrap_or_else(|error| {
-        note(format_args!("lines will not be kept: {error}"));
+        note(format_args!("history will not be saved: {error}"));
         None
     });
     let terminal = Terminal::open(&client, history)?;
@@ -123,16 +120,16 @@ impl Shell {
             return Ok(());
         };
         let (server, version, addr) = (&hello.server, &hello.version, &self.addr);
-        let text = format!("{server} {version} at {addr}. `help` tells what there is.");
+        let text = format!("{server} {version} at {addr}. Type `help` for a list of commands.");
         self.terminal.print(&printable(text.as_bytes()))
     }
 
-    /// What is typed; `None` when the process is to end.
+    /// Waits for input. `None` if the process must exit.
     async fn wait_for_line(&mut self) -> Result<Option<Typed>, Failure> {
         loop {
             let meanwhile = tokio::select! {
                 typed = self.terminal.typed() => return Ok(Some(typed)),
-                // At the prompt Ctrl-C is a key: a signal is somebody else's wish.
+                // Ctrl-C at the prompt is a key press, so a signal comes from another process.
                 () = self.signals.arrived() => return Ok(None),
                 Some(told) = self.events.recv() => Meanwhile::Told(told),
                 Some(link) = self.link.changed() => Meanwhile::Link(link),
@@ -146,11 +143,11 @@ impl Shell {
             Meanwhile::Told((place, told)) => self.on_told(place, told),
             Meanwhile::Link(Link::Up) => self.terminal.print("connected again"),
             Meanwhile::Link(Link::Lost { reason }) => {
-                let text = format!("connection lost: {reason}; opening another");
+                let text = format!("connection lost: {reason}; reconnecting");
                 self.terminal.print(&text)
             }
             Meanwhile::Link(Link::Ended { reason }) => {
-                let text = format!("there will be no other connection: {reason}; `exit`, and see");
+                let text = format!("cannot reconnect: {reason}; `exit` and start the shell again");
                 self.terminal.print(&text)
             }
         }
@@ -175,7 +172,7 @@ impl Shell {
         }
     }
 
-    /// Does what a line says. What fails is printed; an error is one of the terminal.
+    /// Runs a line and prints any command failure. Only terminal errors are returned.
     async fn on_line(&mut self, line: &str) -> Result<Next, Failure> {
         let words = match words::split(line) {
             Ok(words) => words.into_iter().map(|word| word.text).collect::<Vec<_>>(),
@@ -209,7 +206,7 @@ impl Shell {
         Ok(Next::Go)
     }
 
-    /// Runs a command; events go on being printed.
+    /// Runs a command while continuing to print events.
     async fn command(&mut self, command: Command) -> Result<String, Failure> {
         let Self {
             client,
@@ -252,7 +249,7 @@ impl Shell {
             channel: channel.to_owned(),
         };
         let task = tokio::spawn(forward(events, place.clone(), self.tell.clone()));
-        // One of the same place has ended with this one.
+        // The new subscription replaces any earlier one to the same channel.
         self.subscriptions.retain(|(it, _)| *it != place);
         self.subscriptions.push((place, task.abort_handle()));
         Ok(format!(
@@ -266,7 +263,8 @@ impl Shell {
             |(place, _): &(Place, AbortHandle)| place.key == key && place.channel == channel;
         let Some(at) = self.subscriptions.iter().position(is_it) else {
             return Err(Failure::NotFound(format!(
-                "this shell is not subscribed to {channel} of {key}; `status` tells to what it is"
+                "this shell is not subscribed to {channel} of {key}; `status` tells you the \
+                 current subscriptions"
             )));
         };
         let (_, task) = self.subscriptions.swap_remove(at);
@@ -282,7 +280,7 @@ impl Shell {
                     "broker         {} {}, node {}",
                     hello.server, hello.version, hello.node_id
                 ),
-                format!("its public key {}", hello.public_key_text()),
+                format!("public key     {}", hello.public_key_text()),
             ]);
         }
         lines.push(match self.client.login() {
@@ -310,7 +308,7 @@ impl Shell {
     }
 }
 
-/// An event on a line: when (UTC), key, channel, payload, and what is missing before it.
+/// Formats an event as one line: time (UTC), key, channel, payload, and any gap before it.
 fn event_text(place: &Place, event: &Event) -> String {
     let clock = event.published_at.get(11..19).unwrap_or_default();
     let names = format!("{clock} {} {}  ", place.key, event.channel);
@@ -325,7 +323,7 @@ fn event_text(place: &Place, event: &Event) -> String {
     text
 }
 
-/// Hands events on until there are no more.
+/// Forwards events until the subscription ends.
 async fn forward(mut events: Subscription, place: Place, tell: mpsc::Sender<Told>) {
     while let Some(told) = events.next().await {
         if tell.send((place.clone(), Some(told))).await.is_err() {

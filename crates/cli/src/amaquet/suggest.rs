@@ -1,26 +1,23 @@
-//! What could be typed next.
-//!
-//! Owns: completions and the hint behind the cursor. Refuses to know: the editor of lines, and how
-//! keys of the broker are found.
+//! Tab completion and argument hints for the shell.
 
 use tanda_client::amaquet::{ArgumentSpec, COMMANDS, Spec, ValueType};
 
 use super::{arguments, page::OWN_WORDS, words};
 
-/// Finds the keys that begin with a text.
+/// Looks up keys by prefix.
 pub(super) trait KeyNames {
-    /// Some of them.
+    /// May return only some of the matches.
     fn beginning_with(&self, text: &str) -> Vec<String>;
 }
 
-/// Where what is completed begins, and what can stand there.
+/// Completion candidates and the offset at which they start.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Completions {
     pub(super) start: usize,
     pub(super) texts: Vec<String>,
 }
 
-/// Completions at the end of this part of a line.
+/// Completes the last word of `line`.
 pub(super) fn complete(line: &str, keys: &dyn KeyNames) -> Completions {
     let none = Completions {
         start: line.len(),
@@ -34,7 +31,7 @@ pub(super) fn complete(line: &str, keys: &dyn KeyNames) -> Completions {
         Some(word) => (word.start, word.text),
         None => (line.len(), String::new()),
     };
-    // A word in quotes would be replaced by one without.
+    // Completing a quoted word would drop its quotes.
     if line.get(start..) != Some(&prefix) {
         return none;
     }
@@ -102,7 +99,7 @@ fn argument_words(
     texts
 }
 
-/// What an argument can be.
+/// Candidate values for an argument.
 fn values(spec: &Spec, argument: &ArgumentSpec, prefix: &str, keys: &dyn KeyNames) -> Vec<String> {
     if argument.value_type == ValueType::Bool {
         return beginning(["true", "false"].map(String::from), prefix);
@@ -111,14 +108,14 @@ fn values(spec: &Spec, argument: &ArgumentSpec, prefix: &str, keys: &dyn KeyName
     if is_key {
         let plain = |name: &String| {
             let plain = |c: char| !c.is_whitespace() && !matches!(c, '"' | '\'' | '\\' | '{' | '[');
-            // The editor prints completions as they are.
+            // The editor prints completions unescaped.
             name.chars().all(plain) && tanda_text::escape_controls(name) == name.as_str()
         };
         let mut names = keys.beginning_with(prefix);
         names.retain(plain);
         return names;
     }
-    // Names that are allowed stand in quotes.
+    // `limits` lists the allowed values in quotes.
     let allowed = argument.limits.split('"').skip(1).step_by(2);
     beginning(allowed.map(String::from), prefix)
 }
@@ -138,7 +135,7 @@ fn families() -> impl Iterator<Item = String> {
     families.into_iter().map(String::from)
 }
 
-/// The arguments that are still to come, to be shown behind the cursor.
+/// The remaining arguments, shown after the cursor.
 pub(super) fn hint(line: &str) -> Option<String> {
     let found = words::split(line).ok()?;
     let found: Vec<String> = found.into_iter().map(|word| word.text).collect();

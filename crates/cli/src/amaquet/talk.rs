@@ -1,6 +1,4 @@
-//! Running a command, and what becomes of it.
-//!
-//! Owns: cancelling by signal, and the words for refusals. Refuses to know: where results go.
+//! Runs a command, cancels it on a signal, and explains its errors.
 
 use std::time::Duration;
 
@@ -8,13 +6,13 @@ use tanda_client::amaquet::{AmaquetClient, Command, ErrorCode, Reply, RequestErr
 
 use crate::{failure::Failure, signals::StopSignals};
 
-/// How long a cancelled command may take to say what became of it.
+/// How long to wait for the outcome of a cancelled command.
 const CANCEL_WAIT: Duration = Duration::from_secs(2);
 
-/// Events that may wait in the broker, if nothing else is said.
+/// Default number of events that the broker buffers for a subscription.
 pub(super) const BUFFER: u32 = 256;
 
-/// Runs a command. A signal cancels it, a second one leaves it alone.
+/// Runs a command. The first signal cancels it; a second stops waiting for the outcome.
 pub(super) async fn run(
     client: &AmaquetClient,
     command: Command,
@@ -38,7 +36,7 @@ pub(super) async fn run(
     }
 }
 
-/// Commands on several messages answer for each: one that failed must not pass for success.
+/// Fails if any item of a batch command failed.
 pub(super) fn check_items(reply: &Reply) -> Result<(), Failure> {
     let lists = ["messages", "results"].into_iter();
     let items = lists.filter_map(|name| reply.field(name)?.as_array());
@@ -52,15 +50,15 @@ pub(super) fn check_items(reply: &Reply) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::Refused(format!(
-        "{failed} of {all} messages failed: the answer says why"
+        "{failed} of {all} messages failed: see the response for the reasons"
     )))
 }
 
 fn stopped(name: &str) -> Failure {
-    Failure::Refused(format!("{name}: stopped; what became of it is not known"))
+    Failure::Refused(format!("{name}: stopped; the outcome is unknown"))
 }
 
-/// A command that failed, with what to do about it.
+/// Converts a request error to a failure with a hint.
 pub(super) fn failure(name: &str, error: &RequestError) -> Failure {
     let hint = error.code().and_then(hint);
     let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
@@ -75,13 +73,13 @@ pub(super) fn failure(name: &str, error: &RequestError) -> Failure {
 const fn hint(code: ErrorCode) -> Option<&'static str> {
     Some(match code {
         ErrorCode::UnknownCommand => {
-            "the broker is of another version; server.commands lists what it has"
+            "the broker runs a different version; server.commands lists the commands it supports"
         }
-        ErrorCode::Unauthenticated => "give an API key by --api-key-file FILE, or TANDA_API_KEY",
-        ErrorCode::Forbidden => "a superadmin grants more by `tanda acl set`",
-        ErrorCode::WrongType => "key.kind tells of which kind a key is",
+        ErrorCode::Unauthenticated => "pass an API key with --api-key-file FILE or TANDA_API_KEY",
+        ErrorCode::Forbidden => "a superadmin can grant permissions with `tanda acl set`",
+        ErrorCode::WrongType => "key.kind tells you the type of a key",
         ErrorCode::Overloaded => "try again in a moment",
-        ErrorCode::Internal => "the log of the broker says why",
+        ErrorCode::Internal => "see the broker's log for the cause",
         ErrorCode::BadRequest
         | ErrorCode::UnknownOpcode
         | ErrorCode::UnsupportedVersion
@@ -96,7 +94,7 @@ const fn hint(code: ErrorCode) -> Option<&'static str> {
     })
 }
 
-/// An event as JSON on a line.
+/// Formats an event as one line of JSON.
 pub(super) fn event(key: &str, event: &tanda_client::amaquet::Event) -> String {
     use tanda_client::amaquet::JsonText;
     let mut text = format!(
@@ -114,7 +112,7 @@ pub(super) fn event(key: &str, event: &tanda_client::amaquet::Event) -> String {
     text
 }
 
-/// What `subscribe` and `unsubscribe` are about.
+/// The arguments of `subscribe` and `unsubscribe`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Channel<'a> {
     pub(super) key: &'a str,
@@ -123,12 +121,12 @@ pub(super) struct Channel<'a> {
     pub(super) count: Option<u32>,
 }
 
-/// Reads `subscribe KEY CHANNEL [option=N]...`.
+/// Parses `subscribe KEY CHANNEL [option=N]...`.
 pub(super) fn channel<'a>(words: &'a [String], options: &[&str]) -> Result<Channel<'a>, Failure> {
     let usage = |problem: String| {
         let verb = words.first().map_or("subscribe", String::as_str);
         let options: String = options.iter().map(|it| format!(" [{it}=N]")).collect();
-        Failure::Usage(format!("{problem}write {verb} KEY CHANNEL{options}"))
+        Failure::Usage(format!("{problem}usage: {verb} KEY CHANNEL{options}"))
     };
     let [_, key, channel, rest @ ..] = words else {
         return Err(usage(String::new()));
@@ -158,7 +156,6 @@ pub(super) fn channel<'a>(words: &'a [String], options: &[&str]) -> Result<Chann
     Ok(found)
 }
 
-/// The value of `name=value`.
 fn value_of<'a>(word: &'a str, name: &str) -> Option<&'a str> {
     word.strip_prefix(name)?.strip_prefix('=')
 }
@@ -189,7 +186,7 @@ mod tests {
             assert_eq!((found.key, found.channel), ("bus", "a"));
         }
         for (line, said) in [
-            ("subscribe bus", "write subscribe KEY CHANNEL [count=N]"),
+            ("subscribe bus", "usage: subscribe KEY CHANNEL [count=N]"),
             ("subscribe bus a count=0", "\"count=0\" is not understood"),
             ("subscribe bus a buffer=1", "\"buffer=1\" is not understood"),
         ] {

@@ -1,25 +1,21 @@
-//! Lines as words, quoted as in a shell.
-//!
-//! Owns: where a word begins and ends. Refuses to know: what words mean.
+//! Splits lines into words with shell-style quoting.
 
-/// A word of a line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Word {
-    /// What it says, without quotes.
+    /// The text without quotes.
     pub(super) text: String,
-    /// Where it begins in the line, in bytes.
+    /// Byte offset in the line.
     pub(super) start: usize,
 }
 
-/// A quote without its end.
+/// An unclosed quote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a quote has no end: write {0} once more, or \\{0} for the sign")]
+#[error("unclosed quote: add a closing {0}, or write \\{0} for a literal one")]
 pub(super) struct Unclosed(pub(super) char);
 
-/// Splits a line at spaces. In quotes of either kind a space is a part of the word; a backslash
-/// takes the next character as it is, but for inside of single quotes. A brace or bracket at the
-/// start of a word, or behind its `=`, begins JSON, which ends with its last brace, quotes and
-/// spaces included.
+/// Splits a line at whitespace outside quotes. A backslash escapes the next character, except
+/// inside single quotes. A brace or bracket at the start of a word, or after its `=`, starts a JSON
+/// value that extends to the matching closing one.
 pub(super) fn split(line: &str) -> Result<Vec<Word>, Unclosed> {
     let mut words = Vec::new();
     let mut scan = Scan::new(line);
@@ -29,7 +25,7 @@ pub(super) fn split(line: &str) -> Result<Vec<Word>, Unclosed> {
     Ok(words)
 }
 
-/// Whether a quote or JSON has no end, so that another line may bring it.
+/// Whether the line ends inside a quote or JSON value, and so continues on the next line.
 pub(super) fn is_open(line: &str) -> bool {
     let mut scan = Scan::new(line);
     loop {
@@ -43,7 +39,6 @@ pub(super) fn is_open(line: &str) -> bool {
 
 struct Scan<'a> {
     rest: std::iter::Peekable<std::str::CharIndices<'a>>,
-    /// The line ended within JSON.
     is_json_open: bool,
 }
 
@@ -103,8 +98,8 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Takes JSON as it is. One that does not end takes the rest of the line: whoever reads it
-    /// says what is missing.
+    /// Copies a JSON value verbatim. An unclosed value takes the rest of the line; the JSON parser
+    /// reports the error later.
     fn json(&mut self, text: &mut String) {
         let (mut depth, mut in_string) = (0_u32, false);
         while let Some(c) = self.next() {
@@ -158,7 +153,7 @@ mod tests {
             texts(r#"{"command": "a"} [1, "[ "]"#),
             [r#"{"command": "a"}"#, r#"[1, "[ "]"#]
         );
-        // Inside of a word brackets are nothing special.
+        // Brackets inside a word are not special.
         assert_eq!(texts("scan:[a b{ c"), ["scan:[a", "b{", "c"]);
         assert_eq!(texts(r#"value={"a": 1"#), [r#"value={"a": 1"#]);
         for open in ["a {", "a 'b", r#"v={"x": "}"#, "[1,\n"] {

@@ -12,8 +12,8 @@ use crate::{
     table::counted,
 };
 
-/// Commands that run, and messages that come. The subscription's prefetch is the number of commands
-/// at a time, so each message begins when it comes.
+/// Runs a command for each delivery. The subscription's prefetch equals the parallelism, so every
+/// message starts as soon as it arrives.
 #[derive(Debug)]
 pub(super) struct Workers {
     take: Take,
@@ -22,7 +22,7 @@ pub(super) struct Workers {
     tally: Tally,
 }
 
-/// How messages ended.
+/// Message counts by outcome.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
     done: u64,
@@ -45,7 +45,7 @@ impl Workers {
     pub(super) async fn run(mut self) -> Result<(), Failure> {
         let taken = self.take_all().await;
         let rest = self.take.rest().await;
-        self.tally.given_back = give_back(rest, "not begun by tanda consume").await;
+        self.tally.given_back = give_back(rest, "not started by tanda consume").await;
         let finished = self.finish().await;
         let Tally {
             done,
@@ -55,8 +55,8 @@ impl Workers {
             given_back,
         } = self.tally;
         note(format_args!(
-            "{done} done, {failed} failed, {later} to be retried later, {unsettled} not settled, \
-             {given_back} given back"
+            "{done} done, {failed} failed, {later} to be retried later, {unsettled} not \
+             settled, {given_back} requeued"
         ));
         taken.and(finished)?;
         if unsettled > 0 {
@@ -68,7 +68,7 @@ impl Workers {
         Ok(())
     }
 
-    /// Begins a run for each message until there are no more to take.
+    /// Starts a command for each message until consumption stops.
     async fn take_all(&mut self) -> Result<(), Failure> {
         loop {
             self.take.set_working(self.running.len());
@@ -89,7 +89,7 @@ impl Workers {
         }
     }
 
-    /// Waits for what runs. A second signal ends the wait and the commands.
+    /// Waits for the running commands. A second signal kills them.
     async fn finish(&mut self) -> Result<(), Failure> {
         loop {
             tokio::select! {
@@ -101,8 +101,8 @@ impl Workers {
                     let running = counted(self.running.len() as u64, "command");
                     self.running.shutdown().await;
                     return Err(Failure::Refused(format!(
-                        "stopped {running} that did not end; their messages come again when their \
-                         leases end"
+                        "stopped {running} that had not finished; their messages will be \
+                         redelivered when their leases expire"
                     )));
                 }
             }
@@ -124,11 +124,14 @@ impl Workers {
             }
             Ok(Outcome::Unsettled(error)) => {
                 tally.unsettled += 1;
-                note(format_args!("a command ended, but: {}", explain(&error)));
+                note(format_args!(
+                    "a command finished, but its message was not settled: {}",
+                    explain(&error)
+                ));
             }
             Err(error) => {
                 tally.unsettled += 1;
-                note(format_args!("a task ended badly: {error}"));
+                note(format_args!("a task failed: {error}"));
             }
         }
     }

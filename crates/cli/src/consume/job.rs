@@ -1,4 +1,4 @@
-//! One run of a command for one message.
+//! Runs the `--exec` command for one message.
 
 use std::{
     process::{ExitStatus, Stdio},
@@ -18,30 +18,28 @@ use super::print::headers_json;
 
 /// `EX_TEMPFAIL` of sysexits.h.
 const EXIT_TRY_LATER: i32 = 75;
-/// A lease is extended when this part of it is over.
+/// A lease is extended after 1/N of its duration.
 const EXTEND_DIVISOR: u64 = 3;
-/// Between two extensions at least, whatever the queue's timeout is.
+/// Minimum interval between extensions, regardless of the queue's timeout.
 const EXTEND_MS_MIN: u64 = 20;
 
-/// What to run.
 #[derive(Clone, Debug)]
 pub(super) struct Job {
     command: Arc<str>,
     retry_delay: Duration,
 }
 
-/// What became of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// Acknowledged.
     Done,
-    /// Given back as failed, for this reason.
+    /// Nacked with this reason.
     Failed(String),
-    /// Given back, to be retried after the delay.
+    /// Requeued for a retry after the delay.
     Later,
     /// The lease was lost while the command ran; the command was stopped.
     Lost,
-    /// The command ended, but the broker did not take the settlement.
+    /// The command finished, but the broker did not accept the settlement.
     Unsettled(RequestError),
 }
 
@@ -83,8 +81,7 @@ impl Job {
         }
         command
             .stdin(Stdio::piped())
-            // In a group of its own a Ctrl-C at the terminal does not reach the command, so that it
-            // can finish.
+            // A separate process group keeps Ctrl-C from reaching the command, so it can finish.
             .process_group(0)
             .spawn()
             .map(Running)
@@ -95,37 +92,37 @@ impl Job {
             Some(0) => Outcome::Done,
             Some(EXIT_TRY_LATER) => Outcome::Later,
             Some(code) => Outcome::Failed(format!("exit code {code}")),
-            None => Outcome::Failed(format!("ended by {status}")),
+            None => Outcome::Failed(format!("terminated by {status}")),
         }
     }
 }
 
-/// A command that leads a process group. What still runs of it when this is dropped before its end
-/// is killed, with all it has started.
+/// A command that leads a process group. Dropping it before it exits kills the whole group.
 #[derive(Debug)]
 struct Running(Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // There is no ID any more once the end was seen, so no later process is hit.
+        // `id` is `None` once the child has been reaped, so a reused PID is never signalled.
         let id = self.0.id().and_then(|id| i32::try_from(id).ok());
         if let Some(group) = id.and_then(Pid::from_raw) {
-            // An error says that it ended just now.
+            // An error means that the group has just exited.
             let _killed = kill_process_group(group, Signal::KILL);
         }
     }
 }
 
-/// Feeds the payload and waits for the end. A command need not read its input.
+/// Writes the payload to the command's standard input and waits for it to exit. The command need
+/// not read its input.
 async fn finish(mut running: Running, delivery: &Delivery) -> Result<ExitStatus, String> {
     let child = &mut running.0;
     let stdin = child.stdin.take();
     let feed = async {
         if let Some(mut stdin) = stdin {
-            // A command that ends early closes the pipe; its exit code says whether that is bad.
+            // A command that exits early closes the pipe; its exit code decides the outcome.
             drop(stdin.write_all(delivery.payload()).await);
         }
-        // The pipe is closed here: the command sees the end of its input.
+        // The pipe is now closed, so the command sees EOF.
         std::future::pending::<()>().await;
     };
     tokio::select! {
@@ -134,7 +131,7 @@ async fn finish(mut running: Running, delivery: &Delivery) -> Result<ExitStatus,
     }
 }
 
-/// Extends the lease again and again; resolves when it is lost.
+/// Extends the lease periodically. Returns when the lease is lost.
 async fn keep_lease(delivery: &Delivery) {
     let lease_ms = delivery
         .lease_expires_at_ms()
@@ -145,14 +142,14 @@ async fn keep_lease(delivery: &Delivery) {
         sleep(pause).await;
         match delivery.extend_lease(Duration::from_millis(lease_ms)).await {
             Err(RequestError::Rejected(refusal)) if !refusal.retryable() => return,
-            // While the connection is lost the lease may still stand: try again.
+            // The lease may outlive a lost connection, so try again.
             Ok(_) | Err(_) => {}
         }
     }
 }
 
-/// What the command learns about the message besides its payload. The system allows no zero byte in
-/// a variable: one that would have it is left out.
+/// The message's metadata as environment variables. Values that contain a NUL byte are omitted,
+/// because the OS does not allow them.
 fn environment(delivery: &Delivery) -> Vec<(String, String)> {
     let fixed = [
         ("TANDA_MESSAGE_ID", delivery.id().to_string()),
@@ -180,7 +177,7 @@ fn environment(delivery: &Delivery) -> Vec<(String, String)> {
         .collect()
 }
 
-/// `content-type` is `TANDA_HEADER_CONTENT_TYPE`.
+/// Maps `content-type` to `TANDA_HEADER_CONTENT_TYPE`.
 fn header_variable(name: &str) -> String {
     let plain = |c: char| {
         if c.is_ascii_alphanumeric() {

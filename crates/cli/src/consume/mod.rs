@@ -17,34 +17,37 @@ use crate::{
     target::{Target, TargetArgs, WhenLost},
 };
 
-/// Messages shown when nothing says how many.
+/// Default `--count` for a peek.
 const LOOK_COUNT: u64 = 10;
-/// How long a look waits for another message.
+/// Default `--wait` for a peek.
 const LOOK_WAIT: Duration = Duration::from_secs(1);
-/// A retry asked for by exit code 75 comes after this long.
+/// Default delay of a retry requested with exit code 75.
 const RETRY_DELAY: &str = "10s";
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Without --ack or --exec this is a look: it prints the first messages (10, or --count), waits 1s for
-more (or --wait), and gives them back. A look is not free: the broker counts it as a failed attempt
-of each message shown, and a message whose attempts are used up goes to the dead-letter queue.
+Without --ack or --exec, the command peeks: it prints the first messages (10, or --count), waits 1s
+for more (or --wait), and requeues them. The broker counts a peek as a failed attempt of each
+message shown, and a message that has used all its attempts goes to the dead-letter queue.
 
---exec runs `sh -c COMMAND` for each message, with the payload on standard input and in the
-environment TANDA_MESSAGE_ID, TANDA_QUEUE, TANDA_FAIRNESS_KEY, TANDA_WEIGHT, TANDA_ATTEMPT,
-TANDA_REDRIVES, TANDA_ENQUEUED_AT_MS, TANDA_HEADERS (a JSON object) and TANDA_HEADER_<NAME>.
-Exit code 0 acknowledges the message, 75 asks for a retry after --retry-delay, anything else is a
-failure that the queue's retry policy handles. Leases are extended while commands run.
+--exec runs `sh -c COMMAND` for each message, with the payload on standard input and these
+environment variables: TANDA_MESSAGE_ID, TANDA_QUEUE, TANDA_FAIRNESS_KEY, TANDA_WEIGHT,
+TANDA_ATTEMPT, TANDA_REDRIVES, TANDA_ENQUEUED_AT_MS, TANDA_HEADERS (a JSON object) and
+TANDA_HEADER_<NAME>. Exit code 0 acknowledges the message, and 75 requests a retry after
+--retry-delay. Any other code is a failure that the queue's retry policy handles. Leases are
+extended while commands run.
 
---throttle 'api=100/1s' is at most 100 deliveries in any second; --throttle
-'api=100/1s,1000/1m;key=header:x-tenant' is that and at most 1000 in any minute, for each value of
-the header x-tenant. PARTS are header:NAME, attribute:NAME and fairness-key. Messages without the
-key share one bucket, or are not limited with missing=unthrottled. Consumers that give the same name
-share the counts, across queues. What waits uses no attempt; `tanda throttle stats NAME` shows it.
+--throttle 'api=100/1s' allows at most 100 deliveries in any second. --throttle
+'api=100/1s,1000/1m;key=header:x-tenant' also allows at most 1000 in any minute, and applies both
+limits to each value of the header x-tenant. PARTS are header:NAME, attribute:NAME and
+fairness-key. Messages without the key share one bucket, or are not limited with
+missing=unthrottled. Consumers that use the same name share the counts, across queues. Throttled
+messages use no attempt; `tanda throttle stats NAME` shows them.
 
-SIGINT or SIGTERM ends it: what runs is finished and settled, what has not begun is given back.")]
+On SIGINT or SIGTERM, running commands finish and their messages are settled. Messages that have
+not been started are requeued.")]
 pub(crate) struct ConsumeArgs {
-    /// The queue; a dead-letter queue too
+    /// Queue or dead-letter queue to consume from
     queue: String,
     /// Acknowledge messages once they are printed
     #[arg(long, conflicts_with = "exec")]
@@ -52,25 +55,25 @@ pub(crate) struct ConsumeArgs {
     /// Run this command for each message and settle the message by its exit code
     #[arg(long, value_name = "COMMAND")]
     exec: Option<String>,
-    /// Commands at a time
+    /// Number of commands to run in parallel
     #[arg(
         long, value_name = "N", default_value_t = 1, requires = "exec",
         value_parser = clap::value_parser!(u32).range(1..=1_000),
     )]
     parallel: u32,
-    /// When a message is retried whose command exits with 75
+    /// Delay before retrying a message whose command exits with code 75
     #[arg(
         long, value_name = "DURATION", default_value = RETRY_DELAY, requires = "exec",
         value_parser = tanda_text::parse_duration,
     )]
     retry_delay: Duration,
-    /// End after so many messages
+    /// Exit after this many messages
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// End when no message came for this long
+    /// Exit when no message has arrived for this long
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     wait: Option<Duration>,
-    /// Messages leased at a time [default: 100; with --exec as --parallel]
+    /// Maximum number of leased messages [default: 100; with --exec, the value of --parallel]
     #[arg(
         long, value_name = "N", conflicts_with = "exec",
         value_parser = clap::value_parser!(u32).range(1..),
@@ -78,26 +81,26 @@ pub(crate) struct ConsumeArgs {
     prefetch: Option<u32>,
     #[arg(
         long, value_name = "THROTTLE", value_parser = throttle::parse,
-        help = "Deliver at most so much, to all consumers of the queue together, as long as this \
-                one runs: NAME=N/WINDOW[,N/WINDOW...][;key=PARTS][;missing=shared|unthrottled]; \
-                may be given several times",
+        help = "Limit the delivery rate for all consumers of the queue while this one runs: \
+             NAME=N/WINDOW[,N/WINDOW...][;key=PARTS][;missing=shared|unthrottled]; may be \
+             repeated",
     )]
     throttle: Vec<Throttle>,
-    /// Print payloads only, each with a line end after it; byte-exact unless printed to a terminal
+    /// Print only the payloads, each followed by a newline; byte-exact unless printed to a terminal
     #[arg(long, conflicts_with_all = ["json", "exec"])]
     raw: bool,
     #[command(flatten)]
     target: TargetArgs,
 }
 
-/// Messages leased at a time when printing.
+/// Default prefetch when printing.
 const PREFETCH: u32 = 100;
 
 pub(crate) async fn run(mut args: ConsumeArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = std::mem::take(&mut args.target).or(before);
     if args.raw && target.json {
         return Err(Failure::Usage(
-            "--raw and --json exclude each other".to_owned(),
+            "--raw cannot be used with --json".to_owned(),
         ));
     }
     let mut signals = StopSignals::listen()?;
@@ -148,7 +151,7 @@ async fn print(
         let count = args.count.unwrap_or(LOOK_COUNT);
         (Some(count), Some(args.wait.unwrap_or(LOOK_WAIT)))
     };
-    // A look holds all it shows until the end.
+    // A peek holds every message until it ends.
     let prefetch = match (args.prefetch, count) {
         (None, Some(count)) if !args.ack => u32::try_from(count).unwrap_or(u32::MAX),
         (prefetch, _) => prefetch.unwrap_or(PREFETCH),
@@ -162,7 +165,6 @@ async fn print(
     }
 }
 
-/// Subscribes to the queue of the command line, with its throttles.
 async fn subscribe(
     client: &Client,
     args: &ConsumeArgs,
@@ -179,7 +181,7 @@ async fn subscribe(
     }
     let opened = subscribe.open().await;
     opened.map_err(|error| {
-        // The code stands for a missing grant or an exclusive queue; the broker's text says which.
+        // `Forbidden` means a missing grant or an exclusive queue; the broker's message says which.
         if error.code() == Some(ErrorCode::Forbidden) {
             return Failure::Refused(format!("cannot consume {queue:?}: {error}"));
         }

@@ -1,4 +1,4 @@
-//! Messages on standard output, and what becomes of them then.
+//! Prints messages, then acknowledges or requeues them.
 
 use serde_json::{Map, Value, json};
 use tanda_client::{Consumer, Delivery, RequestError};
@@ -11,17 +11,16 @@ use crate::{
     table::counted,
 };
 
-/// Messages that are printed and acknowledged together.
+/// Number of messages printed and acknowledged together.
 const BATCH: usize = 100;
 
-/// How a message is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
-    /// A line for people.
+    /// One human-readable line.
     Human,
-    /// A JSON object on a line.
+    /// One JSON object per line.
     Json,
-    /// The payload and a line end.
+    /// The payload and a newline.
     Raw,
 }
 
@@ -69,14 +68,14 @@ pub(super) async fn acknowledge(
     match late {
         None => Ok(()),
         Some((count, error)) => Err(Failure::Refused(format!(
-            "{} printed but not acknowledged, so it may come again: {}",
+            "{} printed but not acknowledged, and may be redelivered: {}",
             counted(count, "message"),
             explain(&error)
         ))),
     }
 }
 
-/// Prints messages, then gives them back.
+/// Prints messages, then requeues them.
 pub(super) async fn look(mut take: Take, form: Form) -> Result<(), Failure> {
     let mut out = Output::new();
     let mut held = Vec::new();
@@ -95,11 +94,11 @@ pub(super) async fn look(mut take: Take, form: Form) -> Result<(), Failure> {
     };
     held.extend(take.rest().await);
     let attempt = held.iter().map(Delivery::attempt).max();
-    let given = give_back(held, "looked at by tanda consume").await;
+    let given = give_back(held, "peeked at by tanda consume").await;
     if let Some(attempt) = attempt {
         note(format_args!(
-            "gave {} back; the look used one attempt of each (highest now: {attempt}). --ack takes \
-             them off the queue",
+            "requeued {}; peeking used one attempt of each (highest now: {attempt}). Use --ack \
+             to remove them from the queue",
             counted(given, "message")
         ));
     }
@@ -133,13 +132,12 @@ fn human(delivery: &Delivery) -> String {
     line
 }
 
-/// The headers as a JSON object.
 pub(super) fn headers_json(delivery: &Delivery) -> Value {
     let header = |(name, value): (&str, &str)| (name.to_owned(), Value::from(value));
     Value::Object(delivery.headers().iter().map(header).collect::<Map<_, _>>())
 }
 
-/// A payload that is no UTF-8 stands as numbers under `payload_bytes`.
+/// A payload that is not UTF-8 appears as an array of numbers in `payload_bytes`.
 fn as_json(delivery: &Delivery) -> Value {
     let payload = delivery.payload();
     let text = std::str::from_utf8(payload).ok();

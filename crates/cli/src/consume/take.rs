@@ -1,4 +1,4 @@
-//! When to stop taking messages: enough came, none came for long, or a signal says so.
+//! Receives messages until the count is reached, the idle timeout expires or a signal arrives.
 
 use std::time::Duration;
 
@@ -10,17 +10,17 @@ use tokio::{
 
 use crate::{failure::Failure, signals::StopSignals};
 
-/// Messages of a subscription until there is a reason to stop.
+/// A subscription with its stop conditions.
 #[derive(Debug)]
 pub(super) struct Take {
     subscription: Subscription,
     signals: StopSignals,
-    /// How many may still come.
+    /// Messages remaining until `--count` is reached.
     left: u64,
     wait: Option<Duration>,
-    /// When the last message came, or work on one ended.
+    /// When the last message arrived or finished processing.
     quiet_since: Instant,
-    /// While there is work the time is not quiet.
+    /// The idle timeout is suspended while messages are being processed.
     is_working: bool,
     is_over: bool,
 }
@@ -43,8 +43,7 @@ impl Take {
         }
     }
 
-    /// What has arrived, at most `max` messages. Empty: stop. Nothing is lost when the future is
-    /// dropped.
+    /// Returns up to `max` messages, or an empty batch when it is time to stop. Cancel safe.
     pub(super) async fn next(&mut self, max: usize) -> Result<Vec<Delivery>, Failure> {
         let max = usize::try_from(self.left).map_or(max, |left| left.min(max));
         if self.is_over || max == 0 {
@@ -66,18 +65,18 @@ impl Take {
         Ok(batch)
     }
 
-    /// Resolves when a signal asks to stop, also after the end of taking.
+    /// Waits for a stop signal. Also works after consumption has stopped.
     pub(super) async fn asked_to_stop(&mut self) {
         self.signals.arrived().await;
     }
 
-    /// Tells how many of the messages are being worked on.
+    /// Sets the number of messages being processed.
     pub(super) fn set_working(&mut self, messages: usize) {
         self.is_working = messages > 0;
         self.quiet_since = Instant::now();
     }
 
-    /// Takes no more.
+    /// Cancels the subscription.
     fn stop(&mut self) -> Vec<Delivery> {
         if !self.is_over {
             self.is_over = true;
@@ -86,7 +85,7 @@ impl Take {
         Vec::new()
     }
 
-    /// What arrived and was not taken.
+    /// Stops and returns the messages that arrived but were not handed out.
     pub(super) async fn rest(&mut self) -> Vec<Delivery> {
         self.stop();
         let mut rest = Vec::new();
@@ -100,8 +99,8 @@ impl Take {
     }
 }
 
-/// Gives messages back, to be delivered again at once, and says how many it could. One whose lease
-/// has ended is back already.
+/// Requeues messages for immediate redelivery and returns how many succeeded. A message whose lease
+/// has expired is already requeued.
 pub(super) async fn give_back(deliveries: Vec<Delivery>, reason: &'static str) -> u64 {
     let give = |delivery: Delivery| async move {
         let given = delivery.retry_after(Duration::ZERO, reason).await;

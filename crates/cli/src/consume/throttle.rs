@@ -1,4 +1,5 @@
-//! Throttles as they are typed: `api=100/1s,1000/1m;key=header:x-tenant;missing=unthrottled`.
+//! Parses `--throttle` values, such as
+//! `api=100/1s,1000/1m;key=header:x-tenant;missing=unthrottled`.
 
 use std::time::Duration;
 
@@ -6,19 +7,19 @@ use tanda_client::{Throttle, WhenThrottleKeyMissing};
 
 use crate::key_parts;
 
-const FORM: &str = "write it like api=100/1s, or with all its parts \
-                    'api=100/1s,1000/1m;key=header:x-tenant;missing=unthrottled'";
+const FORM: &str = "expected a value like api=100/1s, or with all parts \
+     'api=100/1s,1000/1m;key=header:x-tenant;missing=unthrottled'";
 
-/// Reads a throttle.
+/// Parses a throttle.
 ///
 /// # Errors
-/// Says what is wrong, or what no broker takes.
+/// If the syntax is invalid or the broker would reject the throttle.
 pub(super) fn parse(text: &str) -> Result<Throttle, String> {
     let mut parts = text.split(';');
     let first = parts.next().unwrap_or_default();
     let (name, limits) = first
         .split_once('=')
-        .ok_or_else(|| format!("there is no limit in {first:?}; {FORM}"))?;
+        .ok_or_else(|| format!("no limit in {first:?}; {FORM}"))?;
     let mut throttle = Throttle::new(name);
     for limit in limits.split(',') {
         let (deliveries, window) = parse_limit(limit)?;
@@ -28,33 +29,33 @@ pub(super) fn parse(text: &str) -> Result<Throttle, String> {
     for part in parts {
         let (option, value) = part.split_once('=').unwrap_or((part, ""));
         if seen.contains(&option) {
-            return Err(format!("{option:?} stands there twice; {FORM}"));
+            return Err(format!("{option:?} is given twice; {FORM}"));
         }
         seen.push(option);
         throttle = match option {
             "key" => throttle.keyed_by(key_parts::parse_throttle(value)?.parts),
             "missing" => throttle.when_missing(parse_missing(value)?),
-            _ => return Err(format!("{part:?} is no part of a throttle; {FORM}")),
+            _ => return Err(format!("{part:?} is not a throttle option; {FORM}")),
         };
     }
     throttle.check().map_err(|error| error.to_string())?;
     Ok(throttle)
 }
 
-/// `100/1s`; `100/s` is the same.
+/// Parses `100/1s` or the equivalent `100/s`.
 fn parse_limit(text: &str) -> Result<(u64, Duration), String> {
     let wrong = |what: &str| format!("{what} in the limit {text:?}; {FORM}");
-    let (deliveries, window) = text.split_once('/').ok_or_else(|| wrong("there is no /"))?;
+    let (deliveries, window) = text.split_once('/').ok_or_else(|| wrong("no /"))?;
     let deliveries = deliveries
         .trim()
         .parse()
-        .map_err(|_error| wrong("there is no whole number before the /"))?;
+        .map_err(|_error| wrong("no whole number before the /"))?;
     let is_unit = window
         .trim_start()
         .starts_with(|c: char| c.is_ascii_alphabetic());
     let one = if is_unit { "1" } else { "" };
     let window = tanda_text::parse_duration(&format!("{one}{window}"))
-        .map_err(|error| wrong(&format!("the window cannot be read ({error})")))?;
+        .map_err(|error| wrong(&format!("invalid window ({error})")))?;
     Ok((deliveries, window))
 }
 
@@ -63,8 +64,8 @@ fn parse_missing(text: &str) -> Result<WhenThrottleKeyMissing, String> {
         "shared" => Ok(WhenThrottleKeyMissing::SharedBucket),
         "unthrottled" => Ok(WhenThrottleKeyMissing::Unthrottled),
         _ => Err(format!(
-            "{text:?} says nothing about messages that lack the key: missing=shared lets them \
-             share one bucket, missing=unthrottled does not limit them"
+            "{text:?} is not a valid value for missing: with missing=shared, messages without \
+             the key share one bucket; with missing=unthrottled, they are not limited"
         )),
     }
 }
@@ -110,17 +111,20 @@ mod tests {
             ("api=x/1s", "no whole number"),
             ("api=1/1", "the unit is missing"),
             ("api=1/1s,", "no / in the limit \"\""),
-            ("api=1/1s;", "\"\" is no part"),
+            ("api=1/1s;", "\"\" is not a throttle option"),
             (
                 "api=1/1s;keys=fairness-key",
-                "\"keys=fairness-key\" is no part",
+                "\"keys=fairness-key\" is not a throttle option",
             ),
-            ("api=1/1s;key=payload", "\"payload\" is no part"),
+            (
+                "api=1/1s;key=payload",
+                "\"payload\" is not a valid key part",
+            ),
             (
                 "api=1/1s;key=header:a;key=header:b",
-                "\"key\" stands there twice",
+                "\"key\" is given twice",
             ),
-            ("api=1/1s;missing=no", "\"no\" says nothing"),
+            ("api=1/1s;missing=no", "\"no\" is not a valid value"),
             ("=1/1s", "it needs a name"),
             ("api=0/1s", "at least one delivery"),
             ("api=1/0s", "at least a millisecond"),

@@ -28,13 +28,12 @@ pub(crate) struct DoorArgs {
     target: TargetArgs,
 }
 
-/// A connection, and in which form the command answers.
+/// A FireMQ connection and the output format.
 pub(super) struct Door {
     pub(super) fire: FireClient,
     pub(super) json: bool,
 }
 
-/// Everything that is needed to connect.
 pub(super) struct Connector {
     builder: FireClientBuilder,
     /// Tried when the broker refuses `builder`. An unreadable key is an error only then.
@@ -110,7 +109,7 @@ fn url(
 ) -> String {
     let userinfo = match credentials {
         None => String::new(),
-        // The broker takes an API key as the password of any user.
+        // The broker accepts an API key as the password of any user.
         Some(Credentials::Key(key)) => format!("api-key:{}@", segment(key.reveal())),
         Some(Credentials::User { name, password }) => {
             format!("{}:{}@", segment(&name), segment(password.reveal()))
@@ -135,7 +134,7 @@ fn url(
 
 fn failure(address: &str, error: &ConnectError) -> Failure {
     if let ConnectError::Io(error) = error {
-        let text = format!("cannot reach the FireMQ door at {address}: {error}");
+        let text = format!("cannot reach the FireMQ listener at {address}: {error}");
         return Failure::Refused(format!("{text}; {IS_IT_RUNNING}"));
     }
     if matches!(error, ConnectError::Url(_)) {

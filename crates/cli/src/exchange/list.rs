@@ -1,4 +1,4 @@
-//! Lists of exchanges and bindings, over the HTTP door.
+//! Lists exchanges and bindings through the HTTP API.
 
 use clap::Args;
 use serde_json::Value;
@@ -20,19 +20,19 @@ pub(crate) struct ListArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct BindingsArgs {
-    /// Only those from or to this exchange
+    /// Only bindings from or to this exchange
     exchange: Option<String>,
     #[command(flatten)]
     target: TargetArgs,
 }
 
-/// The path of a list of RabbitMQ's management, of all virtual hosts or of one.
+/// The management API path that lists `kind` in one virtual host or in all.
 pub(crate) fn list_path(kind: &str, vhost: Option<&str>) -> String {
     let vhost = vhost.map_or_else(String::new, |vhost| format!("/{}", segment(vhost)));
     format!("/api/{kind}{vhost}")
 }
 
-/// What RabbitMQ's management says of the life of an exchange or queue, in words.
+/// The durability and lifetime flags of an exchange or queue, as words.
 pub(crate) fn life(durable: bool, auto_delete: bool, restriction: Option<&str>) -> String {
     let mut words = vec![if durable { "durable" } else { "transient" }];
     words.extend(auto_delete.then_some("auto-delete"));
@@ -49,7 +49,7 @@ pub(super) async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failu
         out.document(&exchanges)?;
         return out.flush();
     }
-    let mut table = Table::new(&["VHOST", "EXCHANGE", "TYPE", "IS", "ARGUMENTS"], &[]);
+    let mut table = Table::new(&["VHOST", "EXCHANGE", "TYPE", "FLAGS", "ARGUMENTS"], &[]);
     for it in decode::<Vec<Exchange>>(&exchanges)? {
         table.row([
             it.vhost.unwrap_or_default(),
@@ -91,7 +91,7 @@ pub(super) async fn bindings(args: BindingsArgs, before: TargetArgs) -> Result<(
         let exchanges: Vec<Exchange> = decode(&exchanges)?;
         if !exchanges.iter().any(|it| it.name == *name) {
             return Err(Failure::NotFound(format!(
-                "there is no exchange {name:?}; `tanda exchange list` shows the exchanges"
+                "no exchange {name:?}; `tanda exchange list` shows the exchanges"
             )));
         }
     }
@@ -116,7 +116,7 @@ pub(super) async fn bindings(args: BindingsArgs, before: TargetArgs) -> Result<(
     out.flush()
 }
 
-/// `name=value name=value`; values that are no texts as JSON.
+/// Formats as `name=value name=value`, with non-string values as JSON.
 fn arguments(it: &Value) -> String {
     let arguments = it.as_object();
     let words = arguments.into_iter().flatten().map(|(name, value)| {

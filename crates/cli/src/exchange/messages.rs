@@ -1,4 +1,4 @@
-//! Messages to and from exchanges.
+//! `tanda exchange send` and `tanda exchange listen`.
 
 use clap::Args;
 use serde_json::{Map, Value, json};
@@ -17,28 +17,30 @@ use crate::{
     target::TargetArgs,
 };
 
-/// Messages printed ahead of their acknowledgement.
 const PREFETCH: u32 = 100;
-/// Messages sent whose confirm is awaited.
+/// Maximum number of unconfirmed messages.
 const UNDER_WAY_MAX: usize = 1000;
 
 #[derive(Args, Debug)]
-#[command(after_help = "\
-Without a message each line of standard input is one; its line end is not part of it. Messages are \
-persistent. One that no queue takes is an error, unless --maybe says that this may be.")]
+#[command(
+    after_help = "Without MESSAGE arguments, each line of standard input is sent as one \
+     message, without its line ending. Messages are persistent. An unroutable message is an \
+     error unless --maybe is given."
+)]
 pub(crate) struct SendArgs {
-    /// The exchange; '' is the default one, which gives to the queue named by the key
+    /// Exchange name; '' is the default exchange, which routes to the queue named by the routing
+    /// key
     exchange: String,
-    /// Messages; an empty one is written ''
+    /// Messages to send; use '' for an empty one
     #[arg(value_name = "MESSAGE")]
     messages: Vec<String>,
     /// The routing key
     #[arg(long = "routing-key", value_name = "KEY", default_value = "")]
     key: String,
-    /// Add a header; may be given several times
+    /// Add a header; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = crate::send::parse_header)]
     header: Vec<(String, String)>,
-    /// It is no error when no queue takes a message
+    /// Do not fail if a message is unroutable
     #[arg(long)]
     maybe: bool,
     #[command(flatten)]
@@ -48,16 +50,18 @@ pub(crate) struct SendArgs {
 }
 
 #[derive(Args, Debug)]
-#[command(after_help = "\
-Prints the routing key and the body of each message. Its queue is this command's own: what comes \
-while it does not run is not kept for it. SIGINT or SIGTERM ends it.")]
+#[command(
+    after_help = "Prints the routing key and body of each message. The command uses a \
+     temporary exclusive queue, so it does not see messages published while it is not running. \
+     SIGINT or SIGTERM stops it."
+)]
 pub(crate) struct ListenArgs {
     /// The exchange
     exchange: String,
-    /// The binding's key; for a topic exchange a pattern
+    /// Binding key; a pattern for a topic exchange
     #[arg(long = "routing-key", value_name = "KEY", default_value = "")]
     key: String,
-    /// End after so many messages
+    /// Exit after this many messages
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
     #[command(flatten)]
@@ -75,7 +79,7 @@ pub(super) async fn send(args: SendArgs, before: TargetArgs) -> Result<(), Failu
         template = template.mandatory();
     }
     let Door { fire, json } = args.door.open(before).await?;
-    // After the login, which may prompt for a password.
+    // Read input only after the login, which may prompt for a password.
     let mut input = Input::of(args.messages, Vec::new(), args.lines);
     let mut sent = Sent::default();
     let mut under_way = std::collections::VecDeque::new();
@@ -94,7 +98,7 @@ pub(super) async fn send(args: SendArgs, before: TargetArgs) -> Result<(), Failu
     for confirm in under_way {
         sent.note(confirm).await;
     }
-    // Empty input must not hide a wrong name.
+    // Report an unknown exchange even if the input is empty.
     if sent.taken + sent.unroutable + sent.refused == 0
         && let Err(error) = fire.check_exchange(&args.exchange).await
         && error.code() == Some(ReplyCode::NotFound)
@@ -105,7 +109,7 @@ pub(super) async fn send(args: SendArgs, before: TargetArgs) -> Result<(), Failu
     sent.report(json)
 }
 
-/// What became of messages.
+/// Message counts by outcome.
 #[derive(Debug, Default)]
 struct Sent {
     taken: u64,
@@ -144,7 +148,7 @@ impl Sent {
         }
         if self.unroutable > 0 {
             return Err(Failure::Refused(format!(
-                "no queue took {}: bind one with `tanda exchange bind`, or say --maybe",
+                "no queue received {}: bind one with `tanda exchange bind`, or pass --maybe",
                 counted(self.unroutable, "message")
             )));
         }
@@ -153,7 +157,7 @@ impl Sent {
 }
 
 pub(super) async fn listen(args: ListenArgs, before: TargetArgs) -> Result<(), Failure> {
-    // Before the signals are caught, so that Ctrl-C ends a password prompt.
+    // Prompt before installing the signal handlers, so that Ctrl-C aborts a password prompt.
     let connector = args.door.connector(before)?;
     let mut signals = StopSignals::listen()?;
     let Door { fire, json } = tokio::select! {
@@ -215,7 +219,7 @@ fn to_json(delivery: &Delivery) -> Value {
     })
 }
 
-/// A header's value; bytes as text, and what JSON has no place for as null.
+/// Converts a header value to JSON. Bytes become text, and types that JSON lacks become null.
 fn value_json(value: Header<'_>) -> Value {
     let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
     match value {

@@ -1,5 +1,5 @@
-//! `tanda exchange ...`: exchanges and bindings, and messages through them, over FireMQ; lists of
-//! them over the HTTP door.
+//! `tanda exchange`: manages exchanges and bindings, and sends and receives messages, over FireMQ.
+//! Listings use the HTTP API.
 
 mod connect;
 mod list;
@@ -20,17 +20,17 @@ pub(crate) enum ExchangeCommand {
     List(list::ListArgs),
     /// List bindings.
     Bindings(list::BindingsArgs),
-    /// Declare an exchange; one that is there with the same properties stays.
+    /// Declare an exchange; does nothing if it exists with the same properties.
     Declare(topology::DeclareArgs),
-    /// Delete an exchange with its bindings.
+    /// Delete an exchange and its bindings.
     Delete(topology::DeleteArgs),
-    /// Let an exchange give messages to a queue, or to another exchange.
+    /// Bind a queue or another exchange to an exchange.
     Bind(topology::BindArgs),
     /// Remove a binding.
     Unbind(topology::BindArgs),
-    /// Send messages to an exchange: arguments, or lines of standard input.
+    /// Send messages to an exchange, from arguments or lines of standard input.
     Send(messages::SendArgs),
-    /// Print what an exchange gives from now on, through a queue that goes with this command.
+    /// Print the messages that an exchange routes from now on, using a temporary queue.
     Listen(messages::ListenArgs),
 }
 
@@ -47,7 +47,7 @@ pub(crate) async fn run(command: ExchangeCommand, before: TargetArgs) -> Result<
     }
 }
 
-/// A request that failed; `action` completes "cannot ...".
+/// Converts a request error to a failure. `action` completes "cannot ...".
 fn refused(action: &str, error: &RequestError) -> Failure {
     let text = format!("cannot {action}: {error}");
     if error.code() == Some(ReplyCode::NotFound) {

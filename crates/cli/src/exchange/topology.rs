@@ -1,4 +1,4 @@
-//! Exchanges and bindings.
+//! Declares, deletes, binds and unbinds exchanges.
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
@@ -7,36 +7,36 @@ use tanda_client::fire::{Binding, Exchange, ExchangeKind, Fields};
 use super::{Door, DoorArgs, refused};
 use crate::{failure::Failure, output::done, target::TargetArgs};
 
-/// How an exchange chooses among its bindings.
+/// Exchange type.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Kind {
-    /// Those whose key is the routing key.
+    /// Routes to bindings whose key equals the routing key.
     Direct,
-    /// All.
+    /// Routes to all bindings.
     Fanout,
-    /// Those whose pattern matches the routing key: * is one word, # any number of them.
+    /// Routes to bindings whose pattern matches the routing key: * is one word, # is zero or more.
     Topic,
-    /// Those whose arguments match the headers.
+    /// Routes to bindings whose arguments match the headers.
     Headers,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct DeclareArgs {
-    /// Its name
+    /// Exchange name
     name: String,
-    /// How it chooses among its bindings
+    /// Exchange type
     #[arg(long = "type", value_enum, default_value = "direct")]
     kind: Kind,
-    /// Let it be gone after a restart of the broker
+    /// Do not keep the exchange across broker restarts
     #[arg(long)]
     transient: bool,
-    /// Let it be gone with its last binding
+    /// Delete the exchange when its last binding is removed
     #[arg(long)]
     auto_delete: bool,
-    /// Take messages from other exchanges only
+    /// Accept messages only from other exchanges
     #[arg(long)]
     internal: bool,
-    /// Where messages go that match no binding
+    /// Exchange that receives messages that match no binding
     #[arg(long, value_name = "EXCHANGE")]
     alternate: Option<String>,
     #[command(flatten)]
@@ -45,9 +45,9 @@ pub(crate) struct DeclareArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct DeleteArgs {
-    /// Its name
+    /// Exchange name
     name: String,
-    /// Only when nothing is bound to it
+    /// Delete only if nothing is bound to it
     #[arg(long)]
     if_unused: bool,
     #[command(flatten)]
@@ -56,17 +56,17 @@ pub(crate) struct DeleteArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct BindArgs {
-    /// The exchange that gives
+    /// Source exchange
     exchange: String,
-    /// The queue that takes; with --to-exchange the exchange
+    /// Destination queue, or destination exchange with --to-exchange
     destination: String,
-    /// The binding's key, a pattern for a topic exchange
+    /// Binding key; a pattern for a topic exchange
     #[arg(long = "routing-key", value_name = "KEY", default_value = "")]
     key: String,
     /// The destination is an exchange
     #[arg(long)]
     to_exchange: bool,
-    /// An argument, such as a header for a headers exchange; may be given several times
+    /// Binding argument, such as a header for a headers exchange; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = crate::send::parse_header)]
     argument: Vec<(String, String)>,
     #[command(flatten)]
@@ -97,7 +97,7 @@ pub(super) async fn declare(args: DeclareArgs, before: TargetArgs) -> Result<(),
     }
     let declared = door.fire.declare_exchange(exchange).await;
     declared.map_err(|error| refused(&format!("declare exchange {:?}", args.name), &error))?;
-    let sentence = format!("exchange {} is there: {}", args.name, kind.name());
+    let sentence = format!("declared exchange {}: {}", args.name, kind.name());
     end(door, &json!({ "exchange": args.name }), &sentence).await
 }
 
@@ -110,7 +110,7 @@ pub(super) async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), F
         door.fire.delete_exchange(name).await
     };
     deleted.map_err(|error| refused(&format!("delete exchange {name:?}"), &error))?;
-    let sentence = format!("exchange {name} is gone");
+    let sentence = format!("deleted exchange {name}");
     end(door, &json!({ "exchange": name }), &sentence).await
 }
 
@@ -129,7 +129,7 @@ pub(super) async fn unbind(args: BindArgs, before: TargetArgs) -> Result<(), Fai
     let door = args.door.open(before).await?;
     let unbound = door.fire.unbind(binding).await;
     unbound.map_err(|error| refused(&format!("unbind {text}"), &error))?;
-    end(door, &facts, &format!("no longer bound: {text}")).await
+    end(door, &facts, &format!("unbound {text}")).await
 }
 
 impl BindArgs {

@@ -1,4 +1,4 @@
-//! Why there is no connection to the Fila door, and what to do.
+//! Explains failures to connect to the Fila listener and suggests a fix.
 
 use std::fmt;
 
@@ -19,19 +19,19 @@ pub(super) fn explain(
         let what = if has_key {
             "it does not know the API key, or the key has expired or was revoked"
         } else {
-            "it asks for an API key"
+            "it requires an API key"
         };
         return write!(
             f,
-            "the broker at {addr} refused the connection: {what}; give one by {HOW_TO_GIVE} \
+            "the broker at {addr} refused the connection: {what}; pass one with {HOW_TO_GIVE} \
              ({rejection})"
         );
     }
-    write!(f, "cannot reach the Fila door at {addr}: ")?;
+    write!(f, "cannot reach the Fila listener at {addr}: ")?;
     if let ConnectError::Io(source) = error
         && error.tls_problem().is_none()
     {
-        // The error without a second "cannot connect".
+        // Use the source to avoid repeating "cannot connect".
         write!(f, "{source}")?;
     } else {
         write!(f, "{error}")?;
@@ -40,7 +40,7 @@ pub(super) fn explain(
         Some(remedy) => write!(f, "; {remedy}"),
         None if error.retryable() => write!(
             f,
-            "; {IS_IT_RUNNING} --addr HOST:PORT (or TANDA_ADDR) names another place"
+            "; {IS_IT_RUNNING} --addr HOST:PORT (or TANDA_ADDR) sets another address"
         ),
         None => Ok(()),
     }
@@ -49,29 +49,28 @@ pub(super) fn explain(
 fn remedy(error: &ConnectError) -> Option<&'static str> {
     if matches!(error, ConnectError::NotFila { .. }) {
         return Some(
-            "another program listens there, or it is another door; when it is the door for TLS, \
-             say --tls",
+            "another program or protocol listens there; if it is the TLS listener, pass --tls",
         );
     }
     match error.tls_problem()? {
         TlsProblem::NotTls => Some(
-            "it does not speak TLS: name the door for TLS by --addr, or leave out --tls and what \
-             implies it",
+            "it does not speak TLS: pass the TLS listener's address with --addr, or omit --tls \
+             and the flags that imply it",
         ),
         TlsProblem::UnknownAuthority => Some(
-            "nobody whom this client trusts has signed the broker's certificate: --ca FILE names \
-             the authority that did",
+            "the broker's certificate is not signed by a trusted CA: pass the CA certificate \
+             with --ca FILE",
         ),
         TlsProblem::WrongName => Some(
-            "the broker's certificate is for another name: call it by that in --addr, or give the \
-             name by --server-name",
+            "the broker's certificate is for another name: use that name in --addr, or pass it \
+             with --server-name",
         ),
         TlsProblem::NotValidNow => {
-            Some("renew the broker's certificate, or set the clock of this machine")
+            Some("renew the broker's certificate, or correct this machine's clock")
         }
         TlsProblem::ClientCertificate => Some(
-            "the broker wants a certificate of an authority that it trusts: --cert FILE and --key \
-             FILE give one",
+            "the broker requires a client certificate from a CA that it trusts: pass one with \
+             --cert FILE and --key FILE",
         ),
         TlsProblem::Other | _ => None,
     }
@@ -110,7 +109,7 @@ mod tests {
     fn a_missing_key_and_a_wrong_one_are_told_apart() {
         let refused = || ConnectError::Rejected(Rejection::from_code(ErrorCode::Unauthorized));
         let without = text(false, refused());
-        assert!(without.contains("it asks for an API key"), "{without}");
+        assert!(without.contains("it requires an API key"), "{without}");
         let with = text(true, refused());
         assert!(with.contains("has expired or was revoked"), "{with}");
         for text in [with, without] {

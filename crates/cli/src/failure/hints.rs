@@ -1,8 +1,8 @@
-//! What the refusals of Fila mean, and what to do. Most come as a code without a text.
+//! Explanations and fixes for Fila error codes, most of which arrive without a message.
 
 use tanda_client::ErrorCode;
 
-/// What to say of a code; `None` when there is nothing to add to its name.
+/// The hint for `code`; `None` if there is nothing to add to its name.
 pub(super) fn of(code: ErrorCode) -> Option<&'static str> {
     let found = HINTS.iter().find(|(known, _)| *known == code);
     found.map(|(_, hint)| *hint)
@@ -11,27 +11,27 @@ pub(super) fn of(code: ErrorCode) -> Option<&'static str> {
 const HINTS: &[(ErrorCode, &str)] = &[
     (
         ErrorCode::ApiKeyNotFound,
-        "there is no key of this ID; `tanda key list` shows those there are",
+        "no API key has this ID; `tanda key list` shows all keys",
     ),
     (
         ErrorCode::Unauthorized,
-        "the broker does not accept the API key any more: it has expired or was revoked; give \
-             another one by --api-key-file FILE or TANDA_API_KEY",
+        "the broker no longer accepts the API key: it has expired or was revoked; pass another \
+         one with --api-key-file FILE or TANDA_API_KEY",
     ),
     (
         ErrorCode::Forbidden,
-        "the API key does not allow this: a superadmin can look at its grants by `tanda acl \
-             get KEY_ID` and change them by `tanda acl set`; API keys and their grants are for \
-             superadmins alone",
+        "the API key does not allow this: a superadmin can view its grants with `tanda acl get \
+         KEY_ID` and change them with `tanda acl set`; only superadmins can manage API keys and \
+         their grants",
     ),
     (
         ErrorCode::AuthStateStale,
-        "the broker cannot tell now which keys are valid; try again, or another node",
+        "the broker cannot verify API keys right now; try again, or use another node",
     ),
     (
         ErrorCode::LuaCompilationError,
-        "the broker cannot load a script: it has a mistake of syntax, fails when it is loaded, \
-             or lacks its function",
+        "the broker cannot load a script: it has a syntax error, fails while loading, or does \
+         not define its function",
     ),
     (
         ErrorCode::ScriptError,
@@ -41,22 +41,22 @@ const HINTS: &[(ErrorCode, &str)] = &[
     (
         ErrorCode::ScriptTimeout,
         "the on_enqueue script of the queue took too long, and the message was not stored; try \
-             again, or make the script quicker",
+         again, or speed up the script",
     ),
     (
         ErrorCode::ThrottleConflict,
-        "others declare a throttle of this name with another key; use the same key, or another \
-             name. `tanda throttle stats NAME` shows theirs",
+        "other consumers declare a throttle of this name with another key; use the same key or \
+         a different name. `tanda throttle stats NAME` shows their declaration",
     ),
     (
         ErrorCode::InvalidThrottle,
-        "the broker does not take the throttle: it needs a name of its own, limits above zero, \
-             and none that another limit makes useless",
+        "the throttle is invalid: it needs a unique name, limits above zero, and no limit that \
+         another one makes redundant",
     ),
     (
         ErrorCode::ThrottleNotFound,
-        "no consumer that is connected declares a throttle of this name; `tanda queue inspect` \
-             shows those of a queue",
+        "no connected consumer declares a throttle of this name; `tanda queue inspect` shows \
+         the throttles of a queue",
     ),
     (ErrorCode::NotLeader, "another node leads this queue"),
     (
@@ -71,15 +71,15 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::ChannelFull,
-        "the broker has too much waiting; try again in a moment",
+        "the broker is overloaded; try again in a moment",
     ),
     (
         ErrorCode::InternalError,
-        "the broker made a mistake; its log says more",
+        "internal broker error; see the broker's log for details",
     ),
     (
         ErrorCode::UnsupportedVersion,
-        "the broker speaks another version of the protocol",
+        "the broker uses a different protocol version",
     ),
     (
         ErrorCode::InvalidFrame,
@@ -87,44 +87,45 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::CreditExhausted,
-        "broker and client count the messages under way differently; begin again",
+        "the broker and the client disagree on the number of messages in flight; run the \
+         command again",
     ),
     (
         ErrorCode::QueueNotFound,
-        "there is no such queue; `tanda queue list` shows those there are, `tanda queue \
-             create` makes one",
+        "there is no such queue; `tanda queue list` shows all queues, and `tanda queue create` \
+         creates one",
     ),
     (
         ErrorCode::MessageNotFound,
-        "the message is not leased any more: its lease ended, or it was settled before",
+        "the message is no longer leased: its lease expired, or it was already settled",
     ),
     (
         ErrorCode::QueueAlreadyExists,
-        "a queue of this name, or its dead-letter queue, exists already; `tanda queue update` \
-             changes one",
+        "a queue of this name, or its dead-letter queue, exists already; use `tanda queue \
+         update` to change it",
     ),
     (
         ErrorCode::ReservedQueueName,
-        "names ending in .dlq belong to dead-letter queues, which are made, changed and \
-             removed with their queue, and get their messages from it",
+        "names ending in .dlq are reserved for dead-letter queues, which are created, updated \
+         and deleted with their parent queue and receive messages only from it",
     ),
     (ErrorCode::NotADLQ, "it is not a dead-letter queue"),
     (
         ErrorCode::ParentQueueNotFound,
-        "the queue that these dead letters belong to is gone",
+        "the parent of this dead-letter queue no longer exists",
     ),
     (
         ErrorCode::InvalidConfigValue,
-        "the broker does not take one of the values, or has as many of these as its limits \
-             allow",
+        "one of the values is invalid, or the broker has reached its limit for objects of this \
+         kind",
     ),
     (
         ErrorCode::ImmutableSetting,
-        "this setting is fixed when a queue is made; make another queue",
+        "this setting cannot be changed after a queue is created; create another queue",
     ),
     (
         ErrorCode::OrderingKeyMissing,
-        "the queue keeps an order by key, and the message lacks a part of the key",
+        "the queue is ordered by key, and the message lacks a part of the key",
     ),
 ];
 

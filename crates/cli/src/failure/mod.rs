@@ -1,4 +1,4 @@
-//! How a command fails: what was wrong, with the value, what to do, and the exit code.
+//! Command failures: their messages, hints and exit codes.
 
 use std::{fmt, io, process::ExitCode};
 
@@ -9,39 +9,36 @@ use crate::{note::note, output::printable};
 mod connect;
 mod hints;
 
-/// A command that did not do what was asked.
+/// Why a command failed.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// The command line asks for something that makes no sense.
+    /// The command line is invalid.
     Usage(String),
-    /// There is no such queue, message or key.
+    /// The queue, message or key does not exist.
     NotFound(String),
-    /// The broker refused, or an answer cannot be used.
+    /// The broker rejected the request, or its response is unusable.
     Refused(String),
-    /// The Fila door cannot be reached.
+    /// The Fila listener is unreachable.
     Connect {
-        /// Where it was expected.
         addr: String,
         /// Whether an API key was given.
         has_key: bool,
-        /// What happened.
         source: ConnectError,
     },
-    /// A file, a process or the system failed.
+    /// An I/O or OS operation failed.
     Io {
-        /// What was tried.
+        /// Completes "cannot ...".
         action: String,
-        /// What the system said.
         source: io::Error,
     },
-    /// Standard output cannot be written. When its reader is gone, that is no failure of ours.
+    /// Writing to standard output failed. A closed pipe is not reported as an error.
     Output(io::Error),
 }
 
-/// Where the address of a queue's leader stands in a refusal.
+/// The metadata key that holds the address of the queue's leader in a rejection.
 const LEADER_ADDR: &str = "leader_addr";
 
-/// For both doors: what most often is the reason.
+/// The most common cause of a connection failure.
 pub(crate) const IS_IT_RUNNING: &str = "is `tanda serve` running?";
 
 impl Failure {
@@ -50,7 +47,7 @@ impl Failure {
         Self::Io { action, source }
     }
 
-    /// A request over Fila that failed; `action` completes "cannot ...".
+    /// A failed Fila request. `action` completes "cannot ...".
     pub(crate) fn request(action: impl fmt::Display, error: &RequestError) -> Self {
         let text = format!("cannot {action}: {}", explain(error));
         if error.code().is_some_and(is_absence) {
@@ -60,7 +57,7 @@ impl Failure {
         }
     }
 
-    /// A subscription that ended by itself.
+    /// A subscription that ended unexpectedly.
     pub(crate) fn subscription(error: &SubscriptionError) -> Self {
         let SubscriptionError::Rejected(rejection) = error else {
             return Self::Refused(error.to_string());
@@ -69,7 +66,7 @@ impl Failure {
         Self::Refused(format!("the subscription ended: {text}"))
     }
 
-    /// Says it on standard error and gives the exit code.
+    /// Prints the failure to standard error and returns the exit code.
     pub(crate) fn report(&self) -> ExitCode {
         if let Self::Output(error) = self
             && error.kind() == io::ErrorKind::BrokenPipe
@@ -112,12 +109,12 @@ fn is_absence(code: ErrorCode) -> bool {
     )
 }
 
-/// An error of the client with what to do about it.
+/// Formats a client error together with its hint.
 pub(crate) fn explain(error: &RequestError) -> String {
     let Some(hint) = error.code().and_then(hints::of) else {
         return error.to_string();
     };
-    // This one says more than the code.
+    // This error is more specific than the hint for its code.
     if let RequestError::InvalidThrottle(problem) = error {
         return problem.to_string();
     }
@@ -126,7 +123,7 @@ pub(crate) fn explain(error: &RequestError) -> String {
         .and_then(|metadata| metadata.get(LEADER_ADDR))
     {
         Some(leader) => format!(
-            "{hint}; call it: --addr {} ({error})",
+            "{hint}; connect to it with --addr {} ({error})",
             printable(leader.as_bytes())
         ),
         None => format!("{hint} ({error})"),

@@ -17,18 +17,18 @@ use crate::{failure::Failure, key_parts, output::Output, target::TargetArgs};
 pub(crate) struct CreateArgs {
     /// 1 to 255 bytes, no control characters, not ending in .dlq
     name: String,
-    /// In which order messages go: none; the whole queue one by one; or one by one among messages
-    /// with equal values of --ordering-key. Fixed at creation
+    /// Delivery order: none; queue, one message at a time; or key, one at a time per value of
+    /// --ordering-key. Fixed at creation
     #[arg(long, value_enum)]
     ordering: Option<OrderingKind>,
-    /// Parts separated by commas: header:NAME, attribute:NAME, fairness-key. Implies --ordering key
+    /// Comma-separated parts: header:NAME, attribute:NAME, fairness-key. Implies --ordering key
     #[arg(long, value_name = "PARTS", value_parser = key_parts::parse_ordering)]
     ordering_key: Option<PropertyKey>,
-    /// What becomes of a message that lacks a part of the ordering key [default: reject]
+    /// How to handle a message that lacks a part of the ordering key [default: reject]
     #[arg(long, value_enum)]
     missing_ordering_key: Option<MissingKey>,
-    /// What makes two messages duplicates, in place of the sender's idempotency key: parts as for
-    /// --ordering-key, and idempotency-key, payload, headers. Fixed at creation
+    /// Deduplication key to use instead of the sender's idempotency key: the parts of
+    /// --ordering-key, plus idempotency-key, payload and headers. Fixed at creation
     #[arg(long, value_name = "PARTS", value_parser = key_parts::parse_dedup)]
     dedup_key: Option<PropertyKey>,
     #[command(flatten)]
@@ -48,9 +48,9 @@ enum OrderingKind {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum MissingKey {
-    /// Refuse it.
+    /// Reject the message.
     Reject,
-    /// It belongs to no group and never waits.
+    /// Deliver it outside any ordering group.
     Unordered,
 }
 
@@ -87,18 +87,18 @@ pub(super) async fn run(args: CreateArgs, before: TargetArgs) -> Result<(), Fail
 }
 
 impl CreateArgs {
-    /// The three flags about order as one value.
+    /// Combines the three ordering flags.
     fn ordering(&self) -> Result<Ordering, String> {
         let key = self.ordering_key.clone();
         let by_key = match (self.ordering, &key) {
             (Some(OrderingKind::Key), None) => {
                 return Err(
-                    "--ordering key needs --ordering-key, like --ordering-key header:account"
+                    "--ordering key requires --ordering-key, like --ordering-key header:account"
                         .to_owned(),
                 );
             }
             (Some(OrderingKind::None | OrderingKind::Queue), Some(_)) => {
-                return Err("--ordering-key goes with --ordering key only".to_owned());
+                return Err("--ordering-key can only be used with --ordering key".to_owned());
             }
             (None | Some(OrderingKind::Key), _) => key,
             (Some(OrderingKind::None | OrderingKind::Queue), None) => None,
@@ -106,9 +106,7 @@ impl CreateArgs {
         match (by_key, self.missing_ordering_key) {
             (Some(key), None | Some(MissingKey::Reject)) => Ok(Ordering::ByKey(key)),
             (Some(key), Some(MissingKey::Unordered)) => Ok(Ordering::ByKeyIfPresent(key)),
-            (None, Some(_)) => {
-                Err("--missing-ordering-key goes with --ordering-key only".to_owned())
-            }
+            (None, Some(_)) => Err("--missing-ordering-key requires --ordering-key".to_owned()),
             (None, None) if self.ordering == Some(OrderingKind::Queue) => Ok(Ordering::WholeQueue),
             (None, None) => Ok(Ordering::Unordered),
         }

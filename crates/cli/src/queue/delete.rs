@@ -16,7 +16,7 @@ use crate::{
 
 #[derive(Args, Debug)]
 pub(crate) struct DeleteArgs {
-    /// The queue
+    /// Queue name
     name: String,
     #[command(flatten)]
     confirm: ConfirmArgs,
@@ -50,7 +50,8 @@ pub(super) async fn run(args: DeleteArgs, before: TargetArgs) -> Result<(), Fail
     }
 }
 
-/// For a virtual host that Fila may not serve, or for a user.
+/// Deletes through the HTTP API, which is needed for user logins and for virtual hosts that Fila
+/// may not serve.
 async fn over_http(
     target: &Target,
     vhost: Option<&str>,

@@ -13,14 +13,14 @@ use crate::{
     target::{Target, TargetArgs},
 };
 
-/// Buckets asked for of each throttle: one more than are named.
+/// Buckets requested per throttle: one more than are shown.
 const BUCKETS: u32 = 4;
 
 #[derive(Args, Debug)]
 pub(crate) struct ExplainArgs {
-    /// The queue; a dead-letter queue too
+    /// Queue or dead-letter queue name
     name: String,
-    /// A message, by the ID that `send` printed
+    /// Message ID, as printed by `send`
     message: Option<MessageId>,
     #[command(flatten)]
     target: TargetArgs,
@@ -40,7 +40,7 @@ pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Fai
         out.document(&answer)?;
     } else {
         let throttles = match explained.counts.throttled {
-            // Fila has the throttles, and no logins of users.
+            // Throttle statistics come from Fila, which has no user logins.
             1.. if args.message.is_none() && !target.is_user() => {
                 throttles(&target, &explained).await?
             }
@@ -59,8 +59,8 @@ pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Fai
     }
 }
 
-/// The throttles of a queue with their fullest buckets. Who may ask for a queue may not always ask
-/// for throttles: then there are none.
+/// The queue's throttles with their fullest buckets. Empty if the caller may read the queue but not
+/// the throttles.
 async fn throttles(
     target: &Target,
     explained: &Explanation,
@@ -68,7 +68,7 @@ async fn throttles(
     let admin = target.connect().await?.admin();
     let mut throttles = Vec::new();
     for throttle in &explained.throttles {
-        // One that has gone meanwhile is no reason to say nothing.
+        // Skip a throttle that has been removed in the meantime.
         if let Ok(stats) = admin.throttle_stats(&throttle.name, BUCKETS).await {
             throttles.push(stats);
         }

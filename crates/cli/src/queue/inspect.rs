@@ -20,14 +20,14 @@ use crate::{
     throttle::{limits, summaries, summary_json},
 };
 
-/// Fairness keys shown to people; `--json` has all.
+/// Maximum number of fairness keys in the table; `--json` lists all.
 const KEYS_SHOWN: usize = 20;
 
 #[derive(Args, Debug)]
 pub(crate) struct InspectArgs {
-    /// The queue; a dead-letter queue too
+    /// Queue or dead-letter queue name
     name: String,
-    /// Print the text of its scripts, too
+    /// Also print the queue's scripts
     #[arg(long)]
     show_scripts: bool,
     #[command(flatten)]
@@ -75,7 +75,7 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
     }
     if let Some(more) = keys.len().checked_sub(KEYS_SHOWN).filter(|more| *more > 0) {
         let more = counted(more as u64, "more fairness key");
-        out.line(format_args!("and {more}; --json has all"))?;
+        out.line(format_args!("and {more}; --json lists all"))?;
     }
     if args.show_scripts {
         for (hook, script) in hooks(&details.config) {
@@ -87,7 +87,7 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
     out.flush()
 }
 
-/// What Fila tells of a queue of its virtual host.
+/// Fetches the fairness keys and throttles over Fila.
 async fn of_fila(
     target: &Target,
     name: &str,
@@ -100,7 +100,7 @@ async fn of_fila(
     Ok((stats.fairness_keys, stats.throttles))
 }
 
-/// The fairness keys that the HTTP door tells of.
+/// Parses the fairness keys from an HTTP API response.
 fn keys(stats: &Stats) -> Vec<FairnessKeyStats> {
     let key = |it: &FairnessKey| FairnessKeyStats {
         key: it.key.clone(),
@@ -111,7 +111,6 @@ fn keys(stats: &Stats) -> Vec<FairnessKeyStats> {
     stats.fairness_keys.iter().map(key).collect()
 }
 
-/// The scripts that a queue can have.
 const fn hooks(config: &Config) -> [(&'static str, Option<&Script>); 2] {
     [
         ("on_enqueue", config.on_enqueue.as_ref()),
@@ -119,16 +118,15 @@ const fn hooks(config: &Config) -> [(&'static str, Option<&Script>); 2] {
     ]
 }
 
-/// How long a script is, and the beginning of its SHA-256, by which `sha256sum` finds its file.
+/// A script's size and SHA-256 prefix, for comparison with `sha256sum`.
 fn script(script: &Script) -> String {
     let hash = script.sha256.get(..HASH_SHOWN).unwrap_or(&script.sha256);
     format!("{}, sha256 {hash}", counted(script.bytes, "byte"))
 }
 
-/// Digits of a script's hash that are shown.
 const HASH_SHOWN: usize = 12;
 
-/// What becomes of messages on which the script fails, where there is one.
+/// The script failure policy, if the queue has an `on_enqueue` script.
 fn script_failure(config: &Config) -> Option<String> {
     config.on_enqueue.as_ref()?;
     match (&config.script_failure, config.park_dead_letter_after) {
@@ -175,11 +173,11 @@ fn keys_table(keys: &[FairnessKeyStats]) -> Table {
     table
 }
 
-/// What is shown of the door's answer, in this order. What the door does not tell is left out.
+/// The labelled fields to print, in order. Fields missing from the response are omitted.
 fn facts(details: &Details) -> Vec<(&'static str, String)> {
     let Details { counts, config, .. } = details;
     let count = |count: u64| Some(grouped(count));
-    // Most queues have none of these.
+    // Hidden when zero, which they are for most queues.
     let some = |count: u64| (count > 0).then(|| grouped(count));
     let duration = |ms: u64| Some(durations::exact(ms));
     let list = [
@@ -219,10 +217,10 @@ fn facts(details: &Details) -> Vec<(&'static str, String)> {
     list.into_iter().filter_map(known).collect()
 }
 
-/// What the broker is short of, for which publishers are asked to wait.
+/// The active resource alarms, which block publishers.
 fn low_on(details: &Details) -> Option<String> {
     let names = health::alarms(&details.alarms);
-    (!names.is_empty()).then(|| format!("{names}: publishers of AMQP and FireMQ wait"))
+    (!names.is_empty()).then(|| format!("{names}: AMQP and FireMQ publishers are blocked"))
 }
 
 fn ordering(ordering: &Ordering) -> Option<String> {
@@ -233,7 +231,7 @@ fn ordering(ordering: &Ordering) -> Option<String> {
     Some(format!("by {key}, messages without it: {missing}"))
 }
 
-/// A key in the form in which `queue create` takes it.
+/// Formats a key in the syntax of `queue create`.
 fn key(parts: &[KeyPart]) -> String {
     let part = |KeyPart { kind, name }: &KeyPart| {
         let kind = if *kind == KeyKind::AllHeaders {
@@ -293,7 +291,7 @@ mod tests {
                 ),
                 (
                     "broker low on",
-                    "memory and disk: publishers of AMQP and FireMQ wait".to_owned()
+                    "memory and disk: AMQP and FireMQ publishers are blocked".to_owned()
                 ),
             ]
         );

@@ -16,8 +16,8 @@ use crate::{
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-With --vhost: the queues of that virtual host, with what AMQP and FireMQ declared them with.
-Without it: those of the virtual host that Fila serves.")]
+With --vhost, lists the queues of that virtual host and their AMQP and FireMQ properties.
+Without it, lists the queues of the virtual host that Fila serves.")]
 pub(crate) struct ListArgs {
     #[command(flatten)]
     target: TargetArgs,
@@ -63,7 +63,7 @@ async fn over_fila(target: &Target) -> Result<Vec<Row>, Failure> {
     Ok(summaries.collect())
 }
 
-/// The same list for a user, whom Fila cannot log in.
+/// Lists the queues over HTTP, because Fila has no user logins.
 async fn over_http(target: &Target) -> Result<Vec<Row>, Failure> {
     let answer = target.http()?.read("/api/tanda/queues").await?;
     let List { queues } = decode(&answer)?;
@@ -87,7 +87,7 @@ async fn of_vhost(vhost: &str, target: &Target) -> Result<(), Failure> {
         return out.flush();
     }
     let numbers = ["MESSAGES", "READY", "UNACKED", "CONSUMERS"];
-    let mut table = Table::new(&["QUEUE", "IS"], &numbers);
+    let mut table = Table::new(&["QUEUE", "FLAGS"], &numbers);
     for it in decode::<Vec<Queue>>(&queues)? {
         table.row([
             it.name,

@@ -1,4 +1,4 @@
-//! `tanda queue ...`.
+//! `tanda queue`.
 
 mod create;
 mod delete;
@@ -17,19 +17,19 @@ use crate::{failure::Failure, target::TargetArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {
-    /// Make a queue and its dead-letter queue.
+    /// Create a queue and its dead-letter queue.
     Create(Box<create::CreateArgs>),
-    /// Change policies of a queue; what is not named stays as it is.
+    /// Change a queue's policies; options that are not given keep their value.
     Update(Box<update::UpdateArgs>),
     /// List the queues with their counts.
     List(list::ListArgs),
     /// Show a queue's policies, counts and fairness keys.
     Inspect(inspect::InspectArgs),
-    /// Remove a queue, its dead-letter queue and all their messages.
+    /// Delete a queue, its dead-letter queue and all their messages.
     Delete(delete::DeleteArgs),
-    /// Remove all waiting messages of a queue; leased ones stay.
+    /// Remove all waiting messages from a queue; leased messages are kept.
     Purge(purge::PurgeArgs),
-    /// Say why a queue, or one message, is not being delivered now.
+    /// Explain why a queue, or one message, is not being delivered.
     Explain(explain::ExplainArgs),
 }
 

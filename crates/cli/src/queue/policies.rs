@@ -1,4 +1,4 @@
-//! The policies of a queue that can be given at creation and changed later.
+//! Queue policies that can be set at creation and changed later.
 
 use std::time::Duration;
 
@@ -14,42 +14,43 @@ pub(super) struct PolicyArgs {
     /// How long a deduplication key is remembered after its message left [broker's default: 10m]
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     dedup_window: Option<Duration>,
-    /// Deliveries before a failing message goes to the dead-letter queue [broker's default: 3]
+    /// Delivery attempts before a message goes to the dead-letter queue [broker's default: 3]
     #[arg(long, value_name = "N")]
     max_attempts: Option<u32>,
     /// How the delay before a retry grows [broker's default: exponential]
     #[arg(long, value_enum)]
     backoff: Option<BackoffShape>,
-    /// The first, or fixed, delay before a retry [broker's default: 1s]
+    /// Initial or fixed delay before a retry [broker's default: 1s]
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     backoff_initial: Option<Duration>,
-    /// The longest delay before a retry [broker's default: 60s]
+    /// Maximum delay before a retry [broker's default: 60s]
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     backoff_max: Option<Duration>,
-    /// What a crash of the broker may undo [broker's default: committed]
+    /// Whether leases and acknowledgements survive a broker crash [broker's default: committed]
     #[arg(long, value_enum)]
     durability: Option<Durability>,
-    /// How long a fast queue waits after a crash for those who held messages [broker's default: 5s]
+    /// How long a fast queue waits after a crash for consumers to reclaim their messages [broker's
+    /// default: 5s]
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     reclaim_grace: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum BackoffShape {
-    /// Retry at once.
+    /// Retry immediately.
     None,
-    /// The same delay each time.
+    /// Use the same delay each time.
     Fixed,
-    /// Doubling up to the maximum.
+    /// Double the delay each time, up to the maximum.
     Exponential,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Durability {
-    /// Leases and acknowledgements are on disk before they count: attempts are counted exactly,
-    /// and an acknowledged message never comes again.
+    /// Leases and acknowledgements are written to disk before they take effect: attempts are
+    /// counted exactly, and an acknowledged message is never redelivered.
     Committed,
-    /// They are not waited for: after a crash a message may come again.
+    /// The broker does not wait for the disk: a message may be redelivered after a crash.
     Fast,
 }
 

@@ -14,7 +14,7 @@ use crate::{
 
 #[derive(Args, Debug)]
 pub(crate) struct PurgeArgs {
-    /// The queue; a dead-letter queue too
+    /// Queue or dead-letter queue name
     name: String,
     #[command(flatten)]
     confirm: ConfirmArgs,
@@ -32,7 +32,7 @@ pub(super) async fn run(args: PurgeArgs, before: TargetArgs) -> Result<(), Failu
     let messages = counted(details.counts.depth, "message");
     args.confirm.ask(
         &format!("purge queue {name:?}"),
-        &format!("Remove {messages} from queue {name:?} for good?"),
+        &format!("Permanently remove {messages} from queue {name:?}?"),
     )?;
     let answer = door.act(&format!("{path}/purge")).await?;
     let mut out = Output::new();

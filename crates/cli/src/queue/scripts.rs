@@ -12,39 +12,39 @@ use tanda_client::{ErrorCode, RequestError};
 
 use crate::{failure::Failure, http_door::decode, target::Target};
 
-/// The scripts of a new queue, and what is fixed about them.
+/// Script options for a new queue.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct NewScriptArgs {
-    /// Lua file with the function on_enqueue, which classifies new messages
+    /// Lua file defining on_enqueue, which classifies new messages
     #[arg(long, value_name = "FILE")]
     on_enqueue: Option<PathBuf>,
-    /// Lua file with the function on_failure, which decides about failed deliveries
+    /// Lua file defining on_failure, which handles failed deliveries
     #[arg(long, value_name = "FILE")]
     on_failure: Option<PathBuf>,
-    /// What becomes of a message on which on_enqueue fails. Fixed at creation [default: reject]
+    /// How to handle a message on which on_enqueue fails. Fixed at creation [default: reject]
     #[arg(long, value_enum)]
     script_failure: Option<OnScriptFailure>,
-    /// Failed tries after which a parked message goes to the dead-letter queue; 0 = never
+    /// Failed script runs after which a parked message goes to the dead-letter queue; 0 = never
     #[arg(long, value_name = "N")]
     park_dead_letter_after: Option<u32>,
 }
 
-/// Changes of the scripts of a queue.
+/// Script options for `queue update`.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ScriptChangeArgs {
-    /// Lua file with the function on_enqueue; parked messages meet it again
+    /// Lua file defining on_enqueue; parked messages are retried with it
     #[arg(long, value_name = "FILE")]
     on_enqueue: Option<PathBuf>,
-    /// Classify no more; parked messages keep what their senders said
+    /// Remove the on_enqueue script; parked messages keep the values their senders set
     #[arg(long, conflicts_with = "on_enqueue")]
     remove_on_enqueue: bool,
-    /// Lua file with the function on_failure
+    /// Lua file defining on_failure
     #[arg(long, value_name = "FILE")]
     on_failure: Option<PathBuf>,
-    /// Leave failed deliveries to the retry policy
+    /// Remove the on_failure script; the retry policy then handles failed deliveries
     #[arg(long, conflicts_with = "on_failure")]
     remove_on_failure: bool,
-    /// Failed tries after which a parked message goes to the dead-letter queue; 0 = never
+    /// Failed script runs after which a parked message goes to the dead-letter queue; 0 = never
     #[arg(long, value_name = "N")]
     park_dead_letter_after: Option<u32>,
 }
@@ -53,17 +53,16 @@ pub(super) struct ScriptChangeArgs {
 enum OnScriptFailure {
     /// The sender gets an error and nothing is stored.
     Reject,
-    /// It is stored, and waits until the script can classify it.
+    /// The message is stored and waits until the script can classify it.
     Park,
 }
 
 impl NewScriptArgs {
-    /// What is in the files.
     pub(super) fn texts(&self) -> [Option<String>; 2] {
         texts([&self.on_enqueue, &self.on_failure])
     }
 
-    /// Reads the files.
+    /// Reads the script files into `settings`.
     pub(super) fn put_into(&self, mut settings: QueueSettings) -> Result<QueueSettings, Failure> {
         if let Some(path) = &self.on_enqueue {
             settings = settings.on_enqueue(read(path)?);
@@ -85,7 +84,6 @@ impl NewScriptArgs {
 }
 
 impl ScriptChangeArgs {
-    /// What is in the files.
     pub(super) fn texts(&self) -> [Option<String>; 2] {
         texts([&self.on_enqueue, &self.on_failure])
     }
@@ -94,7 +92,7 @@ impl ScriptChangeArgs {
         *self == Self::default()
     }
 
-    /// Reads the files.
+    /// Reads the script files into `changes`.
     pub(super) fn put_into(&self, mut changes: QueueChanges) -> Result<QueueChanges, Failure> {
         if let Some(path) = &self.on_enqueue {
             changes = changes.on_enqueue(read(path)?);
@@ -115,8 +113,8 @@ impl ScriptChangeArgs {
     }
 }
 
-/// What became of a request that gives a queue these scripts. When one cannot be used, Fila says
-/// only that; the HTTP door, if it is there, says why.
+/// Explains a failed request that sets scripts. Fila reports only that a script is invalid, so this
+/// asks the HTTP API, if reachable, for the reason.
 pub(super) async fn failed(
     action: String,
     error: &RequestError,
@@ -143,7 +141,7 @@ pub(super) async fn failed(
     }
 }
 
-/// The texts of scripts that are given, for [`failed`].
+/// Reads the given scripts, for [`failed`].
 fn texts(paths: [&Option<PathBuf>; 2]) -> [Option<String>; 2] {
     paths.map(|path| path.as_deref().and_then(|path| read(path).ok()))
 }

@@ -11,7 +11,7 @@ use crate::{failure::Failure, output::Output, target::TargetArgs};
 
 #[derive(Args, Debug)]
 pub(crate) struct UpdateArgs {
-    /// The queue
+    /// Queue name
     name: String,
     #[command(flatten)]
     scripts: ScriptChangeArgs,
@@ -24,8 +24,8 @@ pub(crate) struct UpdateArgs {
 pub(super) async fn run(args: UpdateArgs, before: TargetArgs) -> Result<(), Failure> {
     let name = args.name;
     if args.policies.is_empty() && args.scripts.is_empty() {
-        let text = "nothing to change: name at least one policy or script; `tanda help queue \
-                    update` lists them";
+        let text = "nothing to change: pass at least one policy or script option; `tanda help \
+             queue update` lists them";
         return Err(Failure::Usage(text.to_owned()));
     }
     let texts = args.scripts.texts();

@@ -1,4 +1,4 @@
-//! `tanda repair`: looking at a data directory that no broker uses.
+//! `tanda repair`: inspects and salvages the data directory of a stopped broker.
 
 mod salvage;
 mod show;
@@ -15,18 +15,17 @@ use crate::{credentials::UnusedKeyArgs, failure::Failure};
 const DATA_DIR_ENV: &str = "TANDA_DATA_DIR";
 const DATA_DIR_DEFAULT: &str = "tanda-data";
 
-/// Works on a data directory while no broker uses it; nothing in it is ever changed.
+/// Works on the data directory of a stopped broker and never modifies it.
 #[derive(Subcommand, Debug)]
 pub(crate) enum RepairCommand {
-    /// Show the files of a data directory and what is in them.
+    /// Show the files of a data directory and their contents.
     Show(show::ShowArgs),
-    /// Read everything, check every checksum, and start from it as a broker would, in memory.
+    /// Read all data, verify every checksum, and run the broker's recovery in memory.
     Verify(verify::VerifyArgs),
-    /// Write everything that can be read into a new data directory.
+    /// Copy all readable data into a new data directory.
     Salvage(salvage::SalvageArgs),
 }
 
-/// The directory to look at.
 #[derive(Args, Debug)]
 struct DataDirArgs {
     /// The data directory [env: TANDA_DATA_DIR] [default: tanda-data]

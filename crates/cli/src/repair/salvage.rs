@@ -15,7 +15,7 @@ use crate::{
 pub(crate) struct SalvageArgs {
     #[command(flatten)]
     data_dir: DataDirArgs,
-    /// Where to write the new data directory; it must not exist or be empty
+    /// New data directory; it must not exist or must be empty
     #[arg(long, value_name = "NEW_DIR")]
     to: PathBuf,
 }
@@ -32,16 +32,16 @@ pub(super) fn run(args: &SalvageArgs) -> Result<ExitCode, Failure> {
         args.to.display()
     ))?;
     if salvaged.is_whole() {
-        line("nothing was damaged: the broker can use the old directory as well".to_owned())?;
+        line("nothing was damaged: the broker can also use the old directory".to_owned())?;
     } else {
         line("lost:".to_owned())?;
         for text in losses(&salvaged) {
             line(format!("  {text}"))?;
         }
-        line("messages that were acknowledged may be there again".to_owned())?;
-        line("tokens of locks may be given again".to_owned())?;
-        line("users, API keys and their removal may be lost: check them".to_owned())?;
-        line("if keys were asked for, start with --auth-enabled true".to_owned())?;
+        line("acknowledged messages may reappear".to_owned())?;
+        line("lock tokens may be issued again".to_owned())?;
+        line("users and API keys, or their deletion, may be lost: check them".to_owned())?;
+        line("if API keys were required, start with --auth-enabled true".to_owned())?;
     }
     line("the old directory was not changed".to_owned())?;
     out.flush()?;

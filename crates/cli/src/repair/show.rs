@@ -23,12 +23,12 @@ pub(crate) struct ShowArgs {
     /// Also list every batch
     #[arg(long)]
     batches: bool,
-    /// Answer in JSON, for programs
+    /// Print JSON
     #[arg(long)]
     json: bool,
 }
 
-/// Records of each kind, and their bytes.
+/// Record count and bytes per record kind.
 type Kinds = BTreeMap<String, (u64, u64)>;
 
 pub(super) fn run(args: &ShowArgs, json: bool) -> Result<ExitCode, Failure> {

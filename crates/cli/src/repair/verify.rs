@@ -17,12 +17,12 @@ use crate::{
 pub(crate) struct VerifyArgs {
     #[command(flatten)]
     data_dir: DataDirArgs,
-    /// Answer in JSON, for programs
+    /// Print JSON
     #[arg(long)]
     json: bool,
 }
 
-/// The exit code is 1 when anything is wrong.
+/// Exits with 1 if any problem is found.
 pub(super) fn run(args: &VerifyArgs, json: bool) -> Result<ExitCode, Failure> {
     let dir = args.data_dir.open()?;
     let verdict = dir.verify().map_err(|error| failure(&error))?;
@@ -67,18 +67,18 @@ fn print(out: &mut Output, verdict: &Verdict) -> Result<(), Failure> {
     ))
 }
 
-/// What cannot be read, a line each.
+/// One line per loss.
 pub(super) fn losses(found: &Salvaged) -> Vec<String> {
     let mut lines: Vec<String> = found.faults.iter().map(ToString::to_string).collect();
     let skipped = found.skipped.iter();
-    lines.extend(skipped.map(|it| format!("passed over: {it}")));
+    lines.extend(skipped.map(|it| format!("skipped: {it}")));
     if found.lost_contents > 0 {
         let count = counted(found.lost_contents, "message");
-        lines.push(format!("{count} known of, but the content cannot be read"));
+        lines.push(format!("{count} indexed, but the content cannot be read"));
     }
     if found.lost_pages > 0 {
         let count = counted(found.lost_pages, "message");
-        lines.push(format!("{count} in pages of the index that cannot be read"));
+        lines.push(format!("{count} in unreadable index pages"));
     }
     let lost = found.lost_queues.iter();
     lines.extend(

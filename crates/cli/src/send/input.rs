@@ -1,4 +1,4 @@
-//! Where messages to send come from, in batches.
+//! Reads the messages to send, in batches.
 
 use std::{fs, path::PathBuf, vec::IntoIter};
 
@@ -8,23 +8,22 @@ use tokio::sync::mpsc;
 use super::LineArgs;
 use crate::failure::Failure;
 
-/// A batch is closed at this many messages.
+/// Maximum number of messages in a batch.
 pub(super) const BATCH_MESSAGES: usize = 500;
 
-/// Payloads to send together.
 pub(crate) type Batch = Vec<Bytes>;
 
-/// See the module.
+/// The source of the messages.
 #[derive(Debug)]
 pub(crate) enum Input {
-    /// Messages of the command line, then files.
+    /// Messages from the command line, then files.
     Given(IntoIter<Bytes>, IntoIter<PathBuf>),
-    /// Standard input, read by a thread of its own, which ends with the process.
+    /// Standard input, read by a detached thread.
     Lines(mpsc::Receiver<Result<Batch, Failure>>),
 }
 
 impl Input {
-    /// The messages and files, or standard input when there are none.
+    /// Uses the messages and files, or standard input if there are none.
     pub(crate) fn of(messages: Vec<String>, files: Vec<PathBuf>, lines: LineArgs) -> Self {
         if messages.is_empty() && files.is_empty() {
             return Self::Lines(lines.read_stdin());
@@ -33,7 +32,6 @@ impl Input {
         Self::Given(messages.into_iter(), files.into_iter())
     }
 
-    /// The next messages; `None` at the end.
     pub(crate) async fn next(&mut self) -> Option<Result<Batch, Failure>> {
         match self {
             Self::Lines(batches) => batches.recv().await,
@@ -42,7 +40,7 @@ impl Input {
                 if !batch.is_empty() {
                     return Some(Ok(batch));
                 }
-                // A file may be large: it is a batch of its own.
+                // A file may be large, so it gets its own batch.
                 let path = files.next()?;
                 let content = fs::read(&path)
                     .map_err(|source| Failure::io(format!("read {}", path.display()), source));

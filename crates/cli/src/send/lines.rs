@@ -13,11 +13,11 @@ use tokio::sync::mpsc;
 use super::input::{BATCH_MESSAGES, Batch};
 use crate::{failure::Failure, note::note};
 
-/// A batch is closed at this many bytes.
+/// A batch ends once it reaches this many bytes.
 const BATCH_BYTES: usize = 256 << 10;
 /// Batches read ahead of the connection.
 const BATCHES_AHEAD: usize = 4;
-/// The longest line that is read. Brokers take less by default.
+/// Maximum line length. A broker's default message size limit is lower.
 const LINE_BYTES_MAX: u64 = 256 << 20;
 const RAW_HINT: &str = "--raw sends the bytes unchanged";
 
@@ -32,10 +32,10 @@ pub(crate) struct LineArgs {
 }
 
 impl LineArgs {
-    /// Reads standard input on a thread of its own, which ends with the process.
+    /// Reads standard input on a detached thread.
     pub(super) fn read_stdin(self) -> mpsc::Receiver<Result<Batch, Failure>> {
         if io::stdin().is_terminal() {
-            note("reads messages from the terminal, one per line; Ctrl-D ends it");
+            note("reading messages from the terminal, one per line; press Ctrl-D to finish");
         }
         let (sender, batches) = mpsc::channel(BATCHES_AHEAD);
         thread::spawn(move || {
@@ -51,7 +51,7 @@ impl LineArgs {
     }
 }
 
-/// Lines of a reader in batches: as many as have arrived, so that what is typed goes at once.
+/// Batches the lines that have already arrived, so that typed input is sent immediately.
 struct Lines {
     reader: BufReader<Box<dyn Read>>,
     args: LineArgs,
@@ -81,7 +81,7 @@ impl Lines {
                 bytes += line.len();
                 batch.push(Bytes::from(line));
             }
-            // The rest of a partial line would be waited for.
+            // Do not block on a partial line.
             if !batch.is_empty() && !self.reader.buffer().contains(&b'\n') {
                 break;
             }
@@ -89,7 +89,7 @@ impl Lines {
         Ok((!batch.is_empty()).then_some(batch))
     }
 
-    /// A line without its end; `None` at the end of the input.
+    /// Reads a line without its line ending; `None` at EOF.
     fn next_line(&mut self) -> Result<Option<Vec<u8>>, Failure> {
         let mut line = Vec::new();
         let read = self
@@ -111,7 +111,8 @@ impl Lines {
             line.pop_if(|last| *last == b'\r' && !self.args.raw);
         } else if read as u64 == LINE_BYTES_MAX {
             return Err(Failure::Refused(format!(
-                "a line of standard input is longer than {LINE_BYTES_MAX} bytes; send it by --file"
+                "a line of standard input is longer than {LINE_BYTES_MAX} bytes; send it with \
+                 --file"
             )));
         } else if !self.args.raw && line.contains(&b'\r') {
             note("warning: a CR without LF does not end a line; save lines with LF or CRLF");

@@ -17,36 +17,36 @@ use pipeline::{Pipeline, Receipts};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Without a message or a file, each line of standard input is one message; its line end is not part \
-of it, and an empty line is an empty message.
+Without a message or a file, each line of standard input is sent as one message, without its line \
+ending. An empty line is an empty message.
 Prints the ID of each message once the broker has it on disk.")]
 pub(crate) struct SendArgs {
-    /// The queue
+    /// Queue name
     queue: String,
-    /// Messages; an empty one is written ''
+    /// Messages to send; use '' for an empty one
     #[arg(value_name = "MESSAGE")]
     messages: Vec<String>,
-    /// Send the lines of standard input; the default without a message or a file
+    /// Send each line of standard input; the default when no message or file is given
     #[arg(long, conflicts_with_all = ["messages", "file"])]
     lines: bool,
     #[command(flatten)]
     line_args: LineArgs,
-    /// Send the bytes of a file as one message; may be given several times
+    /// Send the contents of a file as one message; may be repeated
     #[arg(long, value_name = "PATH", conflicts_with_all = ["skip_blank", "raw"])]
     file: Vec<PathBuf>,
-    /// Add a header; may be given several times
+    /// Add a header; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_header)]
     header: Vec<(String, String)>,
-    /// The group that gets its turns, such as a tenant
+    /// Group that gets a fair share of deliveries, such as a tenant
     #[arg(long, value_name = "KEY")]
     fairness_key: Option<String>,
-    /// The share of the group relative to others [broker's default: 1]
+    /// Share of the fairness key relative to other keys [broker's default: 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     weight: Option<u32>,
-    /// Not to be delivered before this long from now
+    /// Delay delivery by this long
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     delay: Option<Duration>,
-    /// By which the queue knows this message when it is sent again; for a single message
+    /// Key that lets the queue recognize a resend as a duplicate; for a single message only
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
     /// Do not print the IDs
@@ -61,7 +61,7 @@ pub(crate) async fn run(mut args: SendArgs, before: TargetArgs) -> Result<(), Fa
     let given = args.messages.len() + args.file.len();
     if args.idempotency_key.is_some() && given != 1 {
         return Err(Failure::Usage(
-            "--idempotency-key is for a single message: the queue would take all others for \
+            "--idempotency-key requires a single message: the queue would treat all others as \
              duplicates of the first"
                 .to_owned(),
         ));
@@ -83,7 +83,8 @@ pub(crate) async fn run(mut args: SendArgs, before: TargetArgs) -> Result<(), Fa
     outcome
 }
 
-/// Empty input must not hide a wrong name. A key that may only send cannot ask, which is no error.
+/// Reports an unknown queue even if the input was empty. A produce-only key cannot check this,
+/// which is not an error.
 async fn check_exists(client: &Client, queue: &str) -> Result<(), Failure> {
     match client.admin().queue_stats(queue).await {
         Err(error) if error.code() == Some(ErrorCode::QueueNotFound) => {
@@ -118,7 +119,7 @@ impl SendArgs {
 pub(crate) fn parse_header(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        Some(_) | None => Err("a header is written NAME=VALUE, like lang=en".to_owned()),
+        Some(_) | None => Err("expected NAME=VALUE, like lang=en".to_owned()),
     }
 }
 

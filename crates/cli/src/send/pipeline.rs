@@ -1,4 +1,4 @@
-//! Sends batches with several under way, and prints what became of each message in order.
+//! Sends batches with several in flight, and prints each message's result in order.
 
 use std::{collections::VecDeque, io};
 
@@ -14,23 +14,20 @@ use crate::{
     table::counted,
 };
 
-/// Batches whose confirmation is awaited.
+/// Maximum number of unconfirmed batches.
 const UNDER_WAY_MAX: usize = 8;
-/// Refused messages that are told one by one.
+/// Maximum number of rejections reported individually.
 const REFUSALS_SHOWN: u64 = 5;
 
-/// What is printed of a stored message.
+/// What to print for each stored message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Receipts {
-    /// Its ID.
     Ids,
-    /// A JSON object on a line.
+    /// One JSON object per line.
     Json,
-    /// Nothing.
     Silent,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Pipeline {
     producer: Producer,
@@ -41,7 +38,7 @@ pub(super) struct Pipeline {
     receipts: Receipts,
     stored: u64,
     refused: u64,
-    /// The first refusal, which decides the exit code.
+    /// Determines the exit code.
     first_refusal: Option<RequestError>,
 }
 
@@ -60,13 +57,14 @@ impl Pipeline {
         }
     }
 
-    /// Sends all of the input, and returns how many messages were stored.
+    /// Sends all input and returns the number of messages stored.
     pub(super) async fn run(mut self, mut input: Input) -> Result<u64, Failure> {
         let mut input_failure = None;
         while !self.is_hopeless() {
             tokio::select! {
                 biased;
-                // Confirmations first: they make room, and a typed line is confirmed at once.
+                // Handle confirms first: they free capacity, and a typed line is confirmed
+                // immediately.
                 Some(results) = first(&mut self.under_way) => self.on_results(results)?,
                 batch = input.next(), if self.under_way.len() < UNDER_WAY_MAX => match batch {
                     Some(Ok(batch)) => self.submit(batch).await?,
@@ -143,7 +141,7 @@ impl Pipeline {
         self.first_refusal.get_or_insert(error);
     }
 
-    /// Whether further messages would fail like the last ones.
+    /// Whether further messages would fail too.
     fn is_hopeless(&self) -> bool {
         self.stored == 0 && self.refused > 0
             || matches!(
@@ -157,7 +155,7 @@ impl Pipeline {
         self.quiet_when_closed(flushed)
     }
 
-    /// That nobody reads the IDs any more is no reason to send half of the messages.
+    /// Keeps sending silently when the output pipe closes, instead of stopping halfway.
     fn quiet_when_closed(&mut self, printed: Result<(), Failure>) -> Result<(), Failure> {
         match printed {
             Err(Failure::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
@@ -170,8 +168,7 @@ impl Pipeline {
     }
 }
 
-/// The results of the oldest batch, which is then taken off; `None` when nothing is under way.
-/// Nothing is lost when the future is dropped.
+/// Awaits and removes the oldest batch; `None` if none is in flight. Cancel safe.
 async fn first(
     under_way: &mut VecDeque<BatchConfirm>,
 ) -> Option<Vec<Result<Receipt, RequestError>>> {

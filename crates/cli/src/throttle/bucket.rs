@@ -7,15 +7,17 @@ use super::{bucket_json, bucket_name, counts, limit, room_moment};
 use crate::{failure::Failure, output::Output, table::grouped, target::TargetArgs};
 
 #[derive(Args, Debug)]
-#[command(after_help = "\
-A bucket without deliveries in its windows is shown as empty, whether or not it ever had any.")]
+#[command(
+    after_help = "A bucket with no deliveries in its current windows is shown as empty, \
+     even if it had some earlier."
+)]
 pub(crate) struct BucketArgs {
-    /// The throttle, by the name under which consumers declare it
+    /// Throttle name, as declared by consumers
     name: String,
-    /// The values of its key, one per part; none for a throttle without a key
+    /// Values of the throttle's key, one per part; none for a throttle without a key
     #[arg(value_name = "VALUE")]
     values: Vec<String>,
-    /// The bucket that messages without the key share
+    /// Show the bucket shared by messages that lack the key
     #[arg(long, conflicts_with = "values")]
     shared: bool,
     #[command(flatten)]
@@ -35,7 +37,8 @@ pub(super) async fn run(args: BucketArgs, before: TargetArgs) -> Result<(), Fail
     let parts = summary.key.parts.len();
     if !args.shared && args.values.len() != parts {
         return Err(Failure::Usage(format!(
-            "throttle {throttle:?} is keyed by {}, so a bucket is named by {parts} values, not {}",
+            "throttle {throttle:?} is keyed by {}, so a bucket is identified by {parts} \
+             values, not {}",
             match parts {
                 0 => "nothing".to_owned(),
                 _ => crate::key_parts::shown(&summary.key),
@@ -67,6 +70,6 @@ pub(super) async fn run(args: BucketArgs, before: TargetArgs) -> Result<(), Fail
         "messages waiting",
         grouped(bucket.waiting)
     ))?;
-    out.line(format_args!("{:<22}{}", "room", room_moment(&bucket)))?;
+    out.line(format_args!("{:<22}{}", "capacity", room_moment(&bucket)))?;
     out.flush()
 }

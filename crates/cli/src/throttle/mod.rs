@@ -1,4 +1,4 @@
-//! `tanda throttle ...`: throttles that consumers declare, and their buckets.
+//! `tanda throttle`: shows the throttles that consumers declare, and their buckets.
 
 mod bucket;
 mod stats;
@@ -15,7 +15,7 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ThrottleCommand {
-    /// Show a throttle, and the buckets for which most messages wait.
+    /// Show a throttle and the buckets with the most waiting messages.
     Stats(stats::StatsArgs),
     /// Show one bucket of a throttle.
     Bucket(bucket::BucketArgs),
@@ -59,7 +59,7 @@ pub(crate) fn summary_json(summary: &ThrottleSummary) -> Value {
     })
 }
 
-/// The throttles in an answer of the HTTP door about a queue.
+/// Parses the throttles from an HTTP API response about a queue.
 pub(crate) fn summaries(throttles: &[Throttle]) -> Vec<ThrottleSummary> {
     let limit = |it: &queue::ThrottleLimit| ThrottleLimit {
         max_deliveries: it.max_deliveries,
@@ -99,7 +99,7 @@ fn joined(values: &[String]) -> String {
     shown.join(" ")
 }
 
-/// How full the window of each limit is, like "100/100".
+/// The usage of each limit's window, like "100/100".
 fn counts(bucket: &BucketStats, summary: &ThrottleSummary) -> Vec<String> {
     let counted = bucket.counted.iter().zip(&summary.limits);
     counted
@@ -130,7 +130,7 @@ fn bucket_json(bucket: &BucketStats) -> Value {
     })
 }
 
-/// The moment when a delivery next fits, for people.
+/// When the bucket next has capacity, formatted for display.
 fn room_moment(bucket: &BucketStats) -> String {
     moments::ahead(bucket.next_room_at_ms, moments::now_ms())
 }

@@ -16,9 +16,9 @@ use crate::{
 
 #[derive(Args, Debug)]
 pub(crate) struct StatsArgs {
-    /// The throttle, by the name under which consumers declare it
+    /// Throttle name, as declared by consumers
     name: String,
-    /// Buckets to show, those with most waiting messages first
+    /// Number of buckets to show, those with the most waiting messages first
     #[arg(long, value_name = "N", default_value_t = 10)]
     top: u32,
     #[command(flatten)]
@@ -85,7 +85,7 @@ fn facts(stats: &ThrottleStats) -> Vec<(&'static str, String)> {
         ("declared by", consumers(summary.declaring_subscribers)),
         ("queues", queues.collect::<Vec<_>>().join(", ")),
         ("buckets in use", grouped(stats.active_buckets)),
-        ("buckets without room", grouped(stats.buckets_at_limit)),
+        ("buckets at the limit", grouped(stats.buckets_at_limit)),
         ("messages waiting", grouped(stats.waiting)),
     ]);
     facts
@@ -103,7 +103,7 @@ fn buckets(stats: &ThrottleStats, now_ms: u64) -> Table {
     let windows: Vec<String> = windows.collect();
     let mut numbers = vec!["WAITING"];
     numbers.extend(windows.iter().map(String::as_str));
-    let mut table = Table::new(&["BUCKET", "ROOM"], &numbers);
+    let mut table = Table::new(&["BUCKET", "CAPACITY"], &numbers);
     for bucket in &stats.buckets {
         table.row(row(bucket, stats, now_ms));
     }
@@ -172,7 +172,7 @@ mod tests {
         assert!(facts.contains(&("messages without it", "share one bucket".to_owned())));
         assert_eq!(
             buckets(&stats, 1_000).lines().join("\n"),
-            "BUCKET                      ROOM       WAITING    IN 1s     IN 1m\n\
+            "BUCKET                      CAPACITY   WAITING    IN 1s     IN 1m\n\
              acme \"\"                     in 350 ms    1,230  100/100  400/1,000\n\
              (messages without the key)  now              4  100/100  400/1,000"
                 .replace("    IN 1s     IN 1m", "    IN 1s      IN 1m")

@@ -1,4 +1,4 @@
-//! `tanda user ...`: users, who log in with a password or a certificate.
+//! `tanda user`: manages users, who log in with a password or a certificate.
 
 mod password;
 
@@ -23,32 +23,32 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
-    /// Make a user; its permissions are given by `tanda permission set`.
+    /// Create a user; grant permissions with `tanda permission set`.
     Add(AddArgs),
-    /// Remove a user with its permissions, and close its connections.
+    /// Delete a user and their permissions, and close their connections.
     Delete(DeleteArgs),
     /// List the users.
     List(ListArgs),
-    /// Give a user another password, and close its connections.
+    /// Change a user's password and close their connections.
     SetPassword(SetPasswordArgs),
     /// Replace a user's tags.
     SetTags(SetTagsArgs),
-    /// Say whether a password is a user's.
+    /// Check a user's password.
     Authenticate(AuthenticateArgs),
 }
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-The password is asked for, or read from standard input when that is no terminal:
+The command prompts for the password, or reads it from standard input if that is not a terminal:
   tanda user add anna --tag monitoring < anna.password")]
 pub(crate) struct AddArgs {
-    /// The user's name
+    /// User name
     name: String,
-    /// What the user is: administrator, monitoring, management, policymaker or impersonator;
-    /// several are separated by commas
+    /// Comma-separated user tags: administrator, monitoring, management, policymaker or
+    /// impersonator
     #[arg(long = "tag", value_name = "TAG")]
     tags: Vec<String>,
-    /// Let no password in, only a certificate
+    /// Disable password login; the user can log in only with a certificate
     #[arg(long, conflicts_with_all = ["password", "password_file"])]
     no_password: bool,
     #[command(flatten)]
@@ -59,7 +59,7 @@ pub(crate) struct AddArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct DeleteArgs {
-    /// The user's name
+    /// User name
     name: String,
     #[command(flatten)]
     confirm: ConfirmArgs,
@@ -75,7 +75,7 @@ pub(crate) struct ListArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct SetPasswordArgs {
-    /// The user's name
+    /// User name
     name: String,
     #[command(flatten)]
     password: PasswordArgs,
@@ -85,9 +85,9 @@ pub(crate) struct SetPasswordArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct SetTagsArgs {
-    /// The user's name
+    /// User name
     name: String,
-    /// Its tags from now on; none takes all away
+    /// New tags; omit to remove all tags
     tags: Vec<String>,
     #[command(flatten)]
     target: TargetArgs,
@@ -95,7 +95,7 @@ pub(crate) struct SetTagsArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct AuthenticateArgs {
-    /// The user's name
+    /// User name
     name: String,
     #[command(flatten)]
     password: PasswordArgs,
@@ -137,11 +137,11 @@ async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
     let door = target.http()?;
     let (name, tags) = (args.name, split_tags(&args.tags));
-    // Or a typing error would change somebody else's password.
+    // Otherwise a typo could change another user's password.
     if door.finds(&path(&name)).await? {
         return Err(Failure::Refused(format!(
-            "there is a user {name:?}; `tanda user set-password` and `tanda user set-tags` change \
-             one"
+            "user {name:?} already exists; change it with `tanda user set-password` or `tanda \
+             user set-tags`"
         )));
     }
     let mut user = with_tags(&tags);
@@ -157,7 +157,7 @@ async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
     {
         health::note_warnings(&health);
     }
-    let sentence = format!("made the user {name}; `tanda permission set` says what it may do");
+    let sentence = format!("created user {name}; grant permissions with `tanda permission set`");
     done(target.json, &json!({"name": name, "tags": tags}), &sentence)
 }
 
@@ -167,10 +167,10 @@ async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
     let name = args.name;
     args.confirm.ask(
         &format!("delete user {name:?}"),
-        &format!("Remove user {name:?} and close its connections?"),
+        &format!("Delete user {name:?} and close their connections?"),
     )?;
     door.delete(&path(&name)).await?;
-    let sentence = format!("removed the user {name}");
+    let sentence = format!("deleted user {name}");
     done(
         target.json,
         &json!({"name": name, "deleted": true}),
@@ -206,7 +206,7 @@ async fn set_password(args: SetPasswordArgs, before: TargetArgs) -> Result<(), F
     };
     door.put(&path(&name), &user).await?;
     let sentence =
-        format!("user {name} has another password; its connections have to log in again");
+        format!("changed the password of user {name}; their connections must log in again");
     done(
         target.json,
         &json!({"name": name, "changed": "password"}),
@@ -240,9 +240,9 @@ async fn authenticate(args: AuthenticateArgs, before: TargetArgs) -> Result<(), 
     let answer: Authenticated = decode(&door.ask(&path, &question).await?)?;
     if !answer.ok {
         return Err(Failure::Refused(format!(
-            "there is no user {name:?} with this password"
+            "no user {name:?} with this password"
         )));
     }
-    let sentence = format!("this is the password of user {name}");
+    let sentence = format!("the password of user {name} is correct");
     done(target.json, &json!({"name": name, "ok": true}), &sentence)
 }

@@ -1,4 +1,4 @@
-//! The password of the user that a `tanda user` command is about.
+//! Reads the password of the user that a `tanda user` command operates on.
 
 use std::{
     io::{self, IsTerminal},
@@ -14,14 +14,14 @@ pub(super) struct PasswordArgs {
     /// File whose first line is the password
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// The password itself. Other users of this machine can read it in the list of processes:
-    /// prefer --password-file or standard input
+    /// The password. Other users of this machine can see it in the process list, so prefer
+    /// --password-file or standard input
     #[arg(long, value_name = "PASSWORD", conflicts_with = "password_file")]
     password: Option<Secret>,
 }
 
 impl PasswordArgs {
-    /// Reads the password; asks for it when nothing names one and standard input is a terminal.
+    /// Reads the password from the flags or standard input, prompting on a terminal.
     pub(super) fn load(&self) -> Result<String, Failure> {
         let password = match (&self.password, &self.password_file) {
             (Some(password), _) => {
@@ -36,7 +36,8 @@ impl PasswordArgs {
         };
         if password.is_empty() {
             return Err(Failure::Usage(
-                "the password is empty: give it on standard input or by --password-file".to_owned(),
+                "the password is empty: pass it on standard input or with --password-file"
+                    .to_owned(),
             ));
         }
         Ok(password)

@@ -1,4 +1,4 @@
-//! `tanda amaquet` without a terminal; the shell on one is tested by `tests/clients`.
+//! `tanda amaquet` without a terminal. `tests/clients` tests the interactive shell.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
@@ -56,7 +56,7 @@ fn failures_have_their_exit_codes() {
         (vec!["value.get", "none"], 3, "value.get: NOT_FOUND"),
         (vec!["value.get", "n"], 1, "key.kind tells"),
         (vec!["value.gte", "n"], 2, "did you mean value.get?"),
-        (vec!["value.get"], 2, "misses key"),
+        (vec!["value.get"], 2, "is missing key"),
         (vec!["list.pop", "l", "wait_ms=1d"], 2, "BAD_REQUEST"),
         (vec!["list.pop", "l", "wait_ms=1ms"], 1, "TIMEOUT"),
         (vec!["status"], 2, "on a terminal"),
@@ -74,7 +74,10 @@ fn failures_have_their_exit_codes() {
     let other_key = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
     let other = ran(&broker, &["server.ping", "--node-key", other_key]);
     assert_eq!(other.code, 1, "{other:?}");
-    assert!(other.err.contains("does not prove who it is"), "{other:?}");
+    assert!(
+        other.err.contains("cannot verify the server's identity"),
+        "{other:?}"
+    );
 }
 
 #[test]
@@ -102,7 +105,7 @@ fn doors_that_are_none_are_told() {
         nobody.err.contains("is `tanda serve` running?"),
         "{nobody:?}"
     );
-    // Help, and what cannot be sent, need no broker.
+    // Help and invalid commands need no broker.
     let mut command = tanda();
     command.args(["amaquet", "help", "value.set"]);
     let help = run(command, b"");
@@ -112,7 +115,7 @@ fn doors_that_are_none_are_told() {
     let broker = Broker::start();
     let fila = ran(&broker, &["server.ping", "--amaquet", &broker.addr]);
     assert_eq!(fila.code, 1, "{fila:?}");
-    assert!(fila.err.contains("Amaquet door"), "{fila:?}");
+    assert!(fila.err.contains("Amaquet listener"), "{fila:?}");
 }
 
 #[test]
@@ -152,7 +155,7 @@ fn subscribe_prints_what_comes() {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    // Nobody is there before it is.
+    // Publish until the subscription is active.
     let publish = ["pubsub.publish", "bus", "news.a", "goal"];
     while answer(&broker, &publish) == json!({"receivers": 0}) {}
     answer(&broker, &publish);
@@ -207,7 +210,7 @@ fn a_script_that_is_stopped_between_its_lines_has_not_succeeded() {
     assert!(said.contains("stopped after line 1"), "{said}");
 }
 
-/// `tanda amaquet`, waiting for the lines of a script.
+/// Starts `tanda amaquet` reading a script from standard input.
 fn script_runner(broker: &Broker) -> Child {
     let mut command = amaquet(broker, &[]);
     command.stdin(Stdio::piped());

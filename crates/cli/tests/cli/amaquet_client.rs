@@ -1,4 +1,4 @@
-//! The Rust client's Amaquet against the binary: every family by its types, and a broker that dies.
+//! The Rust Amaquet client against the binary: every command family, and a broker crash.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -137,12 +137,12 @@ async fn lists_and_locks_wait_and_give_back() {
         lists.pop_wait("l", Duration::from_millis(5)).await,
         Ok(None)
     );
-    // A wait that is dropped takes nothing.
+    // A cancelled wait pops nothing.
     let short = tokio::time::timeout(Duration::from_millis(30), lists.pop_wait("l", MINUTE));
     assert!(short.await.is_err());
     assert_eq!(lists.push("l", vec![text("kept")]).await, Ok(1));
     assert_eq!(lists.length("l").await, Ok(1));
-    // Others are served while one waits.
+    // Other requests are served during a wait.
     let (popped, ()) = tokio::join!(lists.pop_wait("w", SOON), async {
         client.ping().await.unwrap();
         lists.push("w", vec![text("x")]).await.unwrap();
@@ -233,7 +233,7 @@ async fn queues() {
     );
 }
 
-/// Where the broker is now.
+/// Dials the broker's current address.
 struct Moving(Arc<Mutex<String>>);
 
 impl Dial for Moving {

@@ -1,4 +1,4 @@
-//! A client of AMQP that says what it is told to, and shows what it is answered.
+//! A minimal AMQP client that sends given methods and returns the replies as text.
 
 use std::{
     io::{ErrorKind, Read, Write},
@@ -13,7 +13,6 @@ use tanda_wire::amqp::{
 
 const FRAME_MAX: u32 = 131_072;
 
-/// See the module.
 pub(crate) struct AmqpPeer {
     socket: TcpStream,
     input: Vec<u8>,
@@ -24,13 +23,12 @@ pub(crate) fn short(text: &str) -> ShortStr<'_> {
 }
 
 impl AmqpPeer {
-    /// Logs in and opens the virtual host `/`; what the broker closed with when it does not let
-    /// this user in.
+    /// Logs in and opens the virtual host `/`. The error is the broker's close reason.
     pub(crate) fn open(addr: &str, user: &str, password: &str) -> Result<Self, String> {
         Self::open_in(addr, user, password, "/")
     }
 
-    /// The same for another virtual host.
+    /// Like `open`, for another virtual host.
     pub(crate) fn open_in(
         addr: &str,
         user: &str,
@@ -96,7 +94,7 @@ impl AmqpPeer {
         self.socket.write_all(&out).unwrap();
     }
 
-    /// The next method, as text; `gone` at the end of the connection.
+    /// The next method as text; `gone` if the connection has closed.
     pub(crate) fn next(&mut self) -> String {
         loop {
             if let Split::Frame(frame) = split_frame(&self.input, FRAME_MAX).unwrap() {
@@ -123,7 +121,7 @@ impl AmqpPeer {
         assert!(next.contains(what), "{next} is not {what}");
     }
 
-    /// Declares a queue. When that is refused: what the channel is closed with; it is opened again.
+    /// Declares a queue. On failure, reopens the channel and returns its close reason.
     pub(crate) fn declare(&mut self, name: &str) -> Result<(), String> {
         self.say(
             1,

@@ -1,4 +1,4 @@
-//! `tanda backup` of a broker that goes on, and `tanda restore`.
+//! `tanda backup` of a running broker, and `tanda restore`.
 
 use std::{
     fs,
@@ -52,7 +52,7 @@ fn a_restored_broker_holds_what_was_there_and_nothing_that_left() {
     let file = dir.file("one.tanda");
     let said = broker.ok(&format!("backup {file}"));
     assert!(said.contains(&file), "{said}");
-    // What comes later is not in it, and the broker is as it was.
+    // Later messages are not in the backup, and the broker is unaffected.
     broker.ok_with("send jobs", "later\n");
     assert!(!Path::new(&format!("{file}.partial")).exists());
 

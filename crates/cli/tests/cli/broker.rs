@@ -1,4 +1,4 @@
-//! A broker of the built binary, and a way to run commands against it.
+//! Starts the built binary as a broker and runs commands against it.
 
 use std::{
     fs,
@@ -23,7 +23,7 @@ pub(crate) struct Broker {
     pub(crate) http: String,
 }
 
-/// What a command did.
+/// A command's exit code and output.
 #[derive(Debug)]
 pub(crate) struct Ran {
     pub(crate) code: i32,
@@ -31,7 +31,7 @@ pub(crate) struct Ran {
     pub(crate) err: String,
 }
 
-/// The binary without what the environment of the tests may say to it.
+/// The binary, isolated from the test environment's variables.
 pub(crate) fn tanda() -> Command {
     clean(TANDA)
 }
@@ -47,7 +47,7 @@ fn clean(program: &str) -> Command {
     command
 }
 
-/// Runs a command to its end, with `input` on its standard input.
+/// Runs a command to completion with `input` on its standard input.
 pub(crate) fn run(mut command: Command, input: &[u8]) -> Ran {
     let mut child = command
         .stdin(Stdio::piped())
@@ -57,7 +57,7 @@ pub(crate) fn run(mut command: Command, input: &[u8]) -> Ran {
         .unwrap();
     let mut stdin = child.stdin.take().unwrap();
     let input = input.to_vec();
-    // A command that does not read its input ends, which closes the pipe.
+    // A command that exits without reading its input closes the pipe.
     let feeder = std::thread::spawn(move || drop(stdin.write_all(&input)));
     let output = child.wait_with_output().unwrap();
     feeder.join().unwrap();
@@ -68,7 +68,7 @@ pub(crate) fn run(mut command: Command, input: &[u8]) -> Ran {
     }
 }
 
-/// A folder for a broker of its own, which does not exist yet.
+/// A unique data directory path that does not exist yet.
 pub(crate) fn new_dir() -> PathBuf {
     let number = NEWEST.fetch_add(1, Ordering::Relaxed);
     let name = format!("tanda-cli-test-{}-{number}", std::process::id());
@@ -84,7 +84,7 @@ impl Broker {
         Self::start_with(data_dir, &[])
     }
 
-    /// One with more options.
+    /// Starts a broker with extra options.
     pub(crate) fn start_with(data_dir: PathBuf, options: &[&str]) -> Self {
         let mut child = tanda()
             .args([
@@ -130,24 +130,24 @@ impl Broker {
         broker
     }
 
-    /// SIGKILL, and a start on what is on disk.
+    /// Sends SIGKILL and restarts on the same data.
     pub(crate) fn kill_and_restart(&mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
         let fresh = Self::start_in(self.data_dir.clone());
         let mut old = std::mem::replace(self, fresh);
-        // It is another's now.
+        // The new broker owns the directory now.
         old.data_dir = PathBuf::new();
     }
 
-    /// Ends it, and starts another on what is on disk.
+    /// Stops the broker and starts another on the same data.
     pub(crate) fn stop_and_start(mut self, options: &[&str]) -> Self {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
         Self::start_with(std::mem::take(&mut self.data_dir), options)
     }
 
-    /// Ends it. What one says on what is on disk that must not start.
+    /// Stops the broker, asserts that a restart fails, and returns the error output.
     pub(crate) fn refuses_to_start(mut self, options: &[&str]) -> String {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
@@ -170,7 +170,7 @@ impl Broker {
         ran.err
     }
 
-    /// Where a door is.
+    /// The address of a listener.
     pub(crate) fn door(&self, name: &str) -> String {
         let prefix = format!("{name} listening on ");
         let found = self
@@ -178,7 +178,7 @@ impl Broker {
             .iter()
             .find_map(|line| line.strip_prefix(&prefix));
         found
-            .unwrap_or_else(|| panic!("no {name} door in {:?}", self.doors))
+            .unwrap_or_else(|| panic!("no {name} listener in {:?}", self.doors))
             .to_owned()
     }
 
@@ -186,7 +186,7 @@ impl Broker {
         &self.data_dir
     }
 
-    /// A program that finds this broker in its environment.
+    /// A command for `program`, with this broker's addresses in its environment.
     pub(crate) fn command_of(&self, program: &str) -> Command {
         let mut command = clean(program);
         command

@@ -1,4 +1,4 @@
-//! What `consume` prints, runs, and leaves behind.
+//! What `consume` prints and runs, and how it settles messages.
 
 use std::{
     io::{BufRead, BufReader},
@@ -17,10 +17,10 @@ fn a_look_gives_messages_back_and_says_what_it_cost() {
     assert_eq!(ran.out.lines().count(), 2);
     assert!(
         ran.err
-            .contains("gave 2 messages back; the look used one attempt of each"),
+            .contains("requeued 2 messages; peeking used one attempt of each"),
         "{ran:?}"
     );
-    // Nothing more was leased than shown.
+    // Only the printed messages were leased.
     let counts = &broker.json("queue inspect q")["counts"];
     assert_eq!(
         (&counts["depth"], &counts["in_flight"]),
@@ -83,7 +83,7 @@ fn commands_run_beside_each_other() {
     let broker = Broker::start();
     broker.ok("queue create q");
     broker.ok("send q a b");
-    // Each waits for the other: one after the other they would never end.
+    // Each command waits for the other, so they would deadlock if run sequentially.
     let dir = std::env::temp_dir().join(format!("tanda-parallel-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();
     let script = r#"me=$(cat); touch "$DIR/$me"
@@ -121,7 +121,7 @@ fn a_lease_is_extended_while_the_command_runs() {
     assert!(err.contains("1 done, 0 failed"), "{err}");
 }
 
-/// Tells that it began, then waits for a file.
+/// Prints `began`, then waits for a file.
 const UNTIL_GO: &str = "echo began; until [ -e \"$GO\" ]; do sleep 0.01; done; echo ended";
 
 #[test]
@@ -141,7 +141,7 @@ fn a_signal_lets_what_runs_finish() {
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     assert_eq!(lines.next().unwrap().unwrap(), "began");
     signal(child.id());
-    // The stop gives back what has not begun; then the command may end.
+    // The signal requeues messages that have not started; now let the command finish.
     std::fs::write(&go, "").unwrap();
     assert_eq!(lines.next().unwrap().unwrap(), "ended");
     assert!(lines.next().is_none(), "no other command began");
@@ -170,13 +170,13 @@ fn a_second_signal_stops_commands_and_what_they_started() {
         .unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let started = lines.next().unwrap().unwrap();
-    // Two signals that come together may count as one: go on until one was the second.
+    // Signals sent close together may be merged, so repeat until a second one is seen.
     while child.try_wait().unwrap().is_none() {
         signal(child.id());
     }
     let output = child.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    // The pipe ends when nobody holds it any more: the sleep held it too.
+    // EOF means that every holder of the pipe has exited, including the `sleep`.
     assert!(lines.next().is_none(), "process {started} lives");
 }
 
@@ -206,7 +206,7 @@ fn a_closed_pipe_ends_it_without_noise() {
     let output = child.wait_with_output().unwrap();
     assert!(output.status.success(), "{output:?}");
     assert_eq!(String::from_utf8(output.stderr).unwrap(), "");
-    // What was not read was not acknowledged.
+    // Unread messages were not acknowledged.
     let counts = &broker.json("queue inspect q")["counts"];
     assert_eq!(
         counts["depth"].as_u64().unwrap() + counts["in_flight"].as_u64().unwrap(),

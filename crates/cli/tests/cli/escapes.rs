@@ -1,4 +1,4 @@
-//! Names and payloads that clients chose are never printed as control sequences.
+//! Client-supplied names and payloads are never printed as control sequences.
 
 use serde_json::Value;
 

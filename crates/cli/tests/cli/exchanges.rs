@@ -1,4 +1,4 @@
-//! Exchanges, bindings, and messages through them.
+//! Exchanges, bindings and routing.
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
@@ -12,7 +12,7 @@ fn messages_go_where_bindings_say() {
     let broker = Broker::start();
     assert_eq!(
         broker.ok("exchange declare events --type topic"),
-        "exchange events is there: topic\n"
+        "declared exchange events: topic\n"
     );
     broker.ok("queue create orders");
     assert_eq!(
@@ -31,7 +31,7 @@ fn messages_go_where_bindings_say() {
 
     let lost = broker.run("exchange send events x --routing-key other");
     assert_eq!((lost.code, &*lost.out), (1, "sent 0 messages\n"));
-    assert!(lost.err.contains("no queue took 1 message"), "{lost:?}");
+    assert!(lost.err.contains("no queue received 1 message"), "{lost:?}");
     let lost = broker.json("exchange send events x --routing-key other --maybe");
     assert_eq!(lost, json!({"sent": 1, "unroutable": 0, "refused": 0}));
 
@@ -60,7 +60,7 @@ fn what_does_not_fit_is_refused_with_the_brokers_words() {
     let internal = broker.run("exchange send all x");
     assert_eq!(internal.code, 1);
     assert!(internal.err.contains("internal exchange"), "{internal:?}");
-    // Between exchanges, and back over the default one.
+    // Route between exchanges, and back through the default exchange.
     broker.ok("exchange declare first --type headers --alternate all");
     broker.ok("exchange bind first all --to-exchange --argument x-match=any --argument kind=a");
     broker.ok("queue create q");
@@ -95,7 +95,7 @@ fn listen_prints_what_comes_while_it_runs() {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    // Nobody takes it before the listener is there.
+    // The message is unroutable until the listener has bound its queue.
     while broker
         .run("exchange send news goal --routing-key sport.eu --header n=1")
         .code

@@ -1,4 +1,4 @@
-//! Exit codes, and what is said when something is wrong.
+//! Exit codes and error messages.
 
 use tanda_wire::amqp::queue;
 
@@ -24,7 +24,7 @@ fn wrong_usage_is_2_and_names_the_value() {
         ("queue create q --ordering key", "--ordering-key"),
         (
             "queue create q --ordering-key payload",
-            "\"payload\" is no part",
+            "\"payload\" is not a valid key part",
         ),
         ("queue update q", "nothing to change"),
         (

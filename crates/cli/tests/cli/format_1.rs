@@ -1,6 +1,6 @@
-//! A data directory and a backup that the first release wrote open whole.
+//! A data directory and a backup written by the first release open without loss.
 //!
-//! `fixtures/README.md` says what they hold.
+//! `fixtures/README.md` describes their contents.
 
 use std::{fs, path::PathBuf, process::Command};
 

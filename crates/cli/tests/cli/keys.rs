@@ -1,4 +1,4 @@
-//! API keys and grants, and what commands say without the right one.
+//! API keys and grants, and the errors for a missing or insufficient key.
 
 use std::{
     fs,
@@ -12,7 +12,7 @@ use tanda_client::fire::{Exchange, ExchangeKind, Fields, FireClient, Queue, Repl
 
 use crate::cli::broker::{Broker, Ran, new_dir, run};
 
-/// A broker that asks for keys, and a file with one that may do everything.
+/// A broker that requires API keys, and a file with a superadmin key.
 struct Guarded {
     broker: Broker,
     root: PathBuf,
@@ -42,7 +42,7 @@ impl Guarded {
         self.broker.ok(&line)
     }
 
-    /// Makes a key, and returns its ID and secret.
+    /// Creates a key and returns its ID and secret.
     fn key(&self, line: &str) -> (String, String) {
         let made = self.ok(&format!("key create {line} --json"));
         let made: serde_json::Value = serde_json::from_str(&made).unwrap();
@@ -69,7 +69,7 @@ fn the_secret_alone_goes_to_standard_output() {
         "{ran:?}"
     );
     assert!(
-        ran.err.contains("may consume:orders*, produce:orders"),
+        ran.err.contains("grants consume:orders*, produce:orders"),
         "{ran:?}"
     );
     assert!(!ran.err.contains(secret), "the secret is printed once");
@@ -128,7 +128,7 @@ fn grants_are_shown_and_replaced() {
     assert_eq!(acl["grants"], json!([{"kind": "produce", "pattern": "o*"}]));
     assert_eq!(
         guarded.ok(&format!("acl get {id}")),
-        "MAY      ON QUEUES\nproduce  o*\n"
+        "GRANT    ON QUEUES\nproduce  o*\n"
     );
     guarded.ok(&format!("acl set {id} --none"));
     assert_eq!(guarded.run(&secret, "send orders x").code, 1);

@@ -110,7 +110,7 @@ fn an_old_directory_is_shown_verified_and_salvaged_and_never_changed() {
     assert!(salvaged.out.starts_with("46 messages"), "{salvaged:?}");
     assert!(salvaged.out.contains("000003.seg at byte 8192"));
     assert_eq!(repair(&["verify"], &new).code, 0);
-    // What was made is not written over.
+    // An existing target is not overwritten.
     let again = repair(&["salvage", "--to", to], &data);
     assert_eq!(again.code, 1, "{again:?}");
     assert_eq!(contents(&data), before, "the damaged directory was changed");
@@ -131,7 +131,7 @@ fn what_a_damaged_broker_still_holds_is_served_from_the_new_directory() {
     copy_dir(broker.data_dir(), &data);
     drop(broker);
 
-    // The third batch, after those of the user guest and of the queue: the first message.
+    // Corrupt the first message: the third batch, after those for the user guest and the queue.
     flip(&data.join("shard-0/000001.seg"), 12_288 + 80);
     let mut command = tanda();
     command.args([

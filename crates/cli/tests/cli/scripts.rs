@@ -1,5 +1,5 @@
-//! Scripts from files: what they do, what is said of those that cannot be used, and where they are
-//! shown. What a script may do is tested where it runs.
+//! Queue scripts loaded from files: their effect, errors and display. The `script` crate tests the
+//! sandbox.
 
 use std::{fs, path::PathBuf};
 

@@ -1,4 +1,4 @@
-//! Keys by the command line, and that no secret is ever in the broker's log.
+//! Manages keys through the CLI and checks that no secret reaches the broker's log.
 
 use std::{
     fs::{self, File},
@@ -12,7 +12,7 @@ use crate::cli::broker::{Ran, new_dir, run, tanda};
 
 const BOOTSTRAP: &str = "bootstrap-secret-of-the-command-line-tests";
 
-/// A broker whose log is read.
+/// A broker whose log is captured.
 struct Broker {
     child: Child,
     folder: PathBuf,
@@ -53,7 +53,7 @@ impl Broker {
         };
         let doors = ["fila", "amqp", "firemq", "amaquet", "http"];
         let [addr, _, _, _, http] = doors.map(&mut door);
-        // A broker whose announcements nobody reads to the end would end.
+        // Read all startup lines, or the broker would exit on a closed pipe.
         assert!(lines.next().unwrap().unwrap().starts_with("ready in "));
         Self {
             child,
@@ -63,7 +63,7 @@ impl Broker {
         }
     }
 
-    /// Sends one request as it stands and returns the whole answer.
+    /// Sends one raw request and returns the whole response.
     fn http(&self, authorization: &str) -> String {
         self.request("GET /api/tanda/node", authorization)
     }
@@ -106,7 +106,7 @@ fn ask(broker: &Broker, key: &str, line: &str) -> Ran {
     run(command, b"")
 }
 
-/// What it prints, without the end of the line.
+/// The command's output without the trailing newline.
 fn told(ran: &Ran) -> String {
     assert_eq!(ran.code, 0, "{ran:?}");
     ran.out.trim_end().to_owned()

@@ -1,4 +1,4 @@
-//! Commands over TLS: whom they believe, what they show, and what they say when it fails.
+//! Commands over TLS: server verification, client certificates and error messages.
 
 use std::{
     fs,
@@ -9,7 +9,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair}
 
 use crate::cli::broker::{Broker, Ran, new_dir, run, tanda};
 
-/// A folder with an authority, and certificates of it for the broker and a client.
+/// A folder with a CA and the broker and client certificates that it signed.
 struct Files(PathBuf);
 
 impl Files {
@@ -126,7 +126,7 @@ fn what_fails_says_what_helps() {
     let tls = broker.door("fila tls");
     let plain = &broker.addr;
     for (line, said) in [
-        // A PEM file with another certificate than the authority's.
+        // A PEM file with a certificate other than the CA's.
         (
             format!("queue list --addr {tls} --ca client.pem"),
             "--ca FILE",

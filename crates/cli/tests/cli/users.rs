@@ -1,4 +1,4 @@
-//! Users and permissions: given on the command line, heeded by the AMQP door.
+//! Users and permissions: set through the CLI and enforced on AMQP connections.
 
 use std::{fs, path::Path};
 
@@ -39,7 +39,7 @@ fn permissions_count_at_once_and_deleted_users_are_turned_out() {
     let text = "configure access to queue 'jobs' in vhost '/' refused for user 'anna'";
     assert!(refused.replace('\\', "").contains(text), "{refused}");
 
-    // The connection is the same.
+    // The change applies to the existing connection.
     broker.ok("permission set anna .* ^$ .*");
     anna.declare("jobs").unwrap();
     broker.ok("permission clear anna");
@@ -48,7 +48,7 @@ fn permissions_count_at_once_and_deleted_users_are_turned_out() {
     broker.ok("user delete anna --yes");
     anna.expect("CONNECTION_FORCED - user \\'anna\\' was deleted");
     let gone = refusal(&broker, "anna", "pw-of-anna");
-    // Whether there is such a user is not said.
+    // The error does not reveal whether the user exists.
     assert_eq!(gone, refusal(&broker, "berta", "x"));
     assert_eq!(broker.run("user delete anna --yes").code, 3);
 }
@@ -100,14 +100,14 @@ fn users_survive_a_kill_and_guest_does_not_come_back() {
     }
 }
 
-/// Whether any file below a folder has these bytes.
+/// Whether any file under `folder` contains `bytes`.
 fn holds(folder: &Path, bytes: &[u8]) -> bool {
     fs::read_dir(folder).unwrap().any(|entry| {
         let path = entry.unwrap().path();
         if path.is_dir() {
             return holds(&path, bytes);
         }
-        // The broker goes on meanwhile, and files go with what it needs no more.
+        // The running broker may delete files meanwhile.
         let content = fs::read(&path).unwrap_or_default();
         // Segments are preallocated, and an unoptimized search through their zeros is very slow.
         let blocks = content.chunks(4096).filter(|block| **block != [0; 4096]);
@@ -129,7 +129,7 @@ fn where_keys_are_asked_for_users_and_keys_log_in_and_guest_does_not() {
     as_root("permission set anna .* .* .*");
     open(&broker, "anna", "pw-of-anna").unwrap();
 
-    // A key is a password of any user.
+    // An API key works as the password of any user.
     open(&broker, "whoever", root)
         .unwrap()
         .declare("jobs")
@@ -173,7 +173,7 @@ fn what_cannot_be_is_refused_with_what_to_do() {
     assert!(empty.err.contains("password is empty"), "{empty:?}");
 }
 
-/// The hash is of `test12`, as RabbitMQ makes it.
+/// The hash is RabbitMQ's hash of `test12`.
 const CONFIGURED: &str = r#"
 [[users]]
 name = "anna"
@@ -213,7 +213,7 @@ fn users_of_the_configuration_are_made_once() {
     AmqpPeer::open_in(&broker.door("amqp"), "anna", "test12", "shop").unwrap();
     broker.ok_with("user authenticate bert", "pw-of-bert");
 
-    // What was changed since stays; what is not there any more is made again.
+    // Later changes are kept; deleted users are created again.
     broker.ok_with("user set-password anna", "another");
     broker.ok("user set-tags anna");
     broker.ok("permission set anna .* .* .*");
@@ -230,7 +230,7 @@ fn users_of_the_configuration_are_made_once() {
         users[0],
         json!({"name": "anna", "tags": [], "has_password": true})
     );
-    // The file is read only for who is not there.
+    // The password file is read only for users that do not exist.
     fs::remove_file(&secret).unwrap();
     broker = broker.stop_and_start(&options);
     for secret in ["test12", "pw-of-bert", "another"] {
@@ -239,7 +239,7 @@ fn users_of_the_configuration_are_made_once() {
     broker.ok("user delete bert --yes");
     let refused = broker.refuses_to_start(&options);
     assert!(
-        refused.contains("cannot make [[users]]: user \"bert\": password_file"),
+        refused.contains("cannot create [[users]]: user \"bert\": password_file"),
         "{refused}"
     );
     fs::remove_dir_all(folder).unwrap();
@@ -249,7 +249,7 @@ fn run_with(broker: &Broker, line: &str, input: &str) -> crate::cli::broker::Ran
     crate::cli::broker::run(broker.command(line), input.as_bytes())
 }
 
-/// What RabbitMQ 4.1 exports, shortened; the password is `test12`.
+/// A shortened RabbitMQ 4.1 export; the password is `test12`.
 const EXPORTED: &str = r#"{
   "rabbit_version": "4.1.0",
   "product_name": "RabbitMQ",
@@ -307,7 +307,7 @@ fn definitions_of_rabbitmq_are_loaded_again_and_again() {
 
     let mut anna = open(&broker, "anna", "test12").unwrap();
     anna.declare("more").unwrap_err();
-    // The hash is another one by now, of the same password: nobody has to log in again.
+    // The password has been rehashed by now, but no connection has to log in again.
     let algorithm = || {
         let users = broker.json("definitions export");
         let users = users.get("users").unwrap().as_array().unwrap().clone();
@@ -321,7 +321,7 @@ fn definitions_of_rabbitmq_are_loaded_again_and_again() {
     assert_eq!(algorithm(), "argon2id");
     anna.declare("more").unwrap_err();
 
-    // What was exported can be loaded elsewhere, at the start.
+    // Another broker can load the export at startup.
     let other = new_dir().with_extension("json");
     fs::write(&other, exported.to_string()).unwrap();
     let path = other.display().to_string();

@@ -1,4 +1,4 @@
-//! Virtual hosts from the command line: what is in them, and what becomes of it.
+//! Virtual hosts through the CLI: their contents and their deletion.
 
 use std::{
     fs,
@@ -25,7 +25,7 @@ fn open(broker: &Broker, vhost: &str) -> AmqpPeer {
     AmqpPeer::open_in(&broker.door("amqp"), "guest", "guest", vhost).unwrap()
 }
 
-/// Runs a command of FireMQ in `shop`.
+/// Runs a FireMQ command in `shop`.
 fn in_shop(broker: &Broker, line: &str) -> String {
     let mut command = broker.command(line);
     command.env(
@@ -37,7 +37,7 @@ fn in_shop(broker: &Broker, line: &str) -> String {
     ran.out
 }
 
-/// The entries of a list with one value in one field.
+/// The entries of `list` whose `key` equals `value`.
 fn those<'a>(list: &'a Value, key: &str, value: &str) -> Vec<&'a Value> {
     let all = list.as_array().unwrap().iter();
     all.filter(|it| it[key] == value).collect()
@@ -77,7 +77,7 @@ fn queues_are_listed_by_virtual_host() {
         shown.contains("jobs") && shown.contains("transient"),
         "{shown}"
     );
-    // Those that Fila shows are in `/`.
+    // The queues that Fila lists are in `/`.
     assert_eq!(broker.json("queue list").as_array().unwrap().len(), 2);
 }
 
@@ -136,7 +136,7 @@ fn exchanges_and_bindings_are_listed_by_virtual_host() {
     }
 }
 
-/// Durable things in two virtual hosts, with arguments of several types.
+/// Durable objects in two virtual hosts, with arguments of several types.
 const TWO_VHOSTS: &str = r#"{
   "vhosts": [{"name": "/"}, {"name": "a/b"}],
   "exchanges": [
@@ -179,8 +179,8 @@ fn definitions_of_all_virtual_hosts_come_back_as_they_were() {
         assert_eq!(exported[list], expected[list], "{list}");
     }
 
-    // What cannot be made from a document is in none: Fila's queues, those that are not durable,
-    // and their bindings.
+    // The export omits what an import cannot create: Fila queues, transient queues, and their
+    // bindings.
     broker.ok("queue create fila");
     broker.ok("exchange bind amq.fanout fila");
     open(&broker, "/").declare("transient").unwrap();
@@ -190,7 +190,7 @@ fn definitions_of_all_virtual_hosts_come_back_as_they_were() {
     broker.ok("exchange bind in passing --to-exchange");
     assert_eq!(broker.json("definitions export"), exported);
 
-    // Elsewhere the same again, also in a broker that has it already.
+    // Another broker gets the same definitions, even if it already has them.
     fs::write(&file, exported.to_string()).unwrap();
     let mut other = Broker::start();
     for _ in 0..2 {
@@ -209,7 +209,7 @@ fn definitions_of_all_virtual_hosts_come_back_as_they_were() {
 const WELCOME: u8 = 2;
 const CLOSE: u8 = 5;
 
-/// A connection of FireMQ to the virtual host `shop`.
+/// A FireMQ connection to the virtual host `shop`.
 fn fire_in_shop(broker: &Broker) -> TcpStream {
     let header = b"\x83\xa3ver\x01\xa5vhost\xa4shop\xa4auth\x83\xa4mech\xa5plain\xa4user\xa5guest\
                    \xa4pass\xa5guest";
@@ -255,7 +255,7 @@ fn a_deleted_virtual_host_turns_out_who_is_in_it() {
     assert!(starts && told.contains("vhost 'shop' is deleted"), "{told}");
     outside.declare("still").unwrap();
 
-    // Another of the same name is open to nobody, and keeps who is let in.
+    // A recreated virtual host has no permissions, and keeps the connections that it then admits.
     broker.ok("vhost add shop");
     let refused = AmqpPeer::open_in(&broker.door("amqp"), "guest", "guest", "shop");
     let refused = refused.err().unwrap();

@@ -1,5 +1,5 @@
-//! The same by the Amaquet door: whatever a command was answered is so after SIGKILL.
-//! `TANDA_KILL_ROUNDS` sets the number of rounds (20).
+//! The SIGKILL test for Amaquet: every acknowledged command survives a crash. `TANDA_KILL_ROUNDS`
+//! sets the number of rounds (20).
 
 mod items;
 mod lock;
@@ -37,7 +37,7 @@ fn what_a_command_was_answered_is_so_after_a_crash() {
         runtime.block_on(async {
             let addr = server.amaquet.clone();
             known.check(&addr).await;
-            // Each round dies at another moment of its life.
+            // Each round is killed at a different time.
             let life = Duration::from_millis(40 + (round * 67) % 400);
             timeout(life, known.change(&addr)).await.unwrap_err();
             server.kill();
@@ -62,7 +62,7 @@ fn what_a_command_was_answered_is_so_after_a_crash() {
     );
 }
 
-/// What the clients know.
+/// The state that the clients expect.
 struct Known {
     things: Vec<Vec<Thing>>,
     lock: Lock,
@@ -92,7 +92,7 @@ impl Known {
         self.queue.make(&mut peer).await;
     }
 
-    /// All at once; only ends when the server does.
+    /// Runs all clients concurrently until the server dies.
     async fn change(&mut self, addr: &str) {
         let [a, b, c] = self.things.get_disjoint_mut([0, 1, 2]).unwrap();
         tokio::join!(

@@ -1,4 +1,4 @@
-//! What clients were told, and what must follow from it.
+//! Records what the broker told the clients, and checks the guarantees that follow.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,7 +9,6 @@ use tanda_client::MessageId;
 
 const GROUPS: u64 = 5;
 
-/// Everything clients know.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     sent: BTreeSet<String>,
@@ -26,7 +25,7 @@ pub(crate) struct Ledger {
     key_turn: usize,
 }
 
-/// What a consumer is to do with a message.
+/// How a consumer should settle a message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Verdict {
     pub(crate) is_to_be_acked: bool,
@@ -54,7 +53,7 @@ impl Ledger {
         ((number % GROUPS).to_string(), payload)
     }
 
-    /// A key: mostly a new one, each third time one that was sent before.
+    /// Returns a new key, or every third time one that was sent before.
     pub(crate) fn next_key(&mut self) -> String {
         self.key_turn += 1;
         let unconfirmed = self.keys.iter().position(Option::is_none);
@@ -85,7 +84,7 @@ impl Ledger {
         }
     }
 
-    /// A message came. One in ten is not to be acked: its lease outlives the server.
+    /// Records a delivery. One in ten is left unacked, so that its lease outlives the server.
     pub(crate) fn on_delivered(&mut self, queue: &str, id: MessageId, payload: &[u8]) -> Verdict {
         let payload = String::from_utf8(payload.to_vec()).unwrap();
         assert!(

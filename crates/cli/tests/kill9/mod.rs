@@ -1,6 +1,6 @@
-//! The server is killed with SIGKILL under concurrent producers and consumers, again and again:
-//! every confirmed message is delivered, an acked one never again, order and deduplication keys
-//! survive. `TANDA_KILL_ROUNDS` sets the number of rounds (20).
+//! Repeatedly kills the server with SIGKILL under concurrent producers and consumers. Every
+//! confirmed message is delivered, no acked message is redelivered, and order and deduplication
+//! keys survive. `TANDA_KILL_ROUNDS` sets the number of rounds (20).
 
 mod keys;
 mod ledger;
@@ -41,7 +41,7 @@ fn nothing_confirmed_is_lost_and_nothing_acked_comes_back() {
                 create_queues(&server.address).await;
             }
             let work = under_load(&server.address, round, &ledger);
-            // Each round dies at another moment of its life.
+            // Each round is killed at a different time.
             let life = Duration::from_millis(40 + (round * 67) % 400);
             timeout(life, work).await.unwrap_err();
             server.kill();
@@ -77,7 +77,7 @@ async fn create_queues(address: &str) {
     }
 }
 
-/// Producers and consumers of all queues; it only ends when the server does.
+/// Runs producers and consumers on all queues until the server dies.
 async fn under_load(address: &str, round: u64, ledger: &Shared) {
     let (a, b) = (client(address).await, client(address).await);
     tokio::join!(
@@ -154,7 +154,7 @@ async fn produce_unique(client: &Client, ledger: &Shared) {
     }
 }
 
-/// Takes messages, acks most, drops some; ends when the connection does.
+/// Consumes until the connection closes, acking most messages and dropping some.
 async fn consume(client: &Client, queue: &str, ledger: &Shared) {
     let Ok(mut subscription) = client.consumer().subscribe(queue).prefetch(64).open().await else {
         return;
@@ -180,7 +180,8 @@ async fn consume(client: &Client, queue: &str, ledger: &Shared) {
     }
 }
 
-/// An ack may come too late for its lease; anything else but the connection's end is a failure.
+/// An ack may arrive after its lease has expired; any other error except a closed connection fails
+/// the test.
 fn ended(error: &RequestError) -> bool {
     match error.code() {
         Some(tanda_client::ErrorCode::MessageNotFound) => false,
@@ -213,7 +214,7 @@ async fn consume_all(client: &Client, queue: &str, ledger: &Shared) {
         if let Ok(deliveries) = wait.await {
             let deliveries = deliveries.unwrap();
             for delivery in &deliveries {
-                // What is not acked under load is acked here.
+                // Ack the messages that were left unacked under load.
                 let (id, payload) = (delivery.id(), delivery.payload());
                 ledger.lock().unwrap().on_delivered(queue, id, payload);
             }
@@ -229,7 +230,7 @@ async fn consume_all(client: &Client, queue: &str, ledger: &Shared) {
         if stats.depth == 0 && stats.in_flight == 0 {
             return;
         }
-        // Every lease has ended long before.
+        // All leases expire well before this.
         assert!(
             progress_at.elapsed() < 12 * LEASE,
             "{queue} is stuck: {stats:?}"

@@ -1,4 +1,4 @@
-//! The real binary on a directory of its own.
+//! The real binary with its own data directory.
 
 use std::{
     io::{BufRead, BufReader},
@@ -23,7 +23,7 @@ pub(crate) fn fresh_dir(name: &str) -> PathBuf {
 }
 
 impl Server {
-    /// Starts it and waits until it is ready.
+    /// Starts the server and waits until it is ready.
     pub(crate) fn start(dir: &Path) -> Self {
         let mut child = Command::new(env!("CARGO_BIN_EXE_tanda"))
             .args([
@@ -64,7 +64,7 @@ impl Server {
         }
     }
 
-    /// SIGKILL: no time to write anything.
+    /// Sends SIGKILL.
     pub(crate) fn kill(&mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
@@ -73,7 +73,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // Fails only when it has ended already.
+        // Fails only if the server has already exited.
         drop(self.child.kill());
         drop(self.child.wait());
     }

@@ -1,4 +1,4 @@
-//! Nodes, and where queues live.
+//! Cluster nodes and queue placement.
 
 use std::time::Duration;
 
@@ -13,40 +13,40 @@ use crate::error::RequestError;
 use crate::message::whole_ms;
 use crate::shell::handle::Repeat;
 
-/// Whether leaderships are to be moved to balance the nodes.
+/// The requested mode for rebalancing queue leadership across nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SetRebalancingTo {
-    /// They are.
+    /// Enable rebalancing.
     Enabled,
-    /// Not for this long.
+    /// Pause rebalancing for this duration.
     PausedFor(Duration),
-    /// Not until enabled again.
+    /// Disable rebalancing.
     Disabled,
 }
 
-/// Whether leaderships are moved to balance the nodes.
+/// The current mode for rebalancing queue leadership across nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Rebalancing {
-    /// They are.
+    /// Rebalancing is enabled.
     Enabled,
-    /// Not until this time in Unix milliseconds.
+    /// Paused until this time, in Unix milliseconds.
     PausedUntilMs(u64),
-    /// Not until enabled again.
+    /// Rebalancing is disabled.
     Disabled,
     /// A mode this version does not know.
     Unknown(u8),
 }
 
-/// What a node is doing.
+/// The state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NodeState {
     /// Serving.
     Up,
-    /// Not heard of.
+    /// Not responding.
     Unreachable,
-    /// Giving its leaderships away.
+    /// Transferring its leaderships to other nodes.
     Draining,
     /// A state this version does not know.
     Unknown(u8),
@@ -63,16 +63,16 @@ impl NodeState {
     }
 }
 
-/// One node.
+/// A cluster node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeInfo {
-    /// Its ID.
+    /// The node ID.
     pub node_id: u64,
-    /// Where clients reach it, as `host:port`.
+    /// The client address, as `host:port`.
     pub addr: String,
-    /// What it is doing.
+    /// The node state.
     pub state: NodeState,
-    /// Queues it leads.
+    /// Number of queues the node leads.
     pub queue_leaderships: u32,
 }
 
@@ -81,42 +81,42 @@ pub struct NodeInfo {
 pub struct ClusterStatus {
     /// The node that leads the meta group; 0 on a single node.
     pub meta_leader_node_id: u64,
-    /// Whether leaderships are moved.
+    /// The rebalancing mode.
     pub rebalancing: Rebalancing,
     /// The nodes.
     pub nodes: Vec<NodeInfo>,
 }
 
-/// Where one queue lives.
+/// The location of a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueRoute {
     /// The queue.
     pub queue: String,
-    /// The node that leads it; 0 when not known, and on a single node.
+    /// The leader node; 0 if unknown or on a single node.
     pub leader_node_id: u64,
-    /// Where that is, as `host:port`; empty when not known.
+    /// The leader's `host:port`; empty if unknown.
     pub leader_addr: String,
-    /// Its shards; none when it is not sharded.
+    /// The shards; empty if the queue is not sharded.
     pub shards: Vec<ShardRoute>,
 }
 
-/// Where one shard of a queue lives.
+/// The location of a queue shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardRoute {
-    /// Its number.
+    /// The shard index.
     pub shard_index: u32,
-    /// The node that leads it; 0 when not known.
+    /// The leader node; 0 if unknown.
     pub leader_node_id: u64,
-    /// Where that is, as `host:port`; empty when not known.
+    /// The leader's `host:port`; empty if unknown.
     pub leader_addr: String,
 }
 
 impl Admin {
-    /// Where these queues live, without those that do not exist; no names ask for all queues.
-    /// The answer may be slightly stale.
+    /// Returns the routes of `queues`, or of all queues if it is empty. Unknown queues are omitted.
+    /// The result may be slightly stale.
     ///
     /// # Errors
-    /// When there is no connection, or the server refuses.
+    /// Fails if there is no connection or the server rejects the request.
     pub async fn routes(&self, queues: &[&str]) -> Result<Vec<QueueRoute>, RequestError> {
         let request = GetRoutes {
             queues: queues.to_vec(),
@@ -141,7 +141,7 @@ impl Admin {
         Ok(routes.collect())
     }
 
-    /// The nodes and what they do.
+    /// Returns the nodes and their states.
     ///
     /// # Errors
     /// `Forbidden`.
@@ -203,7 +203,7 @@ impl Admin {
         .await
     }
 
-    /// Ends a drain: the node may lead again.
+    /// Cancels a drain, so the node can lead again.
     ///
     /// # Errors
     /// `NodeNotFound`, `Forbidden`.

@@ -22,7 +22,7 @@ impl Admin {
         check(read(SetConfigResult::decode(&body))?.error_code)
     }
 
-    /// The value of a key; `None` when it is not set.
+    /// Returns the value of a key, or `None` if it is not set.
     ///
     /// # Errors
     /// `Forbidden`.
@@ -40,7 +40,7 @@ impl Admin {
         Ok(Some(answer.value.to_owned()))
     }
 
-    /// The keys that start with a prefix, with their values; an empty prefix lists all.
+    /// Lists the entries whose key starts with `prefix`.
     ///
     /// # Errors
     /// `Forbidden`.

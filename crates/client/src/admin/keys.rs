@@ -1,4 +1,4 @@
-//! API keys and their permissions. For superadmins.
+//! API keys and their permissions. Requires a superadmin.
 
 use std::fmt;
 
@@ -12,10 +12,10 @@ use super::{Admin, check, read};
 use crate::error::RequestError;
 use crate::shell::handle::Repeat;
 
-/// When a key stops working.
+/// When an API key expires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ApiKeyExpiry {
-    /// Only when it is revoked.
+    /// Valid until revoked.
     #[default]
     Never,
     /// At this time in Unix milliseconds.
@@ -39,20 +39,20 @@ impl ApiKeyExpiry {
     }
 }
 
-/// A key that was just made.
+/// A newly created API key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CreatedApiKey {
-    /// Its ID.
+    /// The key ID.
     pub key_id: String,
-    /// The credential. The server tells it only now.
+    /// The secret. The server returns it only once.
     pub key: String,
-    /// Whether it may do everything.
+    /// Whether the key has all permissions.
     pub is_superadmin: bool,
 }
 
 impl fmt::Debug for CreatedApiKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The credential does not belong into logs.
+        // Keep the secret out of logs.
         f.debug_struct("CreatedApiKey")
             .field("key_id", &self.key_id)
             .field("is_superadmin", &self.is_superadmin)
@@ -60,37 +60,37 @@ impl fmt::Debug for CreatedApiKey {
     }
 }
 
-/// A key of a listing.
+/// An API key in a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiKeyInfo {
-    /// Its ID.
+    /// The key ID.
     pub key_id: String,
-    /// Its name for people.
+    /// The display name.
     pub name: String,
-    /// When it was made, in Unix milliseconds.
+    /// Creation time, in Unix milliseconds.
     pub created_at_ms: u64,
-    /// When it stops working.
+    /// When the key expires.
     pub expiry: ApiKeyExpiry,
-    /// Whether it may do everything.
+    /// Whether the key has all permissions.
     pub is_superadmin: bool,
 }
 
-/// What a grant allows.
+/// The operations a permission allows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PermissionKind {
-    /// To enqueue.
+    /// Enqueue.
     Produce,
-    /// To consume, ack, nack and extend.
+    /// Consume, ack, nack and extend.
     Consume,
-    /// To administer.
+    /// Administration.
     Admin,
     /// A kind this version does not know.
     Other(String),
 }
 
 impl PermissionKind {
-    /// Its name in the protocol.
+    /// Returns the name used in the protocol.
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
@@ -101,7 +101,7 @@ impl PermissionKind {
         }
     }
 
-    /// The kind of this name.
+    /// Parses a protocol name.
     #[must_use]
     pub fn from_name(name: &str) -> Self {
         match name {
@@ -113,17 +113,17 @@ impl PermissionKind {
     }
 }
 
-/// One grant.
+/// A permission on a set of queues.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Permission {
-    /// What it allows.
+    /// The allowed operations.
     pub kind: PermissionKind,
-    /// On which queues: a glob over their names.
+    /// A glob over queue names.
     pub pattern: String,
 }
 
 impl Permission {
-    /// A grant on the queues that match a glob.
+    /// Creates a permission on the queues that match a glob.
     pub fn new(kind: PermissionKind, pattern: impl Into<String>) -> Self {
         Self {
             kind,
@@ -137,14 +137,14 @@ impl Permission {
 pub struct KeyAcl {
     /// The key's ID.
     pub key_id: String,
-    /// Whether it may do everything, whatever the grants say.
+    /// Whether the key has all permissions, regardless of `permissions`.
     pub is_superadmin: bool,
-    /// Its grants.
+    /// The granted permissions.
     pub permissions: Vec<Permission>,
 }
 
 impl Admin {
-    /// Makes an API key without grants; a superadmin needs none.
+    /// Creates an API key with no permissions; a superadmin needs none.
     ///
     /// # Errors
     /// `Forbidden`.
@@ -169,7 +169,7 @@ impl Admin {
         })
     }
 
-    /// Ends an API key at once, also for connections that use it.
+    /// Revokes an API key immediately, including on open connections.
     ///
     /// # Errors
     /// `ApiKeyNotFound`, `Forbidden`.
@@ -181,7 +181,7 @@ impl Admin {
         check(read(RevokeApiKeyResult::decode(&body))?.error_code)
     }
 
-    /// All API keys, without their credentials.
+    /// Lists all API keys, without their secrets.
     ///
     /// # Errors
     /// `Forbidden`.
@@ -199,10 +199,10 @@ impl Admin {
         Ok(keys.collect())
     }
 
-    /// Replaces all grants of a key.
+    /// Replaces all permissions of a key.
     ///
     /// # Errors
-    /// `ApiKeyNotFound`, `InvalidConfigValue` for a kind the server does not know, `Forbidden`.
+    /// `ApiKeyNotFound`, `InvalidConfigValue` for an unknown kind, `Forbidden`.
     pub async fn set_acl(
         &self,
         key_id: &str,
@@ -220,7 +220,7 @@ impl Admin {
         check(read(SetAclResult::decode(&body))?.error_code)
     }
 
-    /// The grants of a key.
+    /// Returns the permissions of a key.
     ///
     /// # Errors
     /// `ApiKeyNotFound`, `Forbidden`.

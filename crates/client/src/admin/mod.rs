@@ -1,10 +1,8 @@
-//! Managing a broker: queues, dead letters, runtime configuration, keys, throttles, the cluster.
+//! Broker administration: queues, dead letters, runtime configuration, API keys, throttles and the
+//! cluster.
 //!
-//! Owns: turning administration requests and their answers into plain values.
-//! Refuses to know: connections.
-//!
-//! What only reads is sent again when the connection is lost before the answer; what changes
-//! something fails then, with an outcome that is not known.
+//! If the connection is lost before the response arrives, read-only requests are retried; other
+//! requests fail with an unknown outcome.
 
 mod cluster;
 mod config;
@@ -59,7 +57,7 @@ impl Admin {
     }
 }
 
-/// The result of an answer that starts with a code.
+/// Converts a response's error code to a `Result`.
 fn check(code: ErrorCode) -> Result<(), RequestError> {
     if code == ErrorCode::Ok {
         Ok(())
@@ -68,7 +66,7 @@ fn check(code: ErrorCode) -> Result<(), RequestError> {
     }
 }
 
-/// An answer that this client must be able to read.
+/// Maps a decode failure to an invalid-reply error.
 fn read<T>(decoded: Result<T, DecodeError>) -> Result<T, RequestError> {
     decoded.map_err(RequestError::invalid_reply)
 }

@@ -1,4 +1,4 @@
-//! What a queue is made with, and what of it can be changed.
+//! Settings for creating and updating queues.
 
 use std::time::Duration;
 
@@ -10,22 +10,22 @@ use tanda_wire::fila::queue_admin::{
 use crate::message::whole_ms;
 use crate::property_key::PropertyKey;
 
-/// In which order a queue delivers. At most one message of an ordering group is leased at a time.
+/// The delivery order of a queue. At most one message of an ordering group is leased at a time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Ordering {
-    /// No order is kept.
+    /// No ordering guarantee.
     #[default]
     Unordered,
     /// The whole queue is one group.
     WholeQueue,
-    /// Messages with equal values of the key form a group; a message without a value is refused.
+    /// Messages with equal key values form a group; a message without a value is rejected.
     ByKey(PropertyKey),
     /// As [`ByKey`](Self::ByKey), but a message without a value belongs to no group, and never
     /// waits.
     ByKeyIfPresent(PropertyKey),
 }
 
-/// The settings of a new queue. What is not set is the server's default.
+/// The settings of a new queue. Unset values use the server's defaults.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueSettings {
     name: String,
@@ -46,7 +46,8 @@ pub struct QueueSettings {
 }
 
 impl QueueSettings {
-    /// A queue of this name, which must not end in `.dlq`. Its dead-letter queue is made with it.
+    /// Creates settings for the queue `name`, which must not end in `.dlq`. The dead-letter queue
+    /// is created with the queue.
     pub fn new(name: impl Into<String>) -> Self {
         Self {
             name: name.into(),
@@ -74,7 +75,7 @@ impl QueueSettings {
         self
     }
 
-    /// Lua source with the function `on_failure`, which decides about failed deliveries.
+    /// Lua source with the function `on_failure`, which handles failed deliveries.
     #[must_use]
     pub fn on_failure(mut self, source: impl Into<String>) -> Self {
         self.on_failure = Some(source.into());
@@ -103,14 +104,14 @@ impl QueueSettings {
         self
     }
 
-    /// How long a deduplication key is remembered after its message left.
+    /// How long a deduplication key is kept after its message leaves the queue.
     #[must_use]
     pub fn dedup_window(mut self, window: Duration) -> Self {
         self.dedup_window_ms = whole_ms(window);
         self
     }
 
-    /// What becomes of a message on which the `on_enqueue` script fails. Fixed at creation.
+    /// How to handle a message on which the `on_enqueue` script fails. Fixed at creation.
     #[must_use]
     pub const fn script_failure(mut self, policy: ScriptFailure) -> Self {
         self.script_failure = policy;
@@ -152,14 +153,14 @@ impl QueueSettings {
         self
     }
 
-    /// Whether leases are on disk before their messages leave.
+    /// Whether leases are persisted before messages are delivered.
     #[must_use]
     pub const fn delivery_durability(mut self, durability: DeliveryDurability) -> Self {
         self.delivery_durability = durability;
         self
     }
 
-    /// How long a [`Fast`](DeliveryDurability::Fast) queue honours leases of before a crash.
+    /// How long a [`Fast`](DeliveryDurability::Fast) queue honours leases granted before a crash.
     #[must_use]
     pub fn reclaim_grace(mut self, grace: Duration) -> Self {
         self.reclaim_grace_ms = whole_ms(grace);
@@ -207,7 +208,7 @@ impl QueueSettings {
     }
 }
 
-/// What is to happen to a script.
+/// A change to a script.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 enum Script {
     #[default]
@@ -233,7 +234,7 @@ impl Script {
     }
 }
 
-/// Changes to a queue. What is not named stays as it is; a duration or count of zero means the
+/// Changes to a queue. Unset values are left unchanged; a duration or count of zero selects the
 /// server's default.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct QueueChanges {
@@ -251,7 +252,7 @@ pub struct QueueChanges {
 }
 
 impl QueueChanges {
-    /// No change yet.
+    /// Creates an empty set of changes.
     #[must_use]
     pub fn new() -> Self {
         Self::default()

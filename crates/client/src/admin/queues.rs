@@ -1,4 +1,4 @@
-//! Making, changing, removing and listing queues, and moving dead letters back.
+//! Creating, updating, deleting and listing queues, and redriving dead letters.
 
 use tanda_wire::fila::queue_admin::{
     CreateQueueResult, DeleteQueue, DeleteQueueResult, ListQueues, ListQueuesResult,
@@ -11,34 +11,34 @@ use super::{Admin, QueueChanges, QueueSettings, check, read};
 use crate::error::RequestError;
 use crate::shell::handle::Repeat;
 
-/// One queue of a listing.
+/// A queue in a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueInfo {
-    /// Its name.
+    /// The queue name.
     pub name: String,
-    /// Messages waiting, for whatever reason; leased ones are not counted.
+    /// Waiting messages, excluding leased ones.
     pub depth: u64,
-    /// Messages leased.
+    /// Leased messages.
     pub in_flight: u64,
-    /// Subscriptions.
+    /// Number of subscriptions.
     pub active_consumers: u32,
-    /// The node that leads it; 0 on a single node.
+    /// The leader node; 0 on a single node.
     pub leader_node_id: u64,
 }
 
-/// What a redrive did.
+/// The result of a redrive.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Redriven {
     /// Messages moved back.
     pub redriven: u64,
-    /// Messages that stayed because no script ever classified them and none was to run.
+    /// Messages not moved because they were never classified and no script was run.
     pub left_unclassified: u64,
-    /// Messages that stayed because the script failed on them.
+    /// Messages not moved because the script failed on them.
     pub rejected_by_script: u64,
 }
 
 impl Admin {
-    /// Makes a queue and its dead-letter queue, and returns the queue's ID.
+    /// Creates a queue and its dead-letter queue, and returns the queue's ID.
     ///
     /// # Errors
     /// `QueueAlreadyExists`, `ReservedQueueName`, `LuaCompilationError`, `InvalidConfigValue`,
@@ -81,10 +81,10 @@ impl Admin {
         check(read(DeleteQueueResult::decode(&body))?.error_code)
     }
 
-    /// The queues this client may touch.
+    /// Lists the queues this client can access.
     ///
     /// # Errors
-    /// When there is no connection, or the server refuses.
+    /// Fails if there is no connection or the server rejects the request.
     pub async fn list_queues(&self) -> Result<Vec<QueueInfo>, RequestError> {
         let body = self.handle.call(&ListQueues {}, Repeat::Harmless).await?;
         let answer = read(ListQueuesResult::decode(&body))?;
@@ -99,8 +99,9 @@ impl Admin {
         Ok(queues.collect())
     }
 
-    /// Moves messages from a dead-letter queue back to its parent: at most `count`, 0 = all that
-    /// are there now. `reclassify` says which of them meet the parent's `on_enqueue` script again.
+    /// Moves up to `count` messages (0 = all current ones) from a dead-letter queue back to its
+    /// parent. `reclassify` selects the messages that run through the parent's `on_enqueue` script
+    /// again.
     ///
     /// # Errors
     /// `QueueNotFound`, `NotADLQ`, `ParentQueueNotFound`, `Forbidden`.

@@ -1,4 +1,4 @@
-//! The counters of a queue.
+//! Queue statistics.
 
 pub use tanda_wire::fila::consume::ThrottleLimit;
 use tanda_wire::fila::consume::WhenThrottleKeyMissing;
@@ -9,30 +9,30 @@ use crate::error::RequestError;
 use crate::property_key::PropertyKey;
 use crate::shell::handle::Repeat;
 
-/// The counters of a queue at one moment.
+/// A snapshot of a queue's statistics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct QueueStats {
-    /// Messages waiting, for whatever reason; leased ones are not counted.
+    /// Waiting messages, excluding leased ones.
     pub depth: u64,
-    /// Messages leased.
+    /// Leased messages.
     pub in_flight: u64,
-    /// Of `depth`: waiting for their time.
+    /// Delayed messages; included in `depth`.
     pub delayed: u64,
-    /// Of `depth`: parked after a script failure.
+    /// Messages parked after a script failure; included in `depth`.
     pub unclassified: u64,
-    /// When the oldest parked message was enqueued, in Unix milliseconds; `None` without one.
+    /// Enqueue time of the oldest parked message, if any, in Unix milliseconds.
     pub oldest_unclassified_at_ms: Option<u64>,
-    /// Of `depth`: waiting for room in a throttle bucket.
+    /// Messages held by a throttle; included in `depth`.
     pub throttled: u64,
     /// Fairness keys with waiting messages.
     pub active_fairness_keys: u64,
-    /// Subscriptions.
+    /// Number of subscriptions.
     pub active_consumers: u32,
-    /// Messages that one unit of weight is worth per turn.
+    /// Messages per turn for each unit of weight.
     pub quantum: u32,
     /// The node that leads the queue; 0 on a single node.
     pub leader_node_id: u64,
-    /// Copies of the queue; 0 on a single node.
+    /// Number of replicas; 0 on a single node.
     pub replication_count: u32,
     /// One entry per fairness key with waiting messages.
     pub fairness_keys: Vec<FairnessKeyStats>,
@@ -40,31 +40,32 @@ pub struct QueueStats {
     pub throttles: Vec<ThrottleSummary>,
 }
 
-/// The counters of one fairness key.
+/// Statistics of a fairness key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FairnessKeyStats {
     /// The key; empty for messages without one.
     pub key: String,
-    /// Its messages waiting.
+    /// Waiting messages.
     pub pending: u64,
-    /// What it is owed, in messages.
+    /// The round-robin deficit, in messages.
     pub deficit: i64,
-    /// Its share relative to other keys.
+    /// The key's share relative to other keys.
     pub weight: u32,
 }
 
-/// A throttle as it applies now.
+/// The effective settings of a throttle.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ThrottleSummary {
-    /// Its name.
+    /// The throttle name.
     pub name: String,
     /// All limits that apply, from every declaration.
     pub limits: Vec<ThrottleLimit>,
-    /// The key whose values have buckets of their own; without parts there is one bucket.
+    /// The key that selects a bucket. An empty key means a single bucket.
     pub key: PropertyKey,
-    /// Whether messages that lack a part of the key are not limited; else they share a bucket.
+    /// Whether messages that lack a part of the key bypass the throttle instead of sharing a
+    /// bucket.
     pub unthrottled_without_key: bool,
-    /// Subscriptions that declare it.
+    /// Number of subscriptions that declare the throttle.
     pub declaring_subscribers: u32,
 }
 
@@ -82,7 +83,7 @@ impl ThrottleSummary {
 }
 
 impl Admin {
-    /// The counters of a queue; also of a dead-letter queue.
+    /// Returns the statistics of a queue or dead-letter queue.
     ///
     /// # Errors
     /// `QueueNotFound`, `Forbidden`.

@@ -1,4 +1,4 @@
-//! The state of throttles and of their buckets.
+//! Throttle and bucket statistics.
 
 use tanda_wire::fila::throttle::{
     BucketKind, BucketStats as WireBucket, GetThrottleBucket, GetThrottleBucketResult,
@@ -9,19 +9,19 @@ use super::{Admin, ThrottleSummary, check, read};
 use crate::error::RequestError;
 use crate::shell::handle::Repeat;
 
-/// Which bucket of a throttle.
+/// Identifies a bucket of a throttle.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum BucketId {
-    /// The one of these values, one per part of the key; no values for a throttle without a key.
+    /// The bucket for these values, one per part of the key; empty for a throttle without a key.
     Values(Vec<String>),
-    /// The one shared by messages that lack a part of the key.
+    /// The bucket shared by messages that lack a part of the key.
     Shared,
     /// A kind this version does not know.
     Unknown {
-        /// Its number on the wire.
+        /// The wire value of the kind.
         kind: u8,
-        /// The values that came with it.
+        /// The key values.
         values: Vec<String>,
     },
 }
@@ -57,14 +57,14 @@ impl BucketId {
 /// The state of one bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BucketStats {
-    /// Which one.
+    /// The bucket ID.
     pub id: BucketId,
     /// Deliveries and unexpired grants inside the window of each limit, in the order of the
     /// summary's limits.
     pub counted: Vec<u64>,
-    /// Messages that wait for this bucket.
+    /// Messages waiting on this bucket.
     pub waiting: u64,
-    /// When a delivery next fits all limits, in Unix milliseconds; 0 = now.
+    /// When all limits next allow a delivery, in Unix milliseconds; 0 = now.
     pub next_room_at_ms: u64,
 }
 
@@ -84,23 +84,24 @@ impl BucketStats {
 pub struct ThrottleStats {
     /// The throttle; its subscribers are counted over all queues.
     pub summary: ThrottleSummary,
-    /// The queues it applies to.
+    /// The queues the throttle applies to.
     pub queues: Vec<String>,
     /// Buckets with deliveries inside the window.
     pub active_buckets: u64,
-    /// Buckets without room now.
+    /// Buckets currently at their limit.
     pub buckets_at_limit: u64,
-    /// Messages it holds, over all queues.
+    /// Throttled messages across all queues.
     pub waiting: u64,
-    /// The buckets with most messages waiting, most first.
+    /// The buckets with the most waiting messages, in descending order.
     pub buckets: Vec<BucketStats>,
 }
 
 impl Admin {
-    /// The state of a throttle, with the `top_buckets` buckets for which most messages wait.
+    /// Returns a throttle's statistics, including the `top_buckets` buckets with the most waiting
+    /// messages.
     ///
     /// # Errors
-    /// `ThrottleNotFound` when no subscription declares it, `Forbidden`.
+    /// `ThrottleNotFound` if no subscription declares it, `Forbidden`.
     pub async fn throttle_stats(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! Connecting, and what one can do then.
+//! The Amaquet client and its builder.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -24,52 +24,53 @@ use crate::shell::dial::{Dial, TcpDial, TlsDial};
 use crate::shell::{TaskConfig, start};
 use crate::tls::Tls;
 
-/// How long opening a connection may take when nothing else is said.
+/// Default connect timeout.
 const CONNECT_TIMEOUT_MS: u64 = 5_000;
-/// Commands without their answer when nothing else is said: what the server takes by default.
+/// Default limit on commands in flight; matches the server's default.
 const COMMANDS_MAX: usize = 256;
-/// Events that may wait when nothing else is said.
+/// Default subscription buffer size, in events.
 const BUFFER_DEFAULT: u32 = 256;
-/// Most events that may wait.
+/// Maximum subscription buffer size, in events.
 const BUFFER_MAX: u32 = 65_536;
 
-/// A connection to a broker, shared by all its clones and what is made from it.
+/// A connection to a broker, shared by all clones and subscriptions.
 ///
-/// One task on the current tokio runtime serves it. It ends, after what is under way is answered,
-/// when the client and all its clones and subscriptions are dropped, or by [`close`](Self::close).
+/// One task on the current tokio runtime drives the connection. It closes on
+/// [`close`](Self::close), or when all clones and subscriptions are dropped, after in-flight
+/// requests complete.
 #[derive(Debug, Clone)]
 pub struct AmaquetClient {
     handle: Handle,
 }
 
 impl AmaquetClient {
-    /// Connects with the default settings to `host:port`.
+    /// Connects to `host:port` with the default settings.
     ///
     /// # Errors
-    /// When the server cannot be reached, refuses the connection or asks for an API key. The first
-    /// connection is tried once; only a lost one is opened again.
+    /// Fails if the server is unreachable, rejects the connection or requires an API key. The
+    /// initial connection is not retried; only a lost one is.
     pub async fn connect(address: impl Into<String>) -> Result<Self, ConnectError> {
         Self::builder().address(address).connect().await
     }
 
-    /// Begins a client with settings of its own.
+    /// Returns a builder for custom settings.
     pub fn builder() -> AmaquetClientBuilder {
         AmaquetClientBuilder::default()
     }
 
-    /// What the server said of itself when the connection was opened.
+    /// Returns the server information from the handshake.
     #[must_use]
     pub fn server(&self) -> Option<Hello> {
         self.handle.shared().greeting().map(|(hello, _)| hello)
     }
 
-    /// Who the server takes this client for; `None` when no API key was shown.
+    /// Returns the authenticated identity, or `None` if no API key was sent.
     #[must_use]
     pub fn login(&self) -> Option<Login> {
         self.handle.shared().greeting()?.1
     }
 
-    /// Tells when the connection is lost and opened again.
+    /// Returns a watcher for disconnects and reconnects.
     #[must_use]
     pub fn watch(&self) -> LinkWatch {
         LinkWatch::new(self.handle.shared().link())
@@ -78,16 +79,16 @@ impl AmaquetClient {
     /// Runs a command and waits for its result. Dropping the future cancels the command.
     ///
     /// # Errors
-    /// When it was refused, or its outcome is not known; see [`RequestError`].
+    /// Fails if the command is rejected or its outcome is unknown; see [`RequestError`].
     pub async fn run(&self, command: Command) -> Result<Reply, RequestError> {
         self.start(command).await?.await
     }
 
-    /// Runs a command without waiting for its result. This waits only while too many are under way
-    /// already.
+    /// Starts a command without waiting for its result. Waits only if too many commands are in
+    /// flight.
     ///
     /// # Errors
-    /// When the client is closed.
+    /// Fails if the client is closed.
     pub async fn start(&self, command: Command) -> Result<Running, RequestError> {
         let is_repeatable = command.only_reads();
         let payload = command.into_payload();
@@ -110,13 +111,12 @@ impl AmaquetClient {
         })
     }
 
-    /// Subscribes to a channel, or to all channels that fit a pattern (`*` is one word, `#` any
-    /// number of them), with room for 256 events that nobody has read yet. Makes the key when it
-    /// is not there.
+    /// Subscribes to a channel or a channel pattern (`*` matches one word, `#` any number),
+    /// buffering up to 256 events. Creates the key if it does not exist.
     ///
     /// # Errors
-    /// `WRONG_TYPE` when the key is an exchange that is no topic exchange, `FORBIDDEN` without the
-    /// permission for it.
+    /// `WRONG_TYPE` if the key is an exchange other than a topic exchange, `FORBIDDEN` without
+    /// permission.
     pub async fn subscribe(
         &self,
         key: impl Into<String>,
@@ -125,11 +125,11 @@ impl AmaquetClient {
         self.subscribe_with(key, channel, BUFFER_DEFAULT).await
     }
 
-    /// Subscribes with room for so many events (1..=65536; what is outside counts as the nearest)
-    /// in the server and as many here.
+    /// Subscribes with a buffer of `buffer` events (clamped to 1..=65536) on both the server and
+    /// the client.
     ///
     /// # Errors
-    /// As [`subscribe`](Self::subscribe).
+    /// Same as [`subscribe`](Self::subscribe).
     pub async fn subscribe_with(
         &self,
         key: impl Into<String>,
@@ -152,7 +152,7 @@ impl AmaquetClient {
             end: end_sender,
             reply,
         })));
-        // Dropping it, when this future is dropped too, ends it.
+        // Created before the await, so that dropping this future unsubscribes.
         let receiving = Receiving { events, end };
         let subscription = Subscription::new(self.handle.clone(), slot, key, channel, receiving);
         let made = made.await;
@@ -160,17 +160,17 @@ impl AmaquetClient {
         Ok(subscription)
     }
 
-    /// Ends the client and everything made from it: no more requests are taken, those under way are
-    /// answered (5 s at most), subscriptions end, then the connection closes.
+    /// Closes the client and all its clones: rejects new requests, waits up to 5 s for in-flight
+    /// ones, ends subscriptions, then closes the connection.
     pub async fn close(self) {
         let (sender, closed) = oneshot::channel();
         self.handle.send(Asked::Close(sender));
-        // The sender is dropped, never used: an error is the sign that the task has ended.
+        // The sender is never used; it is dropped when the task ends.
         drop(closed.await);
     }
 }
 
-/// A command that runs: resolves to its result. Dropping it cancels the command.
+/// A future for the result of a running command. Dropping it cancels the command.
 #[derive(Debug)]
 #[must_use = "dropping it cancels the command"]
 pub struct Running {
@@ -180,8 +180,8 @@ pub struct Running {
 }
 
 impl Running {
-    /// Asks the server to cancel the command. It resolves to `CANCELLED`, or to what the command
-    /// did before.
+    /// Asks the server to cancel the command. The future resolves to `CANCELLED`, or to the result
+    /// if the command already completed.
     pub fn cancel(&self) {
         self.handle.send(Asked::Cancel(self.request_id));
     }
@@ -210,7 +210,7 @@ impl Drop for Running {
 
 /// The settings of an [`AmaquetClient`].
 #[derive(Debug, Clone)]
-#[must_use = "connect() makes the client"]
+#[must_use = "call connect() to create the client"]
 pub struct AmaquetClientBuilder {
     address: String,
     tls: Option<Tls>,
@@ -234,7 +234,7 @@ impl Default for AmaquetClientBuilder {
 }
 
 impl AmaquetClientBuilder {
-    /// Where the server is, `host:port`; 127.0.0.1:7272 by default.
+    /// Sets the server's `host:port`; 127.0.0.1:7272 by default.
     pub fn address(mut self, address: impl Into<String>) -> Self {
         self.address = address.into();
         self
@@ -246,33 +246,33 @@ impl AmaquetClientBuilder {
         self
     }
 
-    /// The API key to show. It is shown after the server has proved to be the node that was asked
-    /// for; without TLS others on the way can read it.
+    /// Sets the API key. It is sent only after the server has proved its identity, and in plain
+    /// text unless TLS is used.
     pub fn api_key(mut self, api_key: impl Into<String>) -> Self {
         self.connection.api_key = Some(api_key.into());
         self
     }
 
-    /// The public key that the node must have ([`Hello::public_key`]). Without it any node will do.
+    /// Pins the node's public key ([`Hello::public_key`]). By default any key is accepted.
     pub const fn server_key(mut self, public_key: [u8; 32]) -> Self {
         self.connection.server_key = Some(public_key);
         self
     }
 
-    /// How long connecting and the handshake may take together; 5 s by default.
+    /// Sets the timeout for connecting, including the handshake; 5 s by default.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout_ms = whole_ms(timeout);
         self
     }
 
-    /// What happens when the connection is lost.
+    /// Sets the reconnect policy.
     pub const fn reconnect(mut self, policy: ReconnectPolicy) -> Self {
         self.reconnect = policy;
         self
     }
 
-    /// How many commands may be without their answer, those that wait for something included; 256
-    /// by default, which is the server's limit by default. More wait here. 0 counts as 1.
+    /// Sets the maximum number of commands in flight, including blocking ones; further commands
+    /// wait in the client. Defaults to 256, the server's default limit. 0 counts as 1.
     pub const fn commands_max(mut self, commands: usize) -> Self {
         self.commands_max = commands;
         self
@@ -281,7 +281,7 @@ impl AmaquetClientBuilder {
     /// Connects over TCP, or over TLS if [`tls`](Self::tls) was set.
     ///
     /// # Errors
-    /// As [`AmaquetClient::connect`], and when TLS fails.
+    /// Same as [`AmaquetClient::connect`], plus TLS failures.
     pub async fn connect(mut self) -> Result<AmaquetClient, ConnectError> {
         let tcp = TcpDial {
             address: std::mem::take(&mut self.address),
@@ -292,10 +292,10 @@ impl AmaquetClientBuilder {
         }
     }
 
-    /// Connects over streams the program opens itself.
+    /// Connects over a custom transport.
     ///
     /// # Errors
-    /// When no stream can be opened, or the server refuses the connection.
+    /// Fails if no stream can be opened or the server rejects the connection.
     pub async fn connect_through<D: Dial>(self, dial: D) -> Result<AmaquetClient, ConnectError> {
         let config = TaskConfig {
             connection: self.connection,

@@ -9,25 +9,25 @@ use tanda_wire::amaquet::json::{Json, JsonError, Writer};
 use super::payload::{JsonText, Payload};
 use crate::message::whole_ms;
 
-/// A command that is being made: its name, and its arguments one by one.
+/// A command builder: a name and its arguments.
 ///
-/// The names and arguments of all commands are in `docs/amaquet-commands.md`.
+/// `docs/amaquet-commands.md` lists all commands and their arguments.
 #[derive(Clone)]
 #[must_use = "AmaquetClient::run() runs it"]
 pub struct Command {
     name: String,
-    /// An object without its last brace.
+    /// A JSON object without its closing brace.
     json: Vec<u8>,
 }
 
 /// A value that can be an argument.
 pub trait Argument {
-    /// Writes it.
+    /// Writes the value as JSON.
     fn write(&self, out: &mut Writer<'_>);
 }
 
 impl Command {
-    /// Begins one: `value.get`, for example.
+    /// Creates a command, such as `value.get`.
     pub fn new(name: &str) -> Self {
         let mut json = b"{\"command\":".to_vec();
         Writer::new(&mut json).str(name);
@@ -44,7 +44,7 @@ impl Command {
         self
     }
 
-    /// Adds an argument if there is one.
+    /// Adds an argument if `value` is `Some`.
     pub fn maybe(self, name: &str, value: Option<impl Argument>) -> Self {
         match value {
             Some(value) => self.arg(name, value),
@@ -52,15 +52,15 @@ impl Command {
         }
     }
 
-    /// Adds a time in milliseconds if there is one.
+    /// Adds an optional duration, in milliseconds.
     pub(crate) fn ms(self, name: &str, time: Option<Duration>) -> Self {
         self.maybe(name, time.map(whole_ms))
     }
 
-    /// Reads a whole command: an object with `command` and its arguments.
+    /// Parses a JSON object that holds `command` and its arguments.
     ///
     /// # Errors
-    /// When it is none.
+    /// Fails if the text is not such an object.
     pub fn from_json(text: &str) -> Result<Self, CommandError> {
         let json = Json::parse(text.as_bytes()).map_err(CommandError::Json)?;
         let fields = json.as_object().ok_or(CommandError::NotAnObject)?;
@@ -75,13 +75,13 @@ impl Command {
         Ok(Self { name, json })
     }
 
-    /// Its name.
+    /// Returns the command name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// It changes nothing, so that doing it twice does no harm.
+    /// Whether the command is read-only, and so safe to retry.
     pub(crate) fn only_reads(&self) -> bool {
         let spec = COMMANDS.iter().find(|spec| spec.name == self.name);
         spec.is_some_and(|spec| match spec.permission {
@@ -98,7 +98,7 @@ impl Command {
     }
 }
 
-/// As JSON.
+/// Formats the command as JSON.
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}}}", String::from_utf8_lossy(&self.json))
@@ -111,16 +111,16 @@ impl fmt::Debug for Command {
     }
 }
 
-/// Why a text is no command.
+/// An error from parsing a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
-    /// It is no JSON.
+    /// The text is not valid JSON.
     #[error("{0}")]
     Json(JsonError),
-    /// It is no object.
-    #[error("a command is a JSON object")]
+    /// The value is not an object.
+    #[error("a command must be a JSON object")]
     NotAnObject,
-    /// It has no `command`, or it is no string.
+    /// `command` is missing or not a string.
     #[error("a command has its name in \"command\", as in {{\"command\":\"server.ping\"}}")]
     NoName,
 }
@@ -195,7 +195,7 @@ impl Argument for Payload {
     }
 }
 
-/// As it is written: a number, a string, an array or whatever it is.
+/// Writes the JSON value verbatim.
 impl Argument for JsonText {
     fn write(&self, out: &mut Writer<'_>) {
         if let Ok(json) = self.value() {

@@ -1,4 +1,4 @@
-//! What can go wrong, and what it means for the request that was made.
+//! Error types of the Amaquet client.
 
 use std::fmt;
 use std::io;
@@ -10,25 +10,25 @@ use tanda_wire::amaquet::frame::PayloadTooLarge;
 use crate::shared_error;
 use crate::tls::{self, TlsError};
 
-/// The server's refusal of a request, or its reason to end something.
+/// An error from the server that rejects a request or ends a subscription or connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
-    /// Why, for programs, as it came: a later server may have more codes.
+    /// The error code, verbatim: a newer server may send unknown codes.
     pub code: String,
-    /// Why, for people.
+    /// A human-readable description.
     pub message: String,
-    /// When to try again, in milliseconds.
+    /// The suggested retry delay, in milliseconds.
     pub retry_after_ms: Option<u64>,
 }
 
 impl Refusal {
-    /// The code, when this client knows it.
+    /// Returns the code, if this client knows it.
     #[must_use]
     pub fn known_code(&self) -> Option<ErrorCode> {
         ErrorCode::from_name(&self.code)
     }
 
-    /// Whether the same request may succeed later without being changed.
+    /// Whether retrying the same request may succeed.
     #[must_use]
     pub fn retryable(&self) -> bool {
         matches!(
@@ -52,31 +52,31 @@ impl fmt::Display for Refusal {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// The server refused it.
+    /// The server rejected the request.
     #[error("{0}")]
     Refused(Refusal),
-    /// The connection ended before the answer came.
+    /// The connection was lost before the response arrived.
     #[error(fmt = shared_error::connection_lost)]
     ConnectionLost {
         /// `true`: the request had been handed to the connection and may have taken effect.
         /// `false`: it was never sent.
         outcome_unknown: bool,
-        /// What ended the connection.
+        /// The cause of the disconnect.
         reason: Arc<str>,
     },
-    /// An answer came that does not belong to the request, which may have taken effect.
+    /// The response does not match the request. The request may have taken effect.
     #[error(fmt = shared_error::invalid_reply)]
     InvalidReply {
-        /// What was wrong with it.
+        /// A description of the problem.
         reason: Arc<str>,
     },
-    /// It is larger than the server takes; nothing was sent.
+    /// The request exceeds the server's size limit and was not sent.
     #[error(
         "nothing was sent: a request of {payload_bytes} bytes is over the server's limit \
          of {payload_bytes_max} (amaquet.limits.max_payload)"
     )]
     TooLarge {
-        /// Its size in bytes.
+        /// The payload size in bytes.
         payload_bytes: usize,
         /// The server's limit.
         payload_bytes_max: u32,
@@ -84,7 +84,7 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// The server's refusal, if it is one.
+    /// Returns the server's rejection, if that is the cause.
     #[must_use]
     pub const fn refusal(&self) -> Option<&Refusal> {
         match self {
@@ -93,14 +93,14 @@ impl RequestError {
         }
     }
 
-    /// The code of a refusal, when this client knows it.
+    /// Returns the rejection's code, if this client knows it.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         self.refusal().and_then(Refusal::known_code)
     }
 
-    /// Whether the same request may succeed later without being changed. Check
-    /// [`outcome_unknown`](Self::outcome_unknown) before doing twice what must happen once.
+    /// Whether retrying the same request may succeed. Check
+    /// [`outcome_unknown`](Self::outcome_unknown) before retrying a request that is not idempotent.
     #[must_use]
     pub fn retryable(&self) -> bool {
         match self {
@@ -137,7 +137,7 @@ impl From<PayloadTooLarge> for RequestError {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectError {
-    /// The settings for TLS cannot be made.
+    /// The TLS settings are invalid.
     #[error("{0}")]
     Tls(#[source] TlsError),
     /// The address could not be resolved or reached, or the connection broke in the handshake.
@@ -149,25 +149,25 @@ pub enum ConnectError {
         /// The timeout in milliseconds.
         timeout_ms: u64,
     },
-    /// The server asks for an API key, and none was given.
-    #[error("the server asks for an API key")]
+    /// The server requires an API key, and none was set.
+    #[error("the server requires an API key")]
     KeyWanted,
-    /// The server refused the greeting or the API key.
+    /// The server rejected the greeting or the API key.
     #[error("handshake refused: {0}")]
     Refused(Refusal),
-    /// The peer does not answer as an Amaquet server does.
+    /// The peer is not an Amaquet server.
     #[error("the peer is not an Amaquet server: {reason}")]
     NotAmaquet {
-        /// What was wrong with its answer.
+        /// The problem with its response.
         reason: String,
     },
-    /// The server does not prove to be the node that was asked for. No API key was shown to it.
-    #[error("the server does not prove who it is: {reason}")]
+    /// The server failed identity verification. The API key was not sent.
+    #[error("cannot verify the server's identity: {reason}")]
     NotGenuine {
-        /// What is wrong with its proof.
+        /// Why verification failed.
         reason: String,
     },
-    /// The API key is larger than the server takes.
+    /// The API key exceeds the server's size limit.
     #[error("the API key cannot be sent: {0}")]
     TooLarge(#[source] PayloadTooLarge),
 }
@@ -191,11 +191,11 @@ impl ConnectError {
 
 shared_error::impl_shared!(RequestError, ConnectError::NotAmaquet);
 
-/// Why a subscription ended without being cancelled. Nothing more comes from it.
+/// Why a subscription ended without being cancelled. No more events follow.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SubscriptionError {
-    /// The server ended it, or refused to open it again after a reconnect.
+    /// The server ended the subscription, or rejected it after a reconnect.
     #[error("subscription ended: {0}")]
     Ended(Refusal),
     /// This client has subscribed to the same key and channel again.
@@ -207,13 +207,13 @@ pub enum SubscriptionError {
     /// The connection ended and the client does not reconnect.
     #[error("subscription lost: {reason}")]
     ConnectionLost {
-        /// What ended it.
+        /// The cause of the disconnect.
         reason: Arc<str>,
     },
-    /// An event came that cannot be read.
+    /// An event could not be decoded.
     #[error("unreadable event: {reason}")]
     InvalidEvent {
-        /// What is wrong with it.
+        /// A description of the problem.
         reason: Arc<str>,
     },
 }

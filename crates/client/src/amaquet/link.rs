@@ -1,4 +1,4 @@
-//! Whether there is a connection, for who wants to know before asking for something.
+//! Observing the connection state.
 
 use std::sync::Arc;
 
@@ -7,26 +7,26 @@ use tokio::sync::watch;
 /// The state of a client's connection.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Link {
-    /// There is one.
+    /// Connected.
     #[default]
     Up,
-    /// It was lost; the client opens another.
+    /// Disconnected; the client is reconnecting.
     Lost {
-        /// What ended it.
+        /// The cause of the disconnect.
         reason: Arc<str>,
     },
-    /// The client has ended.
+    /// The client has stopped permanently.
     Ended {
-        /// Why there is no connection any more.
+        /// Why the client stopped.
         reason: Arc<str>,
     },
 }
 
-/// Tells when the state of a connection changes.
+/// Watches the connection state for changes.
 #[derive(Debug)]
 pub struct LinkWatch {
     link: watch::Receiver<Link>,
-    /// The end was told.
+    /// `Link::Ended` has been returned.
     is_over: bool,
 }
 
@@ -38,14 +38,14 @@ impl LinkWatch {
         }
     }
 
-    /// The state now.
+    /// Returns the current state.
     #[must_use]
     pub fn now(&self) -> Link {
         self.link.borrow().clone()
     }
 
-    /// Waits until the state is another one than was last told here; `None` when it will not change
-    /// any more. States that were left meanwhile are passed over.
+    /// Waits for a state change and returns the latest state, skipping intermediate ones. Returns
+    /// `None` once the state is final.
     pub async fn changed(&mut self) -> Option<Link> {
         if self.is_over {
             return None;

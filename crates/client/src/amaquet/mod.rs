@@ -1,20 +1,22 @@
-//! Amaquet: values, counters, maps, lists, sets, rankings, locks, queues and channels by small
-//! commands.
+//! The Amaquet client: values, counters, maps, lists, sets, rankings, locks, queues and
+//! publish/subscribe.
 //!
-//! An [`AmaquetClient`] is one connection, cheap to clone. Each family of commands has a handle:
+//! An [`AmaquetClient`] is one connection and is cheap to clone. Each command family has a handle:
 //!
 //! | family | handle |
 //! |---|---|
-//! | `value.*`, `counter.*`, `key.*` | [`values`](AmaquetClient::values),
-//! [`counters`](AmaquetClient::counters), [`keys`](AmaquetClient::keys) |
-//! | `map.*`, `list.*`, `set.*`, `ranking.*` | [`maps`](AmaquetClient::maps),
-//! [`lists`](AmaquetClient::lists), [`sets`](AmaquetClient::sets),
-//! [`rankings`](AmaquetClient::rankings) |
+//! | `value.*` | [`values`](AmaquetClient::values) |
+//! | `counter.*` | [`counters`](AmaquetClient::counters) |
+//! | `key.*` | [`keys`](AmaquetClient::keys) |
+//! | `map.*` | [`maps`](AmaquetClient::maps) |
+//! | `list.*` | [`lists`](AmaquetClient::lists) |
+//! | `set.*` | [`sets`](AmaquetClient::sets) |
+//! | `ranking.*` | [`rankings`](AmaquetClient::rankings) |
 //! | `lock.*` | [`locks`](AmaquetClient::locks) |
 //! | `queue.*` | [`queues`](AmaquetClient::queues) |
 //! | `pubsub.*` | [`publish`](AmaquetClient::publish), [`subscribe`](AmaquetClient::subscribe) |
 //!
-//! Any command can be run by its name too ([`run`](AmaquetClient::run)).
+//! [`run`](AmaquetClient::run) runs any command by name.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -26,14 +28,14 @@
 //! if let Some(value) = amaquet.values().get("greeting").await? {
 //!     assert_eq!(value.version, version);
 //! }
-//! // Waits; dropping the future, as a timeout does, cancels the command in the server.
+//! // Dropping the future, as a timeout does, cancels the command on the server.
 //! let pop = amaquet.lists().pop_wait("jobs", Duration::from_secs(30));
 //! let job = tokio::time::timeout(Duration::from_secs(5), pop).await;
 //! # drop(job);
 //! let mut news = amaquet.subscribe("bus", "news.#").await?;
 //! amaquet.publish("bus", "news.sport", "a goal").await?;
 //! if let Some(event) = news.next().await {
-//!     println!("{}: {:?}", event?.channel, "..");
+//!     println!("{}", event?.channel);
 //! }
 //! let info = amaquet.run(Command::new("server.info")).await?;
 //! println!("{} keys", info.u64("keys")?);
@@ -42,25 +44,25 @@
 //! # }
 //! ```
 //!
-//! # When something fails
-//! Every request fails with a [`RequestError`], which tells whether trying again may help
-//! ([`retryable`](RequestError::retryable)) and whether the request may have taken effect although
-//! it failed ([`outcome_unknown`](RequestError::outcome_unknown)).
+//! # Errors and reconnection
+//! Requests fail with a [`RequestError`], which reports whether a retry may succeed
+//! ([`retryable`](RequestError::retryable)) and whether the request may have taken effect
+//! ([`outcome_unknown`](RequestError::outcome_unknown)).
 //!
-//! When the connection is lost the client opens another, as
-//! [`ReconnectPolicy`](crate::ReconnectPolicy) says, and subscribes again; what was published
-//! meanwhile is lost. Commands whose answer was due fail with an unknown outcome, except those that
-//! only read, which are made again. Amaquet has no heartbeat: a connection that breaks without a
-//! sign is noticed when something is sent.
+//! After a disconnect the client reconnects according to its
+//! [`ReconnectPolicy`](crate::ReconnectPolicy) and resubscribes; events published in between are
+//! lost. In-flight commands are retried if they are read-only, and otherwise fail with an unknown
+//! outcome. Amaquet has no heartbeat, so a silently broken connection is detected only on the next
+//! send.
 //!
-//! # Who is there
-//! A server signs a random number of this client at each connection. With
-//! [`server_key`](AmaquetClientBuilder::server_key) only the node of that key will do; the API key
-//! is shown afterwards. Against others who read or change what is sent, only TLS helps.
+//! # Server authentication
+//! On each connection the server signs a nonce chosen by the client.
+//! [`server_key`](AmaquetClientBuilder::server_key) pins the server's public key; the API key is
+//! sent only after verification. Only TLS protects against eavesdropping and tampering.
 //!
-//! # Bounds
-//! At most 256 commands ([`commands_max`](AmaquetClientBuilder::commands_max)) or 64 MiB of them
-//! are under way; further ones wait. A subscription has a buffer; what does not fit is dropped and
+//! # Limits
+//! At most 256 commands ([`commands_max`](AmaquetClientBuilder::commands_max)) or 64 MiB are in
+//! flight; further commands wait. Events that overflow a subscription's buffer are dropped and
 //! counted.
 
 mod client;

@@ -1,4 +1,4 @@
-//! What keys, messages and events hold.
+//! Payloads of keys, messages and events.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -10,36 +10,36 @@ use tanda_wire::amaquet::{self as wire};
 
 use super::command::Argument;
 
-/// JSON, a text, or bytes.
+/// A payload: JSON, text or bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload {
     /// JSON.
     Json(JsonText),
-    /// A text.
+    /// UTF-8 text.
     Text(String),
     /// Bytes.
     Bytes(Bytes),
 }
 
-/// The text of one JSON value, checked.
+/// The validated text of one JSON value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JsonText(String);
 
 impl JsonText {
-    /// Checks a text.
+    /// Validates `text` as JSON.
     ///
     /// # Errors
-    /// When it is no JSON, or has an integer of more than 64 bits.
+    /// Fails if the text is invalid or contains an integer wider than 64 bits.
     pub fn parse(text: &str) -> Result<Self, JsonError> {
         let json = Json::parse(text.as_bytes())?;
         Ok(Self(json.text().to_owned()))
     }
 
-    /// The JSON that an argument is written as.
+    /// Serializes an argument to JSON.
     pub fn of(value: impl Argument) -> Self {
         let mut text = Vec::new();
         value.write(&mut Writer::new(&mut text));
-        // What is written is UTF-8.
+        // The writer emits only UTF-8.
         Self(String::from_utf8(text).unwrap_or_default())
     }
 
@@ -49,10 +49,10 @@ impl JsonText {
         &self.0
     }
 
-    /// The value.
+    /// Returns the parsed value.
     ///
     /// # Errors
-    /// Never, as it was checked.
+    /// Never fails: the text is already validated.
     pub fn value(&self) -> Result<Json<'_>, JsonError> {
         Json::parse(self.0.as_bytes())
     }
@@ -65,27 +65,27 @@ impl fmt::Display for JsonText {
 }
 
 impl Payload {
-    /// A payload of type json.
+    /// Creates a JSON payload.
     ///
     /// # Errors
-    /// When the text is no JSON, or has an integer of more than 64 bits.
+    /// Fails if the text is invalid or contains an integer wider than 64 bits.
     pub fn json(text: &str) -> Result<Self, JsonError> {
         JsonText::parse(text).map(Self::Json)
     }
 
-    /// A payload of type text.
+    /// Creates a text payload.
     #[must_use]
     pub fn text(text: impl Into<String>) -> Self {
         Self::Text(text.into())
     }
 
-    /// A payload of type bytes.
+    /// Creates a binary payload.
     #[must_use]
     pub fn bytes(bytes: impl Into<Bytes>) -> Self {
         Self::Bytes(bytes.into())
     }
 
-    /// What it holds, without its type.
+    /// Returns the content as bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         match self {
@@ -95,7 +95,7 @@ impl Payload {
         }
     }
 
-    /// The text that it is; `None` for bytes.
+    /// Returns the content as text; `None` for a binary payload.
     #[must_use]
     pub fn as_str(&self) -> Option<&str> {
         match self {
@@ -105,7 +105,7 @@ impl Payload {
         }
     }
 
-    /// The payload that a JSON value stands for.
+    /// Decodes a payload from its JSON representation.
     pub(crate) fn of(value: Json<'_>) -> Result<Self, PayloadError> {
         Ok(match wire::Payload::of(value)? {
             wire::Payload::Json(text) => Self::Json(JsonText(text.into_owned())),

@@ -17,7 +17,7 @@ impl Reply {
         Self { json }
     }
 
-    /// The result as it came.
+    /// Returns the raw JSON text.
     #[must_use]
     pub fn text(&self) -> &str {
         std::str::from_utf8(&self.json).unwrap_or_default()
@@ -33,7 +33,6 @@ impl Reply {
             .map(|(_, it)| it)
     }
 
-    /// A field, read by a function.
     pub(crate) fn read<'a, T>(
         &'a self,
         name: &str,
@@ -41,62 +40,62 @@ impl Reply {
     ) -> Result<T, RequestError> {
         let value = self.field(name).and_then(read);
         value.ok_or_else(|| {
-            RequestError::invalid_reply(format_args!("the result has no usable {name:?}"))
+            RequestError::invalid_reply(format_args!("the result has no valid {name:?}"))
         })
     }
 
-    /// A text.
+    /// Returns a string field.
     ///
     /// # Errors
-    /// `InvalidReply` when the field is missing or of another type; so with all of these.
+    /// `InvalidReply` if the field is missing or has another type.
     pub fn string(&self, name: &str) -> Result<String, RequestError> {
         self.read(name, |it| it.as_str().map(String::from))
     }
 
-    /// A bool.
+    /// Returns a boolean field.
     ///
     /// # Errors
-    /// As [`string`](Self::string).
+    /// Same as [`string`](Self::string).
     pub fn bool(&self, name: &str) -> Result<bool, RequestError> {
         self.read(name, Json::as_bool)
     }
 
-    /// An integer that is not below zero.
+    /// Returns an unsigned integer field.
     ///
     /// # Errors
-    /// As [`string`](Self::string).
+    /// Same as [`string`](Self::string).
     pub fn u64(&self, name: &str) -> Result<u64, RequestError> {
         self.read(name, Json::as_u64)
     }
 
-    /// An integer.
+    /// Returns an integer field.
     ///
     /// # Errors
-    /// As [`string`](Self::string).
+    /// Same as [`string`](Self::string).
     pub fn i64(&self, name: &str) -> Result<i64, RequestError> {
         self.read(name, Json::as_i64)
     }
 
-    /// A number.
+    /// Returns a numeric field.
     ///
     /// # Errors
-    /// As [`string`](Self::string).
+    /// Same as [`string`](Self::string).
     pub fn f64(&self, name: &str) -> Result<f64, RequestError> {
         self.read(name, |it| it.as_number()?.double())
     }
 
-    /// A payload.
+    /// Returns a payload field.
     ///
     /// # Errors
-    /// As [`string`](Self::string).
+    /// Same as [`string`](Self::string).
     pub fn payload(&self, name: &str) -> Result<Payload, RequestError> {
         self.read(name, |it| Payload::of(it).ok())
     }
 
-    /// Texts.
+    /// Returns an array of strings.
     ///
     /// # Errors
-    /// As [`string`](Self::string).
+    /// Same as [`string`](Self::string).
     pub fn strings(&self, name: &str) -> Result<Vec<String>, RequestError> {
         self.read(name, |it| {
             it.as_array()?
@@ -105,10 +104,10 @@ impl Reply {
         })
     }
 
-    /// Payloads.
+    /// Returns an array of payloads.
     ///
     /// # Errors
-    /// As [`string`](Self::string).
+    /// Same as [`string`](Self::string).
     pub fn payloads(&self, name: &str) -> Result<Vec<Payload>, RequestError> {
         self.read(name, |it| {
             it.as_array()?.map(|it| Payload::of(it).ok()).collect()
@@ -116,13 +115,11 @@ impl Reply {
     }
 }
 
-/// A field of an object that is part of a result.
 pub(crate) fn field<'a>(object: Json<'a>, name: &str) -> Option<Json<'a>> {
     let mut fields = object.as_object()?;
     fields.find(|(key, _)| key == name).map(|(_, value)| value)
 }
 
-/// A text of such an object.
 pub(crate) fn text(object: Json<'_>, name: &str) -> Option<String> {
     field(object, name)?.as_str().map(String::from)
 }

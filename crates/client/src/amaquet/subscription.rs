@@ -14,26 +14,24 @@ use super::payload::Payload;
 use super::reply;
 use super::shell::handle::{Command, Handle};
 
-/// A message that was published.
+/// A published message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Event {
-    /// The channel it was published to: also where a pattern was subscribed to.
+    /// The channel it was published to, even for a pattern subscription.
     pub channel: String,
-    /// What it holds.
+    /// The payload.
     pub payload: Payload,
     /// When it was published (RFC 3339).
     pub published_at: String,
-    /// How many events this subscription has lost since the last one, in the server because the
-    /// connection was too slow or here because nobody read them. What was published while there
-    /// was no connection is not counted.
+    /// Events dropped since the previous one, by the server (slow connection) or the client (full
+    /// buffer). Events published while disconnected are not counted.
     pub dropped: u64,
-    /// The first event after the connection was lost and opened again.
+    /// Whether this is the first event after a reconnect.
     pub after_reconnect: bool,
 }
 
 impl Event {
-    /// Reads the payload of an event.
     pub(crate) fn read(payload: &[u8]) -> Option<Self> {
         let object = Json::parse(payload).ok()?;
         Some(Self {
@@ -46,21 +44,19 @@ impl Event {
     }
 }
 
-/// Where events come from.
+/// The receiving ends of a subscription's channels.
 #[derive(Debug)]
 pub(crate) struct Receiving {
     pub(crate) events: mpsc::Receiver<Event>,
-    /// Why no more come, once they have ended.
+    /// The error that ended the subscription.
     pub(crate) end: oneshot::Receiver<SubscriptionError>,
 }
 
-/// Events of one channel, or of all channels that fit a pattern. A [`Stream`], and read without one
-/// by [`next`](Self::next).
+/// The events of a channel or pattern. Read them with [`next`](Self::next) or as a [`Stream`].
 ///
-/// Publishing never waits for subscribers: events that nobody reads are dropped once the buffer is
-/// full, and counted. It survives the loss of the connection when the client reconnects; what was
-/// published meanwhile is lost. It ends with an error, which is its last item; dropping it
-/// unsubscribes.
+/// Publishers never wait for subscribers: when the buffer is full, events are dropped and counted.
+/// The subscription survives reconnects, but events published in between are lost. An error is
+/// always the last item. Dropping the subscription unsubscribes.
 pub struct Subscription {
     handle: Handle,
     slot: u64,
@@ -100,8 +96,7 @@ impl Subscription {
         &self.channel
     }
 
-    /// The next event; `None` when the subscription has ended. Nothing is lost when the future is
-    /// dropped.
+    /// Returns the next event, or `None` once the subscription has ended. Cancel safe.
     pub async fn next(&mut self) -> Option<Result<Event, SubscriptionError>> {
         poll_fn(|cx| self.poll_event(cx)).await
     }

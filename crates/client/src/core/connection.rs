@@ -1,7 +1,4 @@
-//! The state of one connection.
-//!
-//! Owns: what each request ID waits for, and which frames are allowed when.
-//! Refuses to know: how often frames are written, and who made a request.
+//! The state of a Fila connection: pending request IDs, and which frames are valid in each phase.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fmt;
@@ -26,23 +23,23 @@ use crate::outbox::Outbox;
 
 /// Request ID of the handshake.
 const HANDSHAKE_ID: u32 = 0;
-/// The last request ID a client may use; the first is 1.
+/// The highest request ID a client may use; the lowest is 1.
 const REQUEST_ID_MAX: u32 = 0x7FFF_FFFF;
 
-/// What a connection is opened with.
+/// Connection settings.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ConnectionConfig {
-    /// The credential, where the server asks for one.
+    /// The API key, if the server requires one.
     pub api_key: Option<String>,
-    /// When silence is noticed.
+    /// Keepalive timing.
     pub keepalive: KeepaliveConfig,
-    /// How much of unfinished answers is kept. An answer over it ends the connection.
+    /// Limits on partially received responses. Exceeding them closes the connection.
     pub reassembly: ReassemblyLimits,
 }
 
 impl fmt::Debug for ConnectionConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The credential does not belong into logs.
+        // Keep the secret out of logs.
         f.debug_struct("ConnectionConfig")
             .field("has_api_key", &self.api_key.is_some())
             .field("keepalive", &self.keepalive)
@@ -55,7 +52,7 @@ impl fmt::Debug for ConnectionConfig {
 enum Phase {
     Handshaking,
     Open,
-    /// A `Disconnect` was sent or came: answers still come, requests go no more.
+    /// A `Disconnect` was sent or received: responses still arrive, but no requests are sent.
     Closing,
 }
 
@@ -65,11 +62,11 @@ enum Entry<C> {
     Subscription,
 }
 
-/// One connection, from its handshake on. `C` is what a request is made with and its answer or
-/// failure comes back with.
+/// A connection, starting with its handshake. `C` is a caller-defined context, passed with each
+/// request and returned with its response or failure.
 ///
-/// After [`receive`](Self::receive) pull [`next_event`](Self::next_event) until `None`. After any
-/// call there may be [`output`](Self::output) to send.
+/// After [`receive`](Self::receive), call [`next_event`](Self::next_event) until it returns `None`.
+/// Any call may produce [`output`](Self::output) to send.
 #[derive(Debug)]
 pub struct Connection<C> {
     phase: Phase,
@@ -83,10 +80,10 @@ pub struct Connection<C> {
 }
 
 impl<C> Connection<C> {
-    /// A connection whose handshake is ready to be sent.
+    /// Creates a connection with its handshake queued for sending.
     ///
     /// # Errors
-    /// When the API key is too long for the protocol.
+    /// Fails if the API key is too long for the protocol.
     pub fn new(config: &ConnectionConfig, now_ms: u64) -> Result<Self, EncodeError> {
         let handshake = Handshake {
             protocol_version: PROTOCOL_VERSION,
@@ -107,33 +104,35 @@ impl<C> Connection<C> {
         })
     }
 
-    /// Whether requests may be made.
+    /// Whether requests can be sent.
     #[must_use]
     pub const fn is_open(&self) -> bool {
         matches!(self.phase, Phase::Open)
     }
 
-    /// Whether the end was announced, all that was asked is answered and all of the output sent.
+    /// Whether the connection is closing, with no pending requests and no unsent output.
     #[must_use]
     pub fn is_finished(&self) -> bool {
         self.phase == Phase::Closing && self.entries.is_empty() && self.output().is_empty()
     }
 
-    /// Makes a request: appends its frames to the output. `body` appends the body, looking at the
-    /// context, which comes back with the answer. A `Consume` keeps its request ID until the
-    /// subscription ends.
+    /// Appends a request's frames to the output. `body` writes the body; `context` is returned with
+    /// the response. A `Consume` keeps its request ID until the subscription ends.
     ///
-    /// Call it only while [`is_open`](Self::is_open).
+    /// Call only while [`is_open`](Self::is_open).
     ///
     /// # Errors
-    /// The error of `body`, with the context; nothing is sent then.
+    /// Returns the context and the error of `body`; nothing is sent.
     pub fn request(
         &mut self,
         opcode: Opcode,
         context: C,
         body: impl FnOnce(&C, &mut Vec<u8>) -> Result<(), EncodeError>,
     ) -> Result<u32, (C, EncodeError)> {
-        debug_assert!(self.is_open(), "requests wait for the handshake");
+        debug_assert!(
+            self.is_open(),
+            "request sent while the connection is not open"
+        );
         let request_id = self.free_id();
         let header = FrameHeader::new(opcode, request_id);
         let written = write_frame_split(
@@ -159,7 +158,7 @@ impl<C> Connection<C> {
         }
     }
 
-    /// Ends a subscription. Deliveries already on their way are ignored.
+    /// Cancels a subscription. Deliveries already in flight are ignored.
     pub fn cancel(&mut self, request_id: u32) {
         if self.is_subscribed(request_id) {
             self.entries.remove(&request_id);
@@ -169,7 +168,8 @@ impl<C> Connection<C> {
         }
     }
 
-    /// Announces the end: answers still come, then the server closes. Subscriptions end with it.
+    /// Sends `Disconnect` and ends all subscriptions. The server responds to pending requests, then
+    /// closes.
     pub fn disconnect(&mut self) {
         if self.is_open() {
             let request_id = self.free_id();
@@ -180,10 +180,10 @@ impl<C> Connection<C> {
         }
     }
 
-    /// Takes all whole frames out of `input` and leaves what is incomplete.
+    /// Consumes all complete frames in `input`.
     ///
     /// # Errors
-    /// The connection cannot go on; events of earlier frames are still to be pulled.
+    /// Any error is fatal to the connection. Events from earlier frames must still be drained.
     pub fn receive(&mut self, now_ms: u64, input: &mut BytesMut) -> Result<(), ProtocolError> {
         self.keepalive.on_heard(now_ms);
         while let Some(inbound) = self.splitter.next(input)? {
@@ -192,14 +192,14 @@ impl<C> Connection<C> {
         Ok(())
     }
 
-    /// The next thing that happened.
+    /// Returns the next event.
     #[must_use = "an event that is not handled is lost"]
     pub fn next_event(&mut self) -> Option<Event<C>> {
         self.events.pop_front()
     }
 
-    /// How many bytes to make room for, given what [`receive`](Self::receive) left in the input,
-    /// so that the frame at its front is read in one piece.
+    /// Returns the bytes to reserve so that the partial frame [`receive`](Self::receive) left in
+    /// `input` can be read at once.
     #[must_use]
     pub fn missing_bytes(&self, input: &[u8]) -> usize {
         self.splitter.missing_bytes(input)
@@ -211,27 +211,27 @@ impl<C> Connection<C> {
         self.output.unsent()
     }
 
-    /// Records that so many bytes of the output were sent.
+    /// Records that `bytes` bytes of the output were sent.
     pub fn on_sent(&mut self, bytes: usize) {
         self.output.on_sent(bytes);
     }
 
-    /// When [`on_timer`](Self::on_timer) is next to be called, in the caller's milliseconds.
+    /// When to call [`on_timer`](Self::on_timer) next, in milliseconds on the caller's clock.
     #[must_use]
     pub const fn next_deadline_ms(&self) -> u64 {
         self.keepalive.deadline_ms()
     }
 
-    /// Pings a silent peer.
+    /// Pings an idle peer.
     ///
     /// # Errors
-    /// `Silent` when it did not answer in time.
+    /// `Silent` if the peer did not respond in time.
     pub fn on_timer(&mut self, now_ms: u64) -> Result<(), ProtocolError> {
         match self.keepalive.on_timer(now_ms) {
             Due::Nothing => Ok(()),
             Due::Dead => Err(ProtocolError::Silent),
             Due::Ping => {
-                // During the handshake only the handshake may be sent; the deadline runs anyway.
+                // No pings are allowed during the handshake, but the deadline still applies.
                 if self.phase != Phase::Handshaking {
                     let request_id = self.free_id();
                     self.write_control(request_id, &Ping {});
@@ -241,7 +241,7 @@ impl<C> Connection<C> {
         }
     }
 
-    /// Ends the connection: the contexts of all requests without an answer, oldest first.
+    /// Consumes the connection and returns the contexts of pending requests, oldest first.
     #[must_use]
     pub fn into_unanswered(self) -> Vec<C> {
         let by_age: BTreeMap<u32, Entry<C>> = self.entries.into_iter().collect();
@@ -256,7 +256,7 @@ impl<C> Connection<C> {
         matches!(self.entries.get(&request_id), Some(Entry::Subscription))
     }
 
-    /// The next ID that nothing waits on.
+    /// Allocates the next unused request ID.
     fn free_id(&mut self) -> u32 {
         loop {
             self.newest_id = if self.newest_id >= REQUEST_ID_MAX {
@@ -271,7 +271,7 @@ impl<C> Connection<C> {
         }
     }
 
-    /// Control frames hold nothing that could fail to encode.
+    /// Encoding a control frame cannot fail.
     fn write_control<'b, B: Body<'b>>(&mut self, request_id: u32, body: &B) {
         let written = write_body(
             self.output.buffer(),
@@ -284,7 +284,7 @@ impl<C> Connection<C> {
 
     #[expect(
         clippy::wildcard_enum_match_arm,
-        reason = "what is not named can only be an answer"
+        reason = "every other opcode is treated as a response"
     )]
     fn on_frame(&mut self, inbound: Inbound) -> Result<(), ProtocolError> {
         let Inbound { header, body } = inbound;
@@ -307,7 +307,7 @@ impl<C> Connection<C> {
 
     #[expect(
         clippy::wildcard_enum_match_arm,
-        reason = "nothing else answers a handshake"
+        reason = "no other opcode is valid during the handshake"
     )]
     fn on_handshake_frame(
         &mut self,
@@ -339,7 +339,7 @@ impl<C> Connection<C> {
         }
     }
 
-    /// Deliveries of a subscription that was cancelled, or never made, are ignored.
+    /// Ignores deliveries for cancelled or unknown subscriptions.
     fn on_delivery(&mut self, request_id: u32, body: Bytes) {
         match self.entries.get(&request_id) {
             Some(Entry::Subscription) => {}
@@ -375,8 +375,8 @@ impl<C> Connection<C> {
             Err(error) => Failure::InvalidFrame(format!("Error cannot be read: {error}")),
         };
         if self.is_subscribed(request_id) {
-            // Whether the server still holds the subscription depends on the error; cancelling
-            // one it has ended does no harm.
+            // Some errors leave the subscription open on the server; cancelling an ended one is
+            // harmless.
             self.cancel(request_id);
             self.events.push_back(Event::SubscriptionEnded {
                 request_id,
@@ -400,14 +400,14 @@ impl<C> Connection<C> {
         }
     }
 
-    /// `Handling Unknown Opcodes`: what answers a request but cannot be its answer fails it, so
-    /// that it never hangs; what answers nothing is ignored.
+    /// Per `Handling Unknown Opcodes`: an unexpected opcode fails its request, so that the request
+    /// never hangs. Frames for unknown requests are ignored.
     fn on_answer(&mut self, request_id: u32, opcode: Opcode, body: Bytes) {
         let Some(Entry::Awaiting { context, answer }) = self.take_awaiting(request_id) else {
             return;
         };
         if opcode != answer {
-            let failure = Failure::InvalidFrame(format!("{opcode} came in place of {answer}"));
+            let failure = Failure::InvalidFrame(format!("received {opcode} instead of {answer}"));
             self.events.push_back(Event::Failed { context, failure });
             return;
         }
@@ -421,7 +421,7 @@ impl<C> Connection<C> {
         });
     }
 
-    /// Removes the entry of a request that waits; a live subscription stays.
+    /// Removes a pending request's entry, but not a live subscription's.
     fn take_awaiting(&mut self, request_id: u32) -> Option<Entry<C>> {
         if self.is_subscribed(request_id) {
             return None;

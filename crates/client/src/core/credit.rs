@@ -1,17 +1,14 @@
-//! Delivery credit of one subscription (`Flow Control`).
+//! Delivery credit of one subscription (`Flow Control`): how much to grant, and when, so that
+//! unsettled messages never exceed the prefetch.
 //!
-//! Owns: how much credit the server may still be given, so that no more than the prefetch is
-//! unsettled, and when it is worth a frame. Refuses to know: frames and messages.
+//! With `released` the messages settled or dropped and `granted` the total credit, `granted <=
+//! prefetch + released` holds, except for one message after a reconnect (see
+//! [`CreditWindow::reopen`]). The difference is due to the server. It is granted when it reaches
+//! half the prefetch, or when the consumer is waiting and the server has no credit, since waiting
+//! for more releases could then deadlock. Grants never exceed the subscription's total message
+//! limit.
 //!
-//! With `delivered` the messages that came, `released` those settled or dropped since, and
-//! `granted` the credit given in all, `granted <= prefetch + released` holds, save for one message
-//! after a reconnect (see [`CreditWindow::reopen`]). What is missing to equality is due to the
-//! server. It is granted when half of the prefetch is due, or when the consumer waits while the
-//! server has no credit left: waiting for more releases could then be waiting for ever. A
-//! subscription that asked for a number of messages in all is granted no more than that.
-//!
-//! The counters are atomic, because messages are settled on any task while one task owns the
-//! connection.
+//! The counters are atomic because any task can settle messages while one task owns the connection.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -19,21 +16,21 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 #[derive(Debug)]
 pub struct CreditWindow {
     prefetch: u64,
-    /// The most credit to grant in all.
+    /// The limit on total credit.
     total_max: u64,
-    /// Messages due that are worth a `Credit` frame; `1 <= batch <= prefetch`.
+    /// The due credit that triggers a `Credit` frame; `1 <= batch <= prefetch`.
     batch: u64,
     released: AtomicU64,
     granted: AtomicU64,
-    /// The count of releases at which a frame is worth it.
+    /// The release count that triggers the next grant.
     grant_at: AtomicU64,
-    /// The consumer waits and the server has no credit.
+    /// The consumer is waiting and the server has no credit.
     is_starved: AtomicBool,
 }
 
 impl CreditWindow {
-    /// A window whose whole prefetch has been granted, as `Consume` does. A prefetch of 0 counts
-    /// as 1, because on the wire 0 means unlimited.
+    /// Creates a window with the full prefetch already granted, as `Consume` does. A prefetch of 0
+    /// counts as 1, because 0 means unlimited on the wire.
     #[must_use]
     pub fn new(prefetch: u32) -> Self {
         let prefetch = u64::from(prefetch.max(1));
@@ -49,8 +46,8 @@ impl CreditWindow {
         }
     }
 
-    /// A window that asks for at most so many messages in all, so that none is delivered that the
-    /// consumer will not read. 0 counts as 1.
+    /// Creates a window that grants at most `messages` in total, so that no message is delivered
+    /// without being read. 0 counts as 1.
     #[must_use]
     pub fn with_total(prefetch: u32, messages: u64) -> Self {
         let messages = messages.max(1);
@@ -67,8 +64,8 @@ impl CreditWindow {
         u32::try_from(self.prefetch).unwrap_or(u32::MAX)
     }
 
-    /// Records that so many messages were settled or dropped. `true`: the owner of the connection
-    /// should now call [`take_grant`](Self::take_grant).
+    /// Records settled or dropped messages. Returns `true` if the connection's owner should now
+    /// call [`take_grant`](Self::take_grant).
     #[must_use]
     pub fn release(&self, messages: u64) -> bool {
         let before = self.released.fetch_add(messages, Ordering::SeqCst);
@@ -77,21 +74,22 @@ impl CreditWindow {
         reached || self.is_starved.load(Ordering::SeqCst)
     }
 
-    /// Records that the consumer waits with nothing buffered, after it took `taken` messages in
-    /// all. `true`: the owner of the connection should now call [`take_grant`](Self::take_grant).
+    /// Records that the consumer is waiting on an empty buffer after taking `taken` messages in
+    /// total. Returns `true` if the connection's owner should now call
+    /// [`take_grant`](Self::take_grant).
     #[must_use]
     pub fn wait(&self, taken: u64) -> bool {
         let granted = self.granted.load(Ordering::SeqCst);
         if granted > taken {
             return false;
         }
-        // Set before looking at the releases, while `release` counts before it looks at this:
-        // one of the two sees the other.
+        // Store the flag before loading the release count. `release` does the reverse, so at least
+        // one side sees the other.
         self.is_starved.store(true, Ordering::SeqCst);
         self.due(granted) > 0
     }
 
-    /// The credit to grant now, which counts as granted from here on. Call it from one task only.
+    /// Returns the credit to grant now and marks it granted. Call from one task only.
     #[must_use]
     pub fn take_grant(&self) -> Option<u32> {
         let granted = self.granted.load(Ordering::SeqCst);
@@ -103,7 +101,7 @@ impl CreditWindow {
                 break;
             }
             self.set_granted(granted + total);
-            // A release between `due` and `set_granted` saw the old mark; look again.
+            // A release between `due` and `set_granted` saw the old threshold, so check again.
             if self.due(granted + total) < self.batch {
                 break;
             }
@@ -112,11 +110,11 @@ impl CreditWindow {
         (grant > 0).then_some(grant)
     }
 
-    /// The credit for subscribing again after a reconnect, given the messages delivered so far:
-    /// what the lost connection had not delivered is granted anew.
+    /// Returns the credit for resubscribing after a reconnect, given the messages delivered so far.
+    /// Credit unused by the lost connection is granted again.
     ///
-    /// When all of the prefetch is unsettled this is 1 and not 0, which would mean unlimited; that
-    /// one message is taken off the next grant.
+    /// If the entire prefetch is unsettled this returns 1, because 0 would mean unlimited; the
+    /// extra message is deducted from the next grant.
     #[must_use]
     pub fn reopen(&self, delivered: u64) -> u32 {
         let credit = self.due(delivered).max(1);
@@ -124,12 +122,11 @@ impl CreditWindow {
         u32::try_from(credit).unwrap_or(u32::MAX)
     }
 
-    /// The credit granted in all.
     pub(crate) fn granted(&self) -> u64 {
         self.granted.load(Ordering::SeqCst)
     }
 
-    /// Credit that is missing when `granted` was granted.
+    /// The credit still due after `granted` in total.
     fn due(&self, granted: u64) -> u64 {
         let wanted = self.prefetch + self.released.load(Ordering::SeqCst);
         wanted.min(self.total_max).saturating_sub(granted)
@@ -221,7 +218,7 @@ mod tests {
     fn a_reconnect_grants_what_is_not_unsettled() {
         let window = CreditWindow::new(10);
         assert!(!window.release(3));
-        // 7 delivered, 3 released: 4 are unsettled, 6 may come.
+        // 7 delivered, 3 released: 4 are unsettled, so 6 more are allowed.
         assert_eq!(window.reopen(7), 6);
         assert_eq!(window.take_grant(), None);
         assert!(!window.release(4));
@@ -243,9 +240,9 @@ mod tests {
         assert_eq!(window.take_grant(), Some(1));
     }
 
-    /// A server that spends credit, a reader that keeps the first messages for itself, and workers
-    /// that settle the others in any order: all messages come, and never more than the prefetch
-    /// are unsettled. What is kept leaves less to settle than a batch.
+    /// A server spends credit, a reader holds on to the first messages, and workers settle the rest
+    /// in any order. All messages must arrive without exceeding the prefetch, even though the held
+    /// messages leave less than a batch to settle.
     #[test]
     fn no_interleaving_stalls_or_passes_the_prefetch() {
         for prefetch in [1, 2, 3, 10, 64] {

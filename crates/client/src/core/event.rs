@@ -1,4 +1,4 @@
-//! What a connection tells, and why it ends.
+//! Connection events and protocol errors.
 
 use bytes::Bytes;
 use tanda_wire::cursor::DecodeError;
@@ -9,27 +9,27 @@ use tanda_wire::fila::frame::FrameError;
 
 use crate::error::Rejection;
 
-/// What happened, in the order it did.
+/// A connection event. Events are returned in order.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Event<C> {
-    /// The handshake was accepted; requests may be made.
+    /// The handshake succeeded; requests can be sent.
     Ready(HandshakeOk),
-    /// The handshake was refused; the server closes.
+    /// The handshake was rejected; the server closes the connection.
     Refused(Rejection),
-    /// The answer to a request. For `Consume` it says that the subscription stands.
+    /// The response to a request. For `Consume`, it confirms the subscription.
     Answer {
         /// The request's ID.
         request_id: u32,
-        /// What the request was made with.
+        /// The request's context.
         context: C,
-        /// The body of the answer, whose opcode is the one that answers the request's.
+        /// The response body. Its opcode has been checked against the request's.
         body: Bytes,
     },
     /// A request failed.
     Failed {
-        /// What the request was made with.
+        /// The request's context.
         context: C,
-        /// Why.
+        /// The cause.
         failure: Failure,
     },
     /// Messages for a subscription.
@@ -45,42 +45,42 @@ pub enum Event<C> {
     SubscriptionEnded {
         /// The ID of its `Consume` request.
         request_id: u32,
-        /// Why.
+        /// The cause.
         failure: Failure,
     },
-    /// A refusal that belongs to no request: it tells why the server is about to close.
+    /// An error not tied to a request, explaining why the server is about to close.
     Complaint(Rejection),
-    /// The server takes no more requests and closes after the answers it owes.
+    /// The server accepts no more requests and closes after the pending responses.
     Closing,
 }
 
-/// Why a request or subscription failed while its connection lives.
+/// Why a request or subscription failed on a connection that stays open.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Failure {
-    /// The server refused it.
+    /// The server rejected it.
     Rejected(Rejection),
-    /// Its answer is not one this client knows, or cannot be read.
+    /// The response is unexpected or cannot be decoded.
     InvalidFrame(String),
 }
 
-/// Why a connection cannot go on. The caller closes the socket.
+/// A fatal connection error. The caller must close the socket.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProtocolError {
-    /// A length that no frame can have.
+    /// An invalid frame length.
     #[error("{0}")]
     Frame(FrameError),
-    /// A body in parts that do not fit, or is too large.
+    /// Continuation frames are inconsistent or exceed the limits.
     #[error("{0}")]
     Reassembly(ReassemblyError),
-    /// A flag that version 1 does not have.
+    /// A flag that is reserved in version 1.
     #[error("a frame has unknown flags: {flags:#04x}")]
     ReservedFlags {
         /// The flags.
         flags: u8,
     },
-    /// A frame that may not come before the handshake was answered.
-    #[error("{opcode} came before the handshake was answered")]
+    /// An unexpected frame before the handshake response.
+    #[error("received {opcode} before the handshake response")]
     BeforeHandshake {
         /// The frame's opcode.
         opcode: Opcode,
@@ -91,15 +91,15 @@ pub enum ProtocolError {
         /// The version it chose.
         negotiated: u16,
     },
-    /// A frame the connection depends on could not be read.
+    /// A connection-level frame could not be decoded.
     #[error("{opcode} cannot be read: {error}")]
     Decode {
-        /// Its opcode.
+        /// The frame's opcode.
         opcode: Opcode,
-        /// What was wrong.
+        /// The decode error.
         error: DecodeError,
     },
-    /// The peer was silent for too long.
+    /// The keepalive timed out.
     #[error("the server did not answer a ping")]
     Silent,
 }

@@ -1,7 +1,4 @@
-//! From a byte stream to whole bodies.
-//!
-//! Owns: cutting frames out of the input without copying them, and joining continuation frames
-//! under limits. Refuses to know: what an opcode means.
+//! Splits the input into frames without copying, and reassembles continuation frames within limits.
 
 use bytes::{Buf, Bytes, BytesMut};
 use tanda_wire::fila::continuation::{Reassembler, ReassemblyLimits};
@@ -9,7 +6,7 @@ use tanda_wire::fila::frame::{FRAME_OVERHEAD_BYTES, FrameHeader, frame_size, spl
 
 use super::ProtocolError;
 
-/// A frame, or a body that came in several; a slice of the input in the first case.
+/// A complete body. It is a slice of the input unless it was reassembled.
 #[derive(Debug)]
 pub(super) struct Inbound {
     pub(super) header: FrameHeader,
@@ -35,18 +32,18 @@ impl Splitter {
         self.frame_bytes_max = self.frame_bytes_max.max(frame_bytes_max);
     }
 
-    /// Whether parts of a body with this request ID have come.
+    /// Whether a body with this request ID is partially received.
     pub(super) fn is_unfinished(&self, request_id: u32) -> bool {
         self.reassembler.is_unfinished(request_id)
     }
 
-    /// Bytes still missing for the frame at the front of `input`, never more than a frame may have.
+    /// Bytes missing from the first frame of `input`, capped at the maximum frame size.
     pub(super) fn missing_bytes(&self, input: &[u8]) -> usize {
         let bytes_max = self.frame_bytes_max as usize;
         frame_size(input).map_or(0, |size| size.min(bytes_max).saturating_sub(input.len()))
     }
 
-    /// The next whole body; `None` when more bytes are needed.
+    /// The next complete body; `None` if more bytes are needed.
     pub(super) fn next(&mut self, input: &mut BytesMut) -> Result<Option<Inbound>, ProtocolError> {
         loop {
             let Some(frame) = split_frame(input, self.frame_bytes_max)? else {

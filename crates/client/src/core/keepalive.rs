@@ -1,14 +1,11 @@
-//! Noticing that the peer is gone (`Keepalive`).
-//!
-//! Owns: when to ping, and when silence means the end.
-//! Refuses to know: frames; the connection writes the ping.
+//! Dead peer detection (`Keepalive`): when to ping and when to time out.
 
-/// When to ask, and how long to wait for the answer.
+/// Keepalive timing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeepaliveConfig {
-    /// Silence after which the peer is asked for a sign of life, in milliseconds.
+    /// Idle time before the peer is pinged, in milliseconds.
     pub ping_idle_ms: u64,
-    /// Further silence after which the connection counts as dead, in milliseconds.
+    /// Time after a ping before the connection is considered dead, in milliseconds.
     pub pong_timeout_ms: u64,
 }
 
@@ -21,19 +18,17 @@ impl Default for KeepaliveConfig {
     }
 }
 
-/// What time it is for.
+/// The action due when the timer fires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Due {
-    /// Nothing yet.
     Nothing,
-    /// Send a ping.
     Ping,
-    /// Close: the peer did not answer.
+    /// The peer did not respond; close the connection.
     Dead,
 }
 
-/// The silence of one connection. Any byte counts as a sign of life, not only a pong: on a slow
-/// link the pong may stand behind a long delivery.
+/// Tracks the idle time of a connection. Any byte resets it, because on a slow link the pong may be
+/// queued behind a long delivery.
 #[derive(Debug)]
 pub(super) struct Keepalive {
     config: KeepaliveConfig,

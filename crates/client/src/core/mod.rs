@@ -1,17 +1,15 @@
-//! One Fila connection without sockets, clocks or tasks: bytes and the time come in, bytes and
-//! events go out.
+//! A sans-I/O Fila connection: it takes bytes and the time, and produces bytes and events.
 //!
-//! Owns: the handshake, request IDs and what each of them waits for, continuation frames in both
-//! directions, keepalive, and the arithmetic of delivery credit.
-//! Refuses to know: sockets, reconnecting, and the meaning of a request; the body of an answer is
-//! handed on as bytes together with the context its request was made with.
+//! It handles the handshake, request IDs, continuation frames, keepalive and delivery credit. It
+//! does not reconnect or interpret requests: a response body is returned as bytes, with its
+//! request's context.
 //!
 //! ```text
 //!   request() ──► output()          ──► socket
 //!   events    ◄── next_event() ◄── receive() ◄── socket
 //! ```
 //!
-//! The rest of the crate drives it with tokio. It is public for those who bring their own I/O.
+//! The rest of the crate drives it with tokio. It is public for use with other I/O.
 //!
 //! ```
 //! use bytes::BytesMut;
@@ -23,14 +21,14 @@
 //! let handshake = connection.output().to_vec();
 //! connection.on_sent(handshake.len());
 //!
-//! // What a server answers: version 1, a single node, frames of 16 MiB, credit flow control.
-//! let answer = [
+//! // The server's response: version 1, a single node, 16 MiB frames, credit flow control.
+//! let response = [
 //!     0, 0, 0, 24, 2, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1,
 //! ];
-//! connection.receive(5, &mut BytesMut::from(&answer[..]))?;
+//! connection.receive(5, &mut BytesMut::from(&response[..]))?;
 //! assert!(matches!(connection.next_event(), Some(Event::Ready(_))));
 //!
-//! let listed = connection.request(Opcode::ListQueues, "which request this was", |_, _| Ok(()));
+//! let listed = connection.request(Opcode::ListQueues, "context", |_, _| Ok(()));
 //! assert_eq!(listed, Ok(1));
 //! assert_eq!(connection.output(), [0, 0, 0, 6, 0xF7, 0, 0, 0, 0, 1]);
 //! # Ok(())

@@ -1,4 +1,4 @@
-//! Connecting, and what one can do then.
+//! The FireMQ client and its builder.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -26,16 +26,15 @@ use crate::shell::dial::{Dial, TcpDial, TlsDial};
 use crate::shell::{TaskConfig, start};
 use crate::tls::Tls;
 
-/// How long opening a connection may take when nothing else is said.
+/// Default connect timeout.
 const CONNECT_TIMEOUT_MS: u64 = 5_000;
-/// Publishes without their confirm when nothing else is said.
+/// Default limit on unconfirmed publishes.
 const PUBLISHES_MAX: usize = 1_024;
 
-/// A connection to a broker, shared by all its clones and what is made from it.
+/// A connection to a broker, shared by all clones, subscriptions and deliveries.
 ///
-/// One task on the current tokio runtime serves it. It ends, after what is under way is answered,
-/// when the client and all its clones, subscriptions and deliveries are dropped, or by
-/// [`close`](Self::close).
+/// One task on the current tokio runtime drives the connection. It closes on
+/// [`close`](Self::close), or when all of these are dropped, after in-flight requests complete.
 #[derive(Debug, Clone)]
 pub struct FireClient {
     handle: Handle,
@@ -43,35 +42,37 @@ pub struct FireClient {
 }
 
 impl FireClient {
-    /// Connects with the default settings to a URL: `fire://user:password@host:port/vhost`, or
-    /// `fires://` for TLS. The parts are percent-encoded; user and password are `guest` when there
-    /// are none, the virtual host is `/`, the port 5673, or 5674 for TLS. Over WebSocket it is
-    /// `ws://user:password@host:15672/fire?vhost=name`, or `wss://` and 15671.
+    /// Connects to a URL with the default settings.
+    ///
+    /// The URL is `fire://user:password@host:port/vhost`, or `fires://` for TLS, with
+    /// percent-encoded parts. User and password default to `guest`, the virtual host to `/`, and
+    /// the port to 5673 (5674 for TLS). For WebSocket, use
+    /// `ws://user:password@host:15672/fire?vhost=name`, or `wss://` and port 15671.
     ///
     /// # Errors
-    /// When the URL cannot be read, the server cannot be reached or refuses the connection. The
-    /// first connection is tried once; only a lost one is opened again.
+    /// Fails if the URL is invalid, or the server is unreachable or rejects the connection. The
+    /// initial connection is not retried; only a lost one is.
     pub async fn connect(url: impl Into<String>) -> Result<Self, ConnectError> {
         Self::builder(url).connect().await
     }
 
-    /// Begins a client with settings of its own.
+    /// Returns a builder for custom settings.
     pub fn builder(url: impl Into<String>) -> FireClientBuilder {
         FireClientBuilder::new(url.into())
     }
 
-    /// Declares an exchange: makes it, or checks that it is there with the same settings.
+    /// Creates an exchange, or checks that it exists with the same settings.
     ///
     /// # Errors
-    /// 406 when it is there with other settings, 403 without the permission for it.
+    /// 406 if it exists with different settings, 403 without permission.
     pub async fn declare_exchange(&self, exchange: Exchange) -> Result<(), RequestError> {
         self.call(Call::DeclareExchange(exchange)).await.map(drop)
     }
 
-    /// Checks that an exchange is there.
+    /// Checks that an exchange exists.
     ///
     /// # Errors
-    /// 404 when there is none.
+    /// 404 if it does not.
     pub async fn check_exchange(&self, name: impl Into<String>) -> Result<(), RequestError> {
         self.call(Call::CheckExchange(name.into())).await.map(drop)
     }
@@ -79,7 +80,7 @@ impl FireClient {
     /// Deletes an exchange and its bindings.
     ///
     /// # Errors
-    /// 530 for one of the server's own.
+    /// 530 for a built-in exchange.
     pub async fn delete_exchange(&self, name: impl Into<String>) -> Result<(), RequestError> {
         let name = name.into();
         let if_unused = false;
@@ -88,10 +89,10 @@ impl FireClient {
             .map(drop)
     }
 
-    /// Deletes an exchange that has no bindings.
+    /// Deletes an exchange if it has no bindings.
     ///
     /// # Errors
-    /// 406 when it has.
+    /// 406 if it has bindings.
     pub async fn delete_unused_exchange(
         &self,
         name: impl Into<String>,
@@ -103,11 +104,11 @@ impl FireClient {
             .map(drop)
     }
 
-    /// Declares a queue: makes it, or checks that it is there with the same settings.
+    /// Creates a queue, or checks that it exists with the same settings.
     ///
     /// # Errors
-    /// 406 when it is there with other settings, 405 when it is exclusive to another connection,
-    /// 403 without the permission for it.
+    /// 406 if it exists with different settings, 405 if it is exclusive to another connection, 403
+    /// without permission.
     pub async fn declare_queue(&self, queue: Queue) -> Result<DeclaredQueue, RequestError> {
         let asked = queue.name().to_owned();
         let mut declared = declared(self.call(Call::DeclareQueue(queue)).await?);
@@ -117,10 +118,10 @@ impl FireClient {
         Ok(declared)
     }
 
-    /// Looks at a queue: its name now, its ready messages and consumers.
+    /// Returns a queue's current name, ready message count and consumer count.
     ///
     /// # Errors
-    /// 404 when there is none.
+    /// 404 if the queue does not exist.
     pub async fn check_queue(
         &self,
         name: impl Into<String>,
@@ -129,10 +130,10 @@ impl FireClient {
         Ok(declared(self.call(call).await?))
     }
 
-    /// Deletes a queue, and returns how many messages went with it.
+    /// Deletes a queue and returns the number of messages deleted.
     ///
     /// # Errors
-    /// 405 when it is exclusive to another connection.
+    /// 405 if it is exclusive to another connection.
     pub async fn delete_queue(&self, name: impl Into<String>) -> Result<u64, RequestError> {
         let call = Call::DeleteQueue {
             name: name.into(),
@@ -142,10 +143,10 @@ impl FireClient {
         Ok(declared(self.call(call).await?).messages)
     }
 
-    /// Deletes a queue that has neither consumers nor messages.
+    /// Deletes a queue if it has no consumers and no messages.
     ///
     /// # Errors
-    /// 406 when it has.
+    /// 406 if it has either.
     pub async fn delete_idle_queue(&self, name: impl Into<String>) -> Result<(), RequestError> {
         let call = Call::DeleteQueue {
             name: name.into(),
@@ -155,45 +156,44 @@ impl FireClient {
         self.call(call).await.map(drop)
     }
 
-    /// Removes all ready messages of a queue, and returns how many there were.
+    /// Removes all ready messages from a queue and returns their number.
     ///
     /// # Errors
-    /// 404 when there is no such queue.
+    /// 404 if the queue does not exist.
     pub async fn purge_queue(&self, name: impl Into<String>) -> Result<u64, RequestError> {
         let call = Call::Purge(name.into());
         Ok(declared(self.call(call).await?).messages)
     }
 
-    /// Adds a binding; one that is there already is no error.
+    /// Adds a binding. Adding an existing binding succeeds.
     ///
     /// # Errors
-    /// 404 when one of its ends is missing.
+    /// 404 if the source or destination does not exist.
     pub async fn bind(&self, binding: Binding) -> Result<(), RequestError> {
         self.call(Call::Bind(binding)).await.map(drop)
     }
 
-    /// Removes a binding, given as it was made.
+    /// Removes the binding that equals `binding`.
     ///
     /// # Errors
-    /// 404 when one of its ends is missing.
+    /// 404 if the source or destination does not exist.
     pub async fn unbind(&self, binding: Binding) -> Result<(), RequestError> {
         self.call(Call::Unbind(binding)).await.map(drop)
     }
 
-    /// Publishes a message and waits until the server has taken it.
+    /// Publishes a message and waits for its confirm.
     ///
     /// # Errors
-    /// When it was refused, or its outcome is not known; see [`RequestError`].
+    /// Fails if the message is rejected or its outcome is unknown; see [`RequestError`].
     pub async fn publish(&self, message: Message) -> Result<Published, RequestError> {
         self.submit(message).await?.await
     }
 
-    /// Publishes a message without waiting for its confirm. This waits only while too many are
-    /// under way already. The message is sent even when the [`Confirm`] is dropped. Messages that
-    /// are submitted one after the other keep their order.
+    /// Publishes a message without waiting for its confirm. Waits only if too many publishes are in
+    /// flight. Messages are sent in submission order, even if the [`Confirm`] is dropped.
     ///
     /// # Errors
-    /// When the client is closed.
+    /// Fails if the client is closed.
     pub async fn submit(&self, message: Message) -> Result<Confirm, RequestError> {
         let message = Outgoing::new(message);
         let permits = self.handle.publish_permits(message.size()).await?;
@@ -207,11 +207,11 @@ impl FireClient {
         Ok(Confirm { result })
     }
 
-    /// Publishes a message and does not ask what becomes of it. This waits only while too much is
-    /// under way already. What the server refuses is seen by [`complaint`](Self::complaint).
+    /// Publishes a message without requesting a confirm. Waits only if too much data is in flight.
+    /// Rejections are reported by [`complaint`](Self::complaint).
     ///
     /// # Errors
-    /// When the message is mandatory.
+    /// Fails if the message is mandatory.
     pub async fn post(&self, message: Message) -> Result<(), RequestError> {
         if message.is_mandatory {
             return Err(RequestError::MandatoryUnconfirmed);
@@ -226,7 +226,7 @@ impl FireClient {
         })))
     }
 
-    /// Begins a subscription to a queue; [`open`](Subscribe::open) makes it.
+    /// Starts building a subscription to a queue. Call [`open`](Subscribe::open) to subscribe.
     pub fn subscribe(&self, queue: impl Into<Arc<str>>) -> Subscribe {
         Subscribe::new(
             self.handle.clone(),
@@ -235,19 +235,18 @@ impl FireClient {
         )
     }
 
-    /// Takes one message of a queue, to be settled; `None` when it has none ready.
+    /// Fetches one message, which must be settled. Returns `None` if no message is ready.
     ///
     /// # Errors
-    /// 404 when there is no such queue.
+    /// 404 if the queue does not exist.
     pub async fn get(&self, queue: impl Into<String>) -> Result<Option<Delivery>, RequestError> {
         self.take(queue.into(), false).await
     }
 
-    /// Takes one message of a queue that counts as acknowledged once it is sent; `None` when it
-    /// has none ready.
+    /// Fetches one message with automatic acknowledgement. Returns `None` if no message is ready.
     ///
     /// # Errors
-    /// 404 when there is no such queue. When the outcome is unknown, a message may be lost.
+    /// 404 if the queue does not exist. If the outcome is unknown, a message may be lost.
     pub async fn get_no_ack(
         &self,
         queue: impl Into<String>,
@@ -255,26 +254,26 @@ impl FireClient {
         self.take(queue.into(), true).await
     }
 
-    /// The name that the server knows a queue by now, given the one it was declared with: another
-    /// one only for a queue that the server named, after a reconnect. A `reply_to` needs it.
+    /// Maps a queue's original name to its current name on the server. The two differ only for a
+    /// server-named queue after a reconnect. Use the current name in `reply_to`.
     #[must_use]
     pub fn current_queue_name(&self, name: &str) -> String {
         self.handle.shared().current_name(name)
     }
 
-    /// Takes the newest refusal that belonged to no request: of a message without a confirm, of a
-    /// settlement, or of something that could not be declared again after a reconnect.
+    /// Takes the most recent server error that is not tied to a request: from a publish without a
+    /// confirm, a settlement, or a redeclaration after a reconnect.
     #[must_use]
     pub fn complaint(&self) -> Option<Refusal> {
         self.handle.shared().take_complaint()
     }
 
-    /// Ends the client and everything made from it: no more requests are taken, those under way are
-    /// answered (5 s at most), subscriptions end, then the connection closes.
+    /// Closes the client and all its clones: rejects new requests, waits up to 5 s for in-flight
+    /// ones, ends subscriptions, then closes the connection.
     pub async fn close(self) {
         let (sender, closed) = oneshot::channel();
         self.handle.send(Command::Close(sender));
-        // The sender is dropped, never used: an error is the sign that the task has ended.
+        // The sender is never used; it is dropped when the task ends.
         drop(closed.await);
     }
 
@@ -291,7 +290,7 @@ impl FireClient {
                 received,
                 no_ack,
             ))),
-            // The task has checked that the reply fits the request.
+            // The task has checked that the reply matches the request.
             Answer::Empty | Answer::Done { .. } => Ok(None),
         }
     }
@@ -308,7 +307,7 @@ fn declared(answer: Answer) -> DeclaredQueue {
             messages,
             consumers,
         },
-        // The task has checked that the reply fits the request.
+        // The task has checked that the reply matches the request.
         Answer::Empty | Answer::Got { .. } => DeclaredQueue {
             name: String::new(),
             messages: 0,
@@ -317,9 +316,9 @@ fn declared(answer: Answer) -> DeclaredQueue {
     }
 }
 
-/// Resolves when the server has taken, returned or refused a message.
+/// A future that resolves when the server confirms, returns or rejects a message.
 #[derive(Debug)]
-#[must_use = "without awaiting it, nobody knows what became of the message"]
+#[must_use = "await it to learn whether the message was accepted"]
 pub struct Confirm {
     result: oneshot::Receiver<PublishResult>,
 }
@@ -335,7 +334,7 @@ impl Future for Confirm {
 
 /// The settings of a [`FireClient`].
 #[derive(Debug, Clone)]
-#[must_use = "connect() makes the client"]
+#[must_use = "call connect() to create the client"]
 pub struct FireClientBuilder {
     url: Secret,
     tls: Option<Tls>,
@@ -369,49 +368,49 @@ impl FireClientBuilder {
         }
     }
 
-    /// How the server proves who it is when the URL is `fires://` or `wss://`; by default it must
-    /// be known to an authority that the system trusts.
+    /// Sets the TLS configuration for `fires://` and `wss://` URLs. By default the server is
+    /// verified against the system's CAs.
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = Some(tls);
         self
     }
 
-    /// What the client calls itself, shown by the server to people.
+    /// Sets the client name that the server displays.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = name.into();
         self
     }
 
-    /// Seconds between heartbeats, 20 by default; 0: none, so that a connection that breaks without
-    /// a sign is not noticed. The server may choose a shorter time.
+    /// Sets the heartbeat interval; 20 s by default. The server may choose a shorter one. 0
+    /// disables heartbeats, so a silently broken connection goes undetected.
     pub const fn heartbeat_s(mut self, seconds: u16) -> Self {
         self.heartbeat_s = Some(seconds);
         self
     }
 
-    /// How long connecting and the handshake may take together; 5 s by default.
+    /// Sets the timeout for connecting, including the handshake; 5 s by default.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout_ms = whole_ms(timeout);
         self
     }
 
-    /// What happens when the connection is lost.
+    /// Sets the reconnect policy.
     pub const fn reconnect(mut self, policy: ReconnectPolicy) -> Self {
         self.reconnect = policy;
         self
     }
 
-    /// How many publishes may be without their confirm, 1,024 by default; 0 counts as 1.
+    /// Sets the maximum number of unconfirmed publishes; 1,024 by default, 0 counts as 1.
     pub const fn publishes_max(mut self, publishes: usize) -> Self {
         self.publishes_max = publishes;
         self
     }
 
-    /// Connects over TCP, TLS or WebSocket, as the URL says.
+    /// Connects over TCP, TLS or WebSocket, depending on the URL.
     ///
     /// # Errors
-    /// When the URL cannot be read, the server cannot be reached or refuses the connection, or does
-    /// not prove to be the one that was called.
+    /// Fails if the URL is invalid, or the server is unreachable, rejects the connection or fails
+    /// certificate verification.
     pub async fn connect(mut self) -> Result<FireClient, ConnectError> {
         let url: Url = self.url.0.parse().map_err(ConnectError::Url)?;
         let tcp = TcpDial {
@@ -427,11 +426,10 @@ impl FireClientBuilder {
         self.connect_framed(&url, TlsDial { tcp, tls }).await
     }
 
-    /// Connects over streams the program opens itself. Of the URL only user, password and virtual
-    /// host count.
+    /// Connects over a custom transport, using only the URL's user, password and virtual host.
     ///
     /// # Errors
-    /// When the URL cannot be read, no stream can be opened, or the server refuses the connection.
+    /// Fails if the URL is invalid, no stream can be opened, or the server rejects the connection.
     pub async fn connect_through<D: Dial>(self, dial: D) -> Result<FireClient, ConnectError> {
         let url: Url = self.url.0.parse().map_err(ConnectError::Url)?;
         self.connect_over(&url, dial).await

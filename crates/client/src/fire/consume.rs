@@ -1,4 +1,4 @@
-//! Making a subscription.
+//! The subscription builder.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,12 +13,12 @@ use super::shell::subscriptions::NewSubscription;
 use super::subscription::{Source, Subscription};
 use crate::core::CreditWindow;
 
-/// Messages delivered and neither settled nor dropped, when nothing else is said.
+/// Default prefetch, in messages.
 const PREFETCH_DEFAULT: u32 = 100;
 
-/// A subscription that is about to be made.
+/// A builder for a subscription.
 #[derive(Debug, Clone)]
-#[must_use = "open() makes the subscription"]
+#[must_use = "call open() to subscribe"]
 pub struct Subscribe {
     handle: Handle,
     newest_slot: Arc<AtomicU64>,
@@ -46,51 +46,51 @@ impl Subscribe {
         }
     }
 
-    /// The most messages that are delivered and neither settled nor dropped; 100 by default, 0
-    /// counts as 1. The server is given credit for more when half of them are done. After a
-    /// reconnect it may be passed by one message.
+    /// Sets the maximum number of deliveries that are neither settled nor dropped; 100 by default,
+    /// 0 counts as 1. Credit is replenished when half of them are done. After a reconnect the limit
+    /// may be exceeded by one.
     pub const fn prefetch(mut self, messages: u32) -> Self {
         self.prefetch = messages;
         self
     }
 
-    /// Asks for at most so many messages in all, so that none is delivered that will not be read.
-    /// The subscription does not end by itself. After a reconnect it may be passed by one message.
+    /// Limits the total number of messages requested, so that none is delivered without being read.
+    /// The subscription stays open at the limit, which may be exceeded by one after a reconnect.
     pub const fn messages_max(mut self, messages: u64) -> Self {
         self.messages_max = Some(messages);
         self
     }
 
-    /// Messages count as acknowledged once they are sent, and are not to be settled. Those on their
-    /// way when the connection is lost are lost.
+    /// Enables automatic acknowledgement; do not settle these deliveries. Messages in flight are
+    /// lost if the connection breaks.
     pub const fn no_ack(mut self) -> Self {
         self.no_ack = true;
         self
     }
 
-    /// Fails when the queue has other consumers, and keeps them out.
+    /// Requests exclusive access: fails if the queue has other consumers, and prevents new ones.
     pub const fn exclusive(mut self) -> Self {
         self.is_exclusive = true;
         self
     }
 
-    /// The consumer's tag, shown by the server to people.
+    /// Sets the consumer tag that the server displays.
     pub fn tag(mut self, tag: impl Into<String>) -> Self {
         self.tag = tag.into();
         self
     }
 
-    /// More settings, such as `x-priority`.
+    /// Sets optional arguments, such as `x-priority`.
     pub fn arguments(mut self, arguments: Fields) -> Self {
         self.arguments = arguments;
         self
     }
 
-    /// Makes the subscription.
+    /// Opens the subscription.
     ///
     /// # Errors
-    /// 404 when there is no such queue, 405 when the queue or its consumer is exclusive, 403
-    /// without the permission for it.
+    /// 404 if the queue does not exist, 405 if the queue or its consumer is exclusive, 403 without
+    /// permission.
     pub async fn open(self) -> Result<Subscription, RequestError> {
         let slot = self.newest_slot.fetch_add(1, Ordering::Relaxed) + 1;
         let window = Arc::new(match self.messages_max {

@@ -1,4 +1,4 @@
-//! A message on its way out.
+//! A delivered message.
 
 use std::fmt;
 use std::ops::Deref;
@@ -11,21 +11,20 @@ use super::shell::handle::Handle;
 use super::shell::job::{SettleKind, Settling};
 use super::subscription::Source;
 
-/// Who it came for.
 enum Origin {
     Subscription(Arc<Source>),
     Get { handle: Handle, no_ack: bool },
 }
 
-/// A message that is this client's until it is settled or the connection ends. It has all of
-/// [`Content`]: exchange, key, properties, headers, body.
+/// A message held by this client until it is settled or the connection closes. Dereferences to
+/// [`Content`].
 ///
-/// Dropping a delivery without settling it makes room for another one, but the message stays
-/// unsettled on the server until the connection ends, or until a later delivery is settled together
-/// with [all before it](Self::ack_all).
+/// Dropping an unsettled delivery frees its prefetch slot, but the message stays unacknowledged on
+/// the server until the connection closes or a later delivery is settled
+/// [cumulatively](Self::ack_all).
 pub struct Delivery {
     from: Origin,
-    /// The connection it came on.
+    /// The connection it arrived on.
     generation: u64,
     received: Received,
     is_settled: AtomicBool,
@@ -60,7 +59,7 @@ impl Delivery {
         }
     }
 
-    /// Its tag on the connection it came on.
+    /// The delivery tag on the connection it arrived on.
     #[must_use]
     pub const fn tag(&self) -> u64 {
         self.received.tag
@@ -72,56 +71,56 @@ impl Delivery {
         self.received.redelivered
     }
 
-    /// Its exchange, key, properties, headers and body.
+    /// The exchange, routing key, properties, headers and body.
     #[must_use]
     pub const fn content(&self) -> &Content {
         &self.received.content
     }
 
-    /// The message is done: the broker forgets it.
+    /// Acknowledges the message, removing it from the queue.
     ///
     /// # Errors
-    /// [`StaleDelivery`](RequestError::StaleDelivery) when its connection was lost,
-    /// [`AlreadySettled`](RequestError::AlreadySettled); nothing is sent then.
+    /// [`StaleDelivery`](RequestError::StaleDelivery) if its connection was lost, or
+    /// [`AlreadySettled`](RequestError::AlreadySettled). Nothing is sent in either case.
     pub fn ack(&self) -> Result<(), RequestError> {
         self.settle(SettleKind::Ack, false)
     }
 
-    /// This message and all that came before it on the connection, for any subscription, are done.
+    /// Acknowledges this and all earlier deliveries on the connection, across subscriptions.
     ///
     /// # Errors
-    /// As for [`ack`](Self::ack).
+    /// Same as [`ack`](Self::ack).
     pub fn ack_all(&self) -> Result<(), RequestError> {
         self.settle(SettleKind::Ack, true)
     }
 
-    /// The message goes back to its queue and is delivered again.
+    /// Requeues the message for redelivery.
     ///
     /// # Errors
-    /// As for [`ack`](Self::ack).
+    /// Same as [`ack`](Self::ack).
     pub fn nack(&self) -> Result<(), RequestError> {
         self.settle(SettleKind::Nack { requeue: true }, false)
     }
 
-    /// This message and all that came before it on the connection, for any subscription, go back.
+    /// Requeues this and all earlier deliveries on the connection, across subscriptions.
     ///
     /// # Errors
-    /// As for [`ack`](Self::ack).
+    /// Same as [`ack`](Self::ack).
     pub fn nack_all(&self) -> Result<(), RequestError> {
         self.settle(SettleKind::Nack { requeue: true }, true)
     }
 
-    /// The message is dead-lettered where its queue has a dead-letter exchange, and dropped
-    /// otherwise.
+    /// Rejects the message. It is dead-lettered if its queue has a dead-letter exchange, and
+    /// dropped otherwise.
     ///
     /// # Errors
-    /// As for [`ack`](Self::ack).
+    /// Same as [`ack`](Self::ack).
     pub fn reject(&self) -> Result<(), RequestError> {
         self.settle(SettleKind::Nack { requeue: false }, false)
     }
 
-    /// Whether the connection it came on is gone, so that it comes again and cannot be settled. One
-    /// that needs no settlement is never stale.
+    /// Whether the delivery's connection was lost, so that it cannot be settled and will be
+    /// redelivered. A `no_ack` delivery is never stale.
     #[must_use]
     pub fn is_stale(&self) -> bool {
         !self.no_ack() && !self.handle().shared().is_current(self.generation)
@@ -137,7 +136,7 @@ impl Delivery {
             multiple,
             kind,
         });
-        // Whatever came of it, the message is not ours any more.
+        // The client no longer holds the message, whatever the result.
         self.release();
         settled
     }
@@ -156,7 +155,7 @@ impl Delivery {
         }
     }
 
-    /// Gives the place in the prefetch back, once.
+    /// Frees the prefetch slot, at most once.
     fn release(&self) {
         if let Origin::Subscription(source) = &self.from
             && !self.is_released.swap(true, Ordering::Relaxed)

@@ -1,8 +1,5 @@
-//! What can go wrong, and what it means for the request that was made.
-//!
-//! Owns: the errors of every operation, and the two questions a caller asks of them: may the same
-//! request succeed later, and may it have taken effect although it failed.
-//! Refuses to know: how requests travel.
+//! Error types of the FireMQ client. A request error reports whether a retry may succeed, and
+//! whether the request may have taken effect.
 
 use std::fmt;
 use std::io;
@@ -14,17 +11,18 @@ use tanda_wire::firemq::{ReplyCode, UrlError};
 use crate::shared_error;
 use crate::tls::{self, TlsError};
 
-/// The server's refusal of a request or of a message, or its reason to end something.
+/// An error from the server that rejects a request or message, or ends a subscription or
+/// connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
-    /// Why, for programs.
+    /// The reply code.
     pub code: ReplyCode,
-    /// Why, for people.
+    /// A human-readable description.
     pub message: String,
 }
 
 impl Refusal {
-    /// A refusal with this code and text.
+    /// Creates a refusal with this code and text.
     pub fn new(code: ReplyCode, message: impl Into<String>) -> Self {
         Self {
             code,
@@ -32,8 +30,8 @@ impl Refusal {
         }
     }
 
-    /// Whether the same request may succeed later without being changed: the server shuts down, is
-    /// out of a resource, or something is used by another connection.
+    /// Whether retrying the same request may succeed: the server is shutting down, or a resource is
+    /// exhausted or locked by another connection.
     #[must_use]
     pub const fn retryable(&self) -> bool {
         match self.code {
@@ -70,46 +68,43 @@ impl fmt::Display for Refusal {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// The server refused it; nothing took effect. A message may be in some of its queues.
+    /// The server rejected the request, which had no effect. A rejected message may still have
+    /// reached some of its queues.
     #[error("{0}")]
     Refused(Refusal),
-    /// The connection ended before the answer came.
+    /// The connection was lost before the reply arrived.
     #[error(fmt = shared_error::connection_lost)]
     ConnectionLost {
         /// `true`: the request had been handed to the connection and may have taken effect.
         /// `false`: it was never sent.
         outcome_unknown: bool,
-        /// What ended the connection.
+        /// The cause of the disconnect.
         reason: Arc<str>,
     },
-    /// An answer came that does not belong to the request, which may have taken effect.
+    /// The reply does not match the request. The request may have taken effect.
     #[error(fmt = shared_error::invalid_reply)]
     InvalidReply {
-        /// What was wrong with it.
+        /// A description of the problem.
         reason: Arc<str>,
     },
-    /// It is larger than the server takes; nothing was sent.
+    /// The frame exceeds the server's limit; nothing was sent.
     #[error("nothing was sent: {0}")]
     TooLarge(FrameTooLarge),
-    /// The delivery is of a connection that was lost: the server has put the message back into its
-    /// queue, and delivers it again. Nothing was sent.
-    #[error(
-        "the delivery is of a connection that was lost: its message comes again, \
-         and is to be settled then"
-    )]
+    /// The delivery's connection was lost, and the server has requeued the message. Nothing was
+    /// sent.
+    #[error("the delivery's connection was lost: settle the message when it is redelivered")]
     StaleDelivery,
-    /// The delivery is settled already, by itself or by a later one with `multiple`, or needs no
-    /// settlement. Nothing was sent.
-    #[error("the delivery is settled already")]
+    /// The delivery was already settled, individually or cumulatively, or needs no settlement.
+    /// Nothing was sent.
+    #[error("the delivery is already settled")]
     AlreadySettled,
-    /// A message cannot be mandatory when nobody waits for its confirm. Nothing was sent.
-    #[error("a mandatory message comes back before its confirm: publish it with one")]
+    /// A mandatory message requires a confirm. Nothing was sent.
+    #[error("a mandatory message requires a confirm: use publish() or submit()")]
     MandatoryUnconfirmed,
-    /// The client has declared so many things that it does not remember more of them for the next
-    /// connection. Nothing was sent.
+    /// The client has reached the limit on declarations recorded for recovery. Nothing was sent.
     #[error(
-        "the client has declared {max} exchanges, queues and bindings, which is the most \
-         it declares again after a reconnect: delete some, or use more clients"
+        "the client has declared {max} exchanges, queues and bindings, the most it can restore \
+         after a reconnect: delete some, or use more clients"
     )]
     TooManyDeclared {
         /// The limit.
@@ -118,7 +113,7 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// The code of a refusal.
+    /// Returns the reply code of a rejection.
     #[must_use]
     pub const fn code(&self) -> Option<ReplyCode> {
         match self {
@@ -133,7 +128,7 @@ impl RequestError {
         }
     }
 
-    /// The server's text of a refusal; empty for everything else.
+    /// Returns the server's text for a rejection; empty for other errors.
     #[must_use]
     pub fn text(&self) -> &str {
         match self {
@@ -148,8 +143,8 @@ impl RequestError {
         }
     }
 
-    /// Whether the same request may succeed later without being changed. Check
-    /// [`outcome_unknown`](Self::outcome_unknown) before doing twice what must happen once.
+    /// Whether retrying the same request may succeed. Check
+    /// [`outcome_unknown`](Self::outcome_unknown) before retrying a request that is not idempotent.
     #[must_use]
     pub const fn retryable(&self) -> bool {
         match self {
@@ -186,10 +181,10 @@ impl RequestError {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectError {
-    /// The URL cannot be read.
+    /// The URL is invalid.
     #[error("{0}")]
     Url(#[source] UrlError),
-    /// The settings for TLS cannot be made.
+    /// The TLS settings are invalid.
     #[error("{0}")]
     Tls(#[source] TlsError),
     /// The address could not be resolved or reached, or the connection broke in the handshake.
@@ -201,16 +196,16 @@ pub enum ConnectError {
         /// The timeout in milliseconds.
         timeout_ms: u64,
     },
-    /// The server refused the handshake, for the user, the password or the virtual host.
+    /// The server rejected the user, password or virtual host.
     #[error("handshake refused: {0}")]
     Refused(Refusal),
-    /// The peer does not answer as a FireMQ server does.
+    /// The peer is not a FireMQ server.
     #[error("the peer is not a FireMQ server: {reason}")]
     NotFireMq {
-        /// What was wrong with its answer.
+        /// The problem with its response.
         reason: String,
     },
-    /// User, password and virtual host do not fit the protocol.
+    /// The user, password and virtual host are too long for the protocol.
     #[error("user and password cannot be sent: {0}")]
     TooLarge(#[source] FrameTooLarge),
 }
@@ -222,7 +217,7 @@ impl ConnectError {
         match self {
             Self::Io(error) => tls::problem(error).is_none(),
             Self::TimedOut { .. } => true,
-            // A server whose log failed is as good as new after its restart.
+            // A server whose write-ahead log failed recovers when it restarts.
             Self::Refused(refusal) => {
                 refusal.retryable() || refusal.code == ReplyCode::InternalError
             }
@@ -233,27 +228,27 @@ impl ConnectError {
 
 shared_error::impl_shared!(RequestError, ConnectError::NotFireMq);
 
-/// Why a subscription ended without being cancelled. Nothing more comes from it.
+/// Why a subscription ended without being cancelled. No more deliveries follow.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SubscriptionError {
-    /// The server ended it, for example because its queue was deleted, or refused to open it again
+    /// The server cancelled the subscription (for example, its queue was deleted) or rejected it
     /// after a reconnect.
     #[error("subscription ended: {0}")]
     Cancelled(Refusal),
-    /// After a reconnect its queue, or a binding of the queue, could not be declared again, so that
-    /// it would miss messages.
+    /// The queue or one of its bindings could not be redeclared after a reconnect, so the
+    /// subscription would miss messages.
     #[error("{what} could not be declared again: {refusal}")]
     NotRestored {
-        /// What could not be declared again.
+        /// The queue or binding.
         what: Arc<str>,
-        /// Why.
+        /// The server's error.
         refusal: Refusal,
     },
     /// The connection ended and the client does not reconnect.
     #[error("subscription lost: {reason}")]
     ConnectionLost {
-        /// What ended it.
+        /// The cause of the disconnect.
         reason: Arc<str>,
     },
     /// The server sent more messages than it had credit for.

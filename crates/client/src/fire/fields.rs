@@ -1,6 +1,4 @@
-//! Maps of a program: headers of messages, arguments of queues and exchanges.
-//!
-//! Owns: their entries until they are sent. Refuses to know: what a name means.
+//! Owned maps for message headers and for queue and exchange arguments.
 
 use tanda_wire::firemq::Value;
 use tanda_wire::firemq::writer::MapWriter;
@@ -17,12 +15,12 @@ use tanda_wire::firemq::writer::MapWriter;
 /// ```
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fields {
-    /// Names, and values as they are sent.
+    /// Names and encoded values.
     entries: Vec<(String, Vec<u8>)>,
 }
 
 impl Fields {
-    /// None yet.
+    /// Creates an empty map.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -30,14 +28,14 @@ impl Fields {
         }
     }
 
-    /// Adds an entry; a name given again keeps the last value.
+    /// Sets an entry, replacing any with the same name.
     #[must_use]
     pub fn set<'a>(mut self, name: impl Into<String>, value: impl Into<Value<'a>>) -> Self {
         self.insert(name.into(), &value.into());
         self
     }
 
-    /// Adds an entry; a name given again keeps the last value.
+    /// Sets an entry in place, replacing any with the same name.
     pub fn insert(&mut self, name: String, value: &Value<'_>) {
         let mut encoded = Vec::new();
         value.encode(&mut encoded);
@@ -47,19 +45,19 @@ impl Fields {
         }
     }
 
-    /// How many entries there are.
+    /// Returns the number of entries.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether there are none.
+    /// Whether the map is empty.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// The map as it is sent; no bytes when it is empty.
+    /// Encodes the map. An empty map encodes to no bytes.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();

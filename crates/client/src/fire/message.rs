@@ -1,4 +1,4 @@
-//! A message on its way in, and what became of it.
+//! Messages to publish, and the outcome of a publish.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -10,7 +10,7 @@ use super::core::Returned;
 use super::fields::Fields;
 use crate::message::whole_ms;
 
-/// A message to publish, built by name. Cheap to clone when it has few headers.
+/// A message to publish. Cheap to clone if it has few headers.
 ///
 /// ```
 /// use std::time::Duration;
@@ -39,7 +39,7 @@ pub struct Message {
     pub(crate) body: Bytes,
 }
 
-/// A property that is text.
+/// A string-valued property.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Text {
     ContentType,
@@ -53,7 +53,7 @@ enum Text {
 }
 
 impl Message {
-    /// A message for an exchange, with a routing key; empty so far.
+    /// Creates an empty message for an exchange and routing key.
     pub fn to(exchange: impl Into<Arc<str>>, key: impl Into<Arc<str>>) -> Self {
         Self {
             exchange: exchange.into(),
@@ -62,106 +62,107 @@ impl Message {
         }
     }
 
-    /// A message for a queue, by way of the default exchange.
+    /// Creates an empty message for a queue, routed through the default exchange.
     pub fn to_queue(queue: impl Into<Arc<str>>) -> Self {
         Self::to("", queue)
     }
 
-    /// It is written to disk, and survives a restart of the server in queues that do.
+    /// Marks the message persistent: in a durable queue it is written to disk and survives a server
+    /// restart.
     #[must_use]
     pub const fn persistent(mut self) -> Self {
         self.is_persistent = true;
         self
     }
 
-    /// It comes back when no queue receives it ([`Published::Returned`]).
+    /// Marks the message mandatory: it is returned if unroutable ([`Published::Returned`]).
     #[must_use]
     pub const fn mandatory(mut self) -> Self {
         self.is_mandatory = true;
         self
     }
 
-    /// It is published again when the connection is lost before its confirm. Then it may arrive
-    /// twice, unless its queue recognizes duplicates.
+    /// Republishes the message if the connection is lost before its confirm. It may then arrive
+    /// twice, unless its queue deduplicates.
     #[must_use]
     pub const fn resend_after_loss(mut self) -> Self {
         self.is_resent = true;
         self
     }
 
-    /// What the body is, such as `application/json`.
+    /// Sets the MIME type of the body, such as `application/json`.
     #[must_use]
     pub fn content_type(self, text: impl Into<String>) -> Self {
         self.text(Text::ContentType, text.into())
     }
 
-    /// How the body is packed, such as `gzip`.
+    /// Sets the encoding of the body, such as `gzip`.
     #[must_use]
     pub fn content_encoding(self, text: impl Into<String>) -> Self {
         self.text(Text::ContentEncoding, text.into())
     }
 
-    /// Which request it answers.
+    /// Sets the id that correlates a reply with its request.
     #[must_use]
     pub fn correlation_id(self, text: impl Into<String>) -> Self {
         self.text(Text::CorrelationId, text.into())
     }
 
-    /// Where answers go.
+    /// Sets the reply address.
     #[must_use]
     pub fn reply_to(self, text: impl Into<String>) -> Self {
         self.text(Text::ReplyTo, text.into())
     }
 
-    /// The application's own id of the message.
+    /// Sets the application's message id.
     #[must_use]
     pub fn message_id(self, text: impl Into<String>) -> Self {
         self.text(Text::MessageId, text.into())
     }
 
-    /// What kind of message it is (the property `type`).
+    /// Sets the `type` property.
     #[must_use]
     pub fn kind(self, text: impl Into<String>) -> Self {
         self.text(Text::Kind, text.into())
     }
 
-    /// Who publishes it; must be the connection's user.
+    /// Sets the publishing user, which must match the connection's user.
     #[must_use]
     pub fn user_id(self, text: impl Into<String>) -> Self {
         self.text(Text::UserId, text.into())
     }
 
-    /// Which application publishes it.
+    /// Sets the publishing application's id.
     #[must_use]
     pub fn app_id(self, text: impl Into<String>) -> Self {
         self.text(Text::AppId, text.into())
     }
 
-    /// Its priority, for queues with `x-max-priority`.
+    /// Sets the priority, for queues with `x-max-priority`.
     #[must_use]
     pub const fn priority(mut self, priority: u8) -> Self {
         self.priority = priority;
         self
     }
 
-    /// How long it may wait in a queue, to the millisecond.
+    /// Sets the message TTL, with millisecond precision.
     #[must_use]
     pub fn expires_after(mut self, time: Duration) -> Self {
         self.expiration_ms = whole_ms(time);
         self
     }
 
-    /// When it was made, to the second.
+    /// Sets the timestamp, with second precision.
     #[must_use]
     pub fn timestamp(mut self, time: SystemTime) -> Self {
-        // Before 1970 nothing can be said.
+        // Times before 1970 cannot be represented.
         self.timestamp_s = time
             .duration_since(UNIX_EPOCH)
             .map_or(0, |since| since.as_secs());
         self
     }
 
-    /// Adds a header; a name given again keeps the last value.
+    /// Sets a header, replacing any with the same name.
     #[must_use]
     pub fn header<'a>(mut self, name: impl Into<String>, value: impl Into<Value<'a>>) -> Self {
         self.headers.insert(name.into(), &value.into());
@@ -175,20 +176,20 @@ impl Message {
         self
     }
 
-    /// Its body.
+    /// Sets the body.
     #[must_use]
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.body = body.into();
         self
     }
 
-    /// The exchange it goes to; empty is the default one.
+    /// The target exchange; empty for the default exchange.
     #[must_use]
     pub fn exchange(&self) -> &str {
         &self.exchange
     }
 
-    /// Its routing key.
+    /// The routing key.
     #[must_use]
     pub fn key(&self) -> &str {
         &self.key
@@ -202,7 +203,7 @@ impl Message {
         self
     }
 
-    /// Its properties as they are sent; no bytes when there are none.
+    /// Encodes the properties; no bytes if there are none.
     pub(crate) fn encode_properties(&self) -> Vec<u8> {
         let mut out = Vec::new();
         let is_plain = self.texts.is_empty() && self.priority == 0;
@@ -232,25 +233,25 @@ impl Message {
         out
     }
 
-    /// Its headers as they are sent; no bytes when there are none.
+    /// Encodes the headers; no bytes if there are none.
     pub(crate) fn encode_headers(&self) -> Vec<u8> {
         self.headers.encode()
     }
 }
 
-/// What the server did with a message.
+/// The outcome of a confirmed publish.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[must_use = "a mandatory message may have come back"]
+#[must_use = "a mandatory message may have been returned"]
 pub enum Published {
-    /// It has taken responsibility for it: it is on disk when it is persistent and its queue
-    /// durable, in memory otherwise. A message that is not mandatory may have reached no queue.
+    /// The server accepted the message: on disk if it is persistent and its queue durable,
+    /// otherwise in memory. A message that is not mandatory may have reached no queue.
     Taken,
-    /// No queue received the mandatory message.
+    /// The mandatory message was unroutable.
     Returned(Box<Returned>),
 }
 
 impl Published {
-    /// The message, if it came back.
+    /// The message, if it was returned.
     #[must_use]
     pub fn returned(&self) -> Option<&Returned> {
         match self {

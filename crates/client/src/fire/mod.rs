@@ -1,15 +1,18 @@
-//! FireMQ: AMQP's exchanges, queues, acknowledgements and confirms over a small protocol.
+//! The FireMQ client: AMQP's exchanges, queues, acknowledgements and confirms over a compact
+//! protocol.
 //!
-//! A [`FireClient`] is one connection, cheap to clone. Everything is made from it:
+//! A [`FireClient`] is one connection and is cheap to clone.
 //!
-//! | what | how |
+//! | task | method |
 //! |---|---|
-//! | exchanges, queues, bindings | [`declare_exchange`](FireClient::declare_exchange),
-//! [`declare_queue`](FireClient::declare_queue), [`bind`](FireClient::bind) and their opposites |
-//! | messages in | [`publish`](FireClient::publish), with many under way
-//! [`submit`](FireClient::submit), without a confirm [`post`](FireClient::post) |
-//! | messages out | [`subscribe`](FireClient::subscribe), one at a time
-//! [`get`](FireClient::get) |
+//! | declare an exchange | [`declare_exchange`](FireClient::declare_exchange) |
+//! | declare a queue | [`declare_queue`](FireClient::declare_queue) |
+//! | add a binding | [`bind`](FireClient::bind) |
+//! | publish and wait for the confirm | [`publish`](FireClient::publish) |
+//! | publish with pipelined confirms | [`submit`](FireClient::submit) |
+//! | publish without a confirm | [`post`](FireClient::post) |
+//! | consume | [`subscribe`](FireClient::subscribe) |
+//! | fetch one message | [`get`](FireClient::get) |
 //!
 //! ```no_run
 //! use tanda_client::fire::{Binding, Exchange, ExchangeKind, FireClient, Message, Queue};
@@ -35,39 +38,39 @@
 //! # }
 //! ```
 //!
-//! # Delivery
-//! A persistent message in a durable queue that was confirmed is on the broker's disk. A delivery
-//! is this client's until it is settled ([`Delivery::ack`], [`Delivery::nack`]) or the connection
-//! ends; then the broker puts it back, so a consumer must be able to see a message twice.
-//! Settlements are not answered.
+//! # Delivery guarantees
+//! A confirmed persistent message in a durable queue is on the broker's disk. The client holds a
+//! delivery until it is settled ([`Delivery::ack`], [`Delivery::nack`]). If the connection closes
+//! first, the broker requeues the message, so consumers must tolerate duplicates. The server does
+//! not reply to settlements.
 //!
-//! # When something fails
-//! Every request fails with a [`RequestError`], which tells whether trying again may help
-//! ([`retryable`](RequestError::retryable)) and whether the request may have taken effect although
-//! it failed ([`outcome_unknown`](RequestError::outcome_unknown)).
+//! # Errors
+//! Requests fail with a [`RequestError`], which reports whether a retry may succeed
+//! ([`retryable`](RequestError::retryable)) and whether the request may have taken effect
+//! ([`outcome_unknown`](RequestError::outcome_unknown)).
 //!
-//! # When the connection is lost
-//! The client opens another, as [`ReconnectPolicy`](crate::ReconnectPolicy) says, and declares on
-//! it what was declared through it: exchanges, queues, bindings, subscriptions, in that order. Only
-//! then go other requests on. A queue that the server named has another name then; its first name
-//! stays good wherever this client names a queue. What cannot be declared again, because it is
-//! there with other settings, ends the subscriptions that would miss messages.
+//! # Reconnection
+//! After a disconnect the client reconnects according to its
+//! [`ReconnectPolicy`](crate::ReconnectPolicy) and restores its exchanges, queues, bindings and
+//! subscriptions, in that order, before it sends other requests. A server-named queue gets a new
+//! name, but this client still accepts the original one. If a redeclaration conflicts with existing
+//! settings, the subscriptions that would miss messages end.
 //!
-//! Publishes whose confirm was due fail with an unknown outcome, except those that are
-//! [sent again](Message::resend_after_loss). Declarations, bindings and subscriptions are asked for
-//! again; other requests fail with an unknown outcome. Messages of [`post`](FireClient::post) may
-//! be lost. Deliveries of the old connection are stale: those that were not read are dropped,
-//! because they come again, and settling one fails with
+//! Unconfirmed publishes fail with an unknown outcome, unless they are marked for
+//! [resending](Message::resend_after_loss). Pending declarations, bindings and subscriptions are
+//! retried; other requests fail with an unknown outcome. Messages sent with
+//! [`post`](FireClient::post) may be lost. Deliveries from the old connection are stale and will be
+//! redelivered: unread ones are dropped, and settling one fails with
 //! [`StaleDelivery`](RequestError::StaleDelivery) and sends nothing.
 //!
-//! # Bounds
-//! At most 1,024 publishes are under way ([`publishes_max`](FireClientBuilder::publishes_max)), and
-//! at most 64 Ki requests or 64 MiB of requests and messages; further ones wait, also while the
-//! server asks publishers for a pause. A subscription has at most its prefetch of messages that
-//! were delivered and neither settled nor dropped.
+//! # Limits
+//! At most 1,024 publishes ([`publishes_max`](FireClientBuilder::publishes_max)) are in flight, and
+//! at most 64 Ki requests or 64 MiB of requests and messages. Further ones wait, as do publishes
+//! while the server has paused publishers. A subscription's prefetch limits the deliveries that are
+//! neither settled nor dropped.
 //!
 //! # Without tokio
-//! [`core`] is the connection as a state machine without sockets, tasks and clocks.
+//! [`core`] provides the connection as a sans-I/O state machine.
 
 pub mod core;
 

@@ -16,12 +16,12 @@ use super::shell::job::Job;
 use super::shell::subscriptions::Incoming;
 use crate::core::CreditWindow;
 
-/// Where deliveries come from: what they need to settle themselves and to give credit back.
+/// The state that deliveries need to settle and to return credit.
 #[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) handle: Handle,
     pub(crate) slot: u64,
-    /// By its program's name.
+    /// The application's name for the queue.
     pub(crate) queue: Arc<str>,
     pub(crate) no_ack: bool,
     pub(crate) window: Arc<CreditWindow>,
@@ -35,7 +35,7 @@ impl Source {
         }
     }
 
-    /// The reader has taken `taken` messages in all and waits for more.
+    /// Records that the reader is waiting after taking `taken` messages in total.
     fn wait(&self, taken: u64) {
         if self.window.wait(taken) {
             self.handle.send(Command::Job(Job::Credit(self.slot)));
@@ -43,12 +43,11 @@ impl Source {
     }
 }
 
-/// Messages of one queue, in the order they arrive. A [`Stream`], and read without one by
-/// [`next`](Self::next).
+/// The messages of one queue, in arrival order. Read them with [`next`](Self::next) or as a
+/// [`Stream`].
 ///
-/// It survives the loss of the connection when the client reconnects. It ends after
-/// [`cancel`](Self::cancel), or with an error, which is its last item. Dropping it cancels it; what
-/// was delivered but not read goes back to the queue.
+/// The subscription survives reconnects. It ends after [`cancel`](Self::cancel), or with an error
+/// as its last item. Dropping it cancels it and requeues unread deliveries.
 pub struct Subscription {
     source: Arc<Source>,
     incoming: mpsc::UnboundedReceiver<Incoming>,
@@ -70,32 +69,31 @@ impl Subscription {
         }
     }
 
-    /// The queue it reads, as it was named when it was opened.
+    /// The queue name that the subscription was opened with.
     #[must_use]
     pub fn queue(&self) -> &str {
         &self.source.queue
     }
 
-    /// The next message; `None` when the subscription has ended. Nothing is lost when the future
-    /// is dropped.
+    /// Returns the next message, or `None` once the subscription has ended. Cancel safe.
     pub async fn next(&mut self) -> Option<Result<Delivery, SubscriptionError>> {
         poll_fn(|cx| self.poll_delivery(cx)).await
     }
 
-    /// Ends the subscription. What has arrived can still be read; then the stream ends.
+    /// Cancels the subscription. The stream ends after the buffered deliveries.
     pub fn cancel(&mut self) {
         let slot = self.source.slot;
         self.source.handle.send(Command::Cancel(slot, None));
     }
 
-    /// Ends the subscription and waits until the server sends no more. What has arrived and was not
-    /// read goes back to the queue.
+    /// Cancels the subscription and waits for the server to confirm. Unread deliveries are
+    /// requeued.
     pub async fn unsubscribe(mut self) {
         self.give_back_unread();
         let (sender, ended) = oneshot::channel();
         let slot = self.source.slot;
         self.source.handle.send(Command::Cancel(slot, Some(sender)));
-        // The sender is dropped, never used: an error is the sign that it has ended.
+        // The sender is never used; it is dropped when the subscription ends.
         drop(ended.await);
     }
 
@@ -117,7 +115,7 @@ impl Subscription {
                 }) => {
                     self.taken += 1;
                     let delivery = Delivery::of(&self.source, generation, received);
-                    // A stale one comes again; dropping it makes room for that.
+                    // A stale delivery will be redelivered; dropping it frees credit for that.
                     if !delivery.is_stale() {
                         return Poll::Ready(Some(Ok(delivery)));
                     }
@@ -131,7 +129,6 @@ impl Subscription {
         }
     }
 
-    /// Puts what nobody will read back into the queue.
     fn give_back_unread(&mut self) {
         self.incoming.close();
         while let Ok(incoming) = self.incoming.try_recv() {
@@ -141,7 +138,7 @@ impl Subscription {
             } = incoming
             {
                 let delivery = Delivery::of(&self.source, generation, received);
-                // One that is stale or needs no settlement goes nowhere.
+                // Fails harmlessly for stale and `no_ack` deliveries.
                 drop(delivery.nack());
             }
         }

@@ -1,13 +1,11 @@
-//! Exchanges, queues and bindings, as a program describes them.
-//!
-//! Owns: their settings. Refuses to know: whether they exist.
+//! Definitions of exchanges, queues and bindings.
 
 use tanda_wire::firemq::RawMap;
 use tanda_wire::firemq::topology::{Bind, DeclareExchange, DeclareQueue, Unbind};
 
 use super::fields::Fields;
 
-/// How an exchange chooses queues.
+/// How an exchange routes messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExchangeKind {
     /// The routing key equals the binding key.
@@ -22,10 +20,10 @@ pub enum ExchangeKind {
 }
 
 impl ExchangeKind {
-    /// All of them.
+    /// All exchange kinds.
     pub const ALL: &'static [Self] = &[Self::Direct, Self::Fanout, Self::Topic, Self::Headers];
 
-    /// Its name in the protocol.
+    /// The name used in the protocol.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -56,7 +54,7 @@ pub struct Exchange {
 }
 
 impl Exchange {
-    /// An exchange of this name and kind. Names starting with `amq.` are the server's.
+    /// Defines an exchange. Names starting with `amq.` are reserved.
     pub fn new(name: impl Into<String>, kind: ExchangeKind) -> Self {
         Self {
             name: name.into(),
@@ -68,35 +66,35 @@ impl Exchange {
         }
     }
 
-    /// It survives a restart of the server.
+    /// Makes the exchange survive a server restart.
     #[must_use]
     pub const fn durable(mut self) -> Self {
         self.is_durable = true;
         self
     }
 
-    /// It is deleted with its last binding.
+    /// Deletes the exchange when its last binding is removed.
     #[must_use]
     pub const fn auto_delete(mut self) -> Self {
         self.is_auto_delete = true;
         self
     }
 
-    /// Only other exchanges publish to it.
+    /// Allows only other exchanges to publish to it.
     #[must_use]
     pub const fn internal(mut self) -> Self {
         self.is_internal = true;
         self
     }
 
-    /// More settings, such as `alternate-exchange`.
+    /// Sets optional arguments, such as `alternate-exchange`.
     #[must_use]
     pub fn arguments(mut self, arguments: Fields) -> Self {
         self.arguments = arguments;
         self
     }
 
-    /// Its name.
+    /// The exchange name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
@@ -106,7 +104,7 @@ impl Exchange {
         self.is_auto_delete
     }
 
-    /// Its declaration, with its arguments as they are sent.
+    /// Builds the declare request from the encoded arguments.
     pub(crate) fn to_wire<'a>(&'a self, arguments: &'a [u8]) -> DeclareExchange<'a> {
         DeclareExchange {
             name: &self.name,
@@ -145,7 +143,7 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// A queue of this name. Names starting with `amq.` are the server's.
+    /// Defines a queue. Names starting with `amq.` are reserved.
     pub fn named(name: impl Into<String>) -> Self {
         Self {
             name: name.into(),
@@ -156,44 +154,43 @@ impl Queue {
         }
     }
 
-    /// A queue whose name the server chooses. After a reconnect it is another queue with another
-    /// name; the client takes the first name for the newest queue wherever it is used as the name
-    /// of a queue.
+    /// Defines a queue that the server names. A reconnect creates a new queue with a new name; this
+    /// client maps the original name to the current queue.
     #[must_use]
     pub fn server_named() -> Self {
         Self::named("")
     }
 
-    /// It survives a restart of the server.
+    /// Makes the queue survive a server restart.
     #[must_use]
     pub const fn durable(mut self) -> Self {
         self.is_durable = true;
         self
     }
 
-    /// Only this client uses it, and it is deleted when the connection ends; after a reconnect it
-    /// is declared again, empty.
+    /// Restricts the queue to this connection and deletes it when the connection closes. After a
+    /// reconnect it is redeclared, empty.
     #[must_use]
     pub const fn exclusive(mut self) -> Self {
         self.is_exclusive = true;
         self
     }
 
-    /// It is deleted with its last subscription.
+    /// Deletes the queue when its last subscription ends.
     #[must_use]
     pub const fn auto_delete(mut self) -> Self {
         self.is_auto_delete = true;
         self
     }
 
-    /// More settings, by RabbitMQ's names, such as `x-message-ttl`.
+    /// Sets optional arguments, using RabbitMQ's names, such as `x-message-ttl`.
     #[must_use]
     pub fn arguments(mut self, arguments: Fields) -> Self {
         self.arguments = arguments;
         self
     }
 
-    /// Its name; empty when the server is to choose one.
+    /// The queue name; empty for a server-named queue.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
@@ -207,7 +204,7 @@ impl Queue {
         self.is_exclusive
     }
 
-    /// Its declaration, with its arguments as they are sent.
+    /// Builds the declare request from the encoded arguments.
     pub(crate) fn to_wire<'a>(&'a self, arguments: &'a [u8]) -> DeclareQueue<'a> {
         DeclareQueue {
             name: &self.name,
@@ -224,25 +221,24 @@ impl Queue {
     }
 }
 
-/// A queue as the server answered.
+/// A queue as reported by the server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeclaredQueue {
-    /// Its name.
+    /// The queue name.
     pub name: String,
-    /// Messages ready in it.
+    /// Number of ready messages.
     pub messages: u64,
-    /// Its consumers.
+    /// Number of consumers.
     pub consumers: u64,
 }
 
-/// Where a binding leads.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Destination {
     Queue(String),
     Exchange(String),
 }
 
-/// A way from an exchange to a queue or to another exchange.
+/// A binding from an exchange to a queue or to another exchange.
 ///
 /// ```
 /// use tanda_client::fire::Binding;
@@ -260,12 +256,12 @@ pub struct Binding {
 }
 
 impl Binding {
-    /// From an exchange to a queue.
+    /// Defines a binding from an exchange to a queue.
     pub fn to_queue(exchange: impl Into<String>, queue: impl Into<String>) -> Self {
         Self::between(exchange.into(), Destination::Queue(queue.into()))
     }
 
-    /// From an exchange to another one.
+    /// Defines an exchange-to-exchange binding.
     pub fn to_exchange(exchange: impl Into<String>, destination: impl Into<String>) -> Self {
         Self::between(exchange.into(), Destination::Exchange(destination.into()))
     }
@@ -286,7 +282,7 @@ impl Binding {
         self
     }
 
-    /// More settings, such as `x-match` and the headers of a headers exchange.
+    /// Sets optional arguments, such as `x-match` and the headers to match.
     #[must_use]
     pub fn arguments(mut self, arguments: Fields) -> Self {
         self.arguments = arguments;
@@ -301,8 +297,8 @@ impl Binding {
         &self.destination
     }
 
-    /// The request that makes it, with its arguments as they are sent. `current` is the name that
-    /// the queue has now.
+    /// Builds the bind request from the encoded arguments. `current` maps the queue to its current
+    /// name.
     pub(crate) fn to_wire<'a>(
         &'a self,
         arguments: &'a [u8],
@@ -322,7 +318,6 @@ impl Binding {
         }
     }
 
-    /// The request that removes it.
     pub(crate) fn to_wire_unbind<'a>(
         &'a self,
         arguments: &'a [u8],

@@ -1,19 +1,16 @@
-//! How much may be under way.
-//!
-//! Owns: the bound on the bytes of requests between a handle and their answers, so that a caller
-//! which produces faster than the broker accepts waits, and memory does not grow.
-//! Refuses to know: what a request means.
+//! Backpressure: limits the bytes of in-flight requests, so that a caller faster than the broker
+//! waits instead of growing memory.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// What a permit stands for; a request of any size takes at least one.
+/// Every request takes at least one permit.
 const BYTES_PER_PERMIT: usize = 1024;
-/// What all requests under way may take: 64 Ki small requests, or 64 MiB of larger ones.
+/// The total budget: 64 Ki small requests, or 64 MiB of larger ones.
 const PERMITS: usize = 64 * 1024;
 
-/// The room that all handles of a client share.
+/// The in-flight budget shared by all handles of a client.
 #[derive(Debug, Clone)]
 pub(crate) struct Budget {
     permits: Arc<Semaphore>,
@@ -28,8 +25,8 @@ impl Default for Budget {
 }
 
 impl Budget {
-    /// Waits until a request of this size fits. One that is larger than the budget takes all of it
-    /// and goes alone. `None`: never, which does not happen while the client lives.
+    /// Waits for capacity for a request of this size. A request larger than the budget takes all of
+    /// it. Never returns `None` while the client is alive.
     pub(crate) async fn permit(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         let wanted = bytes.div_ceil(BYTES_PER_PERMIT).clamp(1, PERMITS);
         let wanted = u32::try_from(wanted).unwrap_or(u32::MAX);

@@ -1,4 +1,4 @@
-//! The Fila connection as the task sees it.
+//! Adapts the Fila connection to the shared connection task.
 
 use bytes::BytesMut;
 

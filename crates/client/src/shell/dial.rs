@@ -1,7 +1,4 @@
-//! Opening byte streams to the server.
-//!
-//! Owns: name resolution, TCP, and TLS over it; anything else is the caller's, through [`Dial`].
-//! Refuses to know: what is sent over the stream.
+//! Transports: TCP, TLS, and custom ones through [`Dial`].
 
 use std::future::Future;
 use std::io;
@@ -12,13 +9,13 @@ use tokio_rustls::client::TlsStream;
 
 use crate::tls::Tls;
 
-/// Opens streams to one server: TCP with or without TLS by default, or whatever a program brings
-/// along, such as a Unix socket or a pipe in a test.
+/// A transport that opens streams to one server. TCP and TLS are built in; implement this for
+/// others, such as a Unix socket or an in-memory pipe.
 pub trait Dial: Send + 'static {
     /// The stream it opens.
     type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
 
-    /// Opens one. It is called for the first connection and again after each loss.
+    /// Opens a stream. Called for the first connection and for each reconnect.
     fn dial(&mut self) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 }
 
@@ -33,14 +30,14 @@ impl Dial for TcpDial {
 
     async fn dial(&mut self) -> io::Result<TcpStream> {
         let stream = TcpStream::connect(self.address.as_str()).await?;
-        // Output leaves in whole batches, so waiting for more would only delay it.
+        // Output is already batched, so Nagle's algorithm would only add latency.
         stream.set_nodelay(true)?;
         Ok(stream)
     }
 }
 
-/// TLS over TCP. The server must prove that it is the host of the address, unless the settings
-/// name another.
+/// TLS over TCP. The certificate must match the address's host, unless the settings override the
+/// name.
 #[derive(Debug)]
 pub(crate) struct TlsDial {
     pub(crate) tcp: TcpDial,

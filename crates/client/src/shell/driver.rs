@@ -1,7 +1,5 @@
-//! What the task does with commands and events, without its sockets and timers.
-//!
-//! Owns: the order of requests, sharing of frames, further tries after overload, and what survives
-//! the loss of a connection. Refuses to know: sockets, and how a connection is opened.
+//! The I/O-free logic of the connection task: request order, batching, overload retries, and the
+//! state that survives a reconnect.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -20,26 +18,26 @@ use crate::core::{Connection, Event, Failure};
 use crate::error::{Rejection, RequestError, SubscriptionError};
 use crate::policy::OverloadRetry;
 
-/// While so much output is not sent, no further requests are encoded.
+/// Encoding pauses while this much output is unsent.
 const OUTPUT_BYTES_HIGH: usize = 1024 * 1024;
 
-/// All requests and subscriptions of a client, and its connection while there is one.
+/// A client's requests, subscriptions and current connection.
 #[derive(Debug)]
 pub(crate) struct Driver {
     connection: Option<Connection<Group>>,
-    /// Requests in the order they were made, not yet encoded.
+    /// Requests not yet encoded, in submission order.
     ready: VecDeque<Job>,
-    /// Requests refused for overload, by (time in ms, number) of the next try.
+    /// Requests awaiting an overload retry, by (due time in ms, sequence number).
     delayed: BTreeMap<(u64, u64), Job>,
     delayed_count: u64,
     subscriptions: Subscriptions,
     overload: OverloadRetry,
-    /// Set while new requests are to fail at once.
+    /// While set, new requests fail immediately.
     refusing: Option<Loss>,
-    /// The newest refusal that belonged to no request.
+    /// The most recent error not tied to a request.
     complaint: Option<Rejection>,
     is_closing: bool,
-    /// Dropped at the end, which is what its receivers wait for.
+    /// Dropped on exit to wake callers of `close`.
     closers: Vec<oneshot::Sender<()>>,
 }
 
@@ -64,7 +62,7 @@ impl Drive for Driver {
     type Endpoint = Connection<Group>;
     type Command = Command;
 
-    /// Takes a connection whose handshake is done, and opens all subscriptions on it again.
+    /// Adopts a new connection and restores the subscriptions on it.
     fn attach(&mut self, connection: Connection<Group>) {
         self.connection = Some(connection);
         self.complaint = None;
@@ -79,24 +77,20 @@ impl Drive for Driver {
         self.connection.as_mut()
     }
 
-    /// Whether the client is to end: it was closed, or nobody holds it any more.
     fn is_closing(&self) -> bool {
         self.is_closing
     }
 
-    /// Whether closing has come so far that the socket may be closed.
     fn is_finished(&self) -> bool {
         self.is_closing && self.connection.as_ref().is_none_or(Connection::is_finished)
     }
 
-    /// When [`on_timer`](Self::on_timer) has something to do.
     fn next_deadline_ms(&self) -> Option<u64> {
         let own = self.delayed.keys().next().map(|(due_ms, _)| *due_ms);
         let connection = self.connection.as_ref().map(Connection::next_deadline_ms);
         own.into_iter().chain(connection).min()
     }
 
-    /// Whether so much waits to be sent that commands had better wait too.
     fn is_congested(&self) -> bool {
         self.connection
             .as_ref()
@@ -122,13 +116,11 @@ impl Drive for Driver {
         }
     }
 
-    /// Ends the client once what was asked before is answered.
     fn close(&mut self) {
         self.is_closing = true;
         self.refusing = Some(Loss::new("the client is closed"));
     }
 
-    /// Encodes what waits, as far as the connection takes it.
     fn flush(&mut self, now_ms: u64) {
         self.wake_delayed(now_ms);
         if self.connection.as_ref().is_none_or(|it| !it.is_open()) {
@@ -177,7 +169,6 @@ impl Drive for Driver {
         self.disconnect_when_idle();
     }
 
-    /// Handles all that the connection has to say.
     fn on_events(&mut self, now_ms: u64) {
         while let Some(event) = self.connection.as_mut().and_then(Connection::next_event) {
             match event {
@@ -208,14 +199,13 @@ impl Drive for Driver {
                 Event::Complaint(rejection) | Event::Refused(rejection) => {
                     self.complaint = Some(rejection);
                 }
-                // The handshake is over when the connection comes here, and the end of a
-                // connection is seen on its socket.
+                // The handshake precedes `attach`, and the socket reports the close.
                 Event::Ready(_) | Event::Closing => {}
             }
         }
     }
 
-    /// The connection is gone. What may be repeated waits for the next one, the rest fails.
+    /// Requeues retryable jobs for the next connection and fails the rest.
     fn on_lost(&mut self, loss: &Loss) -> Loss {
         let loss = match self.complaint.take() {
             Some(rejection) => Loss::new(format!("{rejection}; {}", loss.reason)),
@@ -232,7 +222,7 @@ impl Drive for Driver {
                 self.fail(job, &loss.error(true));
             }
         }
-        // Subscriptions are all opened again by the next connection, each once.
+        // `attach` resubscribes everything, so drop these to avoid duplicates.
         let waiting = std::mem::take(&mut self.ready).into_iter();
         repeated.extend(waiting.filter(|job| !matches!(job, Job::Resubscribe(..))));
         self.ready = repeated;
@@ -241,8 +231,6 @@ impl Drive for Driver {
         loss
     }
 
-    /// There was no connection for too long: what waits fails, and so does what comes until there
-    /// is one.
     fn refuse(&mut self, loss: &Loss) {
         self.refusing.get_or_insert_with(|| loss.clone());
         let delayed = std::mem::take(&mut self.delayed).into_values();
@@ -255,7 +243,6 @@ impl Drive for Driver {
         }
     }
 
-    /// There will be no connection any more.
     fn give_up(&mut self, loss: &Loss) {
         self.refuse(loss);
         let reason = Arc::clone(&loss.reason);
@@ -312,7 +299,7 @@ impl Driver {
     }
 
     fn resubscribe(&mut self, slot: SlotId, overload: Overload) {
-        // It may have been cancelled while it waited.
+        // It may have been cancelled while queued.
         if self.subscriptions.contains(slot) {
             self.request(Opcode::Consume, Group::Resubscribe(slot, overload));
         }
@@ -336,7 +323,7 @@ impl Driver {
         match group {
             Group::Enqueue(jobs) => answer_enqueue(jobs, &body),
             Group::Settle(jobs) => answer_settle(jobs, &body),
-            // A caller that went away does not want the answer.
+            // The caller may have dropped its future.
             Group::Call(job) => drop(job.reply.send(Ok(body))),
             Group::Subscribe(job) => {
                 let slot = job.new.slot;
@@ -348,7 +335,7 @@ impl Driver {
             }
             Group::Resubscribe(slot, _) => {
                 if self.subscriptions.attach(slot, request_id) {
-                    // What was released since the request was made.
+                    // Grant the credit released since the request was sent.
                     self.grant(slot);
                 } else {
                     self.cancel(request_id);
@@ -378,7 +365,7 @@ impl Driver {
         self.delayed.insert((due_ms, self.delayed_count), job);
     }
 
-    /// Tells whoever waits for a request that it failed. One that went away does not want to know.
+    /// Reports a failure to the job's caller, if it is still waiting.
     fn fail(&mut self, job: Job, error: &RequestError) {
         match job {
             Job::Enqueue(job) => job.reply.fail(error.clone()),

@@ -1,28 +1,23 @@
-//! Which requests share a frame.
-//!
-//! Owns: the bound on a shared frame, and putting bodies together.
-//! Refuses to know: who waits for what.
+//! Batching of requests into shared frames.
 
 use bytes::Bytes;
 
 use super::job::{EnqueueJob, SettleJob};
 
-/// A shared frame is closed when its bodies reach this size. It is small enough that one frame
-/// does not hold up the others for long.
+/// The size limit of a batch, small enough that one frame does not delay others for long.
 const GATHER_BYTES_MAX: usize = 256 * 1024;
-/// A shared frame is closed when it has so many items.
+/// The item limit of a batch.
 const GATHER_ITEMS_MAX: usize = 1_000;
 
 /// Bytes of the count at the front of a body.
 const COUNT_BYTES: usize = 4;
 
-/// A request that may share a frame with its like.
+/// A request that can share a frame with others of its kind.
 pub(super) trait Gather {
-    /// Its whole body: `u32` count, then the items.
+    /// The complete body: a `u32` count, then the items.
     fn body(&self) -> &Bytes;
-    /// Its items.
     fn count(&self) -> usize;
-    /// Whether it may share at all.
+    /// Whether batching is allowed for this request.
     fn gathers(&self) -> bool;
 }
 
@@ -73,7 +68,7 @@ impl<J> Default for Gathering<J> {
 }
 
 impl<J: Gather> Gathering<J> {
-    /// Adds a request, and returns those that must go first because it does not fit with them.
+    /// Adds a request. If it does not fit, returns the previous batch, which must be sent first.
     pub(super) fn push(&mut self, job: J) -> Option<Vec<J>> {
         let bytes = self.bytes + job.body().len();
         let items = self.items + job.count();
@@ -90,21 +85,21 @@ impl<J: Gather> Gathering<J> {
         full
     }
 
-    /// The requests gathered, to go into one frame.
+    /// Takes the current batch.
     pub(super) fn take(&mut self) -> Option<Vec<J>> {
         let Self { jobs, .. } = std::mem::take(self);
         (!jobs.is_empty()).then_some(jobs)
     }
 }
 
-/// Appends one body that holds the items of all these.
+/// Appends one body with the items of all `jobs`.
 pub(super) fn write_body<J: Gather>(jobs: &[J], out: &mut Vec<u8>) {
     if let [job] = jobs {
         out.extend_from_slice(job.body());
         return;
     }
     let items: usize = jobs.iter().map(Gather::count).sum();
-    // A gathering stops at GATHER_ITEMS_MAX, and what it began with has a `u32` count itself.
+    // Cannot saturate: a batch of several jobs has at most GATHER_ITEMS_MAX items.
     let count = u32::try_from(items).unwrap_or(u32::MAX);
     out.extend_from_slice(&count.to_be_bytes());
     for job in jobs {

@@ -1,7 +1,5 @@
-//! What the public handles share: the way to the task, and the budget of what is under way.
-//!
-//! Owns: the command channel and its bound: a request holds a permit of the [`Budget`] until it is
-//! answered. Refuses to know: what a request means.
+//! The command channel shared by the public handles. Each request holds a [`Budget`] permit until
+//! it completes, which bounds the channel.
 
 use bytes::Bytes;
 use tanda_wire::fila::Body;
@@ -13,20 +11,18 @@ use super::subscriptions::SlotId;
 use crate::error::RequestError;
 use crate::policy::OverloadRetry;
 
-/// What handles ask of the task.
+/// A command from a handle to the task.
 #[derive(Debug)]
 pub(crate) enum Command {
-    /// Send a request.
     Job(Job),
-    /// Grant what is due to a subscription.
+    /// Grants due credit to a subscription.
     Credit(SlotId),
-    /// End a subscription.
     Cancel(SlotId),
-    /// End the client after what was asked before; the sender is dropped when it has ended.
+    /// Closes the client after earlier commands. The sender is dropped when it is closed.
     Close(oneshot::Sender<()>),
 }
 
-/// The way to the task. The task ends when the last one is dropped.
+/// A handle to the task. The task ends when the last handle is dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct Handle {
     commands: mpsc::UnboundedSender<Command>,
@@ -43,20 +39,18 @@ impl Handle {
         }
     }
 
-    /// The client's own policy for overload.
     pub(crate) const fn overload(&self) -> OverloadRetry {
         self.overload
     }
 
-    /// Waits until a request of this size fits the budget. One that is larger than the budget
-    /// takes all of it and goes alone.
+    /// Waits for capacity for a request of this size.
     pub(crate) async fn permit(&self, bytes: usize) -> Result<OwnedSemaphorePermit, RequestError> {
         let permit = self.budget.permit(bytes).await;
         permit.ok_or_else(|| RequestError::closed(false))
     }
 
-    /// Hands a command to the task. When the task is gone the command is dropped, and with it the
-    /// sender of its reply, which the caller sees.
+    /// Sends a command to the task. If the task has ended, the caller sees its reply sender
+    /// dropped.
     pub(crate) fn send(&self, command: Command) {
         drop(self.commands.send(command));
     }
@@ -65,8 +59,8 @@ impl Handle {
         self.send(Command::Job(job));
     }
 
-    /// Makes a request with a frame of its own, and waits for the body of its answer.
-    /// A repeatable one is sent again when the connection is lost.
+    /// Sends a request in its own frame and returns the response body. A `Harmless` request is
+    /// retried after a disconnect.
     pub(crate) async fn call<'a, B: Body<'a>>(
         &self,
         request: &B,
@@ -90,11 +84,11 @@ impl Handle {
     }
 }
 
-/// What doing a request twice means.
+/// Whether a request is safe to retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// It only reads.
+    /// Read-only.
     Harmless,
-    /// It changes something.
+    /// Modifies state.
     Harmful,
 }

@@ -1,7 +1,4 @@
-//! Requests on their way: what is sent, who waits for it, and what may be done when it fails.
-//!
-//! Owns: the state of a request from the handle to its answer.
-//! Refuses to know: frames and connections.
+//! Pending requests: their content, reply channel and retry rules.
 
 use std::sync::Arc;
 
@@ -16,22 +13,22 @@ use crate::producer::Receipt;
 
 /// The result of one message.
 pub(crate) type SendResult = Result<Receipt, RequestError>;
-/// The result of one settlement; the number is the new lease end of an extension, else 0.
+/// The result of one settlement: the new lease expiry for an extension, otherwise 0.
 pub(crate) type SettleResult = Result<u64, RequestError>;
-/// The result of a request that stands alone: the body of its answer.
+/// The response body of an unbatched request.
 pub(crate) type CallResult = Result<Bytes, RequestError>;
 
-/// Who waits for the results of some items of a frame.
+/// The reply channel for some items of a frame.
 #[derive(Debug)]
 pub(crate) enum Reply<T> {
     /// One item.
     One(oneshot::Sender<Result<T, RequestError>>),
-    /// Several; a failure of the whole is one error.
+    /// Several items; a failure of the entire request is a single error.
     Many(oneshot::Sender<Result<Vec<Result<T, RequestError>>, RequestError>>),
 }
 
 impl<T> Reply<T> {
-    /// A caller that went away does not want the result.
+    /// Reports an error if the caller is still waiting.
     pub(crate) fn fail(self, error: RequestError) {
         match self {
             Self::One(reply) => drop(reply.send(Err(error))),
@@ -40,7 +37,7 @@ impl<T> Reply<T> {
     }
 }
 
-/// How often a request was refused for overload, and what its maker wants then.
+/// The overload retry state of a request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Overload {
     policy: OverloadRetry,
@@ -52,7 +49,7 @@ impl Overload {
         Self { policy, tries: 0 }
     }
 
-    /// How long to wait before sending it again; `None`: the refusal goes to the caller.
+    /// The delay before the next retry; `None` if the request must fail.
     fn next_delay_ms(&mut self, rejection: &Rejection) -> Option<u64> {
         if rejection.code != ErrorCode::ChannelFull {
             return None;
@@ -65,23 +62,23 @@ impl Overload {
     }
 }
 
-/// Messages that go into one `Enqueue`, perhaps with those of others.
+/// Messages for one `Enqueue`, possibly batched with other jobs.
 #[derive(Debug)]
 pub(crate) struct EnqueueJob {
-    /// A whole `Enqueue` body: `u32` count and the messages.
+    /// A complete `Enqueue` body: a `u32` count and the messages.
     pub(crate) body: Bytes,
     pub(crate) count: usize,
     pub(crate) reply: Reply<Receipt>,
     pub(crate) overload: Overload,
-    /// Sending it twice does no harm.
+    /// Safe to retry.
     pub(crate) is_repeatable: bool,
     /// Whether it may share a frame.
     pub(crate) gathers: bool,
-    /// Given back when the job is done.
+    /// Released on completion.
     pub(crate) _permit: OwnedSemaphorePermit,
 }
 
-/// What is done to leased messages; each kind has a frame of its own.
+/// Each kind of settlement uses its own frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SettleKind {
     Ack,
@@ -99,16 +96,16 @@ impl SettleKind {
     }
 }
 
-/// Settlements that go into one frame, perhaps with those of others.
+/// Settlements for one frame, possibly batched with other jobs.
 #[derive(Debug)]
 pub(crate) struct SettleJob {
     pub(crate) kind: SettleKind,
-    /// A whole body of the kind: `u32` count and the items.
+    /// A complete body: a `u32` count and the items.
     pub(crate) body: Bytes,
     pub(crate) count: usize,
     pub(crate) reply: Reply<u64>,
     pub(crate) overload: Overload,
-    /// Given back when the job is done.
+    /// Released on completion.
     pub(crate) _permit: OwnedSemaphorePermit,
 }
 
@@ -119,9 +116,9 @@ pub(crate) struct CallJob {
     pub(crate) body: Bytes,
     pub(crate) reply: oneshot::Sender<CallResult>,
     pub(crate) overload: Overload,
-    /// Sending it twice does no harm: it only reads.
+    /// Read-only, and so safe to retry.
     pub(crate) is_repeatable: bool,
-    /// Given back when the job is done.
+    /// Released on completion.
     pub(crate) _permit: OwnedSemaphorePermit,
 }
 
@@ -133,7 +130,7 @@ pub(crate) struct SubscribeJob {
     pub(crate) overload: Overload,
 }
 
-/// Anything that waits for its turn on the connection.
+/// Work waiting to be sent.
 #[derive(Debug)]
 pub(crate) enum Job {
     Enqueue(EnqueueJob),
@@ -144,7 +141,7 @@ pub(crate) enum Job {
     Resubscribe(SlotId, Overload),
 }
 
-/// What one frame was made of: the context of its request.
+/// The jobs sent in one frame; the context of its request.
 #[derive(Debug)]
 pub(crate) enum Group {
     Enqueue(Vec<EnqueueJob>),
@@ -155,7 +152,6 @@ pub(crate) enum Group {
 }
 
 impl Group {
-    /// Its parts, each to go its own way.
     pub(crate) fn into_jobs(self) -> Vec<Job> {
         match self {
             Self::Enqueue(jobs) => jobs.into_iter().map(Job::Enqueue).collect(),
@@ -168,7 +164,7 @@ impl Group {
 }
 
 impl Job {
-    /// How long to wait before sending it again after this refusal; `None`: it failed.
+    /// The delay before retrying after this rejection; `None` if the job must fail.
     pub(crate) fn retry_delay_ms(&mut self, rejection: &Rejection) -> Option<u64> {
         let overload = match self {
             Self::Enqueue(job) => &mut job.overload,
@@ -180,22 +176,22 @@ impl Job {
         overload.next_delay_ms(rejection)
     }
 
-    /// Whether it may be sent again on the next connection although its answer was lost.
+    /// Whether to resend the job if its response was lost in a disconnect.
     pub(crate) const fn is_repeatable(&self) -> bool {
         match self {
             Self::Enqueue(job) => job.is_repeatable,
-            // Acking twice answers MessageNotFound for what the first one did.
+            // A repeated ack would fail with MessageNotFound if the first one succeeded.
             Self::Settle(_) => false,
             Self::Call(job) => job.is_repeatable,
-            // A subscription ends with its connection, so nothing of the first try is left.
+            // A subscription ends with its connection, so the first attempt leaves nothing behind.
             Self::Subscribe(_) => true,
-            // The table of subscriptions opens them all again.
+            // `attach` resubscribes everything.
             Self::Resubscribe(..) => false,
         }
     }
 }
 
-/// What ended a connection, or kept it from being opened.
+/// The reason a connection was lost or could not be opened.
 #[derive(Debug, Clone)]
 pub(crate) struct Loss {
     pub(crate) reason: Arc<str>,

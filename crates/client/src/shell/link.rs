@@ -1,7 +1,4 @@
-//! One connection on its stream.
-//!
-//! Owns: the handshake over a fresh stream, and moving bytes between stream and [`Endpoint`].
-//! Refuses to know: requests, and what happens after the connection is lost.
+//! Performs the handshake on a stream and moves bytes between the stream and an [`Endpoint`].
 
 use std::future::Future;
 use std::io;
@@ -14,12 +11,12 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use super::endpoint::{Endpoint, OpenError};
 use super::job::Loss;
 
-/// Room for one read. Payloads are slices of it.
+/// The read buffer size. Payloads are slices of this buffer.
 const READ_BYTES: usize = 128 * 1024;
-/// With less room than this a new buffer is taken.
+/// A new buffer is reserved when less space than this remains.
 const READ_BYTES_MIN: usize = 16 * 1024;
 
-/// A stream, and the bytes read from it that are not a whole frame yet.
+/// A stream and its unparsed input.
 #[derive(Debug)]
 pub(super) struct Link<S> {
     stream: S,
@@ -28,7 +25,7 @@ pub(super) struct Link<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
-    /// Shakes hands over a fresh stream.
+    /// Performs the handshake on a new stream.
     pub(super) async fn open<E: Endpoint>(
         stream: S,
         config: &E::Config,
@@ -62,7 +59,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
         }
     }
 
-    /// Sends what the stream takes of the output. `true`: some was sent.
+    /// Writes as much output as the stream accepts. Returns whether any was written.
     pub(super) fn poll_send<E: Endpoint>(
         &mut self,
         cx: &mut Context<'_>,
@@ -73,7 +70,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
         while !connection.output().is_empty() {
             match Pin::new(&mut self.stream).poll_write(cx, connection.output()) {
                 Poll::Pending => return Ok(has_sent),
-                Poll::Ready(Ok(0)) => return Err(Loss::new("the connection takes no more bytes")),
+                Poll::Ready(Ok(0)) => {
+                    return Err(Loss::new("the connection is closed for writing"));
+                }
                 Poll::Ready(Ok(bytes)) => connection.on_sent(bytes, now_ms),
                 Poll::Ready(Err(error)) => return Err(Loss::new(error.to_string())),
             }
@@ -90,7 +89,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
         Ok(has_sent)
     }
 
-    /// Reads once and hands the bytes to the connection. `true`: some came.
+    /// Reads once and passes the bytes to the connection. Returns whether any were read.
     pub(super) fn poll_receive<E: Endpoint>(
         &mut self,
         cx: &mut Context<'_>,
@@ -114,7 +113,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Link<S> {
         }
     }
 
-    /// Tells the peer that no more comes. The connection is over, so a failure changes nothing.
+    /// Shuts down the write side. Errors no longer matter.
     pub(super) async fn shutdown(mut self) {
         drop(self.stream.shutdown().await);
     }

@@ -1,7 +1,6 @@
-//! The tokio side: one task per client that owns the connection, and the handles that talk to it.
-//!
-//! Owns: sockets, time, reconnecting, and which request goes into which frame.
-//! Refuses to know: the protocol's states, which are [`crate::core`]'s.
+//! The tokio side: one task per client that owns the connection, and the handles that send it
+//! commands. It handles sockets, timers, reconnection and batching; protocol state is in
+//! [`crate::core`].
 //!
 //! ```text
 //!   Producer ─┐                         ┌─ gather ─► Connection ─► output ─► socket
@@ -9,9 +8,8 @@
 //!   Admin    ─┘                         └─ replies, deliveries ◄── events ◄── socket
 //! ```
 //!
-//! Commands that wait together go out in one write; sends, acks, nacks and extensions among them
-//! share frames. A command is bounded by the permit it holds (see [`handle`]), so the channel needs
-//! no bound of its own.
+//! Commands queued together go out in one write, and their sends, acks, nacks and extensions share
+//! frames. Each request holds a permit (see [`handle`]), so the channel needs no bound of its own.
 
 pub(crate) mod budget;
 mod connection;

@@ -10,7 +10,7 @@ use super::dial::Dial;
 /// Bytes each direction of a pipe holds.
 const PIPE_BYTES: usize = 64 * 1024;
 
-/// Hands out the ends of pipes that a test made.
+/// Dials the pipes that a test created.
 pub(crate) struct PipeDial {
     streams: mpsc::UnboundedReceiver<io::Result<DuplexStream>>,
 }
@@ -26,7 +26,7 @@ impl Dial for PipeDial {
     }
 }
 
-/// Where a client under test connects to.
+/// Controls the outcome of a test client's connection attempts.
 pub(crate) struct Network {
     streams: mpsc::UnboundedSender<io::Result<DuplexStream>>,
 }

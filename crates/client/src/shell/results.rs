@@ -1,7 +1,4 @@
-//! Handing the results of a shared frame to those who wait.
-//!
-//! Owns: reading result frames, and matching their items to the requests in the frame.
-//! Refuses to know: connections.
+//! Decodes result frames and distributes their items to the batched requests.
 
 use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::ErrorCode;
@@ -13,7 +10,7 @@ use crate::error::RequestError;
 use crate::message_id::MessageId;
 use crate::producer::Receipt;
 
-/// Answers all messages of one `Enqueue`.
+/// Completes all jobs of one `Enqueue`.
 pub(super) fn answer_enqueue(jobs: Vec<EnqueueJob>, body: &[u8]) {
     let results =
         EnqueueResult::decode(body).map(|answer| answer.results.iter().map(send_result).collect());
@@ -23,7 +20,7 @@ pub(super) fn answer_enqueue(jobs: Vec<EnqueueJob>, body: &[u8]) {
     );
 }
 
-/// Answers all items of one `Ack`, `Nack` or `ExtendLease`.
+/// Completes all jobs of one `Ack`, `Nack` or `ExtendLease`.
 pub(super) fn answer_settle(jobs: Vec<SettleJob>, body: &[u8]) {
     let kind = jobs.first().map_or(SettleKind::Ack, |job| job.kind);
     let results = decode_settle(kind, body);
@@ -46,7 +43,7 @@ fn answer_all<T>(
             }
             return;
         }
-        // A result frame with another number of items cannot be matched to anyone.
+        // With the wrong item count, results cannot be matched to requests.
         Ok(results) => {
             let found = results.len();
             RequestError::invalid_reply(format_args!("{found} results for {expected} items"))
@@ -58,7 +55,7 @@ fn answer_all<T>(
     }
 }
 
-/// A caller that went away does not want the result.
+/// Sends a job its results, if the caller is still waiting.
 fn answer<T>(
     reply: Reply<T>,
     count: usize,

@@ -1,7 +1,5 @@
-//! The subscriptions of a client, which outlive its connections.
-//!
-//! Owns: what is needed to open a subscription again, where its deliveries go, and how many came.
-//! Refuses to know: how deliveries are read, and when connections come and go.
+//! A client's subscriptions, which outlive its connections: their settings, delivery channels and
+//! delivery counts.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -16,20 +14,20 @@ use crate::core::CreditWindow;
 use crate::error::SubscriptionError;
 use crate::throttle::Throttle;
 
-/// Names a subscription of this client for as long as the client lives.
+/// Identifies a subscription for the lifetime of the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SlotId(pub(crate) u64);
 
-/// What the reader of a subscription gets. After the last one the channel ends.
+/// An item sent to a subscription's reader.
 #[derive(Debug)]
 pub(crate) enum Incoming {
-    /// The body of a `Delivery` frame, not yet read.
+    /// The undecoded body of a `Delivery` frame.
     Frame(Bytes),
-    /// It ended, and why.
+    /// The error that ended the subscription; always the last item.
     End(SubscriptionError),
 }
 
-/// What both ends of a subscription count with.
+/// Flow control state shared by the task and the reader.
 #[derive(Debug)]
 pub(crate) struct Flow {
     /// `None`: unlimited.
@@ -40,7 +38,7 @@ pub(crate) struct Flow {
     pub(crate) buffer_bytes_max: usize,
 }
 
-/// A subscription before it stands.
+/// The parameters of a subscription.
 #[derive(Debug)]
 pub(crate) struct NewSubscription {
     pub(crate) slot: SlotId,
@@ -71,30 +69,30 @@ impl NewSubscription {
 #[derive(Debug)]
 struct Slot {
     subscription: NewSubscription,
-    /// `None` while there is no connection, or the `Consume` on it is not answered yet.
+    /// `None` while disconnected or waiting for the response to `Consume`.
     request_id: Option<u32>,
-    /// Messages that came, over all connections.
+    /// Messages received across all connections.
     delivered: u64,
 }
 
-/// All subscriptions that stand or will stand again.
+/// All subscriptions that are open or will be reopened.
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
     slots: BTreeMap<SlotId, Slot>,
     by_request: HashMap<u32, SlotId>,
 }
 
-/// What became of a delivery.
+/// The result of routing a delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Delivered {
-    /// The reader will see it.
+    /// Buffered for the reader.
     Buffered,
     /// The subscription has ended; cancel it on the connection.
     Ended,
 }
 
 impl Subscriptions {
-    /// Records a subscription that stands.
+    /// Records an open subscription.
     pub(crate) fn insert(&mut self, subscription: NewSubscription, request_id: u32) {
         let slot = subscription.slot;
         self.by_request.insert(request_id, slot);
@@ -106,7 +104,7 @@ impl Subscriptions {
         self.slots.insert(slot, entry);
     }
 
-    /// The connection is gone: none of them stands any more.
+    /// Marks all subscriptions as not open after a disconnect.
     pub(crate) fn detach(&mut self) {
         self.by_request.clear();
         self.slots
@@ -114,18 +112,16 @@ impl Subscriptions {
             .for_each(|slot| slot.request_id = None);
     }
 
-    /// All of them, to be opened again.
     pub(crate) fn slots(&self) -> impl Iterator<Item = SlotId> {
         self.slots.keys().copied()
     }
 
-    /// Whether it was neither cancelled nor ended.
     pub(crate) fn contains(&self, slot: SlotId) -> bool {
         self.slots.contains_key(&slot)
     }
 
-    /// Appends the body of the `Consume` that opens it again; the credit leaves out what is
-    /// unsettled. Does nothing for one that has ended.
+    /// Appends the `Consume` body that reopens a subscription, with credit reduced by its unsettled
+    /// messages. Does nothing if it has ended.
     pub(crate) fn write_reopen(&self, slot: SlotId, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         let Some(Slot {
             subscription,
@@ -140,7 +136,7 @@ impl Subscriptions {
         subscription.write_with_credit(credit, out)
     }
 
-    /// It stands again. `false`: it was cancelled meanwhile.
+    /// Marks a subscription open. Returns `false` if it was cancelled in the meantime.
     pub(crate) fn attach(&mut self, slot: SlotId, request_id: u32) -> bool {
         let Some(entry) = self.slots.get_mut(&slot) else {
             return false;
@@ -150,10 +146,10 @@ impl Subscriptions {
         true
     }
 
-    /// The request ID of a subscription that stands, and the credit to grant it.
+    /// The request ID of an open subscription, and the credit to grant it.
     pub(crate) fn take_grant(&self, slot: SlotId) -> Option<(u32, u32)> {
         let entry = self.slots.get(&slot)?;
-        // While it does not stand, opening it again grants what is due.
+        // While it is not open, reopening grants the due credit.
         let request_id = entry.request_id?;
         let credit = entry.subscription.flow.window.as_ref()?.take_grant()?;
         Some((request_id, credit))
@@ -198,13 +194,12 @@ impl Subscriptions {
     /// Ends a subscription with an error for its reader.
     pub(crate) fn end(&mut self, slot: SlotId, error: SubscriptionError) {
         if let Some(entry) = self.slots.get(&slot) {
-            // A reader that went away does not want to know.
+            // The reader may be gone.
             drop(entry.subscription.incoming.send(Incoming::End(error)));
         }
         self.remove(slot);
     }
 
-    /// Ends all of them with this error.
     pub(crate) fn end_all(&mut self, error: &SubscriptionError) {
         let slots: Vec<SlotId> = self.slots().collect();
         for slot in slots {
@@ -212,8 +207,8 @@ impl Subscriptions {
         }
     }
 
-    /// Forgets a subscription and returns its request ID if it stands. Its reader sees the end
-    /// after what is buffered.
+    /// Removes a subscription and returns its request ID if it is open. The reader's stream ends
+    /// after the buffered frames.
     pub(crate) fn remove(&mut self, slot: SlotId) -> Option<u32> {
         let request_id = self.slots.remove(&slot)?.request_id?;
         self.by_request.remove(&request_id);

@@ -1,7 +1,5 @@
-//! The task behind a client: it serves one connection after the other.
-//!
-//! Owns: the loop over connections, time, and the bounds on waiting for a connection.
-//! Refuses to know: what commands and events mean; that is the driver's.
+//! The task behind a client: the connection loop, timers and reconnection. The driver interprets
+//! commands and events.
 
 use std::future::{Future, poll_fn};
 use std::hash::{BuildHasher, RandomState};
@@ -18,12 +16,12 @@ use super::job::Loss;
 use super::link::Link;
 use crate::policy::ReconnectPolicy;
 
-/// Commands taken at a time; more wait for the next turn.
+/// Commands processed per loop iteration.
 const COMMANDS_PER_TURN: usize = 1_024;
-/// How long closing waits for answers.
+/// How long closing waits for responses.
 const CLOSE_WAIT_MS: u64 = 5_000;
 
-/// How a client connects and what it does when that fails.
+/// Connection and reconnection settings.
 #[derive(Debug, Clone)]
 pub(crate) struct TaskConfig<C> {
     pub(crate) connection: C,
@@ -31,13 +29,11 @@ pub(crate) struct TaskConfig<C> {
     pub(crate) reconnect: ReconnectPolicy,
 }
 
-/// What a driver's connections are opened with.
 type Config<V> = TaskConfig<<<V as Drive>::Endpoint as Endpoint>::Config>;
-/// Why they could not be opened.
 type Error<V> = <<V as Drive>::Endpoint as Endpoint>::OpenError;
 
-/// Opens the first connection, then starts the task on the current runtime. The task takes
-/// commands from this channel and ends when all its senders are dropped.
+/// Opens the first connection, then spawns the task on the current runtime. The task ends when all
+/// senders of `commands` are dropped.
 pub(crate) async fn start<D: Dial, V: Drive>(
     mut dial: D,
     config: Config<V>,
@@ -47,7 +43,7 @@ pub(crate) async fn start<D: Dial, V: Drive>(
     let clock = Clock {
         epoch: Instant::now(),
     };
-    // The question mark would take the error for one of I/O.
+    // `?` would try to convert the error from `io::Error`.
     let (link, connection) = match open::<D, V::Endpoint>(&mut dial, &config, clock).await {
         Ok(opened) => opened,
         Err(error) => return Err(error),
@@ -83,7 +79,7 @@ async fn open<D: Dial, E: Endpoint>(
     opened.unwrap_or_else(|_elapsed| Err(E::OpenError::timed_out(timeout_ms)))
 }
 
-/// Milliseconds since the client was made.
+/// Milliseconds since the client was created.
 #[derive(Debug, Clone, Copy)]
 struct Clock {
     epoch: Instant,
@@ -95,7 +91,7 @@ impl Clock {
     }
 
     fn instant(self, at_ms: u64) -> Instant {
-        // Times that far off are never reached.
+        // On overflow, use a time that is effectively never.
         let far = self.epoch + Duration::from_hours(24 * 365);
         self.epoch
             .checked_add(Duration::from_millis(at_ms))
@@ -112,7 +108,7 @@ struct Inbox<C> {
 }
 
 impl<C> Inbox<C> {
-    /// Passes waiting commands to the driver. `true`: there were some.
+    /// Passes queued commands to the driver. Returns whether there were any.
     fn poll<V: Drive<Command = C>>(&mut self, cx: &mut Context<'_>, driver: &mut V) -> bool {
         if self.is_ended {
             return false;
@@ -137,7 +133,7 @@ impl<C> Inbox<C> {
     }
 }
 
-/// A timer that is set anew when its time changes.
+/// A timer that is reset only when its deadline changes.
 #[derive(Debug)]
 struct Timer {
     sleep: Pin<Box<Sleep>>,
@@ -180,7 +176,7 @@ impl<D: Dial, V: Drive> Task<D, V> {
                 link.shutdown().await;
                 break;
             };
-            // The peer sees the end now, not when the next connection stands.
+            // Close the socket now instead of after reconnecting.
             drop(link);
             let loss = self.driver.on_lost(&loss);
             let next = self.reconnect(loss).await;
@@ -189,7 +185,7 @@ impl<D: Dial, V: Drive> Task<D, V> {
             };
             link = next;
         }
-        // Those who ask later find the channel closed; those who asked are told here.
+        // Close the channel, then fail the commands already in it.
         self.inbox.commands.close();
         let loss = Loss::new("the client is closed");
         self.driver.give_up(&loss);
@@ -198,7 +194,7 @@ impl<D: Dial, V: Drive> Task<D, V> {
         }
     }
 
-    /// Serves one connection until it is lost; `None`: it was closed in order.
+    /// Serves one connection until it is lost. Returns `None` after a graceful close.
     async fn serve(&mut self, link: &mut Link<D::Stream>) -> Option<Loss> {
         let mut timer = Timer::new(self.clock);
         let mut close_by_ms = None;
@@ -217,7 +213,7 @@ impl<D: Dial, V: Drive> Task<D, V> {
         .await
     }
 
-    /// One round: commands in, bytes out, bytes in, time. `true`: something happened, go on.
+    /// Polls commands, output, input and timers once. Returns whether any made progress.
     fn turn(
         &mut self,
         cx: &mut Context<'_>,
@@ -233,7 +229,7 @@ impl<D: Dial, V: Drive> Task<D, V> {
         };
         is_busy |= link.poll_send(cx, connection, now_ms)?;
         let received = link.poll_receive(cx, connection, now_ms);
-        // What came before an error still counts.
+        // Handle the events received before any error.
         self.driver.on_events(now_ms);
         is_busy |= received?;
         if self.driver.is_closing() {
@@ -266,7 +262,7 @@ impl<D: Dial, V: Drive> Task<D, V> {
         alive.map_err(|error| Loss::new(error.to_string()))
     }
 
-    /// Opens the next connection, as the policy says; `None`: the client ends.
+    /// Reconnects according to the policy. Returns `None` if the client must stop.
     async fn reconnect(&mut self, mut loss: Loss) -> Option<Link<D::Stream>> {
         let policy = self.config.reconnect;
         let refuse_at_ms = self.clock.now_ms().saturating_add(policy.request_wait_ms);
@@ -312,7 +308,7 @@ impl<D: Dial, V: Drive> Task<D, V> {
     }
 }
 
-/// What goes on while there is no connection.
+/// Handles commands while disconnected.
 struct Waiting<'a, V: Drive> {
     driver: &'a mut V,
     inbox: &'a mut Inbox<V::Command>,
@@ -323,7 +319,7 @@ struct Waiting<'a, V: Drive> {
 }
 
 impl<V: Drive> Waiting<'_, V> {
-    /// Takes commands until `event`; `None`: the client is to end.
+    /// Processes commands until `event` completes. Returns `None` if the client is closing.
     async fn until<F: Future>(&mut self, event: F) -> Option<F::Output> {
         let mut event = pin!(event);
         let mut refusal = Timer::new(self.clock);
@@ -347,8 +343,7 @@ impl<V: Drive> Waiting<'_, V> {
     }
 }
 
-/// A number to spread reconnects with. It protects nothing, so the seed that the standard library
-/// draws for its hash maps will do.
+/// Randomness for reconnect jitter. It is not security-sensitive, so std's hash seed is enough.
 fn random() -> u64 {
     RandomState::new().hash_one(0_u8)
 }

@@ -53,7 +53,7 @@ fn the_shorter_ttl_starts_when_the_delay_ends_also_across_a_restart() {
 fn younger_messages_expire_on_time_behind_one_that_was_delayed() {
     let mut w = world(&[ttl(1_000)]);
     w.send(&delayed("late", 900));
-    // Enough for pages.
+    // Enough to trigger paging.
     for n in 0..20 {
         w.send(&Msg::to("q", &n.to_string()));
     }

@@ -1,4 +1,4 @@
-//! Where dead letters go, and what they say of themselves.
+//! Dead-letter routing and the `x-death` history.
 
 use tanda_engine::{EngineConfig, Limits, PublishError, PublishResult, Settlement};
 use tanda_wire::amqp::Value;
@@ -27,7 +27,7 @@ fn a_retry_loop_counts_its_rounds() {
         assert_eq!(w.newest("m").deaths(), expected);
         assert_eq!(w.newest("m").routing_key(), "/work");
         if round == 2 {
-            // New ids are newer than all of before.
+            // Ids assigned after the restart exceed all earlier ones.
             w.h.restart(10);
             w.held.clear();
             w.consume("work");
@@ -87,7 +87,7 @@ fn an_exchange_gives_them_to_all_it_is_bound_to_with_their_own_keys() {
         assert_eq!(got.routing_key(), "dlx/eu.new");
         assert_eq!(got.deaths(), ["in rejected*1 orders/eu.new+x.copy (60000)"]);
     }
-    // Its expiration is gone.
+    // Dead-lettering removes the expiration.
     w.advance(100_000);
     assert_eq!(w.counts("one").expired + w.counts("two").expired, 0);
 }

@@ -1,4 +1,4 @@
-//! A queue's time for all its messages, and how often one may come back.
+//! Queue TTL and delivery limits.
 
 use tanda_engine::{Held, LeaseMode, Request, Settlement, Span};
 use tanda_wire::amqp::Value;
@@ -50,10 +50,10 @@ fn a_queues_time_costs_no_index_and_reaches_into_pages() {
     w.consume("q");
     let left: Vec<_> = w.held.iter().map(|it| it.name.clone()).collect();
     assert_eq!(left, names[30..]);
-    // What is held stays.
+    // Unacknowledged messages do not expire.
     w.advance(10_000);
     assert_eq!(w.counts("q").in_flight, 20);
-    // What comes back too late leaves.
+    // A message requeued after its TTL expires.
     w.settle("m30", REQUEUE);
     w.settle("m31", Settlement::Ack);
     assert_eq!(w.counts("q").in_flight, 18);
@@ -166,7 +166,7 @@ fn a_queue_that_expires_leaves_no_dead_letters() {
     w.send(&Msg::to("q", "m"));
     w.advance(1_000);
     assert_eq!(w.depths(["dead"]), [0]);
-    // Its name is free.
+    // The name can be reused.
     w.queue("q", &[]);
     assert_eq!(w.depths(["q"]), [0]);
 }

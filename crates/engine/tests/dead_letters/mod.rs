@@ -1,4 +1,4 @@
-//! Messages that die in queues with an exchange for dead letters, from outside.
+//! Black-box tests of queues with a dead-letter exchange.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

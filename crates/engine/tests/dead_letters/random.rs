@@ -1,4 +1,4 @@
-//! Random histories with restarts and crashes: what was confirmed is in exactly one place.
+//! Random histories with restarts and crashes: every confirmed message is in exactly one queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,8 +28,8 @@ impl Random {
 
 const QUEUES: [&str; 4] = ["in", "short", "wait", "dead"];
 
-/// `in` and `short` lose messages to `wait`, which loses all to `dead`, where they stay.
-/// With `at_least_once`, `dead` does not exist until the end.
+/// `in` and `short` dead-letter to `wait`, which dead-letters everything to `dead`. With
+/// `at_least_once`, `dead` does not exist until the end.
 fn world(at_least_once: bool) -> World {
     let mut w = World::new();
     let mut args = dead_to("wait");
@@ -50,7 +50,7 @@ fn world(at_least_once: bool) -> World {
     w
 }
 
-/// What the test knows.
+/// The expected state.
 #[derive(Default)]
 struct Known {
     /// Confirmed messages, with the position that made them durable.
@@ -105,8 +105,8 @@ fn step(w: &mut World, random: &mut Random, known: &mut Known) {
     }
 }
 
-/// After a crash that lost the records from `cut` on. Acks since then may be lost.
-/// How many are in the last queue.
+/// Checks the state after a crash that lost the records, including acks, from `cut` on. Returns the
+/// depth of the last queue.
 fn check(w: &mut World, known: &Known, cut: Lsn) -> usize {
     w.h.journal.contents_unreadable = false;
     w.queue("dead", &[]);

@@ -1,5 +1,5 @@
-//! However large a client makes a message, its keys or a transaction, the log gets records that it
-//! takes and that a start can read.
+//! Records stay writable and replayable regardless of the size of a message, its keys or a
+//! transaction.
 
 use tanda_engine::{
     EngineConfig, Event, Limits, PublishBatch, PublishError, PublishResult, ReplyTo, Request,
@@ -34,7 +34,7 @@ fn fanned_out() -> World {
     w
 }
 
-/// One message with a fairness key, and with every other field that a record can have of it.
+/// A message with a fairness key and every other optional record field.
 fn keyed(msg: &Msg<'_>, key: &str) -> PublishBatch {
     let mut batch = publish_batch(msg);
     let item = &mut batch.items[0];
@@ -54,7 +54,7 @@ fn to_all() -> Msg<'static> {
     }
 }
 
-/// Whether the request was taken; the only refusal is that it is too large.
+/// Whether the request was accepted. Panics on any rejection other than "too large".
 fn is_taken(w: &mut World, request: impl FnOnce(ReplyTo) -> Request) -> bool {
     let token = w.h.token();
     let out = w.h.handle(request(ReplyTo { conn: CONN, token }));

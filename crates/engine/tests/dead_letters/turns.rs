@@ -1,4 +1,4 @@
-//! Who gets a message of a declared queue first, and that nobody is left without a turn.
+//! Delivery order and starvation freedom on declared queues.
 
 use tanda_engine::{
     AdminRequest, Event, FrameLimit, GetSpec, LeaseMode, PoolChange, ReplyTo, Request, Settlement,
@@ -14,7 +14,8 @@ const REPLY: ReplyTo = ReplyTo {
     token: 1,
 };
 
-/// Handles requests of one read, with no pass between them; says whether a `get` got something.
+/// Handles the requests without a scheduler pass between them. Returns whether a `get` returned a
+/// message.
 fn in_one_read(w: &mut World, requests: impl IntoIterator<Item = Request>) -> bool {
     let (h, mut out) = (&mut w.h, Vec::new());
     for request in requests {
@@ -172,7 +173,7 @@ fn dead_letters_that_multiply_leave_turns_for_others() {
             h.engine
                 .handle(h.now, &mut h.journal, request, &mut Vec::new());
         }
-        // Each of these looks is one step of the engine.
+        // Each call runs one engine step.
         assert!(
             (0..12).any(|_| w.counts_now("dead").depth == 1),
             "{overflow}"

@@ -1,4 +1,4 @@
-//! A broker with declared queues, whose messages have names.
+//! A test broker with declared queues and named messages.
 
 #![allow(
     dead_code,
@@ -35,16 +35,13 @@ pub(crate) struct Got {
     pub(crate) queue: String,
     pub(crate) name: String,
     pub(crate) counts_returns: bool,
-    /// Who got it.
     pub(crate) conn: ConnId,
-    /// How often it was delivered.
     pub(crate) deliveries: u32,
     queue_id: QueueId,
     id: MessageId,
     content: Vec<u8>,
 }
 
-/// A message to publish.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Msg<'a> {
     pub(crate) exchange: &'a str,
@@ -68,7 +65,7 @@ impl<'a> Msg<'a> {
 }
 
 impl Got {
-    /// What it says of its deaths, newest first: `queue reason*count exchange/keys`.
+    /// The `x-death` entries, newest first, as `queue reason*count exchange/keys`.
     pub(crate) fn deaths(&self) -> Vec<String> {
         let content = Content::new(Form::Amqp, &self.content);
         let properties = Properties::decode(content.properties()).unwrap();
@@ -243,7 +240,7 @@ impl World {
         }
     }
 
-    /// The result, and the position that it waits for; then passes.
+    /// Publishes and runs the engine. Returns the result and the log position it waits for.
     pub(crate) fn publish(&mut self, msg: &Msg<'_>) -> (PublishResult, Lsn) {
         let reply = ReplyTo {
             conn: CONN,
@@ -251,7 +248,7 @@ impl World {
         };
         let batch = publish_batch(msg);
         let mut out = self.h.handle(Request::Publish { reply, batch });
-        // A full queue delivers what it can before it drops anything, and before the answer.
+        // A full queue delivers before it drops messages, so deliveries can precede the reply.
         let is_answer = |it: &Output| matches!(it.event, Event::Published { .. });
         let answer = out.remove(out.iter().position(is_answer).unwrap());
         self.take(out);
@@ -303,7 +300,7 @@ impl World {
         self.take(out);
     }
 
-    /// Lets time pass, stopping wherever the engine has something to do.
+    /// Advances the clock, running the engine at each deadline.
     pub(crate) fn advance(&mut self, ms: u64) {
         let end = self.h.now.after_ms(ms);
         while let Some(next) = self.h.engine.next_deadline().filter(|next| *next <= end) {
@@ -351,7 +348,7 @@ impl World {
         }
     }
 
-    /// Settles the newest delivery of a message, then passes.
+    /// Settles the latest delivery of a message and runs the engine.
     pub(crate) fn settle(&mut self, name: &str, settlement: Settlement) -> Got {
         let at = self.held.iter().rposition(|it| it.name == name);
         let got = self
@@ -368,7 +365,7 @@ impl World {
         got
     }
 
-    /// The newest delivery of a message.
+    /// The latest delivery of a message.
     pub(crate) fn newest(&self, name: &str) -> &Got {
         let found = self.held.iter().rfind(|it| it.name == name);
         found.unwrap_or_else(|| panic!("{name} is not held"))
@@ -385,7 +382,7 @@ impl World {
         }
     }
 
-    /// One pass; true when there is more to do.
+    /// Runs one pass. Returns true if work remains.
     pub(crate) fn pass(&mut self) -> bool {
         let (now, h) = (self.h.now, &mut self.h);
         let mut out = Vec::new();
@@ -436,7 +433,7 @@ impl World {
         names.map(|name| self.counts(name).depth)
     }
 
-    /// All that is in these queues and not held, by queue. It comes back to its place after it.
+    /// The names of all ready messages, by queue. The messages are requeued afterwards.
     pub(crate) fn all_names(&mut self, queues: &[&str]) -> BTreeMap<String, Vec<String>> {
         let held = core::mem::take(&mut self.held);
         let subs: Vec<_> = queues.iter().map(|queue| self.consume(queue)).collect();

@@ -1,4 +1,4 @@
-//! A broker and its model, to which the same things happen.
+//! Applies the same operations to a broker and its model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::harness::CONN;
 
 pub(crate) const QUEUES: [&str; 2] = ["one", "two"];
 
-/// Where all dead letters go, and who takes them there.
+/// The queue that receives all dead letters.
 const GRAVEYARD: &str = "dead";
 const EXCHANGE: &str = "both";
 const KEY: &str = "key";
@@ -23,7 +23,7 @@ pub(crate) struct History {
     w: World,
     queues: BTreeMap<&'static str, Queue>,
     bound: BTreeSet<&'static str>,
-    /// Connections, with the queue that each takes from and its subscription.
+    /// Each connection's queue and subscription.
     pub(crate) clients: BTreeMap<u64, Client>,
     held: BTreeMap<(String, String), Got>,
     next_client: u64,
@@ -36,7 +36,7 @@ pub(crate) struct Client {
     pub(crate) sub: Option<SubId>,
 }
 
-/// What happened in all.
+/// Totals over the history.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) deliveries: usize,
@@ -45,7 +45,7 @@ pub(crate) struct Counts {
     pub(crate) refused: usize,
 }
 
-/// A message to publish, beside where it goes.
+/// A message to publish, without its destination.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Draft<'a> {
     pub(crate) name: &'a str,
@@ -76,7 +76,7 @@ impl History {
         history
     }
 
-    /// Messages that clients hold, as queue and name.
+    /// Unacknowledged messages, as (queue, name).
     pub(crate) fn held(&self) -> Vec<(String, String)> {
         self.held.keys().cloned().collect()
     }
@@ -169,7 +169,7 @@ impl History {
         model.settle_down(now);
     }
 
-    /// It takes no more, and keeps what it has.
+    /// Cancels the consumer, which keeps its unacknowledged messages.
     pub(crate) fn cancel(&mut self, client: u64) {
         let it = self.clients.get_mut(&client).unwrap();
         let Some(sub) = it.sub.take() else { return };
@@ -189,7 +189,7 @@ impl History {
         self.queues.get_mut(it.queue).unwrap().leave(now, client);
     }
 
-    /// One message, for a client of its own that keeps it.
+    /// Gets one message on a new connection and leaves it unacknowledged.
     pub(crate) fn get(&mut self, queue: &'static str) {
         let conn = self.connect();
         self.clients.insert(conn.0, Client { queue, sub: None });
@@ -274,7 +274,6 @@ impl History {
         self.w.h.take_snapshot();
     }
 
-    /// The process ends and starts again.
     pub(crate) fn restart(&mut self, down_ms: u64) {
         self.clients.clear();
         self.held.clear();
@@ -287,7 +286,7 @@ impl History {
         self.collect_deaths();
     }
 
-    /// Somebody takes all dead letters from now on.
+    /// Starts a consumer on the dead-letter queue.
     fn collect_deaths(&mut self) {
         let conn = self.connect();
         let sub = SubId { conn, token: 1 };
@@ -299,7 +298,7 @@ impl History {
         self.ask(Request::Subscribe { sub, spec });
     }
 
-    /// Asks, passes, and gives the answers.
+    /// Handles a request, runs the engine and returns the replies.
     fn ask(&mut self, request: Request) -> Vec<Event> {
         let out = self.w.h.handle(request);
         let is_delivery = |it: &Output| matches!(it.event, Event::Delivery { .. });
@@ -310,7 +309,7 @@ impl History {
         answers.into_iter().map(|it| it.event).collect()
     }
 
-    /// What came of the last step is what the model says.
+    /// Asserts that the last step's results match the model.
     pub(crate) fn check(&mut self) {
         let (dead, delivered): (Vec<Got>, _) = core::mem::take(&mut self.w.held)
             .into_iter()
@@ -354,7 +353,7 @@ impl History {
         sorted.sort();
         wanted.sort();
         assert_eq!(sorted, wanted, "deliveries of {queue}");
-        // Each client got its own in the order of all.
+        // Each client's deliveries follow the global order.
         let clients: BTreeSet<_> = found.iter().map(|it| it.conn.0).collect();
         for client in clients {
             let its = found.iter().filter(|it| it.conn.0 == client);

@@ -1,5 +1,4 @@
-//! Declared queues against a naive model: random histories of all that clients can do with them,
-//! with restarts, give what the model gives.
+//! Checks declared queues against a naive model, with random client operations and restarts.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

@@ -1,43 +1,40 @@
-//! A declared queue as simply as it can be said: a list of messages.
+//! A minimal model of a declared queue: a list of messages.
 
 use std::collections::BTreeMap;
 
 use tanda_engine::Millis;
 
-/// How a queue was declared.
+/// The queue's arguments.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Declared {
     pub(crate) max_priority: Option<u8>,
     pub(crate) max_length: Option<usize>,
-    /// Over its length it refuses, instead of dropping its oldest.
+    /// On overflow, reject the publish instead of dropping the head.
     pub(crate) rejects: bool,
     pub(crate) ttl_ms: Option<u64>,
     pub(crate) delivery_limit: Option<u32>,
-    /// Its dead letters go elsewhere, and do not vanish.
     pub(crate) has_graveyard: bool,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Message {
     pub(crate) name: String,
-    /// The lower, the earlier it came.
+    /// Arrival order.
     pub(crate) position: u64,
     pub(crate) priority: u8,
     pub(crate) expires: Option<Millis>,
     pub(crate) transient: bool,
     pub(crate) deliveries: u32,
-    /// The client that has it.
     pub(crate) held_by: Option<u64>,
 }
 
-/// Who takes messages as they come.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Consumer {
     pub(crate) priority: i32,
     pub(crate) credit: u32,
 }
 
-/// A message that was delivered: its name, and whether it was out before.
+/// A delivered message's name and redelivered flag.
 pub(crate) type Delivery = (String, bool);
 
 #[derive(Clone, Debug, Default)]
@@ -46,9 +43,9 @@ pub(crate) struct Queue {
     pub(crate) messages: Vec<Message>,
     pub(crate) consumers: BTreeMap<u64, Consumer>,
     next_position: u64,
-    /// What died since it was last asked: name and reason.
+    /// Unreported dead letters, as (name, reason).
     deaths: Vec<(String, &'static str)>,
-    /// What was delivered since it was last asked, in this order.
+    /// Unreported deliveries, in order.
     deliveries: Vec<Delivery>,
 }
 
@@ -65,7 +62,7 @@ impl Queue {
         ready.count()
     }
 
-    /// False when it refuses the message.
+    /// Returns false if the message is rejected.
     pub(crate) fn publish(&mut self, now: Millis, message: Message, ttl_ms: Option<u64>) -> bool {
         let Declared {
             rejects,
@@ -89,7 +86,7 @@ impl Queue {
         true
     }
 
-    /// The next message goes to a client that asked once; with how many are left.
+    /// `basic.get`: the next message and the number remaining.
     pub(crate) fn get(&mut self, client: u64) -> (Option<Delivery>, usize) {
         let next = self.next().map(|at| self.hand_over(at, client));
         (next, self.ready())
@@ -116,7 +113,7 @@ impl Queue {
         self.settle_down(now);
     }
 
-    /// A client is gone, and what it had comes back.
+    /// Disconnects a client and requeues its messages.
     pub(crate) fn leave(&mut self, now: Millis, client: u64) {
         self.consumers.remove(&client);
         let held = self.messages.iter().filter(|it| it.held_by == Some(client));
@@ -135,7 +132,7 @@ impl Queue {
         self.settle_down(now);
     }
 
-    /// The process ends and starts again: everybody is gone.
+    /// Disconnects all clients.
     pub(crate) fn restart(&mut self, now: Millis) {
         self.consumers.clear();
         self.messages.retain(|it| !it.transient);
@@ -145,21 +142,19 @@ impl Queue {
         self.settle_down(now);
     }
 
-    /// How many were ready, and are gone now.
+    /// Returns the number of ready messages removed.
     pub(crate) fn purge(&mut self) -> usize {
         let before = self.messages.len();
         self.messages.retain(|it| it.held_by.is_some());
         before - self.messages.len()
     }
 
-    /// The next moment at which a message expires.
     pub(crate) fn next_expiry(&self) -> Option<Millis> {
         let ready = self.messages.iter().filter(|it| it.held_by.is_none());
         ready.filter_map(|it| it.expires).min()
     }
 
-    /// What follows by itself: what has expired leaves, consumers take what they can, and what is
-    /// over the length leaves.
+    /// Expires messages, delivers to consumers, then enforces the length limit.
     pub(crate) fn settle_down(&mut self, now: Millis) {
         while let Some(at) = self
             .messages
@@ -172,7 +167,7 @@ impl Queue {
         while let Some(best) = self.takers().map(|(_, it)| it.priority).max()
             && let Some(at) = self.next()
         {
-            // Who of equals takes it does not matter here; the history checks what does.
+            // Any consumer of this priority will do; the history checks the actual one.
             let taker = self.takers().find(|(_, it)| it.priority == best);
             let (client, _) = taker.unwrap();
             let delivery = self.hand_over(at, client);
@@ -189,13 +184,14 @@ impl Queue {
         }
     }
 
-    /// Deaths and deliveries since it was last asked.
+    /// Dead letters and deliveries since the last call.
     pub(crate) fn told(&mut self) -> (Vec<(String, &'static str)>, Vec<Delivery>) {
         let deaths = core::mem::take(&mut self.deaths);
         (deaths, core::mem::take(&mut self.deliveries))
     }
 
-    /// Who took these: equals may take turns in any way, within what they may take.
+    /// Records the actual recipients. Consumers of equal priority may alternate in any order within
+    /// their credit.
     pub(crate) fn assign(&mut self, takers: &[(String, u64)]) {
         let levels = self.consumers.clone();
         for (name, client) in takers {
@@ -219,7 +215,7 @@ impl Queue {
         consumers.filter(|(_, it)| it.credit > 0)
     }
 
-    /// Of the ready messages the oldest of the highest priority.
+    /// The oldest ready message of the highest priority.
     fn next(&self) -> Option<usize> {
         let ready = self.messages.iter().enumerate();
         let ready = ready.filter(|(_, it)| it.held_by.is_none());

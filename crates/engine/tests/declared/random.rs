@@ -39,7 +39,7 @@ impl Random {
     }
 }
 
-/// One thing that happens; says what.
+/// Performs one random operation and returns its description.
 fn step(history: &mut History, random: &mut Random, number: u32) -> String {
     let queue = random.one_of(&QUEUES);
     let held = history.held();
@@ -142,7 +142,7 @@ fn rare_step(history: &mut History, random: &mut Random, queue: &'static str) ->
     }
 }
 
-/// Says what led there when a check fails.
+/// Prints the history when a check fails.
 struct Trace {
     seed: u64,
     declared: [Declared; 2],

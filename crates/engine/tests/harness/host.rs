@@ -1,13 +1,13 @@
-//! A host of scripts that knows no Lua: a script's text is a word or two, and what it says of a
-//! message stands in the message's headers.
+//! A fake script host without Lua. A script is a word or two, and message headers determine its
+//! result.
 //!
-//! `on_enqueue`: a message whose header `fails` or `hangs` names the script's text makes it fail or
-//! time out. Otherwise `tenant` is the fairness key it returns, `w` the weight, and `@name` an
-//! attribute. A script `config K` also returns the attribute `config` with `fila.get("K")`.
+//! `on_enqueue` fails or times out if the header `fails` or `hangs` equals the script's text.
+//! Otherwise it returns `tenant` as the fairness key, `w` as the weight, and `@name` as an
+//! attribute. The script `config K` also returns the attribute `config` with `fila.get("K")`.
 //!
 //! `on_failure`: `retry`, `retry 500`, `dlq`, `nil`, `hang`; any other text fails.
 //!
-//! A script with `syntax` in it does not compile.
+//! A script containing `syntax` does not compile.
 
 use tanda_engine::{
     CallContent, Classification, Content, Decision, EnqueueCall, Lsn, Output, Request, ScriptFault,
@@ -17,7 +17,7 @@ use tanda_engine::{
 use super::{Harness, MemJournal};
 
 impl Harness {
-    /// The jobs that are to be run, with their contents.
+    /// Takes the pending jobs, with their contents loaded.
     pub(crate) fn script_jobs(&mut self) -> Vec<ScriptJob> {
         let mut jobs = Vec::new();
         self.engine.take_script_jobs(&mut jobs);
@@ -39,14 +39,14 @@ impl Harness {
         jobs
     }
 
-    /// The only job that is to be run.
+    /// Takes the only pending job.
     pub(crate) fn script_job(&mut self) -> ScriptJob {
         let jobs = self.script_jobs();
         let [job] = <[ScriptJob; 1]>::try_from(jobs).expect("one job");
         job
     }
 
-    /// Runs a job and gives it back; what the engine says to that.
+    /// Runs a job, reports its outcome and returns the engine's outputs.
     pub(crate) fn finish(&mut self, job: ScriptJob) -> Vec<Output> {
         let outcome = run(&job);
         self.finish_with(job, outcome)
@@ -57,7 +57,7 @@ impl Harness {
         self.handle(Request::ScriptDone { job, outcome })
     }
 
-    /// Runs jobs and passes until nothing more can be done now.
+    /// Runs jobs and engine passes until idle.
     pub(crate) fn run_scripts(&mut self) -> Vec<Output> {
         let mut out = self.run();
         loop {
@@ -78,7 +78,6 @@ impl Harness {
 }
 
 impl MemJournal {
-    /// Bytes that were written at `at`.
     pub(crate) fn content(&self, at: Lsn, len: u32) -> Option<Vec<u8>> {
         let at = self.copies.get(&at).copied().unwrap_or(at);
         let next = self.records.partition_point(|(start, _)| *start <= at);
@@ -89,7 +88,6 @@ impl MemJournal {
     }
 }
 
-/// What the job's scripts say.
 pub(crate) fn run(job: &ScriptJob) -> ScriptOutcome {
     let scripts = &job.scripts;
     match &job.task {

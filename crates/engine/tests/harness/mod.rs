@@ -1,4 +1,4 @@
-//! An engine with a journal in memory, a clock that is set by hand, and shorthands.
+//! Test harness: an engine with an in-memory journal and a manual clock.
 
 #![allow(
     dead_code,
@@ -24,20 +24,17 @@ use tanda_engine::{
 pub(crate) struct MemJournal {
     pub(crate) records: Vec<(Lsn, Vec<u8>)>,
     pub(crate) end: Lsn,
-    /// By slot; freed ones are empty.
+    /// Indexed by slot; `None` once freed.
     pub(crate) pages: Vec<Option<Vec<u8>>>,
-    /// No page can be written.
     pub(crate) pages_full: bool,
-    /// No page can be read.
     pub(crate) pages_unreadable: bool,
-    /// No content can be read.
     pub(crate) contents_unreadable: bool,
-    /// The longest record that the disk has room for.
+    /// The largest record that fits on the disk.
     pub(crate) room_bytes: Option<usize>,
-    /// Freed pages stay, as while a snapshot may need them.
+    /// Retain freed pages, as when a snapshot may need them.
     pub(crate) pages_kept: bool,
     pub(crate) pages_freed: BTreeSet<PageSlot>,
-    /// Where contents that were copied lay at first.
+    /// The original positions of relocated contents.
     pub(crate) copies: BTreeMap<Lsn, Lsn>,
     segment_shift: u32,
 }
@@ -70,7 +67,7 @@ impl Journal for MemJournal {
         let segment = |at: u64| at >> self.segment_shift;
         let last = at.0 + record.len().saturating_sub(1) as u64;
         if segment(at.0) != segment(last) {
-            // A record lies in one segment, as in the real log.
+            // As in the real log, a record never spans segments.
             at = Lsn(((segment(at.0) + 1) << self.segment_shift) + 4);
         }
         self.records.push((at, record.to_vec()));
@@ -86,7 +83,7 @@ impl Journal for MemJournal {
         if self.contents_unreadable {
             return ContentRead::Unavailable;
         }
-        // What was copied is still where it was at first.
+        // Relocated content is read from its original position.
         let at = self.copies.get(&at).copied().unwrap_or(at);
         let after = self.records.partition_point(|(start, _)| *start <= at);
         let record = after.checked_sub(1).and_then(|it| self.records.get(it));
@@ -134,7 +131,6 @@ impl Journal for MemJournal {
     }
 }
 
-/// One message to publish.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Msg {
     pub(crate) queue: String,
@@ -193,7 +189,7 @@ impl Msg {
     }
 }
 
-/// Bytes being put together, with the spans of what was put in.
+/// A byte buffer that returns the span of each append.
 #[derive(Default)]
 struct Packer(Vec<u8>);
 
@@ -256,11 +252,11 @@ pub(crate) struct Harness {
     pub(crate) config: EngineConfig,
     /// Outputs of the last step.
     pub(crate) out: Vec<Output>,
-    /// What a restart begins with, and the position from which it needs the records.
+    /// The latest snapshot and the position to replay from.
     pub(crate) snapshot: Option<(Lsn, Vec<Vec<u8>>)>,
     /// Whether [`Self::run_scripts`] runs scripts.
     pub(crate) has_host: bool,
-    /// Deliveries do not leave by themselves: who sets it calls `release`.
+    /// If set, the test must call `release` to send deliveries.
     pub(crate) holds_deliveries: bool,
     next_token: u32,
 }
@@ -284,7 +280,7 @@ impl Harness {
         harness
     }
 
-    /// Nothing is started yet.
+    /// Creates a harness without starting the engine.
     pub(crate) fn over(config: EngineConfig, journal: MemJournal, now: Millis) -> Self {
         Self {
             engine: Engine::new(config.clone()),
@@ -304,7 +300,7 @@ impl Harness {
         self.next_token
     }
 
-    /// One request and nothing else; its outputs.
+    /// Handles one request without running the scheduler.
     pub(crate) fn handle(&mut self, request: Request) -> Vec<Output> {
         let mut out = Vec::new();
         self.engine
@@ -314,14 +310,14 @@ impl Harness {
         out
     }
 
-    /// The deliveries among these outputs leave now, unless they are held.
+    /// Releases the deliveries in `out`, unless `holds_deliveries` is set.
     pub(crate) fn let_go(&mut self, out: &mut [Output]) {
         if !self.holds_deliveries {
             self.release(out);
         }
     }
 
-    /// The deliveries among these outputs leave now.
+    /// Releases the deliveries in `out`.
     pub(crate) fn release(&mut self, out: &mut [Output]) {
         for output in out {
             match &mut output.event {
@@ -338,7 +334,7 @@ impl Harness {
         }
     }
 
-    /// Passes until nothing more can be done now; their outputs.
+    /// Runs the engine until idle.
     pub(crate) fn run(&mut self) -> Vec<Output> {
         let mut out = Vec::new();
         loop {
@@ -356,7 +352,6 @@ impl Harness {
         self.run()
     }
 
-    /// One that has a host of scripts.
     pub(crate) fn with_scripts() -> Self {
         Self::with_config(EngineConfig {
             segment_shift: 12,
@@ -472,7 +467,7 @@ impl Harness {
         self.settle_output(queue, items).1
     }
 
-    /// The position the answer waits for, and the results.
+    /// Returns the log position that the reply waits for, and the results.
     pub(crate) fn settle_output(
         &mut self,
         queue: &str,
@@ -500,7 +495,7 @@ impl Harness {
         assert!(results.iter().all(Result::is_ok), "{results:?}");
     }
 
-    /// A new engine from the journal, as after a crash that lost nothing; `down_ms` later.
+    /// Restarts from the journal after `down_ms`, as after a crash that lost nothing.
     pub(crate) fn restart(&mut self, down_ms: u64) {
         if let Some((from, snapshot)) = self.snapshot.clone() {
             return self.restart_from_snapshot(from, &snapshot, down_ms);
@@ -508,7 +503,7 @@ impl Harness {
         self.restart_from(self.journal.records.clone(), down_ms);
     }
 
-    /// Takes a snapshot, and gives up all of the log that neither a restart nor a message needs.
+    /// Takes a snapshot and discards the records that neither a restart nor a message needs.
     pub(crate) fn take_snapshot(&mut self) {
         self.journal.pages_kept = true;
         let from = self.engine.begin_capture(self.now, &self.journal);
@@ -522,7 +517,7 @@ impl Harness {
         self.engine.assert_invariants();
     }
 
-    /// An engine from a snapshot and the journal's records from its position on; no requests yet.
+    /// Restarts from a snapshot and replays the journal from its position.
     pub(crate) fn restart_from_snapshot(&mut self, from: Lsn, snapshot: &[Vec<u8>], down_ms: u64) {
         self.now = self.now.after_ms(down_ms);
         self.engine = Engine::new(self.config.clone());
@@ -548,7 +543,7 @@ impl Harness {
 
     pub(crate) fn restart_from(&mut self, records: Vec<(Lsn, Vec<u8>)>, down_ms: u64) {
         self.now = self.now.after_ms(down_ms);
-        // Without a snapshot no page outlives the process.
+        // Pages survive a restart only with a snapshot.
         self.journal.pages.clear();
         self.journal.pages_freed.clear();
         self.engine = Engine::new(self.config.clone());
@@ -581,7 +576,7 @@ pub(crate) fn settle_batch(queue: &str, items: &[(MessageId, Settlement)]) -> Se
     }
 }
 
-/// Deliveries of some outputs, in order: subscription token and batch.
+/// The deliveries in `out`, as (subscription token, batch).
 pub(crate) fn deliveries(out: &[Output]) -> Vec<(u32, DeliveryBatch)> {
     let delivered = out.iter().filter_map(|output| match &output.event {
         Event::Delivery { token, batch } => Some((*token, batch.clone())),

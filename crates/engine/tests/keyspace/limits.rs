@@ -1,4 +1,4 @@
-//! Limits, and memory.
+//! Key-value limits and memory accounting.
 
 use tanda_engine::{
     AddedPart, EngineConfig, KeyError, KeyOp, KeyRead, KeyRequest, KeyType, KeyWrite, Limits,
@@ -101,7 +101,7 @@ fn memory_comes_back() {
     for key in ["l", "s", "r"] {
         assert_eq!(w.write(key, KeyWrite::Delete), bool(true));
     }
-    // What is gone is taken apart in slices.
+    // Deleted values are freed in slices.
     w.go(0);
     let left = w.engine.memory_bytes();
     assert!(left < empty + 100_000, "{empty} {left}");

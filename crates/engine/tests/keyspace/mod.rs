@@ -1,4 +1,5 @@
-//! Keys: each command by itself, waiting, restarts, and random histories beside a naive model.
+//! The key-value store: single commands, blocking commands, restarts, and random histories checked
+//! against a naive model.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

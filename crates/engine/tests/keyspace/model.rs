@@ -1,5 +1,4 @@
-//! Keys as one would write them down without a care for time and memory: what each command must
-//! come to.
+//! A naive model of the key-value store that defines each command's expected result.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +9,7 @@ use tanda_engine::{
 
 use super::world::{Outcome, text};
 
-/// A value, or what else a key holds.
+/// A key's typed contents.
 #[derive(Clone, Debug, PartialEq)]
 enum Body {
     Value(String, u64),
@@ -24,7 +23,7 @@ enum Body {
 
 #[derive(Clone, Debug)]
 struct Key {
-    /// Keys that were made before it.
+    /// Creation order.
     made: u64,
     ends: Option<u64>,
     body: Body,
@@ -35,7 +34,7 @@ struct Wait {
     token: u32,
     key: String,
     ends: u64,
-    /// An item of this side, or a lock for so long.
+    /// `Ok`: an item from this side of a list. `Err`: a lock with this TTL.
     wanted: Result<ListSide, u64>,
 }
 
@@ -47,11 +46,11 @@ pub(crate) struct Model {
     versions_gone: u64,
     tokens: u64,
     made: u64,
-    /// Who got an answer in this step, and which.
+    /// This step's replies, by request token.
     pub(crate) told: Vec<(u32, String)>,
 }
 
-/// An outcome as text, without what only the engine knows.
+/// Formats an outcome, omitting engine-internal values.
 pub(crate) fn show(outcome: &Outcome) -> String {
     match outcome {
         Ok(KeyAnswer::Bool(it)) => it.to_string(),
@@ -148,7 +147,7 @@ impl Model {
         }
     }
 
-    /// Carries out a command; what it came to, if it does not wait, comes first.
+    /// Executes a command. Unless it blocks, its reply comes first.
     pub(crate) fn ask(&mut self, token: u32, op: &KeyOp) {
         self.told.clear();
         let told = match op {
@@ -222,7 +221,7 @@ impl Model {
         self.waits.clear();
     }
 
-    /// Time passes: waits end, then keys.
+    /// Advances the clock: times out waits, then expires keys.
     pub(crate) fn go(&mut self, ms: u64) {
         self.told.clear();
         self.now += ms;
@@ -245,7 +244,7 @@ impl Model {
         self.waits.retain(|wait| wait.ends > now);
     }
 
-    /// A key that is over goes.
+    /// Removes the key if it has expired.
     fn end(&mut self, key: &str) {
         let ends = self.keys.get(key).and_then(|key| key.ends);
         if ends.is_some_and(|at| at <= self.now) {
@@ -399,7 +398,7 @@ impl Model {
         }
     }
 
-    /// The body of a key of this kind, made if it is not there and wanted.
+    /// The key's body if it has the expected type, optionally creating it.
     fn body(&mut self, key: &str, empty: Body, make: Option<Option<u64>>) -> BodyOf<'_> {
         if let Some(found) = self.keys.get(key) {
             if found.body.name() != empty.name() {
@@ -555,7 +554,7 @@ impl Model {
                 let Some(Body::Map(mut map)) = found.or(Some(Body::Map(BTreeMap::new()))) else {
                     panic!()
                 };
-                // What is set as a field is a text here, never a number.
+                // In this model a field that was set holds text, never a number.
                 let value = match map.get(&**field) {
                     None => 0,
                     Some(text) => text.parse().ok().ok_or("is a map")?,

@@ -1,5 +1,5 @@
-//! Random histories: every answer is the model's, a restart changes nothing, and neither does a
-//! start from a capture that was taken in slices while commands went on.
+//! Random histories: every reply matches the model, also after a restart from the log or from a
+//! snapshot taken in slices between commands.
 
 use tanda_engine::{
     AddedPart, Condition, KeyOp, KeyRead, KeyType, KeyWrite, ListSide, Lsn, Millis, Places,
@@ -212,7 +212,7 @@ struct Run {
     random: Random,
     capture: Option<Capture>,
     asked: Vec<ReplyTo>,
-    /// Starts from a capture.
+    /// Number of restarts from a snapshot.
     captured: u32,
 }
 
@@ -281,16 +281,16 @@ impl Run {
             assert_eq!(
                 captured.everything(),
                 before,
-                "after a start from a capture"
+                "after a restart from a snapshot"
             );
             self.captured += 1;
-            // What only grows has grown as far: the next answers are the same.
+            // Monotonic counters are restored too, so later replies match.
             captured.log = std::mem::take(&mut self.world.log);
             captured.set_token(self.world.token());
             self.world = captured;
         }
         self.model.restart();
-        // A start removes what is over.
+        // Startup removes expired keys.
         self.model.go(0);
     }
 
@@ -326,5 +326,5 @@ fn histories_are_those_of_the_model() {
         assert!(outcome.is_ok(), "seed {seed}");
         captured += run.captured;
     }
-    assert!(captured > seeds / 4, "{captured} starts from captures");
+    assert!(captured > seeds / 4, "{captured} restarts from snapshots");
 }

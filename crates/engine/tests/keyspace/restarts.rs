@@ -1,4 +1,4 @@
-//! What a restart keeps, what a record looks like, and records that make no sense.
+//! Persistence across restarts, the record format, and invalid records.
 
 use tanda_engine::{
     AdminReply, AdminRequest, Engine, EngineConfig, Journal as _, KeyAnswer, KeyError, KeyRead,
@@ -21,7 +21,7 @@ fn tokens_and_versions_grow_across_restarts() {
     let mut again = w.restarted();
     assert_eq!(token(&mut again), 2);
     assert_eq!(again.write("v", set("a")), Ok(KeyAnswer::Version(2)));
-    // From a capture too, which has neither the lock nor the value.
+    // The same holds for a snapshot, which contains neither the lock nor the value.
     let at = w.engine.begin_capture(Millis(w.now), &w.log);
     let mut records = Vec::new();
     while !w.engine.capture_slice(1, &mut records) {}
@@ -63,7 +63,7 @@ fn keys_of_a_virtual_host_go_with_it() {
     let mut again = w.restarted();
     again.vhost = vhost;
     assert!(again.read("k", KeyRead::Value).is_ok());
-    // An item that never reaches its client cannot return to what is gone.
+    // An undelivered item cannot return to a deleted virtual host.
     w.did("l", push(&["i"], ListSide::Back));
     w.ask(1, pop("l", ListSide::Front, 0));
     let taken = w.taken().remove(0);
@@ -89,7 +89,7 @@ fn a_record_is_these_bytes() {
     let mut expected = vec![28, 1];
     expected.extend([0; 16]);
     expected.extend(START.to_be_bytes());
-    // The virtual host; a list with id 1, for ever, "k"; from position 0 one text.
+    // The virtual host; list "k" with id 1 and no expiry; one text item at position 0.
     expected.extend([0, 0, 0, 0, 1, 1, 4, 0, 0, 1, b'k']);
     expected.extend([9, 1, 0, 1, 2, 2, b'h', b'i']);
     assert_eq!(*record, expected);
@@ -103,7 +103,7 @@ fn a_log_with_holes_starts_after_it_was_mended() {
     w.did("a", set("v"));
     w.did("r", score("m", 1.0));
     w.did("m", field("f", "1"));
-    // Without each of the records, and without each pair of them.
+    // Drop each record, and each pair of records.
     let records = &w.log.0;
     for skipped in 0..records.len() {
         for other in skipped..records.len() {

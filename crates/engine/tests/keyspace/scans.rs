@@ -1,4 +1,4 @@
-//! Scans.
+//! Key scans.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +33,7 @@ fn what_is_there_throughout_is_met() {
         if cursor.is_none() {
             break;
         }
-        // Keys come, go, are written and get other names meanwhile; and the broker restarts.
+        // Between calls, create, delete, write and rename keys, and restart the broker.
         w.did(&format!("new{round}"), set("v"));
         w.did(&format!("k{}", 3 * round), KeyWrite::Delete);
         w.did(&format!("k{}", 99 - 3 * round), set("w"));

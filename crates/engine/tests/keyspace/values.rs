@@ -1,4 +1,4 @@
-//! Values, counters, and what goes for keys of every kind.
+//! Values, counters, and commands common to all key types.
 
 use tanda_engine::{
     AddedPart, Condition, Datum, DatumForm, KeyAnswer, KeyError, KeyOp, KeyRead, KeyType, KeyWrite,
@@ -49,7 +49,7 @@ fn versions_rise_and_conditions_hold() {
     assert_eq!(w.write("k", delete(Some(2))), bool(true));
     assert_eq!(w.write("k", delete(Some(2))), bool(false));
     assert_eq!(w.read("k", KeyRead::Value), Err(KeyError::NotFound));
-    // Who remembers version 1 or 2 does not take the new value for the old one.
+    // Versions are not reused, so a client holding version 1 or 2 sees the change.
     assert_eq!(w.write("k", set_if("c", if_absent)), version(3));
     assert_eq!(w.write("other", set("d")), version(3));
     let swap = KeyWrite::SwapValue {
@@ -234,7 +234,7 @@ fn keys_end_at_their_time() {
     w.now += 99;
     assert_eq!(w.read("k", KeyRead::Ttl), ttl(Some(1)));
     w.now += 1;
-    // Also before the timer comes.
+    // The key is expired even before the timer fires.
     assert_eq!(w.read("k", KeyRead::Value), Err(KeyError::NotFound));
     assert_eq!(w.read("k", KeyRead::Exists), bool(false));
     assert!(w.scan_all(None, 10).is_empty());
@@ -242,13 +242,13 @@ fn keys_end_at_their_time() {
     w.go(0);
     assert_eq!(w.engine.next_deadline(), None);
     assert_eq!(w.engine.key_count(w.vhost), 0);
-    // A value that is set anew has a new end, or none.
+    // Setting a value replaces or clears its expiry.
     w.did("k", set_for(Some(100)));
     w.did("k", set_for(Some(500)));
     assert_eq!(w.read("k", KeyRead::Ttl), ttl(Some(500)));
     w.did("k", set_for(None));
     assert_eq!(w.read("k", KeyRead::Ttl), ttl(None));
-    // Other writes leave the end of a key that is there.
+    // Other writes keep an existing key's expiry.
     let counter = |ttl_ms| KeyWrite::AddCounter { by: 1, ttl_ms };
     w.did("n", counter(Some(50)));
     w.did("n", counter(Some(5_000)));
@@ -259,7 +259,7 @@ fn keys_end_at_their_time() {
     assert_eq!(w.write("n", KeyWrite::Persist), bool(false));
     w.go(1_000);
     assert_eq!(w.read("n", KeyRead::Counter), Ok(KeyAnswer::Integer(2)));
-    // A key that is over is no obstacle to one of another kind.
+    // An expired key can be replaced by one of another type.
     w.did("n", KeyWrite::Expire { ttl_ms: 1 });
     w.now += 1;
     assert_eq!(w.write("n", set("a")), Ok(KeyAnswer::Version(2)));
@@ -276,7 +276,7 @@ fn keys_get_other_names() {
     assert_eq!(w.write("a", rename("a")), Err(KeyError::Exists));
     assert_eq!(w.write("to", KeyWrite::Delete), bool(true));
     assert_eq!(w.write("a", rename("to")), bool(true));
-    // Version 1 and 2 were others of this name.
+    // Versions 1 and 2 belonged to earlier keys with this name.
     assert_eq!(w.read("to", KeyRead::Value), value("1", 3));
     assert_eq!(w.read("a", KeyRead::Value), Err(KeyError::NotFound));
     assert_eq!(w.write("a", set("2")), version(3));

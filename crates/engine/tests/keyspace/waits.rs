@@ -1,4 +1,4 @@
-//! Who waits for items and locks: fair, cancelled, gone.
+//! Blocking pops and lock waits: fairness, cancellation and disconnects.
 
 use tanda_engine::{
     Journal as _, KeyAnswer, KeyError, KeyOp, KeyRead, KeyWrite, ListSide, Lsn, Millis, Places,
@@ -34,10 +34,10 @@ fn items_go_to_who_came_first() {
         },
     );
     let answers = w.taken();
-    // The length is that before the others took theirs.
+    // The length is reported before waiters take their items.
     assert_eq!(answers[0].outcome, count(2));
     assert_eq!(told(&answers[1..]), of(&[(1, "a"), (2, "b")]));
-    // All of it is one record, for which all answers wait.
+    // The whole step is one record, and every reply waits for it.
     assert_eq!(w.log.0.len(), 1);
     assert!(answers.iter().all(|answer| answer.after == w.log.end()));
     assert_eq!(w.read("l", KeyRead::Exists), bool(false));
@@ -64,7 +64,7 @@ fn waits_end() {
     assert_eq!(answers[0].reply.token, 2);
     assert_eq!(answers[0].outcome, Err(KeyError::TimedOut));
     assert_eq!(answers[0].after, Lsn::ZERO);
-    // One whose time is over gets nothing, also when nobody came to say so.
+    // A timed-out waiter gets nothing, even if its timer has not fired.
     w.now += 50;
     assert_eq!(w.ask(2, pop("l", ListSide::Front, 100)).token, 3);
     w.ask(
@@ -154,19 +154,19 @@ fn a_list_that_vanished_comes_back_with_its_end() {
     let [first, second] = &answers[..] else {
         panic!("{answers:?}");
     };
-    // Who waits gets what returns.
+    // A returned item goes to the next waiter.
     w.undelivered(second.clone());
     assert_eq!(told(&w.taken()), of(&[(5, "b")]));
     w.undelivered(first.clone());
     assert_eq!(items(&mut w), "a");
     assert_eq!(w.read("l", KeyRead::Ttl), Ok(KeyAnswer::TtlMs(Some(500))));
-    // Over with its list, it does not return.
+    // An item does not return once its list has expired.
     w.ask(2, pop("l", ListSide::Front, 0));
     let answer = w.taken().pop().unwrap();
     w.go(500);
     w.undelivered(answer.clone());
     assert_eq!(w.read("l", KeyRead::Exists), bool(false));
-    // The name is another's.
+    // Another key has taken the name.
     w.did("l", set("v"));
     w.undelivered(answer);
     assert!(w.read("l", KeyRead::Value).is_ok());
@@ -266,7 +266,7 @@ fn locks_go_to_who_waits_in_order() {
     );
     let answers = w.taken();
     assert_eq!(locked(&answers[1].outcome), (3, w.now + 1_000));
-    // It never reached its client: the next one gets it.
+    // The grant never reached its client, so the next waiter gets the lock.
     w.undelivered(answers[1].clone());
     let answers = w.taken();
     assert_eq!((answers.len(), locked(&answers[0].outcome).0), (1, 4));
@@ -281,7 +281,7 @@ fn locks_go_to_who_waits_in_order() {
     let answers = w.taken();
     assert_eq!(answers[0].outcome, bool(true));
     assert_eq!(locked(&answers[1].outcome).0, 5);
-    // A newcomer finds a lock whose time is over: who waits comes first.
+    // When a new request finds an expired lock, existing waiters come first.
     w.ask(6, acquire("l", 1_000, 10_000));
     w.now += 1_000;
     w.ask(7, acquire("l", 1_000, 0));

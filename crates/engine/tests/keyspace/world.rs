@@ -1,4 +1,4 @@
-//! An engine with a journal in memory and a clock that is set by hand, and shorthands for commands.
+//! Key-value test harness: an engine with an in-memory journal and a manual clock.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use tanda_engine::{
 
 pub(crate) type Outcome = Result<KeyAnswer, KeyError>;
 
-/// Records with the positions behind them.
+/// Records with their end positions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Log(pub(crate) Vec<(Lsn, Vec<u8>)>);
 
@@ -42,7 +42,7 @@ impl Journal for Log {
     fn free_page(&mut self, _slot: PageSlot) {}
 }
 
-/// An answer: to whom, after which position, what.
+/// A reply with its recipient and the log position it waits for.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Answer {
     pub(crate) reply: ReplyTo,
@@ -87,7 +87,7 @@ impl World {
         }
     }
 
-    /// The same broker, started again from records.
+    /// Starts a broker by replaying `records`.
     pub(crate) fn started(records: &[(Lsn, Vec<u8>)], now: u64) -> Self {
         let mut engine = Engine::new(config());
         for (at, record) in records {
@@ -131,7 +131,7 @@ impl World {
         self.engine.assert_invariants();
     }
 
-    /// Asks on a connection; the answer is among the answers.
+    /// Sends a command on a connection. The reply is added to `answers`.
     pub(crate) fn ask(&mut self, conn: u64, op: KeyOp) -> ReplyTo {
         self.token += 1;
         let reply = ReplyTo {
@@ -147,7 +147,7 @@ impl World {
         reply
     }
 
-    /// Asks and keeps no answer, and does not look at the whole state.
+    /// Sends a command, discarding the reply and skipping the invariant checks.
     pub(crate) fn ask_quietly(&mut self, op: KeyOp) {
         let reply = ReplyTo {
             conn: ConnId(1),
@@ -163,7 +163,7 @@ impl World {
             .handle(now, &mut self.log, request, &mut Vec::new());
     }
 
-    /// That of the last request.
+    /// The last request's token.
     pub(crate) const fn token(&self) -> u32 {
         self.token
     }
@@ -172,7 +172,7 @@ impl World {
         self.token = token;
     }
 
-    /// Asks and expects an answer at once, to nobody else.
+    /// Sends a command and expects exactly one immediate reply.
     pub(crate) fn does(&mut self, op: KeyOp) -> Outcome {
         let before = self.answers.len();
         let reply = self.ask(1, op);
@@ -190,7 +190,7 @@ impl World {
         self.does(KeyOp::Write { key, write })
     }
 
-    /// A write that is done.
+    /// A write that must succeed.
     pub(crate) fn did(&mut self, key: &str, write: KeyWrite) {
         let outcome = self.write(key, write);
         assert!(outcome.is_ok(), "{outcome:?}");
@@ -210,7 +210,7 @@ impl World {
         self.request(Request::Disconnect { conn });
     }
 
-    /// An answer never reached its client.
+    /// Reports that a reply never reached its client.
     pub(crate) fn undelivered(&mut self, answer: Answer) {
         let vhost = self.vhost;
         self.request(Request::KeysUndelivered {
@@ -220,7 +220,7 @@ impl World {
         });
     }
 
-    /// Goes to a time and does what is due.
+    /// Advances the clock and runs due work.
     pub(crate) fn go(&mut self, ms: u64) {
         self.now += ms;
         let mut out = Vec::new();
@@ -244,12 +244,12 @@ impl World {
         *reply
     }
 
-    /// All answers so far, in order: the token and what it came to.
+    /// Takes all replies so far, in order.
     pub(crate) fn taken(&mut self) -> Vec<Answer> {
         std::mem::take(&mut self.answers)
     }
 
-    /// Everything there is, as what reads tell: for comparing states.
+    /// The complete state as reads return it, for comparisons.
     pub(crate) fn everything(&mut self) -> Vec<String> {
         let mut names = self.scan_all(None, 7);
         names.sort();
@@ -274,7 +274,7 @@ impl World {
         told
     }
 
-    /// The names of all keys, a few at a time.
+    /// Scans all key names, `limit` at a time.
     pub(crate) fn scan_all(&mut self, glob: Option<&str>, limit: usize) -> Vec<String> {
         let mut names = Vec::new();
         let mut cursor = None;
@@ -369,7 +369,7 @@ pub(crate) fn bool(value: bool) -> Outcome {
     Ok(KeyAnswer::Bool(value))
 }
 
-/// The text of an item that was taken, or what else there is.
+/// The popped item's text, or a description of any other outcome.
 pub(crate) fn item(outcome: &Outcome) -> String {
     match outcome {
         Ok(KeyAnswer::Taken { item, .. }) => text(item),

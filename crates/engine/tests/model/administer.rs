@@ -1,4 +1,4 @@
-//! What administrators do, to the engine and to the model.
+//! Admin operations, applied to the engine and the model.
 
 use tanda_engine::{
     AdminReply, AdminRequest, Event, QueueChanges, Redriven, ReplyTo, Request, SubscriptionEnd,
@@ -33,8 +33,8 @@ impl World {
         );
     }
 
-    /// Leases become longer only: what a restart made of one, a shorter length would show again or
-    /// not, as a snapshot has it.
+    /// Only lengthens leases: with a shorter timeout, the deadline after a restart would depend on
+    /// whether a snapshot was taken.
     pub(crate) fn change_times(&mut self, name: String) {
         let config = self.model.queue(&name).map(|q| q.config.clone());
         let changes = QueueChanges {
@@ -65,8 +65,8 @@ impl World {
         assert_eq!(reply == AdminReply::Updated(Ok(())), found, "{reply:?}");
     }
 
-    /// Nothing says which of two dead letters that are due at the same time goes first: with such
-    /// ones nothing is redriven.
+    /// Skips the redrive if two dead letters are due at the same time, because their order is
+    /// unspecified.
     pub(crate) fn redrive(&mut self, name: &str, count: u64) {
         let dead_letters = format!("{name}.dlq");
         let Some(queue) = self.model.queue(&dead_letters) else {

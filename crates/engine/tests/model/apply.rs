@@ -1,4 +1,4 @@
-//! One operation, done to the engine and to the model.
+//! Applies one operation to the engine and the model.
 
 use bytes::Bytes;
 use tanda_engine::{
@@ -11,12 +11,12 @@ use crate::model::model::{NewMessage, Sub};
 use crate::model::ops::{Item, Op, Outcome, ThrottleKey};
 use crate::model::world::{ADMIN, CONNS, World, conn_of, queue_of, seen_items};
 
-/// A queue that is never there, one that takes nothing from outside, and the real ones.
+/// Picks a missing queue, a dead-letter queue (which rejects publishes) or a regular queue.
 fn target(number: u8) -> String {
     match number {
         38 => "nowhere".to_owned(),
         39 => "q0.dlq".to_owned(),
-        // In runs, as real batches are.
+        // Produce runs for one queue, as in real batches.
         n => format!("q{}", n / 19),
     }
 }
@@ -98,7 +98,7 @@ impl World {
             panic!("one answer, not {events:?}");
         };
         assert_eq!((*token, results.len()), (reply.token, messages.len()));
-        // What follows each other for one queue is stored together; then heads are dropped.
+        // Consecutive messages for one queue are stored together before overflow drops heads.
         let mut open: Option<String> = None;
         for (message, seen) in messages.iter().zip(results) {
             let name = &message.queue;
@@ -118,7 +118,7 @@ impl World {
         }
     }
 
-    /// What the queue's policies make of a message.
+    /// Applies the queue's policies to a message.
     fn new_message(&mut self, message: &Msg) -> NewMessage {
         let header = message.headers.first().map(|(_, value)| value.clone());
         let some = |text: &String| (!text.is_empty()).then(|| text.clone());
@@ -199,7 +199,7 @@ impl World {
                     .as_ref()
                     .and_then(|m| m.lease())
                     .map_or(0, |l| l.consumer),
-                // A count that nobody knows is asked for with one that cannot be.
+                // If the count is unknown, use an impossible one.
                 deliveries: match found.as_ref().and_then(|m| m.deliveries) {
                     Some(deliveries) if is_current => deliveries,
                     Some(deliveries) => deliveries + 1,
@@ -319,8 +319,8 @@ impl World {
         }
     }
 
-    /// Time passes. Nothing says in which order messages die whose leases end at the same time;
-    /// so they are told apart before.
+    /// Advances the clock. Leases with equal deadlines are separated first, because their
+    /// dead-letter order is unspecified.
     fn advance(&mut self, ms: u64) {
         let names: Vec<_> = self.model.queues.iter().map(|q| q.name.clone()).collect();
         for name in names {

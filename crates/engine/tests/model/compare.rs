@@ -1,4 +1,4 @@
-//! What operators see of engine and model: statistics and explanations.
+//! Compares the statistics and explanations of the engine and the model.
 
 use tanda_engine::{
     AdminReply, AdminRequest, KeyStats, MessageId, MessagePlace, QueueCounts, QueueExplanation,
@@ -18,7 +18,7 @@ impl World {
             }) else {
                 panic!("statistics of {name}");
             };
-            // Keys of several priorities stand there once for each.
+            // A key is listed once per priority.
             let order = |key: &KeyStats| (key.key.clone(), key.weight, key.pending, key.deficit);
             seen.keys.sort_by_key(order);
             let mut expected = self.model.stats(name);
@@ -28,7 +28,7 @@ impl World {
             }
             expected.keys.sort_by_key(order);
             assert_eq!(seen, expected, "statistics of {name}");
-            // Another message at each look.
+            // Explain a different message each time.
             let count = self.known.len().max(1);
             let pick = self.next_token as usize % count;
             let message = self.known.get(pick).map(|(_, id)| *id);
@@ -64,7 +64,7 @@ impl World {
         };
         let mut expected = self.model.explain(name, message);
         if self.model.is_throttled(name) {
-            // Who is in line there is not modelled; where a message is that cannot go, is.
+            // The wait list's order is not modelled, only the location of blocked messages.
             let is_open = |place: &Option<MessagePlace>| {
                 let ready = matches!(place, Some(MessagePlace::Ready { .. }));
                 ready || matches!(place, Some(MessagePlace::Behind { .. }))
@@ -78,8 +78,8 @@ impl World {
         assert_eq!(seen, expected, "{name}: {message:?}");
     }
 
-    /// A message that came back into the middle of a page: nobody reads the page only to count how
-    /// many of its messages go before it.
+    /// Tolerates an inexact position for a message requeued into the middle of a page: the engine
+    /// does not read the page just to count.
     fn allow_page(&self, seen: &QueueExplanation, expected: &mut QueueExplanation) {
         let page = u64::from(self.setup.page_messages);
         if self.setup.lane_hot < 100
@@ -96,14 +96,14 @@ impl World {
     }
 }
 
-/// What waits for a bucket could go otherwise.
+/// Counts throttled messages as ready.
 const fn without_waiting(mut counts: QueueCounts) -> QueueCounts {
     counts.ready += counts.throttled;
     counts.throttled = 0;
     counts
 }
 
-/// The turns of a throttled queue are not modelled.
+/// Scheduling order is not modelled for throttled queues.
 fn leave_turns_out(stats: &mut QueueStats) {
     stats.counts = without_waiting(stats.counts);
     stats.throttles.clear();

@@ -1,4 +1,4 @@
-//! Exact weights, as the documents promise them, of what the engine delivers.
+//! Checks that deliveries follow the documented weights exactly.
 
 use proptest::prelude::*;
 use tanda_engine::{QueueSpec, Request};
@@ -13,8 +13,8 @@ proptest! {
         ..ProptestConfig::default()
     })]
 
-    /// While every key has messages, any window of whole rounds holds of each key what its weight
-    /// says, however credit comes: every round is like the one before.
+    /// While every key has messages, any window of whole rounds contains each key in proportion to
+    /// its weight, regardless of how credit is granted.
     #[test]
     fn weights_are_exact_within_one_round_in_every_window(
         weights in prop::collection::vec(1..6_u32, 2..5),

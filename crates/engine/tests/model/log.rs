@@ -1,4 +1,4 @@
-//! A journal in memory in which every page stays where it is, as for a snapshot.
+//! An in-memory journal that never frees pages, so that snapshots stay valid.
 
 use tanda_engine::{ContentRead, Journal, Lsn, PageSlot};
 
@@ -26,7 +26,7 @@ impl Journal for Log {
         let mut at = Lsn(self.end.0 + 4);
         let last = at.0 + record.len() as u64 - 1;
         if at.0 >> SEGMENT_SHIFT != last >> SEGMENT_SHIFT {
-            // A record lies in one segment, as in the real log.
+            // As in the real log, a record never spans segments.
             at = Lsn((((at.0 >> SEGMENT_SHIFT) + 1) << SEGMENT_SHIFT) + 4);
         }
         self.records.push((at, record.to_vec()));

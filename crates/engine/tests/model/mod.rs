@@ -1,8 +1,8 @@
-//! The scheduler against a naive model: whatever mix of operations, both show the same.
+//! Checks the scheduler against a naive model under any mix of operations.
 //!
-//! After each operation every answer, every delivery (who got which message in which order, with
-//! which counts and times), the statistics and an explanation are compared. Longer runs:
-//! `TANDA_MODEL_CASES=100000 TANDA_MODEL_SEED=7 cargo test --release -p tanda-engine model::`.
+//! After each operation the test compares replies, deliveries (recipient, order, counts and times),
+//! statistics and an explanation. Longer runs: `TANDA_MODEL_CASES=100000 TANDA_MODEL_SEED=7 cargo
+//! test --release -p tanda-engine model::`.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

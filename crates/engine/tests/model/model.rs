@@ -1,20 +1,19 @@
-//! The naive model: lists of messages, searched from front to back, without anything clever.
+//! The naive model: message lists with linear search.
 //!
-//! Written from the documents. Where they leave an order open the model says so at that place, and
-//! follows what it sees.
+//! It is written from the documentation. Where that leaves an order unspecified, the model notes it
+//! and follows the engine.
 
 use crate::model::throttled::Throttle;
 use tanda_engine::{Backoff, ConnId, MessageId, Millis, Overflow, QueueConfig, SubId};
 
-/// Where a message is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
     Ready,
     Delayed(Millis),
-    /// Waits for its ordering group; not before this time.
+    /// Waiting for its ordering group, with an optional due time.
     Behind(Option<Millis>),
     Leased(Lease),
-    /// Settled in this request, which is not over.
+    /// Settled by the request in progress.
     Leaving,
 }
 
@@ -38,10 +37,10 @@ pub(crate) struct Message {
     pub(crate) group: Option<String>,
     pub(crate) bytes: u64,
     pub(crate) failures: u32,
-    /// `None` = a fast queue forgot it at a restart.
+    /// `None` = lost by a fast queue's restart.
     pub(crate) deliveries: Option<u32>,
     pub(crate) redrives: u32,
-    /// Of a throttle of its queue.
+    /// The throttle bucket.
     pub(crate) bucket: String,
     pub(crate) place: Place,
 }
@@ -55,18 +54,18 @@ impl Message {
     }
 }
 
-/// A fairness key of one priority in its ring.
+/// The ring entry of a fairness key at one priority.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Turn {
     pub(crate) priority: u8,
     pub(crate) key: String,
     pub(crate) deficit: i64,
-    /// Keys with the same number other than 0 came at the same time, none has had its turn yet:
-    /// nothing says who of them is first.
+    /// Keys with the same nonzero value arrived together and have not been served yet, so their
+    /// order is unspecified.
     pub(crate) tie: u64,
 }
 
-/// A key of a message that was stored.
+/// A stored message's deduplication key.
 #[derive(Clone, Debug)]
 pub(crate) struct Remembered {
     pub(crate) key: String,
@@ -80,14 +79,14 @@ pub(crate) struct Queue {
     pub(crate) is_dead_letter: bool,
     pub(crate) config: QueueConfig,
     pub(crate) next_position: u64,
-    /// In no order.
+    /// Unordered.
     pub(crate) messages: Vec<Message>,
-    /// Of all priorities; the first of a priority has its turn.
+    /// The rings of all priorities. The first entry of each priority is served next.
     pub(crate) turns: Vec<Turn>,
-    /// What each key of each priority weighs.
+    /// Weight by key and priority.
     pub(crate) weights: Vec<(String, u8, u32)>,
     pub(crate) remembered: Vec<Remembered>,
-    /// Numbers of consumers that can take one, in the order of their turns.
+    /// Consumers that can take a message, in service order.
     pub(crate) line: Vec<u64>,
 }
 
@@ -99,7 +98,7 @@ pub(crate) struct Sub {
     pub(crate) credit: Option<u32>,
     pub(crate) is_connection: bool,
     pub(crate) in_line: bool,
-    /// Greater for who was served later; 0 = never.
+    /// Higher for more recently served consumers; 0 = never.
     pub(crate) served: u64,
 }
 
@@ -122,17 +121,16 @@ pub(crate) struct Model {
     pub(crate) quantum: u32,
     pub(crate) queues: Vec<Queue>,
     pub(crate) conns: Vec<Conn>,
-    /// In the order they came.
+    /// In subscription order.
     pub(crate) subs: Vec<Sub>,
     pub(crate) next_consumer: u64,
     pub(crate) newest_id: MessageId,
-    /// Of what becomes ready now.
+    /// The tie value for messages that become ready now.
     pub(crate) tie: u64,
     pub(crate) ties: u64,
     pub(crate) throttle: Option<Throttle>,
 }
 
-/// A message on its way in.
 #[derive(Clone, Debug)]
 pub(crate) struct NewMessage {
     pub(crate) key: String,
@@ -199,8 +197,8 @@ impl Queue {
         of.map_or(1, |(_, _, weight)| *weight)
     }
 
-    /// Takes a message in at the back. A new message says what its key weighs; one that comes from
-    /// another queue only if it is the only one of its key.
+    /// Appends a message. A new message sets its key's weight; one moved from another queue does so
+    /// only if its key has no other message.
     pub(crate) fn put(
         &mut self,
         mut message: Message,
@@ -224,7 +222,7 @@ impl Queue {
         self.admit(id, due, tie);
     }
 
-    /// A pending message waits for its group, for a time, or is ready.
+    /// Makes a pending message wait for its group, wait for its due time, or become ready.
     pub(crate) fn admit(&mut self, id: MessageId, due: Option<Millis>, tie: u64) {
         if self.head_of_group(id).is_some_and(|head| head != id) {
             self.get(id).place = Place::Behind(due);
@@ -251,7 +249,7 @@ impl Queue {
         of.min_by_key(|m| m.position).map(|m| m.id)
     }
 
-    /// Nothing but a time can hold the message back.
+    /// Makes the message ready, or delayed if it has a due time.
     pub(crate) fn let_go(&mut self, id: MessageId, due: Option<Millis>, tie: u64) {
         let message = self.get(id);
         if let Some(due) = due {
@@ -262,7 +260,7 @@ impl Queue {
         let (key, priority) = (message.key.clone(), message.priority);
         let is_in_turn = |t: &Turn| t.key == key && t.priority == priority;
         if !self.turns.iter().any(is_in_turn) {
-            // A key that comes waits for one turn of each other at most.
+            // A new key waits at most one turn of every other key.
             self.turns.push(Turn {
                 priority,
                 key,
@@ -272,7 +270,7 @@ impl Queue {
         }
     }
 
-    /// A message leaves; the next of its group may go on.
+    /// Removes a message and unblocks the next one in its group.
     pub(crate) fn take_out(&mut self, id: MessageId, tie: u64) -> Message {
         let at = self.find(id).unwrap();
         let message = self.messages.remove(at);

@@ -1,4 +1,4 @@
-//! Histories: queues and a sequence of operations on them, made to shrink well.
+//! Generates queues and operation sequences that shrink well.
 
 use proptest::collection::vec;
 use proptest::option;
@@ -8,7 +8,8 @@ use tanda_engine::{
     Overflow, QueueSpec,
 };
 
-/// What is done to engine and model. Numbers choose among what there is at that time.
+/// An operation on the engine and the model. Numbers select among the objects that exist at that
+/// point.
 #[derive(Clone, Debug)]
 pub(crate) enum Op {
     Publish(Vec<Item>),
@@ -20,11 +21,11 @@ pub(crate) enum Op {
     },
     Unsubscribe(u8),
     Disconnect(u8),
-    /// What a connection just got was not sent: it breaks, or the contents cannot be read and it
-    /// goes on.
+    /// A connection's last deliveries were not sent, because it broke or the contents were
+    /// unreadable.
     Lose(u8, bool),
     Grant(u8, u32),
-    /// This share of what a connection has not taken yet.
+    /// A connection drains this share of its outbound bytes.
     Drained(u8, u8),
     Advance(u64),
     Redrive(u8, u64),
@@ -34,11 +35,10 @@ pub(crate) enum Op {
     Delete(u8),
     Create(u8),
     Restart(u64),
-    /// Begins a capture; each later operation takes a slice of this many messages.
+    /// Starts a snapshot; each later operation advances it by this many messages.
     Capture(usize),
 }
 
-/// A message to publish.
 #[derive(Clone, Debug)]
 pub(crate) struct Item {
     pub(crate) queue: u8,
@@ -51,7 +51,6 @@ pub(crate) struct Item {
     pub(crate) payload: u8,
 }
 
-/// How a message is settled.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Outcome {
     Ack,
@@ -59,11 +58,11 @@ pub(crate) enum Outcome {
     Requeue,
     Reject,
     Extend(u64),
-    /// Whether it speaks of the lease that stands.
+    /// The flag says whether it refers to the current lease.
     Unsent(bool),
 }
 
-/// What a history begins with.
+/// The initial state of a history.
 #[derive(Clone, Debug)]
 pub(crate) struct Setup {
     pub(crate) queues: Vec<QueueSpec>,
@@ -71,26 +70,26 @@ pub(crate) struct Setup {
     pub(crate) page_messages: u32,
     pub(crate) lane_hot: u32,
     pub(crate) outbound_max: u64,
-    /// What every subscriber of a queue, dead letters aside, declares.
+    /// Declared by every subscriber, except on dead-letter queues.
     pub(crate) throttle: Option<ThrottleDraw>,
 }
 
-/// A throttle of one limit.
+/// A throttle with one limit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ThrottleDraw {
     pub(crate) key: ThrottleKey,
     pub(crate) deliveries: u64,
     pub(crate) window_ms: u64,
-    /// The queues have it together; else each has its own.
+    /// Shared by all queues, or one per queue.
     pub(crate) is_shared: bool,
 }
 
-/// What a throttle's buckets are of.
+/// How a throttle's buckets are keyed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ThrottleKey {
     None,
     FairnessKey,
-    /// The header that ordering groups are of, too.
+    /// The header that also keys the ordering groups.
     Header,
 }
 
@@ -232,9 +231,8 @@ fn setup() -> impl Strategy<Value = Setup> {
     )
         .prop_map(
             |(mut queues, (quantum, throttle), (page_messages, lane_hot), outbound_max)| {
-                // Of a page that a snapshot names nothing was out: a fast queue delivers it at once
-                // after
-                // a restart, where it holds the others back. Which is which only the engine knows.
+                // After a restart, a fast queue delivers paged messages immediately and holds back
+                // the others. The model cannot tell which are paged.
                 let is_fast = |queue: &QueueSpec| queue.durability == DeliveryDurability::Fast;
                 let (page_messages, lane_hot) = if queues.iter().any(is_fast) {
                     (512, 8192)
@@ -244,7 +242,7 @@ fn setup() -> impl Strategy<Value = Setup> {
                 for (n, queue) in queues.iter_mut().enumerate() {
                     queue.name = format!("q{n}");
                     if throttle.is_some() {
-                        // Nothing says whether what waits for room is dropped as the oldest.
+                        // It is unspecified whether overflow drops throttled messages.
                         queue.max_length = None;
                     }
                 }

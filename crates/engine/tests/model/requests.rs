@@ -1,4 +1,4 @@
-//! What requests do to the model, and what they answer.
+//! The model's request handling.
 
 use tanda_engine::{
     ConnId, MessageId, Millis, MissingOrderingKey, Ordering, Overflow, PublishError, PublishResult,
@@ -26,7 +26,7 @@ impl Model {
         true
     }
 
-    /// Subscriptions that end, in order: those of the queue, then those of its dead letters.
+    /// Returns the ended subscriptions: the queue's, then its dead-letter queue's.
     pub(crate) fn delete(&mut self, name: &str) -> Option<Vec<SubId>> {
         self.index(name)?;
         let dead_letters = format!("{name}.dlq");
@@ -58,7 +58,7 @@ impl Model {
         }
     }
 
-    /// A message is gone for good: its key's window begins, wherever the message was.
+    /// Starts the deduplication window of a message that was removed permanently.
     pub(crate) fn forget(&mut self, queue: &str, id: MessageId) {
         let now = self.now;
         let owner = queue.strip_suffix(".dlq").unwrap_or(queue);
@@ -68,7 +68,7 @@ impl Model {
         }
     }
 
-    /// One item of a batch, judged against what the engine answered.
+    /// Publishes one item and checks the engine's result for it.
     pub(crate) fn publish_one(&mut self, name: &str, new: &NewMessage, seen: PublishResult) {
         let expected = self.refusal(name, new);
         if let Some(expected) = expected {
@@ -124,7 +124,7 @@ impl Model {
         {
             return refused(PublishError::OrderingKeyMissing);
         }
-        // A duplicate gets its answer whether there is room or not: nothing is stored.
+        // A duplicate stores nothing, so it succeeds even if the queue is full.
         let known = queue
             .remembered
             .iter()
@@ -138,8 +138,8 @@ impl Model {
         None
     }
 
-    /// After the messages of one batch for one queue: the oldest ready or delayed ones are dropped
-    /// while there are too many pending ones. What waits for its group is not at the head.
+    /// Drops the oldest ready or delayed messages while the queue is over its limit. Messages
+    /// blocked by their group are skipped.
     pub(crate) fn drop_heads(&mut self, name: &str) {
         let max = self.queue(name).unwrap().config.max_length;
         let Some(max) = max.filter(|max| max.overflow == Overflow::DropHead) else {
@@ -158,7 +158,7 @@ impl Model {
         }
     }
 
-    /// Settlements of one queue that follow each other in a batch.
+    /// Applies consecutive settlements for one queue.
     pub(crate) fn settle(
         &mut self,
         name: &str,
@@ -175,7 +175,7 @@ impl Model {
         for (id, settlement) in items {
             results.push(self.settle_one(name, *id, *settlement, (&mut gone, &mut dead)));
         }
-        // A batch is one step: who is acked leaves, then dead letters go.
+        // A batch is one step: acked messages are removed first, then dead letters move.
         for id in gone {
             self.queue(name).unwrap().take_out(id, 0);
             self.forget(name, id);
@@ -235,7 +235,7 @@ impl Model {
             Settlement::Requeue => queue.let_go(id, None, 0),
             Settlement::Extend { by_ms } => {
                 let end = now.after_ms(by_ms);
-                // A lease without a timeout needs none.
+                // A lease without a timeout needs no extension.
                 if lease.end.is_some() {
                     message.place = Place::Leased(crate::model::model::Lease {
                         end: Some(end),
@@ -252,7 +252,7 @@ impl Model {
         Ok(Millis(0))
     }
 
-    /// A delivery failed: true when the message is dead.
+    /// Records a failed delivery. Returns true if the message must be dead-lettered.
     pub(crate) fn fail(&mut self, name: &str, id: MessageId, instead_ms: Option<u64>) -> bool {
         let (now, tie) = (self.now, self.tie);
         let queue = self.queue(name).unwrap();
@@ -269,7 +269,7 @@ impl Model {
         false
     }
 
-    /// Messages move to the back of the dead-letter queue.
+    /// Appends messages to the dead-letter queue.
     pub(crate) fn bury(&mut self, name: &str, dead: &[MessageId]) {
         let tie = self.tie;
         for id in dead {
@@ -279,7 +279,7 @@ impl Model {
         }
     }
 
-    /// Moves dead letters back: those that are ready by age, then the delayed ones as they are due.
+    /// Moves dead letters back: ready ones by age, then delayed ones by due time.
     pub(crate) fn redrive(&mut self, source: &str, count: u64) -> u64 {
         let dead_letters = self.queue(&format!("{source}.dlq")).unwrap();
         let mut ids: Vec<_> = dead_letters.ready().iter().map(|m| m.id).collect();
@@ -334,7 +334,7 @@ impl Model {
         self.subs.iter_mut().find(|s| s.number == number)
     }
 
-    /// The consumer's number.
+    /// Returns the consumer's number.
     pub(crate) fn subscribe(&mut self, mut sub: Sub) -> u64 {
         self.next_consumer += 1;
         let number = self.next_consumer;
@@ -344,7 +344,7 @@ impl Model {
         number
     }
 
-    /// Who can take a message and is not in line goes to its end.
+    /// Appends the consumer to the wait list if it can take a message and is not listed.
     pub(crate) fn refresh(&mut self, number: u64) {
         let Some(sub) = self.sub(number).cloned() else {
             return;
@@ -374,7 +374,7 @@ impl Model {
         }
     }
 
-    /// A subscription ends: leases with a timeout stay, the others end, without a failure.
+    /// Ends a subscription. Timed leases stay; the others end without counting as failures.
     pub(crate) fn unsubscribe(&mut self, number: u64) {
         let sub = self.sub(number).unwrap().clone();
         self.subs.retain(|s| s.number != number);

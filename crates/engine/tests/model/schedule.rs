@@ -1,4 +1,4 @@
-//! What the model does by itself: waits end, leases end, messages go to consumers; and a restart.
+//! The model's background work (delays, lease expiry, delivery) and restarts.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,23 +16,23 @@ pub(crate) struct Seen {
     pub(crate) deliveries: u32,
     pub(crate) redrives: u32,
     pub(crate) leased_at: Millis,
-    /// `Millis(u64::MAX)` = with the connection.
+    /// `Millis(u64::MAX)` = ends with the connection.
     pub(crate) expires_at: Millis,
     pub(crate) bytes: u64,
 }
 
-/// What each consumer got, in order.
+/// Each consumer's deliveries, in order.
 pub(crate) type SeenBy = BTreeMap<u64, VecDeque<Seen>>;
 
-/// What a delivery costs in the outbound budget beside its content.
+/// Per-delivery overhead in the outbound budget.
 const ITEM_BYTES: u64 = 96;
 
 impl Model {
-    /// Passes until nothing more can be done now; takes what consumers saw out of `seen`.
+    /// Runs until idle, consuming the matching deliveries from `seen`.
     pub(crate) fn run(&mut self, seen: &mut SeenBy) {
         loop {
             let names: Vec<_> = self.queues.iter().map(|q| q.name.clone()).collect();
-            // All that becomes ready by the clock in one pass comes at the same time.
+            // Messages that become due in one pass are tied.
             self.ties += 1;
             self.tie = self.ties;
             let mut changed = false;
@@ -56,7 +56,7 @@ impl Model {
             }
         }
         seen.retain(|_, items| !items.is_empty());
-        assert!(seen.is_empty(), "nobody was to get {seen:?}");
+        assert!(seen.is_empty(), "unexpected delivery {seen:?}");
         self.assert_nothing_waits_without_reason();
     }
 
@@ -71,7 +71,7 @@ impl Model {
         !due.is_empty()
     }
 
-    /// Leases end in the order of their times; those of a restart's grace without a failure.
+    /// Expires leases in deadline order. The end of a restart's grace period is not a failure.
     fn expire(&mut self, name: &str) -> bool {
         let (now, tie) = (self.now, self.tie);
         let mut ended = self.lease_ends(name);
@@ -89,7 +89,7 @@ impl Model {
         !ended.is_empty()
     }
 
-    /// When leases end, earliest first.
+    /// Lease deadlines, earliest first.
     pub(crate) fn lease_ends(&mut self, name: &str) -> Vec<(Millis, MessageId)> {
         let queue = self.queue(name).unwrap();
         let ends = queue
@@ -101,7 +101,7 @@ impl Model {
         ends
     }
 
-    /// Consumers take turns; who cannot take a message when its turn comes leaves the line.
+    /// Serves consumers round-robin. One that cannot take a message leaves the wait list.
     fn deliver(&mut self, name: &str, seen: &mut SeenBy) -> bool {
         let mut delivered = false;
         loop {
@@ -133,7 +133,7 @@ impl Model {
         }
     }
 
-    /// A delivery costs credit and room; whether there is room for another.
+    /// Charges a delivery to credit and the outbound budget. Returns whether another fits.
     pub(crate) fn charge(&mut self, sub: &Sub, item: &Seen) -> bool {
         let last = self.subs.iter().map(|it| it.served).max().unwrap();
         let it = self.sub(sub.number).unwrap();
@@ -156,7 +156,7 @@ impl Model {
         self.lease(name, number, is_connection, item);
     }
 
-    /// A consumer gets a message, as it has seen it.
+    /// Leases a message to a consumer and checks the observed delivery.
     pub(crate) fn lease(&mut self, name: &str, number: u64, is_connection: bool, item: &Seen) {
         let now = self.now;
         let queue = self.queue(name).unwrap();
@@ -183,7 +183,7 @@ impl Model {
         queue.end_empty_turns();
     }
 
-    /// A delivery that did not leave the broker: as if it had not been.
+    /// Undoes a delivery that was never sent.
     pub(crate) fn undelivered(&mut self, name: &str, number: u64, items: &[Seen]) {
         let Some(sub) = self.sub(number) else { return };
         sub.credit = sub
@@ -201,8 +201,8 @@ impl Model {
         self.refresh_all(conn);
     }
 
-    /// All is as before, but leases have no holder and their full length from now on, and turns
-    /// begin anew in the order of the messages. A fast queue does not know who had what.
+    /// Leases lose their holder and restart at full length, and the rings are rebuilt in message
+    /// order. A fast queue forgets its leases.
     pub(crate) fn restart(&mut self, now: Millis) {
         self.now = now;
         self.conns.clear();
@@ -260,7 +260,7 @@ impl Model {
 }
 
 impl crate::model::model::Queue {
-    /// The key whose turn it is: the first of the highest priority, or one that came with it.
+    /// The next key to serve: the first of the highest priority, or one tied with it.
     fn next_turn(&mut self, seen: MessageId) -> Turn {
         let top = self.turns.iter().map(|t| t.priority).max().unwrap();
         let ring = |t: &&Turn| t.priority == top;

@@ -1,8 +1,8 @@
-//! Throttles of the model: the instants of all deliveries by bucket, counted again each time.
+//! The model's throttles: delivery times by bucket, recounted on every check.
 //!
-//! Of a throttled queue the model does not say whose turn it is. It says that each delivery had
-//! room, that a key's messages go in their order where a throttle leaves them in their lanes, and
-//! that nothing waits that could go.
+//! The model does not predict a throttled queue's order. It checks that each delivery had capacity,
+//! that a key's messages stay in order when the throttle leaves them in their lanes, and that no
+//! deliverable message waits.
 
 use tanda_engine::{
     KeyKind, KeyPart, MessageId, Millis, MissingThrottleKey, ThrottleLimit, ThrottleSpec,
@@ -19,7 +19,7 @@ struct Charge {
     bucket: String,
     id: MessageId,
     at: Millis,
-    /// A restart may count it as late as that: it was down while that was to be written.
+    /// The latest time at which a restart may count it, if the release time was not logged.
     latest: Millis,
 }
 
@@ -67,7 +67,7 @@ impl Throttle {
         }
     }
 
-    /// Whether one more delivery fits, when those of before count at these times.
+    /// Whether one more delivery fits, given the times that `at` assigns to earlier ones.
     fn has_room(&self, queue: &str, bucket: &str, now: Millis, at: fn(&Charge) -> Millis) -> bool {
         let name = self.name(queue);
         let of = self.charges.iter();
@@ -88,7 +88,7 @@ impl Model {
         self.throttle.is_some() && !queue.ends_with(".dlq")
     }
 
-    /// Takes what consumers of this queue saw, in an order in which all of it was allowed.
+    /// Consumes the queue's observed deliveries in an order that makes all of them valid.
     pub(crate) fn deliver_throttled(&mut self, name: &str, seen: &mut SeenBy) -> bool {
         let of = self.subs.iter().filter(|sub| sub.queue == name);
         let subs: Vec<_> = of.cloned().collect();
@@ -118,7 +118,7 @@ impl Model {
         }
     }
 
-    /// It is ready, and nothing of its key goes before it.
+    /// Whether the message is ready and first in its key.
     fn may_be_next(&self, name: &str, id: MessageId) -> bool {
         let queue = self.queues.iter().find(|queue| queue.name == name).unwrap();
         let Some(message) = queue.find(id).map(|at| &queue.messages[at]) else {
@@ -152,7 +152,7 @@ impl Model {
         });
     }
 
-    /// A delivery has not left.
+    /// Refunds a delivery that was never sent.
     pub(crate) fn uncharge(&mut self, queue: &str, id: MessageId) {
         if !self.is_throttled(queue) {
             return;
@@ -163,7 +163,7 @@ impl Model {
         }
     }
 
-    /// Where somebody could take a message, none has surely room.
+    /// Asserts that no message waits while both a consumer and its bucket certainly have capacity.
     pub(crate) fn assert_nothing_waits_without_reason(&self) {
         let Some(throttle) = &self.throttle else {
             return;

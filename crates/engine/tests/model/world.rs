@@ -1,4 +1,4 @@
-//! Engine and model side by side: every operation is done to both, every output is compared.
+//! Runs the engine and the model side by side and compares every output.
 
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnLimits, DeliveryBatch, Engine, EngineConfig, Event, Lsn,
@@ -11,7 +11,7 @@ use crate::model::ops::{Op, Setup};
 use crate::model::schedule::{Seen, SeenBy};
 use crate::model::throttled::Throttle;
 
-/// Connection of a number; each serves one queue, so that queues do not share outbound budgets.
+/// Each connection serves one queue, so that queues do not share outbound budgets.
 pub(crate) const CONNS: u8 = 8;
 pub(crate) const ADMIN: ConnId = ConnId(1);
 
@@ -21,11 +21,11 @@ pub(crate) struct World {
     pub(crate) log: Log,
     pub(crate) model: Model,
     pub(crate) next_token: u32,
-    /// All messages there ever were, with the queue they were sent to.
+    /// Every published message, with its target queue.
     pub(crate) known: Vec<(String, MessageId)>,
-    /// What the last step delivered.
+    /// The last step's deliveries.
     pub(crate) last: Vec<(ConnId, DeliveryBatch)>,
-    /// The capture under way: where it began, messages per slice, what it has so far.
+    /// The snapshot in progress: start position, messages per slice, records so far.
     capture: Option<(Lsn, usize, Vec<Vec<u8>>)>,
     snapshot: Option<(Lsn, Vec<Vec<u8>>)>,
 }
@@ -91,7 +91,7 @@ impl World {
         out.into_iter().map(|output| output.event).collect()
     }
 
-    /// Lets engine and model do what they can, and compares deliveries; the other outputs.
+    /// Runs the engine and the model until idle and compares deliveries. Returns the other outputs.
     pub(crate) fn run(&mut self) -> Vec<Event> {
         let mut out: Vec<Output> = Vec::new();
         let mut passes = 0;
@@ -122,7 +122,7 @@ impl World {
         others
     }
 
-    /// Asks for something and lets it be done: the answer.
+    /// Runs an admin request to completion.
     pub(crate) fn admin(&mut self, request: AdminRequest) -> AdminReply {
         self.next_token += 1;
         let reply = ReplyTo {
@@ -143,7 +143,7 @@ impl World {
             Op::Lose(conn, _) => Some(conn_of(*conn)),
             _ => None,
         };
-        // All others have left, before time passes.
+        // Release all other deliveries before the clock advances.
         for (_, batch) in last.iter_mut().filter(|(to, _)| Some(*to) != lost) {
             self.engine.released(self.model.now, batch);
         }
@@ -172,7 +172,7 @@ impl World {
         self.engine.assert_invariants();
     }
 
-    /// A new engine from the newest snapshot, if there is one, and the log from there on.
+    /// Restarts from the latest snapshot, if any, and the log after it.
     pub(crate) fn restart(&mut self, down_ms: u64) {
         self.capture = None;
         self.engine = Engine::new(config(&self.setup));
@@ -238,7 +238,6 @@ fn config(setup: &Setup) -> EngineConfig {
     }
 }
 
-/// One history, from beginning to end.
 pub(crate) fn play(setup: Setup, ops: &[Op]) {
     let mut world = World::new(setup);
     for op in ops {

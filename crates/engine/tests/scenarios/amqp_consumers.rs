@@ -1,4 +1,4 @@
-//! Consumers of AMQP and FireMQ: what they hold, who is served first, and when they end.
+//! AMQP and FireMQ consumers: unacknowledged messages, service order and cancellation.
 
 use tanda_engine::{
     GetError, GetSpec, Held, LeaseMode, PoolChange, Request, SubscribeError, SubscribeSpec, Take,
@@ -70,7 +70,7 @@ fn that_it_was_delivered_is_remembered_over_a_restart() {
     b.ack("jobs", ["a"]);
     b.restart(0);
     let c = b.client();
-    // At once: what AMQP delivers is not held back for who had it.
+    // AMQP deliveries are available immediately, with no grace period for the previous holder.
     assert_eq!(b.get(c, "jobs"), ("b (again)".to_owned(), 1));
     b.snapshot();
     b.restart(0);
@@ -93,7 +93,7 @@ fn a_cancelled_consumer_keeps_what_it_holds() {
     assert_eq!(b.told_consumers(), ["v: c"]);
     assert_eq!(b.settle("jobs", &[("a", ACK)]), [OK]);
     assert_eq!(b.held("jobs"), (0, 2));
-    // Its connection is gone: what is left goes to the next.
+    // After the disconnect, the remaining message goes to the next consumer.
     b.leave(c);
     assert_eq!(b.told_consumers(), ["v: b*"]);
     b.ack("jobs", ["b", "c"]);
@@ -273,7 +273,7 @@ fn a_message_held_for_too_long_ends_its_consumer() {
     b.advance(600);
     b.send(&jobs(["b", "c"]));
     assert_eq!(b.told_consumers(), ["w: a", "w: b"]);
-    // The older one is settled in time, and does not count any more.
+    // The older message is acked in time and no longer counts.
     b.ack("jobs", ["a"]);
     b.advance(999);
     assert_eq!(b.told_consumers(), NOTHING);
@@ -347,7 +347,7 @@ fn a_pool_limits_consumers_of_a_connection_together() {
     b.consumer(c, "w", pooled());
     b.send(&jobs(["a", "b", "c", "d", "e"]));
     assert_eq!(b.told_consumers(), ["v: a c", "w: b"]);
-    // Others do not share it.
+    // Consumers outside the pool are unaffected.
     b.consumer(c, "x", consume("jobs", Some(1)));
     assert_eq!(b.told_consumers(), ["x: d"]);
     change(&mut b, PoolChange::Set(-1));
@@ -377,7 +377,7 @@ fn nacks_on_a_queue_of_fila_are_failed_attempts() {
     assert_eq!(b.settle("jobs", &[("a", REQUEUE)]), [OK]);
     assert_eq!(b.settle("jobs", &[("a", REQUEUE)]), [OK]);
     assert_eq!(b.got(), ["w: a#3", "dead: a#4"]);
-    // A lost connection is no failed attempt, and nothing ends while it lives.
+    // A disconnect is not a failed attempt, and leases do not expire while connected.
     b.send(&jobs(["c"]));
     b.advance(1_000_000);
     assert_eq!(b.got()[0], "w: c");

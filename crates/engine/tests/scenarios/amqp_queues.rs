@@ -1,5 +1,5 @@
-//! Queues that AMQP and FireMQ declare: which declarations mean the same queue, which arguments are
-//! refused, who may use a queue, and when it goes. Texts are RabbitMQ's.
+//! Queues declared through AMQP and FireMQ: equivalence, argument validation, exclusivity and
+//! deletion. Reply texts match RabbitMQ's.
 
 use tanda_engine::{
     AdminReply, AdminRequest, DeclareQueue, DeleteQueueError, GetError, PurgeQueueError,
@@ -46,7 +46,7 @@ fn a_second_declaration_must_mean_the_same_queue() {
     let c = b.client();
     let ttl = |value| with_args("jobs", &[("x-message-ttl", value)]);
     b.declared(c, ttl(Value::I32(10_000)));
-    // The width of a number does not matter.
+    // The integer width does not matter.
     b.declared(c, ttl(Value::I64(10_000)));
     b.declared(c, ttl(Value::U16(10_000)));
     let start = "inequivalent arg 'x-message-ttl' for queue 'jobs' in vhost '/': received";
@@ -138,7 +138,7 @@ fn an_exclusive_queue_is_as_durable_as_its_connection() {
     assert!(!b.exists(c, "jobs"));
 }
 
-/// Arguments that are refused, with what is said of each.
+/// Invalid arguments with their error texts.
 fn refused_arguments() -> Vec<(&'static str, Value<'static>, &'static str)> {
     vec![
         (
@@ -223,7 +223,7 @@ fn arguments_are_checked() {
             refusal,
             format!("invalid arg '{key}' for {NAME}: {problem}")
         );
-        // A refusal leaves nothing.
+        // A rejected declaration creates no queue.
         assert!(!b.exists(c, "jobs"), "{key}");
     }
     assert_eq!(
@@ -414,7 +414,7 @@ fn a_connection_that_closes_takes_only_what_is_its_own_then() {
     let (c, other) = (b.client(), b.client());
     b.declared(c, exclusive("jobs"));
     b.declared(c, exclusive("more"));
-    // A name that was its own once belongs to everybody now.
+    // The name now belongs to a non-exclusive queue.
     assert_eq!(b.remove(c, "jobs", (false, false)), Ok(0));
     b.declared(other, durable("jobs"));
     b.declared(other, exclusive("theirs"));
@@ -436,7 +436,7 @@ fn transient_queues_are_gone_after_a_restart() {
     b.declared(c, durable("durable"));
     b.send(&jobs(["a"]));
     b.send(&[crate::harness::Msg::to("durable").payload("d")]);
-    // Nobody waits for what is not to last.
+    // Declaring a transient queue does not wait for the disk.
     let waited = b.declare(c, transient_queue("another"));
     assert!(waited.is_ok());
     assert_eq!(b.after, tanda_engine::Lsn::ZERO);
@@ -538,7 +538,7 @@ fn a_queue_is_removed_when_it_is_unused_and_empty() {
     assert_eq!(b.told_consumers(), ["w: a"]);
     let in_use = precondition(format!("{NAME} in use"));
     assert_eq!(b.remove(c, "jobs", (true, false)), in_use);
-    // One message is held, and not counted.
+    // The unacknowledged message is not counted.
     assert_eq!(b.remove(c, "jobs", (false, false)), Ok(1));
     assert_eq!(b.told_consumers(), ["w QueueDeleted"]);
     assert_eq!(
@@ -572,7 +572,7 @@ fn an_auto_delete_queue_goes_with_its_last_consumer() {
     };
     b.declared(c, auto);
     b.send(&[job("a")]);
-    // Never before its first consumer, and a get is none.
+    // The queue stays until it has had a consumer; a get does not count.
     assert_eq!(b.get(d, "jobs"), ("a".to_owned(), 0));
     b.leave(d);
     assert!(b.exists(c, "jobs"));
@@ -595,7 +595,7 @@ fn an_unused_queue_expires() {
     b.declared(c, with_args("jobs", &[("x-expires", Value::I32(1_000))]));
     b.send(&[job("a")]);
     b.advance(999);
-    // Being declared and being asked for a message are uses.
+    // A declare and a get both count as use.
     b.declared(c, with_args("jobs", &[("x-expires", Value::I32(1_000))]));
     b.advance(999);
     assert_eq!(b.get(c, "jobs"), ("a".to_owned(), 0));
@@ -704,7 +704,6 @@ fn a_queues_time_to_live_is_that_of_its_messages() {
     assert_eq!(b.held("jobs"), (0, 0));
 }
 
-/// A message whose body has so many bytes.
 fn sized(name: &str, bytes: usize) -> crate::harness::Msg {
     let name = format!("{name}{}", ".".repeat(bytes - name.len()));
     job(&name)
@@ -720,7 +719,7 @@ fn the_bytes_of_bodies_are_limited() {
     );
     b.send(&[sized("a", 10), sized("b", 10), sized("c", 10)]);
     assert_eq!(b.counts("jobs").depth, 2);
-    // What is held does not count, and counts again when it comes back: the first gives way.
+    // An unacked message counts only once it is requeued; then the head is dropped.
     assert_eq!(b.get(c, "jobs").0, "b.........");
     b.send(&[sized("d", 10)]);
     assert_eq!(b.held("jobs"), (2, 1));
@@ -770,7 +769,7 @@ fn a_priority_above_the_queues_counts_as_it_and_is_no_redelivery() {
     b.send(&[at(0, "a"), at(5, "b"), at(9, "c"), at(5, "d"), at(3, "e")]);
     b.consumer(c, "w", consume("jobs", Some(4)));
     assert_eq!(b.told_consumers(), ["w: b c d e"]);
-    // Who takes everything at once sees them as they come.
+    // A consumer without a prefetch limit receives messages in arrival order.
     b.consumer(c, "all", consume("jobs", None));
     b.send(&[at(1, "f")]);
     b.send(&[at(2, "g")]);
@@ -780,7 +779,7 @@ fn a_priority_above_the_queues_counts_as_it_and_is_no_redelivery() {
         message.queue = "flat".to_owned();
         b.send(&[message]);
     }
-    // Without priorities there is only the order.
+    // A queue without priorities is FIFO.
     assert_eq!(b.get(c, "flat").0, "p0");
 }
 
@@ -804,7 +803,7 @@ fn a_length_of_0_keeps_nothing_and_higher_priorities_may_give_way() {
     }
     assert_eq!(b.get(c, "jobs"), ("c".to_owned(), 1));
     assert_eq!(b.get(c, "jobs"), ("d".to_owned(), 0));
-    // What comes back over the limit makes the head go.
+    // A requeue over the limit drops the head.
     b.send(&jobs(["e", "f"]));
     assert_eq!(
         b.settle("jobs", &[("c", crate::scenarios::declared::REQUEUE)]),

@@ -1,4 +1,4 @@
-//! A broker whose messages and workers have names, and whose outputs read as lines.
+//! A test broker with named messages and workers, whose outputs are rendered as lines.
 //!
 //! A delivery reads `worker: a b#2 c+1`: message `a` on its first attempt, `b` on its second, `c`
 //! redriven once. A publish result reads `a` when stored, `=a` when it is a duplicate of `a`, else
@@ -15,22 +15,22 @@ use tanda_engine::{
 
 use crate::harness::{Harness, Msg, batch};
 
-/// The connection of publishers and of those who settle.
+/// The connection that publishes and settles.
 pub(crate) const CLIENT: ConnId = crate::harness::CONN;
 
 pub(crate) struct Broker {
     pub(crate) h: Harness,
-    /// Outputs nobody looked at.
+    /// Outputs not yet consumed by the test.
     pub(crate) out: Vec<Output>,
     names: BTreeMap<MessageId, String>,
     ids: BTreeMap<String, MessageId>,
     workers: BTreeMap<SubId, String>,
     next_conn: u64,
-    /// What the last answer waited for.
+    /// The log position that the last reply waited for.
     pub(crate) after: Lsn,
 }
 
-/// The settings of a queue, all defaults.
+/// A queue with default settings.
 pub(crate) fn queue(name: &str) -> QueueSpec {
     QueueSpec {
         name: name.to_owned(),
@@ -43,7 +43,7 @@ pub(crate) fn job(name: &str) -> Msg {
     Msg::to("jobs").payload(name)
 }
 
-/// One that is lost at a restart.
+/// A message that is lost on restart.
 pub(crate) fn transient(name: &str) -> Msg {
     Msg {
         transient: true,
@@ -51,12 +51,11 @@ pub(crate) fn transient(name: &str) -> Msg {
     }
 }
 
-/// Several of them.
 pub(crate) fn jobs<const N: usize>(names: [&str; N]) -> Vec<Msg> {
     names.iter().map(|name| job(name)).collect()
 }
 
-/// A nack without words.
+/// A nack without an error text.
 pub(crate) const NACK: Settlement = fail(None);
 
 pub(crate) const fn fail(retry_after_ms: Option<u64>) -> Settlement {
@@ -103,13 +102,13 @@ impl Broker {
         self.out.extend(out);
     }
 
-    /// One request, no pass.
+    /// Handles one request without running the scheduler.
     pub(crate) fn handle(&mut self, request: Request) {
         let out = self.h.handle(request);
         self.out.extend(out);
     }
 
-    /// One pass; true when there is more to do.
+    /// Runs one pass. Returns true if work remains.
     pub(crate) fn pass(&mut self) -> bool {
         let (now, h) = (self.h.now, &mut self.h);
         let mut out = Vec::new();
@@ -120,7 +119,7 @@ impl Broker {
         more
     }
 
-    /// Publishes without a pass; how each message fared.
+    /// Publishes without running the scheduler. Returns each message's result.
     pub(crate) fn publish(&mut self, messages: &[Msg]) -> Vec<String> {
         let reply = ReplyTo {
             conn: CLIENT,
@@ -131,7 +130,7 @@ impl Broker {
             batch: batch(messages),
         };
         let mut out = self.h.handle(request);
-        // Deliveries that do not wait for a pass come before or after it.
+        // Immediate deliveries can precede or follow the reply.
         let published = |output: &Output| matches!(output.event, Event::Published { .. });
         let at = out.iter().position(published);
         let answer = out.remove(at.expect("an answer"));
@@ -150,7 +149,7 @@ impl Broker {
         .collect()
     }
 
-    /// Notes what a publish result says and renders it.
+    /// Records and renders a publish result.
     pub(crate) fn told(&mut self, name: &str, result: PublishResult) -> String {
         match result {
             PublishResult::Stored(id) => {
@@ -166,7 +165,7 @@ impl Broker {
         }
     }
 
-    /// Publishes messages that must all be stored, then passes.
+    /// Publishes messages that must all be stored, then runs the engine.
     pub(crate) fn send(&mut self, messages: &[Msg]) {
         let told = self.publish(messages);
         let names = messages
@@ -183,7 +182,7 @@ impl Broker {
         conn
     }
 
-    /// A subscription on a connection of its own; passes.
+    /// Subscribes on a new connection and runs the engine.
     pub(crate) fn worker(&mut self, name: &str, queue: &str, credit: Option<u32>) -> SubId {
         self.worker_as(name, queue, credit, LeaseMode::Timed)
     }
@@ -215,7 +214,7 @@ impl Broker {
         sub
     }
 
-    /// A subscription that declares throttles, on a connection of its own; passes.
+    /// Subscribes with throttles on a new connection and runs the engine.
     pub(crate) fn throttled(
         &mut self,
         name: &str,
@@ -258,7 +257,7 @@ impl Broker {
         self.run();
     }
 
-    /// Settles messages by name in one batch, then passes.
+    /// Settles messages by name in one batch, then runs the engine.
     pub(crate) fn settle(
         &mut self,
         queue: &str,
@@ -280,7 +279,7 @@ impl Broker {
         assert_eq!(self.settle(queue, &[(name, NACK)]), [OK]);
     }
 
-    /// Lets time pass, stopping wherever the engine has something to do.
+    /// Advances the clock, running the engine at each deadline.
     pub(crate) fn advance(&mut self, ms: u64) {
         let end = self.h.now.after_ms(ms);
         while let Some(next) = self.h.engine.next_deadline().filter(|next| *next <= end) {
@@ -291,7 +290,7 @@ impl Broker {
         self.run();
     }
 
-    /// Comes back after a crash that lost nothing durable; every subscription is gone.
+    /// Restarts after a crash that lost no durable state.
     pub(crate) fn restart(&mut self, down_ms: u64) {
         self.h.restart(down_ms);
         self.run();
@@ -308,7 +307,7 @@ impl Broker {
         self.answer(token)
     }
 
-    /// The answer to an earlier request.
+    /// The reply to an earlier request.
     pub(crate) fn answer(&mut self, asked: u32) -> AdminReply {
         let answers = |event: &Event| {
             let Event::Admin { token, .. } = event else {
@@ -373,7 +372,7 @@ impl Broker {
         &self.names[&id]
     }
 
-    /// Everything said since the last look, as lines.
+    /// Takes the pending outputs as lines.
     pub(crate) fn got(&mut self) -> Vec<String> {
         let out = core::mem::take(&mut self.out);
         out.iter().map(|output| self.line(output)).collect()
@@ -416,14 +415,14 @@ impl Broker {
         line
     }
 
-    /// The names of all delivered messages since the last look, whoever got them.
+    /// Takes the names of all delivered messages, across workers.
     pub(crate) fn order(&mut self) -> Vec<String> {
         let batches = self.batches();
         let items = batches.iter().flat_map(|batch| &batch.items);
         items.map(|item| self.names[&item.id].clone()).collect()
     }
 
-    /// Takes back what was delivered to a subscription since the last look and never left.
+    /// Reports a subscription's pending deliveries as never sent.
     pub(crate) fn undelivered(&mut self, sub: SubId) {
         let out = core::mem::take(&mut self.out);
         for output in out {
@@ -441,7 +440,7 @@ impl Broker {
         }
     }
 
-    /// Takes a snapshot; what of the log nothing needs is gone.
+    /// Takes a snapshot and trims the log.
     pub(crate) fn snapshot(&mut self) {
         self.h.take_snapshot();
     }
@@ -452,7 +451,7 @@ impl Broker {
         needed.map(|(segment, _)| segment).collect()
     }
 
-    /// The deliveries since the last look; what else was said is forgotten.
+    /// Takes the pending deliveries and discards other outputs.
     pub(crate) fn batches(&mut self) -> Vec<DeliveryBatch> {
         let out = core::mem::take(&mut self.out);
         out.into_iter()
@@ -463,7 +462,7 @@ impl Broker {
             .collect()
     }
 
-    /// A delivered message's payload, read from where it lies.
+    /// Reads a delivered message's payload.
     pub(crate) fn payload(&self, batch: &DeliveryBatch, item: &DeliveryItem) -> String {
         let bytes = if item.at == DeliveryItem::RESOLVED {
             batch.content(item)

@@ -1,5 +1,5 @@
-//! Whatever way messages come back to a queue that is full by then: it holds no more than it may,
-//! and the oldest have given way.
+//! However messages are requeued into a full queue, the length limit holds and the oldest are
+//! dropped.
 
 use tanda_engine::{ConnId, GetSpec, Held, LeaseMode, SubId, SubscribeSpec};
 use tanda_wire::amqp::Value;
@@ -7,7 +7,7 @@ use tanda_wire::amqp::Value;
 use crate::scenarios::broker::{Broker, NACK, jobs};
 use crate::scenarios::declared::{REQUEUE, broker, consume, with_args};
 
-/// Somebody takes `a` and `b`; `c` and `d` then fill the queue.
+/// A consumer takes `a` and `b`; `c` and `d` then fill the queue.
 fn full(taking: impl FnOnce(&mut Broker, ConnId) -> SubId) -> (Broker, SubId) {
     let mut b = broker();
     let c = b.client();
@@ -24,7 +24,7 @@ fn consumer(b: &mut Broker, conn: ConnId) -> SubId {
     b.consumer(conn, "w", consume("jobs", Some(2)))
 }
 
-/// Of the four the newest two are left.
+/// Asserts that only the newest two remain.
 fn check(mut b: Broker) {
     assert_eq!(b.held("jobs"), (2, 0));
     let c = b.client();
@@ -62,7 +62,7 @@ fn it_was_held_for_too_long() {
 #[test]
 fn it_never_left() {
     let (mut b, sub) = full(consumer);
-    // It takes nothing more.
+    // Prevent further deliveries.
     b.cancel(sub, Held::Keep);
     b.undelivered(sub);
     b.run();

@@ -1,4 +1,4 @@
-//! Consumers: credit, turns, and connections that do not read.
+//! Consumers: credit, round-robin, and connections that do not read.
 
 use tanda_engine::{
     ConnLimits, DeliveryItem, Event, LeaseMode, Request, SubId, SubscribeError, SubscribeSpec,
@@ -118,7 +118,7 @@ fn a_subscription_says_why_it_is_refused() {
     assert_eq!(ask(&mut b, 1, "jobs"), Ok(()));
 }
 
-/// A connection with room for `messages` of these tests' messages, and its budget bytes each.
+/// A connection whose outbound budget fits `messages` test messages, and the cost of one.
 fn narrow(b: &mut Broker, messages: u64) -> (tanda_engine::ConnId, u64) {
     // Two header bytes, four of the payload's length, one of payload.
     let each = DeliveryItem::OVERHEAD_BYTES + 7;
@@ -137,7 +137,7 @@ fn a_connection_that_does_not_drain_is_passed_over() {
     b.worker("w", "jobs", None);
     b.send(&jobs(["a", "b", "c", "d", "e", "f"]));
     assert_eq!(b.got(), ["slow: a c", "w: b d e f"]);
-    // Half of it has left: room for one again.
+    // Draining half frees capacity for one message.
     let drained = |bytes| Request::Drained { conn, bytes };
     b.handle(drained(each));
     b.send(&jobs(["g", "h", "i"]));
@@ -157,7 +157,7 @@ fn a_full_connection_does_not_lose_its_turn_for_ever() {
         b.run();
         assert_eq!(b.got(), [expected]);
     }
-    // More than there is: a session's mistake gives no credit for later.
+    // Reporting too many drained bytes must not add capacity.
     b.handle(Request::Drained {
         conn,
         bytes: 100 * each,

@@ -1,4 +1,4 @@
-//! Dead letters: where they go, what they keep, how they come back.
+//! Dead-letter queues and redrive.
 
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, CreateQueueError, DeleteQueueError, Millis, QueueChanges,
@@ -8,7 +8,7 @@ use tanda_engine::{
 use crate::harness::Msg;
 use crate::scenarios::broker::{Broker, NACK, fail, job, jobs, queue};
 
-/// One attempt, then dead.
+/// A queue that dead-letters after one attempt.
 fn broker() -> Broker {
     Broker::with(QueueSpec {
         max_attempts: 1,
@@ -18,7 +18,7 @@ fn broker() -> Broker {
     })
 }
 
-/// Sends messages and lets each die.
+/// Publishes messages and dead-letters each.
 fn kill<const N: usize>(b: &mut Broker, names: [&str; N]) {
     let w = b.worker("w", "jobs", None);
     b.send(&jobs(names));
@@ -72,7 +72,7 @@ fn a_redriven_message_keeps_its_identity_and_starts_again() {
     assert_eq!((batch.fairness_key(&item), item.weight), ("tenant", 3));
     assert_eq!((item.attempts, item.redrives), (1, 1));
     assert_eq!(b.payload(&batch, &item), "a");
-    // All its attempts again, then dead again, and redriven a second time.
+    // The message gets all its attempts again, is dead-lettered, and is redriven a second time.
     b.nack("jobs", "a");
     b.nack("jobs", "a");
     assert_eq!(b.got(), ["w: a#2+1"]);
@@ -143,12 +143,12 @@ fn a_failure_in_a_dead_letter_queue_returns_there_with_backoff_for_ever() {
         b.advance(1);
         assert_eq!(b.got(), [format!("dead: a#{attempt}")]);
     }
-    // By the consumer's word, and by a lease that ends.
+    // The same holds for a consumer-supplied delay and for lease expiry.
     b.settle("jobs.dlq", &[("a", fail(Some(0)))]);
     assert_eq!(b.got(), ["dead: a#8"]);
     b.advance(30_400);
     assert_eq!(b.got(), ["dead: a#9"]);
-    // Rejected where there is nowhere to go: dropped.
+    // A message rejected in a dead-letter queue is dropped.
     b.settle("jobs.dlq", &[("a", Settlement::Reject)]);
     assert_eq!(b.held("jobs.dlq"), (0, 0));
 }

@@ -1,5 +1,4 @@
-//! A broker as AMQP and FireMQ see it: queues that are declared, consumers that hold messages until
-//! their connection is gone.
+//! Helpers for AMQP and FireMQ scenarios: declared queues and connection-bound leases.
 
 use bytes::Bytes;
 use tanda_engine::{
@@ -21,7 +20,7 @@ pub(crate) fn broker() -> Broker {
     Broker::over(Harness::new())
 }
 
-/// Arguments as they are on the wire.
+/// Encodes arguments as a field table.
 pub(crate) fn args(entries: &[(&str, Value<'_>)]) -> Bytes {
     let mut out = Vec::new();
     for (key, value) in entries {
@@ -32,7 +31,6 @@ pub(crate) fn args(entries: &[(&str, Value<'_>)]) -> Bytes {
     out.into()
 }
 
-/// A durable queue.
 pub(crate) fn durable(name: &str) -> DeclareQueue {
     DeclareQueue {
         name: name.to_owned(),
@@ -49,7 +47,6 @@ pub(crate) fn with_args(name: &str, entries: &[(&str, Value<'_>)]) -> DeclareQue
     }
 }
 
-/// A queue that is gone after a restart.
 pub(crate) fn transient_queue(name: &str) -> DeclareQueue {
     DeclareQueue {
         durable: false,
@@ -57,7 +54,6 @@ pub(crate) fn transient_queue(name: &str) -> DeclareQueue {
     }
 }
 
-/// A queue of its connection.
 pub(crate) fn exclusive(name: &str) -> DeclareQueue {
     DeclareQueue {
         exclusive: true,
@@ -72,7 +68,7 @@ pub(crate) fn passive(name: &str) -> DeclareQueue {
     }
 }
 
-/// What a consumer of AMQP asks for.
+/// The subscription of an AMQP consumer.
 pub(crate) fn consume(queue: &str, credit: Option<u32>) -> SubscribeSpec {
     SubscribeSpec {
         queue: queue.to_owned(),
@@ -98,7 +94,7 @@ impl Broker {
         self.answer(token)
     }
 
-    /// The queue that is there now, or the code and text of the refusal.
+    /// Returns the queue, or the error's code and text.
     pub(crate) fn declare(
         &mut self,
         conn: ConnId,
@@ -110,12 +106,12 @@ impl Broker {
         }
     }
 
-    /// Like [`Self::declare`]; it must be there then.
+    /// Like [`Self::declare`], but must succeed.
     pub(crate) fn declared(&mut self, conn: ConnId, queue: DeclareQueue) {
         self.declare(conn, queue).unwrap();
     }
 
-    /// The text of a refusal that is a failed precondition.
+    /// Expects a failed precondition and returns its text.
     pub(crate) fn precondition(&mut self, conn: ConnId, queue: DeclareQueue) -> String {
         match self.declare(conn, queue) {
             Err((TopologyCode::PreconditionFailed, text)) => text,
@@ -123,7 +119,6 @@ impl Broker {
         }
     }
 
-    /// The queue is there.
     pub(crate) fn exists(&mut self, conn: ConnId, name: &str) -> bool {
         match self.declare(conn, passive(name)) {
             Ok(_) => true,
@@ -150,7 +145,7 @@ impl Broker {
         }
     }
 
-    /// What closing does to exclusive queues of this connection.
+    /// Deletes the connection's exclusive queues, as closing it does.
     pub(crate) fn remove_own(&mut self, conn: ConnId) -> Result<u64, (TopologyCode, String)> {
         match self.ask_as(conn, AdminRequest::RemoveOwnQueues) {
             AdminReply::QueueRemoved(result) => result.map_err(|error| (error.code, error.text)),
@@ -173,7 +168,7 @@ impl Broker {
         }
     }
 
-    /// A named subscription; passes.
+    /// Subscribes under a name and runs the engine.
     pub(crate) fn consumer(&mut self, conn: ConnId, name: &str, spec: SubscribeSpec) -> SubId {
         let sub = self.h.subscribe_with(conn, spec);
         self.name_worker(sub, name);
@@ -181,7 +176,6 @@ impl Broker {
         sub
     }
 
-    /// Why a subscription is refused.
     pub(crate) fn refused_consumer(&mut self, conn: ConnId, spec: SubscribeSpec) -> SubscribeError {
         let token = self.h.token();
         let sub = SubId { conn, token };
@@ -212,7 +206,7 @@ impl Broker {
         }
     }
 
-    /// One message, as `name` or `name (again)`, with how many are left.
+    /// Gets one message, as `name` or `name (again)`, with the number remaining.
     pub(crate) fn get(&mut self, conn: ConnId, queue: &str) -> (String, u64) {
         self.get_as(
             conn,
@@ -242,8 +236,8 @@ impl Broker {
         self.get_with(conn, spec).unwrap_err()
     }
 
-    /// Deliveries since the last look as `consumer: names`, each name with `*` when redelivered;
-    /// ends of subscriptions as they are.
+    /// Takes pending deliveries as `consumer: names`, with `*` for redelivered, and subscription
+    /// ends.
     pub(crate) fn told_consumers(&mut self) -> Vec<String> {
         let out = core::mem::take(&mut self.out);
         let mut lines = Vec::new();

@@ -1,4 +1,4 @@
-//! Deduplication: by every kind of key, for as long as the message is there and a window longer.
+//! Deduplication by every key type, for the message's lifetime plus the window.
 
 use tanda_engine::{AdminRequest, KeyKind, KeyPart, QueueSpec, Settlement, VhostId};
 
@@ -45,7 +45,7 @@ fn the_producers_key_decides_by_default() {
     assert_eq!(b.publish(&[idem("f", "2")]), ["=b"]);
     assert_eq!(b.after, end, "a duplicate's answer waits for its original");
     assert_eq!(b.h.journal.end, end, "and writes nothing");
-    // An empty key is none.
+    // An empty key counts as missing.
     assert_eq!(b.publish(&[idem("g", ""), idem("h", "")]), ["g", "h"]);
     assert_eq!(b.counts("jobs").depth, 6);
 }
@@ -164,7 +164,7 @@ fn a_key_is_remembered_while_its_message_is_dead() {
     assert_eq!(b.publish(&[idem("b", "1")]), ["=a"]);
     b.restart(10_000_000);
     assert_eq!(b.publish(&[idem("c", "1")]), ["=a"]);
-    // It leaves the dead-letter queue: now the window runs.
+    // The window starts when the message leaves the dead-letter queue.
     b.worker("dead", "jobs.dlq", None);
     b.ack("jobs.dlq", ["a"]);
     b.advance(59_999);

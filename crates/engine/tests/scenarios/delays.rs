@@ -1,4 +1,4 @@
-//! Not-before times: never early, whatever happens in between.
+//! Delayed messages are never delivered early.
 
 use tanda_engine::{Ordering, QueueSpec};
 
@@ -70,7 +70,7 @@ fn a_delayed_message_behind_its_group_waits_for_both() {
     assert_eq!(b.got(), Vec::<String>::new());
     b.advance(1);
     assert_eq!(b.got(), ["w: b"]);
-    // Its own time came long ago when the group lets it go.
+    // The delay is long over when the group unblocks the message.
     b.advance(100);
     b.ack("jobs", ["b"]);
     assert_eq!(b.got(), ["w: c"]);

@@ -1,4 +1,4 @@
-//! What a crash may forget of leases and acks: nothing, or little on a fast queue.
+//! Durability of leases and acks: a crash loses none on a committed queue, and few on a fast one.
 
 use tanda_engine::{
     Backoff, DeliveryDurability, Lsn, Ordering, QueueChanges, QueueSpec, Settlement,
@@ -15,7 +15,7 @@ fn fast() -> QueueSpec {
     }
 }
 
-/// The positions all outputs since the last look wait for.
+/// The log positions that the pending outputs wait for.
 fn afters(b: &Broker) -> Vec<Lsn> {
     b.out.iter().map(|output| output.after).collect()
 }
@@ -34,7 +34,7 @@ fn committed_deliveries_wait_for_their_lease() {
     assert_eq!(b.got(), ["w: a b"]);
     b.ack("jobs", ["a"]);
     assert_eq!(b.after, b.h.journal.end);
-    // What says "not leased" speaks of the ack: it must not come before it.
+    // "Not leased" reveals the ack, so it must wait until the ack is durable.
     assert_eq!(b.settle("jobs", &[("a", NACK)]), [NOT_LEASED]);
     assert_eq!(b.after, b.h.journal.end);
 }
@@ -130,7 +130,7 @@ fn committed_attempts_never_exceed_their_limit_across_crashes() {
     for _ in 0..6 {
         b.worker("w", "jobs", Some(1));
         seen.extend(b.got());
-        // The worker dies with the broker, again and again.
+        // The worker and the broker crash repeatedly.
         b.restart(1_000);
         b.advance(30_000);
     }
@@ -150,7 +150,7 @@ fn fast_leases_are_not_written_and_acks_wait_for_nothing() {
     assert_eq!(b.after, stored);
     b.run();
     assert_eq!(b.h.journal.end, stored, "no lease is written");
-    // What is delivered is on disk all the same.
+    // Deliveries still wait until the message is on disk.
     assert_eq!(afters(&b), [stored]);
     assert_eq!(b.got(), ["w: a b c"]);
     b.ack("jobs", ["a"]);
@@ -162,7 +162,7 @@ fn fast_leases_are_not_written_and_acks_wait_for_nothing() {
     assert_eq!((b.after, b.h.journal.end), (Lsn::ZERO, acked));
     b.settle("jobs", &[("c", NACK)]);
     assert_eq!(b.after, Lsn::ZERO);
-    // A redelivery waits for nothing that is not on disk already.
+    // A redelivery needs no further flush.
     b.advance(100);
     assert_eq!(afters(&b), [stored]);
     assert_eq!(b.got(), ["w: c#2"]);
@@ -213,14 +213,14 @@ fn the_reclaim_grace_resolves_what_was_delivered_before_the_crash() {
     b.advance(4_999);
     assert_eq!(b.got(), Vec::<String>::new());
     b.advance(1);
-    // Nobody knows whether it failed, so it did not.
+    // An unknown outcome does not count as a failure.
     assert_eq!(b.got(), ["v: lost"]);
     b.advance(2_000);
     assert_eq!(b.got(), ["v: later#2"]);
     b.ack("jobs", ["nacked", "lost", "later"]);
     b.advance(52_999);
     assert_eq!(b.got(), Vec::<String>::new());
-    // The extension made a lease of it again, which fails as any other.
+    // The extension turned it into a regular lease, whose expiry is a failure.
     b.advance(1 + 100);
     assert_eq!(b.got(), ["v: extended#2"]);
 }

@@ -1,4 +1,4 @@
-//! Messages leave undelivered when their time has come, wherever they are.
+//! Messages expire on time in every state.
 
 use tanda_engine::{
     EngineConfig, KeyKind, KeyPart, LeaseMode, MissingOrderingKey, MissingThrottleKey, Ordering,
@@ -20,7 +20,7 @@ fn a_message_leaves_when_its_time_has_come_and_not_before() {
     b.advance(999);
     assert_eq!(expired(&mut b), (3, 0));
     b.advance(1);
-    // From behind one that stays.
+    // The expired message was behind one that stays.
     assert_eq!(expired(&mut b), (2, 1));
     b.advance(3_999);
     assert_eq!(expired(&mut b), (2, 1));
@@ -28,7 +28,7 @@ fn a_message_leaves_when_its_time_has_come_and_not_before() {
     assert_eq!(b.got(), ["w: long ever"]);
     b.advance(10_000);
     assert_eq!(expired(&mut b), (0, 1));
-    // What is leased does not leave.
+    // Leased messages do not expire.
     b.ack("jobs", ["long", "ever"]);
 }
 
@@ -52,7 +52,7 @@ fn a_leased_message_leaves_when_it_comes_back() {
     b.grant(w, 2);
     b.nack("jobs", "a");
     b.advance(5_000);
-    // Never delivered again, although somebody waits.
+    // Not redelivered, although a consumer is waiting.
     assert_eq!(b.order(), ["b"]);
     assert_eq!(expired(&mut b), (0, 1));
     assert_eq!(
@@ -156,7 +156,7 @@ fn a_message_with_no_time_at_all_is_delivered_at_once_or_never() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.worker("w", "jobs", Some(2));
     let now_or_never = |name: &str| job(name).ttl(0);
-    // Not in a later pass, which may be at a later time.
+    // Delivery is immediate, because a later pass could run after the TTL.
     assert_eq!(b.publish(&[now_or_never("a")]), ["a"]);
     assert_eq!(b.got(), ["w: a"]);
     b.send(&[job("x")]);
@@ -209,7 +209,7 @@ fn messages_with_a_time_stay_out_of_pages() {
     b.send(&messages.collect::<Vec<_>>());
     assert!(b.h.journal.pages.iter().flatten().count() > 5);
     b.advance(1_300);
-    // Those below 30 are gone, from between the pages.
+    // Messages below 30, stored between the pages, have expired.
     assert_eq!(expired(&mut b), (49, 11));
     b.worker("w", "jobs", None);
     let left = (0..60).filter(|n| n % 3 != 0 || *n > 30);
@@ -223,7 +223,7 @@ fn many_leave_in_bounded_steps_and_none_is_delivered_meanwhile() {
     let messages: Vec<_> = names.iter().map(|name| job(name).ttl(1_000)).collect();
     b.send(&messages);
     b.send(&jobs(["last"]));
-    // A worker comes when all of them have expired and not one has left.
+    // A worker subscribes when all are expired but none is removed yet.
     b.h.now = b.h.now.after_ms(1_000);
     b.h.subscribe_as(
         crate::scenarios::broker::CLIENT,

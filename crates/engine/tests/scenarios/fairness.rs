@@ -28,7 +28,7 @@ fn weights_hold_within_one_round_in_every_window() {
         b.send(&load(key, weight, 60 * weight as usize));
     }
     let w = b.worker("w", "jobs", Some(1));
-    // Credit in odd portions: turns must not depend on how consumers ask.
+    // Grant credit in uneven portions, which must not affect the order.
     for portion in [1, 2, 7, 14, 15, 16, 100, 333].iter().cycle() {
         b.grant(w, *portion);
         if b.counts("jobs").depth == 0 {
@@ -83,7 +83,7 @@ fn an_emptied_key_loses_what_is_left_of_its_turn() {
     b.send(&load("b", 1, 20));
     let w = b.worker("w", "jobs", Some(4));
     assert_eq!(keys(&mut b), "aabb");
-    // Back again: a fresh turn of five, no credit from before.
+    // The key returns with a fresh turn of five and no carried-over deficit.
     b.send(&load("a", 5, 20));
     b.grant(w, 12);
     assert_eq!(keys(&mut b), "baaaaabaaaaa");
@@ -97,7 +97,7 @@ fn a_weight_counts_no_more_than_the_bound() {
     b.h.create(queue("jobs"));
     b.send(&load("a", u32::MAX, 8));
     b.send(&load("b", 1, 3));
-    // What is shown and delivered is the weight that was sent.
+    // Statistics and deliveries report the published weight.
     assert_eq!(b.stats("jobs").keys[0].weight, u32::MAX);
     b.worker("w", "jobs", None);
     assert_eq!(keys(&mut b), "aaabaaabaab");

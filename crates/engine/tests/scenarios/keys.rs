@@ -1,4 +1,4 @@
-//! API keys: made, revoked, given permissions; across restarts and captures.
+//! API keys: creation, revocation and permissions, across restarts and snapshots.
 
 use tanda_engine::{
     AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
@@ -73,7 +73,7 @@ fn grant(permission: Permission, pattern: &str) -> Grant {
     }
 }
 
-/// Which key a secret belongs to, by the newest table.
+/// Looks up a secret in the latest key table.
 fn holder(b: &mut Broker, secret: &str) -> Result<ApiKeyId, CredentialError> {
     let table = b.h.engine.take_keys().expect("the table has changed");
     let found = table.authenticate(Some(secret.as_bytes()), Millis(0));
@@ -166,7 +166,7 @@ fn limits_of_keys_and_permissions() {
         set_acl(&mut b, "k2", of(&["abc"])),
         Err(SetAclError::TooManyBytes { max: 10 })
     );
-    // What is replaced does not count, and what is gone neither.
+    // Replaced and revoked grants do not count toward the limit.
     set_acl(&mut b, "k1", of(&["abcd", "abc"])).unwrap();
     set_acl(&mut b, "k2", of(&["abc"])).unwrap();
     revoke(&mut b, "k1").unwrap();
@@ -203,12 +203,12 @@ fn the_bootstrap_key_comes_once_for_each_secret() {
     b.restart(0);
     assert_eq!(bootstrap(&mut b, "one"), known(false));
     assert_eq!(list(&mut b), ["k1 bootstrap"]);
-    // Revoked, it does not come back because it still stands in a file.
+    // A revoked bootstrap key stays revoked even if its secret is still configured.
     revoke(&mut b, "k1").unwrap();
     assert_eq!(bootstrap(&mut b, "one"), known(true));
     b.restart(0);
     assert_eq!(bootstrap(&mut b, "one"), known(true));
-    // Another secret is wanted, and takes the place of the one before.
+    // A new secret replaces the previous bootstrap key.
     create(&mut b, "ordinary", "x").unwrap();
     assert!(bootstrap(&mut b, "two").is_ok());
     let Ok(Bootstrapped::Made { key, replaced }) = bootstrap(&mut b, "three") else {
@@ -232,7 +232,7 @@ fn a_capture_holds_keys_permissions_and_what_is_gone() {
     revoke(&mut b, "k1").unwrap();
     revoke(&mut b, "k6").unwrap();
     let from = b.h.engine.begin_capture(b.h.now, &b.h.journal);
-    // While the capture goes on.
+    // Revoke during the snapshot.
     revoke(&mut b, "k2").unwrap();
     let mut records = Vec::new();
     while !b.h.engine.capture_slice(1, &mut records) {}

@@ -1,5 +1,4 @@
-//! Settlements of what the broker has taken back come too late: they are nobody's, and least of
-//! all the next consumer's.
+//! A late settlement of a reclaimed delivery must not affect the next consumer's lease.
 
 use tanda_engine::{
     ConnId, DeliveryBatch, Event, GetSpec, Held, ReplyTo, Request, SettleBatch, SettleItem,
@@ -11,7 +10,7 @@ use crate::scenarios::broker::{Broker, NOT_LEASED, OK, jobs};
 use crate::scenarios::declared::{ACK, REJECT, REQUEUE, broker, consume, with_args};
 
 impl Broker {
-    /// Settles what came in a batch, as who got it does.
+    /// Settles a batch as its recipient would.
     fn settle_batch(&mut self, batch: &DeliveryBatch, settlement: Settlement) -> SettleResult {
         let item = SettleItem {
             queue: SettleQueue::Held {
@@ -61,7 +60,7 @@ fn what_was_taken_back_is_not_settled_for_the_next_consumer() {
                 };
                 b.get_with(c, spec).unwrap().batch.unwrap()
             } else {
-                // A cancelled consumer keeps what it holds.
+                // A cancelled consumer keeps its unacknowledged messages.
                 let w = b.consumer(c, "w", consume("jobs", None));
                 let first = b.batches().remove(0);
                 b.cancel(w, Held::Keep);

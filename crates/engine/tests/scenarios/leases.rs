@@ -1,4 +1,4 @@
-//! Leases: they outlive connections, can be moved, and fail the attempt when they end.
+//! Leases outlive connections, can be extended, and count as a failed attempt on expiry.
 
 use tanda_engine::{Millis, QueueSpec, Settlement};
 
@@ -112,7 +112,7 @@ fn an_endless_extension_has_an_end() {
     assert!(end > b.now().after_ms(1_000_000_000) && end < Millis(u64::MAX));
     b.advance(1_000_000_000);
     assert_eq!(b.held("jobs"), (0, 1));
-    // Far from now, yet a lease as any other: it survives a restart and can be shortened.
+    // A distant deadline survives a restart and can be shortened.
     b.restart(0);
     assert_eq!(b.held("jobs"), (0, 1));
     b.got();

@@ -1,4 +1,4 @@
-//! The log lets go of what nothing needs, and what is left is enough.
+//! Unneeded log segments are released, and the rest suffices for a restart.
 
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, EngineConfig, Lsn, QueueSpec, Rebalancing, VhostId,
@@ -28,7 +28,7 @@ const fn segment(at: Lsn) -> u64 {
     at.0 >> SHIFT
 }
 
-/// Fills some segments with messages that leave at once.
+/// Fills segments with messages that are acked immediately.
 fn churn(b: &mut Broker, segments: u64) {
     let start = segment(b.h.journal.end);
     let w = b.worker("churner", "jobs", None);
@@ -168,7 +168,7 @@ fn queues_configuration_and_switches_are_in_the_snapshot() {
             (Rebalancing::Disabled, 2)
         );
     }
-    // Ids are never used again, also those of queues whose records are gone.
+    // Queue ids are never reused, even after their records are released.
     b.h.create(queue("new"));
     let (id, _) = inspect(&mut b, "new");
     assert_eq!(id, "q7");
@@ -204,7 +204,7 @@ fn a_snapshot_between_all_steps_changes_nothing() {
         } else {
             let w = b.worker("w", "jobs", None);
             b.h.settle("jobs", &[(b.id(&name), tanda_engine::Settlement::Ack)]);
-            // What else it was given failed: a dead letter.
+            // Its other delivery failed and was dead-lettered.
             b.unsubscribe(w);
         }
         churn(&mut b, 1);

@@ -1,5 +1,5 @@
-//! What the engine promises, one file per subject: requests go in, whole lists of outputs come
-//! out and are compared. The engine's invariants are checked after every step.
+//! Engine behaviour, one file per subject. Tests send requests and compare the complete outputs;
+//! invariants are checked after every step.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

@@ -1,4 +1,4 @@
-//! Which message is the oldest that could go.
+//! Peeking at the oldest ready message.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use tanda_engine::{EngineConfig, QueueSpec, Settlement, Take};
 use crate::harness::Harness;
 use crate::scenarios::broker::{Broker, CLIENT, job, queue};
 
-/// Pages of four messages from the ninth of a lane on.
+/// Pages hold four messages, starting at a lane's ninth.
 fn broker() -> Broker {
     let mut b = Broker::over(Harness::with_config(EngineConfig {
         segment_shift: 12,
@@ -23,7 +23,7 @@ fn broker() -> Broker {
 }
 
 impl Broker {
-    /// The names of what is shown or leased, without how often it was delivered.
+    /// The names of the peeked or leased messages, without delivery counts.
     fn taken(&mut self, take: Take) -> Vec<String> {
         self.ask_once((CLIENT, "p"), "jobs", take);
         let said = self.got();
@@ -49,20 +49,20 @@ fn it_is_shown_whatever_comes_next() {
     b.send(&[job("a1").key("a"), job("a2").key("a"), job("b1").key("b")]);
     assert_eq!(b.taken(Take::Oldest), ["a1"]);
     assert_eq!(b.taken(pop(1)), ["a1"]);
-    // The turn is the other key's.
+    // The other key is next in the ring.
     assert_eq!(b.taken(Take::Look { max: 1 }), ["b1"]);
     assert_eq!(b.taken(Take::Oldest), ["a2"]);
     assert_eq!(b.held("jobs"), (2, 1), "nothing was taken");
-    // What waits for its time could not go.
+    // Delayed messages are not ready.
     assert_eq!(b.taken(pop(2)), ["b1", "a2"]);
     b.send(&[job("later").delay(1000), job("b2").key("b")]);
     assert_eq!(b.taken(Take::Oldest), ["b2"]);
-    // What comes back is as old as it was.
+    // A requeued message keeps its age.
     b.settle("jobs", &[("a2", Settlement::Requeue)]);
     assert_eq!(b.taken(Take::Oldest), ["a2"]);
 }
 
-/// Against a set of what is ready, with backlogs that are in pages, and restarts.
+/// Compares with a set of ready messages, across paged backlogs and restarts.
 #[test]
 fn it_is_the_first_of_all_that_are_ready() {
     let mut b = broker();

@@ -1,4 +1,4 @@
-//! Ordering groups: one message of a group in flight, in arrival order, whatever fails.
+//! Ordering groups: one message per group in flight, in arrival order, despite failures.
 
 use tanda_engine::{
     Backoff, KeyKind, KeyPart, MissingOrderingKey, Ordering, QueueSpec, Settlement,
@@ -83,7 +83,7 @@ fn a_missing_key_may_also_mean_no_order() {
     b.send(&[of("1", "a"), job("x"), of("1", "b"), job("y"), job("z")]);
     b.worker("w", "jobs", None);
     assert_eq!(b.got(), ["w: a x y z"]);
-    // An empty value is a value.
+    // An empty value is a valid key.
     b.send(&[of("", "e"), of("", "f")]);
     assert_eq!(b.got(), ["w: e"]);
     b.restart(0);

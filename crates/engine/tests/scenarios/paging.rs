@@ -1,4 +1,4 @@
-//! Long backlogs leave memory in pages; who consumes does not see it.
+//! Long backlogs are paged out, transparently to consumers.
 
 use tanda_engine::{
     AdminReply, AdminRequest, EngineConfig, MaxLength, MessagePlace, Overflow, PageErrors,
@@ -8,7 +8,7 @@ use tanda_engine::{
 use crate::harness::{Harness, Msg};
 use crate::scenarios::broker::{Broker, NACK, job, queue, transient};
 
-/// Pages of four messages from the ninth of a lane on.
+/// Pages hold four messages, starting at a lane's ninth.
 fn paged(spec: QueueSpec) -> Broker {
     let config = EngineConfig {
         segment_shift: 12,
@@ -57,7 +57,7 @@ impl Broker {
 fn a_backlog_leaves_memory_and_comes_back_in_order() {
     let mut b = paged(queue("jobs"));
     b.send(&messages(0, 100));
-    // Eight at the front, less than two pages at the back.
+    // Memory keeps eight messages at the front and less than two pages at the back.
     assert_eq!(b.pages(), 22);
     let counts = b.counts("jobs");
     assert_eq!((counts.depth, counts.ready), (100, 100));
@@ -161,7 +161,7 @@ fn many_keys_leave_memory_before_each_of_them_is_long() {
     b.h.create(queue("jobs"));
     let keyed = |n: usize| job(&format!("m{n}")).key(&format!("k{}", n % 10));
     b.send(&(0..300).map(keyed).collect::<Vec<_>>());
-    // A page at the front and less than two at the back of each, beside the first hundred.
+    // Beyond the first hundred, each key keeps one page at the front and less than two at the back.
     let in_memory = 300 - 4 * b.pages();
     assert!(in_memory <= 100 + 10 * 12, "{in_memory}");
     b.worker("w", "jobs", Some(400));
@@ -267,7 +267,7 @@ fn an_unreadable_page_holds_its_lane_back_and_no_other() {
     let errors = b.h.engine.page_errors();
     assert_eq!(errors.unreadable, 1);
     assert_eq!(b.held("jobs"), (22, 9));
-    // A message that comes back goes first, and the page is tried again after it.
+    // A requeued message is delivered first, then the page is retried.
     b.settle_all("jobs", &names(5, 6), Settlement::Requeue);
     assert_eq!(b.order(), names(5, 6));
     b.advance(999);

@@ -1,4 +1,4 @@
-//! Messages for who asks once, with leases that outlive the asker; and a look at what comes next.
+//! One-shot pops, whose leases outlive the connection, and peeks.
 
 use tanda_engine::{
     ConnId, ConnLimits, Event, GetSpec, Got, Held, QueueSpec, ReplyTo, Request, Settlement, SubId,
@@ -18,7 +18,7 @@ fn broker() -> Broker {
     })
 }
 
-/// One at a time, and no wait.
+/// Pops one message without waiting.
 const ONE: Take = pop(1, 0);
 
 const fn pop(max: u32, wait_ms: u64) -> Take {
@@ -30,7 +30,7 @@ const fn pop(max: u32, wait_ms: u64) -> Take {
 }
 
 impl Broker {
-    /// Asks, under a name; what was said is for [`Broker::got`].
+    /// Sends a named request. Read the reply with [`Broker::got`].
     pub(crate) fn ask_once(
         &mut self,
         (conn, name): (ConnId, &str),
@@ -50,7 +50,7 @@ impl Broker {
         sub
     }
 
-    /// Asks and looks at once.
+    /// Sends a request and returns its outputs.
     fn pops(&mut self, take: Take) -> Vec<String> {
         self.ask_once((CLIENT, "p"), "jobs", take);
         self.got()
@@ -120,7 +120,7 @@ fn the_lease_outlives_connection_and_restart() {
     assert_eq!(b.got(), ["p gets a b"]);
     assert_eq!(b.pops(leased_for(1, 500)), ["p gets c"]);
     b.restart(100);
-    // As every lease, it is at least as long as the queue's from a restart on.
+    // Like any lease, it lasts at least the queue's timeout after a restart.
     b.advance(9_999);
     assert_eq!(b.pops(ONE), ["p gets nothing"]);
     b.advance(1);
@@ -196,7 +196,7 @@ fn a_cancelled_wait_is_answered_at_once_and_only_once() {
     b.handle(Request::CancelWait { reply });
     b.advance(1000);
     assert_eq!((b.got(), b.held("jobs")), (Vec::new(), (1, 0)));
-    // Subscriptions are no waits.
+    // Cancelling a wait does not affect a subscription.
     let sub = b.worker("w", "jobs", None);
     let reply = ReplyTo {
         conn: sub.conn,
@@ -212,7 +212,7 @@ fn undelivered(conn: ConnId, batch: tanda_engine::DeliveryBatch) -> Request {
     Request::GotUndelivered { conn, batch }
 }
 
-/// What somebody got, as its session may give it back.
+/// Takes a connection's deliveries, so that the test can report them as undelivered.
 fn batch_of(b: &mut Broker, conn: ConnId) -> Vec<tanda_engine::DeliveryBatch> {
     let out = core::mem::take(&mut b.out);
     let mut all = Vec::new();
@@ -238,7 +238,7 @@ fn what_never_reached_its_client_comes_back_uncounted_to_its_place() {
     let conn = b.client();
     b.ask_once((conn, "p"), "jobs", pop(2, 0));
     b.ask_once((conn, "p"), "jobs", pop(1, 0));
-    // It would be served by what comes back.
+    // This waiter would receive the requeued messages.
     b.ask_once((conn, "p"), "jobs", pop(1, 300));
     let got = batch_of(&mut b, conn);
     assert_eq!(got.len(), 3);
@@ -269,7 +269,7 @@ fn what_was_settled_or_leased_again_does_not_come_back() {
     }
     assert_eq!(b.held("jobs"), (0, 1));
     b.handle(Request::Disconnect { conn });
-    // Also after its connection is gone.
+    // The same holds after the connection has closed.
     let other = b.client();
     b.send(&jobs(["c"]));
     b.ask_once((other, "p"), "jobs", pop(2, 0));
@@ -403,7 +403,7 @@ fn a_look_shows_what_would_come_and_changes_nothing() {
         assert_eq!(b.pops(Take::Look { max }), seen, "a look changed something");
         let got = b.pops(pop(max, 0));
         assert_eq!(got, seen);
-        // Some come back to their places.
+        // Requeue some messages.
         let names: Vec<_> = got[0]
             .split(' ')
             .skip(2)

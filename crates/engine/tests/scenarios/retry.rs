@@ -1,4 +1,4 @@
-//! What follows a failed delivery: the delay by the queue's policy, then the dead-letter queue.
+//! Failed deliveries: the queue's retry delay, then dead-lettering.
 
 use tanda_engine::{Backoff, QueueSpec, Settlement};
 
@@ -16,7 +16,7 @@ fn broker(backoff: Backoff) -> Broker {
     b
 }
 
-/// Milliseconds between each failure of `a` and its next delivery, until it is dead.
+/// Milliseconds between each failure of `a` and its redelivery, until it is dead-lettered.
 fn delays(b: &mut Broker) -> Vec<u64> {
     let mut delays = Vec::new();
     b.send(&[job("a")]);
@@ -84,14 +84,14 @@ fn retry_after_replaces_the_delay_only() {
     assert_eq!(b.got(), Vec::<String>::new());
     b.advance(1);
     assert_eq!(b.got(), ["w: a#3"]);
-    // The policy goes on where it would have been: the third failure waits its cap.
+    // The policy resumes where it would have been: the third failure waits for the cap.
     b.nack("jobs", "a");
     b.advance(350);
     assert_eq!(b.got(), ["w: a#4"]);
     b.settle("jobs", &[("a", fail(Some(0)))]);
     b.settle("jobs", &[("a", fail(Some(0)))]);
     assert_eq!(b.got(), ["w: a#5", "w: a#6"]);
-    // No delay saves it from its limit.
+    // A retry delay does not override the attempt limit.
     b.settle("jobs", &[("a", fail(Some(1)))]);
     assert_eq!((b.held("jobs"), b.held("jobs.dlq")), ((0, 0), (1, 0)));
 }
@@ -129,7 +129,7 @@ fn max_attempts_counts_deliveries_in_total_across_restarts() {
         }
         b.restart(50);
         b.out.clear();
-        // The delivery after the nack was recorded: its lease is still out.
+        // The delivery after the nack was recorded, so its lease is still active.
         b.advance(29_999);
         assert_eq!(b.held("jobs"), (0, 1));
     }

@@ -1,5 +1,5 @@
-//! Room for the other doors: what AMQP, FireMQ and Amaquet queues will ask of the engine (one
-//! publish into several queues: `several_queues.rs`).
+//! Engine features that AMQP, FireMQ and Amaquet queues need. For one publish into several queues,
+//! see `several_queues.rs`.
 
 use tanda_engine::{
     AdminReply, AdminRequest, KeyKind, KeyPart, LeaseMode, MaxLength, MissingOrderingKey, Ordering,
@@ -81,7 +81,7 @@ fn a_delivery_says_how_often_the_message_was_out() {
     b.restart(0);
     let w = b.worker("w", "jobs", Some(1));
     assert_eq!(seen(&mut b), (3, 1));
-    // A lease that never left was no delivery.
+    // An unsent lease does not count as a delivery.
     b.settle("jobs", &[("a", Settlement::Requeue)]);
     b.grant(w, 1);
     b.undelivered(w);
@@ -112,7 +112,7 @@ fn transient_messages_live_beside_durable_ones_until_a_restart() {
         .map(|item| b.payload(&batches[0], item))
         .collect();
     assert_eq!(payloads, ["a", "b", "c"]);
-    // They are settled, retried and returned as any other.
+    // Transient messages are settled, retried and requeued like durable ones.
     b.settle(
         "jobs",
         &[
@@ -177,7 +177,7 @@ fn a_connections_leases_end_with_it() {
         b.batches()[0].lease_expires_at,
         tanda_engine::Millis(u64::MAX)
     );
-    // No timeout while it lives.
+    // The leases do not time out while the connection is open.
     b.advance(1_000_000);
     assert_eq!(b.held("jobs"), (0, 3));
     b.ack("jobs", ["b"]);
@@ -219,7 +219,7 @@ fn a_full_queue_drops_its_head() {
     b.restart(0);
     b.worker("w", "jobs", Some(2));
     assert_eq!(b.got(), ["w: c d"]);
-    // What is out does not count.
+    // Leased messages do not count.
     b.send(&jobs(["f", "g"]));
     assert_eq!(b.held("jobs"), (3, 2));
     b.send(&jobs(["h"]));

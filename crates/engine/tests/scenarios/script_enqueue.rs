@@ -1,4 +1,4 @@
-//! `on_enqueue`: fila-semantics 'Lua hooks', fila.md 'Scheduling metadata precedence'.
+//! The `on_enqueue` hook and the precedence of the scheduling metadata it returns.
 
 use tanda_engine::{
     AdminReply, AdminRequest, CheckScriptsError, ConnId, Content, CreateQueueError, EngineConfig,
@@ -17,7 +17,7 @@ fn messages_wait_for_their_script_and_others_do_not() {
     let other = Msg::to("other").payload("x");
     assert_eq!(s.send(&[msg("a"), other, msg("b")]), [""; 0]);
     let job = s.h.script_job();
-    // The other queue's message is stored and goes at once; the answer waits for all.
+    // The other queue's message is delivered immediately; the reply waits for the whole batch.
     let out = s.h.run();
     assert_eq!(s.lines(&out), ["other: x(*1)"]);
     assert_eq!(s.figures("jobs"), [0, 0, 0, 0]);
@@ -85,7 +85,7 @@ fn calls_carry_the_producers_claims_and_nothing_else() {
     let content = Content::new(Form::Fila, call.content.bytes());
     assert_eq!(content.header(b"h").as_deref(), Some(&b"v"[..]));
     assert_eq!(content.payload(), Ok(&b"a"[..]));
-    // What is set now is seen by later jobs only.
+    // Only later jobs see a configuration change.
     s.h.admin(AdminRequest::SetConfig {
         key: "K".to_owned(),
         value: "off".to_owned(),
@@ -125,7 +125,7 @@ fn what_a_script_may_not_return_is_a_failure() {
         attributes: vec![("name".to_owned(), long)],
         ..Default::default()
     };
-    // And a host that owes a result.
+    // The host also returns too few results.
     let outcome = ScriptOutcome::Enqueue(vec![Ok(too_long), Ok(too_many)]);
     let out = s.h.finish_with(job, outcome);
     assert_eq!(s.lines(&out), ["#2 ScriptFailed ScriptFailed ScriptFailed"]);
@@ -166,7 +166,7 @@ fn keys_of_attributes_are_known_after_the_hook() {
     assert_eq!(lines, ["#1 stored stored =dup OrderingKeyMissing"]);
     assert_eq!(s.consume("jobs"), ["jobs: a@(*1)"]);
     assert_eq!(s.publish(&[of("later", "3", "y")]), ["#2 =dup"]);
-    // All of it is on disk.
+    // The keys survive a restart.
     s.h.restart(60_000);
     assert_eq!(s.publish(&[of("later", "3", "y")]), ["#3 =dup"]);
 }
@@ -201,7 +201,7 @@ fn too_much_that_waits_refuses_whole_batches_of_that_queue_only() {
     assert_eq!(s.send(&[other()]), ["#3 stored"]);
     assert_eq!(s.send(&[msg("e")]), [""; 0]);
     assert_eq!(s.run(), ["#1 stored stored", "#4 stored"]);
-    // A batch that is larger than all that may wait goes when nothing waits.
+    // A batch over the limit is accepted when no other is waiting.
     let many: Vec<_> = (0..5).map(|n| msg(&n.to_string())).collect();
     assert_eq!(s.publish(&many).len(), 1);
     assert_eq!(s.figures("jobs"), [8, 0, 0, 0]);
@@ -243,7 +243,7 @@ fn a_deleted_queue_answers_what_waits_for_it() {
         lines,
         ["#1 QueueNotFound", "#2 QueueNotFound", "Deleted(Ok(()))"]
     );
-    // The job is still out; another queue of the name has nothing to do with it.
+    // The job in flight does not affect a new queue of the same name.
     s.h.create(classified("jobs", "v1"));
     assert_eq!(s.finish(job), [""; 0]);
     assert_eq!(s.figures("jobs"), [0, 0, 0, 0]);
@@ -371,7 +371,7 @@ fn a_script_too_long_is_refused() {
 fn a_changed_script_is_for_later_messages_and_a_removed_one_for_none() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     s.publish(&[msg("a").header("tenant", "t")]);
-    // Under way when the script changes: what it says counts.
+    // A job in flight when the script changes still counts.
     s.send(&[msg("b").header("fails", "v1")]);
     let job = s.h.script_job();
     s.send(&[msg("c").header("fails", "v1")]);

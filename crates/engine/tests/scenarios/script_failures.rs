@@ -1,4 +1,4 @@
-//! `on_failure`: fila-semantics 'Message life' and 'Lua hooks', fila.md 'Nack'.
+//! The `on_failure` hook.
 
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, Content, DeliveryDurability, FailureReason, Form, MessageId,
@@ -7,7 +7,7 @@ use tanda_engine::{
 
 use crate::scenarios::scripted::{Scripted, msg};
 
-/// A queue whose failures a script decides on, and whose policy allows one delivery.
+/// A queue with an `on_failure` script and a retry policy of one attempt.
 fn decided(script: &str) -> QueueSpec {
     QueueSpec {
         name: "jobs".to_owned(),
@@ -20,7 +20,7 @@ fn decided(script: &str) -> QueueSpec {
     }
 }
 
-/// A broker with one message out.
+/// A broker with one leased message.
 fn one_out(spec: QueueSpec) -> (Scripted, MessageId) {
     let mut s = Scripted::with(spec);
     s.publish(&[msg("a").key("k").header("h", "v")]);
@@ -50,7 +50,7 @@ fn a_nacks_answer_waits_for_the_decision() {
     let out = s.h.finish(job);
     assert_eq!(s.lines(&out), ["#2 ok"]);
     assert_eq!(out[0].after, s.h.journal.end);
-    // The retry policy, with its one attempt, does not limit it.
+    // The policy's limit of one attempt does not apply.
     assert_eq!(s.after(499), [""; 0]);
     assert_eq!(s.after(1), ["jobs: a(k*1)#2"]);
 }
@@ -141,7 +141,7 @@ fn a_crash_before_the_decision_leaves_the_lease() {
                 s.h.take_snapshot();
             }
             s.h.restart(0);
-            // A fast queue holds it back for the reclaim grace, then it has not failed.
+            // A fast queue holds it for the reclaim grace and counts no failure.
             let is_fast = durability == DeliveryDurability::Fast;
             assert_eq!(s.figures("jobs"), [0, 1, 0, 0]);
             s.consume("jobs");
@@ -169,7 +169,7 @@ fn failures_gather_while_a_job_is_out() {
         error,
         retry_after_ms: None,
     };
-    // One answer for what is decided at once and what is not.
+    // Immediate and deferred settlements share one reply.
     let items = [
         (ids[1], fail),
         (ids[2], Settlement::Ack),
@@ -202,7 +202,7 @@ fn a_removed_script_leaves_failures_to_the_policy() {
         }),
     };
     s.ask(request);
-    // The one under way is decided by its script, the other by the policy: one attempt.
+    // The script decides the job in flight; the one-attempt policy decides the other.
     assert_eq!(s.finish(job), ["#2 ok", "#3 ok"]);
     assert_eq!(s.figures("jobs.dlq"), [1, 0, 0, 0]);
     assert_eq!(s.after(500), ["jobs: a(*1)#2"]);

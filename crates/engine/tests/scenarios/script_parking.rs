@@ -1,4 +1,4 @@
-//! Messages that a script fails on and that are kept: fila-semantics 'Lua hooks', `script_failure`.
+//! Messages that are parked after their script fails (`script_failure`).
 
 use tanda_engine::{
     AdminReply, AdminRequest, EngineConfig, KeyKind, KeyPart, MessageId, MessagePlace, Millis,
@@ -70,7 +70,7 @@ fn a_parked_message_is_accepted_and_waits_for_another_script() {
     assert_eq!(reply, AdminReply::Updated(Ok(())));
     assert_eq!(s.figures("jobs"), [0, 1, 0, 0]);
     s.h.restart(0);
-    // Its lease ends; it was classified on disk.
+    // The lease expires; the classification was persisted.
     assert_eq!(s.consume("jobs"), [""; 0]);
     assert_eq!(s.after(100_000), [""; 0]);
     assert_eq!(s.after(1_000), ["jobs: a@(t*3)#2"]);
@@ -93,7 +93,7 @@ fn timeouts_are_tried_again_with_backoff() {
         assert_eq!(place(&mut s, id), parked);
         s.after(1);
     }
-    // A changed script does not wait for that.
+    // A script change retries without waiting for the backoff.
     s.set_script(Some("v2"));
     assert_eq!(s.consume("jobs"), ["jobs: a(*1)"]);
 }
@@ -141,7 +141,7 @@ fn a_restart_forgets_no_try_and_adds_none() {
         let next = Some(s.h.now.after_ms(2_000));
         assert_eq!(place(&mut s, hung), parked(hung, 2, next));
     }
-    // What changed before a restart is tried after it.
+    // A script changed before a restart is tried after it.
     let reply = tanda_engine::ReplyTo {
         conn: crate::harness::CONN,
         token: 99,
@@ -243,7 +243,7 @@ fn a_group_known_late_takes_its_turn_in_order_of_arrival() {
     let of = |name: &str| msg(name).header("@account", "1");
     let bad = one(&mut s, of("a").header("fails", "v1"));
     one(&mut s, of("b"));
-    // No script gives it a value for the ordering key: that is a failed try like others.
+    // A missing ordering key counts as a failed try.
     let missing = one(&mut s, msg("no account").header("fails", "v1"));
     s.set_script(Some("v2"));
     let MessagePlace::Parked { tries, error, .. } = place(&mut s, missing) else {
@@ -305,7 +305,7 @@ fn a_not_before_time_counts_from_the_enqueue() {
     assert_eq!(s.consume("jobs"), [""; 0]);
     assert_eq!(s.after(48_999), [""; 0]);
     assert_eq!(s.after(1), ["jobs: a(*1)"]);
-    // It survives the way to the dead-letter queue and back.
+    // The not-before time survives dead-lettering and redrive.
     s.publish(&[delayed("b").header("hangs", "v2")]);
     s.after(1_000);
     assert_eq!(s.counts("jobs.dlq").delayed, 1);
@@ -415,7 +415,7 @@ fn unclassified_dead_letters_of_a_snapshot_go_into_pages() {
     s.h.restart(1_000);
     s.run();
     s.h.engine.assert_invariants();
-    // Other messages take the slots of those that went.
+    // New messages reuse the slots of the paged ones.
     s.publish(&bad);
     s.h.engine.assert_invariants();
     s.set_script(Some("v2"));

@@ -1,4 +1,4 @@
-//! Redrive by way of the script: fila.md 'Redrive', fila-semantics 'Dead letters'.
+//! Redrive with reclassification by the queue's script.
 
 use tanda_engine::{
     AdminReply, AdminRequest, Ordering, QueueChanges, QueueSpec, Reclassify, Redriven,
@@ -7,7 +7,7 @@ use tanda_engine::{
 
 use crate::scenarios::scripted::{Scripted, classified, msg};
 
-/// A queue that dead-letters what its script fails on, and what fails once.
+/// A queue that dead-letters on a script failure and after one failed delivery.
 fn spec(script_failure: ScriptFailure) -> QueueSpec {
     QueueSpec {
         script_failure,
@@ -56,7 +56,7 @@ fn all_dead() -> Scripted {
     let mut s = dead_letters();
     s.after(30_000);
     assert_eq!(s.figures("jobs.dlq"), [4, 0, 0, 0]);
-    // Nobody takes what comes back.
+    // Drop the consumers, so that redriven messages stay in the queue.
     s.h.restart(0);
     s
 }
@@ -77,7 +77,7 @@ fn none_leaves_what_is_unclassified() {
 fn unclassified_only_runs_the_script_for_those() {
     let mut s = all_dead();
     s.set_script(Some("v2"));
-    // `b` fails again and is parked in its queue; `d` would fail and is not asked.
+    // `b` fails again and is parked in its queue; `d` would fail but is not reclassified.
     assert_eq!(redrive(&mut s, 0, Reclassify::Unclassified), [4, 0, 0]);
     s.h.restart(0);
     assert_eq!(s.figures("jobs"), [4, 0, 1, 0]);
@@ -118,7 +118,7 @@ fn rejected_messages_stay_and_are_counted() {
     s.set_script(Some("v2"));
     assert_eq!(redrive(&mut s, 0, Reclassify::All), [2, 0, 1]);
     assert_eq!(s.figures("jobs.dlq"), [1, 0, 0, 0]);
-    // It is where it was, and a second redrive meets it again.
+    // The message stays, so a second redrive finds it again.
     assert_eq!(redrive(&mut s, 0, Reclassify::All), [0, 0, 1]);
     s.h.restart(0);
     assert_eq!(s.consume("jobs.dlq"), ["jobs.dlq: b(*1)#2"]);
@@ -151,7 +151,7 @@ fn dead_letters_are_put_aside_while_the_script_runs() {
     assert_eq!(&*job.queue, "jobs");
     assert_eq!(s.figures_now_of("jobs.dlq"), [4, 0]);
     assert_eq!(s.take("jobs.dlq"), []);
-    // A crash now changes nothing; a snapshot either.
+    // Neither a crash nor a snapshot at this point changes the result.
     s.h.take_snapshot();
     let mut lines = s.finish(job);
     lines.extend(s.run());

@@ -1,8 +1,8 @@
-//! A broker with scripts, whose outputs read as lines.
+//! A test broker with scripts, whose outputs are rendered as lines.
 //!
-//! A publish answers `#1 stored stored =dup ScriptFailed`, a settlement `#2 ok MessageNotFound`. A
-//! delivery reads `jobs: a(tenant*3)`: message `a` under the fairness key `tenant` of weight 3, on
-//! its first attempt; `a(*1)#2` is unkeyed, of weight 1, on its second.
+//! A publish reply reads `#1 stored stored =dup ScriptFailed`, a settlement `#2 ok
+//! MessageNotFound`. A delivery reads `jobs: a(tenant*3)`: message `a` under the fairness key
+//! `tenant` of weight 3, on its first attempt; `a(*1)#2` is unkeyed, of weight 1, on its second.
 
 use tanda_engine::{
     AdminReply, AdminRequest, Content, Event, Form, LeaseMode, MessageId, Millis, Output,
@@ -26,7 +26,7 @@ pub(crate) fn classified(name: &str, script: &str) -> QueueSpec {
     }
 }
 
-/// The same, and what the script fails on is parked.
+/// Like [`classified`], but parks messages on script failure.
 pub(crate) fn parking(name: &str, script: &str) -> QueueSpec {
     QueueSpec {
         script_failure: ScriptFailure::Park,
@@ -34,7 +34,7 @@ pub(crate) fn parking(name: &str, script: &str) -> QueueSpec {
     }
 }
 
-/// A message for `jobs` that says who it is.
+/// A message for `jobs` with its name as payload.
 pub(crate) fn msg(name: &str) -> Msg {
     Msg::to("jobs").payload(name)
 }
@@ -73,7 +73,7 @@ impl Scripted {
         lines
     }
 
-    /// Lets scripts run and everything else that can go now.
+    /// Runs scripts and the engine until idle.
     pub(crate) fn run(&mut self) -> Vec<String> {
         let out = self.h.run_scripts();
         self.lines(&out)
@@ -89,7 +89,7 @@ impl Scripted {
         self.lines(&out)
     }
 
-    /// What a new subscriber of a queue gets, with everything else that can go now.
+    /// Subscribes to a queue and runs until idle.
     pub(crate) fn consume(&mut self, queue: &str) -> Vec<String> {
         self.h.subscribe_as(CONN, queue, None, LeaseMode::Timed);
         self.run()
@@ -123,7 +123,7 @@ impl Scripted {
         self.lines(&out)
     }
 
-    /// Says that a message failed; scripts do not run yet.
+    /// Nacks a message; scripts do not run yet.
     pub(crate) fn nack(&mut self, id: MessageId, retry_after_ms: Option<u64>) -> Vec<String> {
         let error = Span::default();
         let fail = Settlement::Fail {
@@ -141,7 +141,7 @@ impl Scripted {
         })
     }
 
-    /// Gives `jobs` another `on_enqueue` script, or none.
+    /// Sets or removes the `on_enqueue` script of `jobs`.
     pub(crate) fn set_script(&mut self, script: Option<&str>) {
         let reply = self.update(QueueChanges {
             on_enqueue: Some(script.map(str::to_owned)),
@@ -167,7 +167,7 @@ impl Scripted {
         [it.depth, it.in_flight, it.unclassified, it.stopped]
     }
 
-    /// A rare request; nothing runs yet.
+    /// Sends an admin request without running the engine.
     pub(crate) fn ask(&mut self, request: AdminRequest) -> Vec<Output> {
         let reply = ReplyTo {
             conn: CONN,
@@ -176,7 +176,7 @@ impl Scripted {
         self.h.handle(Request::Admin { reply, request })
     }
 
-    /// Depth and in flight of `jobs`, without letting anything run.
+    /// Depth and in-flight count of `jobs`, without running the engine.
     pub(crate) fn figures_now(&mut self) -> [u64; 2] {
         self.figures_now_of("jobs")
     }
@@ -196,7 +196,7 @@ impl Scripted {
         }
     }
 
-    /// What a new subscriber gets, by id.
+    /// Subscribes and returns the delivered ids.
     pub(crate) fn take(&mut self, queue: &str) -> Vec<MessageId> {
         self.h.subscribe_as(CONN, queue, None, LeaseMode::Timed);
         let out = self.h.run_scripts();

@@ -9,7 +9,7 @@ use crate::harness::{Harness, Msg, batch};
 use crate::scenarios::broker::{Broker, CLIENT, job, queue, transient};
 use crate::scenarios::room_for_doors::at_most;
 
-/// Publishes one message to several queues by id; what its one answer says.
+/// Publishes one message to several queues by id and renders the result.
 fn publish_to(b: &mut Broker, message: &Msg, ids: &[u32]) -> String {
     let reply = ReplyTo {
         conn: CLIENT,
@@ -162,7 +162,7 @@ fn a_body_outlives_a_length_limit_that_drops_it_at_once() {
     let mut b = Broker::with(at_most(1, Overflow::DropHead));
     b.h.create(queue("other"));
     b.send(&[job("later").delay(60_000)]);
-    // The only ready message of a full queue is the one that has just come.
+    // The new message is the full queue's only ready one.
     assert_eq!(publish_to(&mut b, &job("x"), &[1, 3]), "x");
     assert_eq!((b.held("jobs"), b.held("other")), ((1, 0), (1, 0)));
     b.restart(0);

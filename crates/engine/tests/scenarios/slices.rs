@@ -1,4 +1,4 @@
-//! Long work goes in slices, on the messages present at the request, while the rest goes on.
+//! Long operations run in slices alongside other work, on the messages present when requested.
 
 use tanda_engine::{
     AdminReply, AdminRequest, Event, MessagePlace, Ordering, Output, QueueSpec, Redriven, ReplyTo,
@@ -22,7 +22,7 @@ fn many(prefix: &str, count: usize) -> Vec<Msg> {
 }
 
 impl Broker {
-    /// Messages delivered and rare answers given that nobody looked at.
+    /// Counts the unconsumed deliveries and admin replies.
     fn seen(&self) -> (usize, usize) {
         let mut seen = (0, 0);
         for output in &self.out {
@@ -35,7 +35,7 @@ impl Broker {
         seen
     }
 
-    /// Asks without a pass; the token of the answer.
+    /// Sends a request without running the engine. Returns its token.
     fn ask(&mut self, request: AdminRequest) -> u32 {
         let token = self.h.token();
         let reply = ReplyTo {
@@ -46,7 +46,7 @@ impl Broker {
         token
     }
 
-    /// Passes, publishing one message after each; how many were published.
+    /// Runs passes, publishing one message after each. Returns the number published.
     fn pass_and_publish(&mut self) -> u64 {
         let mut published = 0;
         while self.pass() {
@@ -121,7 +121,7 @@ fn a_redrive_takes_what_was_there() {
         count: 0,
         reclassify: tanda_engine::Reclassify::All,
     });
-    // Each redriven message is delivered and dies again at once: behind the limit of the request.
+    // Each redriven message is dead-lettered again immediately, beyond the request's cutoff.
     let (mut delivered, mut answer) = (0, None);
     let is_answer = |o: &Output| matches!(o.event, Event::Admin { .. });
     while b.pass() {
@@ -167,7 +167,7 @@ fn a_redrive_of_some_counts_across_slices() {
         assert_eq!(b.redrive("jobs.dlq", count), redriven);
     }
     b.worker("w", "jobs", None);
-    // In the order in which they died, as far as turns between keys allow: each key on its own.
+    // Each key keeps its dead-lettering order.
     let order = b.order();
     for key in 0..3 {
         let of_key = |n: &&usize| **n % 3 == key;

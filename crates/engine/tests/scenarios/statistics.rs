@@ -1,4 +1,4 @@
-//! Statistics: every counter equals what a recount finds.
+//! Every statistics counter matches a recount.
 
 use tanda_engine::{
     AdminReply, AdminRequest, KeyKind, KeyPart, KeyStats, MessagePlace, MissingOrderingKey,
@@ -30,7 +30,7 @@ fn spec() -> QueueSpec {
     }
 }
 
-/// A broker with messages in every place.
+/// A broker with messages in every state.
 fn broker() -> Broker {
     let mut b = Broker::with(spec());
     b.worker("w", "jobs", Some(4));
@@ -60,7 +60,7 @@ fn expected(active_consumers: u32) -> QueueStats {
         "ready",
         "delayed",
     ];
-    // Six bytes of layout each; a header takes four more and its texts.
+    // Six bytes of framing per message; a header adds four plus its name and value.
     let bytes = names.iter().map(|name| name.len() as u64 + 6).sum::<u64>() + 3 * 6;
     QueueStats {
         counts: QueueCounts {

@@ -1,4 +1,4 @@
-//! A full disk: what grows is refused, what shrinks goes on.
+//! A full disk rejects operations that need space and allows those that free it.
 
 use tanda_engine::{
     AdminReply, AdminRequest, CreateQueueError, QueueChanges, Settlement, UpdateQueueError, VhostId,

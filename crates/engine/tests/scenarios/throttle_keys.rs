@@ -1,4 +1,4 @@
-//! Which messages share a bucket, and that one without room holds no other.
+//! Throttle keys: which messages share a bucket. A full bucket blocks no other.
 
 use tanda_engine::{
     AdminReply, AdminRequest, EngineConfig, KeyKind, KeyPart, LeaseMode, MaxLength,
@@ -14,7 +14,7 @@ fn to(name: &str, to: &str) -> Msg {
     job(name).header("to", to)
 }
 
-/// Pages of four messages from the ninth of a lane on.
+/// Pages hold four messages, starting at a lane's ninth.
 fn paged() -> Broker {
     paged_with(1 << 20)
 }
@@ -47,7 +47,7 @@ fn each_value_has_a_bucket_and_none_holds_another() {
     b.send(&[to("f", "y"), to("g", "q")]);
     assert_eq!(b.got(), ["w: g"]);
     b.advance(1_000);
-    // Within a bucket in their order; a new one does not overtake.
+    // A bucket is FIFO: a new message does not overtake waiting ones.
     b.send(&[to("h", "x")]);
     assert_eq!(b.got(), ["w: b f"]);
     b.advance(1_000);
@@ -80,7 +80,7 @@ fn a_missing_key_means_one_shared_bucket_or_no_limit() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.throttled("w", "jobs", None, &[by_header(per("api", 1, 1_000), "to")]);
     b.send(&[job("a"), job("b"), to("c", "")]);
-    // An empty value is a value.
+    // An empty value is a valid key.
     assert_eq!(b.got(), ["w: a c"]);
     b.advance(1_000);
     assert_eq!(b.got(), ["w: b"]);

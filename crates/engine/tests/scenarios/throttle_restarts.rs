@@ -1,4 +1,4 @@
-//! A restart forgets no delivery that a window still counts.
+//! Throttle windows survive a restart.
 
 use tanda_engine::{DeliveryDurability, QueueSpec};
 

@@ -1,4 +1,4 @@
-//! Throttles as operators see them.
+//! Throttle statistics.
 
 use tanda_engine::{
     AdminReply, AdminRequest, BucketStats, MessagePlace, Millis, MissingThrottleKey,
@@ -101,7 +101,7 @@ fn the_state_of_a_throttle_and_its_buckets() {
     assert_eq!(b.bucket("api", &["unknown"]), Ok(none));
     assert_eq!(b.throttle("other", 2), Err(ThrottleNotFound));
     assert_eq!(b.bucket("other", &["x"]), Err(ThrottleNotFound));
-    // Of a queue: its own subscribers are counted.
+    // Queue statistics count only that queue's subscribers.
     let stats = b.stats("mails");
     let of_queue = ThrottleSummary {
         subscribers: 2,
@@ -109,7 +109,7 @@ fn the_state_of_a_throttle_and_its_buckets() {
     };
     assert_eq!(stats.throttles, [of_queue]);
     assert_eq!(stats.counts.throttled, 1);
-    // Windows pass: nothing is counted, and nothing is kept.
+    // Once the windows have passed, no counts or buckets remain.
     b.advance(61_000);
     b.order();
     b.advance(61_000);

@@ -1,4 +1,4 @@
-//! Throttles: at most N deliveries in any window of W, as one queue and several see it.
+//! Throttles: at most N deliveries in any window of W, on one queue or several.
 
 use tanda_engine::{
     EngineConfig, KeyKind, KeyPart, LeaseMode, MissingThrottleKey, Ordering, QueueSpec, Request,
@@ -21,7 +21,7 @@ pub(crate) fn per(name: &str, max: u64, window_ms: u64) -> ThrottleSpec {
     }
 }
 
-/// The same, also limited so.
+/// Adds another limit.
 pub(crate) fn and(mut throttle: ThrottleSpec, max: u64, window_ms: u64) -> ThrottleSpec {
     throttle.limits.push(ThrottleLimit {
         window_ms,
@@ -30,7 +30,7 @@ pub(crate) fn and(mut throttle: ThrottleSpec, max: u64, window_ms: u64) -> Throt
     throttle
 }
 
-/// The same, for each value of a header.
+/// Keys the throttle by a header.
 pub(crate) fn by_header(mut throttle: ThrottleSpec, name: &str) -> ThrottleSpec {
     throttle.key.push(KeyPart {
         kind: KeyKind::Header,
@@ -39,7 +39,7 @@ pub(crate) fn by_header(mut throttle: ThrottleSpec, name: &str) -> ThrottleSpec 
     throttle
 }
 
-/// The same, for each fairness key.
+/// Keys the throttle by fairness key.
 pub(crate) fn by_key(mut throttle: ThrottleSpec) -> ThrottleSpec {
     throttle.key.push(KeyPart {
         kind: KeyKind::FairnessKey,
@@ -48,13 +48,13 @@ pub(crate) fn by_key(mut throttle: ThrottleSpec) -> ThrottleSpec {
     throttle
 }
 
-/// The same; messages without the key are not limited.
+/// Exempts messages that lack the key.
 pub(crate) fn or_free(mut throttle: ThrottleSpec) -> ThrottleSpec {
     throttle.missing = MissingThrottleKey::Unthrottled;
     throttle
 }
 
-/// A queue whose leases last.
+/// A queue with long leases.
 pub(crate) fn patient(name: &str) -> QueueSpec {
     QueueSpec {
         lease_ms: 86_400_000,
@@ -76,7 +76,7 @@ fn at_most_so_many_go_in_any_window() {
     b.advance(600);
     b.send(&jobs(["b", "c", "d", "e"]));
     assert_eq!(b.got(), ["w: b"]);
-    // The window slides: the first left it, the second did not.
+    // The window slides past the first delivery but not the second.
     b.advance(399);
     assert_eq!(b.got(), [""; 0]);
     b.advance(1);
@@ -107,7 +107,7 @@ fn all_limits_of_a_throttle_hold() {
 #[test]
 fn a_large_limit_is_counted_in_slots_and_never_exceeded() {
     let mut b = Broker::with(patient("jobs"));
-    // 1025 is more than are counted one by one; a slot of 102,400 ms is 100 ms.
+    // 1025 exceeds the exact-counting threshold; a window of 102,400 ms has slots of 100 ms.
     b.throttled("w", "jobs", None, &[per("api", 1_025, 102_400)]);
     let names: Vec<_> = (0..1_030).map(|n| format!("m{n}")).collect();
     let all: Vec<_> = names.iter().map(|name| job(name)).collect();
@@ -171,7 +171,7 @@ fn one_name_is_one_set_of_buckets_on_all_queues() {
     b.send(&jobs(["a", "b"]));
     b.send(&[Msg::to("mails").payload("x"), job("c")]);
     assert_eq!(b.got(), ["j: a b"]);
-    // Whose turn it is changes with every window, so that both move on.
+    // The queues alternate with each window, so both make progress.
     let mut order = Vec::new();
     for _ in 0..2 {
         b.send(&[Msg::to("mails").payload(&format!("y{}", order.len()))]);
@@ -231,7 +231,7 @@ fn a_queue_without_consumers_keeps_no_room_from_another() {
     let to = |queue: &str, name: &str| Msg::to(queue).payload(name).header("to", "x");
     b.send(&[to("jobs", "a"), to("jobs", "b"), to("mails", "c")]);
     assert_eq!(b.got(), ["j: a"]);
-    // Nobody takes what was woken first.
+    // The queue that is woken first has no available consumer.
     b.h.create(queue("idle"));
     b.throttled(
         "i",
@@ -251,7 +251,7 @@ fn limits_of_all_declarations_apply() {
     b.throttled("w", "jobs", None, &[per("api", 3, 1_000)]);
     b.send(&jobs(["a", "b", "c", "d"]));
     assert_eq!(b.got(), ["w: a"]);
-    // Without the strict one there is room at once.
+    // Removing the strict declaration frees capacity immediately.
     b.unsubscribe(strict);
     assert_eq!(b.got(), ["w: b c"]);
     b.advance(1_000);
@@ -267,7 +267,7 @@ fn it_applies_while_one_subscriber_declares_it_and_its_history_stays() {
     assert_eq!(b.order(), ["a"]);
     b.unsubscribe(w);
     assert_eq!(b.order(), ["b", "c"]);
-    // What went without it is not counted; what went under it is.
+    // Only deliveries made while the throttle was declared count.
     b.throttled("again", "jobs", Some(5), &[per("api", 1, 10_000)]);
     b.send(&jobs(["d"]));
     assert_eq!(b.order(), [""; 0]);
@@ -290,7 +290,7 @@ fn several_throttles_charge_a_message_together_or_not_at_all() {
         mail("c", "y"),
         mail("d", "z"),
     ]);
-    // `b` waits for `x` and has not used up the room of `me`, which `c` takes.
+    // `b` waits for `x` without using the capacity of `me`, which `c` takes.
     assert_eq!(b.got(), ["w: a c"]);
     b.advance(1_000);
     assert_eq!(b.got(), ["w: d"]);
@@ -386,7 +386,7 @@ fn another_key_under_a_declared_name_is_a_conflict() {
         refusal(&mut b, &[by_header(per("api", 1, 1_000), "to")]),
         conflict
     );
-    // Another policy for the missing key is none.
+    // A different missing-key policy is not a conflict.
     assert_eq!(
         refusal(&mut b, &[or_free(by_key(per("api", 2, 1_000)))]),
         None
@@ -449,7 +449,7 @@ fn what_cannot_be_declared_is_refused_with_its_reason() {
             other => panic!("{other:?}, not {reason}"),
         }
     }
-    // The same limit twice, and limits that each hold at times.
+    // Duplicate limits are valid, as are limits that can each be reached.
     let fine = and(and(per("api", 20, 1_000), 20, 1_000), 1_000, 60_000);
     assert_eq!(refusal(&mut b, &[fine]), None);
 }

@@ -1,4 +1,4 @@
-//! A transaction takes effect as a whole, or not at all.
+//! Transactions are atomic.
 
 use tanda_engine::{
     Event, MaxLength, MessageId, Overflow, PublishBatch, PublishResult, PublishTarget, QueueId,
@@ -133,18 +133,18 @@ fn nothing_happens_when_a_part_is_refused() {
     b.ack("jobs", ["a"]);
     let records = b.h.journal.records.len();
     let refused = |what: &[&str]| what.iter().map(|it| (*it).to_owned()).collect::<Vec<_>>();
-    // What a session refuses.
+    // A settlement rejected by the session.
     let done = [("b", Settlement::Refused(SettleError::Forbidden))];
     let told = commit(&mut b, &[], &done);
     assert_eq!(told.1, [Err(SettleError::Forbidden)]);
-    // A queue that is not there.
+    // A missing queue.
     let told = commit(
         &mut b,
         &[job("x"), to("no", "y")],
         &[("b", Settlement::Ack)],
     );
     assert_eq!(told, (refused(&["not stored", "QueueNotFound"]), vec![OK]));
-    // One that gets full by it.
+    // A queue that the transaction would overflow.
     let messages = ["x", "y", "z"].map(|name| to("full", name));
     let told = commit(&mut b, &messages, &[("b", Settlement::Ack)]);
     let expected = refused(&["not stored", "not stored", "QueueFull"]);
@@ -156,7 +156,7 @@ fn nothing_happens_when_a_part_is_refused() {
     assert_eq!(b.h.journal.records.len(), records, "nothing was written");
     assert_eq!(b.counts("full").depth, 0);
     assert_eq!(b.held("jobs"), (0, 2));
-    // All of it could still be done.
+    // The failed transactions left no trace, so a valid one succeeds.
     let done = [("b", Settlement::Ack), ("c", Settlement::Ack)];
     let told = commit(&mut b, &messages[..2], &done);
     assert_eq!(told, (refused(&["x", "y"]), vec![OK, OK]));
@@ -168,7 +168,7 @@ fn a_settlement_that_comes_too_late_takes_nothing_else_along() {
     b.worker("w", "jobs", None);
     b.send(&jobs(["a", "b", "c"]));
     b.ack("jobs", ["a"]);
-    // Of a message that is not leased any more, and of one that is settled twice.
+    // One message is no longer leased, and one is settled twice.
     let done = [
         ("b", Settlement::Ack),
         ("a", Settlement::Ack),
@@ -207,7 +207,7 @@ fn several_queues_share_one_body_within_the_record() {
         b.h.create(queue("more"));
         let messages = [job("a"), job("b")];
         let mut publish = batch(&messages);
-        // Each queue has its dead-letter queue's id after its own.
+        // A dead-letter queue takes the id after its queue's.
         publish.routes = [1, 3].map(QueueId).to_vec();
         for item in &mut publish.items {
             item.target = PublishTarget::Queues(Span { start: 0, len: 2 });

@@ -1,4 +1,4 @@
-//! Deliveries that never left: back in their place, as if nothing had happened.
+//! Unsent deliveries return to their position without side effects.
 
 use tanda_engine::{Backoff, DeliveryDurability, LeaseMode, Ordering, QueueSpec, Settlement};
 
@@ -41,7 +41,7 @@ fn only_what_is_still_leased_comes_back() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.worker("w", "jobs", None);
     b.send(&jobs(["a", "b", "c"]));
-    // Settled by somebody who knew the ids.
+    // Another client that knows the ids settles them.
     let held = core::mem::take(&mut b.out);
     b.settle(
         "jobs",
@@ -74,7 +74,7 @@ fn what_waited_beyond_its_lease_takes_no_later_lease_back() {
     b.out = waiting;
     b.undelivered(w);
     b.run();
-    // The second lease stands; the credit of the first delivery is there again.
+    // The second lease remains, and the first delivery's credit is refunded.
     assert_eq!(b.held("jobs"), (0, 1));
     assert_eq!(b.got(), Vec::<String>::new());
     b.send(&jobs(["b", "c"]));
@@ -98,7 +98,7 @@ fn what_waited_beyond_a_redrive_takes_no_later_lease_back() {
     b.out = waiting;
     b.undelivered(w);
     b.run();
-    // The same consumer's first delivery again, but of the redriven message.
+    // The redriven message has the same consumer and delivery count as the stale delivery.
     assert_eq!(b.got(), Vec::<String>::new());
     assert_eq!(b.settle("jobs", &[("a", Settlement::Ack)]), [OK]);
 }
@@ -126,7 +126,7 @@ fn what_a_session_did_not_pass_on_takes_no_later_lease_back() {
     assert_eq!(b.got(), ["v: a"]);
     assert_eq!(b.settle("jobs", &[("a", unsent)]), [NOT_LEASED]);
     assert_eq!(b.held("jobs"), (0, 1));
-    // Nor when the same consumer has it again.
+    // The same holds if the same consumer leases it again.
     let again = Settlement::Unsent {
         consumer: batches[0].consumer + 1,
         deliveries: 2,

@@ -1,5 +1,5 @@
-//! Messages that fit no frame of some consumers: these get what is behind them, and others get them
-//! at once, in their places.
+//! Messages that exceed some consumers' frame size. Those consumers skip them; others receive them
+//! immediately and in order.
 
 use tanda_engine::{
     AdminRequest, ConnId, FrameLimit, GetSpec, LeaseMode, MessageId, MessagePlace,
@@ -46,7 +46,7 @@ fn unfit_of(consumer: u64, deliveries: u32, frame_limit: FrameLimit) -> Settleme
     }
 }
 
-/// The consumer that got the message just now hands it back; it has its credit back, too.
+/// Returns a just-delivered message as oversized, which refunds the consumer's credit.
 fn refuse(b: &mut Broker, limit: FrameLimit, name: &str) -> SettleResult {
     let id = b.id(name);
     let batches = b.batches();
@@ -83,7 +83,7 @@ fn a_message_goes_at_once_to_a_consumer_with_larger_frames() {
     assert_eq!(refuse(&mut b, SMALL, "a"), OK);
     assert_eq!(b.told_consumers(), NOTHING);
     worker(&mut b, "large", with_frames(LARGE, Some(1)));
-    // In its place, and as if it had never been offered.
+    // The message keeps its position and is not marked redelivered.
     assert_eq!(b.told_consumers(), ["large: a"]);
     assert_eq!(b.settle("jobs", &[("a", REQUEUE)]), [OK]);
     assert_eq!(b.told_consumers(), NOTHING);
@@ -98,7 +98,7 @@ fn who_cannot_take_it_gets_what_is_behind_it() {
     assert_eq!(refuse(&mut b, SMALL, "a"), OK);
     b.grant(small, 2);
     assert_eq!(b.told_consumers(), ["small: b c"]);
-    // Nobody takes it, and nothing runs in circles over it.
+    // No consumer can take it, and the scheduler does not spin.
     b.grant(small, 5);
     assert!(!b.pass());
     assert_eq!(b.told_consumers(), NOTHING);
@@ -163,7 +163,7 @@ fn a_get_is_answered_with_the_next_one_that_fits() {
     }
 }
 
-/// What is gone from its queue cannot come back: what may not fit is not gone before it was sent.
+/// A removed message cannot be requeued, so one that may be oversized stays leased until sent.
 #[test]
 fn without_acknowledgement_what_may_not_fit_is_held_until_it_was_sent() {
     let name = "a".repeat(5_000);
@@ -182,7 +182,7 @@ fn without_acknowledgement_what_may_not_fit_is_held_until_it_was_sent() {
     b.send(&[job("c").payload(&"c".repeat(5_000))]);
     assert_eq!(refuse(&mut b, SMALL, &"c".repeat(5_000)), OK);
     assert_eq!(b.held("jobs"), (1, 0));
-    // One that was not sent when its connection ended is there again.
+    // A message still unsent when the connection closes is requeued.
     b.send(&[job("d").payload(&"d".repeat(5_000))]);
     assert_eq!(b.held("jobs"), (1, 1));
     b.disconnect(sub);
@@ -236,7 +236,7 @@ fn very_many_in_front_cost_nobody_anything_once_they_were_tried() {
     b.send(&jobs(["last"]));
     assert_eq!(b.told_consumers(), ["small: last"]);
     assert_eq!(unfit(&mut b), (MANY as u64, Some(b.id("m0"))));
-    // A purge finds them, and the queue is as it was.
+    // A purge removes them too.
     let name = "jobs".to_owned();
     let vhost = VhostId::DEFAULT;
     let purged = b.admin(AdminRequest::PurgeQueue { vhost, name });
@@ -260,14 +260,14 @@ fn explain_names_what_fits_no_consumer() {
     };
     let other = b.id("b");
     assert!(place(&mut b, id) && !place(&mut b, other));
-    // It has no credit; but its frames are large enough.
+    // This consumer has no credit, but its frames are large enough.
     let large = worker(&mut b, "large", with_frames(LARGE, Some(0)));
     assert_eq!(unfit(&mut b), (0, None));
     assert!(!place(&mut b, id));
     b.disconnect(large);
     assert_eq!(unfit(&mut b), (1, Some(id)));
     b.disconnect(small);
-    // Without a consumer there is nobody whose frames are too small.
+    // Without consumers, no message counts as oversized.
     assert_eq!(unfit(&mut b), (0, None));
     b.restart(0);
     assert_eq!(b.held("jobs"), (2, 0));

@@ -1,4 +1,4 @@
-//! Users: made, changed, given permissions, deleted; across restarts and captures.
+//! Users: creation, updates, permissions and deletion, across restarts and snapshots.
 
 use std::sync::Arc;
 
@@ -86,7 +86,7 @@ fn vhost(b: &mut Broker, name: &str) {
     assert!(matches!(reply, AdminReply::VhostChanged(Ok(()))));
 }
 
-/// The newest table; it must have changed.
+/// The latest user table, which must have changed.
 fn table(b: &mut Broker) -> Arc<UserTable> {
     b.h.engine.take_users().expect("the table has changed")
 }
@@ -104,7 +104,7 @@ fn users_live_until_they_are_deleted_and_are_another_when_they_come_again() {
     assert!(first.has_tag("management") && !first.has_tag("administrator"));
     permit(&mut b, "anna", "/", ".*").unwrap();
 
-    // Tags alone leave the password.
+    // Updating only the tags keeps the password.
     let tags = NewUser {
         password: PasswordChange::Keep,
         ..new("anna", "", &[])
@@ -114,7 +114,7 @@ fn users_live_until_they_are_deleted_and_are_another_when_they_come_again() {
     assert_eq!(second.password_version, first.password_version);
     assert_eq!((second.id, second.permissions.len()), (first.id, 1));
 
-    // A password alone leaves the tags.
+    // Updating only the password keeps the tags.
     let password = NewUser {
         tags: None,
         ..new("anna", "$2", &[])
@@ -150,7 +150,7 @@ fn the_first_user_comes_once() {
         b.restart(0);
         assert!(table(&mut b).is_empty(), "{turn}");
     }
-    // Somebody who has the name already stays who it is.
+    // Seeding does not overwrite an existing user.
     let mut b = broker();
     put(&mut b, new("guest", "$own", &[])).unwrap();
     assert!(!seed(&mut b));
@@ -184,7 +184,7 @@ fn permissions_are_set_and_cleared_and_go_with_their_virtual_host() {
         assert_eq!((anna.permissions.len(), anna.topics.len()), (1, 2));
         b.restart(0);
     }
-    // Made again, it is open to nobody.
+    // A recreated virtual host has no permissions.
     vhost(&mut b, "shop");
     assert_eq!(find(&mut b, "anna").permissions.len(), 1);
 
@@ -292,7 +292,7 @@ fn a_capture_has_all_users() {
     }
     delete(&mut b, "berta").unwrap();
     let from = b.h.engine.begin_capture(b.h.now, &b.h.journal);
-    // While the capture goes on: one is another when it comes to her, one after that.
+    // During the snapshot, recreate one user before it is written and one after.
     delete(&mut b, "carla").unwrap();
     put(&mut b, new("carla", "$2", &[])).unwrap();
     let mut records = Vec::new();

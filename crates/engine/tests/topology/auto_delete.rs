@@ -1,4 +1,4 @@
-//! Exchanges that go with their last binding (pitfall 32).
+//! Auto-delete exchanges are deleted with their last binding.
 
 use tanda_engine::ExchangeSpec;
 
@@ -48,7 +48,7 @@ fn it_goes_with_the_queue_and_so_does_what_leads_to_it_only() {
         w.delete_queue("q1");
         assert_eq!(w.exchanges(), ["kept", "stays"]);
         assert_eq!(w.bindings(), ["kept --> q2"]);
-        // One record, so that a crash leaves nothing half done.
+        // A single record makes the cascade atomic.
         assert_eq!(w.h.journal.records.len(), before + 1);
         w.h.restart(0);
         let kept = if durable_too {

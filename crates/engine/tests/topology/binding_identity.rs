@@ -55,8 +55,8 @@ fn other_values_and_types_are_other_bindings() {
     assert_eq!(w.bindings().len(), values.len());
 }
 
-/// A broker whose log binds `{"k": 1}` in two widths, and unbinds the narrow one if asked to. A
-/// client cannot do that, so it binds `{"K": 1}`, and the name is changed in the records.
+/// A broker whose log binds `{"k": 1}` with two integer widths and optionally unbinds the narrow
+/// one. A client cannot do that, so the test binds `{"K": 1}` and patches the records.
 fn with_both_widths(unbinds_narrow: bool) -> World {
     let mut w = World::new();
     let spec = ExchangeSpec {

@@ -1,4 +1,4 @@
-//! What routing costs, in steps, and what is refused for its cost.
+//! Routing cost, in steps, and its limits.
 
 use tanda_engine::{
     AdminReply, AdminRequest, Event, ExchangeSpec, PublishBatch, PublishError, PublishResult,
@@ -12,7 +12,7 @@ use crate::topology::world::{Msg, World, batch_of, binding, durable, table};
 const TOO_COSTLY: PublishResult = PublishResult::Refused(PublishError::RouteTooCostly);
 
 impl World {
-    /// Skips the check of invariants, which reads all bindings.
+    /// Skips the invariant check, which reads all bindings.
     fn ask_unchecked(&mut self, request: AdminRequest) {
         let (reply, mut out) = (self.reply(), Vec::new());
         let h = &mut self.h;
@@ -31,7 +31,7 @@ impl World {
         self.ask_unchecked(AdminRequest::Bind(binding(from, to, key, args)));
     }
 
-    /// The queues that a message goes to, and the steps that it took.
+    /// The message's target queues and routing steps.
     fn cost(&mut self, msg: &Msg<'_>) -> (Vec<usize>, u64) {
         let before = self.h.engine.routing_steps();
         let queues = self.route(msg);
@@ -149,7 +149,7 @@ fn absurd_new_bindings_and_watches_are_refused() {
     let mut w = World::new();
     let pattern = |hashes| "#.a.".repeat(hashes);
     w.bind("amq.topic", "q1", &pattern(8));
-    // Elsewhere `#` is no wildcard.
+    // `#` is a wildcard only on topic exchanges.
     w.bind("amq.direct", "q1", &pattern(9));
     let (code, text) = w.try_bind("amq.topic", "q1", &pattern(9), &[]).unwrap_err();
     assert_eq!(code, TopologyCode::PreconditionFailed);

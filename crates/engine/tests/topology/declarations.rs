@@ -1,4 +1,4 @@
-//! What is declared, deleted, bound and unbound, and the texts of refusals.
+//! Declaring, deleting, binding and unbinding, and the error texts.
 
 use tanda_engine::{ExchangeSpec, TopologyCode};
 use tanda_wire::amqp::Value;
@@ -9,7 +9,6 @@ fn refused<T>(code: TopologyCode, text: &str) -> Result<T, (TopologyCode, String
     Err((code, text.to_owned()))
 }
 
-/// Pitfall 21: a passive declaration looks at the name only.
 #[test]
 fn a_passive_declaration_ignores_everything_but_the_name() {
     let mut w = World::new();
@@ -36,7 +35,6 @@ fn a_passive_declaration_ignores_everything_but_the_name() {
     );
 }
 
-/// Pitfall 22.
 #[test]
 fn a_declaration_that_differs_is_refused_in_rabbitmqs_words() {
     let mut w = World::new();
@@ -87,7 +85,6 @@ fn a_declaration_that_differs_is_refused_in_rabbitmqs_words() {
     );
 }
 
-/// Pitfalls 22 and 23.
 #[test]
 fn arguments_that_differ_are_refused_and_unknown_ones_are_not_compared() {
     let mut w = World::new();
@@ -122,7 +119,7 @@ fn arguments_that_differ_are_refused_and_unknown_ones_are_not_compared() {
              value 'a' of type 'longstr'"
         )
     );
-    // Pitfall 23: of what is not known nothing is compared.
+    // Unknown arguments are not compared.
     let unknown = ExchangeSpec {
         args: table(&[("alternate-exchange", Value::text("a"))]).into(),
         ..spec
@@ -130,7 +127,6 @@ fn arguments_that_differ_are_refused_and_unknown_ones_are_not_compared() {
     assert_eq!(w.declare(unknown), Ok(()));
 }
 
-/// Pitfalls 25 and 28.
 #[test]
 fn reserved_names_and_unknown_types_are_refused() {
     let mut w = World::new();
@@ -149,7 +145,7 @@ fn reserved_names_and_unknown_types_are_refused() {
             "exchange name 'amq.mine' contains reserved prefix 'amq.*'"
         )
     );
-    // What is there may be declared as it is.
+    // An existing `amq.` exchange may be redeclared unchanged.
     assert_eq!(w.declare(durable("amq.fanout", "fanout")), Ok(()));
     assert_eq!(
         w.delete("amq.fanout", false),
@@ -179,7 +175,6 @@ fn reserved_names_and_unknown_types_are_refused() {
     assert_eq!(w.exchanges(), ["x"], "what is refused leaves nothing");
 }
 
-/// Pitfall 26.
 #[test]
 fn what_is_not_there_is_deleted_and_unbound_but_not_bound() {
     let mut w = World::new();
@@ -204,7 +199,6 @@ fn what_is_not_there_is_deleted_and_unbound_but_not_bound() {
     assert_eq!(w.bindings(), [""; 0]);
 }
 
-/// Pitfall 27.
 #[test]
 fn an_exchange_in_use_is_not_deleted_if_it_must_be_unused() {
     let mut w = World::new();
@@ -222,7 +216,7 @@ fn an_exchange_in_use_is_not_deleted_if_it_must_be_unused() {
     assert_eq!(w.exchanges(), [""; 0]);
 }
 
-/// Pitfall 33: bindings that differ in their arguments only are two, whatever their order.
+/// The order of the arguments does not matter.
 #[test]
 fn bindings_are_distinct_by_their_arguments() {
     let mut w = World::new();
@@ -242,7 +236,6 @@ fn bindings_are_distinct_by_their_arguments() {
     assert_eq!(w.to("x", "k"), [0; 0]);
 }
 
-/// Pitfall 35: how a binding of a headers exchange must say to match.
 #[test]
 fn an_invalid_way_to_match_headers_is_refused() {
     let mut w = World::new();
@@ -262,7 +255,7 @@ fn an_invalid_way_to_match_headers_is_refused() {
         )
     );
     assert_eq!(w.bindings(), [""; 0]);
-    // Other kinds of exchanges do not care.
+    // Other exchange types ignore `x-match`.
     let any = [("x-match", Value::I32(1))];
     assert_eq!(w.try_bind("amq.direct", "q1", "k", &any), Ok(()));
 }

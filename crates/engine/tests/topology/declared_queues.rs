@@ -1,4 +1,4 @@
-//! Queues that AMQP declares, as exchanges see them.
+//! Bindings and routing to AMQP-declared queues.
 
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnLimits, DeclareQueue, Destination, ExchangeSpec,
@@ -47,7 +47,6 @@ fn a_binding_to_a_queue_that_does_not_survive_a_restart_does_not_either() {
     );
 }
 
-/// Pitfall 31.
 #[test]
 fn another_connections_queue_cannot_be_bound_and_can_be_published_to() {
     let mut w = World::new();
@@ -87,7 +86,7 @@ fn another_connections_queue_cannot_be_bound_and_can_be_published_to() {
         ..Msg::default()
     };
     assert!(matches!(w.publish(&msg).0, PublishResult::Stored(_)));
-    // It goes with its connection, and with it an exchange that led nowhere else.
+    // Closing the connection deletes the queue, and the auto-delete exchange with it.
     let auto = ExchangeSpec {
         auto_delete: true,
         ..durable("x", "fanout")
@@ -150,7 +149,7 @@ fn a_virtual_host_goes_with_its_queues() {
     assert_ne!(vhost, VhostId::DEFAULT);
 }
 
-/// A part of the log was lost, and with it the record of the virtual host.
+/// Simulates a damaged log that lost the virtual host's record.
 #[test]
 fn a_queue_of_a_virtual_host_whose_record_is_lost_can_be_reached() {
     let mut w = World::new();

@@ -1,4 +1,4 @@
-//! How much there may be, and a full disk.
+//! Topology limits and a full disk.
 
 use tanda_engine::{AdminRequest, EngineConfig, ExchangeSpec, Limits, TopologyCode};
 
@@ -24,7 +24,7 @@ fn limits_refuse_what_comes_on_top() {
     assert_eq!(text, expected);
     w.bind("x", "q1", "");
     w.bind("x", "q2", "");
-    // What is there may be bound again.
+    // Repeating an existing binding is allowed.
     w.bind("x", "q2", "");
     let (code, text) = w.try_bind("x", "q3", "", &[]).unwrap_err();
     assert_eq!(code, TopologyCode::ResourceError);
@@ -76,9 +76,9 @@ fn full_storage_refuses_what_would_take_room() {
         durable: false,
         ..durable("y", "direct")
     };
-    // It may be memory that is full.
+    // Transient objects are rejected too, since the full resource may be memory.
     assert_eq!(code(w.declare(transient)), TopologyCode::Storage);
-    // Room is made also now.
+    // Removals still succeed.
     assert_eq!(w.unbind("x", "q1", "k", &[]), Ok(()));
     assert_eq!(w.delete("x", false), Ok(()));
     assert!(w.exchanges().is_empty());

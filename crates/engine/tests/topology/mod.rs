@@ -1,5 +1,5 @@
-//! Virtual hosts, exchanges and bindings: what clients of RabbitMQ depend on, one test for each
-//! line, and random histories against a model, across restarts and snapshots.
+//! Virtual hosts, exchanges and bindings: the behaviour that RabbitMQ clients depend on, and random
+//! histories checked against a model across restarts and snapshots.
 
 #![expect(
     clippy::wildcard_enum_match_arm,

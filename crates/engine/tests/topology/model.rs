@@ -1,4 +1,4 @@
-//! The topology as simply as it can be said: lists that are searched.
+//! A minimal topology model: lists with linear search.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,6 @@ pub(crate) struct Model {
     pub(crate) watches: Vec<Watch>,
 }
 
-/// Who watches an exchange.
 #[derive(Clone, Debug)]
 pub(crate) struct Watch {
     pub(crate) token: u32,
@@ -42,7 +41,7 @@ impl Model {
         self.queues.contains(name) || self.exchange(name).is_some()
     }
 
-    /// True when it could be made.
+    /// Returns true on success.
     pub(crate) fn bind(&mut self, binding: Binding) -> bool {
         let can = self.exchange(&binding.0).is_some() && self.is_there(&binding.1);
         if can {
@@ -69,7 +68,7 @@ impl Model {
         self.forget(name);
     }
 
-    /// What led there leads nowhere.
+    /// Removes the bindings to a destination.
     fn forget(&mut self, destination: &str) {
         let led = self.bindings.iter().filter(|it| it.1 == destination);
         let sources: BTreeSet<_> = led.map(|it| it.0.clone()).collect();
@@ -79,7 +78,7 @@ impl Model {
         }
     }
 
-    /// An exchange lost a binding.
+    /// Applies auto-delete after an exchange lost a binding.
     fn lost_one(&mut self, name: &str) {
         let goes = self.exchange(name).is_some_and(|it| it.auto_delete);
         if goes && !self.bindings.iter().any(|it| it.0 == name) {
@@ -87,7 +86,6 @@ impl Model {
         }
     }
 
-    /// The process was killed.
     pub(crate) fn restart(&mut self) {
         let exchanges = self.exchanges.clone();
         let is_kept = |name: &str| {
@@ -99,8 +97,8 @@ impl Model {
         self.watches.clear();
     }
 
-    /// Watches that a message comes to take it, or lose it: those that take it with what they lost
-    /// before, by their tokens.
+    /// Offers a message to the matched watches. Returns the token and earlier drop count of each
+    /// that accepts it.
     pub(crate) fn tell(&mut self, seen: &BTreeSet<u32>) -> Vec<(u32, u64)> {
         let mut told = Vec::new();
         self.watches.sort_by_key(|it| it.token);
@@ -119,8 +117,7 @@ impl Model {
         told
     }
 
-    /// The queues that a message goes to, and the watches it comes to. Headers are `("h", n)` for
-    /// each of `headers`.
+    /// The queues and watches that a message reaches. Headers are `("h", n)` for each of `headers`.
     pub(crate) fn route(
         &self,
         exchange: &str,
@@ -164,7 +161,8 @@ impl Model {
     }
 }
 
-/// Whether the arguments of this number match a message with these of the headers 1 and 2.
+/// Whether argument set number `arguments` matches a message with the given subset of headers 1 and
+/// 2.
 pub(crate) fn headers_match(arguments: u8, headers: &[u8]) -> bool {
     match arguments {
         0 => true,

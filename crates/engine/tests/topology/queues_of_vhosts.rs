@@ -1,4 +1,4 @@
-//! Requests that name a queue mean the one of the virtual host that they name, too.
+//! Queue requests are scoped to their virtual host.
 
 use tanda_engine::{
     AdminReply, AdminRequest, CreateQueueError, DeclareQueue, DeleteQueueError, QueueChanges,
@@ -24,7 +24,8 @@ fn spec(vhost: VhostId, max_attempts: u32) -> AdminRequest {
     }))
 }
 
-/// Two queues of one name, with 3 attempts and one message in "/", 5 and two in the other one.
+/// Two queues with one name: 3 attempts and one message in "/", 5 and two in the other virtual
+/// host.
 fn twins() -> (World, VhostId) {
     let mut w = World::new();
     let dev = create(&mut w, "dev");
@@ -54,7 +55,7 @@ fn inspect(w: &mut World, vhost: VhostId) -> Option<QueueDetails> {
     }
 }
 
-/// The pending messages and the attempts of both.
+/// Pending messages and maximum attempts of both queues.
 fn both(w: &mut World, dev: VhostId) -> [Option<(u64, u32)>; 2] {
     [VhostId::DEFAULT, dev].map(|vhost| {
         let it = inspect(w, vhost)?;
@@ -155,7 +156,7 @@ fn a_redrive_finds_the_dead_letter_queue_of_its_virtual_host() {
     assert_eq!(w.h.admin(redrive(VhostId::DEFAULT)), none);
 }
 
-/// The deletion of a virtual host may overtake what a connection to it asked for.
+/// A virtual host can be deleted while requests for it are in flight.
 #[test]
 fn nothing_is_made_or_found_in_a_virtual_host_that_is_gone() {
     let (mut w, dev) = twins();

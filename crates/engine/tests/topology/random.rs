@@ -217,7 +217,7 @@ fn publish(w: &mut World, model: &mut Model, (exchange, key, mask): (&str, &str,
         headers: &headers,
         ..Msg::default()
     }]);
-    // Whether the route was planned, in full or in vain, changes nothing.
+    // Planning the route first, successfully or not, must not change the result.
     let steps = [0, 8, 1 << 20][key.len() % 3];
     let fits = w.h.engine.items_within(&batch, &batch.items, steps);
     assert!(fits == 1 || steps < 1 << 20);

@@ -1,4 +1,4 @@
-//! What is left after a restart, and snapshots taken while things change.
+//! Topology across restarts, and snapshots taken during changes.
 
 use tanda_engine::{AdminRequest, ExchangeSpec};
 use tanda_wire::amqp::Value;
@@ -40,7 +40,7 @@ fn durable_exchanges_and_bindings_between_durable_things_stay() {
         }
         assert_eq!(w.exchanges(), ["d"]);
         assert_eq!(w.bindings(), left);
-        // It is as it was declared.
+        // The exchange keeps its declaration.
         assert_eq!(w.declare(spec.clone()), Ok(()));
         assert_eq!(w.to("amq.topic", "k.x"), [1]);
     }
@@ -70,8 +70,7 @@ fn an_answer_waits_for_what_was_written() {
     assert_eq!(ask(&mut w, unbind()), before + 3);
 }
 
-/// The snapshot is taken in slices: it may know more than its position, and the records after that
-/// are applied to it again.
+/// A sliced snapshot can contain changes past its position, so replay applies some records twice.
 #[test]
 fn a_snapshot_taken_while_bindings_change_comes_to_the_same() {
     for slice in 1..40 {
@@ -92,7 +91,7 @@ fn a_snapshot_taken_while_bindings_change_comes_to_the_same() {
         let mut slices = |w: &mut World| {
             done = done || w.h.engine.capture_slice(1, &mut records);
         };
-        // Bound again after it was gone, while another one holds the exchange.
+        // Rebind while another binding keeps the exchange alive.
         w.bind("auto", "q2", "e");
         slices(&mut w);
         assert_eq!(w.unbind("auto", "q2", "e", &[]), Ok(()));
@@ -103,7 +102,7 @@ fn a_snapshot_taken_while_bindings_change_comes_to_the_same() {
         assert_eq!(w.unbind("x", "q1", "1", &[]), Ok(()));
         assert_eq!(w.delete("old", false), Ok(()));
         slices(&mut w);
-        // Of the same name as one that is gone.
+        // Reuse the name of a deleted exchange.
         w.exchange("old", "fanout");
         w.bind("old", "q3", "");
         slices(&mut w);

@@ -1,4 +1,4 @@
-//! Which queues messages go to.
+//! Message routing.
 
 use tanda_engine::{ExchangeSpec, PublishError, PublishResult};
 use tanda_wire::amqp::Value;
@@ -27,7 +27,7 @@ fn direct_and_fanout() {
     assert_eq!(w.to("f", "whatever"), [1, 2, 3]);
 }
 
-/// Pitfall 34 through a broker; the patterns themselves are tested beside the tree.
+/// End to end; pattern matching has unit tests next to the topic tree.
 #[test]
 fn topics() {
     let mut w = World::new();
@@ -40,7 +40,6 @@ fn topics() {
     assert_eq!(w.to("amq.topic", "."), [2, 4]);
 }
 
-/// Pitfall 35.
 #[test]
 fn headers_match_all_or_any_with_or_without_those_of_the_broker() {
     let mut w = World::new();
@@ -64,7 +63,7 @@ fn headers_match_all_or_any_with_or_without_those_of_the_broker() {
     };
     assert_eq!(to(&[]), [0; 0]);
     assert_eq!(to(&[one]), [2, 4]);
-    // Numbers are what they are, whatever their width; text is no number.
+    // Integers match by value at any width, and never match text.
     assert_eq!(to(&[("n", Value::I64(1)), text]), [1, 2, 4]);
     assert_eq!(to(&[("n", Value::text("1"))]), [0; 0]);
     assert_eq!(to(&[("t", Value::text("y")), one]), [2, 4]);
@@ -93,7 +92,6 @@ fn headers_without_arguments_or_values() {
     assert_eq!(to(&[("other", Value::Void)]), [1]);
 }
 
-/// Pitfall 33: one copy for each queue, however many ways lead there, and around cycles.
 #[test]
 fn a_queue_gets_one_copy_and_cycles_end() {
     let mut w = World::new();
@@ -115,7 +113,6 @@ fn a_queue_gets_one_copy_and_cycles_end() {
     assert_eq!(w.to("a", "k"), [1, 2]);
 }
 
-/// Pitfall 36.
 #[test]
 fn missing_and_internal_exchanges_refuse() {
     let mut w = World::new();
@@ -148,7 +145,7 @@ fn what_goes_nowhere_goes_to_the_alternate_exchange() {
         ..durable(name, kind)
     };
     assert_eq!(w.declare(with("x", "direct", "y")), Ok(()));
-    // It need not be there.
+    // The alternate exchange need not exist.
     assert_eq!(w.to("x", "k"), [0; 0]);
     assert_eq!(w.declare(with("y", "topic", "z")), Ok(()));
     // A cycle.
@@ -161,7 +158,7 @@ fn what_goes_nowhere_goes_to_the_alternate_exchange() {
     w.bind("y", "q2", "#");
     assert_eq!(w.to("x", "k"), [1]);
     assert_eq!(w.to("x", "k.last"), [2]);
-    // An exchange that a message goes to counts as somewhere, even if it goes nowhere from there.
+    // Reaching another exchange counts as routed, even if that one has no bindings.
     w.exchange("empty", "fanout");
     w.bind("x", "empty", "e");
     assert_eq!(w.to("x", "e"), [0; 0]);
@@ -198,7 +195,7 @@ fn a_body_lies_in_the_log_once_and_the_answer_waits_for_all_queues() {
     assert!(matches!(result, PublishResult::Stored(_)), "{result:?}");
     assert_eq!(after, w.h.journal.end);
     let records = &w.h.journal.records[before..];
-    // One record: a start that moves it takes the body along.
+    // One record, so a replay that moves it also moves the body.
     let [(_, record)] = records else {
         panic!("{} records", records.len())
     };
@@ -208,7 +205,7 @@ fn a_body_lies_in_the_log_once_and_the_answer_waits_for_all_queues() {
     assert_eq!(w.depths(), [1, 1, 1, 0]);
 }
 
-/// Pitfall 53: the others get it, and the publisher hears of the one that refuses.
+/// The publisher still gets the rejection.
 #[test]
 fn a_full_queue_refuses_and_the_others_get_it() {
     let mut w = World::new();

@@ -35,7 +35,6 @@ fn names(w: &mut World) -> Vec<String> {
     }
 }
 
-/// Pitfall 4.
 #[test]
 fn a_virtual_host_is_opened_by_name() {
     let mut w = World::new();
@@ -89,7 +88,7 @@ fn names_of_one_mean_nothing_in_another() {
     assert_eq!(text, "no queue 'q1' in vhost 'dev'");
     bind.destination = Destination::Exchange("amq.direct".to_owned());
     assert_eq!(w.ask(AdminRequest::Bind(bind)), Ok(()));
-    // The same name again, and another exchange.
+    // The same name denotes a different exchange here.
     w.exchange("x", "direct");
     assert_eq!(w.declare(spec), Ok(()));
 }

@@ -1,4 +1,4 @@
-//! Watches of topic exchanges: who is told of what, what is lost, and when they end.
+//! Watches on topic exchanges: notification, dropped messages and termination.
 
 use bytes::Bytes;
 use tanda_engine::{
@@ -9,7 +9,7 @@ use tanda_engine::{
 use crate::harness::CONN;
 use crate::topology::world::{Msg, World, durable};
 
-/// Another connection, with little room.
+/// A second connection with a small outbound budget.
 const NARROW: ConnId = ConnId(2);
 
 pub(crate) const fn sub(token: u32) -> SubId {
@@ -25,7 +25,7 @@ pub(crate) fn spec(exchange: &str, pattern: &str, buffer: u32) -> Box<WatchSpec>
     })
 }
 
-/// Outputs as text, without what they wait for.
+/// Renders outputs without their log positions.
 fn told(out: &[Output]) -> Vec<String> {
     let text = |output: &Output| match &output.event {
         Event::Watching { token, result } => match result {
@@ -160,7 +160,7 @@ fn who_does_not_take_loses_and_is_told_how_much() {
     assert_eq!(w.send("t", "x"), both(2));
     w.h.handle(drained(9));
     assert_eq!(w.send("t", "x"), both(0));
-    // A new one of the same name has lost nothing and takes again.
+    // A new watch with the same token starts with no drops.
     assert_eq!(w.watch(1, "t", "x", 1), ["1 watches"]);
     assert_eq!(w.send("t", "x"), both(0));
     assert_eq!(w.send("t", "x"), ["2 sees x -0", "sent to 1"]);
@@ -222,7 +222,7 @@ fn exchanges_behind_exchanges_are_watched() {
     w.bind("first", "t", "");
     w.bind("t", "first", "#");
     assert_eq!(w.send("first", "k"), ["1 sees k -0", "sent to 1"]);
-    // What somebody watches goes nowhere else.
+    // A watched message counts as routed and skips the alternate exchange.
     w.exchange("rest", "fanout");
     w.bind("rest", "q1", "");
     let args = [("alternate-exchange", tanda_wire::amqp::Value::text("rest"))];
@@ -262,7 +262,7 @@ fn what_cannot_be_watched_is_refused() {
         refused(PublishError::Forbidden)
     );
     assert_eq!(w.exchanges(), ["d"]);
-    // Nobody wrote anything for watches, but a topic is as durable as another exchange.
+    // Watches are not persisted, but a topic exchange is durable like any other.
     assert_eq!(w.publish_topic("new", "x"), ["sent to 0"]);
     w.h.restart(0);
     assert_eq!(w.exchanges(), ["d", "new"]);
@@ -290,7 +290,7 @@ fn a_watch_ends_with_its_exchange() {
     let out = w.h.handle(Request::Admin { reply, request });
     assert_eq!(told(&out), ["deleted", "1 ends"]);
     assert!(out.iter().all(|it| it.after == out[0].after));
-    // It was watched, and is not any more.
+    // The old watch has ended.
     assert_eq!(w.watch(3, "t", "x", 1), ["3 watches"]);
     assert_eq!(w.send("t", "x"), ["3 sees x -0", "sent to 1"]);
     assert_eq!(w.send("u", "x"), ["2 sees x -0", "sent to 1"]);

@@ -1,4 +1,4 @@
-//! A broker with queues `q1` to `q4`, and shorthands for its exchanges and bindings.
+//! A test broker with queues `q1` to `q4` and helpers for exchanges and bindings.
 
 use tanda_engine::{
     AdminReply, AdminRequest, BindingSpec, Destination, EngineConfig, Event, ExchangeSpec, Form,
@@ -9,10 +9,9 @@ use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 
 use crate::harness::{CONN, Harness};
 
-/// What requests came to: nothing, or code and text.
+/// A request's outcome, with the error's code and text.
 pub(crate) type Done = Result<(), (TopologyCode, String)>;
 
-/// A message: exchange, key, headers, more keys.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Msg<'a> {
     pub(crate) exchange: &'a str,
@@ -82,7 +81,7 @@ impl World {
         assert_eq!(self.try_bind(source, to, key, &[]), Ok(()));
     }
 
-    /// A name that begins with `q` is a queue's.
+    /// Destination names that begin with `q` are queues.
     pub(crate) fn try_bind(
         &mut self,
         source: &str,
@@ -112,7 +111,7 @@ impl World {
         assert_eq!(reply, AdminReply::Deleted(Ok(())));
     }
 
-    /// Publishes a message; the result and what it waits for.
+    /// Returns the result and the log position it waits for.
     pub(crate) fn publish(&mut self, msg: &Msg<'_>) -> (PublishResult, Lsn) {
         let output = self.publish_all(msg).pop().unwrap();
         match output.event {
@@ -121,7 +120,7 @@ impl World {
         }
     }
 
-    /// Publishes a message; all that is said.
+    /// Publishes a message and returns all outputs.
     pub(crate) fn publish_all(&mut self, msg: &Msg<'_>) -> Vec<Output> {
         let (reply, batch) = (self.reply(), batch_of(&[*msg]));
         self.h.handle(Request::Publish { reply, batch })
@@ -134,8 +133,8 @@ impl World {
         }
     }
 
-    /// Replaces bytes in the log with as many others, and restarts: for records that no request
-    /// can cause.
+    /// Replaces bytes in the log with others of equal length and restarts, to test records that no
+    /// request can produce.
     pub(crate) fn rewrite_log(&mut self, from: &[u8], to: &[u8]) {
         for (_, record) in &mut self.h.journal.records {
             if let Some(at) = record.windows(from.len()).position(|it| it == from) {
@@ -145,7 +144,7 @@ impl World {
         self.h.restart(0);
     }
 
-    /// Messages that each of the queues has got since the last call.
+    /// Messages added to each queue since the last call.
     pub(crate) fn depths(&mut self) -> Vec<u64> {
         let mut all = Vec::new();
         for name in QUEUES {
@@ -163,7 +162,7 @@ impl World {
         all
     }
 
-    /// The queues that a message goes to, by their numbers.
+    /// The numbers of the queues that a message is routed to.
     pub(crate) fn route(&mut self, msg: &Msg<'_>) -> Vec<usize> {
         let before = self.depths();
         let (result, _) = self.publish(msg);
@@ -192,7 +191,7 @@ impl World {
         })
     }
 
-    /// All exchanges that somebody declared, by name.
+    /// The names of all client-declared exchanges.
     pub(crate) fn exchanges(&mut self) -> Vec<String> {
         let vhost = VhostId::DEFAULT;
         match self.h.admin(AdminRequest::ListExchanges { vhost }) {
@@ -261,7 +260,7 @@ pub(crate) fn binding(
     })
 }
 
-/// Messages of one virtual host as a session hands them over.
+/// Builds a batch for one virtual host, as a session would.
 pub(crate) fn batch_of(messages: &[Msg<'_>]) -> PublishBatch {
     let (mut batch, mut data) = (PublishBatch::default(), Vec::new());
     for msg in messages {
@@ -288,7 +287,7 @@ pub(crate) fn batch_of(messages: &[Msg<'_>]) -> PublishBatch {
     batch
 }
 
-/// Appends a message; returns the places of its content and its extra keys.
+/// Appends a message. Returns the spans of its content and its extra keys.
 fn write_message(msg: &Msg<'_>, data: &mut Vec<u8>) -> (Span, Vec<Span>) {
     let span = |start: usize, end: usize| Span {
         start: u32::try_from(start).unwrap(),

@@ -1,5 +1,4 @@
-//! What the engine may say to a session of Amaquet: right answers, wrong ones, and events out of
-//! nowhere.
+//! Engine events for an Amaquet session: correct, wrong and unsolicited.
 
 use bytes::Bytes;
 use tanda_engine::{
@@ -16,7 +15,7 @@ fn text(script: &mut Script<'_>) -> String {
 }
 
 fn datum(script: &mut Script<'_>) -> Datum {
-    // What is said to be JSON or text was looked at when it came.
+    // JSON and text were validated when they were stored.
     match script.byte() % 3 {
         0 => Datum::new(DatumForm::Json, b"{\"a\":[1]}"),
         1 => Datum::new(DatumForm::Text, text(script).as_bytes()),
@@ -171,7 +170,7 @@ fn got(script: &mut Script<'_>, token: u32) -> Event {
     Event::Got { token, result }
 }
 
-/// An answer to a request that has one.
+/// Generates a response, if the request has one.
 pub(super) fn answer(script: &mut Script<'_>, request: &Request) -> Option<Event> {
     let event = if let Request::Keys { reply, .. } = request {
         keys(script, reply.token)

@@ -1,4 +1,4 @@
-//! What a client of Amaquet says and reads.
+//! The Amaquet client of the session under test.
 
 use std::sync::Arc;
 
@@ -16,12 +16,12 @@ use crate::driven::{CONN, Dialect, Driven, START};
 use crate::script::Script;
 use crate::session_input::keys;
 
-/// Bytes of payloads that all connections may declare.
+/// Total payload bytes that all connections may reserve.
 const RESERVATION: u64 = 2_000;
-/// Commands that may be unanswered.
+/// Maximum commands in flight.
 const ACTIVE_MAX: usize = 8;
 
-/// Commands of an ordinary conversation.
+/// Valid commands.
 const COMMANDS: [&str; 24] = [
     r#"{"command":"server.ping"}"#,
     r#"{"command":"server.info"}"#,
@@ -66,13 +66,13 @@ const KNOWN: [(Opcode, &str); 10] = [
 /// A session, its peer and its engine.
 pub(super) type Peer = Driven<Amaquet>;
 
-/// What a client knows of the conversation.
+/// The client's protocol state.
 pub(super) struct Amaquet {
     reader: Reader,
     shared: Arc<AmaquetShared>,
 }
 
-/// A node and a server that always say the same.
+/// A constant node identity and server facts.
 #[derive(Debug)]
 struct Fixed;
 
@@ -184,7 +184,7 @@ impl Peer {
         self.event(Event::Watched { token, message });
     }
 
-    /// The keys have changed.
+    /// Changes the API key table.
     pub(super) fn on_keys(&mut self, script: &mut Script<'_>) {
         let tables = keys::tables();
         if let Some(table) = tables.get(script.pick(tables.len())) {
@@ -204,8 +204,8 @@ impl Peer {
     pub(super) fn finish_all(&mut self) {
         self.finish();
         let shared = &self.dialect.shared;
-        assert_eq!(shared.active(), 0, "commands of nobody");
-        assert_eq!(shared.payload_bytes(), 0, "payloads of nobody");
+        assert_eq!(shared.active(), 0, "active commands leaked");
+        assert_eq!(shared.payload_bytes(), 0, "payload reservations leaked");
     }
 }
 

@@ -1,9 +1,9 @@
-//! What a session wrote: frames of a server, whose payloads are answers or events.
+//! Checks that a session's output is server frames with valid responses or events.
 
 use tanda_wire::amaquet::envelope;
 use tanda_wire::amaquet::{ErrorCode, Json, Kind, Sender, Split, split_frame};
 
-/// The side of the peer that reads.
+/// The reading side of the peer.
 #[derive(Debug, Default)]
 pub(super) struct Reader {
     /// Not decoded yet.
@@ -19,7 +19,7 @@ impl Reader {
             && !rest.is_empty()
         {
             let split = split_frame(rest, Sender::Server, u32::MAX);
-            assert!(split.is_ok(), "what was written is frames: {split:?}");
+            assert!(split.is_ok(), "the output is not valid frames: {split:?}");
             let Ok(Split::Frame(frame)) = split else {
                 break;
             };
@@ -33,7 +33,7 @@ impl Reader {
         self.bytes = held.get(at..).unwrap_or_default().to_vec();
     }
 
-    /// A part of a frame may have left when the socket goes.
+    /// Discards the partial frame that may be left when the socket closes.
     pub(super) fn forget(&mut self) {
         self.bytes.clear();
     }
@@ -42,10 +42,10 @@ impl Reader {
 fn check_answer(payload: &[u8]) {
     let shown = payload.escape_ascii();
     let answer = envelope::read(payload);
-    assert!(answer.is_some(), "no answer: {shown}");
+    assert!(answer.is_some(), "not a response: {shown}");
     if let Some(envelope::Answer::Failure { code, message, .. }) = answer {
         assert!(ErrorCode::from_name(&code).is_some(), "{code}");
-        assert!(!message.is_empty(), "{code} says nothing");
+        assert!(!message.is_empty(), "{code} has no message");
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a client of AMQP says and reads.
+//! The AMQP client of the session under test.
 
 use std::sync::Arc;
 
@@ -16,10 +16,10 @@ const FRAME_MAX: u32 = 4096;
 /// A session, its peer and its engine.
 pub(super) type Peer = Driven<Amqp>;
 
-/// What a client reads of the protocol.
+/// The client's protocol state.
 #[derive(Default)]
 pub(super) struct Amqp {
-    /// What the session wrote and is not decoded yet.
+    /// Output not yet decoded.
     written: Vec<u8>,
     is_greeted: bool,
 }
@@ -50,7 +50,7 @@ fn frame<'a>(channel: u16, method: impl Into<Method<'a>>) -> Vec<u8> {
     out
 }
 
-/// Frames of an ordinary conversation.
+/// Builds a valid frame.
 fn known(which: u8) -> Vec<u8> {
     let consume = basic::Consume {
         queue: short("q"),
@@ -216,10 +216,10 @@ impl Dialect for Amqp {
 }
 
 impl Amqp {
-    /// Whole frames of what was written are a server's.
+    /// Checks that the complete frames of the output are valid server frames.
     fn decode(&mut self) {
         if !self.is_greeted && !self.written.is_empty() {
-            // The answer to another protocol is no frame.
+            // The response to a wrong protocol header is not a frame.
             if PROTOCOL_HEADER.starts_with(&self.written) {
                 return;
             }
@@ -232,7 +232,7 @@ impl Amqp {
         while let Some(rest) = self.written.get(at..)
             && !rest.is_empty()
         {
-            // A header of a message that another door brought in may be larger.
+            // The header of a message from another protocol may exceed the frame limit.
             match split_frame(rest, u32::MAX) {
                 Ok(Split::Frame(frame)) => {
                     at += frame.consumed();
@@ -240,7 +240,11 @@ impl Amqp {
                 }
                 Ok(Split::Incomplete { .. }) => break,
                 Err(error) => {
-                    assert_eq!(Err::<(), _>(error), Ok(()), "what was written is frames");
+                    assert_eq!(
+                        Err::<(), _>(error),
+                        Ok(()),
+                        "the output is not valid frames"
+                    );
                     break;
                 }
             }
@@ -262,7 +266,7 @@ fn check_frame(frame: tanda_wire::amqp::Frame<'_>) {
             }
         }
         FrameType::Header => {
-            // Properties of messages are the engine's, which may be any here.
+            // Message properties come from the engine, and are arbitrary here.
             if let Ok(header) = ContentHeader::decode(frame.payload) {
                 assert_eq!(header.class_id, basic::CLASS);
             }

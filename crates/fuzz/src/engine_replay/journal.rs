@@ -2,7 +2,6 @@
 
 use tanda_engine::{ContentRead, Journal, Lsn, PageSlot};
 
-/// See the module.
 pub(crate) struct MemJournal {
     pub(crate) records: Vec<Vec<u8>>,
     end: Lsn,
@@ -10,7 +9,7 @@ pub(crate) struct MemJournal {
 }
 
 impl MemJournal {
-    /// A journal that goes on at this position.
+    /// Creates a journal that continues at `end`.
     pub(crate) const fn new(end: Lsn) -> Self {
         Self {
             records: Vec::new(),
@@ -48,7 +47,7 @@ impl Journal for MemJournal {
         page.inspect(|page| into.extend_from_slice(page)).is_some()
     }
 
-    /// A page that a made-up record names may not be there; one that is there goes once.
+    /// A fabricated record may free a page that never existed, but no page is freed twice.
     fn free_page(&mut self, slot: PageSlot) {
         if let Some(page) = self.pages.get_mut(slot.0 as usize) {
             assert!(page.take().is_some(), "{slot:?} is freed twice");

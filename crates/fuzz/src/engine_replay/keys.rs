@@ -1,4 +1,4 @@
-//! Commands on keys, of every kind.
+//! Key-value commands of every kind.
 
 use tanda_engine::{
     AddedPart, Caller, Condition, ConnId, Datum, DatumForm, KeyOp, KeyRead, KeyRequest, KeyScan,
@@ -8,7 +8,7 @@ use tanda_engine::{
 
 use super::serve::Driver;
 
-/// Runs some of each.
+/// Runs some commands of each kind.
 pub(super) fn use_keys(driver: &mut Driver) {
     for (token, (key, write)) in (20..).zip(writes()) {
         let key = key.into();

@@ -1,4 +1,4 @@
-//! An engine at work: a few requests of each kind, with its invariants after each.
+//! Sends an engine a few requests of each kind and checks its invariants after each.
 
 use bytes::Bytes;
 use tanda_engine::{
@@ -11,10 +11,10 @@ use tanda_wire::fila::enqueue::encode_content;
 use super::journal::MemJournal;
 use super::keys::use_keys;
 
-/// Queues that the sound log knows.
+/// The queues of the valid log.
 pub(super) const NAMES: [&str; 4] = ["plain", "grouped", "fast", "short"];
 
-/// Turns of the engine before its answer that there is more to do is doubted.
+/// Maximum passes before the engine must be idle.
 const TURNS_MAX: usize = 1_000;
 
 /// A message to publish.
@@ -31,9 +31,9 @@ pub(super) struct Message<'a> {
 /// Whether the engine's invariants must hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Checks {
-    /// It was given a sound log.
+    /// The log was valid.
     All,
-    /// It was given nonsense.
+    /// The log was invalid.
     None,
 }
 
@@ -78,11 +78,14 @@ impl Driver {
                 return;
             }
         }
-        // A queue whose counters are nonsense may stand in line for ever.
-        assert!(self.checks == Checks::None, "the engine comes to no rest");
+        // A queue with invalid counters may stay scheduled forever.
+        assert!(
+            self.checks == Checks::None,
+            "the engine does not become idle"
+        );
     }
 
-    /// A delivery that could not be passed on.
+    /// Returns an unsent delivery to the engine.
     pub(super) fn undelivered(&mut self, conn: ConnId, batch: &DeliveryBatch) {
         self.engine
             .undelivered(self.now, &mut self.journal, conn, batch);
@@ -198,7 +201,7 @@ fn put(data: &mut Vec<u8>, bytes: &[u8]) -> Span {
     }
 }
 
-/// A few requests to an engine that has just started: it delivers, settles, lists and deletes.
+/// Makes a newly started engine deliver, settle, list and delete.
 pub(super) fn serve(mut driver: Driver) {
     driver.check();
     driver.connect(ConnId(1));

@@ -1,4 +1,4 @@
-//! What a client of FireMQ says and reads.
+//! The FireMQ client of the session under test.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::script::Script;
 /// A session, its peer and its engine.
 pub(super) type Peer = Driven<Fire>;
 
-/// What a client knows of the conversation.
+/// The client's protocol state.
 pub(super) struct Fire {
     reader: Reader,
     /// The number of the next publish.
@@ -65,7 +65,7 @@ fn hello() -> Vec<u8> {
     frame(&hello, b"")
 }
 
-/// Frames of an ordinary conversation.
+/// Builds a valid frame.
 fn known(which: u8) -> Vec<u8> {
     let rid = u64::from(which);
     let sub = u64::from(which >> 6);
@@ -132,7 +132,7 @@ fn known(which: u8) -> Vec<u8> {
     }
 }
 
-/// Stored messages of this protocol are well-formed: their session saw to it.
+/// Relabels malformed FireMQ messages as AMQP, because a FireMQ session validates what it stores.
 fn make_sound(batch: &mut DeliveryBatch) {
     let is_broken = |item: &DeliveryItem| {
         let content = Content::new(item.form, batch.content(item));
@@ -199,7 +199,7 @@ impl Peer {
             key: "q",
             mandatory: flags & 2 != 0,
             persistent: flags & 8 != 0,
-            // Unchecked: what is no map makes a header that is none.
+            // Deliberately unchecked, so that an invalid map yields an invalid header.
             props: Props::from_checked(props),
             headers: RawMap::from_checked(headers),
         };

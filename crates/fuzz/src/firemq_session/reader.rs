@@ -1,4 +1,4 @@
-//! What a session wrote, and what must hold between its frames.
+//! Checks a session's output frames and their order.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use tanda_wire::firemq::frame::{Split, split_frame};
 use tanda_wire::firemq::message::ToClient;
 use tanda_wire::firemq::publish::Confirm;
 
-/// The side of the peer that reads.
+/// The reading side of the peer.
 #[derive(Debug, Default)]
 pub(super) struct Reader {
     /// Not decoded yet.
@@ -25,7 +25,7 @@ impl Reader {
         while let Some(rest) = held.get(at..)
             && !rest.is_empty()
         {
-            // Without acknowledgements a message is sent however large it is.
+            // A no-ack delivery is sent regardless of its size.
             match split_frame(rest, u32::MAX) {
                 Ok(Split::Frame(frame)) => {
                     at += frame.consumed;
@@ -37,7 +37,11 @@ impl Reader {
                 }
                 Ok(Split::Incomplete { .. }) => break,
                 Err(error) => {
-                    assert_eq!(Err::<(), _>(error), Ok(()), "what was written is frames");
+                    assert_eq!(
+                        Err::<(), _>(error),
+                        Ok(()),
+                        "the output is not valid frames"
+                    );
                     break;
                 }
             }
@@ -45,7 +49,7 @@ impl Reader {
         self.bytes = held.get(at..).unwrap_or_default().to_vec();
     }
 
-    /// A part of a frame may have left when the socket goes.
+    /// Discards the partial frame that may be left when the socket closes.
     pub(super) fn forget(&mut self) {
         self.bytes.clear();
     }

@@ -1,4 +1,4 @@
-//! A log while it is written, and what must come back of it.
+//! A log under test, and a model of what recovery must return.
 
 use core::ops::Range;
 use std::collections::BTreeSet;
@@ -29,7 +29,7 @@ fn config() -> Config {
     }
 }
 
-/// Opens the log of a disk from a position on.
+/// Opens the log on `disk` from position `from`.
 pub(super) fn open(disk: &MemDisk, from: Lsn) -> Result<(Log<MemDisk>, Records), OpenError> {
     let mut records = Records::new();
     let disk = Arc::new(disk.clone());
@@ -42,7 +42,7 @@ pub(super) fn open(disk: &MemDisk, from: Lsn) -> Result<(Log<MemDisk>, Records),
     Ok((log, records))
 }
 
-/// A record that tells which one it is.
+/// Builds a record that starts with its number.
 fn record(number: usize, len: usize) -> Vec<u8> {
     let number = u32::try_from(number).unwrap_or(u32::MAX);
     let mut bytes = number.to_le_bytes().to_vec();
@@ -51,18 +51,17 @@ fn record(number: usize, len: usize) -> Vec<u8> {
     bytes
 }
 
-/// See the module.
 pub(super) struct Written {
     disk: MemDisk,
     log: Option<Log<MemDisk>>,
-    /// What the log holds, as far as it was not lost in a crash.
+    /// The records not lost in a crash.
     records: Records,
-    /// Records ever appended: each is another.
+    /// The number of records ever appended, which makes each unique.
     appended: usize,
-    /// Of `records`: durable ones.
+    /// The number of durable `records`.
     durable: usize,
     proven: Lsn,
-    /// The log starts at this record's position.
+    /// Index of the record at which the log starts.
     start: usize,
     from: Lsn,
 }
@@ -83,7 +82,7 @@ impl Written {
         written
     }
 
-    /// Where the log is to be opened.
+    /// The position to open the log from.
     pub(super) const fn from(&self) -> Lsn {
         self.from
     }
@@ -120,7 +119,7 @@ impl Written {
         self.flush();
     }
 
-    /// The machine stops after so many disk calls of a flush.
+    /// Loses power after `calls` disk calls of a flush.
     pub(super) fn crash(&mut self, calls: u64) {
         self.disk.crash_after(calls);
         self.flush();
@@ -141,7 +140,7 @@ impl Written {
         };
         let which = usize::from(which) % count.max(1);
         let found = self.records.get(which).map(|(at, _)| *at);
-        // Only what can no longer move is spoken of from outside.
+        // Only proven positions may be referenced from outside the log.
         let Some(at) = found.filter(|at| which > self.start && *at < log.proven()) else {
             return;
         };
@@ -149,7 +148,7 @@ impl Written {
         (self.start, self.from) = (which, at);
     }
 
-    /// Opens the log of a disk that is whole.
+    /// Reopens the undamaged log.
     fn reopen(&mut self) {
         let (log, replayed) = match open(&self.disk, self.from) {
             Ok(opened) => opened,
@@ -164,7 +163,7 @@ impl Written {
         self.start = 0;
     }
 
-    /// The files as a reader sees them now, on a disk of their own.
+    /// Copies the visible files to a new disk.
     pub(super) fn files(&self) -> MemDisk {
         let copy = MemDisk::new(0);
         for name in self.disk.names() {
@@ -174,7 +173,8 @@ impl Written {
         copy
     }
 
-    /// Which of the written records these are: one after the other, unchanged.
+    /// Checks that `replayed` is a contiguous, unchanged run of the written records, and returns
+    /// its range.
     pub(super) fn run_of(&self, replayed: &Records) -> Range<usize> {
         let Some((_, first)) = replayed.first() else {
             return self.start..self.start;
@@ -187,14 +187,14 @@ impl Written {
         let mut end = begin;
         for ((at, bytes), (_, expected)) in replayed.iter().zip(written) {
             assert!(*at >= self.from, "{at} is before {}", self.from);
-            assert!(bytes == expected, "record {end} is another one");
+            assert!(bytes == expected, "record {end} differs");
             end += 1;
         }
         assert_eq!(end - begin, replayed.len(), "more than was written");
         begin..end
     }
 
-    /// Nothing is missing that cannot be missing after so much harm.
+    /// Checks that no record is missing that must survive this much damage.
     pub(super) fn check_complete(&self, run: &Range<usize>, harm: Harm) {
         let needed = match harm {
             Harm::None | Harm::Names => self.durable,
@@ -207,13 +207,13 @@ impl Written {
         };
         assert!(
             run.start <= self.start && run.end >= needed.max(self.start),
-            "{run:?} of {} records are back, {}..{needed} must be",
+            "{run:?} of {} records were recovered, expected {}..{needed}",
             self.records.len(),
             self.start
         );
     }
 
-    /// What was opened can be read, added to, and opened again.
+    /// Checks that the recovered log can be read, appended to and reopened.
     pub(super) fn check_going_on(&self, disk: &MemDisk, mut log: Log<MemDisk>, found: &Records) {
         for (at, bytes) in found {
             let len = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
@@ -236,7 +236,7 @@ impl Written {
         match open(&disk.kill(), self.from) {
             Ok((_, again)) => {
                 let again = again.into_iter().map(|(_, bytes)| bytes);
-                assert!(again.eq(expected), "another log than was left");
+                assert!(again.eq(expected), "the reopened log differs");
             }
             Err(error) => unreachable!("it was open before: {error}"),
         }

@@ -1,4 +1,4 @@
-//! The published Amaquet frames, those to be refused too, and the commands.
+//! The published Amaquet frames, including invalid ones, and all commands.
 
 use tanda_wire::amaquet::command::COMMANDS;
 use tanda_wire::amaquet::frame::write_frame;
@@ -17,7 +17,7 @@ pub(super) fn all() -> Vec<Seed> {
     let mut seeds = Vec::new();
     let mut stream = vec![LIMITS];
     for (n, frame) in frames.enumerate() {
-        // The kind of the frame says who sends it.
+        // The frame's kind determines its sender.
         let sender = if frame.get(5) == Some(&1) { 0 } else { 4 };
         let input = [&[LIMITS | sender], frame.as_slice()].concat();
         seeds.push(seed(TARGET, &format!("frame-{n}"), input));
@@ -28,7 +28,7 @@ pub(super) fn all() -> Vec<Seed> {
     seeds
 }
 
-/// Each command with all its arguments, of a type that is right for some of them.
+/// Each command with all its arguments, once per argument type.
 fn commands() -> Vec<Seed> {
     let mut seeds = Vec::new();
     for spec in COMMANDS {

@@ -4,7 +4,7 @@ use super::{Seed, byte_of, seed, short};
 use crate::amaquet_session::Step;
 
 const TARGET: &str = "amaquet_session";
-/// Wide bounds, and nobody has to log in.
+/// High limits and no authentication.
 const OPEN: u8 = 3;
 
 fn step(step: Step) -> u8 {
@@ -27,7 +27,7 @@ fn known(which: u8, id: u8) -> [u8; 3] {
     [step(Step::Known), which, id]
 }
 
-/// Each command, answered well and badly.
+/// Each command with successful and failing responses.
 fn commands() -> impl Iterator<Item = Seed> {
     (0..24).map(|which| {
         let mut out = vec![OPEN];
@@ -43,7 +43,6 @@ fn commands() -> impl Iterator<Item = Seed> {
     })
 }
 
-/// All of them.
 pub(super) fn all() -> Vec<Seed> {
     let mut seeds: Vec<_> = commands().collect();
     let mut subscribed = vec![OPEN];

@@ -1,4 +1,4 @@
-//! Frames of AMQP: those of the test vectors, and messages.
+//! AMQP seeds: the test vectors' frames, and messages.
 
 use tanda_wire::amqp::encode::{write_content, write_content_header};
 use tanda_wire::amqp::frame::{HEARTBEAT_FRAME, PROTOCOL_HEADER};
@@ -9,7 +9,6 @@ use super::{Seed, seed, unhex};
 const TARGET: &str = "amqp_decode";
 const FILE: &str = include_str!("../../../../test-vectors/amqp/frames.json");
 
-/// All of them.
 pub(super) fn all() -> Vec<Seed> {
     let mut seeds = Vec::new();
     for (n, frame) in listed("\"frame\": \"").enumerate() {
@@ -52,7 +51,7 @@ fn headers(name: &str, entries: &[u8]) -> Option<Seed> {
     Some(input(name, 0, &frame))
 }
 
-/// A greeting, messages whose bodies take no frame, one and many, and a heartbeat.
+/// A protocol header, messages with zero, one and many body frames, and a heartbeat.
 fn messages() -> Vec<Seed> {
     let publish = basic::Publish {
         exchange: ShortStr::clip("orders"),

@@ -9,7 +9,6 @@ fn step(step: Step) -> u8 {
     byte_of(&Step::ALL, &step)
 }
 
-/// All of them.
 pub(super) fn all() -> Vec<Seed> {
     let answer = [step(Step::Answer), 0, 100, 100, 100];
     let read = [step(Step::Read), 0xFF, 0xFF];
@@ -32,7 +31,7 @@ pub(super) fn all() -> Vec<Seed> {
     };
     let mut whole = vec![7];
     whole.extend(methods.iter().flat_map(|which| turn(*which, 2)));
-    // Each method alone, and again while the answer to the first is missing.
+    // Each method alone, then twice without a response in between.
     let alone = methods.iter().map(|which| {
         let mut out = vec![7];
         out.extend(turn(*which, 3));

@@ -1,8 +1,8 @@
-//! The published FireMQ frames, those to be refused too.
+//! The published FireMQ frames, including invalid ones.
 
 use super::{Seed, seed, unhex};
 
-/// Limits of 64 KiB for frames and for what becomes of messages.
+/// Limits of 64 KiB for frames and converted messages.
 const LIMITS: u8 = 0b1010;
 
 pub(super) fn all() -> Vec<Seed> {

@@ -4,14 +4,13 @@ use super::{Seed, byte_of, seed, short};
 use crate::firemq_session::Step;
 
 const TARGET: &str = "firemq_session";
-/// Wide bounds, and the connection is open.
+/// High limits and an open connection.
 const OPEN: u8 = 7;
 
 fn step(step: Step) -> u8 {
     byte_of(&Step::ALL, &step)
 }
 
-/// All of them.
 pub(super) fn all() -> Vec<Seed> {
     let answer = [step(Step::Answer), 0, 100, 100, 100];
     let read = [step(Step::Read), 0xFF, 0xFF];
@@ -31,7 +30,7 @@ pub(super) fn all() -> Vec<Seed> {
         out.extend(read);
         out
     };
-    // Each op alone, and again while the answer to the first is missing.
+    // Each op alone, then twice without a response in between.
     let alone = (0..16).map(|which| {
         let mut out = vec![OPEN];
         out.extend(turn(0x40, 2));

@@ -1,11 +1,11 @@
-//! Inputs to begin with of `script_run`: the scripts of the documentation, and unruly ones.
+//! Seeds of `script_run`: the documentation's scripts and hostile ones.
 
 use super::{Seed, byte_of, seed, short};
 use crate::script_run::{OWN_WORD, WORDS};
 
 const TARGET: &str = "script_run";
 
-/// Bodies of hooks that ask too much, or that return what they may not.
+/// Hook bodies that exceed limits or return invalid results.
 const UNRULY: [&str; 36] = [
     "while true do end",
     "pcall(function() while true do end end) return { fairness_key = 'survived' }",
@@ -48,7 +48,7 @@ const UNRULY: [&str; 36] = [
     "return 5",
 ];
 
-/// Sources that are no hooks.
+/// Sources that define no valid hook.
 const BROKEN: [&str; 10] = [
     "",
     "on_enqueue = 5 on_failure = {}",

@@ -1,4 +1,4 @@
-//! Inputs to begin with of `config_load`.
+//! Seeds of `config_load`.
 
 use tanda_server::config::OPTIONS;
 
@@ -12,7 +12,7 @@ pub(super) fn all() -> Vec<Seed> {
     let mut seeds = Vec::new();
     let mut whole = Vec::new();
     for (at, spec) in (0_u8..).zip(OPTIONS) {
-        // By default, and at its bounds in the environment and as a flag.
+        // The default in the file, and the bounds in the environment and as a flag.
         whole.extend([part(Part::Line), at, 0, 0]);
         let input = [
             [part(Part::Line), at, 0, 0],

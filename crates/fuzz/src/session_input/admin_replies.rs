@@ -1,4 +1,4 @@
-//! Answers to rare requests, drawn from a script: each kind that an engine has.
+//! Generates every kind of administrative reply from a script.
 
 use std::sync::Arc;
 
@@ -15,16 +15,16 @@ use tanda_engine::{
 use super::topology_replies;
 use crate::script::Script;
 
-/// Entries of one list.
+/// Maximum entries in a list.
 const LIST_MAX: usize = 40;
 
-/// Draws an answer of one kind.
+/// Generates a reply of one kind.
 pub(super) type Make = fn(&mut Script<'_>) -> AdminReply;
 
-/// The byte of a script from which on an answer is one to its request.
+/// Script bytes from this value on select a reply that matches the request.
 const FITTING: u8 = 64;
 
-/// All kinds; stored inputs know them by their places, so more come at the end.
+/// All kinds. Stored inputs select them by index, so add new ones at the end.
 const ALL: [Make; 38] = [
     CREATED,
     CREATE_REFUSED,
@@ -154,7 +154,7 @@ const TOPOLOGY: Make = |script| {
     drawn(script, &topology_replies::ALL, byte)
 };
 
-/// What an engine may answer to a request.
+/// The replies that the engine may give to a request.
 fn fitting(request: &AdminRequest) -> &'static [Make] {
     match request {
         AdminRequest::CreateQueue(_) => &[CREATED, CREATE_REFUSED],
@@ -201,13 +201,13 @@ fn fitting(request: &AdminRequest) -> &'static [Make] {
     }
 }
 
-/// Any answer, also one that the protocol cannot have asked for.
+/// Generates any reply, including those that Fila cannot request.
 pub(super) fn any(script: &mut Script<'_>) -> AdminReply {
     let byte = script.byte();
     drawn(script, &ALL, byte)
 }
 
-/// An answer to this request, or, one time in four, to any.
+/// Generates a reply to this request or, one time in four, any reply.
 pub(super) fn to(script: &mut Script<'_>, request: &AdminRequest) -> AdminReply {
     match script.byte() {
         byte @ 0..FITTING => drawn(script, &ALL, byte),
@@ -406,7 +406,7 @@ mod tests {
 
     use super::*;
 
-    /// The place of the answer's kind; a new kind does not compile until it has one.
+    /// The index of the reply's kind. The exhaustive match forces new kinds to be added.
     fn place(reply: &AdminReply) -> u8 {
         match reply {
             AdminReply::Created(_) => 0,

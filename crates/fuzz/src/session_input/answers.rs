@@ -1,4 +1,4 @@
-//! Events of the engine, drawn from a script.
+//! Generates engine events from a script.
 
 use bytes::Bytes;
 use tanda_engine::{
@@ -10,10 +10,10 @@ use tanda_wire::fila::enqueue::encode_content;
 use super::admin_replies;
 use crate::script::Script;
 
-/// Results of one answer that are not asked for by a request.
+/// Maximum results in an unsolicited response.
 const UNASKED_MAX: usize = 40;
 
-/// An answer of the right kind to a request; `None` when it has none.
+/// Generates a response of the right kind, if the request has one.
 pub(super) fn answer(script: &mut Script<'_>, request: &Request) -> Option<Event> {
     Some(match request {
         Request::Publish { reply, batch } => Event::Published {
@@ -154,7 +154,7 @@ fn subscribed(script: &mut Script<'_>, token: u32) -> Event {
     Event::SubscribeFailed { token, error }
 }
 
-/// Deliveries of a script's payloads, whole and of the layout that the engine keeps.
+/// Generates well-formed deliveries with payloads from the script.
 pub(super) fn deliveries(script: &mut Script<'_>, now: Millis) -> DeliveryBatch {
     let mut batch = DeliveryBatch {
         consumer: u64::from(script.byte()),

@@ -1,4 +1,4 @@
-//! The session, its peer and its engine, and what must hold between them.
+//! Drives a Fila session and checks its invariants.
 
 use std::sync::Arc;
 
@@ -19,30 +19,30 @@ const CONN: ConnId = ConnId(9);
 /// When a session begins.
 pub(super) const START: Millis = Millis(1_000_000);
 
-/// Subscriptions that are kept to be delivered to.
+/// Maximum subscriptions remembered for deliveries.
 const SUBSCRIPTIONS_MAX: usize = 64;
 
-/// Room for input beyond the input itself: what the session reserves ahead.
+/// Input capacity that the session may reserve ahead.
 const ROOM_AHEAD_BYTES: usize = 3 << 20;
 
-/// One session and what is known of it outside.
+/// A session and the state of its environment.
 pub(super) struct Peer {
     session: FilaSession,
     config: Arc<SessionConfig>,
     input: BytesMut,
     now: Millis,
-    /// Requests that the engine has and has not answered.
+    /// Requests that the engine has not answered.
     owed: Vec<Request>,
     /// Tokens of subscriptions, live or not.
     subscriptions: Vec<u32>,
     refusals: u8,
-    /// What the engine knows of the connection.
+    /// The connection's state as the engine sees it.
     heard: Heard,
-    /// What the session wrote and is not decoded yet.
+    /// Output not yet decoded.
     written: Vec<u8>,
     joined: Reassembler,
     is_closed: bool,
-    /// Time passed and the session is closing: a peer that is taken for dead gets nothing more.
+    /// The session timed out, so its output may end mid-frame.
     is_given_up: bool,
 }
 
@@ -181,7 +181,7 @@ impl Peer {
         }
     }
 
-    /// An engine says nothing to a connection that it has not heard of.
+    /// The engine sends no events to a connection before its `Connect`.
     fn event(&mut self, event: Event) {
         if self.heard == Heard::Nothing {
             return;
@@ -216,7 +216,7 @@ impl Peer {
         self.refusals = count;
     }
 
-    /// The keys have changed.
+    /// Changes the API key table.
     pub(super) fn on_keys(&mut self, script: &mut Script<'_>) {
         let tables = keys::tables();
         if let Some(table) = tables.get(script.pick(tables.len())) {
@@ -235,15 +235,11 @@ impl Peer {
         self.joined = Reassembler::new(ReassemblyLimits::default());
     }
 
-    /// Pulls what the session asks, and checks it and the bounds.
+    /// Takes the session's requests, and checks them and the limits.
     pub(super) fn check(&mut self) {
         self.session.assert_invariants();
         let audited = self.session.take_audit();
-        assert!(
-            audited.len() < 1000,
-            "{} events to write down",
-            audited.len()
-        );
+        assert!(audited.len() < 1000, "{} audit events", audited.len());
         while let Some(request) = self.session.next_request() {
             if self.refusals > 0 {
                 self.refusals -= 1;
@@ -262,7 +258,7 @@ impl Peer {
         self.check_input();
     }
 
-    /// What stays in the input is one frame that is not complete, if the session wants more.
+    /// While the session wants to read, at most one incomplete frame remains in the input.
     fn check_input(&self) {
         let (len, capacity) = (self.input.len(), self.input.capacity());
         let frame = self.config.max_frame_size as usize + LENGTH_BYTES;
@@ -300,7 +296,7 @@ impl Peer {
         }
     }
 
-    /// What was written is frames, each within the limit, whose bodies decode to the last byte.
+    /// Checks that the output is frames within the limit whose bodies decode completely.
     fn decode_written(&mut self) {
         loop {
             let split = split_frame(&self.written, self.config.max_frame_size.max(1024));
@@ -321,7 +317,7 @@ impl Peer {
         }
     }
 
-    /// The end of an input: everything is written, the socket closes, and all is quiet.
+    /// Ends an input: flushes the output, closes the socket and checks that the session is done.
     pub(super) fn finish(mut self) {
         self.refusals = 0;
         for _ in 0..20_000 {
@@ -340,12 +336,12 @@ impl Peer {
             );
         }
         self.close();
-        // Requests that were refused come again.
+        // Rejected requests are retried.
         self.now = self.now.after_ms(1_000);
         self.session.on_timer(self.now);
         self.check();
         let heard = self.heard;
-        assert_ne!(heard, Heard::Connect, "the engine was not told of the end");
+        assert_ne!(heard, Heard::Connect, "the session sent no Disconnect");
         assert!(self.session.output().is_empty(), "output after the end");
         assert!(self.session.is_closing() && !self.session.wants_read());
     }
@@ -363,24 +359,24 @@ fn check_written(header: FrameHeader, body: &[u8]) {
     }
 }
 
-/// The token of a request that is owed an answer.
+/// The token of a request that expects a response.
 fn token(request: &Request) -> Option<u32> {
     request.answer_to().map(|reply| reply.token)
 }
 
-/// Whether the session sends this request by itself and does not wait for its answer.
+/// Whether the session sends this request on its own and ignores the response.
 fn is_unasked(request: &Request) -> bool {
     token(request) == Some(u32::MAX)
 }
 
-/// A known opcode, or any.
+/// Picks a known or arbitrary opcode.
 fn opcode(script: &mut Script<'_>) -> Opcode {
     let byte = script.byte();
     let known = Opcode::ALL.get(usize::from(byte));
     known.copied().unwrap_or_else(|| Opcode::from_wire(byte))
 }
 
-/// Mostly none.
+/// Picks flags, usually none.
 fn flags(script: &mut Script<'_>) -> u8 {
     match script.byte() {
         0..192 => 0,
@@ -389,7 +385,7 @@ fn flags(script: &mut Script<'_>) -> u8 {
     }
 }
 
-/// Few different ones, so that they meet.
+/// Picks from a few IDs so that they collide.
 fn request_id(script: &mut Script<'_>) -> u32 {
     match script.byte() {
         byte @ 0..250 => u32::from(byte % 8),

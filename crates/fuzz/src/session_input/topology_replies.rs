@@ -1,4 +1,4 @@
-//! Answers about virtual hosts, exchanges, bindings and queues of AMQP and FireMQ.
+//! Generates replies about virtual hosts, exchanges, bindings and declared queues.
 
 use bytes::Bytes;
 use tanda_engine::{
@@ -78,7 +78,7 @@ pub(super) const ALL: [Make; 14] = [
     |script| AdminReply::VhostDeleted(either(script, VhostId(3))),
 ];
 
-/// What was asked for, or a refusal.
+/// Returns `value` or an error.
 fn either<T>(script: &mut Script<'_>, value: T) -> Result<T, TopologyError> {
     let code = match script.pick(5) {
         0 => TopologyCode::AccessRefused,

@@ -1,4 +1,4 @@
-//! Reading a backup: the records of a snapshot, pages and contents put into them.
+//! Reads a backup: the records of a snapshot, with pages and message contents inlined.
 
 use core::fmt;
 use std::collections::VecDeque;
@@ -12,13 +12,13 @@ use crate::pages::{PageError, PageReader};
 use crate::snapshot::files::{FileReader, Opener};
 use crate::stream::{StreamError, StreamHeader, StreamKind, StreamReader};
 
-/// Why a backup ends before its end. What was read so far is of no use.
+/// An error reading a backup. The records read so far are unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The node needed the space, or has failed.
     #[error(
-        "the broker gave the backup up: its disk got full, or its log failed; make room \
-         and try again"
+        "the broker cancelled the backup because its disk is full or its log failed; free disk \
+         space and try again"
     )]
     Cancelled,
     /// The snapshot cannot be read.
@@ -27,18 +27,18 @@ pub enum BackupError {
     /// A page cannot be read.
     #[error("{0}")]
     Page(String),
-    /// A content cannot be read.
+    /// A message's content cannot be read.
     #[error("a message cannot be read: {error}", error = .0)]
     Content(#[source] ReadError),
-    /// A record of the snapshot makes no sense.
-    #[error("the snapshot makes no sense: {}", .0.problem)]
+    /// A record of the snapshot is invalid.
+    #[error("the snapshot is invalid: {}", .0.problem)]
     Record(ReplayError),
 }
 
 type Snapshot<D> = StreamReader<FileReader<<D as Disk>::File>>;
 
-/// A backup, read record by record. Every call may block on the disk; call it on any thread. While
-/// it lives the node gives up nothing that it needs.
+/// A backup, read record by record on any thread. Every call may block on the disk. Its data is
+/// pinned until it is dropped.
 pub struct BackupSource<D: Disk> {
     opener: Opener<D>,
     snapshot: Option<Snapshot<D>>,
@@ -68,7 +68,7 @@ impl<D: Disk> BackupSource<D> {
         }
     }
 
-    /// What the backup says of itself.
+    /// Returns the backup's header.
     ///
     /// # Errors
     /// `Snapshot`.
@@ -80,13 +80,13 @@ impl<D: Disk> BackupSource<D> {
         })
     }
 
-    /// The next record, about 1 MiB large or with one message; `None` after the last.
+    /// Returns the next record (about 1 MiB, or one large message), or `None` after the last.
     ///
     /// # Errors
-    /// See [`BackupError`]: the backup is of no use then.
+    /// See [`BackupError`]. The backup is then unusable.
     pub fn next_record(&mut self) -> Result<Option<Vec<u8>>, BackupError> {
         let next = self.read_next();
-        // What was read after it was cancelled may be anything.
+        // Data read after cancellation may have been overwritten.
         if self.guard.is_cancelled() {
             return Err(BackupError::Cancelled);
         }
@@ -106,7 +106,7 @@ impl<D: Disk> BackupSource<D> {
         }
     }
 
-    /// Takes the next record of the snapshot; false after the last.
+    /// Expands the pages of the next snapshot record. Returns `false` after the last.
     fn expand_next(&mut self) -> Result<bool, BackupError> {
         self.snapshot()?;
         let Some(snapshot) = &mut self.snapshot else {
@@ -178,7 +178,7 @@ impl<D: Disk> Opener<D> {
         } else {
             Err(StreamError::Damaged {
                 at: 0,
-                problem: "it is another snapshot",
+                problem: "it was replaced by another snapshot",
             })
         }
     }

@@ -27,7 +27,7 @@ fn record(number: u8, len: usize) -> Vec<u8> {
     vec![number; len]
 }
 
-/// Notes one record while the log is durable up to `durable` and ends at `end`.
+/// Journals one record while the log is durable up to `durable` and ends at `end`.
 fn note(notes: &mut DeliveryNotes<MemDisk>, record: &[u8], durable: u64, end: u64) -> Lsn {
     notes.add(record);
     notes.write(Lsn(durable), Lsn(end))
@@ -58,7 +58,7 @@ fn an_area_is_begun_anew_when_the_log_has_what_it_notes() {
         assert_eq!(note(&mut notes, &record(number, 50), at, at + 10), NONE);
     }
     assert_eq!(disk.content(NOTES_FILE).unwrap().len(), HEAD_BYTES + 4 + 50);
-    // The newest of a longer one stands behind it, and is none of its own.
+    // A stale entry of a longer, older generation follows and must be ignored.
     let (mut notes, _) = open(&disk.kill());
     notes.keep_until(NONE);
     assert_eq!(note(&mut notes, &record(7, 20), 0, 10), NONE);
@@ -168,7 +168,7 @@ fn what_a_start_found_is_forgotten_once_the_log_has_it() {
     let (mut notes, found) = open(&disk);
     assert_eq!(found.len(), 2);
     notes.keep_until(Lsn(5));
-    // Nothing is to be noted.
+    // A write without a pending entry.
     assert_eq!(notes.write(Lsn(5), Lsn(6)), NONE);
     let disk = disk.kill();
     let (mut notes, found) = open(&disk);

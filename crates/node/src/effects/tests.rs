@@ -173,7 +173,7 @@ fn positions_that_fall_wait_with_the_one_before() {
     assert_eq!(pop_all(&mut queue, 400), ["2 published 3"]);
 }
 
-/// The first message that is given back.
+/// The ID of the first returned message.
 fn first_id(undelivered: &Undelivered) -> u128 {
     let Undelivered::Messages(batch) = undelivered else {
         panic!("a key");

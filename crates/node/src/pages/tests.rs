@@ -119,7 +119,7 @@ fn a_flipped_bit_anywhere_in_a_page_is_seen() {
         disk.damage(PAGE_FILE, offset);
         let error = pages.read(slot, &mut Vec::new()).unwrap_err();
         assert!(matches!(error, PageError::Damaged(found) if found == slot));
-        // The same bit again.
+        // Flip the bit back.
         disk.damage(PAGE_FILE, offset);
     }
     assert_eq!(read(&mut pages, slot), Some(page(1)));

@@ -1,4 +1,4 @@
-//! The two snapshot files: which one counts, and writing over the other.
+//! The two snapshot files: finding the valid one and overwriting the other.
 
 use std::io::{self, Read};
 use std::sync::Arc;
@@ -7,13 +7,13 @@ use tanda_wal::{Disk, DiskCall, DiskError, DiskFile, write_all_at};
 
 use crate::stream::{StreamError, StreamHeader, StreamKind, StreamReader};
 
-/// Their names in the shard's directory, written in turn.
+/// The file names in the shard's directory, written alternately.
 pub(crate) const SNAPSHOT_FILES: [&str; 2] = ["snapshot-a", "snapshot-b"];
 
 const ROOM_BYTES_MIN: u64 = 1 << 20;
 
-/// The length of a file for a snapshot of `bytes`: half again as much, so that a full disk does not
-/// stop the snapshots that give space back.
+/// The file length for a snapshot of `bytes`: 50 % extra, so that a full disk does not stop the
+/// snapshots that free space.
 pub(super) fn room_for(bytes: u64) -> u64 {
     (bytes + bytes / 2).max(ROOM_BYTES_MIN)
 }
@@ -21,29 +21,27 @@ pub(super) fn room_for(bytes: u64) -> u64 {
 /// Files are truncated when they are this many times as long as needed.
 const TRIM_FACTOR: u64 = 2;
 
-/// So much is written before it is synced: a disk that can be written past the page cache has it
-/// by then, and no sync has more to write than this on one that cannot.
+/// Bytes written between syncs. Bounds each sync on disks without direct I/O.
 const UNSYNCED_BYTES_MAX: u64 = 1 << 20;
 
-/// Bytes at addresses that are a multiple of this can go past the page cache.
+/// Memory alignment required for direct I/O.
 const ALIGNMENT: usize = 4096;
 
-/// The snapshot that a start uses.
+/// The snapshot that recovery uses.
 pub(crate) struct Found<D: Disk> {
-    /// Its place in [`SNAPSHOT_FILES`].
+    /// Index into [`SNAPSHOT_FILES`].
     pub(crate) index: usize,
     pub(crate) header: StreamHeader,
     file: Arc<D::File>,
 }
 
 impl<D: Disk> Found<D> {
-    /// Its file's name.
     pub(crate) fn name(&self) -> &'static str {
         name_of(self.index)
     }
 
-    /// Puts it on disk. A process that was killed may have written it whole and not synced it; the
-    /// log is about to go on from it.
+    /// Makes the snapshot durable before the log depends on it. A killed process may have written
+    /// it without syncing.
     pub(crate) fn sync(&self, disk: &D) -> Result<(), DiskError> {
         self.file
             .sync_data()
@@ -52,7 +50,7 @@ impl<D: Disk> Found<D> {
             .map_err(|error| DiskError::new(DiskCall::SyncDir, "", error))
     }
 
-    /// Reads it from its beginning.
+    /// Opens the snapshot for reading from the beginning.
     pub(crate) fn read(&self) -> Result<StreamReader<FileReader<D::File>>, StreamError> {
         StreamReader::open(FileReader::new(Arc::clone(&self.file)))
     }
@@ -63,7 +61,7 @@ fn name_of(index: usize) -> &'static str {
     if index == 0 { first } else { second }
 }
 
-/// The way to a snapshot that counts, for another thread.
+/// Opens a published snapshot on another thread.
 pub(crate) struct Opener<D: Disk> {
     pub(crate) disk: Arc<D>,
     pub(crate) index: usize,
@@ -76,17 +74,17 @@ impl<D: Disk> Opener<D> {
     }
 }
 
-/// What the two files hold.
+/// The contents of the two files.
 pub(crate) struct Look<D: Disk> {
-    /// The newest valid one.
+    /// The newest valid snapshot.
     pub(crate) found: Option<Found<D>>,
-    /// Why the others do not count: after a crash one of them may be half written.
+    /// The invalid files and their errors. One may be half written after a crash.
     pub(crate) invalid: Vec<(&'static str, StreamError)>,
 }
 
 impl<D: Disk> Look<D> {
-    /// Sees to it that what does not count never will, even if what was unreadable of it can be
-    /// read again one day: this start gives back segments and pages that it may name.
+    /// Permanently invalidates the unusable files. They could become readable again later, after
+    /// this process has freed the segments and pages they reference.
     ///
     /// # Errors
     /// The first file that cannot be written.
@@ -104,15 +102,15 @@ impl<D: Disk> Look<D> {
     }
 }
 
-/// Makes a snapshot invalid, whatever else is in the file.
+/// Invalidates a snapshot by zeroing its header.
 fn spoil<F: DiskFile>(file: &F) -> io::Result<()> {
     write_all_at(file, 0, &[0; 64])
 }
 
-/// Looks for the newest valid snapshot of this log. Each is read whole.
+/// Finds the newest valid snapshot of this log, verifying each file completely.
 ///
 /// # Errors
-/// When a file is there and cannot be read; damage is no error here.
+/// An I/O error on an existing file. Corruption is not an error here.
 pub(crate) fn look<D: Disk>(disk: &D, log_id: u128) -> Result<Look<D>, DiskError> {
     let mut look = Look {
         found: None,
@@ -149,7 +147,7 @@ fn verify<F: DiskFile>(file: &Arc<F>, log_id: u128) -> Result<StreamHeader, Stre
     let header = stream.header();
     let of_another = StreamError::Damaged {
         at: 0,
-        problem: "it is no snapshot of this log",
+        problem: "it is not a snapshot of this log",
     };
     if header.kind != StreamKind::Snapshot || header.log_id != log_id {
         return Err(of_another);
@@ -200,7 +198,7 @@ impl<F: DiskFile> Read for FileReader<F> {
     }
 }
 
-/// The snapshot file being written. It travels with the background job.
+/// The snapshot file being written. It moves with the background job.
 pub(crate) struct Target<D: Disk> {
     disk: Arc<D>,
     pub(crate) index: usize,
@@ -209,7 +207,7 @@ pub(crate) struct Target<D: Disk> {
     pub(crate) written: u64,
     /// Up to here everything is synced.
     synced: u64,
-    /// Where bytes to be written are laid so that they are aligned.
+    /// A staging buffer for aligned writes.
     aligned: Vec<u8>,
 }
 
@@ -236,7 +234,7 @@ impl<D: Disk> Target<D> {
         let end = self.written + bytes.len() as u64;
         if end > self.allocated {
             let room = room_for(end);
-            // Space that is there for this snapshot is enough.
+            // Fall back to allocating only what this snapshot needs.
             let allocated = file.allocate(room).map(|()| room);
             let allocated = allocated.or_else(|_| file.allocate(end).map(|()| end));
             self.allocated = allocated
@@ -268,8 +266,8 @@ impl<D: Disk> Target<D> {
         self.sync()
     }
 
-    /// After the state has shrunk, truncates both files to the room of this snapshot, which must be
-    /// synced: the older one may not survive it.
+    /// Truncates both files after the state has shrunk. This snapshot must be synced first, because
+    /// truncation may destroy the older one.
     pub(crate) fn trim(&self) {
         let room = room_for(self.written);
         if self.allocated.max(self.other_bytes()) <= TRIM_FACTOR * room {
@@ -279,7 +277,7 @@ impl<D: Disk> Target<D> {
             if let Ok(file) = self.disk.open(name)
                 && file.len_bytes().is_ok_and(|len| len > room)
             {
-                // Ignored: a file that stays long only takes space.
+                // A failed truncation only wastes space.
                 file.set_len(room).ok();
             }
         }
@@ -290,7 +288,7 @@ impl<D: Disk> Target<D> {
         other.and_then(|file| file.len_bytes()).unwrap_or(0)
     }
 
-    /// The same bytes, at an aligned address.
+    /// Copies `bytes` to an aligned address.
     fn align(&mut self, bytes: &[u8]) -> &[u8] {
         self.aligned.clear();
         self.aligned.reserve(bytes.len() + ALIGNMENT - 1);
@@ -301,13 +299,13 @@ impl<D: Disk> Target<D> {
         self.aligned.get(skip..).unwrap_or_default()
     }
 
-    /// What was written, and the file's name, are on disk when this returns.
+    /// Makes the file's content and name durable.
     pub(crate) fn sync(&mut self) -> Result<(), DiskError> {
         self.sync_data()?;
         self.sync_dir()
     }
 
-    /// What was written is on disk when this returns.
+    /// Makes the file's content durable.
     fn sync_data(&mut self) -> Result<(), DiskError> {
         let file = self.file()?;
         file.sync_data()
@@ -316,21 +314,20 @@ impl<D: Disk> Target<D> {
         Ok(())
     }
 
-    /// The names of files made so far are on disk when this returns.
+    /// Makes the directory's file names durable.
     pub(crate) fn sync_dir(&self) -> Result<(), DiskError> {
         self.disk
             .sync_dir()
             .map_err(|error| DiskError::new(DiskCall::SyncDir, "", error))
     }
 
-    /// Makes a snapshot that could not be synced invalid. It can be read although it is not on
-    /// disk,
-    /// and no later sync would put it there: a start after a kill must not take it.
+    /// Invalidates a snapshot whose sync failed. It is still readable from the page cache but will
+    /// never be durable, so recovery after a kill must not use it.
     pub(crate) fn spoil(&mut self) {
         if let Ok(file) = self.file()
             && spoil(&*file).is_err()
         {
-            // A disk that does not even write leaves nothing to be done.
+            // Nothing more can be done if even the write fails.
             self.file = None;
         }
     }

@@ -1,18 +1,16 @@
-//! Bytes of a snapshot that wait to be written, cut into pieces of one size.
-//!
-//! Owns the cutting. It refuses to know what the bytes are.
+//! Splits the pending bytes of a snapshot into fixed-size pieces.
 
 use std::collections::VecDeque;
 
-/// Bytes of a piece. Small, because whatever the disk is told at once holds up the log; blocks of
-/// the disk, so that a piece can go past the page cache.
+/// Size of a piece. Small because a large write delays the log, and a multiple of the block size
+/// for direct I/O.
 pub(crate) const PIECE_BYTES: usize = 128 << 10;
 
-/// See the module.
+/// The bytes waiting to be written.
 #[derive(Debug, Default)]
 pub(crate) struct Pieces {
     whole: VecDeque<Vec<u8>>,
-    /// What comes after them, less than a piece between calls.
+    /// The remainder; shorter than a piece between calls.
     rest: Vec<u8>,
 }
 
@@ -31,13 +29,13 @@ impl Pieces {
         self.whole.pop_front()
     }
 
-    /// What is left when there are no more whole pieces.
+    /// Takes the remainder once all whole pieces are gone.
     pub(crate) fn take_rest(&mut self) -> Vec<u8> {
         debug_assert!(self.whole.is_empty(), "whole pieces come first");
         core::mem::take(&mut self.rest)
     }
 
-    /// Bytes that wait.
+    /// The number of pending bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.whole.len() * PIECE_BYTES + self.rest.len()
     }

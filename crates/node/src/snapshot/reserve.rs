@@ -19,9 +19,9 @@ const MESSAGE_BYTES: u64 = 96;
 pub(crate) struct StateSize {
     /// Memory of the engine. A snapshot is no larger, but omits the bodies of transient messages.
     pub(crate) memory_bytes: u64,
-    /// Messages stored since the start.
+    /// Messages stored since startup.
     pub(crate) stored: u64,
-    /// Bytes of all other records since the start.
+    /// Bytes of all other records since startup.
     pub(crate) record_bytes: u64,
 }
 
@@ -35,7 +35,7 @@ impl StateSize {
 #[derive(Debug)]
 pub(crate) struct SnapshotReserve<D> {
     disk: Arc<D>,
-    /// Size of the newest snapshot, or the estimate at the start.
+    /// Size of the newest snapshot, or the estimate at startup.
     base_bytes: u64,
     /// [`StateSize::added_bytes`] when that snapshot began, and when the newest attempt began.
     added_at_base: u64,
@@ -86,7 +86,7 @@ impl<D: Disk> SnapshotReserve<D> {
         self.added_at_begin = size.added_bytes();
     }
 
-    /// A snapshot of `bytes` was written, which may have truncated the files to its own room.
+    /// Handles a published snapshot of `bytes`, which may have truncated both files.
     pub(crate) fn on_published(&mut self, bytes: u64) {
         self.base_bytes = bytes;
         self.added_at_base = self.added_at_begin;

@@ -28,14 +28,14 @@ fn snapshots(disk: &MemDisk) -> Snapshots<MemDisk> {
     Snapshots::new(disk, SCHEDULE, found)
 }
 
-/// A record that says what it belongs to.
+/// Records that identify their snapshot.
 fn records(at: u64) -> Vec<Vec<u8>> {
     (0..40)
         .map(|n| vec![u8::try_from(at % 251).unwrap(); 30_000 + n])
         .collect()
 }
 
-/// Takes a snapshot as far as the disk lets it.
+/// Takes a snapshot, or stops at the first disk error.
 fn take(snapshots: &mut Snapshots<MemDisk>, at: u64) -> Option<Published> {
     snapshots.begin(NOW, LOG, Lsn(at), 0);
     let records = records(at);
@@ -51,7 +51,7 @@ fn take(snapshots: &mut Snapshots<MemDisk>, at: u64) -> Option<Published> {
     published
 }
 
-/// Position and records of the snapshot that a start would use.
+/// Position and records of the snapshot that recovery would use.
 fn found(disk: &MemDisk) -> Option<(u64, Vec<Vec<u8>>)> {
     let found = look(disk, LOG).unwrap().found?;
     let mut stream = found.read().unwrap();

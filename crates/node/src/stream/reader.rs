@@ -1,4 +1,4 @@
-//! Reading a stream, with nothing taken on trust.
+//! Reads and verifies an untrusted stream.
 
 use std::io::{self, Read};
 
@@ -6,41 +6,41 @@ use super::{
     CHUNK_BYTES_MAX, CHUNK_HEAD_BYTES, END, HEADER_BYTES, MAGIC, StreamHeader, StreamKind, VERSION,
 };
 
-/// Why a stream cannot be read further.
+/// An error reading a stream.
 #[derive(Debug, thiserror::Error)]
 pub enum StreamError {
-    /// It does not begin like one.
-    #[error("it is no backup of Tanda")]
+    /// The magic number is wrong.
+    #[error("it is not a Tanda backup")]
     NotAStream,
-    /// A newer build wrote it.
+    /// A newer build wrote the stream.
     #[error("it has format version {version}; this build reads version {VERSION}", version = .0)]
     Version(u16),
-    /// It ends in the middle: at this byte there should be more.
-    #[error("it is cut off at byte {at}: it was not finished, or not copied whole")]
+    /// The stream is truncated.
+    #[error("it is cut off at byte {at}: it was not finished, or not copied completely")]
     CutOff {
-        /// Where.
+        /// Offset of the first missing byte.
         at: u64,
     },
-    /// Bytes are not what was written.
+    /// The stream is corrupt.
     #[error("it is damaged at byte {at}: {problem}")]
     Damaged {
         /// Offset of the chunk.
         at: u64,
-        /// What is wrong with it.
+        /// A description of the damage.
         problem: &'static str,
     },
-    /// There are bytes after its end.
-    #[error("something follows its end at byte {at}")]
+    /// Data follows the end marker.
+    #[error("it has trailing data at byte {at}")]
     Trailing {
-        /// Where they begin.
+        /// Offset of the trailing data.
         at: u64,
     },
-    /// It could not be read.
+    /// An I/O error.
     #[error("it cannot be read: {error}", error = .0)]
     Io(#[source] io::Error),
 }
 
-/// Gives the records of a stream, one after the other.
+/// Reads the records of a stream in order.
 #[derive(Debug)]
 pub struct StreamReader<R> {
     source: R,
@@ -84,22 +84,22 @@ impl<R: Read> StreamReader<R> {
         })
     }
 
-    /// What it says of itself.
+    /// The stream's header.
     #[must_use]
     pub const fn header(&self) -> StreamHeader {
         self.header
     }
 
-    /// Records given so far.
+    /// The number of records read so far.
     #[must_use]
     pub const fn records(&self) -> u64 {
         self.records
     }
 
-    /// The next record; `None` once the stream has ended as it should.
+    /// Returns the next record, or `None` after a valid end marker.
     ///
     /// # Errors
-    /// See [`StreamError`]. Records given before are sound, but not all there are.
+    /// See [`StreamError`]. Earlier records are intact, but the stream is incomplete.
     pub fn next_record(&mut self) -> Result<Option<&[u8]>, StreamError> {
         if self.next >= self.chunk.len() && !self.ended {
             self.read_chunk()?;
@@ -141,7 +141,7 @@ impl<R: Read> StreamReader<R> {
         if bytes == 0 || bytes > CHUNK_BYTES_MAX {
             return Err(StreamError::Damaged {
                 at: chunk_at,
-                problem: "its length cannot be",
+                problem: "the chunk length is invalid",
             });
         }
         let mut chunk = core::mem::take(&mut self.chunk);
@@ -161,7 +161,7 @@ impl<R: Read> StreamReader<R> {
         })
     }
 
-    /// Reads so many bytes; memory grows with what comes, not with what a length promises.
+    /// Reads `bytes` bytes. Allocates as data arrives, because the length is untrusted.
     fn read_into(&mut self, into: &mut Vec<u8>, bytes: usize) -> Result<(), StreamError> {
         let read = (&mut self.source).take(bytes as u64).read_to_end(into);
         let read = read.map_err(StreamError::Io)?;
@@ -179,10 +179,10 @@ impl<R: Read> StreamReader<R> {
         if checksum != expected || u64::from_be_bytes(count) != self.records {
             return Err(StreamError::Damaged {
                 at: chunk_at,
-                problem: "its end does not fit what came before",
+                problem: "its end marker does not match its content",
             });
         }
-        // A snapshot's file keeps what an earlier one left behind the end.
+        // A snapshot file may have stale data from an older snapshot after the end.
         if self.header.kind == StreamKind::Backup && read_up_to(&mut self.source, &mut [0])? > 0 {
             return Err(StreamError::Trailing { at: self.at });
         }
@@ -200,7 +200,7 @@ impl<R: Read> StreamReader<R> {
     }
 }
 
-/// Takes the first bytes off.
+/// Splits off the first `N` bytes.
 fn cut<const N: usize>(bytes: &mut &[u8]) -> Result<[u8; N], StreamError> {
     let (first, rest) = bytes.split_first_chunk().ok_or(StreamError::Damaged {
         at: 0,

@@ -2,10 +2,10 @@
 
 use super::{CHUNK_BYTES, CHUNK_HEAD_BYTES, END, StreamHeader};
 
-/// Puts a stream together, chunk by chunk.
+/// Encodes a stream chunk by chunk.
 #[derive(Debug)]
 pub struct StreamWriter {
-    /// The chunk under construction, room for its head included.
+    /// The current chunk, including space for its header.
     chunk: Vec<u8>,
     /// Checksum of the chunk before.
     checksum: u32,
@@ -40,7 +40,7 @@ impl StreamWriter {
         }
     }
 
-    /// Ends the stream. Without this end a reader takes it for cut off.
+    /// Writes the end marker, without which a reader treats the stream as truncated.
     pub fn finish(mut self, out: &mut Vec<u8>) {
         if self.chunk.len() > CHUNK_HEAD_BYTES {
             self.flush(out);

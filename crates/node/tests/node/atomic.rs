@@ -1,4 +1,4 @@
-//! What belongs together is there as a whole after a crash at any disk call, or not at all.
+//! Atomic operations are all or nothing after a crash at any disk call.
 
 use std::collections::BTreeMap;
 
@@ -13,15 +13,15 @@ use tanda_wal::mem_disk::MemDisk;
 const QUEUES: [&str; 3] = ["in", "out1", "out2"];
 const MOVED: usize = 6;
 
-/// What a run knows at its end.
+/// The outcome of a run.
 struct Run {
     world: World,
-    /// Transactions whose answer came.
+    /// Transactions that were confirmed.
     committed: usize,
 }
 
 fn payload(n: usize) -> Vec<u8> {
-    // Each does not fit into what is left of a batch.
+    // Too large for the rest of a batch.
     vec![b'a' + n as u8; 3_000]
 }
 
@@ -43,8 +43,8 @@ fn to_both(payloads: &[Vec<u8>]) -> PublishBatch {
     batch
 }
 
-/// Six messages come in; three transactions move two of them each to two other queues. The disk
-/// stops at its `crash_after`-th operation from there on.
+/// Publishes six messages, then moves them to two other queues in three transactions. The disk
+/// stops after `crash_after` operations.
 fn run(crash_after: u64) -> Run {
     let mut world = World::reopened(MemDisk::new(crash_after + 1), START, config());
     for name in QUEUES {
@@ -112,7 +112,7 @@ fn contents(world: &mut World) -> BTreeMap<(usize, &'static str), usize> {
     for (token, name) in (20..).zip(QUEUES) {
         world.subscribe(sub(CONSUMER, token), name, None);
     }
-    // Leases of before the crash end.
+    // Let the leases from before the crash expire.
     world.pass(1_500, 100);
     for (token, name) in (20..).zip(QUEUES) {
         let mut ids = std::collections::BTreeSet::new();
@@ -162,7 +162,7 @@ fn a_transaction_is_whole_after_a_crash_at_any_disk_call() {
     );
 }
 
-/// A declared queue; arguments are names and texts.
+/// Declares a queue with string arguments.
 fn declare(world: &mut World, name: &str, args: &[(&str, &str)]) {
     let mut table = Vec::new();
     for (key, value) in args {
@@ -186,11 +186,11 @@ fn declare(world: &mut World, name: &str, args: &[(&str, &str)]) {
     }
 }
 
-/// A message as AMQP has it, to a queue through the default exchange.
+/// An AMQP message for a queue, through the default exchange.
 fn amqp_batch(queue: &str, payload: &[u8]) -> PublishBatch {
     let mut data = vec![0, queue.len() as u8];
     data.extend_from_slice(queue.as_bytes());
-    // One property: it is persistent.
+    // One property: the persistent delivery mode.
     data.extend_from_slice(&[0, 0, 0, 3, 0x10, 0, 2]);
     data.extend_from_slice(&(payload.len() as u32).to_be_bytes());
     data.extend_from_slice(payload);
@@ -216,8 +216,8 @@ fn hold(world: &mut World, token: u32, queue: &str) {
     world.handle(Request::Subscribe { sub, spec });
 }
 
-/// Six messages are rejected one after the other, and go to another queue. The disk stops at its
-/// `crash_after`-th operation from there on. How many were rejected before that.
+/// Rejects six messages into a dead-letter queue while the disk stops after `crash_after`
+/// operations. Returns how many were rejected before that.
 fn run_dead_letters(crash_after: u64) -> (World, usize) {
     let mut world = World::reopened(MemDisk::new(crash_after + 1), START, config());
     let dead = [
@@ -330,7 +330,7 @@ fn a_body_that_two_queues_share_is_found_when_a_start_moves_it() {
         for n in 0..flushes {
             fan_out(&mut world, n);
             world.run();
-            // On disk, and nothing says so yet: the next start takes it along to a new segment.
+            // Durable but unproven, so recovery copies the record to a new segment.
             world.flush();
         }
         let now = world.now;

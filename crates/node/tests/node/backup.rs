@@ -1,4 +1,4 @@
-//! Backups: the state as of one moment, whatever happens while it is taken and read.
+//! A backup is a point-in-time state, regardless of concurrent activity.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use tanda_wal::mem_disk::{Fault, MemDisk};
 
 use crate::support::{CONSUMER, START, World, config, named, stored, sub};
 
-/// Pages are made early, snapshots only when they are asked for.
+/// Pages early, and takes snapshots only on request.
 pub(crate) fn small() -> NodeConfig {
     let mut config = NodeConfig {
         snapshot_bytes: u64::MAX,
@@ -49,7 +49,7 @@ pub(crate) fn ack(world: &mut World, token: u32, count: u32) -> Vec<Vec<u8>> {
 }
 
 fn ready(world: &mut World) -> BackupSource<MemDisk> {
-    // What the snapshot names must be proven to be on disk, which an idle log says after a while.
+    // The snapshot's position must be proven, which takes an idle marker.
     world.pass(1_000, 100);
     world.node.take_backup().unwrap().unwrap()
 }
@@ -72,7 +72,7 @@ pub(crate) fn rest_of(source: &mut BackupSource<MemDisk>) -> Result<Vec<Vec<u8>>
     Ok(records)
 }
 
-/// Which messages these are; each must be whole.
+/// Returns the message numbers and checks that each body is intact.
 pub(crate) fn numbers(bodies: &[Vec<u8>]) -> Vec<usize> {
     let number = |it: &Vec<u8>| {
         let digits = it.split(|byte| *byte == b'>').next().unwrap();
@@ -90,7 +90,7 @@ fn a_backup_is_the_state_of_its_moment_whatever_happens_meanwhile() {
     send(&mut world, 0..400);
     assert_eq!(ack(&mut world, 1, 50).len(), 50);
     world.node.begin_backup().unwrap();
-    // The capture begins now; what follows is not in it.
+    // The snapshot begins here and excludes everything after it.
     let _more = world.node.run(world.now);
     assert_eq!(ack(&mut world, 2, 100).len(), 100);
     send(&mut world, 400..450);
@@ -98,7 +98,7 @@ fn a_backup_is_the_state_of_its_moment_whatever_happens_meanwhile() {
     let header = source.header().unwrap();
     assert_eq!(header.kind, StreamKind::Backup);
     let mut records = vec![source.next_record().unwrap().unwrap()];
-    // Everything that it needs is acked, and more comes than the log had.
+    // Ack all messages of the backup, and write more than the log held.
     assert_eq!(ack(&mut world, 3, 300).len(), 300);
     send(&mut world, 450..900);
     world.node.want_snapshot();
@@ -109,7 +109,7 @@ fn a_backup_is_the_state_of_its_moment_whatever_happens_meanwhile() {
     let mut copy = restored(&records);
     let found = numbers(&ack(&mut copy, 1, 10_000));
     assert_eq!(found, (50..400).collect::<Vec<_>>());
-    // The backed up node goes on as if nothing had been.
+    // The backup did not affect the source node.
     let rest = numbers(&ack(&mut world, 4, 10_000));
     assert_eq!(rest, (450..900).collect::<Vec<_>>());
 }
@@ -122,7 +122,7 @@ fn a_backup_comes_although_a_slow_flush_is_the_last_thing_that_happens() {
     world.run();
     let slow = world.node.take_flush().unwrap();
     world.node.begin_backup().unwrap();
-    // The log is looked at as idle while the flush is under way, and would not be again.
+    // The idle timer fires during the flush, and must be rearmed.
     for _ in 0..10 {
         world.now = world.now.after_ms(100);
         world.run();
@@ -280,13 +280,13 @@ fn a_node_at_rest_is_backed_up_too() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..50);
-    // The log has said that all of it is on disk, and nothing more is to come.
+    // The whole log is proven and idle.
     world.pass(10_000, 100);
     world.node.begin_backup().unwrap();
     let records = rest_of(&mut ready(&mut world)).unwrap();
     let mut copy = restored(&records);
     assert_eq!(ack(&mut copy, 1, 100).len(), 50);
-    // The same after a start that finds nothing to do.
+    // The same holds after a restart that writes nothing.
     let mut again = World::reopened(world.disk.kill(), world.now, small());
     again.pass(10_000, 100);
     again.node.begin_backup().unwrap();

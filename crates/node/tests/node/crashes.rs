@@ -23,7 +23,7 @@ struct Crashes {
     random: SplitMix64,
     world: World,
     known: BTreeMap<MessageId, Known>,
-    /// Published, answer not seen: by the number in their payload.
+    /// Publishes without a response, by the number in their payload.
     sent: u32,
     publishes: Vec<(u32, Vec<Vec<u8>>)>,
     acks: Vec<(u32, Vec<MessageId>)>,
@@ -67,7 +67,7 @@ impl Crashes {
         self.publishes.push((token, payloads));
     }
 
-    /// Takes in all answers and deliveries; acks about half of what came.
+    /// Processes all responses and deliveries, and acks about half of the messages.
     fn observe(&mut self) {
         let mut open = std::mem::take(&mut self.publishes);
         open.retain(|(token, payloads)| {
@@ -92,7 +92,7 @@ impl Crashes {
                 return true;
             };
             for (result, id) in results.iter().zip(ids) {
-                // The lease may have ended before the ack came; then it will come again.
+                // If the lease expired before the ack, the message is redelivered.
                 let known = self.known.get_mut(id).unwrap();
                 known.acked |= result.is_ok();
                 known.ack_sent &= result.is_ok();
@@ -163,7 +163,7 @@ impl Crashes {
         self.world.subscribe(sub(CONSUMER, 9), "jobs", None);
     }
 
-    /// With a sound disk: everything that was confirmed and not acked comes.
+    /// Checks on a healthy disk that every confirmed, unacked message is delivered.
     fn check_all(&mut self) {
         let before: BTreeMap<MessageId, u32> = self
             .known

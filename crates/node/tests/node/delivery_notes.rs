@@ -1,5 +1,5 @@
-//! What a fast queue has delivered says so when it comes again, also after the process was killed
-//! before the record of it was on disk.
+//! A fast queue marks redeliveries, even if the process was killed before the delivery record was
+//! durable.
 
 use std::io;
 
@@ -58,7 +58,7 @@ impl World {
         self.handle(Request::Get { reply, spec });
     }
 
-    /// What has left, without a flush.
+    /// Returns the released deliveries, without flushing.
     fn seen(&mut self) -> Seen {
         let mut seen = Seen::new();
         for (_, event) in self.take() {
@@ -80,7 +80,7 @@ impl World {
         Self::reopened(disk, now, config())
     }
 
-    /// Everything in a queue.
+    /// Consumes all messages of a queue.
     fn drained(&mut self, queue: &str) -> Seen {
         self.consume(CONSUMER, queue, LeaseMode::Connection, 1_000);
         self.settle_down();
@@ -111,7 +111,7 @@ fn what_was_delivered_before_a_kill_says_so() {
         deliver(&mut world);
         assert_eq!(world.seen(), [(0, 1), (1, 1)]);
         let world = world.killed();
-        // Before the log has what the notes said, and once it has it.
+        // Check both before and after the journal's entries are durable in the log.
         let mut world = world.killed();
         world.settle_down();
         let mut world = world.killed();
@@ -137,7 +137,7 @@ fn a_message_in_the_place_of_one_that_was_lost_is_new() {
     let mut world = World::new();
     world.declare("jobs");
     world.consume(CONSUMER, "jobs", LeaseMode::Connection, 10);
-    // Taken and noted at once, although nothing of it is in the log when the process is killed.
+    // Delivered and journaled at once, but the kill loses all their log records.
     world.publish("jobs", &[vec![1; 30], vec![2; 30], vec![3; 30]]);
     world.run();
     let mut world = world.killed();

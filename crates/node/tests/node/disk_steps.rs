@@ -1,4 +1,4 @@
-//! The machine stops at every single disk call of a backup, a restore, a snapshot, a freeing.
+//! A crash at every disk call of a backup, a restore, a snapshot and the freeing of segments.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::node::backup::{ack, numbers, rest_of, restored, send, small};
 use crate::node::salvage::copy_of;
 use crate::support::{CONSUMER, START, World, config, named, stored, sub};
 
-/// All records of a backup, if it could be made.
+/// Returns all records of a backup, if it succeeds.
 fn backup_of(world: &mut World) -> Option<Vec<Vec<u8>>> {
     world.node.begin_backup().ok()?;
     world.pass(1_000, 100);
@@ -79,7 +79,7 @@ fn a_restore_that_has_ended_is_whole_and_one_that_has_not_passes_for_nothing() {
                 check(disk);
                 ended += 1;
             } else {
-                // In the directory that it left another one finds a log, or begins anew.
+                // A second restore into that directory either finds a log or starts over.
                 match restore(&disk, &records) {
                     Ok(()) => check(disk.crash()),
                     Err(RestoreError::NotEmpty) => parts += 1,
@@ -117,7 +117,7 @@ fn a_start_puts_the_snapshot_that_it_uses_on_disk_before_it_goes_on_from_it() {
             world.disk.crash_after(operations);
             let _outcome = job.run();
             let was_down = world.disk.is_down();
-            // The process is killed in the middle of it; the machine goes on.
+            // The process is killed during the snapshot, but the machine stays up.
             let (disk, now) = (world.disk.kill(), world.now);
             drop(world);
             let mut world = World::reopened(disk, now, config());
@@ -156,14 +156,14 @@ fn a_snapshot_that_a_start_could_not_read_never_counts_later() {
             break job;
         }
     };
-    // It is whole; the process is killed before the log knows.
+    // The snapshot is complete, but the process is killed before the log records it.
     let _outcome = job.run();
     let (disk, now) = (world.disk.kill(), world.now);
     drop(world);
     disk.rot("snapshot-a", 30);
     let mut world = World::reopened(disk, now, config());
     assert!(world.node.published_snapshot().is_none());
-    // What this life gives back, that snapshot may name.
+    // This process frees data that the snapshot may reference.
     world.publish("jobs", &[vec![2; 1_000]]);
     world.settle_down();
     world.disk.mend();
@@ -203,7 +203,7 @@ fn a_snapshot_that_the_log_goes_on_from_must_be_there() {
             Err(error @ OpenError::Snapshot { .. }) => {
                 let error = error.to_string();
                 assert!(error.contains("snapshot"), "{error}");
-                assert!(error.contains(&format!("{name} does not count")), "{error}");
+                assert!(error.contains(&format!("{name} is invalid")), "{error}");
                 return;
             }
             Err(error) => panic!("{error}"),
@@ -220,7 +220,7 @@ fn a_start_on_a_disk_that_stops_blames_the_disk_and_not_what_is_on_it() {
     world.node.want_snapshot();
     world.pass(2_000, 100);
     assert!(world.node.published_snapshot().is_some() && world.node.stats().pages > 5);
-    // Pages of the snapshot are loaded, so a start has to read them.
+    // Pages of the snapshot are loaded, so recovery has to read them.
     assert_eq!(ack(&mut world, 1, 60).len(), 60);
     let (disk, now) = (world.disk.crash(), world.now);
     drop(world);
@@ -238,7 +238,7 @@ fn a_start_on_a_disk_that_stops_blames_the_disk_and_not_what_is_on_it() {
     }
 }
 
-/// None but those that are asked for.
+/// Takes snapshots only on request.
 fn no_snapshots() -> NodeConfig {
     NodeConfig {
         snapshot_bytes: 64 << 20,
@@ -246,8 +246,8 @@ fn no_snapshots() -> NodeConfig {
     }
 }
 
-/// A log of several segments with a whole snapshot of which it does not know: the process was
-/// killed before. Nothing of the first segments is needed but what they say of the last ten.
+/// A log of several segments and a complete snapshot that a kill kept the log from recording. Only
+/// the last ten messages of the first segments are still needed.
 fn with_unnamed_snapshot(seed: u64) -> (MemDisk, Millis) {
     let mut world = World::reopened(MemDisk::new(seed), START, no_snapshots());
     world.create(named("q"));
@@ -277,7 +277,7 @@ fn a_snapshot_that_a_start_found_is_needed_as_soon_as_anything_else_is_gone() {
         if let Ok(node) = Node::open(Arc::new(disk.clone()), no_snapshots(), now) {
             let mut world = World::of(node, disk.clone(), now);
             assert!(world.node.published_snapshot().is_some());
-            // Everything that was there leaves, and with it the segments.
+            // Acking all messages frees their segments.
             let left = ack(&mut world, 1, 300).len();
             assert!(left == 300 || disk.is_down());
             world.publish("q", &vec![vec![2; 1_000]; 10]);
@@ -315,7 +315,7 @@ fn a_snapshot_that_a_start_found_is_needed_as_soon_as_anything_else_is_gone() {
     );
 }
 
-/// Messages that fill segments, leased; their ids and, for each, the segment of its content.
+/// Leases enough messages to fill several segments and returns their IDs.
 fn leased(world: &mut World) -> Vec<MessageId> {
     world.create(named("jobs"));
     let consumer = sub(CONSUMER, 9);
@@ -338,11 +338,11 @@ fn a_segment_goes_only_when_what_emptied_it_is_on_disk() {
     for operations in 0.. {
         let mut world = World::reopened(MemDisk::new(operations), START, config());
         let ids = leased(&mut world);
-        // All of the first segments but one message leave, which asks for a look at segments ..
+        // Ack all but one message of the first segments, which schedules a sweep.
         world.settle("jobs", &ids[..3], Settlement::Ack);
         world.run();
         let job = world.node.take_flush().unwrap();
-        // .. and before that is on disk, messages of the next ones leave.
+        // Before that is durable, ack messages of the next segments.
         let unflushed = world.settle("jobs", &ids[3..9], Settlement::Ack);
         let outcome = job.run();
         world.node.on_flushed(world.now, outcome);
@@ -355,7 +355,7 @@ fn a_segment_goes_only_when_what_emptied_it_is_on_disk() {
         let mut world = World::reopened(disk, START.after_ms(1_000_000), config());
         let consumer = sub(CONSUMER, 9);
         world.subscribe(consumer, "jobs", None);
-        // The leases of before end.
+        // Let the old leases expire.
         world.pass(40_000, 1_000);
         let found = world.received(consumer);
         assert!(found.iter().all(|it| it.payload == vec![7; 20_000]));

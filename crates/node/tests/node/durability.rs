@@ -1,4 +1,4 @@
-//! Effects leave exactly when the log holds what they speak of.
+//! Effects are released exactly when their records are durable.
 
 use crate::support::{CONSUMER, PRODUCER, World, named, stored, sub};
 use tanda_engine::{
@@ -20,7 +20,7 @@ fn a_confirm_waits_for_its_flush() {
     assert!(world.node.backlog_bytes() > 60);
 
     let job = world.node.take_flush().unwrap();
-    // Comes after the job was taken: not part of it.
+    // Published after the job was taken, so not part of it.
     let late = world.publish("jobs", &payloads(1));
     assert!(world.node.take_flush().is_none(), "one job at a time");
     let outcome = job.run();
@@ -165,7 +165,7 @@ fn queues_do_not_wait_for_each_other() {
     world.create(named("idle"));
     world.publish("jobs", &payloads(1));
     world.run();
-    // Nothing of this queue is new: the answer needs no flush.
+    // This queue has no new records, so the response needs no flush.
     let token = world.settle("idle", &[MessageId(5)], Settlement::Ack);
     assert_eq!(
         world.settled(token),

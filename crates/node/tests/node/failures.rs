@@ -1,4 +1,4 @@
-//! What a disk can do to a node: fail, fill up, refuse to read.
+//! Disk failures: write errors, a full disk and read errors.
 
 use std::io::ErrorKind;
 
@@ -47,7 +47,7 @@ fn a_failed_sync_confirms_nothing_and_answers_everybody() {
     assert!(world.node.stats().failed.is_some());
     assert_eq!(world.node.stats().waiting_effects, 0);
 
-    // Opened again it still has what it confirmed. The lease may or may not have reached the disk.
+    // Confirmed messages survive reopening. The lease may or may not have reached the disk.
     let mut world = crate::support::crash_and_reopen(world, 1);
     world.subscribe(consumer, "jobs", None);
     world.pass(60_000, 1_000);
@@ -205,7 +205,7 @@ fn damaged_messages_do_not_hold_up_the_sound_ones() {
     }
     world.take();
     let consumer = sub(CONSUMER, 9);
-    // The damaged ones would take most of its credit.
+    // The damaged messages would take most of the consumer's credit.
     world.subscribe(consumer, "jobs", Some(3));
     world.settle_down();
     let received = world.received(consumer);

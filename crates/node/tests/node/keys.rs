@@ -1,4 +1,4 @@
-//! A change of API keys and users counts once it is on disk.
+//! A change to API keys or users takes effect once it is durable.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ fn a_key_counts_once_it_is_on_disk_and_before_its_answer() {
     let job = world.node.take_flush().unwrap();
     let outcome = job.run();
     world.node.on_flushed(world.now, outcome);
-    // Before the answer is taken out.
+    // The key is valid before the response is drained.
     assert_eq!(holder(&world, "one"), Some(ApiKeyId(1)));
     world.node.drain_released(&mut world.events);
     assert!(matches!(
@@ -59,7 +59,7 @@ fn a_revoked_key_is_good_until_its_revocation_is_on_disk() {
     assert_eq!(holder(&world, "one"), None);
 }
 
-/// A start deletes this queue, and what it writes is not on disk when it has ended.
+/// Declares a queue that startup deletes, so that the log has undurable records when startup ends.
 fn leave_work_for_the_start(world: &mut World) {
     world.admin(AdminRequest::DeclareQueue(Box::new(DeclareQueue {
         name: "mine".to_owned(),
@@ -81,7 +81,7 @@ fn keys_are_there_from_the_start_also_from_a_snapshot() {
     for snapshot in [false, true] {
         leave_work_for_the_start(&mut world);
         let (disk, now) = (world.disk.clone(), world.now);
-        // Or its files stay locked.
+        // Releases the directory lock.
         drop(world);
         world = World::reopened(disk, now.after_ms(1), config());
         assert_eq!(holder(&world, "one"), Some(ApiKeyId(1)));
@@ -120,7 +120,7 @@ fn a_user_counts_once_it_is_on_disk_and_is_there_after_a_crash() {
     let job = world.node.take_flush().unwrap();
     let outcome = job.run();
     world.node.on_flushed(world.now, outcome);
-    // Before the answer is taken out.
+    // The user exists before the response is drained.
     assert!(world.node.users().find("anna").is_some());
     world.node.drain_released(&mut world.events);
     let answer = world.admin_reply(token);

@@ -19,7 +19,7 @@ fn at_the_memory_limit_publishes_are_refused_until_messages_have_left() {
     while !world.node.stats().memory_full {
         let token = world.publish("jobs", &vec![vec![1; 10]; 100]);
         world.settle_down();
-        // Memory is counted now and then.
+        // Memory is measured periodically.
         world.pass(200, 100);
         count += stored(&world.published(token).unwrap()).len();
         assert!(count < 20_000, "never full");
@@ -45,7 +45,7 @@ fn at_the_memory_limit_publishes_are_refused_until_messages_have_left() {
         assert!(world.settled(token).unwrap().iter().all(Result::is_ok));
     }
     assert_eq!(acked, count, "the refused one is not there");
-    // It notices that by itself.
+    // The node recovers without any request.
     while let Some(at) = world
         .node
         .next_deadline()

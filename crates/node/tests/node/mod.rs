@@ -1,4 +1,4 @@
-//! The node from outside: what leaves it when, what it keeps, what it does when the disk fails.
+//! Black-box tests of the node: release of effects, durability and disk failures.
 #![expect(
     clippy::cast_possible_truncation,
     reason = "tests stop at the first surprise"

@@ -1,4 +1,4 @@
-//! What a node holds after its machine stopped, and why it may refuse to start.
+//! The state of a node after a crash, and the errors that prevent it from starting.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ fn what_was_confirmed_is_there_again_and_what_was_acked_is_not() {
     let token = world.settle("jobs", &[ids[0]], Settlement::Ack);
     world.settle_down();
     assert!(world.settled(token).unwrap()[0].is_ok());
-    // Not confirmed, and its flush never comes.
+    // Never flushed, so never confirmed.
     world.publish("jobs", &[b"never".to_vec()]);
 
     let mut world = crate::support::crash_and_reopen(world, 1);
@@ -56,7 +56,7 @@ fn the_clock_does_not_start_before_the_newest_record() {
     assert!(stored(&world.published(token).unwrap())[0] > id);
 }
 
-/// Longer than any lease, grace or life of a queue here.
+/// Longer than any lease, grace period or queue expiry in these tests.
 const SLOW_MS: u64 = 3_600_000;
 
 #[test]
@@ -100,7 +100,7 @@ fn a_queue_counts_as_unused_only_while_somebody_could_use_it() {
     world.settle_down();
     let mut world = crate::support::crash_and_reopen(world, SLOW_MS);
     world.now = world.now.after_ms(SLOW_MS);
-    // Definitions are loaded for longer than it lasts.
+    // Loading definitions takes longer than the queue's expiry.
     world.node.on_preparing();
     world.pass(2_500, 500);
     world.node.on_serving(world.now);
@@ -226,7 +226,7 @@ fn a_snapshot_whose_sync_failed_is_not_used_after_a_kill() {
         }
     }
     assert_eq!(world.node.snapshot_failures().0, 1);
-    // It can be read, but no sync will ever put it on disk.
+    // The snapshot is readable, but no sync will ever make it durable.
     let (disk, now) = (world.disk.kill(), world.now);
     drop(world);
     let mut world = World::reopened(disk, now, config());

@@ -1,4 +1,4 @@
-//! Deliveries that never left go back to where they were, and do not count.
+//! Unsent deliveries are requeued at their original position without counting an attempt.
 
 use crate::support::{CONSUMER, OTHER, World, named, sub};
 use tanda_engine::{QueueSpec, Request};
@@ -98,7 +98,7 @@ fn a_return_survives_a_crash() {
 
 #[test]
 fn returned_budget_and_credit_serve_again() {
-    // One message at a time fits the connection's budget; the returned one must give it back.
+    // The connection's budget holds one message, so the returned message must free it.
     let mut world = world_with(2);
     let first = sub(CONSUMER, 9);
     world.subscribe(first, "jobs", Some(1));

@@ -1,4 +1,4 @@
-//! Rescue from damaged directories: at most what lay in damaged batches is lost.
+//! Salvaging a damaged directory loses at most the data in damaged batches.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -106,7 +106,7 @@ fn drained(disk: MemDisk) -> BTreeSet<Vec<u8>> {
     found
 }
 
-/// What lies in batches that have none of these bytes of the file. Each record is one message.
+/// Returns the payloads of the batches outside the damaged range. Each record is one message.
 fn outside(disk: &MemDisk, file: &str, damaged: std::ops::Range<u64>) -> BTreeSet<Vec<u8>> {
     let survey = Survey::of(disk, Some(LOG_ID)).unwrap();
     let report = survey.files().iter().find(|it| it.name == file).unwrap();
@@ -328,7 +328,7 @@ fn messages_in_pages_are_rescued_and_a_damaged_page_costs_its_own_only() {
         }
     }
     assert!(lost > 0, "no page was in use");
-    // Without the pages, and without the snapshots that name them, the log has what it has.
+    // Without the pages and the snapshots that reference them, only the log's data is salvaged.
     let (salvaged, found) = rescue(&copy_of(&disk, Some("index.pages")));
     assert_eq!(found.len() as u64, sent.len() as u64 - salvaged.lost_pages);
 }

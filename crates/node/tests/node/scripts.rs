@@ -1,4 +1,4 @@
-//! Jobs for the host of scripts: with their contents, also those that lie in the log.
+//! Script jobs carry their message contents, including those stored in the log.
 
 use std::io::ErrorKind;
 
@@ -101,7 +101,7 @@ fn a_parked_message_is_shown_to_the_next_script_after_a_restart() {
     let received = world.received(consumer);
     assert_eq!(received.len(), 1);
     assert_eq!(received[0].id, ids[0]);
-    // What the script said is not part of it.
+    // The script's result is not part of the payload.
     assert_eq!(received[0].payload, b"body");
 }
 

@@ -1,4 +1,4 @@
-//! What AMQP and FireMQ clients leave: topology, declared queues, messages in their forms, users.
+//! The data that AMQP and FireMQ clients create: topology, declared queues, messages and users.
 
 use std::fmt::Write;
 
@@ -74,7 +74,7 @@ fn declare_exchanges(world: &mut World, vhost: VhostId) {
     }
 }
 
-/// Names with arguments; all of them are durable.
+/// Names and arguments of the queues, which are all durable.
 fn queues() -> Vec<(&'static str, Bytes)> {
     use Argument::{Flag, Number, Text};
     vec![
@@ -132,7 +132,7 @@ fn declare_queues(world: &mut World, vhost: VhostId) {
             "{reply:?}"
         );
     }
-    // This one goes with its connection.
+    // This queue is deleted with its connection.
     let declare = DeclareQueue {
         vhost,
         name: "mine".to_owned(),
@@ -268,7 +268,7 @@ fn table(fields: &[(&str, Argument)]) -> Bytes {
     bytes.into()
 }
 
-/// One message is rejected, which sends it to a dead-letter exchange; one is held at the end.
+/// Dead-letters one message and leaves one unacknowledged.
 fn settle_some(world: &mut World, vhost: VhostId) {
     let rejected = get(world, vhost, "tries", false).unwrap();
     let item = SettleItem {
@@ -399,7 +399,7 @@ fn describe_topology(world: &mut World, text: &mut String, vhost: VhostId) {
     }
 }
 
-/// Declared with the same arguments it is the same queue.
+/// Checks that redeclaring the queue with the same arguments succeeds, and describes it.
 fn queue(world: &mut World, text: &mut String, vhost: VhostId, name: &str, args: Bytes) {
     let declare = DeclareQueue {
         vhost,

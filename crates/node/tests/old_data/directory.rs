@@ -19,7 +19,7 @@ pub(crate) fn text(name: &str) -> String {
     fs::read_to_string(path(name)).unwrap()
 }
 
-/// A copy in memory of the log in the data directory `name`.
+/// Loads the log of the data directory `name` into memory.
 pub(crate) fn load(name: &str) -> MemDisk {
     let disk = MemDisk::new(1);
     for entry in fs::read_dir(path(name).join("shard-0")).unwrap() {
@@ -31,7 +31,7 @@ pub(crate) fn load(name: &str) -> MemDisk {
     disk
 }
 
-/// Writes a data directory and the text of what it holds.
+/// Writes a data directory and the description of its contents.
 pub(crate) fn save(name: &str, log_id: u128, disk: &MemDisk, holds: &str) {
     let shard = path(name).join("shard-0");
     fs::create_dir_all(&shard).unwrap();

@@ -1,11 +1,11 @@
-//! Making the fixtures; kept to show how they were made.
+//! Generates the fixtures. Kept to document how they were created.
 
 use tanda_wal::mem_disk::MemDisk;
 
 use crate::old_data::{DIRECTORIES, LATER, LOG_ID, config, declared, directory, scenes};
 use crate::support::World;
 
-/// What was done to the directories of one version.
+/// The scenarios of one format version.
 type Scenes = [(&'static str, fn() -> MemDisk)];
 
 #[test]

@@ -1,12 +1,10 @@
-//! Data directories that earlier builds wrote: this build opens them and finds everything.
+//! Data directories written by earlier builds must open with all their data.
 //!
-//! Version 2 adds what is declared without a Fila client; it was made by the build of the commit
-//! that added it, in the same way.
-//!
-//! They lie in `crates/node/tests/fixtures`, each with a text of what it holds. The directories of
-//! version 1 were made by the build of commit `6a17da3` with `cargo test -p tanda-node --test
-//! old_data -- --ignored generate`, run there; they are never made again by a later build, which
-//! would write its own format.
+//! The fixtures are in `crates/node/tests/fixtures`, each with a description of its contents.
+//! Version 1 was generated at commit `6a17da3` with `cargo test -p tanda-node --test old_data --
+//! --ignored generate`. Version 2 adds what is declared without a Fila client, and was generated
+//! the same way at the commit that added it. Never regenerate them with a later build, which would
+//! write its own format.
 
 mod declared;
 mod directory;
@@ -22,7 +20,7 @@ use tanda_wal::mem_disk::MemDisk;
 
 use crate::support::{START, World};
 
-/// The settings that the directories were made with.
+/// The settings that the fixtures were created with.
 fn config() -> NodeConfig {
     NodeConfig {
         log: tanda_wal::Config {
@@ -36,13 +34,13 @@ fn config() -> NodeConfig {
 
 const LOG_ID: u128 = 0x0123_4567_89ab_cdef_0123_4567_89ab_cdef;
 
-/// When the directories are looked at: later than anything in them.
+/// The time at which the fixtures are opened, later than any record in them.
 const LATER: Millis = Millis(START.0 + 3_600_000);
 
-/// Tells what a node holds.
+/// Describes the contents of a node.
 type Describe = fn(World) -> String;
 
-/// A directory, and what of it is described.
+/// Each fixture with the function that describes it.
 const DIRECTORIES: [(&str, Describe); 4] = [
     ("v1/queues", report::of),
     ("v1/truncated", report::of),

@@ -1,4 +1,4 @@
-//! Everything that can be observed of a node, as text.
+//! Describes the observable state of a node as text.
 
 use std::fmt::Write;
 
@@ -64,7 +64,7 @@ fn queue(world: &mut World, text: &mut String, name: &str) {
         AdminReply::Inspected(Ok(details)) => describe(text, &details),
         other => panic!("{other:?}"),
     }
-    // One per key and priority; those of one key come in no order.
+    // One entry per key and priority. The entries of one key are unordered.
     let mut keys: Vec<String> = Vec::new();
     for key in world.stats(name).keys {
         let (pending, weight) = (key.pending, key.weight);
@@ -149,7 +149,7 @@ fn describe_counts(text: &mut String, counts: QueueCounts) {
     .unwrap();
 }
 
-/// What is remembered of deduplication.
+/// Describes the remembered deduplication keys.
 fn duplicates(world: &mut World, text: &mut String, names: &[String]) {
     if !names.iter().any(|name| name == "once") {
         return;
@@ -168,7 +168,7 @@ fn duplicates(world: &mut World, text: &mut String, names: &[String]) {
     }
 }
 
-/// Takes every message of a queue, in time, in the order in which they come.
+/// Consumes every message of a queue in delivery order, advancing time as needed.
 fn drain(world: &mut World, text: &mut String, queue: &str, consumer: SubId) {
     writeln!(text, "messages of {queue:?}").unwrap();
     world.subscribe(consumer, queue, None);

@@ -1,4 +1,4 @@
-//! What was done to the data directories.
+//! The scenarios that created the fixtures.
 
 use tanda_engine::{
     AdminRequest, Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey,
@@ -21,7 +21,7 @@ pub(crate) struct Message<'a> {
     pub(crate) payload: Vec<u8>,
 }
 
-/// Every kind of queue and every place a message can be in.
+/// Every kind of queue and every message state.
 pub(crate) fn queues() -> MemDisk {
     let mut world = World::reopened(MemDisk::new(1), START, config());
     for spec in specs() {
@@ -326,7 +326,7 @@ fn payload(queue: &str, number: u8) -> Vec<u8> {
     format!("{queue} {number}").into_bytes()
 }
 
-/// Publishes messages one by one; the answer stays among the events.
+/// Publishes messages one by one and leaves the responses among the events.
 pub(crate) fn send(world: &mut World, queue: &str, messages: &[Message<'_>]) {
     for message in messages {
         let mut data = queue.as_bytes().to_vec();

@@ -1,4 +1,4 @@
-//! What a script cannot reach or change.
+//! Sandbox isolation.
 
 use tanda_script::{Host, Limits};
 

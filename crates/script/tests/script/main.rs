@@ -1,4 +1,4 @@
-//! Hooks from outside: what they get and return, what they cannot reach, and what stops them.
+//! Black-box tests of hooks: inputs, results, isolation and limits.
 
 #![expect(
     clippy::unwrap_used,

@@ -1,4 +1,4 @@
-//! What hooks get, what they may return, and how it is said that they may not.
+//! Hook inputs, valid return values, and the errors for invalid ones.
 
 use tanda_script::{
     ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, Classification, Decision, EnqueueCall, HookKind, Host,

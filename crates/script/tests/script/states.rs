@@ -1,4 +1,4 @@
-//! When states are kept, thrown away and loaded again.
+//! Caching, eviction and reloading of Lua states.
 
 use std::time::Duration;
 

@@ -1,11 +1,11 @@
-//! What stops a script. None of these tests looks at the clock: a script that is not stopped makes
-//! its test hang.
+//! Time and memory limits. These tests do not measure time: a script that is not stopped hangs its
+//! test.
 
 use tanda_script::{Classification, Host, Limits, ScriptError};
 
 use crate::support::{classify, content, enqueue, failure_of, message};
 
-/// Runs `body` as a hook, and then a decent script of the same host: nothing is left broken.
+/// Runs `body` as a hook, then checks that a well-behaved script still runs on the same host.
 fn outcome(body: &str) -> Result<Classification, ScriptError> {
     let content = content(&[("tenant", "acme")]);
     let mut host = Host::new(Limits::default());
@@ -127,7 +127,7 @@ fn statements_that_never_ask_for_the_time() {
     let strings = "local a, b = ('a'):rep(100000) .. 'b', ('a'):rep(100000) .. 'c'";
     let statements = "_=a..b ".repeat(20_000);
     let body = format!("{strings} local _ {statements} return nil");
-    // Out of time in the end, or of memory before.
+    // Either the time limit or the memory limit stops it.
     assert!(outcome(&body).is_err());
 }
 
@@ -234,7 +234,7 @@ fn memory_bombs() {
     ] {
         match outcome(body) {
             Err(ScriptError::Failed(text)) => assert!(text.contains("memory"), "{body}: {text}"),
-            // A loop that catches its breath between failing allocations runs out of time.
+            // A loop that catches failed allocations times out instead.
             Err(ScriptError::TimedOut) => {}
             Ok(classified) => panic!("{body}: {classified:?}"),
         }

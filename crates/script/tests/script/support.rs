@@ -17,7 +17,7 @@ pub(crate) fn content(headers: &[(&str, &str)]) -> Vec<u8> {
     bytes
 }
 
-/// A message without a producer's claims.
+/// A message without producer-supplied metadata.
 pub(crate) fn message(content: &[u8]) -> EnqueueCall<'_> {
     EnqueueCall {
         content,
@@ -27,7 +27,6 @@ pub(crate) fn message(content: &[u8]) -> EnqueueCall<'_> {
     }
 }
 
-/// `source` in one queue.
 pub(crate) fn script(source: &str) -> Script<'_> {
     Script {
         version: 1,
@@ -57,7 +56,7 @@ pub(crate) fn enqueue(
     classify(&mut Host::new(Limits::default()), source, message(&content))
 }
 
-/// The text of the failure of `on_enqueue` for a message without headers.
+/// The `on_enqueue` error for a message without headers.
 pub(crate) fn failure_of(source: &str) -> String {
     match enqueue(source, &[]) {
         Err(ScriptError::Failed(text)) => text,
@@ -65,7 +64,7 @@ pub(crate) fn failure_of(source: &str) -> String {
     }
 }
 
-/// What the body of a hook computes for a message, as its fairness key.
+/// Runs a hook body and returns the fairness key it produces.
 pub(crate) fn key_of(body: &str, headers: &[(&str, &str)]) -> String {
     let source = format!("function on_enqueue(msg)\n{body}\nend");
     let classified = enqueue(&source, headers);

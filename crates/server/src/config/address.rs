@@ -1,5 +1,5 @@
-//! Listener addresses written as URLs. The CLI reads `TANDA_HTTP` and its like too, so one value
-//! must serve both.
+//! Listener addresses written as URLs. The CLI also reads `TANDA_HTTP` and similar variables, so
+//! one value must work for both.
 
 use tanda_text::{Endpoint, redact_url};
 
@@ -117,7 +117,7 @@ fn listener(key: &str, url: &str, source: &Source) -> Result<Option<(String, Str
         None if scheme == "tcp" => (key, None),
         None => {
             return Err(format!(
-                "this listener does not serve {scheme}://; write IP:PORT"
+                "this listener does not serve {scheme}://; use IP:PORT"
             ));
         }
     };

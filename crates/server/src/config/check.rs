@@ -1,31 +1,27 @@
-//! Options that are each allowed but not together.
+//! Checks for options that are valid on their own but conflict.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::{Authenticate, ClientAuth, Config};
 
-/// Where the Fila door with TLS is when its certificate is given and no address.
+/// Default TLS listener addresses, used when a certificate is set without an address.
 const FILA_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5556);
-/// The same of AMQP.
 const AMQP_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5671);
-/// The same of FireMQ.
 const FIREMQ_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5674);
-/// The same of Amaquet.
 const AMAQUET_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 7273);
-/// The same of HTTP.
 const HTTP_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 15671);
 
-/// A door that is to be opened.
+/// An enabled listener.
 #[derive(Clone, Copy, Debug)]
 struct DoorAddress {
-    /// Its option.
+    /// The option's key.
     name: &'static str,
     tls: bool,
     addr: SocketAddr,
 }
 
 impl Config {
-    /// What contradicts itself, each with what to do.
+    /// Returns one message per conflict, with its fix.
     pub(super) fn contradictions(&self) -> Vec<String> {
         let mut problems = Vec::new();
         let doors = self.doors();
@@ -33,8 +29,8 @@ impl Config {
         problems.extend(same_address(&doors));
         if doors.is_empty() {
             problems.push(
-                "no_fila, no_amqp, no_firemq, no_amaquet and no_http are all set: no door would be \
-                 open"
+                "no_fila, no_amqp, no_firemq, no_amaquet and no_http are all set: no listener \
+                 would be enabled"
                     .to_owned(),
             );
         }
@@ -49,14 +45,15 @@ impl Config {
         }
         if self.limits_max_frame > self.limits_max_body {
             problems.push(format!(
-                "limits.max_frame ({}) is above limits.max_body ({}): a frame is the smallest body",
+                "limits.max_frame ({}) is above limits.max_body ({}): a single frame must fit \
+                 in a request body",
                 self.limits_max_frame, self.limits_max_body
             ));
         }
         if self.amaquet_max_payload > self.amaquet_payload_reservation {
             problems.push(format!(
-                "amaquet.limits.max_payload ({}) is above amaquet.limits.payload_reservation ({}): \
-                 such a payload could never be taken",
+                "amaquet.limits.max_payload ({}) is above amaquet.limits.payload_reservation \
+                 ({}): such a payload could never be accepted",
                 self.amaquet_max_payload, self.amaquet_payload_reservation
             ));
         }
@@ -69,27 +66,27 @@ impl Config {
         problems
     }
 
-    /// The address of the Fila door with TLS, if it is to be opened.
+    /// The address of the Fila TLS listener, if enabled.
     pub(crate) fn fila_tls_address(&self) -> Option<SocketAddr> {
         self.tls_address(self.no_fila_tls, self.fila_tls, FILA_TLS)
     }
 
-    /// The address of the AMQP door with TLS, if it is to be opened.
+    /// The address of the AMQP TLS listener, if enabled.
     pub(crate) fn amqp_tls_address(&self) -> Option<SocketAddr> {
         self.tls_address(self.no_amqp_tls, self.amqp_tls, AMQP_TLS)
     }
 
-    /// The address of the FireMQ door with TLS, if it is to be opened.
+    /// The address of the FireMQ TLS listener, if enabled.
     pub(crate) fn firemq_tls_address(&self) -> Option<SocketAddr> {
         self.tls_address(self.no_firemq_tls, self.firemq_tls, FIREMQ_TLS)
     }
 
-    /// The address of the Amaquet door with TLS, if it is to be opened.
+    /// The address of the Amaquet TLS listener, if enabled.
     pub(crate) fn amaquet_tls_address(&self) -> Option<SocketAddr> {
         self.tls_address(self.no_amaquet_tls, self.amaquet_tls, AMAQUET_TLS)
     }
 
-    /// The address of the HTTP door with TLS, if it is to be opened.
+    /// The address of the HTTPS listener, if enabled.
     pub(crate) fn http_tls_address(&self) -> Option<SocketAddr> {
         self.tls_address(self.no_http_tls, self.http_tls, HTTP_TLS)
     }
@@ -104,7 +101,7 @@ impl Config {
         wanted.then(|| addr.unwrap_or(default))
     }
 
-    /// The doors that are to be opened.
+    /// The enabled listeners.
     fn doors(&self) -> Vec<DoorAddress> {
         let door =
             |name, tls, addr: Option<SocketAddr>| addr.map(|addr| DoorAddress { name, tls, addr });
@@ -125,10 +122,10 @@ impl Config {
 
     fn exposed(&self, door: DoorAddress) -> Option<String> {
         let DoorAddress { name, tls, addr } = door;
-        // With TLS a certificate is proof, if nobody gets in without.
+        // Required client certificates count as authentication.
         let required = self.tls_client_auth == ClientAuth::Required;
         let certified = tls && required && self.tls_client_ca.is_some();
-        // Who comes here has to log in, and guest may not come from elsewhere.
+        // These protocols require a login, and guest cannot log in remotely.
         let has_logins = name.starts_with("amqp") || name.starts_with("firemq");
         let logs_in = has_logins && self.is_guest_at_home();
         let proved = certified || logs_in || self.wants_keys();
@@ -136,19 +133,19 @@ impl Config {
             return None;
         }
         Some(format!(
-            "{name} = \"{addr}\" can be reached from other machines, and nobody has to prove who \
-             they are: set auth.enabled or auth.bootstrap_apikey, use a loopback address, or say \
+            "{name} = \"{addr}\" can be reached from other machines without authentication: \
+             set auth.enabled or auth.bootstrap_apikey, use a loopback address, or pass \
              --allow-unauthenticated"
         ))
     }
 
-    /// Whether the password that everybody knows lets nobody in from other machines.
+    /// Whether the default guest login is unusable from other machines.
     fn is_guest_at_home(&self) -> bool {
         let is_bound = self.auth_loopback_users.iter().any(|name| name == "guest");
         is_bound || self.auth_guest == Authenticate::False
     }
 
-    /// Whether clients must show a key, whatever the data directory holds.
+    /// Whether the configuration requires API keys, regardless of the data directory.
     fn wants_keys(&self) -> bool {
         match self.auth_enabled {
             Authenticate::True => true,
@@ -165,7 +162,7 @@ impl Config {
         let mut problems = Vec::new();
         if self.auth_enabled == Authenticate::False && self.has_bootstrap_key() {
             problems.push(
-                "a bootstrap key is set but auth.enabled is false: nobody would have to show it"
+                "a bootstrap key is set but auth.enabled is false: no client would need the key"
                     .to_owned(),
             );
         }
@@ -178,7 +175,7 @@ impl Config {
         problems
     }
 
-    /// Options of TLS that need others.
+    /// TLS options that are set without the options they require.
     fn incomplete_tls(&self) -> Vec<String> {
         let mut problems = Vec::new();
         let certificate = self.tls_certificate.is_some();
@@ -201,8 +198,8 @@ impl Config {
         }
         if certificate && !self.doors().iter().any(|door| door.tls) {
             problems.push(
-                "tls.certificate is set but no door uses it: remove no_fila_tls, no_amqp_tls, \
-                 no_firemq_tls, no_amaquet_tls or no_http_tls"
+                "tls.certificate is set but no listener uses it: remove no_fila_tls, \
+                 no_amqp_tls, no_firemq_tls, no_amaquet_tls or no_http_tls"
                     .to_owned(),
             );
         }

@@ -8,8 +8,8 @@ use super::{Kind, OPTIONS, OptionSpec};
 #[must_use]
 pub fn markdown() -> String {
     let mut text = String::from(
-        "| key in `tanda.toml` | flag | environment | default | allowed | what it does |\n\
-         | --- | --- | --- | --- | --- | --- |\n",
+        "| key in `tanda.toml` | flag | environment | default | allowed | description |\n| --- \
+         | --- | --- | --- | --- | --- |\n",
     );
     for spec in OPTIONS {
         let default = if spec.default.is_empty() {

@@ -8,7 +8,7 @@ const RABBITMQ_KEYS: &str = "listeners management loopback_users default_user de
     channel_max frame_max heartbeat consumer_timeout max_message_size tcp_listen_options \
     collect_statistics_interval mqtt stomp web_stomp web_mqtt prometheus";
 
-/// Says what an invalid configuration file is instead, if that can be told.
+/// Identifies the actual format of an invalid configuration file, if possible.
 pub(super) fn identify(path: &str, text: &str) -> Option<&'static str> {
     let name = path.rsplit('/').next().unwrap_or(path);
     let lines = text.lines().map(str::trim);
@@ -26,7 +26,7 @@ pub(super) fn identify(path: &str, text: &str) -> Option<&'static str> {
     }
     if start.starts_with('{') {
         return Some(
-            "this is JSON, and the configuration is TOML; a file of definitions is given with \
+            "this is JSON, but the configuration must be TOML; pass a definitions file with \
              --load-definitions",
         );
     }

@@ -1,4 +1,4 @@
-//! Layers of configuration: command line over environment over file over default.
+//! Merges the configuration layers. Precedence: command line, environment, file, default.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -13,7 +13,7 @@ use super::{
 /// Where a value came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// Nobody set it.
+    /// The option was not set.
     Default,
     /// The configuration file.
     File(String),
@@ -34,10 +34,10 @@ impl fmt::Display for Source {
     }
 }
 
-/// Something wrong with the configuration.
+/// A configuration error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mistake {
-    /// Where it is.
+    /// Where the invalid value was set.
     pub source: Source,
     /// What is wrong, with the value, and what is allowed.
     pub problem: String,
@@ -52,14 +52,14 @@ impl fmt::Display for Mistake {
     }
 }
 
-/// Everything that is wrong with the configuration, found in one go.
+/// All errors found in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mistakes(pub Vec<Mistake>);
 
 impl fmt::Display for Mistakes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plural = if self.0.len() == 1 { "" } else { "s" };
-        write!(f, "{} mistake{plural} in the configuration", self.0.len())?;
+        write!(f, "{} error{plural} in the configuration", self.0.len())?;
         for mistake in &self.0 {
             write!(f, "\n  {mistake}")?;
         }
@@ -69,29 +69,29 @@ impl fmt::Display for Mistakes {
 
 impl std::error::Error for Mistakes {}
 
-/// What the configuration is made from. Pure data: nothing is read from the process here.
+/// The inputs to [`load`], which reads nothing from the process itself.
 #[derive(Clone, Debug, Default)]
 pub struct Sources {
     /// The file's path and text.
     pub file: Option<(String, String)>,
-    /// Environment variables; others than `TANDA_*` are ignored.
+    /// Environment variables; only `TANDA_*` are used.
     pub env: Vec<(String, String)>,
-    /// Flags given: the option's key and the value.
+    /// Flags, as option key and value.
     pub flags: Vec<(String, String)>,
 }
 
-/// A configuration and where it came from.
+/// A resolved configuration and the source of each value.
 #[derive(Clone, Debug)]
 pub struct Loaded {
     /// The values.
     pub config: Config,
     /// Each option's value as text, and its source; in the order of [`OPTIONS`].
     pub origins: Vec<(&'static str, String, Source)>,
-    /// What is suspicious but not wrong, such as an unknown `TANDA_*` variable.
+    /// Non-fatal problems, such as an unknown `TANDA_*` variable.
     pub warnings: Vec<String>,
 }
 
-/// Texts of options by key; a stronger layer has replaced a weaker one.
+/// The highest-precedence text of each option, by key.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Layers {
     pub(super) values: BTreeMap<String, (String, Source)>,
@@ -103,7 +103,7 @@ impl Layers {
         self.values.keys().cloned().collect()
     }
 
-    /// Reads one option; a wrong value becomes a mistake.
+    /// Parses one option, adding any error to `mistakes`.
     pub(super) fn read<T: Setting>(
         &self,
         key: &str,
@@ -138,13 +138,13 @@ fn out_of_range<T: Setting>(value: &T, range: Option<(&str, &str)>) -> Option<St
     let (low_text, high_text) = range?;
     let low = T::parse(low_text).ok()?;
     let high = T::parse(high_text).ok()?;
-    (!value.within(&low, &high)).then(|| format!("allowed is {low_text} to {high_text}"))
+    (!value.within(&low, &high)).then(|| format!("the allowed range is {low_text} to {high_text}"))
 }
 
-/// Makes the configuration from its sources.
+/// Builds the configuration from its sources.
 ///
 /// # Errors
-/// All mistakes at once.
+/// Returns all errors at once.
 pub fn load(sources: &Sources) -> Result<Loaded, Mistakes> {
     let mut layers = Layers::default();
     let mut mistakes = Vec::new();
@@ -207,8 +207,8 @@ fn origins(layers: &mut Layers) -> Vec<(&'static str, String, Source)> {
     OPTIONS.iter().map(of).collect()
 }
 
-/// Variables that are ours and no options of the broker: where its file is, and where the commands
-/// of an operator find it.
+/// `TANDA_*` variables that are not broker options: the configuration file's path and the CLI's
+/// connection settings.
 const NO_OPTIONS: [&str; 13] = [
     "TANDA_CONFIG",
     "TANDA_ADDR",
@@ -228,7 +228,7 @@ const NO_OPTIONS: [&str; 13] = [
 fn read_env(env: &[(String, String)], layers: &mut Layers, warnings: &mut Vec<String>) {
     for (name, text) in env.iter().filter(|(name, _)| name.starts_with("TANDA_")) {
         if let Some(spec) = OPTIONS.iter().find(|spec| spec.env() == *name) {
-            // The CLI reads these too, and takes an empty one as not set.
+            // The CLI also reads these, and treats an empty one as unset.
             if spec.kind == Kind::Address && text.is_empty() && !spec.default.is_empty() {
                 continue;
             }
@@ -237,12 +237,12 @@ fn read_env(env: &[(String, String)], layers: &mut Layers, warnings: &mut Vec<St
                 (text.clone(), Source::Env(name.clone())),
             );
         } else if !NO_OPTIONS.contains(&name.as_str()) {
-            // A warning only: orchestrators put variables of their own under a service's name.
+            // Only a warning, because orchestrators set their own variables named after a service.
             let names: Vec<String> = OPTIONS.iter().map(OptionSpec::env).collect();
             let hint = nearest(name, names.iter().map(String::as_str))
                 .map_or_else(String::new, |near| format!("; did you mean {near}?"));
             warnings.push(format!(
-                "the environment variable {name} is no option{hint}"
+                "the environment variable {name} is not an option{hint}"
             ));
         }
     }
@@ -253,7 +253,7 @@ fn read_file(path: &str, text: &str, layers: &mut Layers, mistakes: &mut Vec<Mis
     let mut table = match text.parse::<toml::Table>() {
         Ok(table) => table,
         Err(error) => {
-            // Not the line itself: it may hold a secret.
+            // Do not quote the line: it may contain a secret.
             let start = error.span().map_or(0, |span| span.start);
             let before = text.get(..start).unwrap_or_default();
             let line = before.matches('\n').count() + 1;
@@ -295,8 +295,8 @@ fn read_file(path: &str, text: &str, layers: &mut Layers, mistakes: &mut Vec<Mis
     }
 }
 
-/// The option of a key of the file. TOML has no place for a text and a section of one name, so an
-/// address may also stand in the section, as `address`.
+/// Looks up the option for a key in the file. TOML cannot have a string and a table with the same
+/// name, so an address may also be set as `address` inside the table.
 fn spec_of(key: &str) -> Option<&'static OptionSpec> {
     let named = |key: &str| OPTIONS.iter().find(|spec| spec.key == key);
     let in_section = || key.strip_suffix(".address").and_then(named);
@@ -312,7 +312,7 @@ fn unknown_key(key: &str) -> String {
     format!("unknown option `{key}`{hint}")
 }
 
-/// Tables become dotted keys. An empty table of an unknown name is named too.
+/// Flattens tables into dotted keys.
 fn flatten(prefix: &str, table: toml::Table, flat: &mut Vec<(String, toml::Value)>) {
     for (name, value) in table {
         let key = if prefix.is_empty() {
@@ -332,7 +332,8 @@ fn flatten(prefix: &str, table: toml::Table, flat: &mut Vec<(String, toml::Value
     }
 }
 
-/// The text that the value would have as a flag; an error when the file's type does not fit.
+/// Converts a TOML value to the text it would have as a flag. Fails if its type is wrong for the
+/// option.
 fn text_of(spec: &OptionSpec, value: &toml::Value) -> Result<String, String> {
     match (spec.kind, value) {
         (_, toml::Value::String(text)) => Ok(text.clone()),
@@ -346,7 +347,7 @@ fn text_of(spec: &OptionSpec, value: &toml::Value) -> Result<String, String> {
                 .map(|words| words.join(","))
                 .ok_or_else(|| format!("{}: expected an array of strings", spec.key))
         }
-        // A duration without a unit is passed on: the option's own error says so.
+        // A duration without a unit is passed on, so that the option's parser reports it.
         (Kind::Count | Kind::Duration | Kind::Size, toml::Value::Integer(number)) => {
             Ok(number.to_string())
         }

@@ -1,7 +1,7 @@
-//! Configuration: what can be set, where from, and what it resolves to.
+//! Configuration: the options, their sources and their precedence.
 //!
-//! Owns the declaration of every option and the rules by which layers override each other. It
-//! refuses to know the process: arguments, environment and file come in as [`Sources`].
+//! This module reads nothing from the process: arguments, environment and file are passed in as
+//! [`Sources`].
 
 mod address;
 mod check;

@@ -1,6 +1,6 @@
-//! The name that a mistyped one was probably meant to be.
+//! Suggests the intended name for a mistyped one.
 
-/// The closest of `names` to `typed`, when it is close enough to be worth naming.
+/// The name closest to `typed`, if it is close enough to suggest.
 pub(super) fn nearest<'a>(typed: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let scored = names.map(|name| (distance(typed, name).min(without_table(typed, name)), name));
     let (edits, name) = scored.min_by_key(|(edits, _)| *edits)?;

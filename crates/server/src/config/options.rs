@@ -1,7 +1,7 @@
-//! Every option, declared once.
+//! Declares every option once.
 //!
-//! One line here gives the field of [`Config`], the flag, the environment variable, the key in
-//! `tanda.toml`, the default, the bounds and the documentation.
+//! Each declaration generates the field of [`Config`], the flag, the environment variable, the key
+//! in `tanda.toml`, the default, the bounds and the documentation.
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
@@ -14,23 +14,23 @@ use super::{
     },
 };
 
-/// What is known of an option besides its value.
+/// An option's metadata.
 #[derive(Clone, Copy, Debug)]
 pub struct OptionSpec {
-    /// Key in `tanda.toml`; dots are tables.
+    /// Key in `tanda.toml`; dots separate tables.
     pub key: &'static str,
-    /// What it holds.
+    /// The value's type.
     pub kind: Kind,
-    /// Its default, as one would write it.
+    /// The default, as text.
     pub default: &'static str,
-    /// Smallest and largest value allowed, as one would write them.
+    /// The minimum and maximum, as text.
     pub range: Option<(&'static str, &'static str)>,
-    /// What it does.
+    /// The description.
     pub doc: &'static str,
 }
 
 impl OptionSpec {
-    /// Its flag, without the dashes in front: `limits.max_body` is `limits-max-body`.
+    /// The flag without leading dashes: `limits.max_body` is `limits-max-body`.
     #[must_use]
     pub fn flag(&self) -> String {
         self.key.replace(['.', '_'], "-")
@@ -48,11 +48,11 @@ macro_rules! options {
         $(#[doc = $doc:literal])+
         $field:ident: $ty:ty = $key:literal, $default:literal $(, $min:literal ..= $max:literal)?;
     )+) => {
-        /// The configuration, resolved and checked.
+        /// The resolved and validated configuration.
         #[derive(Clone, Debug)]
         pub struct Config {
             $( $(#[doc = $doc])+ pub $field: $ty, )+
-            /// `[[users]]`, which only the file can have.
+            /// `[[users]]`, which can only be set in the file.
             pub users: Vec<ConfiguredUser>,
             /// Keys of the options that a flag, the environment or the file set.
             pub set_keys: Vec<String>,
@@ -70,8 +70,8 @@ macro_rules! options {
         ];
 
         impl Config {
-            /// Reads every option from its strongest layer. `None` when any was wrong; what was
-            /// wrong is in `mistakes`.
+            /// Reads every option from its highest-precedence layer. Returns `None` if any is
+            /// invalid, with the errors in `mistakes`.
             pub(super) fn resolve(layers: &Layers, mistakes: &mut Vec<Mistake>) -> Option<Self> {
                 $( let $field = layers.read::<$ty>(
                     $key,
@@ -96,244 +96,242 @@ macro_rules! range {
 }
 
 options! {
-    /// Directory of everything that is kept; made when it does not exist.
+    /// Directory for all persistent data; created if it does not exist.
     data_dir: PathBuf = "data_dir", "tanda-data";
-    /// Address of the Fila door. Port 0 picks a free port.
+    /// Address of the Fila listener. Port 0 picks a free port.
     fila: SocketAddr = "fila", "127.0.0.1:5555";
-    /// Address of the Fila door with TLS, which is open when `tls.certificate` is given. Empty:
+    /// Address of the Fila TLS listener, which is enabled when `tls.certificate` is set. Empty:
     /// 127.0.0.1:5556. Port 0 picks a free port.
     fila_tls: Option<SocketAddr> = "fila_tls", "";
-    /// Address of the AMQP 0-9-1 door. Port 0 picks a free port.
+    /// Address of the AMQP 0-9-1 listener. Port 0 picks a free port.
     amqp: SocketAddr = "amqp", "127.0.0.1:5672";
-    /// Address of the AMQP door with TLS, which is open when `tls.certificate` is given. Empty:
+    /// Address of the AMQP TLS listener, which is enabled when `tls.certificate` is set. Empty:
     /// 127.0.0.1:5671. Port 0 picks a free port.
     amqp_tls: Option<SocketAddr> = "amqp_tls", "";
-    /// Address of the FireMQ door. Port 0 picks a free port.
+    /// Address of the FireMQ listener. Port 0 picks a free port.
     firemq: SocketAddr = "firemq", "127.0.0.1:5673";
-    /// Address of the FireMQ door with TLS, which is open when `tls.certificate` is given. Empty:
+    /// Address of the FireMQ TLS listener, which is enabled when `tls.certificate` is set. Empty:
     /// 127.0.0.1:5674. Port 0 picks a free port.
     firemq_tls: Option<SocketAddr> = "firemq_tls", "";
-    /// Address of the Amaquet door; in a file with a section `[amaquet]` its `address`. Port 0
-    /// picks a free port.
+    /// Address of the Amaquet listener; in a file with an `[amaquet]` section, set it there as
+    /// `address`. Port 0 picks a free port.
     amaquet: SocketAddr = "amaquet", "127.0.0.1:7272";
-    /// Address of the Amaquet door with TLS, which is open when `tls.certificate` is given. Empty:
+    /// Address of the Amaquet TLS listener, which is enabled when `tls.certificate` is set. Empty:
     /// 127.0.0.1:7273. Port 0 picks a free port.
     amaquet_tls: Option<SocketAddr> = "amaquet_tls", "";
-    /// Address of the HTTP door, which also takes FireMQ over WebSocket at `/fire`. Port 0 picks a
-    /// free port.
+    /// Address of the HTTP listener, which also serves FireMQ over WebSocket at `/fire`. Port 0
+    /// picks a free port.
     http: SocketAddr = "http", "127.0.0.1:15672";
-    /// Address of the HTTP door with TLS, which is open when `tls.certificate` is given. Empty:
+    /// Address of the HTTPS listener, which is enabled when `tls.certificate` is set. Empty:
     /// 127.0.0.1:15671. Port 0 picks a free port.
     http_tls: Option<SocketAddr> = "http_tls", "";
-    /// Do not open the Fila door.
+    /// Disable the Fila listener.
     no_fila: bool = "no_fila", "false";
-    /// Do not open the Fila door with TLS.
+    /// Disable the Fila TLS listener.
     no_fila_tls: bool = "no_fila_tls", "false";
-    /// Do not open the AMQP door.
+    /// Disable the AMQP listener.
     no_amqp: bool = "no_amqp", "false";
-    /// Do not open the AMQP door with TLS.
+    /// Disable the AMQP TLS listener.
     no_amqp_tls: bool = "no_amqp_tls", "false";
-    /// Do not open the FireMQ door.
+    /// Disable the FireMQ listener.
     no_firemq: bool = "no_firemq", "false";
-    /// Do not open the FireMQ door with TLS.
+    /// Disable the FireMQ TLS listener.
     no_firemq_tls: bool = "no_firemq_tls", "false";
-    /// Do not open the Amaquet door.
+    /// Disable the Amaquet listener.
     no_amaquet: bool = "no_amaquet", "false";
-    /// Do not open the Amaquet door with TLS.
+    /// Disable the Amaquet TLS listener.
     no_amaquet_tls: bool = "no_amaquet_tls", "false";
-    /// Do not take FireMQ over WebSocket at the HTTP doors.
+    /// Disable FireMQ over WebSocket on the HTTP and HTTPS listeners.
     no_firemq_ws: bool = "no_firemq_ws", "false";
-    /// Do not open the HTTP door.
+    /// Disable the HTTP listener.
     no_http: bool = "no_http", "false";
-    /// Do not open the HTTP door with TLS.
+    /// Disable the HTTPS listener.
     no_http_tls: bool = "no_http_tls", "false";
-    /// Allow doors on addresses that other machines can reach, although nobody has to prove who
-    /// they are.
+    /// Allow listeners that other machines can reach, even without authentication.
     allow_unauthenticated: bool = "allow_unauthenticated", "false";
-    /// Address told to clients that ask where a queue lives. Empty: the address of the Fila door.
+    /// Address reported to clients that ask which node has a queue. Empty: the address of the Fila
+    /// listener.
     advertised_addr: String = "advertised_addr", "";
     /// Host names, besides IP addresses and `localhost`, under which the HTTP API also serves
     /// `/fire` and requests without a login.
     http_hosts: Vec<String> = "http_hosts", "";
-    /// Origins of web pages, like `https://shop.example`, that may log in as guest over WebSocket,
-    /// besides those of this machine and of the HTTP door itself. Pages from elsewhere need
-    /// another user.
+    /// Web origins, like `https://shop.example`, whose pages may log in as guest over WebSocket, in
+    /// addition to this machine and the HTTP listener itself. Pages from other origins need another
+    /// user.
     firemq_ws_origins: Vec<String> = "firemq_ws_origins", "";
-    /// Whether clients must show an API key. `auto`: when a bootstrap key is configured, or was
-    /// ever made in this data directory.
+    /// Whether clients must present an API key. `auto`: if a bootstrap key is configured, or was
+    /// ever created in this data directory.
     auth_enabled: Authenticate = "auth.enabled", "auto";
-    /// Secret of the first API key, which may do everything: at least 32 characters. Better from
-    /// the environment or a file than as a flag, which all users of the machine can see.
+    /// Secret of the first API key, which is a superadmin key: at least 32 characters. Prefer the
+    /// environment or a file, because all users of the machine can see a flag.
     auth_bootstrap_apikey: Option<ConfiguredSecret> = "auth.bootstrap_apikey", "";
-    /// File that holds this secret and nothing else.
+    /// File that contains only the bootstrap key's secret.
     auth_bootstrap_apikey_file: Option<PathBuf> = "auth.bootstrap_apikey_file", "";
-    /// Whether the user `guest` may log in with its first password, `guest`. `auto`: where clients
-    /// of other doors need not show an API key.
+    /// Whether the user `guest` may log in with the default password, `guest`. `auto`: only if API
+    /// keys are not required.
     auth_guest: Authenticate = "auth.guest", "auto";
-    /// Users who may only come from this machine.
+    /// Users who may connect only from this machine.
     auth_loopback_users: Vec<String> = "auth.loopback_users", "guest";
-    /// Which name in a client's certificate is the user's, who logs in with it (EXTERNAL).
+    /// Which name in a client certificate is the user name for EXTERNAL logins.
     auth_certificate_name: CertificateName = "auth.certificate_name", "common_name";
-    /// File of definitions (virtual hosts, users, permissions, exchanges, queues, bindings, as
-    /// RabbitMQ exports them) that is loaded at every start.
+    /// Definitions file to load at every start: virtual hosts, users, permissions, exchanges,
+    /// queues and bindings, in RabbitMQ's export format.
     load_definitions: Option<PathBuf> = "load_definitions", "";
-    /// PEM file with the certificate of the doors with TLS: first its own, then those between it
-    /// and its authority.
+    /// PEM file with the certificate chain of the TLS listeners: the server certificate first, then
+    /// any intermediates.
     tls_certificate: Option<PathBuf> = "tls.certificate", "";
-    /// PEM file with the private key of that certificate, not encrypted.
+    /// PEM file with the certificate's unencrypted private key.
     tls_key: Option<PathBuf> = "tls.key", "";
-    /// PEM file with the authorities whose certificates clients may show. Empty: clients are not
-    /// asked for one.
+    /// PEM file with the CAs trusted for client certificates. Empty: no client certificate is
+    /// requested.
     tls_client_ca: Option<PathBuf> = "tls.client_ca", "";
-    /// Whether clients must show a certificate, when `tls.client_ca` is given.
+    /// Whether clients must present a certificate when `tls.client_ca` is set.
     tls_client_auth: ClientAuth = "tls.client_auth", "required";
-    /// How often the files of TLS are looked at; changed ones are read again, as on SIGHUP, and
-    /// serve new connections.
+    /// How often the TLS files are checked for changes. Changed files are reloaded, as on SIGHUP,
+    /// and apply to new connections.
     tls_reload_interval: Duration = "tls.reload_interval", "5s", "10ms" ..= "1d";
-    /// How much is written to standard error.
+    /// Verbosity of the log on standard error.
     log_level: LogLevel = "log.level", "info";
 
-    /// Length of a lease, for queues that do not say.
+    /// Default lease duration.
     queue_visibility_timeout: Duration = "queue.visibility_timeout", "30s", "1ms" ..= "365d";
-    /// How long a deduplication key is remembered after its message left, for queues that do not
-    /// say.
+    /// Default time that a deduplication key is remembered after its message leaves the queue.
     queue_dedup_window: Duration = "queue.dedup_window", "10m", "1ms" ..= "365d";
-    /// Deliveries of a message in total before it becomes a dead letter, for queues that do not
-    /// say.
+    /// Default number of delivery attempts before a message is dead-lettered.
     queue_max_attempts: u32 = "queue.max_attempts", "3", "1" ..= "1000000";
-    /// Shape of the delay before a retry, for queues that do not say.
+    /// Default backoff strategy for retries.
     queue_backoff: BackoffShape = "queue.backoff", "exponential";
-    /// Delay before the first retry, for queues that do not say.
+    /// Default delay before the first retry.
     queue_backoff_initial: Duration = "queue.backoff_initial", "1s", "1ms" ..= "365d";
-    /// Longest delay before a retry, for queues that do not say.
+    /// Default maximum delay before a retry.
     queue_backoff_max: Duration = "queue.backoff_max", "60s", "1ms" ..= "365d";
-    /// After a restart, how long consumers of a queue with fast deliveries may claim what they
-    /// held, for queues that do not say.
+    /// Default time after a restart in which consumers of a queue with fast durability may reclaim
+    /// their messages.
     queue_reclaim_grace: Duration = "queue.reclaim_grace", "5s", "1ms" ..= "1h";
-    /// Messages that a fairness key of weight 1 may take in one turn.
+    /// Messages delivered per turn for a fairness key of weight 1.
     queue_quantum: u32 = "queue.quantum", "1", "1" ..= "1000";
 
-    /// Virtual host that the Fila door serves, and in which grants of API keys count at the doors
-    /// of AMQP, FireMQ and HTTP. It is made at the start if it is missing, and cannot be deleted.
+    /// Virtual host that Fila serves, and in which API key grants apply over AMQP, FireMQ and HTTP.
+    /// It is created at startup if missing, and cannot be deleted.
     fila_vhost: String = "fila.vhost", "/";
-    /// Virtual host that the Amaquet door serves.
+    /// Virtual host that Amaquet serves.
     amaquet_vhost: String = "amaquet.vhost", "/";
-    /// Largest payload of an Amaquet request. Answers may be longer, by escapes and base64.
+    /// Maximum payload of an Amaquet request. Responses may be longer because of escapes and
+    /// base64.
     amaquet_max_payload: ByteSize = "amaquet.limits.max_payload", "16MiB", "1KiB" ..= "64MiB";
-    /// Time in which the rest of an Amaquet frame must come once its beginning is there.
+    /// Time allowed to receive the rest of a partial Amaquet frame.
     amaquet_partial_frame_timeout: Duration
         = "amaquet.limits.partial_frame_timeout", "10s", "100ms" ..= "1h";
-    /// Amaquet commands of one connection that are not answered yet; more are refused.
+    /// Maximum Amaquet commands in progress per connection; further ones are rejected.
     amaquet_active_per_connection: u32
         = "amaquet.limits.active_per_connection", "256", "1" ..= "32000";
-    /// The same of all connections together.
+    /// Maximum Amaquet commands in progress across all connections.
     amaquet_active_total: u32 = "amaquet.limits.active_total", "16384", "1" ..= "10000000";
-    /// Payloads that Amaquet frames have announced and that are not handled yet, of all
-    /// connections together; a connection that announces more is closed. Small ones, up to 4 KiB,
-    /// do not count; who has not logged in gets the first quarter only.
+    /// Maximum total size of Amaquet payloads that are announced but not yet handled, across all
+    /// connections; a connection that exceeds it is closed. Payloads up to 4 KiB do not count.
+    /// Unauthenticated connections may use only the first quarter.
     amaquet_payload_reservation: ByteSize
         = "amaquet.limits.payload_reservation", "256MiB", "1KiB" ..= "1TiB";
-    /// Longest time that an Amaquet command may ask to wait.
+    /// Maximum wait time that an Amaquet command may request.
     amaquet_max_wait: Duration = "amaquet.limits.max_wait", "5m", "1ms" ..= "1d";
 
-    /// Connections at a time: Fila, AMQP, FireMQ and Amaquet, with and without TLS together,
-    /// unfinished handshakes included. Lowered, with a warning, to fit the limit of open files.
-    /// When all are there, a new one takes the place of the oldest that has not introduced itself.
+    /// Maximum Fila, AMQP, FireMQ and Amaquet connections in total, including TLS connections and
+    /// unfinished handshakes. Lowered, with a warning, to fit the open file limit. At the limit, a
+    /// new connection evicts the oldest one that has not completed its handshake.
     limits_connections_max: u32 = "limits.connections_max", "10000", "1" ..= "1000000";
-    /// Largest frame that is taken from a peer, and sent to one. The default is at most
-    /// `limits.max_body`.
+    /// Maximum frame size, in either direction. The default is capped at `limits.max_body`.
     limits_max_frame: ByteSize = "limits.max_frame", "16MiB", "64KiB" ..= "1GiB";
-    /// Largest request put together from continuation frames.
+    /// Maximum size of a request reassembled from continuation frames.
     limits_max_body: ByteSize = "limits.max_body", "256MiB", "64KiB" ..= "1GiB";
-    /// Largest body of a message. The default is at most `limits.max_body`.
+    /// Maximum message body size. The default is capped at `limits.max_body`.
     limits_max_message: ByteSize = "limits.max_message", "128MiB", "1KiB" ..= "192MiB";
-    /// Requests of one connection of which only some continuation frames have come.
+    /// Maximum partially received multi-frame requests per connection.
     limits_unfinished_max: u32 = "limits.unfinished_max", "16", "1" ..= "1024";
-    /// Requests of one connection that wait for their answer; more are not read before that.
+    /// Maximum unanswered requests per connection; at the limit, the broker stops reading from the
+    /// connection.
     limits_requests_max: u32 = "limits.requests_max", "1024", "1" ..= "32000";
-    /// Subscriptions of one connection.
+    /// Maximum subscriptions per connection.
     limits_subscriptions_max: u32 = "limits.subscriptions_max", "1024", "1" ..= "32000";
-    /// Bytes of deliveries on their way to one connection; a slow reader gets no more until it has
-    /// read.
+    /// Maximum bytes of deliveries buffered per connection; a slow reader gets no more until it
+    /// catches up.
     limits_outbound: ByteSize = "limits.outbound", "8MiB", "64KiB" ..= "1GiB";
-    /// Bytes of answers that one connection may leave unread before its requests are not read any
-    /// more.
+    /// Maximum bytes of unread responses per connection; at the limit, the broker stops reading its
+    /// requests.
     limits_replies: ByteSize = "limits.replies", "4MiB", "64KiB" ..= "1GiB";
-    /// Memory of all these connections together: requests of which a part has come, and what is
-    /// sent to peers and not read by them. Over it, connections that hold more than their share
-    /// end.
+    /// Maximum buffer memory across all connections, for partial requests and unread output. Above
+    /// it, connections that use more than their share are closed.
     limits_connections_memory: ByteSize = "limits.connections_memory", "1GiB", "1MiB" ..= "1TiB";
-    /// Queues, their dead-letter queues not counted.
+    /// Maximum number of queues, excluding their dead-letter queues.
     limits_queues_max: u32 = "limits.queues_max", "100000", "1" ..= "10000000";
-    /// Virtual hosts, `/` included.
+    /// Maximum number of virtual hosts, including `/`.
     limits_vhosts_max: u32 = "limits.vhosts_max", "1000", "1" ..= "100000";
-    /// Exchanges of all virtual hosts, with the five that each has from the beginning.
+    /// Maximum number of exchanges across all virtual hosts, including the five predeclared in
+    /// each.
     limits_exchanges_max: u32 = "limits.exchanges_max", "100000", "5" ..= "10000000";
-    /// Bindings of all exchanges, those of the default exchange not counted.
+    /// Maximum number of bindings, excluding those of the default exchange.
     limits_bindings_max: u32 = "limits.bindings_max", "1000000", "1" ..= "10000000";
-    /// Largest weight of a fairness key; a larger one counts as this.
+    /// Maximum weight of a fairness key; larger weights are clamped to it.
     limits_weight_max: u32 = "limits.weight_max", "1000000", "1" ..= "4294967295";
-    /// API keys.
+    /// Maximum number of API keys.
     limits_api_keys_max: u32 = "limits.api_keys_max", "10000", "1" ..= "100000";
-    /// Users.
+    /// Maximum number of users.
     limits_users_max: u32 = "limits.users_max", "10000", "1" ..= "1000000";
-    /// Requests that wait for the broker's thread, all connections together; above it they are
-    /// refused as ChannelFull.
+    /// Maximum requests queued for the broker thread, across all connections; further ones are
+    /// rejected with ChannelFull.
     limits_waiting_max: u32 = "limits.waiting_max", "65536", "64" ..= "10000000";
-    /// Bytes of requests that wait for the broker's thread; above it they are refused as
+    /// Maximum bytes of requests queued for the broker thread; further ones are rejected with
     /// ChannelFull.
     limits_waiting: ByteSize = "limits.waiting", "64MiB", "1MiB" ..= "16GiB";
-    /// What a refused client is told to wait before it tries again.
+    /// Retry delay suggested to a rejected client.
     limits_retry_after: Duration = "limits.retry_after", "50ms", "1ms" ..= "1m";
-    /// Time for a new connection to introduce itself.
+    /// Time allowed for a new connection to complete its handshake.
     limits_handshake_timeout: Duration = "limits.handshake_timeout", "10s", "100ms" ..= "10m";
-    /// Time without progress in the middle of a frame, or while a peer reads nothing of what it is
-    /// sent, after which the connection is closed.
+    /// Time after which a connection is closed if it stalls in the middle of a frame or reads none
+    /// of its pending output.
     limits_frame_timeout: Duration = "limits.frame_timeout", "60s", "100ms" ..= "1h";
-    /// Silence after which the broker asks a peer whether it still lives.
+    /// Idle time after which the broker pings a peer.
     limits_ping_idle: Duration = "limits.ping_idle", "15s", "100ms" ..= "1h";
-    /// Time for the answer to that; then the connection is closed.
+    /// Time allowed for the reply to a ping before the connection is closed.
     limits_pong_timeout: Duration = "limits.pong_timeout", "30s", "100ms" ..= "1h";
-    /// Largest AMQP frame, in either direction; clients may ask for smaller ones.
+    /// Maximum AMQP frame size, in either direction; clients may negotiate a smaller one.
     limits_amqp_max_frame: ByteSize = "limits.amqp_max_frame", "128KiB", "4KiB" ..= "16MiB";
-    /// Largest FireMQ frame that is taken from a client.
+    /// Maximum FireMQ frame size accepted from a client.
     limits_firemq_max_frame: ByteSize = "limits.firemq_max_frame", "16MiB", "64KiB" ..= "1GiB";
-    /// Channels of one AMQP connection.
+    /// Maximum channels per AMQP connection.
     limits_channels_max: u32 = "limits.channels_max", "2047", "1" ..= "65535";
-    /// How often AMQP and FireMQ peers show that they live, when the client does not ask for
-    /// something else.
-    /// 0s: not at all.
+    /// Heartbeat interval for AMQP and FireMQ, unless the client requests another. 0s disables
+    /// heartbeats.
     limits_heartbeat: Duration = "limits.heartbeat", "60s", "0s" ..= "10h";
-    /// Deliveries of one AMQP channel that are not acknowledged; a consumer without a prefetch
-    /// limit has this one.
+    /// Maximum unacknowledged deliveries per AMQP channel; it also bounds consumers without a
+    /// prefetch limit.
     limits_unacked_max: u32 = "limits.unacked_max", "1000000", "1" ..= "16000000";
-    /// How long an AMQP delivery may stay without acknowledgement; then it is requeued and its
-    /// channel closed. 0s: for ever.
+    /// How long an AMQP delivery may stay unacknowledged before it is requeued and its channel
+    /// closed. 0s disables the timeout.
     limits_ack_timeout: Duration = "limits.ack_timeout", "30m", "0s" ..= "365d";
 
-    /// CPU time of one call of a queue's script, and of loading it.
+    /// CPU time limit for loading a queue's script and for each call.
     script_time_limit: Duration = "script.time_limit", "10ms", "1ms" ..= "1s";
-    /// Memory of one script, beside the 0.6 MiB that any takes: its data, the message, and garbage.
+    /// Memory limit per script for its data, the message and garbage, on top of a fixed 0.6 MiB.
     script_memory_limit: ByteSize = "script.memory_limit", "1MiB", "256KiB" ..= "64MiB";
 
-    /// Newest part of the log that is kept in memory, so that it is delivered without reading the
-    /// disk. Unless set: at most an eighth of `memory.limit`. More than half of it is lowered
-    /// to that, with a warning.
+    /// Size of the in-memory cache of the newest part of the log, which serves deliveries without
+    /// disk reads. The default is capped at an eighth of `memory.limit`. A value above half of
+    /// `memory.limit` is lowered to half, with a warning.
     memory_log_cache: ByteSize = "memory.log_cache", "64MiB", "1MiB" ..= "64GiB";
-    /// Memory for messages that wait and for the log's cache; over it new messages are refused
-    /// while
-    /// settling goes on. 0B: 60 % of what the machine, or the process's control group, has.
+    /// Memory limit for queued messages and the log cache. Above it, new messages are rejected
+    /// while settlements continue. 0B: 60% of the memory of the machine or the process's control
+    /// group.
     memory_limit: ByteSize = "memory.limit", "0B", "0B" ..= "16TiB";
-    /// Log between two snapshots, and so about the most that a start reads again. Unless set: less
-    /// on a small volume.
+    /// Bytes of log written between snapshots, and so roughly the most that startup replays. The
+    /// default is lower on a small volume.
     snapshot_bytes: ByteSize = "snapshot.bytes", "256MiB", "1MiB" ..= "1TiB";
-    /// Bytes per second at which old contents are copied out of mostly dead parts of the log.
+    /// Bytes per second at which live message contents are copied out of mostly dead log segments.
     reclaim_rate: ByteSize = "reclaim.rate", "32MiB", "64KiB" ..= "16GiB";
-    /// Free space below which new messages are refused while settling goes on. Unless set: less on
-    /// a small volume.
+    /// Free space below which new messages are rejected while settlements continue. The default is
+    /// lower on a small volume.
     disk_reserve: ByteSize = "disk.reserve", "64MiB", "0B" ..= "1TiB";
-    /// Free space below which publishers of AMQP and FireMQ are asked to wait, before anybody has
-    /// to be refused. 0B: 256MiB above `disk.reserve`, less on a small volume.
+    /// Free space below which AMQP and FireMQ publishers are blocked, before any message has to be
+    /// rejected. 0B: 256MiB above `disk.reserve`, less on a small volume.
     disk_alarm: ByteSize = "disk.alarm", "0B", "0B" ..= "1024TiB";
 }
 
@@ -354,7 +352,7 @@ mod tests {
 
     #[test]
     fn the_largest_message_fits_a_record_of_the_log() {
-        // Beside it: the messages before it in the same record, its keys, the record's head.
+        // The record also holds earlier messages, the message's keys and the record header.
         const OTHERS_BYTES: u64 = 4 << 20;
         let option = OPTIONS
             .iter()

@@ -1,11 +1,12 @@
-//! The types an option may have, and how each is read from text.
+//! Option types and their parsers.
 //!
-//! Every value arrives as text, whether it was typed, exported or written into the file, so that an
-//! option means the same thing in all three places.
+//! Every value is parsed from text, so an option means the same as a flag, an environment variable
+//! or a key in the file.
 
 use std::{fmt, net::SocketAddr, path::PathBuf, str::FromStr, time::Duration};
 
-/// What an option holds; decides how it is shown and how a bare number in the file is treated.
+/// An option's type. It determines how the option is displayed and how a bare number in the file is
+/// treated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A path.
@@ -24,14 +25,14 @@ pub enum Kind {
     Choice(&'static [&'static str]),
     /// Free text.
     Text,
-    /// Words separated by commas; an array in the file.
+    /// Comma-separated words; an array in the file.
     List,
     /// Text that is never shown.
     Secret,
 }
 
 impl Kind {
-    /// One word for people.
+    /// The type's name, for help and errors.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -59,12 +60,10 @@ impl Kind {
     }
 }
 
-/// A type that an option may have.
 pub(super) trait Setting: Sized {
-    /// How it is shown.
     const KIND: Kind;
 
-    /// Reads it. The error says what is allowed, without the value.
+    /// Parses a value. The error states what is allowed and does not repeat the value.
     fn parse(text: &str) -> Result<Self, String>;
 
     /// Whether `low <= self <= high`; types without an order have no bounds.
@@ -88,25 +87,25 @@ impl fmt::Display for ByteSize {
     }
 }
 
-/// How much is logged.
+/// Log verbosity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogLevel {
     /// Failures only.
     Error,
-    /// And what an operator should look at.
+    /// Also conditions that need an operator's attention.
     Warn,
-    /// And the life of the process.
+    /// Also process lifecycle events.
     Info,
-    /// And the life of connections.
+    /// Also connection lifecycle events.
     Debug,
     /// Everything.
     Trace,
 }
 
-/// Shape of a retry delay.
+/// Backoff strategy for retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackoffShape {
-    /// Retry at once.
+    /// Retry immediately.
     None,
     /// The same delay each time.
     Fixed,
@@ -114,18 +113,18 @@ pub enum BackoffShape {
     Exponential,
 }
 
-/// Whether clients must show an API key.
+/// Whether clients must present an API key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Authenticate {
-    /// When a bootstrap key is configured, or was ever made.
+    /// If a bootstrap key is configured, or was ever created.
     Auto,
-    /// Yes.
+    /// Always.
     True,
-    /// No.
+    /// Never.
     False,
 }
 
-/// A secret that is configured. It shows itself only where it is asked to.
+/// A configured secret, redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ConfiguredSecret(String);
 
@@ -139,7 +138,7 @@ impl ConfiguredSecret {
         &self.0
     }
 
-    /// Takes a secret from wherever it was read. The error does not repeat it.
+    /// Validates a secret. The error does not repeat it.
     pub(crate) fn new(text: &str) -> Result<Self, String> {
         let (min, max) = (Self::CHARS_MIN, Self::CHARS_MAX);
         let chars = text.chars().count();
@@ -159,7 +158,6 @@ impl fmt::Debug for ConfiguredSecret {
     }
 }
 
-/// What is shown in place of a secret.
 pub(super) const HIDDEN: &str = "(hidden)";
 
 impl Setting for ConfiguredSecret {
@@ -185,21 +183,21 @@ impl Setting for Authenticate {
     }
 }
 
-/// Whether clients of the doors with TLS must show a certificate, where authorities are named.
+/// Whether TLS clients must present a certificate when client CAs are configured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// Every client must.
+    /// Every client must present a certificate.
     Required,
-    /// A client may; one that is shown must be sound.
+    /// A certificate is optional, but must be valid if presented.
     Optional,
 }
 
-/// Which name in a client's certificate is the user's.
+/// Which name in a client certificate is the user name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CertificateName {
-    /// Its common name alone.
+    /// The subject's common name.
     CommonName,
-    /// The whole name, as RFC 4514 writes it.
+    /// The subject's full distinguished name, in RFC 4514 format.
     DistinguishedName,
 }
 
@@ -215,7 +213,7 @@ impl Setting for CertificateName {
     }
 }
 
-/// Empty text is no value.
+/// Empty text parses as `None`.
 impl<T: Setting> Setting for Option<T> {
     const KIND: Kind = T::KIND;
 
@@ -355,7 +353,7 @@ impl Setting for Vec<String> {
     }
 }
 
-/// A choice as it is matched: case is ignored, and `-` is `_`.
+/// Normalizes a choice: lower case, with `-` replaced by `_`.
 fn word(text: &str) -> String {
     text.to_ascii_lowercase().replace('-', "_")
 }

@@ -1,4 +1,4 @@
-//! `[[users]]` in the file: users that a start makes when they are not there.
+//! `[[users]]` in the configuration file: users created at startup if they do not exist.
 
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
@@ -7,31 +7,31 @@ use toml::{Table, Value};
 
 use crate::users::{Pattern, PatternOf, normalize_tag, password};
 
-/// A user of the file.
+/// A user from the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfiguredUser {
-    /// Its name.
+    /// The user name.
     pub name: String,
-    /// By what it logs in.
+    /// The user's password.
     pub password: ConfiguredPassword,
-    /// Its tags.
+    /// The user's tags.
     pub tags: Vec<String>,
-    /// What it may do, by virtual host.
+    /// The user's permissions in each virtual host.
     pub permissions: Vec<NewVhostPermissions>,
 }
 
-/// By what a user of the file logs in.
+/// The password of a configured user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConfiguredPassword {
-    /// No password lets it in; a certificate may.
+    /// No password login; the user may still log in with a certificate.
     None,
-    /// A password of which this is the hash.
+    /// A password hash.
     Hash(PasswordHash),
-    /// The password that stands in this file, read when the user is made.
+    /// A file with the password, read when the user is created.
     File(PathBuf),
 }
 
-/// Reads `[[users]]`; what is wrong is added to `problems`, and no secret is in it.
+/// Parses `[[users]]`. Errors are added to `problems` and contain no secrets.
 pub(super) fn read(value: Value, problems: &mut Vec<String>) -> Vec<ConfiguredUser> {
     let Value::Array(items) = value else {
         problems.push("users: expected tables, each beginning with [[users]]".to_owned());
@@ -41,7 +41,7 @@ pub(super) fn read(value: Value, problems: &mut Vec<String>) -> Vec<ConfiguredUs
     let mut users = Vec::new();
     for (number, item) in (1..).zip(items) {
         let Value::Table(table) = item else {
-            problems.push(format!("users: entry {number} is no table"));
+            problems.push(format!("users: entry {number} is not a table"));
             continue;
         };
         let name = table.get("name").and_then(Value::as_str);
@@ -51,7 +51,7 @@ pub(super) fn read(value: Value, problems: &mut Vec<String>) -> Vec<ConfiguredUs
         );
         match user(table) {
             Ok(user) if names.insert(user.name.clone()) => users.push(user),
-            Ok(_) => problems.push(format!("{of} is there twice")),
+            Ok(_) => problems.push(format!("{of} is defined twice")),
             Err(problem) => problems.push(format!("{of}: {problem}")),
         }
     }
@@ -61,7 +61,7 @@ pub(super) fn read(value: Value, problems: &mut Vec<String>) -> Vec<ConfiguredUs
 fn user(mut table: Table) -> Result<ConfiguredUser, String> {
     let name = text(&mut table, "name")?.ok_or("it has no name")?;
     if name.is_empty() || name.len() > 255 || name.chars().any(char::is_control) {
-        return Err("a name has 1 to 255 bytes without control characters".to_owned());
+        return Err("a name must be 1 to 255 bytes without control characters".to_owned());
     }
     let password = password_of(&mut table)?;
     let tags = match table.remove("tags") {
@@ -96,8 +96,8 @@ fn user(mut table: Table) -> Result<ConfiguredUser, String> {
 
 fn password_of(table: &mut Table) -> Result<ConfiguredPassword, String> {
     if table.contains_key("password") {
-        let problem = "a password does not stand here: give password_hash, as `tanda definitions \
-                       export` shows it, or password_file";
+        let problem = "a plain password is not allowed here: set password_hash, as `tanda \
+             definitions export` prints it, or password_file";
         return Err(problem.to_owned());
     }
     let hash = text(table, "password_hash")?;
@@ -156,7 +156,7 @@ fn text(table: &mut Table, key: &str) -> Result<Option<String>, String> {
     match table.remove(key) {
         None => Ok(None),
         Some(Value::String(text)) => Ok(Some(text)),
-        // Not what it is: it may be a secret.
+        // Do not print the value: it may be a secret.
         Some(_) => Err(format!("{key}: expected a string")),
     }
 }

@@ -1,16 +1,16 @@
-//! Arguments of queues, exchanges and bindings: JSON there, AMQP field tables here.
+//! Converts queue, exchange and binding arguments between JSON and AMQP field tables.
 
 use bytes::Bytes;
 use serde_json::{Map, Value as Json, json};
 use tanda_wire::amqp::{Array, ArrayWriter, LongStr, ShortStr, Table, TableWriter, Value};
 
-/// Deepest nesting that is read.
+/// Maximum nesting depth.
 const DEPTH_MAX: usize = 16;
 
-/// A field table without its length.
+/// Encodes a field table, without its length prefix.
 ///
 /// # Errors
-/// What cannot be in one.
+/// If a name is too long or the nesting too deep.
 pub(super) fn encode(object: &Map<String, Json>) -> Result<Bytes, String> {
     let mut out = Vec::new();
     let mut problem = None;
@@ -29,11 +29,15 @@ fn put(
     problem: &mut Option<String>,
 ) {
     let Ok(key) = ShortStr::new(key.as_bytes()) else {
-        *problem = Some(format!("the argument {key:?} has a name of over 255 bytes"));
+        *problem = Some(format!(
+            "the argument name {key:?} is longer than 255 bytes"
+        ));
         return;
     };
     if depth == 0 {
-        *problem = Some(format!("arguments are nested over {DEPTH_MAX} deep"));
+        *problem = Some(format!(
+            "arguments are nested more than {DEPTH_MAX} levels deep"
+        ));
         return;
     }
     match value {
@@ -60,7 +64,9 @@ fn put_items(
     problem: &mut Option<String>,
 ) {
     if depth == 0 {
-        *problem = Some(format!("arguments are nested over {DEPTH_MAX} deep"));
+        *problem = Some(format!(
+            "arguments are nested more than {DEPTH_MAX} levels deep"
+        ));
         return;
     }
     for item in items {
@@ -94,8 +100,8 @@ fn plain(scalar: &Json) -> Value<'_> {
     }
 }
 
-/// A field table as JSON. What JSON does not have becomes the nearest; what cannot be read is left
-/// out.
+/// Decodes a field table to JSON. Types that JSON lacks map to the closest type; unreadable entries
+/// are omitted.
 pub(crate) fn decode(raw: &[u8]) -> Json {
     Table::new(raw).map_or_else(|_| json!({}), object)
 }

@@ -1,4 +1,4 @@
-//! The users and the virtual host of the configuration.
+//! Creates the users and the virtual host named in the configuration.
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
@@ -11,10 +11,10 @@ use crate::{
     users::password,
 };
 
-/// Makes a virtual host unless it is there.
+/// Creates a virtual host if it does not exist.
 ///
 /// # Errors
-/// What the broker refused.
+/// If the broker rejects it.
 pub(crate) async fn make_vhost(name: &str, asker: &Asker) -> Result<VhostId, String> {
     let name = || name.to_owned();
     let made = asker.ask(AdminRequest::CreateVhost { name: name() }).await;
@@ -28,11 +28,11 @@ pub(crate) async fn make_vhost(name: &str, asker: &Asker) -> Result<VhostId, Str
     found.map_err(|refusal| refusal.text)
 }
 
-/// Makes users that are not there, and permissions of theirs that are not there. What is there
-/// stays as it is, so a change that was made since is not undone by a start.
+/// Creates missing users and their missing permissions. Existing ones are left unchanged, so that a
+/// restart does not undo later changes.
 ///
 /// # Errors
-/// A file of a password that cannot be read, or what the broker refused.
+/// If a password file is unreadable, or the broker rejects an entry.
 pub(crate) async fn make_users(users: &[ConfiguredUser], broker: Broker<'_>) -> Result<(), String> {
     let mut definitions = Definitions::default();
     let newest = broker.authenticator.newest().users;
@@ -62,7 +62,7 @@ pub(crate) async fn make_users(users: &[ConfiguredUser], broker: Broker<'_>) -> 
     for user in &definitions.users {
         tracing::info!(
             user = user.value.new.name,
-            "creating a user of the configuration"
+            "creating a user from the configuration"
         );
     }
     let report = load(definitions, broker).await.map_err(unanswered)?;
@@ -95,19 +95,19 @@ fn new_user(user: &ConfiguredUser) -> Result<ReadUser, String> {
     })
 }
 
-/// Nobody is served yet who would wait for the disk.
+/// Blocking on the disk is fine here: no client is being served yet.
 fn password_in(path: &Path) -> Result<String, String> {
     let text = tanda_text::read_file(path).map_err(|error| error.to_string())?;
     let mode = fs::metadata(path).map_err(|error| error.to_string())?;
     if mode.permissions().mode() & 0o077 != 0 {
         let path = path.display();
-        tracing::warn!(%path, "others than its owner may read the file of a user's password");
+        tracing::warn!(%path, "a user's password file is readable by other users");
     }
     let text = text.trim_end_matches(['\r', '\n']);
     let max = password::PASSWORD_BYTES_MAX;
     if text.is_empty() || text.len() > max {
         return Err(format!(
-            "a password has 1 to {max} bytes, not {}",
+            "a password must be 1 to {max} bytes, not {}",
             text.len()
         ));
     }

@@ -24,7 +24,7 @@ pub fn parse_definitions(bytes: &[u8]) -> Result<Map<String, Value>, String> {
     }
 }
 
-/// Finds a repeated key, of which `serde_json` would silently keep the last list only.
+/// Finds a duplicate key, for which `serde_json` would silently keep only the last value.
 struct RepeatedKey;
 
 impl<'de> Visitor<'de> for RepeatedKey {

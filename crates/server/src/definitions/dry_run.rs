@@ -1,4 +1,4 @@
-//! Applies definitions to an engine in memory, so that a check finds what a start would refuse.
+//! Applies definitions to an in-memory engine, so that a check finds what startup would reject.
 
 use std::{
     pin::pin,
@@ -40,7 +40,7 @@ impl DryRun {
         })
     }
 
-    /// Creates a user that a start creates before it loads the definitions.
+    /// Adds a user that startup creates before loading the definitions.
     pub(super) fn add_user(&mut self, name: &str) {
         let user = NewUser {
             name: name.to_owned(),
@@ -50,14 +50,14 @@ impl DryRun {
         self.handle(AdminRequest::User(UserRequest::Put(Box::new(user))));
     }
 
-    /// Creates a virtual host that a start creates before it loads the definitions.
+    /// Adds a virtual host that startup creates before loading the definitions.
     pub(super) fn add_vhost(&mut self, name: &str) {
         let name = name.to_owned();
         self.handle(AdminRequest::CreateVhost { name });
     }
 
     pub(super) fn load(&mut self, definitions: Definitions) -> Result<Report, AskError> {
-        // The import waits for nothing here, so it needs no runtime.
+        // The import never blocks here, so it needs no runtime.
         let mut import = pin!(load_into(definitions, self));
         let mut cx = Context::from_waker(Waker::noop());
         loop {

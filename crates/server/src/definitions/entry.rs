@@ -1,5 +1,5 @@
-//! One object of a document's list. Reading a field removes it, so that the fields that nothing
-//! has read can be reported.
+//! One entry of a definitions list. Reading a field removes it, so that unread fields can be
+//! reported.
 
 use serde_json::{Map, Value};
 
@@ -11,7 +11,7 @@ pub(super) type Object = Map<String, Value>;
 #[derive(Debug)]
 pub(super) enum Rejection {
     Invalid(String),
-    /// It is left out on purpose, which is no failure.
+    /// Left out on purpose; not a failure.
     Skipped(&'static str),
 }
 
@@ -24,7 +24,7 @@ impl From<String> for Rejection {
 #[derive(Debug)]
 pub(super) struct Entry {
     fields: Object,
-    /// What the entry asks for and does not get, although it is imported.
+    /// Settings that are ignored although the entry is imported.
     notes: Vec<String>,
 }
 
@@ -34,7 +34,7 @@ impl Entry {
         Self { fields, notes }
     }
 
-    /// How the report names the entry, by those of its fields that are valid.
+    /// The entry's name in the report, built from its valid fields.
     pub(super) fn label(&self, list: &str, index: usize) -> String {
         let destination = match self.peek("destination_type") {
             Some(kind) if kind.eq_ignore_ascii_case("exchange") => " to exchange",
@@ -58,7 +58,7 @@ impl Entry {
         format!("{list}{label}{vhost}")
     }
 
-    /// A string field, which stays unread.
+    /// Returns a string field without removing it.
     pub(super) fn peek(&self, key: &str) -> Option<&str> {
         self.fields.get(key)?.as_str()
     }
@@ -99,7 +99,7 @@ impl Entry {
         match self.take("arguments") {
             None => Ok(Object::new()),
             Some(Value::Object(object)) => Ok(object),
-            // Erlang's JSON writes an empty object so.
+            // Erlang encodes an empty object as an empty array.
             Some(Value::Array(items)) if items.is_empty() => Ok(Object::new()),
             Some(_) => Err("\"arguments\" must be an object".to_owned()),
         }
@@ -109,7 +109,7 @@ impl Entry {
         self.notes.push(note);
     }
 
-    /// The notes, and one for each setting in a field that was not read.
+    /// Returns the notes, plus one for each setting in an unread field.
     pub(super) fn finish(mut self) -> Vec<String> {
         self.notes.extend(unsupported::fields(&self.fields));
         self.notes

@@ -1,4 +1,4 @@
-//! What there is, as a document.
+//! Exports the broker's definitions.
 
 use std::collections::BTreeSet;
 
@@ -14,11 +14,11 @@ use crate::{
     users::{Principals, password},
 };
 
-/// Virtual hosts, users with the hashes of their passwords, permissions, and of each virtual host
-/// exchanges, queues and bindings: as [`super::read()`] reads them.
+/// Exports virtual hosts, users with their password hashes, permissions, exchanges, queues and
+/// bindings, in the format that [`super::read()`] reads.
 ///
 /// # Errors
-/// When the broker does not answer.
+/// If the broker does not reply.
 pub(crate) async fn export(asker: &Asker, newest: &Principals) -> Result<Export, AskError> {
     let vhosts = listing::vhosts(asker).await?;
     let mut document = empty();
@@ -65,8 +65,8 @@ fn empty() -> Export {
     }
 }
 
-/// Adds the durable exchanges, the durable queues that AMQP and FireMQ declared, and the bindings
-/// between them: so everything in the document can be made again.
+/// Adds the durable exchanges, the durable queues declared over AMQP or FireMQ, and the bindings
+/// between them, so that everything in the document can be imported again.
 async fn add_vhost(
     asker: &Asker,
     vhost: &VhostInfo,

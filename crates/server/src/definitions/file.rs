@@ -1,11 +1,11 @@
-//! The file that `load_definitions` names: loaded at every start, and checked on request.
+//! The `load_definitions` file: loaded at every start, and checked by `check-config`.
 
 use std::{fs, path::Path};
 
 use super::{Broker, Definitions, dry_run::DryRun, load, read, target::unanswered};
 use crate::{config::Config, settings, users::GUEST};
 
-/// What a start would report about the definitions file.
+/// What startup would report about the definitions file.
 #[derive(Debug, Default)]
 pub struct DefinitionsCheck {
     /// Entries that would fail, each with the reason.

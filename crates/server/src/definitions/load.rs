@@ -267,7 +267,7 @@ fn outcome(reply: AdminReply) -> Outcome {
     } else if let AdminReply::User(UserReply::PermissionsChanged(result)) = reply {
         Ok(result?)
     } else {
-        let why = "the broker's reply does not fit the request, which is a bug";
+        let why = "the broker's reply does not match the request, which is a bug";
         Err(Refusal::Invalid(why.to_owned()))
     }
 }

@@ -55,7 +55,7 @@ pub(crate) struct Definitions {
     report: Report,
 }
 
-/// A valid entry, and how the report names it.
+/// A valid entry and its label in the report.
 #[derive(Debug)]
 struct Item<T> {
     label: String,
@@ -65,11 +65,11 @@ struct Item<T> {
 /// An object with the name of its virtual host, whose id is not known yet.
 type InVhost<T> = (String, T);
 
-/// A user of a document.
+/// A user entry.
 #[derive(Debug)]
 struct ReadUser {
     new: NewUser,
-    /// A password that is still to be hashed.
+    /// A password that has not been hashed yet.
     password: Option<String>,
 }
 
@@ -79,7 +79,7 @@ struct Failed {
     users: BTreeSet<String>,
     /// The user and virtual host of each permission.
     permissions: BTreeSet<(String, String)>,
-    /// The user and virtual host of each topic permission. `None` could be any.
+    /// The user and virtual host of each topic permission. `None` matches any.
     topics: BTreeSet<(Option<String>, Option<String>)>,
 }
 

@@ -6,7 +6,7 @@ use tanda_engine::{ExchangeInfo, QueueInfo, QueueKind};
 use super::{entry::Entry, report::quote};
 use crate::users::Pattern;
 
-/// Names that one message lists.
+/// Maximum number of names in one message.
 const NAMES_MAX: usize = 50;
 
 /// A policy or operator policy of a document.
@@ -22,7 +22,7 @@ pub(super) struct Policy {
 }
 
 impl Policy {
-    /// Reads what is valid; the policy is not applied in any case.
+    /// Reads the valid fields, for the report only; the policy is never applied.
     pub(super) fn read(list: &'static str, entry: &mut Entry) -> Self {
         let vhost = entry.peek("vhost").unwrap_or("/").to_owned();
         let name = entry.peek("name").unwrap_or_default().to_owned();

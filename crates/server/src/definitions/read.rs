@@ -61,7 +61,7 @@ pub(crate) fn read(bytes: &[u8], vhost: Option<&str>) -> Result<Definitions, Str
 }
 
 struct Reader<'a> {
-    /// The keys that were not read yet.
+    /// The keys that have not been read yet.
     document: Object,
     vhost: Option<&'a str>,
     has_list: bool,
@@ -173,7 +173,7 @@ impl Reader<'_> {
         policies
     }
 
-    /// Reports the top-level keys that are left.
+    /// Reports the remaining top-level keys.
     fn other_keys(&mut self) -> Result<(), String> {
         let origin = self.document.get("original_vhost_name");
         let origin = origin.and_then(Value::as_str).filter(|name| *name != "/");

@@ -5,19 +5,19 @@ use std::{collections::BTreeMap, fmt::Display};
 use serde_json::Value;
 use tanda_api::definitions::ImportReport;
 
-/// Messages of each kind that are kept; further ones are counted.
+/// Maximum number of messages kept per kind; further ones are only counted.
 const MESSAGES_MAX: usize = 10_000;
 
 /// What was imported, and why the rest was not.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
-    /// Entries by list.
+    /// Number of imported entries per list.
     pub(super) imported: BTreeMap<&'static str, usize>,
     /// Entries that failed.
     pub(crate) refused: Messages,
     /// Entries and fields that are left out on purpose.
     pub(super) skipped: Messages,
-    /// Access that the document meant to replace and that is still in force. It stops a start.
+    /// Access that the document meant to replace but that is still in force. This fails startup.
     pub(super) stale_access: Messages,
 }
 
@@ -36,7 +36,7 @@ impl Report {
     }
 }
 
-/// A name as the document spells it. `{:?}` would escape the combining marks of many scripts.
+/// Quotes a name as JSON, because `{:?}` would escape the combining marks of many scripts.
 pub(super) fn quote(name: &str) -> String {
     Value::from(name).to_string()
 }

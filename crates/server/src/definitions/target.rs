@@ -14,7 +14,7 @@ use crate::{
 pub(super) trait Target {
     async fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, AskError>;
 
-    /// The user with its password hashed.
+    /// Hashes the user's password.
     async fn prepare(&self, user: ReadUser) -> Result<NewUser, AskError>;
 
     fn user(&self, name: &str) -> Option<Arc<User>>;
@@ -63,11 +63,11 @@ impl Target for Broker<'_> {
     }
 }
 
-/// Why the broker did not answer, for a start that fails.
+/// Describes a failed request, for a startup error.
 pub(super) fn unanswered(error: AskError) -> String {
     let why = match error {
         AskError::Busy => "the broker is overloaded",
-        AskError::Stopped => "the broker does not answer",
+        AskError::Stopped => "the broker does not respond",
         AskError::StorageFailed => "the broker cannot write its log",
     };
     why.to_owned()

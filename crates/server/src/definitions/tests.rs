@@ -16,7 +16,7 @@ fn import(document: &Value) -> Report {
     import_into(&mut broker(), document, None)
 }
 
-/// Each message contains the text at its position.
+/// Asserts that each message contains the expected text at the same index.
 #[track_caller]
 fn assert_says(messages: &[String], expected: &[&str]) {
     assert_eq!(messages.len(), expected.len(), "{messages:#?}");

@@ -18,7 +18,7 @@ pub(super) fn fields(fields: &Object) -> Vec<String> {
             _ => messages.push(format!("the field {key:?} is not supported and is ignored")),
         }
     }
-    // RabbitMQ writes some fields of a virtual host both in `metadata` and beside it.
+    // RabbitMQ writes some virtual host fields both inside and outside `metadata`.
     messages.sort();
     messages.dedup();
     messages

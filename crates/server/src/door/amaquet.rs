@@ -1,4 +1,4 @@
-//! Amaquet.
+//! The Amaquet protocol adapter.
 
 use std::sync::Arc;
 
@@ -8,7 +8,6 @@ use tanda_session::amaquet::{AmaquetConfig, AmaquetSession, NodeIdentity, Server
 use super::protocol::Protocol;
 use crate::{clock::Clock, listen::Stream, node_key::NodeKey, process, tally::Tally};
 
-/// What the Amaquet doors speak.
 #[derive(Debug)]
 pub(crate) struct Amaquet {
     pub(crate) config: Arc<AmaquetConfig>,
@@ -22,11 +21,11 @@ impl Protocol for Amaquet {
     }
 }
 
-/// What a server knows of itself and the engine does not.
+/// Server statistics that the engine does not have.
 #[derive(Debug)]
 pub(crate) struct Facts {
     clock: Clock,
-    /// Those of all doors that speak a protocol over a socket.
+    /// Counts the connections of all socket protocols.
     connections: Arc<Tally>,
 }
 

@@ -1,4 +1,4 @@
-//! AMQP 0-9-1.
+//! The AMQP 0-9-1 protocol adapter.
 
 use std::sync::Arc;
 
@@ -8,7 +8,6 @@ use tanda_session::amqp::{AmqpConfig, AmqpSession};
 use super::protocol::Protocol;
 use crate::{listen::Stream, users::CertificateUsers};
 
-/// What the AMQP doors speak.
 #[derive(Debug)]
 pub(crate) struct Amqp {
     pub(crate) config: Arc<AmqpConfig>,

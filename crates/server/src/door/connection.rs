@@ -1,14 +1,14 @@
-//! One connection of any door: a socket, a session, and the task that moves bytes between them.
+//! The task that moves bytes between one connection's socket and its session, for any protocol.
 //!
 //! ```text
 //!  socket ──► Input ──► Session ──► requests ──► shard
 //!  socket ◄── output ◄─ Session ◄── events ◄─── mailbox
 //! ```
 //!
-//! The task wakes for a readable or (while output waits) writable socket, for mail and for a timer;
-//! whatever concerns all connections calls it through its mailbox. Each time it does all it can in
-//! one go: all requests of a read go to the shard in one piece, all answers of a batch to the
-//! socket in one write.
+//! The task wakes when the socket is readable, or writable while output is pending, when its
+//! mailbox has events, and on a timer. Broadcasts to all connections also arrive through the
+//! mailbox. Work is batched: all requests from one read go to the shard together, and all responses
+//! of a batch go to the socket in one write.
 
 mod standing;
 mod waiting;
@@ -41,65 +41,62 @@ use crate::{
     users::{Admitted, Principals},
 };
 
-/// How long the peer's last bytes are read and dropped after the last answer, so that the system
-/// does not throw that answer away.
+/// How long to read and discard the peer's input after the last response, so that the OS does not
+/// drop that response.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// How often a peer that is blocked by an alarm is checked for a disconnect.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 
-/// See the module.
 pub(super) struct Connection<P: Protocol> {
     door: Arc<Door<P>>,
     registration: Registration,
     stream: Stream,
     guest: Arc<Guest>,
-    /// The peer has introduced itself, so the connection is not ended for another one's sake.
+    /// Set once the handshake is complete, which protects the connection from eviction.
     introduced: Option<Busy>,
     session: P::Session,
     mailbox: Arc<Mailbox>,
-    /// Calls it when one of the following four changes.
+    /// Wakes the task when one of the four watch channels below changes.
     _listener: Listener,
-    /// The newest API keys and users.
+    /// The current API keys and users.
     principals: watch::Receiver<Principals>,
-    /// Virtual hosts that were deleted.
+    /// Deleted virtual hosts.
     vhosts_gone: watch::Receiver<VhostsGone>,
-    /// Those that the task has seen.
+    /// The deleted virtual hosts that this task has already seen.
     gone: VhostsGone,
-    /// What runs short.
     alarms: watch::Receiver<Alarms>,
-    /// Whether the process is about to end.
+    /// Whether the process is shutting down.
     stop: watch::Receiver<bool>,
     input: Input,
-    /// Who the peer says it is, while that is checked.
+    /// The login check in progress.
     login: LoginCheck,
-    /// Who the peer is, once it logged in.
+    /// The peer's identity, once it has logged in.
     admitted: Option<Admitted>,
     share: Share,
-    /// When it last woke.
     woke_at: Instant,
-    /// When bytes last came.
+    /// When bytes last arrived.
     read_at: Instant,
-    /// Since when the socket has taken nothing of what waits for it.
+    /// Since when the socket has accepted none of the pending output.
     blocked_at: Option<Instant>,
     /// When the peer is probed next; `None` unless an alarm blocks it.
     probe_at: Option<Instant>,
-    /// Reused between rounds; empty between them.
+    /// Reused buffers; empty between rounds.
     events: Vec<Event>,
     requests: Vec<Request>,
-    /// Whole frames may be in `input` for which the session had no room.
+    /// `input` may hold complete frames that the session had no capacity for.
     undecoded: bool,
-    /// The session knows that the process is about to end.
+    /// The session has been notified of the shutdown.
     stopping: bool,
-    /// The peer sends no more. It may still read: answers of what it sent before are due.
+    /// The peer has closed its write side. It may still be waiting for responses.
     ended: bool,
 }
 
 /// Why the task ends.
 enum End {
-    /// The session is done and all it said is written.
+    /// The session is done and all its output is written.
     Finished,
-    /// The socket is gone.
+    /// The socket failed or was closed.
     Gone,
 }
 
@@ -112,7 +109,7 @@ impl<P: Protocol> Connection<P> {
     ) -> Self {
         let conn = door.shard.new_conn();
         let mailbox = Arc::<Mailbox>::default();
-        // Before anything is looked at that may change.
+        // Subscribe before reading any state that may change.
         let listener = door.shard.crier().listen(conn, Arc::clone(&mailbox));
         stop.mark_changed();
         let now = door.clock.now();
@@ -157,7 +154,6 @@ impl<P: Protocol> Connection<P> {
         }
     }
 
-    /// Serves the connection until it ends.
     pub(super) async fn run(mut self) {
         let mut timer = Box::pin(sleep_until(Instant::now()));
         self.heed_news(self.door.clock.now());
@@ -207,7 +203,7 @@ impl<P: Protocol> Connection<P> {
         Ok(())
     }
 
-    /// Reads, when reading is wanted. Writing is tried in every round anyway.
+    /// Reads if the session wants input. Every round attempts a write anyway.
     async fn on_socket(&mut self, now: Millis) -> io::Result<()> {
         if !self.session.wants_read() || self.ended {
             return Ok(());
@@ -236,7 +232,7 @@ impl<P: Protocol> Connection<P> {
             identity
         });
         self.session.on_login(now, identity);
-        // What has changed while it was checked.
+        // Pick up changes made during the check.
         self.principals.mark_changed();
     }
 
@@ -246,13 +242,13 @@ impl<P: Protocol> Connection<P> {
         for event in self.events.drain(..) {
             let session = &mut self.session;
             if is_long(&event) {
-                // Others are served by another thread meanwhile.
+                // Let another thread serve other connections meanwhile.
                 block_in_place(|| session.on_event(now, event));
             } else {
                 session.on_event(now, event);
             }
         }
-        // The event may have been that the virtual host is open.
+        // An event may just have opened a virtual host that is already deleted.
         self.heed_vhosts(now);
     }
 
@@ -272,7 +268,7 @@ impl<P: Protocol> Connection<P> {
             return Err(io::ErrorKind::TimedOut.into());
         }
         if self.write_deadline().is_some_and(|at| at <= Instant::now()) {
-            tracing::debug!("closed a connection whose peer reads nothing");
+            tracing::debug!("closed a connection whose peer stopped reading");
             return Err(io::ErrorKind::TimedOut.into());
         }
         Ok(())
@@ -283,12 +279,12 @@ impl<P: Protocol> Connection<P> {
         if self.session.is_blocked() {
             self.probe_at.get_or_insert(self.woke_at + PROBE_EVERY);
         } else if self.probe_at.take().is_some() {
-            // The peer was not the one that held up its frame.
+            // The alarm stalled the frame, not the peer, so restart the frame timeout.
             self.read_at = self.woke_at;
         }
     }
 
-    /// Looks for a disconnect that reading cannot find, because the session reads no further.
+    /// Detects a disconnect while the session has stopped reading.
     fn probe(&mut self, now: Millis) {
         self.read_at = self.woke_at;
         if !self.session.is_blocked() || self.session.wants_read() {
@@ -302,7 +298,7 @@ impl<P: Protocol> Connection<P> {
         }
     }
 
-    /// Lets the session take whole frames from what was read.
+    /// Passes the buffered input to the session.
     fn decode(&mut self, now: Millis) {
         self.heed_principals(now);
         if self.input.len() > LONG_INPUT_BYTES {
@@ -311,19 +307,20 @@ impl<P: Protocol> Connection<P> {
             self.session.on_bytes(now, self.input.bytes());
         }
         self.undecoded = !self.session.wants_input();
-        // An alarm may last: frames that wait for it are dropped, unconfirmed, with their peer.
+        // An alarm can last indefinitely, so frames blocked by it are dropped unconfirmed when the
+        // peer disconnects.
         if self.ended && (!self.undecoded || self.session.is_blocked()) {
             self.session.on_end(now);
         }
         self.input.release_if_empty();
     }
 
-    /// Does all that needs no waiting: requests to the shard, output to the socket, and frames that
-    /// were read before there was room for them. Each may make work for the others (what was
-    /// written is reported to the shard, what was refused is answered), so it ends when none does.
+    /// Does all work that needs no waiting: sends requests to the shard, writes output, and decodes
+    /// buffered frames. Each step can create work for the others (writes are reported to the shard,
+    /// rejections produce responses), so it loops until none makes progress.
     fn settle(&mut self) -> io::Result<()> {
         loop {
-            // What waits to be written may be forbidden by now.
+            // Pending output may no longer be permitted.
             if self.principals.has_changed().unwrap_or(false) {
                 self.on_principals(self.door.clock.now());
             }
@@ -347,8 +344,8 @@ impl<P: Protocol> Connection<P> {
         }
     }
 
-    /// Sends what the session wants sent, in one piece; refusals become answers. True when there
-    /// was anything.
+    /// Sends the session's requests as one batch, and returns rejected ones to the session. Returns
+    /// whether there were any.
     fn send_requests(&mut self) -> bool {
         while let Some(request) = self.session.next_request() {
             self.note(&request);
@@ -364,8 +361,8 @@ impl<P: Protocol> Connection<P> {
         true
     }
 
-    /// Keeps account of whether the shard knows the connection; it must hear of the mailbox before
-    /// it sees the first request.
+    /// Tracks whether the shard knows the connection. The shard must have the mailbox before the
+    /// first request.
     fn note(&mut self, request: &Request) {
         if self.registration.note(request, &self.mailbox) {
             self.introduced = self.guest.begin();
@@ -373,12 +370,12 @@ impl<P: Protocol> Connection<P> {
         }
     }
 
-    /// Whether the socket has all that the session said so far.
+    /// Whether all session output has been written to the socket.
     fn is_written(&mut self) -> bool {
         self.session.output().is_empty() && self.stream.is_flushed()
     }
 
-    /// Writes until all is written or the socket takes no more. True when anything was written.
+    /// Writes until done or the socket would block. Returns whether anything was written.
     fn write(&mut self) -> io::Result<bool> {
         let mut wrote = false;
         loop {
@@ -411,7 +408,7 @@ impl<P: Protocol> Connection<P> {
         }
     }
 
-    /// Notes what the connection holds; ends it when it must give that up.
+    /// Records the connection's memory use, and closes the connection if it exceeds its share.
     fn keep_to_memory(&mut self) -> io::Result<()> {
         let read = self.input.len() + self.stream.unfinished_bytes();
         let held = read + self.session.held_bytes();
@@ -435,14 +432,14 @@ impl<P: Protocol> Connection<P> {
         in_a_frame.then(|| self.read_at + self.door.frame_timeout)
     }
 
-    /// A peer that does not read is not read either once its answers fill their bound, and then no
-    /// missing pong tells that it is gone.
+    /// Once a peer's unread responses reach their limit, the broker stops reading from it too, so a
+    /// missing pong cannot detect that it is gone.
     fn write_deadline(&self) -> Option<Instant> {
         Some(self.blocked_at? + self.door.frame_timeout)
     }
 
-    /// Sets the timer, but only when it must ring earlier than it would: deadlines mostly move
-    /// away, and then one idle ring is cheaper than a change at every read.
+    /// Resets the timer only if it must fire earlier. Deadlines mostly move later, and one spurious
+    /// wakeup is cheaper than a reset on every read.
     fn arm(&mut self, timer: Pin<&mut Sleep>) {
         let session = earlier(self.session.next_deadline(), self.admitted_until());
         let session = session.map(|at| Instant::from_std(self.door.clock.instant_of(at)));
@@ -456,8 +453,8 @@ impl<P: Protocol> Connection<P> {
         }
     }
 
-    /// Says that no more comes, and drops what the peer still sends: closing a socket with unread
-    /// bytes resets it, and the peer might never see the last answer.
+    /// Shuts down the write side and discards the peer's remaining input. Closing a socket with
+    /// unread data resets it, and the peer might miss the last response.
     async fn linger(mut self) {
         let mut dropped = [0; 4096];
         let drain = async {
@@ -465,7 +462,7 @@ impl<P: Protocol> Connection<P> {
             while self.stream.read(&mut dropped).await? > 0 {}
             Ok::<(), io::Error>(())
         };
-        // Over or not, the socket closes now.
+        // Close the socket whether or not the drain finished.
         drop(timeout(LINGER, drain).await);
     }
 }

@@ -1,4 +1,4 @@
-//! Fila.
+//! The Fila protocol adapter.
 
 use std::sync::Arc;
 
@@ -8,7 +8,6 @@ use tanda_session::fila::{FilaSession, SessionConfig};
 use super::protocol::Protocol;
 use crate::listen::Stream;
 
-/// What the Fila doors speak.
 #[derive(Debug)]
 pub(crate) struct Fila {
     pub(crate) config: Arc<SessionConfig>,

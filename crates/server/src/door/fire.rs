@@ -1,4 +1,4 @@
-//! FireMQ.
+//! The FireMQ protocol adapter.
 
 use std::sync::Arc;
 
@@ -8,7 +8,6 @@ use tanda_session::firemq::{FireConfig, FireSession};
 use super::protocol::Protocol;
 use crate::{listen::Stream, users::CertificateUsers};
 
-/// What the FireMQ doors speak.
 #[derive(Debug)]
 pub(crate) struct Fire {
     pub(crate) config: Arc<FireConfig>,
@@ -25,11 +24,11 @@ impl Protocol for Fire {
     }
 }
 
-/// FireMQ of one connection over a WebSocket, whose URL may name a virtual host.
+/// FireMQ over one WebSocket, whose URL may name a virtual host.
 #[derive(Debug)]
 pub(crate) struct FireOverWeb {
     pub(crate) config: Arc<FireConfig>,
-    /// Empty when it names none.
+    /// Empty if the URL names none.
     pub(crate) vhost: String,
 }
 

@@ -1,27 +1,28 @@
-//! What a connection has read and not yet decoded.
+//! A connection's read buffer.
 
 use bytes::BytesMut;
 use tokio::io::AsyncReadExt;
 
 use crate::listen::Stream;
 
-/// Room offered to the first read after silence.
+/// Buffer size for the first read after an idle period.
 const READ_BYTES_MIN: usize = 4 << 10;
-/// Room offered to a read at most, while no large frame is known to come.
+/// Maximum buffer size for a read, unless a large frame has been announced.
 const READ_BYTES_MAX: usize = 128 << 10;
 
-/// Room for a large frame, as a multiple of what has come of it. What is not written to costs no
-/// memory, and each step copies what is there: by doubling, a frame of 1 MiB was copied once.
+/// Space reserved for a large frame, as a multiple of the bytes received so far. Untouched space
+/// costs no memory, while each growth step copies the buffer: with doubling, a 1 MiB frame was
+/// copied once in full.
 const ROOM_FACTOR: usize = 16;
-/// Beyond this much, only as much room again as has come.
+/// Above this size, the buffer only doubles.
 const ROOM_AHEAD_BYTES_MAX: usize = 1 << 20;
 
-/// Bytes read and not yet decoded. It holds no memory while nothing is there.
+/// Bytes read but not yet decoded. Holds no memory while empty.
 #[derive(Debug)]
 pub(super) struct Input {
     bytes: BytesMut,
-    /// Room offered to the next read: doubles while reads fill it, halves while they do not use a
-    /// quarter of it.
+    /// Size of the next read: doubles when a read fills it, and halves when a read uses less than a
+    /// quarter.
     read_bytes: usize,
 }
 
@@ -35,7 +36,6 @@ impl Default for Input {
 }
 
 impl Input {
-    /// What is there, for the session to take whole frames from.
     pub(super) const fn bytes(&mut self) -> &mut BytesMut {
         &mut self.bytes
     }
@@ -48,19 +48,18 @@ impl Input {
         self.bytes.is_empty()
     }
 
-    /// Gives the memory back if nothing is in it.
     pub(super) fn release_if_empty(&mut self) {
         if self.bytes.is_empty() {
             self.bytes = BytesMut::new();
         }
     }
 
-    /// Reads once from a socket that is said to be readable. `Ok(None)`: it was not;
-    /// `Ok(Some(0))`: the peer sends no more. `announced` is the length of the frame whose
-    /// beginning is there; `None` when it is not known or not allowed (the session will say so).
+    /// Reads once from a socket that was reported readable. Returns `Ok(None)` if it was not, and
+    /// `Ok(Some(0))` at EOF. `announced` is the length of the partially received frame, or `None`
+    /// if it is unknown or invalid (the session reports that).
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     pub(super) async fn read(
         &mut self,
         stream: &mut Stream,
@@ -70,8 +69,8 @@ impl Input {
         self.bytes.reserve(room);
         let offered = self.bytes.capacity() - self.bytes.len();
         let outcome = {
-            // Polled once. Unlike `try_read` this tells the runtime of a read that did not fill
-            // its buffer, which saves the next one that would only find nothing.
+            // Poll once. Unlike `try_read`, this tells the runtime about a short read, which saves
+            // a further read that would find nothing.
             let mut read = std::pin::pin!(stream.read_buf(&mut self.bytes));
             std::future::poll_fn(|context| std::task::Poll::Ready(read.as_mut().poll(context)))
                 .await
@@ -94,8 +93,8 @@ impl Input {
         }
     }
 
-    /// Room for the next read. A large frame gets a multiple of what has come of it, so that memory
-    /// is taken for bytes that were sent, not for bytes that were announced.
+    /// Space for the next read. A large frame gets a multiple of the bytes received so far, so that
+    /// memory use follows the bytes sent, not the bytes announced.
     fn room(&self, announced: Option<usize>) -> usize {
         let Some(announced) = announced else {
             return self.read_bytes;

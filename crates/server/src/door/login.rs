@@ -1,4 +1,4 @@
-//! Who a peer is: checked away from the task of its connection, since that takes long on purpose.
+//! Checks a login outside the connection's task, because password hashing is deliberately slow.
 
 use std::{
     net::SocketAddr,
@@ -12,17 +12,15 @@ use tokio::sync::oneshot;
 
 use crate::users::{Admitted, Authenticator};
 
-/// Who the peer is, or why that is not known.
 pub(super) type Answer = Result<Admitted, LoginError>;
 
-/// The check of one connection's peer, while it lasts.
+/// A connection's login check, if one is in progress.
 #[derive(Debug, Default)]
 pub(super) struct LoginCheck {
     answer: Option<oneshot::Receiver<Answer>>,
 }
 
 impl LoginCheck {
-    /// Begins to find out who a peer is.
     pub(super) fn begin(
         &mut self,
         authenticator: Arc<Authenticator>,
@@ -33,7 +31,7 @@ impl LoginCheck {
         tokio::spawn(async move {
             let admitted = tokio::select! {
                 admitted = authenticator.admit(&login, peer) => admitted,
-                // The connection is gone: whoever still waits goes on.
+                // The connection has closed; make way for other waiting logins.
                 () = tell.closed() => return,
             };
             drop(tell.send(admitted));
@@ -41,7 +39,6 @@ impl LoginCheck {
         self.answer = Some(answer);
     }
 
-    /// The answer, once it is there.
     pub(super) fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Answer> {
         let Some(answer) = &mut self.answer else {
             return Poll::Pending;

@@ -1,13 +1,12 @@
-//! What takes so long to encode or decode that others should not wait for it.
+//! Thresholds for encoding and decoding work that would block other tasks for too long.
 
 use tanda_engine::{AdminReply, Event};
 
-/// Input that takes longer to decode than others should wait.
+/// Input above this size is decoded with `block_in_place`.
 pub(super) const LONG_INPUT_BYTES: usize = 4 << 20;
-/// Items of an answer that takes longer to encode than others should wait.
+/// Responses with more items are encoded with `block_in_place`.
 const LONG_ANSWER_ITEMS: usize = 16 << 10;
 
-/// Whether an event is such an answer.
 pub(super) fn is_long(event: &Event) -> bool {
     let items = if let Event::Admin { reply, .. } = event {
         if let AdminReply::Stats(Ok(stats)) = &**reply {

@@ -1,8 +1,8 @@
-//! A bound on what all connections hold together.
+//! A memory limit across all connections.
 //!
-//! Counted is what peers can make the broker hold before anything is accepted, and what they leave
-//! unread: read and not decoded, parts of unfinished requests, answers and deliveries not written.
-//! Each connection has bounds of its own; this one holds when there are thousands of them.
+//! It counts what peers can make the broker buffer: undecoded input, partial requests, and
+//! unwritten responses and deliveries. Each connection also has its own limits; this one matters
+//! when there are thousands.
 
 use std::sync::{
     Arc, Mutex, PoisonError,
@@ -13,10 +13,9 @@ use tokio::time::Instant;
 
 use crate::tally::Refusals;
 
-/// A connection that holds less is never ended for the sake of memory.
+/// A connection that holds less is never closed to free memory.
 const SMALL_BYTES: usize = 64 << 10;
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Memory {
     bytes_max: usize,
@@ -26,7 +25,7 @@ pub(crate) struct Memory {
     ended: Mutex<Refusals>,
 }
 
-/// What one connection holds of it.
+/// One connection's share of the memory.
 #[derive(Debug)]
 pub(super) struct Share {
     memory: Arc<Memory>,
@@ -43,9 +42,9 @@ impl Memory {
         })
     }
 
-    /// Half of what each of the large ones could have. When all together hold too much, at least
-    /// one is above it; one that is below may go on, so that whoever fills the memory does not
-    /// push others out.
+    /// Half of an equal share among the large connections. When the total is over the limit, at
+    /// least one connection is above this. Those below it stay open, so that a peer that fills the
+    /// memory cannot push others out.
     fn share_bytes(&self) -> usize {
         let large = self.large.load(Ordering::Relaxed).max(1);
         (self.bytes_max / 2 / large).max(SMALL_BYTES)
@@ -57,8 +56,8 @@ impl Share {
         Self { memory, held: 0 }
     }
 
-    /// Notes what the connection holds now. False when all hold too much together and this one is
-    /// among those that must give theirs up.
+    /// Records the connection's current usage. Returns false if the total is over the limit and
+    /// this connection is above its share.
     pub(super) fn note(&mut self, held: usize) -> bool {
         let before = std::mem::replace(&mut self.held, held);
         let memory = &*self.memory;
@@ -75,7 +74,7 @@ impl Share {
         memory.held.load(Ordering::Relaxed) <= memory.bytes_max || held <= memory.share_bytes()
     }
 
-    /// Tells the operator that connections are ended.
+    /// Logs a rate-limited warning that connections are being closed.
     pub(super) fn tell(&self) {
         let mut ended = self.memory.ended.lock();
         let ended = ended
@@ -86,7 +85,7 @@ impl Share {
             tracing::warn!(
                 ended,
                 bytes_max,
-                "ended connections: all together hold more than limits.connections_memory"
+                "closed connections: their total buffer memory exceeds limits.connections_memory"
             );
         }
     }
@@ -110,7 +109,7 @@ mod tests {
         let mut shares: Vec<Share> = (0..3).map(|_| Share::new(Arc::clone(&memory))).collect();
         assert!(shares[0].note(9 * MIB));
         assert!(shares[1].note(MIB));
-        // Over the limit, but this one holds less than its share, and small ones always may.
+        // Over the limit, but this connection is below its share, and small ones are always kept.
         assert!(shares[1].note(2 * MIB));
         assert!(shares[2].note(SMALL_BYTES));
         assert!(!shares[0].note(9 * MIB));
@@ -128,7 +127,7 @@ mod tests {
         let kept = shares
             .iter_mut()
             .filter_map(|share| share.note(MIB).then_some(()));
-        // From the eleventh on: each holds a MiB, and half of ten MiB over eleven is less.
+        // From the eleventh on, each holds 1 MiB, which is more than half of 10 MiB / 11.
         assert_eq!(kept.count(), 10);
     }
 }

@@ -1,4 +1,5 @@
-//! The doors that speak a protocol over a socket: one task per connection, the same for all.
+//! The messaging protocols' connections: one task per connection, with the same code for every
+//! protocol.
 
 mod amaquet;
 mod amqp;

@@ -1,4 +1,4 @@
-//! What all connections of a door share.
+//! State shared by all connections of a protocol.
 
 use std::{fmt, ops::Deref, sync::Arc, time::Duration};
 
@@ -15,30 +15,28 @@ use crate::{
     users::Authenticator,
 };
 
-/// What a door speaks.
+/// A messaging protocol.
 pub(crate) trait Protocol: fmt::Debug + Send + Sync + 'static {
-    /// One connection.
+    /// Per-connection state.
     type Session: Session + Send;
 
-    /// The session of a connection that was just made.
+    /// Creates the session for a new connection.
     fn session(&self, conn: ConnId, now: Millis, stream: &Stream) -> Self::Session;
 }
 
-/// What all connections of all doors share.
+/// State shared by all connections of all protocols.
 #[derive(Clone, Debug)]
 pub(crate) struct Commons {
     pub(crate) shard: Shard,
     pub(crate) clock: Clock,
-    /// Time without progress in the middle of a frame.
+    /// How long a connection may stall in the middle of a frame.
     pub(crate) frame_timeout: Duration,
-    /// What all connections hold together.
     pub(crate) memory: Arc<Memory>,
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) audit: Arc<Audit>,
 }
 
 impl Commons {
-    /// The same with another time without progress in the middle of a frame.
     pub(crate) fn with_frame_timeout(&self, frame_timeout: Duration) -> Self {
         Self {
             frame_timeout,
@@ -46,7 +44,7 @@ impl Commons {
         }
     }
 
-    /// A door that speaks `protocol`.
+    /// Creates the service for `protocol`.
     pub(crate) fn door<P>(&self, protocol: P) -> Door<P> {
         Door {
             protocol,
@@ -55,7 +53,7 @@ impl Commons {
     }
 }
 
-/// See the module.
+/// Serves connections of one protocol.
 #[derive(Debug)]
 pub(crate) struct Door<P> {
     pub(super) protocol: P,
@@ -71,7 +69,7 @@ impl<P> Deref for Door<P> {
 }
 
 impl<P: Protocol> Door<P> {
-    /// Serves one connection over whatever carries its bytes until it ends.
+    /// Serves one connection over any transport until it closes.
     pub(crate) async fn converse(
         self: Arc<Self>,
         stream: Stream,

@@ -1,4 +1,4 @@
-//! What the shard knows of a connection.
+//! A connection's registration with the shard.
 
 use std::sync::Arc;
 
@@ -6,8 +6,8 @@ use tanda_engine::{ConnId, Request};
 
 use crate::shard::{Mailbox, Shard};
 
-/// Remembers that the shard has heard of a connection and not yet that it is gone. Tells it when
-/// the connection's task panics or is dropped.
+/// Tracks whether the shard knows a connection, and disconnects it if the task panics or is
+/// dropped.
 pub(super) struct Registration {
     shard: Shard,
     conn: ConnId,
@@ -23,8 +23,8 @@ impl Registration {
         }
     }
 
-    /// A request is about to be sent. True when it is the first: the shard then knows where events
-    /// go.
+    /// Call before sending a request. Returns true for the first one, after registering the mailbox
+    /// with the shard.
     pub(super) fn note(&mut self, request: &Request, mailbox: &Arc<Mailbox>) -> bool {
         let connects = matches!(request, Request::Connect { .. });
         if connects {

@@ -44,7 +44,8 @@ impl Activity {
         Arc::new(Self { guest, state })
     }
 
-    /// The broker works on a request. False when the connection was already evicted.
+    /// Marks the broker as working on a request. Returns false if the connection was already
+    /// evicted.
     pub(super) fn on_work(&self) -> bool {
         let mut state = self.state();
         state.deadline = None;
@@ -116,7 +117,7 @@ impl hyper::body::Body for RequestBody {
 /// A response body that reports when it waits for the client.
 pub(super) struct ResponseBody {
     body: Body,
-    /// What was taken from `body` and not passed on yet.
+    /// Data taken from `body` but not yet passed on.
     rest: Bytes,
     /// A backup, the only response of unknown length, is not evicted: only one runs at a time.
     is_streamed: bool,

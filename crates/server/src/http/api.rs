@@ -1,4 +1,4 @@
-//! The paths below `/api/tanda/` and what they answer. Documented in `docs/http-api.md`.
+//! The HTTP router and the `/api/tanda/` endpoints. Documented in `docs/http-api.md`.
 
 use std::sync::Arc;
 
@@ -66,7 +66,8 @@ async fn node(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Metrics> 
     Ok(Json(json::node(&door, &snapshot)))
 }
 
-/// Loads scripts as for a queue; the protocols say only that one cannot be used, this says why.
+/// Loads scripts as a queue would, and reports why one is invalid, which the messaging protocols
+/// cannot.
 async fn check_scripts(
     State(door): State<Arc<Door>>,
     _asking: Asking,
@@ -82,7 +83,7 @@ async fn check_scripts(
         return Err(mismatch(&reply));
     };
     let problem = outcome.err().map(|error| match error {
-        CheckScriptsError::Unsupported => "this broker runs no scripts".to_owned(),
+        CheckScriptsError::Unsupported => "this broker does not support scripts".to_owned(),
         CheckScriptsError::Refused { problem } => problem,
     });
     Ok(Json(ScriptsChecked {
@@ -95,7 +96,7 @@ async fn not_found(uri: Uri) -> Problem {
     Problem::new(
         StatusCode::NOT_FOUND,
         "not_found",
-        format!("there is nothing at {}", uri.path()),
+        format!("no endpoint at {}", uri.path()),
         "docs/http-api.md lists the paths: /api/tanda/..., /api/users, /api/permissions, \
          /api/topic-permissions, /api/vhosts, /api/queues, /api/exchanges, /api/bindings, \
          /api/definitions, /api/overview, /api/nodes, /api/health/checks/... and /api/whoami",
@@ -106,17 +107,17 @@ async fn method_not_allowed(method: Method, uri: Uri) -> Problem {
     Problem::new(
         StatusCode::METHOD_NOT_ALLOWED,
         "method_not_allowed",
-        format!("{} does not take {method}", uri.path()),
-        "docs/http-api.md says which methods a path takes",
+        format!("{} does not support {method}", uri.path()),
+        "docs/http-api.md lists the methods of each path",
     )
 }
 
 pub(super) fn mismatch(reply: &AdminReply) -> Problem {
-    tracing::error!(?reply, "a bug: the engine answered another question");
+    tracing::error!(?reply, "bug: the engine's reply does not match the request");
     Problem::new(
         StatusCode::INTERNAL_SERVER_ERROR,
         "bug",
-        "the broker answered another question",
-        "report it with the broker's log",
+        "the broker's internal reply does not match the request",
+        "report this bug with the broker's log",
     )
 }

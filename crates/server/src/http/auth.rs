@@ -23,14 +23,14 @@ use tanda_wire::base64;
 use super::{Door, guard::UnknownHost, problem::Problem, who::Who};
 use crate::users::GUEST;
 
-/// Whoever looks after the process asks for this, without a key.
+/// The health endpoint, which process supervisors can call without credentials.
 pub(super) const OPEN_PATH: &str = "/api/tanda/health";
 
-/// Where a request came from.
+/// The client's address.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Peer(pub(super) Option<SocketAddr>);
 
-/// Passes a request on with its [`Asking`], or refuses it.
+/// Adds an [`Asking`] to the request, or rejects it.
 pub(super) async fn authenticate(
     State(door): State<Arc<Door>>,
     Extension(Peer(peer)): Extension<Peer>,
@@ -87,7 +87,7 @@ fn is_health_check(path: &str) -> bool {
         || path.starts_with("/api/aliveness-test/")
 }
 
-/// Why a request does not pass.
+/// Why authentication failed.
 enum Turned {
     Away(CredentialError),
     /// The password is correct, but the user may not log in from this address.
@@ -173,7 +173,7 @@ fn unauthorized(error: CredentialError, shown: Option<&Shown>) -> Response {
     response
 }
 
-/// A request that may ask; what for is checked where it is known.
+/// An authenticated request. Each handler checks the permissions it needs.
 #[derive(Clone, Debug)]
 pub(super) struct Asking {
     door: Arc<Door>,
@@ -185,7 +185,7 @@ impl<S: Sync> FromRequestParts<S> for Asking {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
-        // Put there by `authenticate`; without it nobody is anybody.
+        // `authenticate` inserts it; without it, deny the request.
         parts
             .extensions
             .get::<Self>()
@@ -195,7 +195,7 @@ impl<S: Sync> FromRequestParts<S> for Asking {
 }
 
 impl Asking {
-    /// May do this with a queue of a virtual host.
+    /// Requires `permission` on a queue.
     pub(super) fn needs_in(
         &self,
         permission: Permission,
@@ -207,23 +207,22 @@ impl Asking {
         self.check(may, action, queue)
     }
 
-    /// May look at what concerns the whole broker.
+    /// Requires read access to the whole broker.
     pub(super) fn needs_all(&self, action: &str) -> Result<(), Problem> {
         self.check(self.who.may_look_at_all(), action, "")
     }
 
-    /// May do everything.
     pub(super) fn needs_superadmin(&self, action: &str) -> Result<(), Problem> {
         self.check(self.who.is_superadmin(), action, "")
     }
 
-    /// Writes down that something was done.
+    /// Writes a successful action to the audit log.
     pub(super) fn note_done(&self, action: &str, object: &str) {
         self.note(action, object, AuditOutcome::Done);
     }
 
-    /// What can be asked again and again while an answer is sent: whether the key is still good
-    /// for everything.
+    /// Whether the credentials still have full access. Checked repeatedly while a response is
+    /// streamed.
     pub(super) fn is_still_superadmin(&self) -> bool {
         let newest = self.door.principals.borrow();
         match &self.who {
@@ -260,22 +259,22 @@ fn forbidden(action: &str) -> Problem {
     Problem::new(
         StatusCode::FORBIDDEN,
         "forbidden",
-        format!("you may not do that ({action})"),
-        "a superadmin gives permissions to keys (tanda key --help), an administrator to users \
-         (tanda user --help)",
+        format!("permission denied ({action})"),
+        "a superadmin can grant permissions to keys (tanda key --help), and an administrator \
+         to users (tanda user --help)",
     )
 }
 
 /// The credentials of a request. Both are `None` when the header is malformed.
 #[derive(Default)]
 struct Shown {
-    /// Of `Basic`, when there is one.
+    /// The user name of `Basic`, if any.
     user: Option<String>,
     secret: Option<String>,
 }
 
 impl Shown {
-    /// The login that every web page knows.
+    /// Whether this is guest's default login, which any web page can know.
     fn is_default_login(&self) -> bool {
         self.user.as_deref() == Some(GUEST) && self.secret.as_deref() == Some(GUEST)
     }

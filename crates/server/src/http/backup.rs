@@ -1,8 +1,7 @@
-//! `GET /api/tanda/backup`: everything that is confirmed, as one stream
-//! (docs/formats/record-stream.md).
+//! `GET /api/tanda/backup`: streams everything that is confirmed (docs/formats/record-stream.md).
 //!
-//! Owns the thread that reads the backup and the body it feeds. While it is read the broker gives
-//! nothing up that it needs, so a client that reads nothing is dropped after a while.
+//! The broker cannot reclaim the data that a running backup needs, so a client that stops reading
+//! is disconnected after a timeout.
 
 use std::{
     convert::Infallible,
@@ -29,9 +28,9 @@ use tokio::{
 use super::{Door, auth::Asking, problem::Problem};
 use crate::disk::RealDisk;
 
-/// Pieces of about a MiB that are read ahead of the client.
+/// Number of chunks, about 1 MiB each, read ahead of the client.
 const AHEAD: usize = 4;
-/// How long a client may take no byte.
+/// How long a client may read nothing.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn backup(
@@ -44,8 +43,8 @@ pub(super) async fn backup(
         Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "backup_refused",
-            format!("there is no backup: {refused}"),
-            "try again when that is over",
+            format!("cannot take a backup: {refused}"),
+            "try again once that is resolved",
         )
     })?;
     asking.note_done("backup", "");
@@ -60,10 +59,11 @@ pub(super) async fn backup(
     Ok(response)
 }
 
-/// Reads until the end. A backup that fails lacks its end, which tells whoever reads it.
+/// Streams the backup. A failed backup lacks its end marker, which is how the reader detects the
+/// failure.
 fn read(mut source: BackupSource<RealDisk>, pieces: &Sender<Bytes>, runtime: &Handle) {
     if let Err(problem) = try_read(&mut source, pieces, runtime) {
-        tracing::warn!(%problem, "a backup was not finished");
+        tracing::warn!(%problem, "a backup did not complete");
     }
 }
 
@@ -90,13 +90,13 @@ fn send(out: &mut Vec<u8>, pieces: &Sender<Bytes>, runtime: &Handle) -> Result<(
     let piece = Bytes::from(std::mem::take(out));
     match runtime.block_on(timeout(STALL_TIMEOUT, pieces.send(piece))) {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(_)) => Err("the client went away".to_owned()),
-        Err(_) => Err("the client takes no more".to_owned()),
+        Ok(Err(_)) => Err("the client disconnected".to_owned()),
+        Err(_) => Err("the client stopped reading".to_owned()),
     }
 }
 
-/// A body that ends when its pieces do, or when the key of who asked is not good any more; then it
-/// lacks its end.
+/// The response body. If the client's credentials become invalid, it ends early, without the end
+/// marker.
 struct Pieces {
     coming: Receiver<Bytes>,
     asking: Asking,

@@ -21,8 +21,8 @@ impl<T: Serialize> IntoResponse for Json<T> {
     }
 }
 
-/// The object that a body is; an empty body is an empty one. The content type does not matter:
-/// RabbitMQ asks for none either.
+/// Parses a body as a JSON object; an empty body is an empty object. As in RabbitMQ, the content
+/// type is ignored.
 pub(super) fn object<T: DeserializeOwned + Default>(body: &Bytes) -> Result<T, Problem> {
     if body.is_empty() {
         return Ok(T::default());
@@ -30,12 +30,12 @@ pub(super) fn object<T: DeserializeOwned + Default>(body: &Bytes) -> Result<T, P
     let text = tanda_text::decode(body).map_err(|error| bad(error.to_string()))?;
     match serde_json::from_str(&text) {
         Ok(object @ Value::Object(_)) => Ok(fields(object)),
-        // Not what it says: a password may be in it.
-        Ok(_) => Err(bad("the body is no JSON object")),
+        // Do not quote the body: it may contain a password.
+        Ok(_) => Err(bad("the body is not a JSON object")),
         Err(error) => {
             let (line, column) = (error.line(), error.column());
             Err(bad(format!(
-                "the body is no JSON (line {line}, column {column})"
+                "the body is not valid JSON (line {line}, column {column})"
             )))
         }
     }
@@ -50,19 +50,19 @@ pub(super) fn fields<T: DeserializeOwned + Default>(body: Value) -> T {
     serde_json::from_value(body).unwrap_or_default()
 }
 
-/// A text that must be there.
+/// A required string field.
 pub(super) fn text<'a>(field: &'a Field<String>, key: &str) -> Result<&'a str, Problem> {
     let found = field.valid().map(String::as_str);
-    found.ok_or_else(|| bad(format!("the body has no text {key:?}")))
+    found.ok_or_else(|| bad(format!("the body has no string field {key:?}")))
 }
 
-/// Something in a request is wrong.
+/// A 400 response.
 pub(super) fn bad(message: impl Into<String>) -> Problem {
-    let hint = "docs/http-api.md says what it takes";
+    let hint = "docs/http-api.md describes the expected request";
     Problem::new(StatusCode::BAD_REQUEST, "bad_request", message, hint)
 }
 
-/// The engine refused; `not_found` says what is not there.
+/// Converts an engine error. `not_found` builds the 404 response.
 pub(super) fn refused(error: TopologyError, not_found: impl FnOnce() -> Problem) -> Problem {
     match error.code {
         TopologyCode::Storage => Problem::no_room(error.text),

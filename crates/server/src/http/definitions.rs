@@ -25,7 +25,6 @@ use crate::{
     listing,
 };
 
-/// Longest document.
 const DOCUMENT_BYTES_MAX: usize = 32 << 20;
 
 pub(super) fn routes() -> Router<Arc<Door>> {
@@ -59,7 +58,7 @@ async fn import(
     vhost: Option<Path<String>>,
     request: Request,
 ) -> Result<Response, Problem> {
-    // Before the body is read, so that only an administrator can occupy that much memory.
+    // Check before reading the body, so that only an administrator can use that much memory.
     asking.needs_superadmin("ImportDefinitions")?;
     let body = match Bytes::from_request(request, &()).await {
         Ok(body) => body,

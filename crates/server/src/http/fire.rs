@@ -1,12 +1,12 @@
 //! FireMQ over WebSocket, at `/fire`.
 //!
-//! Owns the handshake: who may begin one, and how far the page behind it is trusted. What follows
-//! is a connection like those of other doors, on the same socket, and counts as one of them.
+//! This module performs the handshake and decides whether the originating page is trusted. The
+//! socket then becomes an ordinary FireMQ connection and counts towards the connection limit.
 //!
-//! A web page of anybody can make a browser open a WebSocket to this machine. It must log in like
-//! everybody, so that alone is harmless, but for `guest`, whose password everybody knows and whose
-//! proof is to come from this machine: which such a browser does. So pages from elsewhere are told
-//! apart by their `Origin`, and are not let in as guest.
+//! Any web page can make a browser open a WebSocket to this machine. That is harmless because it
+//! must still log in, except as `guest`, whose password is public and whose only protection is the
+//! loopback address that such a browser also has. Pages with a foreign `Origin` therefore cannot
+//! log in as guest.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -28,27 +28,26 @@ use crate::{
     tally::{Place, Tally},
 };
 
-/// Where it is.
 pub(super) const PATH: &str = "/fire";
 
 /// The WebSocket subprotocol of FireMQ. A browser that offers it fails unless it is selected.
 const SUBPROTOCOL: &str = "firemq.v1";
 
-/// What connections over WebSocket get.
+/// Settings for WebSocket connections.
 #[derive(Debug)]
 pub(crate) struct Fire {
     pub(crate) commons: Commons,
     pub(crate) config: Arc<FireConfig>,
     pub(crate) limits: MessageLimits,
-    /// Connections now and at most, those of other doors included.
+    /// The connection limit shared with the other messaging listeners.
     pub(crate) places: Arc<Tally>,
-    /// Names of this machine besides its addresses.
+    /// Allowed host names, in addition to IP addresses.
     pub(crate) hosts: Vec<String>,
-    /// Origins of pages that are trusted like those of this machine.
+    /// Origins trusted like those of this machine.
     pub(crate) origins: Vec<String>,
 }
 
-/// A connection that becomes one of FireMQ once its answer is sent.
+/// A connection that switches to FireMQ once the response is sent.
 #[derive(Debug)]
 pub(super) struct Upgrade {
     upgraded: OnUpgrade,
@@ -58,7 +57,7 @@ pub(super) struct Upgrade {
 }
 
 impl Fire {
-    /// Answers the request for a WebSocket, or says why there is none.
+    /// Accepts or rejects a WebSocket handshake.
     pub(super) fn shake_hands(
         &self,
         request: &mut Request<Incoming>,
@@ -68,7 +67,7 @@ impl Fire {
             Problem::new(
                 StatusCode::UPGRADE_REQUIRED,
                 "websocket_only",
-                format!("this is no handshake of a WebSocket: {error}"),
+                format!("invalid WebSocket handshake: {error}"),
                 "connect with a FireMQ client to ws:// or wss:// and this path",
             )
         })?;
@@ -86,7 +85,7 @@ impl Fire {
             return Err(Problem::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "connections_max",
-                "the broker has as many connections as it may have",
+                "the broker has reached its connection limit",
                 "try again later, or raise limits.connections_max",
             ));
         };
@@ -99,7 +98,7 @@ impl Fire {
         Ok((response, upgrade))
     }
 
-    /// Serves what the connection became until it ends.
+    /// Serves the upgraded connection until it closes.
     pub(super) async fn converse(
         &self,
         upgrade: Upgrade,
@@ -115,7 +114,7 @@ impl Fire {
         let upgraded = match upgraded.await {
             Ok(upgraded) => upgraded,
             Err(error) => {
-                tracing::debug!(%error, "a connection ended instead of becoming a WebSocket");
+                tracing::debug!(%error, "a connection closed during the WebSocket upgrade");
                 return;
             }
         };
@@ -133,12 +132,15 @@ impl Fire {
     }
 }
 
-/// The socket that HTTP was spoken over, and what came after the request.
+/// Recovers the socket, and any bytes read after the request.
 fn reclaim(upgraded: Upgraded) -> Option<(Socket, Vec<u8>)> {
     match upgraded.downcast::<TokioIo<Socket>>() {
         Ok(parts) => Some((parts.io.into_inner(), parts.read_buf.to_vec())),
         Err(upgraded) => {
-            tracing::error!(?upgraded, "a bug: a connection is on no socket of ours");
+            tracing::error!(
+                ?upgraded,
+                "bug: an upgraded connection has an unexpected socket type"
+            );
             None
         }
     }
@@ -151,7 +153,7 @@ fn offers_subprotocol(headers: &HeaderMap) -> bool {
     offered.any(|name| name.trim_ascii() == SUBPROTOCOL.as_bytes())
 }
 
-/// Whether the page behind a request is as good as a program on this machine, or there is none.
+/// Whether the request has no `Origin`, or one that is trusted like a local program.
 fn is_trusted(headers: &HeaderMap, origins: &[String]) -> bool {
     let Some(origin) = headers.get(header::ORIGIN) else {
         return true;
@@ -163,7 +165,7 @@ fn is_trusted(headers: &HeaderMap, origins: &[String]) -> bool {
         return true;
     }
     let Some((_scheme, authority)) = origin.split_once("://") else {
-        // `null`: a page of a file, or of anybody in a sandbox.
+        // `null`: a local file or any sandboxed page.
         return false;
     };
     let host = headers.get(header::HOST);

@@ -1,6 +1,6 @@
-//! Keeps web pages from driving the broker through an operator's browser.
+//! Keeps web pages from controlling the broker through an operator's browser.
 //!
-//! A page of `evil.example` can point its name at 127.0.0.1 (DNS rebinding). Its requests then
+//! A page on `evil.example` can point its name at 127.0.0.1 (DNS rebinding). Its requests then
 //! carry an unknown `Host`, as do those of a container that calls the broker by its service name.
 //! `auth` tells the two apart: the page has no credentials, except guest's default password.
 //!
@@ -99,7 +99,7 @@ fn is_ours(host: &str, names: &[String]) -> bool {
 pub(super) fn without_port(host: &str) -> &str {
     match host.rsplit_once(':') {
         Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => {
-            // `::1` without brackets is not allowed in a Host header; it is left whole.
+            // A Host header cannot contain `::1` without brackets; leave it unchanged.
             if name.contains(':') && !name.ends_with(']') {
                 host
             } else {
@@ -121,7 +121,7 @@ fn is_from_another_site(headers: &HeaderMap) -> bool {
             .is_some_and(|((_, origin), host)| origin.as_bytes().eq_ignore_ascii_case(host));
         return !same;
     }
-    // Sent by browsers; programs send neither.
+    // Browsers send one of these headers; other programs send neither.
     let site = headers.get(SEC_FETCH_SITE);
     site.is_some_and(|site| site != "same-origin" && site != "none")
 }

@@ -1,5 +1,5 @@
-//! Health checks, at the paths and in the shape of RabbitMQ's management: 200 when all is well,
-//! else 503 with the reason. Documented in `docs/http-api.md`.
+//! Health checks with the paths and responses of RabbitMQ's management API: 200 if healthy,
+//! otherwise 503 with the reason. Documented in `docs/http-api.md`.
 
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ fn failed(reason: &str, details: CheckDetails) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, Json(check)).into_response()
 }
 
-/// There is one node: its alarms are all.
+/// With a single node, local and cluster-wide alarms are the same.
 async fn alarms(State(door): State<Arc<Door>>, asking: Asking) -> Checked {
     asking.needs_all("health check")?;
     let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
@@ -76,7 +76,7 @@ async fn port_listener(
 ) -> Checked {
     asking.needs_all("health check")?;
     let Ok(port) = port.parse::<u16>() else {
-        return Err(bad_query(format!("{port:?} is no port number")));
+        return Err(bad_query(format!("{port:?} is not a port number")));
     };
     let ports: Vec<u16> = door.listeners.iter().map(|it| it.addr.port()).collect();
     if ports.contains(&port) {
@@ -111,7 +111,7 @@ async fn protocol_listener(
     Ok(failed("No active listener", more))
 }
 
-/// All virtual hosts are served by the one shard: they are there when it answers.
+/// One shard serves all virtual hosts, so they are up if it responds.
 async fn virtual_hosts(State(door): State<Arc<Door>>, asking: Asking) -> Checked {
     asking.needs_all("health check")?;
     let vhosts = listing::vhosts(&door.asker).await?;

@@ -245,7 +245,7 @@ fn config(config: &QueueConfig) -> queue::Config {
     }
 }
 
-/// A script and what it can be told by: `sha256` is what `sha256sum` says of its file.
+/// A script with its size and hash. `sha256` matches `sha256sum` of its file.
 fn script(text: &str) -> queue::Script {
     let sha256 = HEXLOWER.encode(&Sha256::digest(text));
     queue::Script {

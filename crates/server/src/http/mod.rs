@@ -1,9 +1,8 @@
-//! The HTTP door: health, figures, and what no protocol has a frame for.
+//! The HTTP API: health, statistics, and operations that the messaging protocols lack.
 //!
-//! Owns what is answered over HTTP/1.1. It talks to the shard like a connection does, with an id of
-//! its own, and refuses to know the engine's insides. `auth` asks for a key, `guard` keeps web
-//! pages in an operator's browser from driving it, `fire` makes connections of FireMQ out of
-//! requests.
+//! It serves HTTP/1.1 and talks to the shard as an ordinary connection. `auth` authenticates
+//! requests, `guard` blocks cross-site requests from browsers, and `fire` upgrades requests to
+//! FireMQ connections.
 
 mod activity;
 mod api;
@@ -47,7 +46,7 @@ use crate::{
     users::{Authenticator, Principals},
 };
 
-/// What every answer is made from.
+/// State shared by all handlers.
 #[derive(Debug)]
 pub(crate) struct Door {
     pub(crate) shard: Shard,
@@ -55,32 +54,31 @@ pub(crate) struct Door {
     pub(crate) clock: Clock,
     pub(crate) config: Arc<Config>,
     pub(crate) authentication: Authentication,
-    /// The newest keys and users.
+    /// The current API keys and users.
     pub(crate) principals: watch::Receiver<Principals>,
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) audit: Arc<Audit>,
-    /// Fila connections now and at most.
+    /// The connection limit of the messaging listeners.
     pub(crate) fila: Arc<Tally>,
-    /// The virtual host that Fila serves: that of paths which name none.
+    /// The virtual host that Fila serves; the default for paths that name none.
     pub(crate) fila_vhost: VhostId,
-    /// Connections now and at most, of each HTTP listener.
+    /// The connection limit of each HTTP listener.
     pub(crate) connections: Vec<Arc<Tally>>,
-    /// The open doors.
     pub(crate) listeners: Vec<Listener>,
-    /// Where the log is.
+    /// The log's directory.
     pub(crate) disk: Arc<RealDisk>,
 }
 
-/// An open door and the address it listens on.
+/// An open listener and its address.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Listener {
-    /// As the broker calls it: `amqp`, `amqp tls`.
+    /// The broker's name for it: `amqp`, `amqp tls`.
     pub(crate) door: &'static str,
     pub(crate) addr: SocketAddr,
 }
 
 impl Listener {
-    /// As RabbitMQ's management calls what is spoken there.
+    /// The protocol name in RabbitMQ's management API.
     fn protocol(self) -> String {
         match self.door {
             "http tls" => "https".to_owned(),

@@ -1,5 +1,5 @@
-//! The broker at a glance, with the fields of RabbitMQ's management that are true here. Documented
-//! in `docs/http-api.md`.
+//! Overview and node endpoints, with the fields of RabbitMQ's management API that apply to Tanda.
+//! Documented in `docs/http-api.md`.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use tokio::task::spawn_blocking;
 use super::{Door, Listener, auth::Asking, body::Json, problem::Problem, users::no_vhost};
 use crate::{listing, process};
 
-/// What this node is called. There is one.
+/// The name of the only node.
 pub(super) const NODE: &str = "tanda";
 
 type Answer<T> = Result<Json<T>, Problem>;
@@ -32,7 +32,7 @@ pub(super) fn routes() -> Router<Arc<Door>> {
         .route("/api/aliveness-test/{vhost}", get(aliveness))
 }
 
-/// Sums over what who asks may touch.
+/// Totals over the objects that the caller can access.
 #[derive(Default)]
 struct Totals {
     objects: ObjectTotals,
@@ -105,8 +105,8 @@ async fn node(
         return Err(Problem::new(
             StatusCode::NOT_FOUND,
             "node_not_found",
-            format!("there is no node named {name:?}"),
-            "GET /api/nodes lists the only one",
+            format!("no node is named {name:?}"),
+            "GET /api/nodes lists the only node",
         ));
     }
     Ok(Json(figures(&door).await?))
@@ -115,7 +115,7 @@ async fn node(
 async fn figures(door: &Door) -> Result<Node, Problem> {
     let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     let disk = Arc::clone(&door.disk);
-    // A file system over the network may hang.
+    // A network file system may block.
     let free = spawn_blocking(move || disk.free_bytes()).await;
     let alarms = snapshot.alarms;
     Ok(Node {
@@ -135,7 +135,8 @@ async fn figures(door: &Door) -> Result<Node, Problem> {
     })
 }
 
-/// Whether the virtual host is there, and the broker answers: the answer has waited for the disk.
+/// Checks that the virtual host exists and that the broker responds, which includes waiting for the
+/// disk.
 async fn aliveness(
     State(door): State<Arc<Door>>,
     asking: Asking,

@@ -1,4 +1,4 @@
-//! Queries of requests, and long lists in pages, as RabbitMQ's management has them.
+//! Query parameters and pagination, as in RabbitMQ's management API.
 
 use std::borrow::Cow;
 
@@ -9,20 +9,19 @@ use tanda_api::topology::{Listing, Page};
 
 use super::problem::Problem;
 
-/// Entries of a page at most, and when nothing is said.
+/// Maximum page size; `PAGE_SIZE` is the default.
 const PAGE_SIZE_MAX: usize = 500;
 const PAGE_SIZE: usize = 100;
-/// Memory that an expression for names may take.
+/// Memory limit for a name filter's regular expression.
 const EXPRESSION_BYTES_MAX: usize = 1 << 20;
 
-/// The parameters of a request.
 #[derive(Debug, Default)]
 pub(super) struct Query<'a> {
     fields: Vec<(&'a str, Cow<'a, str>)>,
 }
 
 impl<'a> Query<'a> {
-    /// Reads `a=b&c=d`, percent-encoded.
+    /// Parses percent-encoded `a=b&c=d`.
     pub(super) fn read(query: Option<&'a str>) -> Result<Self, Problem> {
         let mut fields = Vec::new();
         for field in query.unwrap_or_default().split('&') {
@@ -40,7 +39,7 @@ impl<'a> Query<'a> {
         found.map(|(_, value)| &**value)
     }
 
-    /// Whether a parameter is `true`; it need not be there.
+    /// Whether a parameter is `true`; false if absent.
     pub(super) fn is(&self, key: &str) -> Result<bool, Problem> {
         match self.text(key) {
             None | Some("false") => Ok(false),
@@ -56,13 +55,13 @@ impl<'a> Query<'a> {
         match text.parse() {
             Ok(number @ 1..) => Ok(Some(number)),
             Ok(0) | Err(_) => Err(bad_query(format!(
-                "{key} is {text:?}, not a number from 1 on"
+                "{key} is {text:?}, not a positive integer"
             ))),
         }
     }
 }
 
-/// What is shown of a list.
+/// Filter and pagination parameters for a list.
 #[derive(Debug)]
 pub(super) struct Pages {
     page: Option<usize>,
@@ -87,7 +86,7 @@ impl Pages {
                 let mut builder = RegexBuilder::new(name);
                 let expression = builder.size_limit(EXPRESSION_BYTES_MAX).build();
                 Filter::Matches(expression.map_err(|error| {
-                    bad_query(format!("name is no regular expression: {error}"))
+                    bad_query(format!("name is not a valid regular expression: {error}"))
                 })?)
             }
             Some(name) => Filter::Contains(name.to_lowercase()),
@@ -95,7 +94,7 @@ impl Pages {
         let size = query.number("page_size")?.unwrap_or(PAGE_SIZE);
         if size > PAGE_SIZE_MAX {
             return Err(bad_query(format!(
-                "page_size is {size}, at most {PAGE_SIZE_MAX} are allowed"
+                "page_size is {size}, but the maximum is {PAGE_SIZE_MAX}"
             )));
         }
         Ok(Self {
@@ -105,7 +104,7 @@ impl Pages {
         })
     }
 
-    /// Whether something of this name is to be shown.
+    /// Whether `name` passes the filter.
     fn shows(&self, name: &str) -> bool {
         match &self.filter {
             Filter::All => true,
@@ -128,7 +127,9 @@ impl Pages {
         let filtered = all.len();
         let pages = filtered.div_ceil(self.size).max(1);
         if page > pages {
-            return Err(bad_query(format!("page is {page}, there are {pages}")));
+            return Err(bad_query(format!(
+                "page is {page}, but the last page is {pages}"
+            )));
         }
         let items: Vec<T> = all
             .into_iter()
@@ -167,7 +168,7 @@ pub(super) fn bad_query(message: String) -> Problem {
         StatusCode::BAD_REQUEST,
         "bad_query",
         message,
-        "docs/http-api.md says which parameters a path takes",
+        "docs/http-api.md lists the parameters of each path",
     )
 }
 

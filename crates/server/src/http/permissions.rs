@@ -1,4 +1,4 @@
-//! Permissions of users, at the paths that RabbitMQ's management has them at. Documented in
+//! User permission endpoints, at the paths of RabbitMQ's management API. Documented in
 //! `docs/http-api.md`.
 
 use std::sync::Arc;
@@ -94,7 +94,7 @@ async fn permission(
         Problem::new(
             StatusCode::NOT_FOUND,
             "permission_not_found",
-            format!("user {name:?} may do nothing in virtual host {vhost:?}"),
+            format!("user {name:?} has no permissions in virtual host {vhost:?}"),
             "GET /api/permissions lists the permissions",
         )
     };

@@ -1,9 +1,8 @@
-//! Where a message is, as JSON.
+//! A message's state as JSON.
 
 use tanda_api::explain::{Leased, Location, Parked, Ready, Throttled};
 use tanda_engine::MessagePlace;
 
-/// The place of a message.
 pub(super) fn place(message: &MessagePlace) -> Location {
     match message.clone() {
         MessagePlace::Unknown => Location::Unknown,

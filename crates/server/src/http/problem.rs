@@ -1,4 +1,4 @@
-//! What is answered when something is wrong.
+//! Error responses.
 
 use axum::{
     http::StatusCode,
@@ -9,7 +9,7 @@ use tanda_api::{Error, ErrorResponse};
 use super::body::Json;
 use crate::ask::AskError;
 
-/// An answer other than success: `{"error": {"code", "message", "hint"}}`.
+/// An error response: `{"error": {"code", "message", "hint"}}`.
 #[derive(Debug)]
 pub(super) struct Problem {
     status: StatusCode,
@@ -55,12 +55,12 @@ impl Problem {
         Self::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "stopped",
-            "the broker is shutting down or does not answer",
-            "try again; if it stays so, look at the broker's log",
+            "the broker is shutting down or does not respond",
+            "try again; if the error persists, check the broker's log",
         )
     }
 
-    /// For refusals that do not carry their cause.
+    /// For errors that do not carry their cause.
     pub(super) fn storage_full() -> Self {
         Self::no_room("the broker is out of memory or storage".to_owned())
     }
@@ -79,7 +79,7 @@ impl Problem {
             StatusCode::SERVICE_UNAVAILABLE,
             "storage_failed",
             "the broker's log failed, so nothing can be changed or confirmed",
-            "GET /api/tanda/health names the cause; restart the broker once the disk is sound",
+            "GET /api/tanda/health names the cause; restart the broker once the disk is repaired",
         )
     }
 }

@@ -1,5 +1,5 @@
-//! What is asked about and done with one queue: at Tanda's paths, of Fila's virtual host or any,
-//! and at RabbitMQ's. Documented in `docs/http-api.md`.
+//! Endpoints for a single queue: Tanda's paths, for Fila's virtual host or any other, and
+//! RabbitMQ's paths. Documented in `docs/http-api.md`.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ use super::{
 use crate::listing;
 
 type Answer<T> = Result<Json<T>, Problem>;
-/// The names of a virtual host and of a queue in it.
+/// A virtual host name and a queue name.
 type Names = (String, String);
 
 pub(super) fn routes() -> Router<Arc<Door>> {
@@ -52,18 +52,18 @@ pub(super) fn routes() -> Router<Arc<Door>> {
         .route("/api/queues/{vhost}/{name}", get(one).delete(remove))
 }
 
-/// A queue that somebody may do something with.
+/// A queue that the caller may access.
 struct Named<'a> {
     door: &'a Door,
     vhost: VhostId,
     name: &'a str,
-    /// What the audit log says of it.
+    /// The queue's name in the audit log.
     shown: String,
 }
 
 impl<'a> Named<'a> {
-    /// One that may be administered. Whether who asks may comes first: others learn nothing of
-    /// what is there.
+    /// Requires the admin permission. It is checked first, so that other callers cannot learn what
+    /// exists.
     async fn find(
         door: &'a Door,
         asking: &Asking,
@@ -233,7 +233,7 @@ async fn purge(
     Ok(Json(Purged { purged: count }))
 }
 
-/// One queue with the fields that the list of all has.
+/// One queue, with the same fields as in the list.
 async fn one(
     State(door): State<Arc<Door>>,
     asking: Asking,
@@ -257,7 +257,9 @@ async fn remove(
     let query = Query::read(query.as_deref())?;
     let details = queue.details().await?;
     if details.parent.is_some() {
-        return Err(bad("a dead-letter queue is deleted with its queue"));
+        return Err(bad(
+            "a dead-letter queue can only be deleted together with its parent queue",
+        ));
     }
     let request = AdminRequest::RemoveQueue {
         vhost: queue.vhost,
@@ -274,7 +276,7 @@ async fn remove(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// The `message=UUID` of a query.
+/// Parses the query `message=UUID`.
 fn message_of(query: Option<&str>) -> Result<Option<MessageId>, Problem> {
     let Some(query) = query.filter(|query| !query.is_empty()) else {
         return Ok(None);

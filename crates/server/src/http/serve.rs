@@ -32,23 +32,22 @@ use crate::{
     server::is_set,
 };
 
-/// Time for a request's head to arrive, also between requests of a kept connection.
+/// Timeout for a request head, including the idle time between requests on a keep-alive connection.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
-/// Bytes of a request's head.
 const HEAD_BYTES_MAX: usize = 16 << 10;
 
-/// What a connection of the door gets.
+/// The HTTP listener's service.
 #[derive(Debug)]
 pub(crate) struct Server {
     router: TowerToHyperService<Router>,
-    /// What connections over WebSocket get; they are refused without.
+    /// Settings for WebSocket connections; `None` if they are disabled.
     fire: Option<Fire>,
 }
 
-/// What a connection is to become after its last answer.
+/// The upgrade to perform after the last response.
 type Next = Mutex<Option<Upgrade>>;
 
-/// What the requests of one connection share.
+/// State shared by the requests of one connection.
 struct Client {
     peer: Peer,
     guest: Arc<Guest>,
@@ -89,7 +88,7 @@ fn shake_hands(
         Err(problem) => problem.into_response(),
         Ok((response, upgrade)) => {
             *next.lock().unwrap_or_else(PoisonError::into_inner) = Some(upgrade);
-            // It has one among the connections of FireMQ.
+            // The connection now counts against the messaging limit instead.
             drop(guest.leave_place());
             response.map(|()| Body::empty())
         }
@@ -133,7 +132,7 @@ impl Service for Server {
             }
         };
         if let Err(error) = ended {
-            tracing::debug!(%error, "an HTTP connection ended badly");
+            tracing::debug!(%error, "an HTTP connection failed");
             return;
         }
         let next = client

@@ -1,5 +1,5 @@
-//! Queues, exchanges and bindings, at the paths that RabbitMQ's management has them at. Documented
-//! in `docs/http-api.md`.
+//! Queue, exchange and binding lists, at the paths of RabbitMQ's management API. Documented in
+//! `docs/http-api.md`.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::listing;
 
-/// What permissions call the default exchange.
+/// The default exchange's name in permissions.
 const DEFAULT_EXCHANGE: &str = "amq.default";
 
 type Answer<T> = Result<Json<T>, Problem>;
@@ -64,7 +64,7 @@ async fn exchanges(
             .iter()
             .filter(|it| asking.who.may_touch_in(&name, asked_for_as(&it.name)));
         visible.extend(theirs.map(|it| Exchange {
-            // Not in definitions: watches are of connections.
+            // Definitions omit this field, because watches belong to connections.
             watches: Some(it.watches),
             ..listing::exchange_json(Some(&name), it)
         }));
@@ -96,7 +96,7 @@ async fn vhosts(door: &Door, path: VhostPath) -> Result<Vec<VhostInfo>, Problem>
     Ok(vec![found.ok_or_else(|| no_vhost(&name))?])
 }
 
-/// Who may not touch one end of a binding learns nothing of it.
+/// A binding is visible only to callers with access to both its ends.
 fn may_see(who: &Who, vhost: &str, binding: &BindingInfo) -> bool {
     let (Destination::Queue(to) | Destination::Exchange(to)) = &binding.destination;
     let ends = [binding.source.as_str(), to];

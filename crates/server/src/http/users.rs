@@ -1,5 +1,4 @@
-//! Users, at the paths that RabbitMQ's management has them at. Documented in
-//! `docs/http-api.md`.
+//! User endpoints, at the paths of RabbitMQ's management API. Documented in `docs/http-api.md`.
 
 use std::sync::Arc;
 
@@ -46,7 +45,7 @@ async fn whoami(asking: Asking) -> Answer<Whoami> {
     Ok(Json(Whoami { name, tags }))
 }
 
-/// All users of the newest table, once it is known that who asks may see them.
+/// All users, if the caller may list them.
 pub(super) fn users(door: &Door, asking: &Asking) -> Result<Vec<Arc<User>>, Problem> {
     asking.needs_superadmin("ListUsers")?;
     let newest = Arc::clone(&door.principals.borrow().users);
@@ -93,8 +92,8 @@ async fn put(
     let is_there = door.principals.borrow().users.find(&name).is_some();
     if !is_there && password == PasswordChange::Keep {
         return Err(bad(
-            "a new user needs a \"password\", or a \"password_hash\", which may be empty: then no \
-             password lets it in",
+            "a new user needs a \"password\" or a \"password_hash\"; an empty hash disables \
+             password login",
         ));
     }
     let tags = tags_of(&body)?;
@@ -125,7 +124,7 @@ async fn password_of(door: &Door, body: &PutUser) -> Result<PasswordChange, Prob
         let password = text(&body.password, "password")?;
         let max = password::PASSWORD_BYTES_MAX;
         if password.is_empty() || password.len() > max {
-            return Err(bad(format!("a password has 1 to {max} bytes")));
+            return Err(bad(format!("a password must be 1 to {max} bytes")));
         }
         let hash = door.authenticator.hash(password.as_bytes().to_vec()).await;
         return hash.map(PasswordChange::Set).ok_or_else(Problem::busy);
@@ -143,9 +142,9 @@ async fn password_of(door: &Door, body: &PutUser) -> Result<PasswordChange, Prob
     Ok(PasswordChange::Set(PasswordHash::new(&hash)))
 }
 
-/// An array of texts, or one text with commas.
+/// Parses an array of strings, or one comma-separated string.
 fn tags_of(body: &PutUser) -> Result<Option<Vec<String>>, Problem> {
-    let wrong = || bad("\"tags\" is neither an array of texts nor a text with commas");
+    let wrong = || bad("\"tags\" must be an array of strings or a comma-separated string");
     match &body.tags {
         Field::Absent => Ok(None),
         Field::Valid(Tags::List(tags)) => Ok(Some(tags.clone())),
@@ -168,7 +167,7 @@ async fn remove(State(door): State<Arc<Door>>, asking: Asking, Path(name): Path<
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Whether a password is a user's.
+/// Checks a user's password.
 async fn check(
     State(door): State<Arc<Door>>,
     asking: Asking,
@@ -184,7 +183,7 @@ async fn check(
             password: Password::new(text(&body.password, "password")?.into()),
         },
     };
-    // As if from here: the question is about the password.
+    // Use a loopback address, since only the password is being checked.
     let here = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
     let ok = match door.authenticator.admit(&login, Some(here)).await {
         Ok(admitted) => admitted.user().is_some_and(|user| *user.name == *name),
@@ -206,7 +205,7 @@ fn put_refused(error: PutUserError) -> Problem {
     match error {
         PutUserError::Invalid { problem } => bad(problem),
         PutUserError::TooMany { max } => bad(format!(
-            "there are {max} users, and not more may be: raise limits.users_max"
+            "the limit of {max} users is reached: raise limits.users_max"
         )),
         PutUserError::Storage => Problem::storage_full(),
     }

@@ -1,4 +1,4 @@
-//! Virtual hosts, at the paths that RabbitMQ's management has them at.
+//! Virtual host endpoints, at the paths of RabbitMQ's management API.
 
 use std::sync::Arc;
 
@@ -84,7 +84,7 @@ async fn remove(
     if !names(&door).await?.contains(&name) {
         return Err(no_vhost(&name));
     }
-    // The engine has its own words for `/`.
+    // The engine has its own error for `/`.
     if name == door.config.fila_vhost && door.fila_vhost != VhostId::DEFAULT {
         let text =
             format!("Fila serves virtual host {name:?}: start with another fila.vhost first");

@@ -1,18 +1,17 @@
-//! Who asks over HTTP: the holder of a key, a user, or anybody.
+//! The principal of an HTTP request: an API key, a user, or an anonymous caller.
 
 use std::sync::Arc;
 
 use tanda_engine::{ApiKey, Caller, Permission, User};
 use tanda_session::login::{Identity, Permission as Wanted};
 
-/// See the module.
 #[derive(Clone, Debug)]
 pub(super) enum Who {
-    /// Anybody, or the holder of a key, and the virtual host in which its grants count.
+    /// An anonymous caller or an API key, and the virtual host in which its grants apply.
     Caller(Caller, Arc<str>),
-    /// A user who logged in with a password. What it may do is said by its tags: `administrator`
-    /// everything, `monitoring` look at everything; these, `management` and `policymaker` what
-    /// their permissions allow; others nothing.
+    /// A user who logged in with a password. Tags determine access: `administrator` may do
+    /// everything and `monitoring` may read everything. These two, `management` and `policymaker`
+    /// may also do what their permissions allow. Other users have no access.
     User {
         user: Arc<User>,
         identity: Arc<dyn Identity>,
@@ -40,7 +39,7 @@ const fn wanted(permission: Permission) -> Wanted {
 }
 
 impl Who {
-    /// Whether they may do this with the queue of this name in a virtual host.
+    /// Whether the principal has `permission` on a queue.
     pub(super) fn may_in(&self, permission: Permission, vhost: &str, queue: &str) -> bool {
         match self {
             Self::Caller(caller, granted) => {
@@ -53,7 +52,7 @@ impl Who {
         }
     }
 
-    /// Whether they may do anything with the queue or exchange of this name in a virtual host.
+    /// Whether the principal has any permission on a queue or exchange.
     pub(super) fn may_touch_in(&self, vhost: &str, name: &str) -> bool {
         match self {
             Self::Caller(caller, granted) => {
@@ -67,7 +66,7 @@ impl Who {
         }
     }
 
-    /// Whether they may look at what concerns the whole broker.
+    /// Whether the principal may read broker-wide information.
     pub(super) fn may_look_at_all(&self) -> bool {
         match self {
             Self::Caller(caller, _) => caller.may_administer_all(),
@@ -75,7 +74,7 @@ impl Who {
         }
     }
 
-    /// Whether they may do everything, keys and users included.
+    /// Whether the principal may do everything, including managing keys and users.
     pub(super) fn is_superadmin(&self) -> bool {
         match self {
             Self::Caller(caller, _) => caller.is_superadmin(),
@@ -83,7 +82,6 @@ impl Who {
         }
     }
 
-    /// Their key.
     pub(super) const fn key(&self) -> Option<&Arc<ApiKey>> {
         match self {
             Self::Caller(caller, _) => caller.key(),
@@ -91,7 +89,6 @@ impl Who {
         }
     }
 
-    /// The user's name, when it is one.
     pub(super) fn user_name(&self) -> Option<&str> {
         match self {
             Self::Caller(..) => None,
@@ -99,7 +96,7 @@ impl Who {
         }
     }
 
-    /// Their name and tags, as `/api/whoami` says them.
+    /// The name and tags for `/api/whoami`.
     pub(super) fn name_and_tags(&self) -> (String, Vec<String>) {
         let administrator = || vec!["administrator".to_owned()];
         match self {

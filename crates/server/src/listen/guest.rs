@@ -1,7 +1,8 @@
-//! Who may be turned out for somebody else.
+//! Evicts idle connections at the connection limit.
 //!
-//! A connection of which nothing is known yet, or that is between two requests, costs its peer
-//! nothing; when a door is full, the one that has been like that for longest goes.
+//! A connection is idle before its handshake is complete and between HTTP requests, when it costs
+//! its peer nothing to keep open. At the limit, the connection that has been idle longest is
+//! evicted.
 
 use std::sync::{
     Arc, Mutex, PoisonError,
@@ -10,17 +11,18 @@ use std::sync::{
 
 use crate::tally::Place;
 
-/// The guest is at something.
+/// The connection is active.
 const BUSY: u64 = 0;
-/// The guest was turned out.
+/// The connection was evicted.
 const OUT: u64 = u64::MAX;
 
-/// Numbers in the order in which guests began to wait; never `BUSY`, in no lifetime `OUT`.
+/// A logical clock that orders connections by when they became idle. It never yields `BUSY`, and
+/// cannot reach `OUT` in practice.
 #[derive(Debug, Default)]
 pub(super) struct Turnstile(Arc<AtomicU64>);
 
 impl Turnstile {
-    /// A new connection, which waits from now on.
+    /// Creates the slot of a new connection, which starts idle.
     pub(super) fn guest(&self, place: Place) -> Arc<Guest> {
         let turns = Arc::clone(&self.0);
         Arc::new(Guest {
@@ -35,22 +37,22 @@ fn next(turns: &AtomicU64) -> u64 {
     turns.fetch_add(1, Ordering::Relaxed) + 1
 }
 
-/// Whether a connection waits for its peer, and since which turn.
+/// A connection's permit and idle state.
 #[derive(Debug)]
 pub(crate) struct Guest {
     turns: Arc<AtomicU64>,
-    /// `BUSY`, `OUT`, or the turn at which waiting began.
+    /// `BUSY`, `OUT`, or the tick at which the connection became idle.
     since: AtomicU64,
-    /// Free again when the connection has ended, or for who takes it over.
+    /// Released when the connection closes, or passed to the connection that evicts it.
     place: Mutex<Option<Place>>,
 }
 
-/// While this lives the guest is not turned out.
+/// Protects the connection from eviction while it exists.
 #[derive(Debug)]
 pub(crate) struct Busy(Arc<Guest>);
 
 impl Guest {
-    /// The connection is worth its place from now on; `None` when it is about to end for another.
+    /// Marks the connection as active. `None` if it has already been evicted.
     pub(crate) fn begin(self: &Arc<Self>) -> Option<Busy> {
         let busy = |since: u64| (since != OUT).then_some(BUSY);
         self.since
@@ -59,7 +61,7 @@ impl Guest {
             .map(|_before| Busy(Arc::clone(self)))
     }
 
-    /// Gives its place among the connections of this door up: it has another, or goes.
+    /// Takes the connection's permit, because it is being evicted or has one from another limit.
     pub(crate) fn leave_place(&self) -> Option<Place> {
         let mut place = self.place.lock().unwrap_or_else(PoisonError::into_inner);
         place.take()
@@ -70,7 +72,7 @@ impl Guest {
         place.is_some()
     }
 
-    /// `None` also for who has no place to be taken over.
+    /// `None` if the connection is not idle or has no permit to take over.
     pub(super) fn waiting_since(&self) -> Option<u64> {
         if !self.has_place() {
             return None;
@@ -79,7 +81,7 @@ impl Guest {
         (since != BUSY && since != OUT).then_some(since)
     }
 
-    /// False when the guest has begun something since it was asked.
+    /// Returns false if the connection has been active since `since` was read.
     pub(super) fn turn_out(&self, since: u64) -> bool {
         self.since
             .compare_exchange(since, OUT, Ordering::Relaxed, Ordering::Relaxed)

@@ -1,10 +1,10 @@
-//! What all doors have in common: accepting, counting, TLS, turning out who only occupies a place,
-//! and the end.
+//! Code shared by all listeners: accepting, connection limits, TLS, eviction of idle connections,
+//! and shutdown.
 //!
-//! Owns sockets until a [`Service`] takes them and refuses to know any protocol.
+//! It owns each socket until a [`Service`] takes it, and knows no protocol.
 //!
 //! ```text
-//!  TcpListener ─► place (Tally) ─► task: TLS handshake (bounded in time) ─► Service::serve
+//!  TcpListener ─► permit ─► task: TLS handshake (with a timeout) ─► Service::serve
 //! ```
 
 mod guest;
@@ -36,13 +36,13 @@ use crate::{
 
 use guest::Turnstile;
 
-/// After a failed accept, which mostly means too many open files.
+/// Pause after a failed accept, which usually means too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// What a connection of a door gets.
+/// Serves the connections of a listener.
 pub(crate) trait Service: fmt::Debug + Send + Sync + 'static {
-    /// Serves one connection until it ends; soon after `stop` is set. Says to `guest` while it
-    /// would be wrong to end the connection for somebody else's sake.
+    /// Serves one connection until it closes, or soon after `stop` is set. Marks the slot as busy
+    /// while the connection must not be evicted.
     fn serve(
         self: Arc<Self>,
         socket: Socket,
@@ -51,7 +51,7 @@ pub(crate) trait Service: fmt::Debug + Send + Sync + 'static {
     ) -> impl Future<Output = ()> + Send;
 }
 
-/// An open door.
+/// The accept loop of one listener.
 #[derive(Debug)]
 pub(crate) struct Listening<S> {
     door: Door,
@@ -66,22 +66,19 @@ pub(crate) struct Listening<S> {
     refusals: Refusals,
 }
 
-/// What distinguishes a door from the others.
 #[derive(Debug)]
 pub(crate) struct Door {
-    /// For the log.
+    /// The listener's name in the log.
     pub(crate) name: &'static str,
-    /// Connections now and at most.
     pub(crate) places: Arc<Tally>,
-    /// The option that says how many.
+    /// The option that sets the limit.
     pub(crate) places_option: &'static str,
-    /// Whether connections begin with a handshake of TLS, and with which certificate.
+    /// The certificates, if this is a TLS listener.
     pub(crate) tls: Option<Arc<Certificates>>,
-    /// Time for that handshake.
+    /// Timeout for the TLS handshake.
     pub(crate) handshake_timeout: Duration,
 }
 
-/// A connection as the door sees it.
 #[derive(Debug)]
 struct Seat {
     task: AbortHandle,
@@ -102,7 +99,7 @@ impl<S: Service> Listening<S> {
         }
     }
 
-    /// Accepts until `stop`, then gives the connections until `grace` has passed to finish.
+    /// Accepts until `stop` is set, then gives open connections `grace` to finish.
     pub(crate) async fn run(mut self, mut stop: watch::Receiver<bool>, grace: Duration) {
         loop {
             tokio::select! {
@@ -132,7 +129,7 @@ impl<S: Service> Listening<S> {
     }
 
     fn on_accepted(&mut self, stream: TcpStream, peer: SocketAddr, stop: &watch::Receiver<bool>) {
-        // First those that have ended: their places are free.
+        // Reap closed connections first, to free their permits.
         while let Some(ended) = self.tasks.try_join_next_with_id() {
             self.on_ended(ended);
         }
@@ -144,9 +141,9 @@ impl<S: Service> Listening<S> {
             self.refuse(peer, self.door.places_option);
             return;
         };
-        // Answers are written when they are complete, so waiting for more would only delay them.
+        // Responses are written whole, so Nagle's algorithm would only delay them.
         if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%peer, %error, "the connection was gone before it began");
+            tracing::debug!(%peer, %error, "the connection closed right after it was accepted");
             return;
         }
         let guest = self.turnstile.guest(place);
@@ -166,8 +163,8 @@ impl<S: Service> Listening<S> {
         self.seats.insert(task.id(), seat);
     }
 
-    /// Ends the connection that has waited longest for its peer to say what it wants, and gives its
-    /// place away: half-open connections must not keep everyone else out.
+    /// Evicts the connection that has been idle longest and returns its permit, so that half-open
+    /// connections cannot lock others out.
     fn turn_out(&mut self) -> Option<Place> {
         let waiting = self
             .seats
@@ -209,7 +206,7 @@ impl<S: Service> Listening<S> {
 
 fn tell_panic(error: Option<JoinError>) {
     if let Some(error) = error.filter(JoinError::is_panic) {
-        tracing::error!(%error, "a bug: the task of a connection panicked; the others go on");
+        tracing::error!(%error, "bug: a connection task panicked; other connections are unaffected");
     }
 }
 
@@ -227,7 +224,7 @@ impl Door {
     }
 }
 
-/// What comes before the protocol.
+/// The TLS handshake, if any, that precedes the protocol.
 struct Greeting {
     door: &'static str,
     peer: SocketAddr,
@@ -236,7 +233,7 @@ struct Greeting {
 }
 
 impl Greeting {
-    /// The socket once bytes of the protocol may flow; `None` when the handshake failed.
+    /// Returns the socket, ready for the protocol, or `None` if the handshake failed.
     async fn receive(self, stream: TcpStream) -> Option<Socket> {
         let Some(acceptor) = self.tls else {
             return Some(Socket::plain(stream));
@@ -247,7 +244,7 @@ impl Greeting {
             Ok(stream) => Some(Socket::tls(stream)),
             Err(error) => {
                 let Self { door, peer, .. } = self;
-                tracing::debug!(%peer, %error, door, "a handshake of TLS failed");
+                tracing::debug!(%peer, %error, door, "a TLS handshake failed");
                 None
             }
         }

@@ -16,12 +16,10 @@ use tokio_rustls::{
     server::TlsStream,
 };
 
-/// A TCP connection, and what translates its bytes.
 #[derive(Debug)]
 pub(crate) struct Socket {
     kind: Kind,
-    /// Bytes may be there that were taken from the socket and not read yet, so that the socket does
-    /// not tell of them.
+    /// TLS may have buffered input, for which the TCP socket does not signal readiness.
     unread: bool,
 }
 
@@ -42,12 +40,12 @@ impl Socket {
     pub(super) fn tls(stream: TlsStream<TcpStream>) -> Self {
         Self {
             kind: Kind::Tls(Box::new(stream)),
-            // What came in one packet with the end of the handshake.
+            // Data may have arrived with the end of the handshake.
             unread: true,
         }
     }
 
-    /// The certificate that the peer proved in its handshake of TLS.
+    /// The peer's verified TLS certificate.
     pub(super) fn peer_certificate(&self) -> Option<&CertificateDer<'static>> {
         match &self.kind {
             Kind::Plain(_) => None,
@@ -55,12 +53,11 @@ impl Socket {
         }
     }
 
-    /// Where the peer is; `None` once the socket is gone.
+    /// `None` once the socket is disconnected.
     pub(crate) fn peer_addr(&self) -> Option<SocketAddr> {
         self.socket().peer_addr().ok()
     }
 
-    /// Ready when a read may find something.
     pub(super) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.unread {
             return Poll::Ready(Ok(()));
@@ -75,13 +72,12 @@ impl Socket {
         matches!(polled, Poll::Ready(Ok(ready)) if ready.is_read_closed())
     }
 
-    /// Ready when a write may get rid of something.
     pub(super) fn poll_writable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.socket().poll_write_ready(cx)
     }
 
-    /// Takes what fits without waiting, at least one byte, or says `WouldBlock`. What was taken may
-    /// still wait for the socket: see [`Socket::try_flush`].
+    /// Writes at least one byte without blocking, or returns `WouldBlock`. The data may still be
+    /// buffered: see [`Socket::try_flush`].
     pub(crate) fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.kind {
             Kind::Plain(socket) => socket.try_write(bytes),
@@ -97,7 +93,7 @@ impl Socket {
         }
     }
 
-    /// Writes what earlier writes left, or says `WouldBlock`.
+    /// Writes buffered data, or returns `WouldBlock`.
     pub(crate) fn try_flush(&mut self) -> io::Result<()> {
         match &mut self.kind {
             Kind::Plain(_) => Ok(()),
@@ -108,7 +104,7 @@ impl Socket {
         }
     }
 
-    /// Whether [`Socket::try_flush`] has something to do.
+    /// Whether no data is left for [`Socket::try_flush`].
     pub(crate) fn is_flushed(&self) -> bool {
         match &self.kind {
             Kind::Plain(_) => true,
@@ -133,7 +129,7 @@ fn flush(socket: &TcpStream, session: &mut ServerConnection) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes what the socket takes at once.
+/// A non-blocking `Write` adapter.
 struct NoWait<'a>(&'a TcpStream);
 
 impl io::Write for NoWait<'_> {
@@ -201,7 +197,7 @@ impl AsyncWrite for Socket {
         }
     }
 
-    /// Says to the peer that no more comes; with TLS that is a `close_notify`.
+    /// With TLS, this sends `close_notify`.
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.kind {
             Kind::Plain(socket) => Pin::new(socket).poll_shutdown(cx),

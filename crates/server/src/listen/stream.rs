@@ -1,4 +1,4 @@
-//! What a connection of a door reads from and writes to.
+//! The transport of a messaging connection.
 
 use std::{
     io,
@@ -12,32 +12,30 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use super::{Socket, WebSocket};
 
-/// The bytes of a protocol, whatever carries them.
+/// A protocol's byte stream, over a socket or a WebSocket.
 #[derive(Debug)]
 pub(crate) enum Stream {
-    /// A socket carries them as they are.
     Socket(Socket),
-    /// Each frame is a message of a WebSocket.
+    /// Each frame is one WebSocket message.
     Web(Box<WebSocket>),
 }
 
 impl Stream {
-    /// The certificate that the peer proved in its handshake of TLS.
+    /// The peer's verified TLS certificate.
     pub(crate) fn peer_certificate(&self) -> Option<&CertificateDer<'static>> {
         match self {
             Self::Socket(socket) => socket.peer_certificate(),
-            // A browser shows its user's certificate whatever page speaks.
+            // A browser presents its user's certificate for any page, so it proves nothing.
             Self::Web(_) => None,
         }
     }
 
-    /// Where the peer is; `None` once the socket is gone.
+    /// `None` once the socket is disconnected.
     pub(crate) fn peer_addr(&self) -> Option<SocketAddr> {
         self.socket().peer_addr()
     }
 
-    /// Where the peer is, as far as that says who it is: `None` also when a web page of somebody
-    /// else lets a browser speak.
+    /// The peer's address, if it can be used for access control. `None` for an untrusted web page.
     pub(crate) fn trusted_addr(&self) -> Option<SocketAddr> {
         match self {
             Self::Socket(socket) => socket.peer_addr(),
@@ -45,7 +43,7 @@ impl Stream {
         }
     }
 
-    /// The peer is known and may send frames as large as they get.
+    /// Lifts the message size limit for unauthenticated peers.
     pub(crate) fn on_introduced(&mut self) {
         match self {
             Self::Socket(_) => {}
@@ -53,7 +51,7 @@ impl Stream {
         }
     }
 
-    /// Bytes that have come of a message that is not whole, and so not read yet.
+    /// Bytes received of an incomplete message, which cannot be read yet.
     pub(crate) const fn unfinished_bytes(&self) -> usize {
         match self {
             Self::Socket(_) => 0,
@@ -61,7 +59,6 @@ impl Stream {
         }
     }
 
-    /// Ready when a read may find something.
     pub(crate) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             Self::Socket(socket) => socket.poll_readable(cx),
@@ -74,13 +71,12 @@ impl Stream {
         self.socket().is_read_closed()
     }
 
-    /// Ready when a write may get rid of something.
     pub(crate) fn poll_writable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.socket().poll_writable(cx)
     }
 
-    /// Takes what fits without waiting, at least one byte, or says `WouldBlock`. What was taken may
-    /// still wait for the socket: see [`Stream::try_flush`].
+    /// Writes at least one byte without blocking, or returns `WouldBlock`. The data may still be
+    /// buffered: see [`Stream::try_flush`].
     pub(crate) fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Self::Socket(socket) => socket.try_write(bytes),
@@ -88,7 +84,7 @@ impl Stream {
         }
     }
 
-    /// Writes what earlier writes left, or says `WouldBlock`.
+    /// Writes buffered data, or returns `WouldBlock`.
     pub(crate) fn try_flush(&mut self) -> io::Result<()> {
         match self {
             Self::Socket(socket) => socket.try_flush(),
@@ -96,7 +92,7 @@ impl Stream {
         }
     }
 
-    /// Whether [`Stream::try_flush`] has something to do.
+    /// Whether no data is left for [`Stream::try_flush`].
     pub(crate) fn is_flushed(&self) -> bool {
         match self {
             Self::Socket(socket) => socket.is_flushed(),
@@ -104,7 +100,7 @@ impl Stream {
         }
     }
 
-    /// Says to the peer that no more comes. What is read afterwards is only fit to be dropped.
+    /// Closes the write side. Anything read afterwards must be discarded.
     pub(crate) async fn shutdown(&mut self) -> io::Result<()> {
         match self {
             Self::Socket(socket) => socket.shutdown().await,

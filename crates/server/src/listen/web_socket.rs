@@ -1,8 +1,8 @@
-//! A WebSocket that carries a protocol of frames with their length in front.
+//! A WebSocket that carries a protocol of length-prefixed frames.
 //!
-//! Each frame is one binary message, without its length: that is taken off what is written and put
-//! before what is read, so that whoever reads and writes sees the bytes of a socket. Messages,
-//! their masks and fragments, pings and the closing handshake are `tungstenite`'s business.
+//! Each frame is one binary message without its length prefix. The prefix is stripped on writes and
+//! added on reads, so the caller sees the same bytes as on a plain socket. `tungstenite` handles
+//! masks, fragments, pings and the closing handshake.
 //!
 //! ```text
 //!  socket ─► context ─► incoming: length, message ─► reader
@@ -34,61 +34,60 @@ use tungstenite::{
 
 use super::Socket;
 
-/// Bytes of the length before a frame.
+/// Size of a frame's length prefix.
 const LENGTH_BYTES: usize = 4;
 /// Bytes read from the socket at a time.
 const READ_BYTES: usize = 16 << 10;
-/// Bytes taken from the writer before the socket has taken them.
+/// Maximum buffered output.
 const OUT_BYTES_MAX: usize = 64 << 10;
-/// Answers to pings that wait; over it nothing is read.
+/// Maximum buffered pongs; above it, reading pauses.
 const CONTROL_BYTES_MAX: usize = 4 << 10;
-/// Bytes of a control frame from a client beside its contents: two, and the mask.
+/// Header size of a client's control frame: two bytes and the mask.
 const CONTROL_HEAD_BYTES: usize = 6;
 
-/// How large messages may be.
+/// Maximum message sizes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MessageLimits {
-    /// Until the peer is known, in bytes.
+    /// Before the peer has logged in.
     pub(crate) stranger_bytes_max: usize,
-    /// From then on, in bytes.
+    /// After it has logged in.
     pub(crate) bytes_max: usize,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct WebSocket {
     socket: Socket,
     context: WebSocketContext,
     limits: MessageLimits,
-    /// Not from a web page, or from one that is trusted.
+    /// Whether the peer is a program or a trusted web page.
     is_trusted: bool,
-    /// What was read of the newest message, and not passed on.
+    /// The unread part of the latest message.
     incoming: Chain<Cursor<[u8; LENGTH_BYTES]>, Bytes>,
-    /// Bytes that came since the last message.
+    /// Bytes received since the last complete message.
     unfinished: usize,
-    /// Messages may be in `context` or `incoming` of which the socket does not tell.
+    /// `context` or `incoming` may hold data for which the socket does not signal readiness.
     unread: bool,
-    /// Why nothing more is read.
+    /// Set when reading has ended, with the close code to send.
     end: Option<CloseCode>,
     outgoing: Outgoing,
-    /// Frames that go between two messages.
+    /// Control frames to send between two messages.
     control: Vec<u8>,
-    /// All is said; what comes is dropped.
+    /// The write side is closed, and further input is discarded.
     is_shut: bool,
 }
 
-/// Messages on their way to the socket.
+/// Messages waiting to be written to the socket.
 #[derive(Debug, Default)]
 struct Outgoing {
     bytes: BytesMut,
-    /// What was taken of the length of the next frame.
+    /// The bytes received so far of the next frame's length prefix.
     length: Vec<u8>,
-    /// What is not taken of the frame that was begun.
+    /// Bytes remaining in the current frame.
     missing: usize,
 }
 
 impl WebSocket {
-    /// The server's end after the handshake. `read` is what came with that.
+    /// Creates the server side after the handshake. `read` holds the bytes that arrived with it.
     pub(crate) fn new(socket: Socket, read: &[u8], limits: MessageLimits, trusted: bool) -> Self {
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_BYTES)
@@ -133,7 +132,7 @@ impl WebSocket {
 
     pub(super) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.control.len() > CONTROL_BYTES_MAX {
-            // Until they are written, which is waited for elsewhere.
+            // Wait until the pongs are written; the writer registers that wakeup.
             return Poll::Pending;
         }
         if self.unread {
@@ -142,7 +141,7 @@ impl WebSocket {
         self.socket.poll_readable(cx)
     }
 
-    /// Fills the buffer with what is there; nothing, and ready: no more comes.
+    /// Fills the buffer with the available data. Ready with no data means EOF.
     pub(super) fn poll_read(
         &mut self,
         cx: &mut Context<'_>,
@@ -159,7 +158,7 @@ impl WebSocket {
                 return Poll::Ready(Ok(()));
             }
             if self.end.is_some() {
-                // The socket may never tell again, and the end is to be seen.
+                // The socket may never signal again, and the reader must see the EOF.
                 self.unread = true;
                 return Poll::Ready(Ok(()));
             }
@@ -175,7 +174,7 @@ impl WebSocket {
         }
     }
 
-    /// Reads one message, whatever it is.
+    /// Reads one message of any type.
     fn receive(&mut self, cx: &mut Context<'_>) -> io::Result<Poll<()>> {
         let mut pipe = Pipe {
             source: Some((&mut self.socket, cx)),
@@ -190,7 +189,7 @@ impl WebSocket {
             }
             Ok(Message::Text(_)) => self.end = Some(CloseCode::Unsupported),
             Ok(Message::Close(_)) => self.end = Some(CloseCode::Normal),
-            // Made by writers only.
+            // Reading never yields raw frames.
             Ok(Message::Frame(_)) => {}
             Err(Error::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => {
                 return Ok(Poll::Pending);
@@ -203,25 +202,26 @@ impl WebSocket {
 
     fn begin_frame(&mut self, frame: Bytes) {
         self.unfinished = 0;
-        // No message is longer than its limit, which is a u32's.
+        // The message size limit fits in a u32.
         let length = u32::try_from(frame.len()).unwrap_or(u32::MAX);
         self.incoming = Buf::chain(Cursor::new(length.to_be_bytes()), frame);
     }
 
     fn on_broken(&mut self, error: &Error) {
-        tracing::debug!(%error, "a WebSocket broke its rules");
+        tracing::debug!(%error, "WebSocket protocol error");
         self.unfinished = 0;
         self.end = Some(match error {
             Error::Capacity(too_long) => {
                 if let CapacityError::MessageTooLong { size, .. } = too_long {
-                    // Whoever reads is to say so in its own words.
+                    // Pass the length on, so that the session reports the error in its own
+                    // protocol.
                     let length = u32::try_from(*size).unwrap_or(u32::MAX);
                     self.incoming = Buf::chain(Cursor::new(length.to_be_bytes()), Bytes::new());
                 }
                 CloseCode::Size
             }
             Error::Utf8(_) => CloseCode::Invalid,
-            // Nobody is there to be told.
+            // The peer is gone, so the code does not matter.
             Error::Protocol(ProtocolError::ResetWithoutClosingHandshake)
             | Error::ConnectionClosed
             | Error::AlreadyClosed => CloseCode::Normal,
@@ -263,7 +263,7 @@ impl WebSocket {
         control && self.outgoing.bytes.is_empty() && self.socket.is_flushed()
     }
 
-    /// Says goodbye, or answers the peer's.
+    /// Sends a close frame, or replies to the peer's.
     pub(super) async fn shutdown(&mut self) -> io::Result<()> {
         self.say_goodbye();
         loop {
@@ -290,7 +290,7 @@ impl WebSocket {
             code: self.end.unwrap_or(CloseCode::Normal),
             reason: "".into(),
         };
-        // An answer to the peer's goodbye ends with an error that says so.
+        // Replying to the peer's close frame returns an expected error.
         drop(self.context.close(&mut pipe, Some(goodbye)));
     }
 }
@@ -311,7 +311,7 @@ fn pass_on(incoming: &mut impl Buf, buffer: &mut ReadBuf<'_>) {
 }
 
 impl Outgoing {
-    /// Whether a message could begin: all before are whole.
+    /// Whether the output is at a message boundary.
     const fn is_between(&self) -> bool {
         self.missing == 0 && self.length.is_empty()
     }
@@ -323,7 +323,7 @@ impl Outgoing {
         }
     }
 
-    /// Takes frames with their length before them, as much as there is room for.
+    /// Buffers as much of the length-prefixed `frames` as fits.
     fn take(&mut self, frames: &[u8], control: &mut Vec<u8>) -> io::Result<usize> {
         let mut rest = frames;
         while !rest.is_empty() && self.bytes.len() < OUT_BYTES_MAX {
@@ -364,10 +364,9 @@ impl Outgoing {
     }
 }
 
-/// The socket as `tungstenite` sees it: never waited for, and what it writes is put aside.
+/// The socket as `tungstenite` sees it: reads never block, and writes are buffered.
 struct Pipe<'a, 'b> {
     source: Option<(&'a mut Socket, &'a mut Context<'b>)>,
-    /// Counts what is read.
     came: &'a mut usize,
     control: &'a mut Vec<u8>,
 }
@@ -405,8 +404,8 @@ impl Write for Pipe<'_, '_> {
 mod tests {
     use super::*;
 
-    /// What goes to the socket for frames that come in pieces of this size, with a ping's answer
-    /// after the first.
+    /// The socket output for `frames` written in chunks of size `piece`, with a pong after the
+    /// first chunk.
     fn written(frames: &[u8], piece: usize) -> Vec<u8> {
         let mut outgoing = Outgoing::default();
         let mut control = Vec::new();

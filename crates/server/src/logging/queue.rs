@@ -11,7 +11,7 @@ use tanda_text::escape_controls;
 /// Pause before another write to a non-blocking output that was full.
 const RETRY_AFTER: Duration = Duration::from_millis(10);
 
-/// Lines that wait to be written. Adding one never waits for the output.
+/// Lines waiting to be written. Adding a line never blocks on the output.
 #[derive(Debug)]
 pub(super) struct LineQueue {
     bytes_max: usize,
@@ -136,7 +136,7 @@ fn write(out: &mut impl Write, line: &str) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// What the next write puts out, and the dropped lines that it reports.
+    /// The output of the next write, and the number of dropped lines that it reports.
     fn written(queue: &LineQueue) -> (String, Option<u64>) {
         let (mut out, mut reported) = (Vec::new(), None);
         queue.write_next(&mut out, |dropped| reported = Some(dropped));

@@ -1,7 +1,7 @@
-//! What waits to be run, and whose turn is next on each thread.
+//! The script scheduler: pending jobs, and which runs next on each thread.
 //!
-//! Jobs are kept by version of their scripts, which is as good as by queue. A version with jobs
-//! stands in one ring, or is being run: never twice, so its jobs are run one after the other.
+//! Jobs are grouped by script version, which in practice means by queue. A version with jobs is
+//! either in one ring or running, never both, so its jobs run sequentially.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -24,34 +24,32 @@ use super::{
 pub(super) enum Lane {
     /// Scripts that take microseconds.
     Quick,
-    /// Scripts that take long, and checks of new ones.
+    /// Slow scripts, and checks of new ones.
     Slow,
 }
 
-/// A quick thread that is so long in one turn is stuck: within one statement nothing can stop a
-/// script.
+/// A quick thread whose turn lasts this long is stuck: a script cannot be interrupted within one
+/// statement.
 const STUCK: Duration = Duration::from_millis(100);
-/// Quick threads at most. All but one end once they are not stuck any more.
+/// Maximum number of quick threads. All but one exit once they are no longer stuck.
 const QUICK_MAX: u32 = 4;
 
 /// What a thread does next.
 #[derive(Debug)]
 pub(super) enum Next {
-    /// A turn of this.
+    /// Run one turn of this job.
     Work(Work),
-    /// It starts another quick thread: those there are are stuck, and work waits.
+    /// Start another quick thread: the existing ones are stuck and work is waiting.
     Help,
-    /// It ends.
     End,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Board {
     state: Mutex<State>,
     quick: Condvar,
     slow: Condvar,
-    /// Memory of all states of scripts.
+    /// Total memory of all script states.
     bytes: AtomicUsize,
 }
 
@@ -62,11 +60,11 @@ struct State {
     slow: VecDeque<u64>,
     paces: Paces,
     stop: bool,
-    /// Versions that quick threads run now, and since when.
+    /// The versions running on quick threads, with their start times.
     running: HashMap<u64, Instant>,
-    /// Quick threads besides the first.
+    /// Number of extra quick threads.
     helpers: u32,
-    /// The slow thread looks at the quick ones now and then.
+    /// The slow thread is periodically checking for stuck quick threads.
     watching: bool,
 }
 
@@ -77,7 +75,6 @@ struct Jobs {
 }
 
 impl Board {
-    /// Adds jobs behind those that wait.
     pub(super) fn add(&self, jobs: impl Iterator<Item = ScriptJob>) {
         let mut state = self.lock();
         for job in jobs {
@@ -97,7 +94,7 @@ impl Board {
         }
     }
 
-    /// Waits for the next work of a lane, and not before `rest_until`.
+    /// Waits for the lane's next job, and at least until `rest_until`.
     pub(super) fn take(&self, lane: Lane, rest_until: Option<Instant>) -> Next {
         let mut state = self.lock();
         loop {
@@ -136,8 +133,8 @@ impl Board {
         }
     }
 
-    /// A turn is over; `unfinished` is what remains of its work. True when the thread is to end, as
-    /// another one has taken its place meanwhile.
+    /// Ends a turn and requeues any `unfinished` work. Returns true if the thread must exit because
+    /// another has replaced it.
     pub(super) fn give_back(&self, version: u64, unfinished: Option<Work>, spent: Spent) -> bool {
         let mut state = self.lock();
         state.paces.note(version, spent);
@@ -161,24 +158,23 @@ impl Board {
         ends
     }
 
-    /// The thread that was to help could not be started.
+    /// Records that an extra thread failed to start.
     pub(super) fn lost_helper(&self) {
         let mut state = self.lock();
         state.helpers = state.helpers.saturating_sub(1);
     }
 
-    /// The memory of a thread's states was `before` and is `now`.
+    /// Updates the total after a thread's script memory changed from `before` to `now`.
     pub(super) fn note_memory(&self, before: usize, now: usize) {
         self.bytes.fetch_add(now, Ordering::Relaxed);
         self.bytes.fetch_sub(before, Ordering::Relaxed);
     }
 
-    /// Memory of all states.
     pub(super) fn memory_bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Ends both threads after the call they are in.
+    /// Stops the threads after their current call.
     pub(super) fn stop(&self) {
         self.lock().stop = true;
         self.quick.notify_all();
@@ -198,7 +194,7 @@ impl Board {
 }
 
 impl State {
-    /// Puts a version at the end of the ring it belongs to now.
+    /// Appends a version to the ring for its current speed.
     fn queue_up(&mut self, version: u64) -> Lane {
         let jobs = self.jobs.get(&version);
         let is_check = jobs.is_some_and(|jobs| jobs.waiting.front().is_some_and(Work::is_check));
@@ -211,12 +207,12 @@ impl State {
         }
     }
 
-    /// All quick threads are in a turn.
+    /// Whether every quick thread is running a turn.
     fn all_quick_run(&self) -> bool {
         self.running.len() > self.helpers as usize
     }
 
-    /// Quick work waits, and all threads for it are stuck.
+    /// Whether quick work is waiting while all quick threads are stuck.
     fn wants_help(&self, now: Instant) -> bool {
         let is_stuck = |since: &Instant| now.saturating_duration_since(*since) > STUCK;
         !self.quick.is_empty()

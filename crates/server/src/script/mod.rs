@@ -1,17 +1,17 @@
-//! The host of scripts: two threads that run the hooks of all queues.
+//! The script host: two threads that run the hooks of all queues.
 //!
 //! ```text
-//!  shard thread ── ScriptJob ──► Board ──► quick thread: bounded turns, queue after queue
-//!        ▲                         ├─────► slow thread: the same, and rests three times as long
-//!        └──── ScriptDone ─────────┴────── as it worked; queues whose calls take long, and checks
+//!  shard thread ── ScriptJob ──► Scheduler ──► quick thread: bounded turns, queue after queue
+//!        ▲                         ├─────────► slow thread: the same for slow scripts and checks;
+//!        └──── ScriptDone ─────────┴────────── rests three times as long as it worked
 //! ```
 //!
-//! Owns which queue's calls run next and on which thread, so that a script that is slow, or runs
-//! out of time with every message, delays nobody but its own queue and takes a quarter of a core at
-//! most. Beside a script that is stuck within one statement, where nothing can stop it, another
-//! quick thread goes on with the others. It refuses to know what a result leads to, and how a
-//! script is kept in its limits (`tanda-script`). How many jobs may wait is bounded by who makes
-//! them: the engine has a few of each queue out at a time.
+//! The host decides which queue's calls run next and on which thread, so that a script that is
+//! slow, or times out on every message, delays only its own queue and uses at most a quarter of a
+//! core. If a script is stuck within one statement, where it cannot be interrupted, another quick
+//! thread takes over the remaining work. `tanda-script` enforces the limits and the engine
+//! interprets the results. The engine also bounds the backlog, with only a few jobs per queue
+//! outstanding.
 
 mod board;
 mod pace;
@@ -27,10 +27,10 @@ use tanda_script::Limits;
 
 use self::board::{Board, Lane};
 
-/// Where finished jobs go. Must not wait.
+/// Receives finished jobs. Must not block.
 pub(crate) type Done = Arc<dyn Fn(ScriptJob, ScriptOutcome) + Send + Sync>;
 
-/// The way to the threads. Dropping it ends them; what they have not finished is given up.
+/// A handle to the script threads. Dropping it stops them and abandons unfinished jobs.
 #[derive(Debug)]
 pub(crate) struct ScriptHost {
     board: Arc<Board>,
@@ -40,7 +40,7 @@ impl ScriptHost {
     /// Starts both threads.
     ///
     /// # Errors
-    /// When the system makes no thread.
+    /// If a thread cannot be spawned.
     pub(crate) fn start(limits: Limits, done: &Done) -> io::Result<(Self, [JoinHandle<()>; 2])> {
         let board = Arc::new(Board::default());
         let host = Self {
@@ -50,12 +50,12 @@ impl ScriptHost {
         Ok((host, [start(Lane::Quick)?, start(Lane::Slow)?]))
     }
 
-    /// Memory of the states of all scripts.
+    /// Total memory of all script states.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.board.memory_bytes()
     }
 
-    /// Hands jobs over and empties `jobs`.
+    /// Submits and drains `jobs`.
     pub(crate) fn submit(&self, jobs: &mut Vec<ScriptJob>) {
         if !jobs.is_empty() {
             self.board.add(jobs.drain(..));

@@ -1,4 +1,4 @@
-//! How long the calls of each script take, and which are slow.
+//! Tracks each script's time per call, to classify it as quick or slow.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -6,22 +6,22 @@ use std::{collections::HashMap, time::Duration};
 const SLOW: Duration = Duration::from_millis(1);
 /// Below this a slow script is quick again.
 const QUICK: Duration = Duration::from_micros(250);
-/// Below this nothing is remembered.
+/// Scripts faster than this are not tracked.
 const FORGOTTEN: Duration = Duration::from_micros(50);
-/// A new turn counts for one part in this many.
+/// A new turn has a weight of 1/N in the moving average.
 const SHARE: u32 = 5;
-/// Scripts remembered at most. Were there more, all would be forgotten, and the slow ones found
-/// out again in two turns each.
+/// Maximum number of tracked scripts. Beyond it the table is cleared, and slow scripts are detected
+/// again within two turns.
 const SCRIPTS_MAX: usize = 4096;
 
-/// What a turn took.
+/// The cost of one turn.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Spent {
     /// CPU time.
     pub(super) time: Duration,
-    /// Calls made in it, at least 1.
+    /// At least 1.
     pub(super) calls: u32,
-    /// One of them ran out of time.
+    /// Whether any call timed out.
     pub(super) timed_out: bool,
 }
 
@@ -42,8 +42,8 @@ impl Paces {
         self.known.get(&version).is_some_and(|pace| pace.slow)
     }
 
-    /// Counts a turn. A call that ran out of time counts for many, so that a script that does so
-    /// now and then stays with the slow ones.
+    /// Records a turn. A timeout weighs heavily, so that a script that times out occasionally stays
+    /// classified as slow.
     pub(super) fn note(&mut self, version: u64, spent: Spent) {
         let mut pace = self.known.get(&version).copied().unwrap_or_default();
         let per_call = spent.time / spent.calls.max(1);

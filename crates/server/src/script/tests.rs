@@ -1,4 +1,4 @@
-//! Which jobs finish, and before which others. Nothing here looks at a clock.
+//! Tests which jobs finish and in what order, without reading a clock.
 
 use std::{
     collections::BTreeMap,
@@ -54,7 +54,7 @@ impl Bench {
         self.finished.recv().unwrap()
     }
 
-    /// Ends both threads, and says what they finished meanwhile.
+    /// Stops both threads and returns the jobs that they finished meanwhile.
     fn stop(self) -> Vec<u64> {
         drop(self.host);
         for thread in self.threads {
@@ -209,7 +209,7 @@ fn a_script_without_end_delays_no_other_queue() {
         let version = ticket % 5 + 2;
         bench.submit(job(ticket, version, [Some(TENANT), None], enqueue(100)));
     }
-    // Checks go the slow way, in turn with the script that has no end.
+    // Checks run on the slow thread, taking turns with the endless script.
     bench.submit(job(200, 200, [Some(TENANT), None], ScriptTask::Check));
     let mut finished: Vec<u64> = (0..101).map(|_| bench.next().0).collect();
     finished.sort_unstable();
@@ -223,7 +223,7 @@ fn a_script_without_end_delays_no_other_queue() {
 
 #[test]
 fn others_go_on_beside_a_call_that_holds_its_thread() {
-    // Longer than the others may have to wait for a processor.
+    // Longer than the other jobs might wait for a CPU.
     let bench = Bench::start_with(Limits {
         time: Duration::from_secs(10),
         ..Limits::default()

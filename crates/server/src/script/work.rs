@@ -1,4 +1,4 @@
-//! A job while it is run, and its translation into what `tanda-script` takes and gives.
+//! A running job, and its conversion to and from the types of `tanda-script`.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tanda_script::{HookKind, Host, Reason, Script, ScriptError};
 type Enqueued = Result<Classification, ScriptFault>;
 type Failed = Result<Option<Decision>, ScriptFault>;
 
-/// A job and the results it has so far.
+/// A job and its results so far.
 #[derive(Debug)]
 pub(super) struct Work {
     job: ScriptJob,
@@ -26,12 +26,11 @@ enum Results {
     Failure(Vec<Failed>),
 }
 
-/// What a turn did.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Ran {
-    /// Calls with a result.
+    /// Number of completed calls.
     pub(super) calls: usize,
-    /// One ran out of time.
+    /// Whether any call timed out.
     pub(super) timed_out: bool,
 }
 
@@ -45,17 +44,15 @@ impl Work {
         Self { job, results }
     }
 
-    /// The version of its scripts.
     pub(super) fn version(&self) -> u64 {
         self.job.scripts.version
     }
 
-    /// Loading scripts takes longer than calling them.
+    /// Checks load scripts, which takes longer than calling them.
     pub(super) const fn is_check(&self) -> bool {
         matches!(self.job.task, ScriptTask::Check)
     }
 
-    /// Whether every call has its result.
     pub(super) const fn is_done(&self) -> bool {
         match (&self.job.task, &self.results) {
             (ScriptTask::Enqueue(calls), Results::Enqueue(results)) => results.len() >= calls.len(),
@@ -65,7 +62,7 @@ impl Work {
         }
     }
 
-    /// Makes calls until `budget` is used up, one at least.
+    /// Runs calls until `budget` is used up, and at least one.
     pub(super) fn run(&mut self, host: &mut Host, budget: Duration) -> Ran {
         host.set_runtime(self.job.runtime.clone());
         let scripts = &*self.job.scripts;
@@ -100,7 +97,7 @@ impl Work {
         }
     }
 
-    /// Fails all calls that are left.
+    /// Fails all remaining calls.
     pub(super) fn give_up(&mut self, why: &str) {
         let fault = || ScriptFault::Failed(why.to_owned());
         match (&self.job.task, &mut self.results) {
@@ -115,7 +112,6 @@ impl Work {
         }
     }
 
-    /// The job with its results.
     pub(super) fn finish(self) -> (ScriptJob, ScriptOutcome) {
         let outcome = match self.results {
             Results::Check(result) => ScriptOutcome::Checked(result.unwrap_or(Ok(()))),
@@ -194,7 +190,7 @@ const fn is_here(content: &CallContent) -> bool {
     matches!(content, CallContent::Here(_))
 }
 
-/// A content as scripts read it; those of other protocols as Fila's consumers see them.
+/// Converts a message to Fila's layout, which is what scripts read for every protocol.
 fn fila_content(form: Form, content: &CallContent) -> Cow<'_, [u8]> {
     Content::new(form, content.bytes()).in_fila_layout()
 }

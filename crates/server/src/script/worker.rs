@@ -1,4 +1,4 @@
-//! One thread of the host: takes work, gives each script a bounded turn, hands results over.
+//! A script thread: takes jobs, gives each a bounded turn, and returns the results.
 
 use std::{
     io,
@@ -17,12 +17,11 @@ use super::{
     work::{Ran, Work},
 };
 
-/// Time of one turn; a call under way then is finished.
+/// Length of one turn. A call in progress at its end runs to completion.
 const TURN: Duration = Duration::from_millis(1);
-/// How many times as long as it worked the slow thread rests.
+/// The slow thread rests this many times as long as it worked.
 const REST_TIMES: u32 = 3;
-/// Recursion in a script and in its compiler takes some of the stack; only what is used is taken
-/// from the system.
+/// Scripts and their compiler recurse. Only the part of the stack that is used takes memory.
 const STACK_BYTES: usize = 8 << 20;
 
 pub(super) fn start(
@@ -81,23 +80,26 @@ fn run(board: &Arc<Board>, lane: Lane, limits: Limits, done: &Done) {
     board.note_memory(bytes, 0);
 }
 
-/// Starts another quick thread. Nobody waits for its end.
+/// Starts another, detached, quick thread.
 fn help(board: &Arc<Board>, limits: Limits, done: &Done) {
-    tracing::warn!("a script is in one statement for longer than 100 ms; others go on beside it");
+    tracing::warn!(
+        "a script has been stuck in one statement for over 100 ms; starting another \
+         thread for other scripts"
+    );
     let started = start(Arc::clone(board), Lane::Quick, limits, Arc::clone(done));
     if let Err(error) = started {
         board.lost_helper();
-        tracing::error!("no thread for scripts can be started: {error}");
+        tracing::error!("cannot start a script thread: {error}");
     }
 }
 
-/// A panic costs the job and the states, and nothing else: what a script does must not end the
-/// broker, whatever is found in the library that runs it.
+/// A panic loses only the job and the script states. A script must not crash the broker, whatever
+/// bug it triggers in the interpreter.
 fn turn(work: &mut Work, host: &mut Host, limits: Limits) -> Ran {
     let ran = catch_unwind(AssertUnwindSafe(|| work.run(host, TURN)));
     ran.unwrap_or_else(|_| {
-        tracing::error!("a bug: running a script panicked; its job is given up");
-        work.give_up("a bug of the broker: running the script panicked");
+        tracing::error!("bug: running a script panicked; its job is abandoned");
+        work.give_up("broker bug: running the script panicked");
         *host = Host::new(limits);
         Ran {
             calls: 1,

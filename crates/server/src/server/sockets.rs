@@ -1,4 +1,4 @@
-//! The sockets of the doors that the configuration opens, before anything is behind them.
+//! Binds the configured listeners' sockets before the broker is ready to serve them.
 
 use std::{io, net::SocketAddr};
 
@@ -7,15 +7,14 @@ use tokio::net::{TcpListener, TcpSocket};
 use super::StartError;
 use crate::config::Config;
 
-/// Connections that may wait to be accepted, at each door; the system may allow fewer
-/// (`net.core.somaxconn`). One more is not refused: its client tries again after a second, which
-/// looks like a broker that hangs. So it is more than arrive while other work has the processor.
+/// Accept backlog of each listener; the OS may cap it (`net.core.somaxconn`). On overflow the
+/// client retries after a second, which looks like a hung broker, so it must exceed what can arrive
+/// while the CPU is busy with other work.
 const BACKLOG: u32 = 4096;
 
-/// Of one protocol, without and with TLS; `None` where it stays closed.
+/// A protocol's plaintext and TLS sockets; `None` if disabled.
 pub(super) type SocketPair = [Option<Socket>; 2];
 
-/// One field per protocol.
 pub(super) struct Sockets {
     fila: SocketPair,
     amqp: SocketPair,
@@ -24,7 +23,7 @@ pub(super) struct Sockets {
     http: SocketPair,
 }
 
-/// A bound one.
+/// A bound listening socket.
 pub(super) struct Socket {
     pub(super) door: &'static str,
     pub(super) tls: bool,
@@ -33,7 +32,6 @@ pub(super) struct Socket {
 }
 
 impl Sockets {
-    /// Binds them all.
     pub(super) fn bind(config: &Config) -> Result<Self, StartError> {
         let plain = |closed: bool, addr| (!closed).then_some(addr);
         let fila = plain(config.no_fila, config.fila);
@@ -56,7 +54,7 @@ impl Sockets {
         })
     }
 
-    /// Those of Fila, AMQP, FireMQ, Amaquet and HTTP.
+    /// In the order Fila, AMQP, FireMQ, Amaquet, HTTP.
     pub(super) fn by_door(self) -> [SocketPair; 5] {
         let Self {
             fila,
@@ -97,7 +95,7 @@ fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
         SocketAddr::V4(_) => TcpSocket::new_v4(),
         SocketAddr::V6(_) => TcpSocket::new_v6(),
     }?;
-    // A restart is not kept waiting by connections of the broker before it.
+    // Lets a restart bind while the previous broker's connections are in TIME_WAIT.
     socket.set_reuseaddr(true)?;
     socket.bind(addr)?;
     socket.listen(BACKLOG)

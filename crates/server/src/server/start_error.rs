@@ -1,4 +1,4 @@
-//! Why a broker did not start.
+//! Startup errors.
 
 use std::{fmt, io, net::SocketAddr, path::PathBuf};
 
@@ -6,54 +6,54 @@ use tanda_node::OpenError;
 
 use crate::{data_dir::DataDirError, keys::BootstrapError, tls::TlsFileError};
 
-/// Why a broker did not start.
+/// Startup errors.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The data directory cannot be used.
     #[error("{0}")]
     DataDir(#[source] DataDirError),
-    /// The log in it cannot be used.
+    /// The log cannot be recovered.
     #[error("cannot recover the data directory {data_dir}: {source}")]
     Open {
         /// The data directory.
         data_dir: String,
-        /// Why.
+        /// The underlying error.
         source: Box<OpenError>,
     },
-    /// A door cannot be opened.
+    /// A listener cannot be bound.
     #[error(fmt = fmt_bind)]
     Bind {
-        /// The door.
+        /// The listener's name.
         door: &'static str,
         /// Its address.
         addr: SocketAddr,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The certificate or key of TLS cannot be used.
+    /// The TLS certificate or key is unusable.
     #[error("{0}")]
     Tls(#[source] TlsFileError),
-    /// The users of the configuration cannot be made, for this reason.
+    /// The configured users cannot be created.
     #[error("cannot make [[users]]: {0}")]
     Users(String),
-    /// The virtual host that Fila is to serve cannot be made, for this reason.
+    /// Fila's virtual host cannot be created.
     #[error("cannot make fila.vhost: {0}")]
     FilaVhost(String),
-    /// The file of definitions cannot be loaded.
+    /// The definitions file cannot be loaded.
     #[error("cannot load {path} (load_definitions): {problem}")]
     Definitions {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it, or what of it was refused.
+        /// What is wrong with the file, or which entries were rejected.
         problem: String,
     },
-    /// The first API key cannot be made.
+    /// The bootstrap API key cannot be created.
     #[error("{0}")]
     Bootstrap(#[source] BootstrapError),
-    /// The system makes no thread.
+    /// A thread cannot be spawned.
     #[error("cannot start a thread: {0}")]
     Thread(#[source] io::Error),
-    /// The host's limits do not allow the configuration, for this reason.
+    /// The host's limits are too low for the configuration.
     #[error("{0}")]
     Limits(String),
 }
@@ -69,8 +69,8 @@ fn fmt_bind(
     if source.kind() == io::ErrorKind::AddrInUse {
         write!(
             f,
-            "; another process has this port: stop it, choose another address, or \
-             close the door with --no-{option}"
+            "; another process is using this port: stop it, choose another address, or disable \
+             the listener with --no-{option}"
         )?;
     }
     Ok(())

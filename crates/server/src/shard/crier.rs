@@ -1,8 +1,8 @@
-//! Calls every connection when something changes that concerns all: API keys and users, deleted
-//! virtual hosts, what runs short, the end of the process.
+//! Wakes every connection on a broker-wide change: API keys and users, deleted virtual hosts,
+//! alarms, or shutdown.
 //!
-//! One task waits for these changes, so that a connection waits for its mailbox alone: to wait for
-//! four more things took a tenth of what an Amaquet command costs.
+//! One task watches for these changes, so that a connection only waits on its mailbox. Waiting on
+//! four more channels cost a tenth of an Amaquet command's CPU time.
 
 use std::{
     collections::BTreeMap,
@@ -17,13 +17,13 @@ use super::{
     mailbox::{Mailbox, lock},
 };
 
-/// Who is called. Cheap to clone.
+/// The set of connections to wake. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Crier {
     mailboxes: Arc<Mutex<BTreeMap<ConnId, Arc<Mailbox>>>>,
 }
 
-/// A connection that is called, until this is dropped.
+/// Keeps a connection subscribed until dropped.
 #[derive(Debug)]
 pub(crate) struct Listener {
     crier: Crier,
@@ -31,7 +31,7 @@ pub(crate) struct Listener {
 }
 
 impl Crier {
-    /// A connection is called from now on. What changed before, it has to look at itself.
+    /// Subscribes a connection. It must check for earlier changes itself.
     pub(crate) fn listen(&self, conn: ConnId, mailbox: Arc<Mailbox>) -> Listener {
         lock(&self.mailboxes).insert(conn, mailbox);
         Listener {
@@ -40,7 +40,7 @@ impl Crier {
         }
     }
 
-    /// Calls as often as something changes.
+    /// Wakes all connections on each change.
     pub(crate) async fn run(self, shard: Shard, mut stop: watch::Receiver<bool>) {
         let mut principals = shard.principals();
         let mut vhosts_gone = shard.vhosts_gone();

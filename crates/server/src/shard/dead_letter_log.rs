@@ -2,10 +2,10 @@
 
 use tanda_engine::{DeadLetterFate, DeadLetterReports, Millis};
 
-/// The time for which reports add up after some were logged.
+/// Minimum time between two log writes; reports accumulate meanwhile.
 const INTERVAL_MS: u64 = 10_000;
 
-/// When the next reports may be logged.
+/// Rate limiter for dead-letter reports.
 #[derive(Debug, Default)]
 pub(super) struct DeadLetterLog {
     next_at: Millis,
@@ -22,7 +22,7 @@ impl DeadLetterLog {
         for report in reports.iter() {
             let fate = match report.fate {
                 DeadLetterFate::Dropped => "were dropped",
-                DeadLetterFate::Waiting => "wait in their queue",
+                DeadLetterFate::Waiting => "are waiting in their queue",
             };
             tracing::warn!(
                 vhost = &*report.vhost,
@@ -35,8 +35,8 @@ impl DeadLetterLog {
         if reports.unlisted() > 0 {
             tracing::warn!(
                 count = reports.unlisted(),
-                "dead letters of more queues were dropped or wait; `tanda queue explain` shows \
-                 those of one queue"
+                "more queues have dropped or waiting dead letters; `tanda queue explain` shows \
+                 them for one queue"
             );
         }
     }

@@ -1,10 +1,10 @@
-//! Requests that cost too much to be handled in the order of arrival.
+//! Defers requests that are too expensive to handle in arrival order.
 //!
-//! A large batch, or one whose routing costs more than its size suggests, is deferred with all
-//! later requests of its connection, so their order stays. Each round of the shard gives one
-//! virtual host a turn of [`TURN_STEPS`], which its deferred connections share. A virtual host that
-//! overdraws a turn, with a message or transaction that cannot be split, skips turns until it has
-//! paid for it.
+//! A large batch, or one whose routing costs more than its size suggests, is deferred together with
+//! all later requests of its connection, which preserves their order. Each shard round gives one
+//! virtual host a turn of [`TURN_STEPS`], shared among its deferred connections. A virtual host
+//! that overruns its turn, with a message or transaction that cannot be split, skips turns until
+//! the debt is paid.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -14,27 +14,26 @@ use super::pieces::{Pieces, Split};
 
 /// Routing steps ([`tanda_engine::Engine::routing_steps`]) of a turn: a few milliseconds of work.
 const TURN_STEPS: usize = 256 << 10;
-/// Most items that the node gets at once.
+/// Maximum number of items passed to the node at once.
 const PIECE_ITEMS: usize = 4096;
-/// What a request and each of its items may cost without being deferred.
+/// The most that a request, and each of its items, may cost without being deferred.
 const REQUEST_STEPS_MAX: usize = 1024;
 const ITEM_STEPS_MAX: usize = 128;
-/// What a deferred request, and each of its items, is charged at least.
+/// The minimum charge for a deferred request, and for each of its items.
 const REQUEST_STEPS_MIN: usize = 256;
 const ITEM_STEPS_MIN: usize = TURN_STEPS / PIECE_ITEMS;
 
-/// The node, as this module uses it.
+/// The part of the node's interface that this module uses.
 pub(super) trait Handler {
     /// See [`tanda_engine::Engine::items_within`].
     fn items_within(&mut self, batch: &PublishBatch, items: &[PublishItem], steps: usize) -> usize;
     /// See [`tanda_engine::Engine::routing_steps`].
     fn routing_steps(&self) -> u64;
     fn handle(&mut self, request: Request);
-    /// Whether the turn has taken too long, whatever its steps.
+    /// Whether the turn has run out of time, regardless of its steps.
     fn is_late(&self) -> bool;
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Deferred {
     conns: HashMap<ConnId, Backlog>,
@@ -46,7 +45,7 @@ pub(super) struct Deferred {
 /// The deferred requests of a connection; never empty.
 #[derive(Debug, Default)]
 struct Backlog {
-    /// The batch of which some pieces were handled. It comes before `requests`.
+    /// A partly handled batch, which precedes `requests`.
     split: Option<Split>,
     requests: VecDeque<Request>,
 }
@@ -61,28 +60,26 @@ struct Tenant {
 }
 
 impl Deferred {
-    /// Whether no turn is left to run.
     pub(super) fn is_empty(&self) -> bool {
         self.tenants.is_empty()
     }
 
-    /// The whole requests that wait here, for the bounds of the inbox.
+    /// The unsplit deferred requests, which count against the inbox limits.
     pub(super) fn requests(&self) -> impl Iterator<Item = &Request> {
         self.conns.values().flat_map(|backlog| &backlog.requests)
     }
 
-    /// Bytes of each batch of which pieces are left.
+    /// The size in bytes of each partly handled batch.
     pub(super) fn split_bytes(&self) -> impl Iterator<Item = usize> {
         let splits = self.conns.values().filter_map(|it| it.split.as_ref());
         splits.map(Split::weight_bytes)
     }
 
-    /// The virtual hosts whose requests wait here.
+    /// The virtual hosts with deferred requests.
     pub(super) fn vhosts(&self) -> impl Iterator<Item = VhostId> {
         self.tenants.iter().map(|tenant| tenant.vhost)
     }
 
-    /// Handles a request at once, or defers it.
     pub(super) fn handle_or_defer(&mut self, request: Request, node: &mut impl Handler) {
         let Some(conn) = request.conn() else {
             return node.handle(request);
@@ -153,7 +150,7 @@ impl Deferred {
 }
 
 impl Backlog {
-    /// The next request, or as much of it as fits a turn.
+    /// The next request, or as much of it as fits in a turn.
     fn next(&mut self, pieces: &mut Pieces, node: &mut impl Handler) -> Option<Request> {
         let (mut split, count) = if let Some(split) = self.split.take() {
             let count = piece_items(split.messages(), node);
@@ -220,7 +217,7 @@ fn is_cheap(request: &Request, node: &mut impl Handler) -> bool {
     node.items_within(batch, items, steps) == items.len()
 }
 
-/// The size of the next piece of these messages, or of settlements; at least one.
+/// The number of items in the next piece; at least one. `messages` is `None` for settlements.
 fn piece_items(
     messages: Option<(&PublishBatch, &[PublishItem])>,
     node: &mut impl Handler,

@@ -1,4 +1,4 @@
-//! Hands the requests of one slice of a round to the node.
+//! Passes one slice of a round's requests to the node.
 
 use std::time::{Duration, Instant};
 
@@ -8,10 +8,9 @@ use tanda_wal::Disk;
 
 use super::{deferred::Handler, outboxes::Outboxes};
 
-/// The time after which a slice ends, for small requests that cause much work.
+/// Time limit of a slice, for small requests that cause a lot of work.
 const SLICE_TIME: Duration = Duration::from_millis(5);
 
-/// See the module.
 pub(super) struct Dispatch<'a, D: Disk> {
     pub(super) node: &'a mut Node<D>,
     pub(super) outboxes: &'a mut Outboxes,

@@ -1,10 +1,10 @@
-//! The shard's thread: owns the node, and turns what comes in into what goes out.
+//! The shard thread: owns the node, feeds it requests and releases its events.
 //!
-//! One round: take what waits; note a finished flush and begin the next, so that the disk is never
-//! idle while there is something to write; handle a bounded slice of requests, and one turn of
-//! those that were deferred; one pass of the node; begin a flush if none is under way; release what
-//! is durable. While a flush runs, requests gather for the next: under load a commit carries many,
-//! alone it carries one at once. Small flushes may be made on this thread (`pace`).
+//! Each round drains the inbox; records a finished flush and starts the next, so that the disk is
+//! never idle while there is data to write; handles a bounded slice of requests and one turn of
+//! deferred ones; runs one pass of the node; starts a flush if none is in progress; and releases
+//! what is durable. Requests accumulate during a flush, so a commit carries many under load, while
+//! a single request is committed immediately. Small flushes may run on this thread (`pace`).
 
 use std::{
     sync::Arc,
@@ -28,29 +28,27 @@ use super::{
 };
 use crate::{alarms::Alarms, clock::Clock, script::ScriptHost, users::Principals};
 
-/// Requests handled in one round at most: about a millisecond of small ones.
+/// Maximum requests per round: about a millisecond of small ones.
 const SLICE_REQUESTS: usize = 1024;
-/// Bytes of requests handled in one round, after which it ends.
+/// A round ends once it has handled this many bytes of requests.
 const SLICE_BYTES: usize = 4 << 20;
-/// The clock is read after each so many requests.
+/// The clock is read once per this many requests.
 const CLOCK_EVERY: usize = 8;
 
-/// Threads that work for the shard. They end when these are dropped.
+/// The shard's worker threads. They exit when this is dropped.
 pub(super) struct Helpers<D: Disk> {
     /// Syncs the log.
     pub(super) flusher: Worker<FlushJob<D>>,
-    /// What can wait.
+    /// Runs low-priority disk work.
     pub(super) background: Worker<BackgroundJob<D>>,
-    /// Runs scripts.
     pub(super) scripts: ScriptHost,
 }
 
-/// What everybody may read at any time.
+/// State that the shard publishes to all connections.
 #[derive(Debug)]
 pub(super) struct Boards {
-    /// The API keys and users that are on disk.
+    /// The durable API keys and users.
     pub(super) principals: watch::Sender<Principals>,
-    /// What runs short.
     pub(super) alarms: watch::Sender<Alarms>,
 }
 
@@ -60,27 +58,27 @@ pub(super) struct Driver<D: Disk> {
     clock: Clock,
     inbox: Arc<ShardInbox<D>>,
     helpers: Helpers<D>,
-    /// Jobs on their way to the host of scripts.
+    /// Reused buffer for jobs to submit to the script host.
     script_jobs: Vec<ScriptJob>,
     taken: ShardTaken<D>,
     deferred: Deferred,
     outboxes: Outboxes,
     released: Vec<(ConnId, Event)>,
-    /// No requests are taken above this many bytes that wait for the disk.
+    /// No requests are taken while more than this many bytes await a flush.
     backlog_bytes_max: usize,
     flushing: bool,
     pace: Pace,
-    /// Who waits for the backup under way.
+    /// The requester of the backup in progress.
     backup: Option<BackupReply<D>>,
-    /// The node could go on at once.
+    /// The node has more work to do immediately.
     busy: bool,
-    /// The last round's requests were committed on this thread: the next one only follows that up.
+    /// The last round committed its requests on this thread, so the next round only finishes them.
     follows_up: bool,
     told: Told,
     dead_letter_log: DeadLetterLog,
 }
 
-/// What the operator has been told, so that it is said once.
+/// The conditions already logged, so that each is logged once.
 #[derive(Debug, Default)]
 struct Told {
     failed: bool,
@@ -88,14 +86,13 @@ struct Told {
     storage_full: Option<bool>,
     memory_full: bool,
     memory_short: bool,
-    /// Failed snapshots.
     snapshot_failures: u64,
-    /// Read errors, and when they were last told of.
+    /// The read error count when last logged.
     read_errors: u64,
     read_errors_at: Option<Instant>,
 }
 
-/// Unreadable messages are tried again and again; their errors are told of this often.
+/// Minimum time between logs of read errors, since unreadable messages are retried repeatedly.
 const READ_ERRORS_EVERY: Duration = Duration::from_secs(10);
 
 impl<D: Disk> Driver<D> {
@@ -129,7 +126,7 @@ impl<D: Disk> Driver<D> {
         }
     }
 
-    /// Runs until it is told to stop and everything taken before is finished and durable.
+    /// Runs until stopped, and until every request taken before is finished and durable.
     pub(super) fn run(mut self) {
         while !self.is_finished() {
             self.collect();
@@ -177,7 +174,7 @@ impl<D: Disk> Driver<D> {
                     self.pace.note(took);
                     self.flushing = false;
                     self.node.on_flushed(now, outcome);
-                    // A little waits for the end of this round, which may write it itself.
+                    // A small backlog waits for the end of this round, which may flush it inline.
                     if !self.pace.is_quick_for(self.node.backlog_bytes()) {
                         self.flush(Round::Unfinished);
                     }
@@ -185,7 +182,7 @@ impl<D: Disk> Driver<D> {
                 }
                 Finished::Background(outcome) => {
                     self.node.on_background(now, outcome);
-                    // What it leaves to write is written now.
+                    // Run another pass to write any records that the outcome produced.
                     self.busy = true;
                 }
             }
@@ -204,7 +201,7 @@ impl<D: Disk> Driver<D> {
         self.taken.stop && handled && !self.busy && !self.flushing
     }
 
-    /// Too much waits for the disk: nothing more is taken before the flush under way is done.
+    /// Whether the write backlog is too large to take requests before the current flush ends.
     fn is_stalled(&self) -> bool {
         self.flushing
             && (self.node.backlog_bytes() > self.backlog_bytes_max || self.node.is_log_behind())
@@ -213,7 +210,8 @@ impl<D: Disk> Driver<D> {
     fn collect(&mut self) {
         let stalled = self.is_stalled();
         let finished = self.taken.requests.is_empty();
-        // What came during the commit waits for those who have just been answered.
+        // Requests that arrived during the commit wait for the follow-ups of the clients just
+        // answered.
         let gathers = std::mem::take(&mut self.follows_up) && self.inbox.gathered() > 0;
         let want = if stalled || !finished || gathers {
             Want::NoRequests
@@ -270,8 +268,8 @@ impl<D: Disk> Driver<D> {
         handled
     }
 
-    /// Writes what there is to write, or has it written, unless a flush is under way. True when
-    /// this thread wrote it.
+    /// Flushes inline or on the sync thread, unless a flush is in progress. Returns true if it
+    /// flushed inline.
     fn flush(&mut self, round: Round) -> bool {
         if self.flushing {
             return false;
@@ -284,13 +282,13 @@ impl<D: Disk> Driver<D> {
             self.helpers.flusher.begin(job);
             return false;
         }
-        // What does not wait for the disk goes first.
+        // First release the events that do not depend on this flush.
         self.release();
         let began = Instant::now();
         let outcome = job.run();
         self.pace.note(began.elapsed());
         self.node.on_flushed(self.clock.now(), outcome);
-        // What its outcome leaves to do is done at once, as after one of the sync thread.
+        // Process the outcome immediately, as for a flush on the sync thread.
         self.busy = true;
         self.tell();
         true
@@ -308,7 +306,8 @@ impl<D: Disk> Driver<D> {
         }
     }
 
-    /// Before what was released goes out: who hears that a key was revoked finds it so.
+    /// Must run before events are delivered, so that a revocation is in effect when its reply
+    /// arrives.
     fn publish_principals(&self) {
         let board = &self.boards.principals;
         let (keys, users) = (self.node.keys(), self.node.users());
@@ -324,7 +323,7 @@ impl<D: Disk> Driver<D> {
         }
     }
 
-    /// Tells the operator, once, what the disk has come to.
+    /// Logs changes in the state of storage, memory and snapshots, once each.
     fn tell(&mut self) {
         if let Some(cause) = self.node.failed().filter(|_| !self.told.failed) {
             self.told.failed = true;
@@ -352,9 +351,9 @@ impl<D: Disk> Driver<D> {
         });
         match self.node.storage_problem() {
             Some(problem) => {
-                tracing::warn!("{problem}; new messages are refused, settling goes on")
+                tracing::warn!("{problem}; new messages are refused, settlements continue")
             }
-            None => tracing::info!("the log has room again: new messages are taken"),
+            None => tracing::info!("the log has space again: accepting new messages"),
         }
     }
 
@@ -367,8 +366,8 @@ impl<D: Disk> Driver<D> {
                 .send_modify(|alarms| alarms.memory = short);
             if short {
                 tracing::warn!(
-                    "memory.limit is near: publishers of AMQP and FireMQ are asked to wait, \
-                     consumers go on"
+                    "memory use is close to memory.limit: AMQP and FireMQ publishers are \
+                     blocked, consumers keep running"
                 );
             } else {
                 tracing::info!("memory is well below memory.limit again");
@@ -381,11 +380,12 @@ impl<D: Disk> Driver<D> {
         self.told.memory_full = full;
         if full {
             tracing::warn!(
-                "memory.limit is reached: new messages are refused, settling goes on; messages \
-                 that are delayed, leased, ordered or remembered for deduplication stay in memory"
+                "memory.limit is reached: new messages are refused, settlements continue; \
+                 messages that are delayed, leased, ordered or remembered for deduplication \
+                 stay in memory"
             );
         } else {
-            tracing::info!("memory is below memory.limit again: new messages are taken");
+            tracing::info!("memory is below memory.limit again: accepting new messages");
         }
     }
 
@@ -395,7 +395,7 @@ impl<D: Disk> Driver<D> {
             self.told.snapshot_failures = failures;
             tracing::error!(
                 cause,
-                "a snapshot could not be written: the log grows until one can; nothing is lost"
+                "cannot write a snapshot: the log grows until one succeeds; no data is lost"
             );
         }
     }
@@ -425,7 +425,7 @@ impl<D: Disk> Driver<D> {
                         failed: self.node.failed().map(str::to_owned),
                         alarms: *self.boards.alarms.borrow(),
                     };
-                    // Whoever asked may have gone meanwhile.
+                    // The caller may have timed out.
                     drop(reply.send(snapshot));
                 }
                 Question::Backup(reply) => self.begin_backup(reply),
@@ -438,7 +438,7 @@ impl<D: Disk> Driver<D> {
         match self.node.begin_backup() {
             Ok(()) => {
                 self.backup = Some(reply);
-                // The snapshot it needs begins with the next pass.
+                // The next pass starts the backup's snapshot.
                 self.busy = true;
             }
             Err(refused) => drop(reply.send(Err(refused))),
@@ -450,7 +450,7 @@ impl<D: Disk> Driver<D> {
             && let Some(backup) = self.node.take_backup()
             && let Some(reply) = self.backup.take()
         {
-            // When nobody waits any more, dropping it ends the backup.
+            // If the requester is gone, dropping the backup cancels it.
             drop(reply.send(backup));
         }
     }

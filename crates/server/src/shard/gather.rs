@@ -1,9 +1,8 @@
-//! Slight requests reach the shard together (ADR-0008).
+//! Batches cheap requests before waking the shard (ADR-0008).
 //!
-//! A command on a key is less work than waking a thread, and far less than a commit. So it does not
-//! wake the shard. One task does, when the shard has nothing else to do and the sockets have
-//! nothing more to give. Nothing waits for a time: a request that comes alone goes after one look
-//! at the sockets.
+//! A key-value command is less work than waking a thread, and far less than a commit, so it does
+//! not wake the shard. One task does that when the shard is idle and the sockets have no more
+//! input. There is no timer: a single request is sent after one poll of the sockets.
 
 use std::{future::poll_fn, task::Poll};
 
@@ -11,10 +10,10 @@ use tanda_engine::{PublishTarget, Request};
 
 use super::inbox::Inbox;
 
-/// So many slight requests wake the shard at once.
+/// This many cheap requests wake the shard immediately.
 const GATHERED_MAX: usize = 32;
 
-/// Sends requests as [`Inbox::try_send`] does; slight ones are left to [`run`].
+/// Like [`Inbox::try_send`], but leaves the wakeup for cheap requests to [`run`].
 pub(super) fn try_send<O, Q>(inbox: &Inbox<O, Q>, requests: &mut Vec<Request>) {
     if requests.iter().all(is_slight) {
         inbox.try_send_quietly(requests, GATHERED_MAX);
@@ -23,15 +22,17 @@ pub(super) fn try_send<O, Q>(inbox: &Inbox<O, Q>, requests: &mut Vec<Request>) {
     }
 }
 
-/// Wakes the shard for slight requests. Never ends.
+/// Wakes the shard for cheap requests. Never returns.
 pub(super) async fn run<O, Q>(inbox: &Inbox<O, Q>) {
     loop {
         inbox.ring_is_owed().await;
         behind_ready_tasks().await;
-        // Each look finds more or is the last, so there are fewer than `GATHERED_MAX`.
+        // Each iteration finds more requests or is the last, so there are fewer than
+        // `GATHERED_MAX`.
         loop {
             let before = inbox.gathered();
-            // Returns after a poll of all sockets, but before the tasks which that woke.
+            // Returns after the runtime has polled all sockets, but before the woken tasks have
+            // run.
             tokio::task::yield_now().await;
             behind_ready_tasks().await;
             if inbox.gathered() <= before {
@@ -42,7 +43,7 @@ pub(super) async fn run<O, Q>(inbox: &Inbox<O, Q>) {
     }
 }
 
-/// A command on a key, or a message of pub/sub.
+/// Whether this is a key-value command or a pub/sub message.
 fn is_slight(request: &Request) -> bool {
     if let Request::Publish { batch, .. } = request {
         return matches!(batch.items.as_slice(), [item] if item.target == PublishTarget::Topic);
@@ -50,7 +51,7 @@ fn is_slight(request: &Request) -> bool {
     matches!(request, Request::Keys { .. })
 }
 
-/// Goes to the back of the runtime's queue.
+/// Yields to the back of the runtime's run queue.
 async fn behind_ready_tasks() {
     let mut has_waited = false;
     poll_fn(|cx| {

@@ -1,7 +1,7 @@
-//! What happens when a thread that everything hangs on panics.
+//! Aborts the process when an essential thread panics.
 
-/// Runs `body`; a panic in it ends the process. A broken invariant of ours must not go on
-/// answering, and a broker without its shard thread would only hang. What was confirmed is on disk.
+/// Runs `body` and aborts if it panics. A broker with a broken invariant must not keep serving, and
+/// one without its shard thread would hang. Confirmed data is on disk.
 pub(super) fn abort_on_panic(thread: &str, body: impl FnOnce()) {
     struct Abort<'a>(&'a str);
 
@@ -10,7 +10,8 @@ pub(super) fn abort_on_panic(thread: &str, body: impl FnOnce()) {
             if std::thread::panicking() {
                 tracing::error!(
                     thread = self.0,
-                    "a bug: the thread panicked, so the broker stops; confirmed messages are safe"
+                    "bug: the thread panicked, so the broker is stopping; confirmed messages \
+                     are safe"
                 );
                 crate::logging::flush();
                 std::process::abort();

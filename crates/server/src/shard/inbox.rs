@@ -2,14 +2,13 @@
 //!
 //! ```text
 //!  connections ── requests (bounded) ──┐
-//!  other threads ─ what is finished ───┼──► Inbox ──► shard thread
-//!  HTTP door  ─── questions ───────────┤
+//!  other threads ─ finished jobs ──────┼──► Inbox ──► shard thread
+//!  HTTP API ───── control messages ────┤
 //!  shutdown ───── stop ────────────────┘
 //! ```
 //!
-//! One mutex, taken once per batch on both sides, and one condition variable that is signalled only
-//! when the thread sleeps. Requests that were sent quietly let it sleep until somebody rings
-//! (`gather`).
+//! It has one mutex, taken once per batch on each side, and one condition variable, signalled only
+//! while the thread sleeps. Requests sent quietly do not wake the thread; `gather` does that later.
 
 use std::{
     collections::VecDeque,
@@ -26,21 +25,20 @@ use super::{
     mailbox::{Mailbox, lock},
 };
 
-/// Bounds of what may wait.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InboxLimits {
-    /// Requests, those included that the thread has taken and not finished.
+    /// Maximum requests, including those that the thread has taken but not finished.
     pub(crate) requests_max: usize,
-    /// Their bytes ([`Request::weight_bytes`]).
+    /// Maximum total size of those requests ([`Request::weight_bytes`]).
     pub(crate) bytes_max: usize,
 }
 
-/// See the module. `O` is the outcome of a flush or a background job, `Q` a question.
+/// `O` is the outcome of a flush or background job, and `Q` is a control message.
 pub(crate) struct Inbox<O, Q> {
     limits: InboxLimits,
     state: Mutex<State<O, Q>>,
     wake: Condvar,
-    /// The thread sleeps, or is about to, beside requests that were sent quietly.
+    /// Signalled when the thread sleeps, or is about to, while quietly sent requests wait.
     ring_owed: Notify,
 }
 
@@ -52,17 +50,16 @@ impl<O, Q> fmt::Debug for Inbox<O, Q> {
     }
 }
 
-/// What the thread takes at once.
+/// The batch that the thread takes from the inbox.
 pub(crate) struct Taken<O, Q> {
-    /// Requests in the order they came.
+    /// In arrival order.
     pub(crate) requests: VecDeque<Request>,
-    /// New connections; each before its first request.
+    /// New connections, each announced before its first request.
     pub(crate) opened: Vec<(ConnId, Arc<Mailbox>)>,
-    /// Questions to answer.
     pub(crate) questions: Vec<Q>,
-    /// Work on other threads that is done.
+    /// Outcomes of jobs on other threads.
     pub(crate) finished: Vec<O>,
-    /// The process is about to end.
+    /// The process is shutting down.
     pub(crate) stop: bool,
 }
 
@@ -78,21 +75,19 @@ impl<O, Q> Default for Taken<O, Q> {
     }
 }
 
-/// How long to wait for something to take.
+/// How long to block on an empty inbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
-    /// Not at all.
     No,
-    /// Until then; `None` = as long as it takes.
+    /// `None` waits indefinitely.
     Until(Option<Instant>),
 }
 
-/// Which of the waiting things are wanted.
+/// What to take from the inbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Want {
-    /// Everything.
     All,
-    /// Everything but requests: those stay, and their senders feel it.
+    /// Everything except requests, which stay queued and apply backpressure.
     NoRequests,
 }
 
@@ -107,31 +102,29 @@ struct State<O, Q> {
     deferred_load: Load,
     deferred_vhosts: Vec<VhostId>,
     sleep: Sleep,
-    /// Requests wait, but they all came quietly and nobody has rung for them.
+    /// All waiting requests were sent quietly, and the thread has not been woken for them.
     is_gathering: bool,
 }
 
-/// What requests weigh. Kinds that must not crowd each other out are counted apart.
+/// Request counts and sizes. Kinds that must not starve each other are counted separately.
 #[derive(Clone, Copy, Debug, Default)]
 struct Load {
-    /// Requests whose sender is told when they find no room.
+    /// Requests whose rejection is reported to the client.
     ordinary: usize,
     /// All others.
     bookkeeping: usize,
     small_bytes: usize,
-    /// Bytes of requests larger than [`LARGE_SHARE`] of all that may wait.
+    /// Bytes of large requests; see [`LARGE_SHARE`].
     large_bytes: usize,
 }
 
-/// A request is large when it takes more than one part in this many of the bytes that may wait.
+/// A request is large if it exceeds 1/N of the byte limit.
 const LARGE_SHARE: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Sleep {
     Awake,
-    /// Anything wakes it.
     Sound,
-    /// Requests do not wake it.
     DeafToRequests,
 }
 
@@ -153,19 +146,19 @@ impl<O, Q> Inbox<O, Q> {
         }
     }
 
-    /// Announces a connection; its requests follow.
+    /// Registers a connection, before its first request.
     pub(crate) fn open(&self, conn: ConnId, mailbox: Arc<Mailbox>) {
         lock(&self.state).waiting.opened.push((conn, mailbox));
     }
 
-    /// Sends requests in order, and empties `requests` but for those that found no room, in order.
-    /// After the first refused one only bookkeeping passes, so that no publish overtakes another.
+    /// Sends requests in order, leaving the rejected ones in `requests`. After the first rejection
+    /// only bookkeeping is accepted, so that no publish overtakes another.
     pub(crate) fn try_send(&self, requests: &mut Vec<Request>) {
         self.try_send_quietly(requests, 1);
     }
 
-    /// The same, but the thread sleeps on until `enough` requests wait or somebody
-    /// [rings](Self::ring). Awake for another reason, it takes them.
+    /// Like `try_send`, but the thread keeps sleeping until `enough` requests wait or
+    /// [`Self::ring`] is called. If it wakes for another reason, it takes them.
     pub(crate) fn try_send_quietly(&self, requests: &mut Vec<Request>, enough: usize) {
         if requests.is_empty() {
             return;
@@ -204,19 +197,19 @@ impl<O, Q> Inbox<O, Q> {
         }
     }
 
-    /// Returns when the thread has nothing to do but for requests that were sent quietly: then the
-    /// caller must [`ring`](Self::ring) soon. For one task.
+    /// Returns when the thread is idle except for quietly sent requests. The caller must then call
+    /// [`Self::ring`] soon. Only one task may wait.
     pub(crate) async fn ring_is_owed(&self) {
         self.ring_owed.notified().await;
     }
 
-    /// How many requests wait for a ring.
+    /// The number of quietly sent requests that are waiting.
     pub(crate) fn gathered(&self) -> usize {
         let state = lock(&self.state);
         usize::from(state.is_gathering) * state.waiting.requests.len()
     }
 
-    /// Wakes the thread for requests that were sent quietly, if they still wait.
+    /// Wakes the thread if quietly sent requests are still waiting.
     pub(crate) fn ring(&self) {
         let mut state = lock(&self.state);
         state.is_gathering = false;
@@ -224,13 +217,12 @@ impl<O, Q> Inbox<O, Q> {
         self.rouse(state, rouse);
     }
 
-    /// Whether nothing waits at this moment.
     pub(crate) fn is_empty(&self) -> bool {
         let state = lock(&self.state);
         !state.has(Want::All) && !state.is_gathering
     }
 
-    /// Puts a question.
+    /// Sends a control message.
     pub(crate) fn ask(&self, question: Q) {
         let mut state = lock(&self.state);
         state.waiting.questions.push(question);
@@ -246,7 +238,7 @@ impl<O, Q> Inbox<O, Q> {
         self.rouse(state, rouse);
     }
 
-    /// Asks the thread to finish what waits and end.
+    /// Asks the thread to finish the pending work and exit.
     pub(crate) fn stop(&self) {
         let mut state = lock(&self.state);
         state.waiting.stop = true;
@@ -254,7 +246,7 @@ impl<O, Q> Inbox<O, Q> {
         self.rouse(state, rouse);
     }
 
-    /// Signals after the lock is gone, so that the thread does not wake only to wait for it.
+    /// Signals after unlocking, so that the thread does not wake only to block on the mutex.
     fn rouse(&self, mut state: MutexGuard<'_, State<O, Q>>, rouse: bool) {
         if rouse {
             state.sleep = Sleep::Awake;
@@ -265,9 +257,8 @@ impl<O, Q> Inbox<O, Q> {
         }
     }
 
-    /// Takes what is wanted, waiting for it if told to. `taken` must hold no requests when
-    /// requests are wanted: taking says that the earlier ones are finished, but for what
-    /// `deferred` holds.
+    /// Takes what `want` selects, blocking as `wait` allows. When requests are wanted, `taken` must
+    /// hold none: taking marks all earlier requests as finished, except those in `deferred`.
     pub(crate) fn take_beside(
         &self,
         taken: &mut Taken<O, Q>,
@@ -282,7 +273,7 @@ impl<O, Q> Inbox<O, Q> {
                 taken.requests.is_empty(),
                 "earlier requests are not finished"
             );
-            // Before it sleeps: nothing may be refused for the sake of what is done.
+            // Update before sleeping, so that finished requests cause no rejections.
             state.taken_load = unfinished;
             state.deferred_load = unfinished.within_half_of(&self.limits);
             state.deferred_vhosts.clear();
@@ -355,7 +346,7 @@ impl<O, Q> State<O, Q> {
         self.waiting_load.plus(self.taken_load)
     }
 
-    /// The load that decides whether this request finds room.
+    /// The load that counts against this request.
     fn load_for(&self, request: &Request) -> Load {
         let mut load = self.load();
         if !vhost_of(request).is_some_and(|vhost| self.deferred_vhosts.contains(&vhost)) {
@@ -382,7 +373,7 @@ impl Load {
         }
     }
 
-    /// Its ordinary requests and small bytes, up to half of what may wait.
+    /// The ordinary requests and small bytes, each capped at half of its limit.
     fn within_half_of(self, limits: &InboxLimits) -> Self {
         Self {
             ordinary: self.ordinary.min(limits.requests_max / 2),
@@ -403,9 +394,9 @@ impl Load {
         }
     }
 
-    /// A large request fits when no other waits, whatever its size and whatever else waits: small
-    /// ones would always leave too little room for it. Half of the bytes is kept for small ones:
-    /// large ones would leave none.
+    /// A large request of any size fits if no other large one is waiting; otherwise small requests
+    /// could starve it. Half of the byte limit is reserved for small requests, so that large ones
+    /// cannot starve them.
     fn has_room(&self, bytes: usize, limits: &InboxLimits) -> bool {
         let all = self.small_bytes.saturating_add(self.large_bytes);
         let in_all = all.saturating_add(bytes) <= limits.bytes_max;
@@ -422,14 +413,14 @@ const fn is_large(bytes: usize, limits: &InboxLimits) -> bool {
     bytes > limits.bytes_max / LARGE_SHARE
 }
 
-/// Who is refused when the inbox is full.
+/// How a request is treated when the inbox is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
-    /// Never: at most two for each connection, and a few for each queue.
+    /// Never rejected: there are at most two per connection, and a few per queue.
     Always,
-    /// Hardly: a connection merges those that were refused and offers them again.
+    /// Rarely rejected: the connection merges rejected ones and sends them again.
     Bookkeeping,
-    /// First: its sender is told to try again.
+    /// Rejected first: the client is told to retry.
     Ordinary,
 }
 

@@ -8,8 +8,8 @@ use std::{
 
 use tanda_engine::Event;
 
-/// Events that wait for one connection. What may wait is bounded by the session: it limits the
-/// requests that are unanswered and the bytes of deliveries on their way.
+/// Pending events for one connection. The session bounds them by limiting its unanswered requests
+/// and the bytes of its deliveries in flight.
 #[derive(Debug, Default)]
 pub(crate) struct Mailbox {
     state: Mutex<State>,
@@ -18,9 +18,8 @@ pub(crate) struct Mailbox {
 #[derive(Debug, Default)]
 struct State {
     events: Vec<Event>,
-    /// Something has changed that is no event of this connection.
+    /// The task was woken by a broadcast, without an event.
     called: bool,
-    /// The task, while it waits.
     waiting: Option<Waker>,
 }
 
@@ -36,20 +35,23 @@ impl Mailbox {
         wake(state);
     }
 
-    /// Wakes the connection although nothing came for it.
+    /// Wakes the connection without an event.
     pub(super) fn call(&self) {
         let mut state = lock(&self.state);
         state.called = true;
         wake(state);
     }
 
-    /// Takes everything that waits; `into` must be empty, its memory is used next.
+    /// Takes all pending events. `into` must be empty; its allocation is reused.
     pub(crate) fn take(&self, into: &mut Vec<Event>) {
-        debug_assert!(into.is_empty(), "events taken before must have been used");
+        debug_assert!(
+            into.is_empty(),
+            "previously taken events must have been consumed"
+        );
         std::mem::swap(&mut lock(&self.state).events, into);
     }
 
-    /// Ready when events wait, or after a call. One task may wait at a time.
+    /// Ready when events are pending or after a broadcast. Only one task may wait at a time.
     pub(crate) fn poll_arrived(&self, cx: &Context<'_>) -> Poll<()> {
         let mut state = lock(&self.state);
         if std::mem::take(&mut state.called) || !state.events.is_empty() {
@@ -62,13 +64,13 @@ impl Mailbox {
         Poll::Pending
     }
 
-    /// Waits as [`Mailbox::poll_arrived`] says.
+    /// Async version of [`Mailbox::poll_arrived`].
     pub(crate) async fn arrived(&self) {
         poll_fn(|cx| self.poll_arrived(cx)).await;
     }
 }
 
-/// Wakes after the lock is gone, so that the task does not wake only to wait for it.
+/// Wakes after unlocking, so that the task does not wake only to block on the mutex.
 fn wake(mut state: MutexGuard<'_, State>) {
     let waiting = state.waiting.take();
     drop(state);
@@ -77,8 +79,7 @@ fn wake(mut state: MutexGuard<'_, State>) {
     }
 }
 
-/// Locks; a panic elsewhere while it was held does not matter, because every critical section
-/// here leaves whole values.
+/// Ignores poisoning, because every critical section here leaves consistent state.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -114,7 +115,7 @@ mod tests {
         let event = || vec![Event::StorageFailed { token: 1 }];
         let mut taken = Vec::new();
 
-        // Before anybody waits, twice.
+        // Deliver twice before the task waits.
         mailbox.deliver(&mut event());
         mailbox.deliver(&mut event());
         assert!(mailbox.poll_arrived(&cx).is_ready());
@@ -122,7 +123,7 @@ mod tests {
         assert_eq!((taken.len(), woken()), (2, 0));
         taken.clear();
 
-        // While somebody waits.
+        // Deliver while the task waits.
         assert!(mailbox.poll_arrived(&cx).is_pending());
         assert!(mailbox.poll_arrived(&cx).is_pending());
         mailbox.deliver(&mut event());

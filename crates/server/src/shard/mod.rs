@@ -1,5 +1,4 @@
-//! The shard: one thread that owns the node, one that syncs its log, one for what can wait, and
-//! those of scripts.
+//! The shard: the thread that owns the node, and its sync, background and script threads.
 //!
 //! ```text
 //!  connection tasks ──► Inbox ──► shard thread (Node) ──► FlushJob ──► sync thread
@@ -7,8 +6,7 @@
 //!        └───── Mailbox ◄───────────┘      └────────── FlushOutcome ◄──────┘
 //! ```
 //!
-//! Owns these threads and what goes between them and the connections. It refuses to know protocols
-//! and sockets.
+//! This module connects those threads to the connections. It knows no protocols or sockets.
 
 mod crier;
 mod dead_letter_log;
@@ -67,40 +65,38 @@ use crate::{
 type ShardInbox<D> = Inbox<Finished<D>, Question<D>>;
 type ShardTaken<D> = Taken<Finished<D>, Question<D>>;
 
-/// Longer than a disk call takes on a disk that works.
+/// Longer than any call to a healthy disk.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Longer than the snapshot of a backup takes, also of a broker that holds very much.
+/// Longer than a backup's snapshot takes, even on a very large broker.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What is asked of the shard beside requests.
+/// A control message to the shard.
 enum Question<D: Disk> {
-    /// What it looks like.
+    /// Reports the shard's status.
     Snapshot(oneshot::Sender<Snapshot>),
-    /// A backup.
+    /// Starts a backup.
     Backup(BackupReply<D>),
-    /// To know that the doors open now.
+    /// Announces that the listeners are opening.
     Serving,
 }
 
-/// Virtual hosts that were deleted since the start.
+/// Virtual hosts deleted since startup.
 pub(crate) type VhostsGone = Arc<BTreeSet<VhostId>>;
 
-/// Where a backup goes once it can be read.
+/// Receives a backup once it is readable.
 type BackupReply<D> = oneshot::Sender<Result<BackupSource<D>, BackupRefused>>;
 
-/// What the shard looks like from outside.
+/// The shard's status.
 #[derive(Clone, Debug)]
 pub(crate) struct Snapshot {
-    /// The node's figures.
     pub(crate) node: NodeStats,
-    /// Why the log failed.
+    /// Why the log failed, if it has.
     pub(crate) failed: Option<String>,
-    /// What runs short.
     pub(crate) alarms: Alarms,
 }
 
-/// The way to the shard for everyone else. Cheap to clone.
+/// A handle to the shard. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Shard {
     inbox: Arc<ShardInbox<RealDisk>>,
@@ -111,7 +107,6 @@ pub(crate) struct Shard {
     next_conn: Arc<AtomicU64>,
 }
 
-/// The shard's threads.
 #[derive(Debug)]
 pub(crate) struct Threads {
     shard: JoinHandle<()>,
@@ -124,7 +119,7 @@ impl Shard {
     /// Starts the threads.
     ///
     /// # Errors
-    /// When the system makes no thread.
+    /// If a thread cannot be spawned.
     pub(crate) fn start(
         node: Node<RealDisk>,
         clock: Clock,
@@ -140,7 +135,7 @@ impl Shard {
             background: jobs,
             scripts: script_host,
         };
-        // As much may wait for the disk as for the thread.
+        // The write backlog gets the same byte limit as the inbox.
         let (publisher, principals) = watch::channel(Principals {
             keys: Arc::clone(node.keys()),
             users: Arc::clone(node.users()),
@@ -181,82 +176,79 @@ impl Shard {
         ))
     }
 
-    /// The API keys and users that are on disk, and every change of them, before anybody is told
-    /// that it was made.
+    /// Watches the durable API keys and users. A change appears here before its reply is sent.
     pub(crate) fn principals(&self) -> watch::Receiver<Principals> {
         self.principals.clone()
     }
 
-    /// What runs short, and every change of it.
     pub(crate) const fn alarms(&self) -> &watch::Sender<Alarms> {
         &self.alarms
     }
 
-    /// The virtual hosts that were deleted since the start, and every one that is.
+    /// Watches the virtual hosts deleted since startup.
     pub(crate) fn vhosts_gone(&self) -> watch::Receiver<VhostsGone> {
         self.vhosts_gone.subscribe()
     }
 
-    /// A virtual host was deleted, which is on disk: whoever is in it has to go.
+    /// Announces that a virtual host's deletion is durable, so that its connections close.
     pub(crate) fn note_vhost_gone(&self, id: VhostId) {
         self.vhosts_gone.send_modify(|gone| {
             Arc::make_mut(gone).insert(id);
         });
     }
 
-    /// Who calls connections when one of these changes.
+    /// Wakes all connections when one of the watched values changes.
     pub(crate) const fn crier(&self) -> &Crier {
         &self.crier
     }
 
-    /// A number for a new connection.
+    /// Allocates a connection ID.
     pub(crate) fn new_conn(&self) -> ConnId {
         ConnId(self.next_conn.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Where the events of a connection go. To be said before its first request, which must be
-    /// `Connect`; its `Disconnect` ends it.
+    /// Registers a connection's mailbox. Call it before the first request, which must be `Connect`;
+    /// `Disconnect` unregisters it.
     pub(crate) fn open(&self, conn: ConnId, mailbox: Arc<Mailbox>) {
         self.inbox.open(conn, mailbox);
     }
 
-    /// Sends requests; what found no room stays in `requests`.
+    /// Sends requests, leaving the rejected ones in `requests`.
     pub(crate) fn try_send(&self, requests: &mut Vec<Request>) {
         self.inbox.try_send(requests);
     }
 
-    /// The same from a connection's task: slight requests wait for others, as long as
-    /// [`Self::gather`] lets them.
+    /// Like `try_send`, for a connection's task: [`Self::gather`] batches cheap requests.
     pub(crate) fn try_send_gathered(&self, requests: &mut Vec<Request>) {
         gather::try_send(&self.inbox, requests);
     }
 
-    /// Wakes the shard for slight requests. Has to run while there are connections; never ends.
+    /// Wakes the shard for cheap requests. Must run while there are connections; never returns.
     pub(crate) async fn gather(self) {
         gather::run(&self.inbox).await;
     }
 
-    /// What the shard looks like now; `None` when it does not say within [`SNAPSHOT_TIMEOUT`].
+    /// The shard's status; `None` if it does not reply within [`SNAPSHOT_TIMEOUT`].
     pub(crate) async fn snapshot(&self) -> Option<Snapshot> {
         let (reply, answer) = oneshot::channel();
         self.inbox.ask(Question::Snapshot(reply));
         timeout(SNAPSHOT_TIMEOUT, answer).await.ok()?.ok()
     }
 
-    /// A backup of everything that is confirmed by now, to be read on a thread that may block;
-    /// `None` when the shard does not answer within [`BACKUP_TIMEOUT`].
+    /// A backup of everything confirmed so far, to be read on a thread that may block. `None` if
+    /// the shard does not reply within [`BACKUP_TIMEOUT`].
     pub(crate) async fn backup(&self) -> Option<Result<BackupSource<RealDisk>, BackupRefused>> {
         let (reply, answer) = oneshot::channel();
         self.inbox.ask(Question::Backup(reply));
         timeout(BACKUP_TIMEOUT, answer).await.ok()?.ok()
     }
 
-    /// The start is over: clients can come.
+    /// Tells the shard that startup is complete.
     pub(crate) fn note_serving(&self) {
         self.inbox.ask(Question::Serving);
     }
 
-    /// Asks the shard to finish what it has and end.
+    /// Asks the shard to finish its pending work and exit.
     pub(crate) fn stop(&self) {
         self.inbox.stop();
     }
@@ -265,7 +257,7 @@ impl Shard {
 impl Threads {
     /// Waits for all threads, which end after [`Shard::stop`].
     pub(crate) fn join(self) {
-        // A panic there has ended the process already.
+        // A panic in these threads has already aborted the process.
         drop(self.shard.join());
         drop(self.sync.join());
         drop(self.background.join());
@@ -275,7 +267,7 @@ impl Threads {
     }
 }
 
-/// Results of scripts come in as requests that are never refused.
+/// Sends script results to the shard as requests that are never rejected.
 fn script_done<D: Disk + 'static>(inbox: &Arc<ShardInbox<D>>) -> Done {
     let inbox = Arc::clone(inbox);
     Arc::new(move |job, outcome| {

@@ -1,4 +1,4 @@
-//! Events on their way from the shard's thread to the mailboxes of connections.
+//! Routes events from the shard thread to the connections' mailboxes.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ struct Outbox {
 impl Default for Outboxes {
     fn default() -> Self {
         Self {
-            // No peer chooses the number of its connection: a quick hash of fixed seeds will do.
+            // Peers cannot choose connection IDs, so a fast hash with fixed seeds is safe.
             by_conn: HashMap::with_hasher(RandomState::with_seeds(1, 2, 3, 4)),
             touched: Vec::new(),
         }
@@ -39,15 +39,15 @@ impl Outboxes {
         self.by_conn.insert(conn, Outbox { mailbox, gathered });
     }
 
-    /// A connection is gone. What it took out of no mailbox any more goes back to the engine by
-    /// these requests: items of lists, locks, and messages that were popped.
+    /// Removes a connection. Returns the requests that give its unread list items, locks and popped
+    /// messages back to the engine.
     pub(super) fn close(&mut self, conn: ConnId) -> Vec<Request> {
         let mut left = Vec::new();
         if let Some(outbox) = self.by_conn.remove(&conn) {
             outbox.mailbox.take(&mut left);
             left.extend(outbox.gathered);
         }
-        // The newest first.
+        // Newest first.
         let events = left.into_iter().rev();
         events.filter_map(|event| given_back(conn, event)).collect()
     }
@@ -85,7 +85,7 @@ fn given_back(conn: ConnId, event: Event) -> Option<Request> {
             answer: Box::new(answer),
         });
     }
-    // Messages of subscriptions go back with them, or stay leased.
+    // Subscription deliveries are requeued with their subscription, or stay leased.
     if let Event::Got { result, .. } = event {
         let batch = Box::new(result.ok()?.batch?);
         return Some(Request::GotUndelivered { conn, batch });

@@ -1,53 +1,54 @@
-//! Which thread syncs the log (ADR-0008).
+//! Chooses which thread syncs the log (ADR-0008).
 //!
-//! The way to the sync thread and back is two changes of thread. They are worth it when the shard
-//! has something to do meanwhile, or the disk takes long.
+//! A round trip to the sync thread costs two context switches. It pays off when the shard has other
+//! work to do meanwhile, or when the disk is slow.
 
 use std::time::Duration;
 
-/// Most bytes of a lonely request that the shard's thread writes itself.
+/// Maximum size of an inline flush for a single request.
 const LONELY_BYTES_MAX: usize = 64 << 10;
-/// Most bytes of several requests.
+/// Maximum size of an inline flush for several requests.
 const SHARED_BYTES_MAX: usize = 16 << 10;
-/// A disk is quick while its flushes take less: about so long others may have to wait for one.
+/// A disk is quick if its flushes average less than this, which is about how long other requests
+/// may wait for an inline flush.
 const QUICK: Duration = Duration::from_micros(500);
-/// The newest flush is one part in so many of the average.
+/// The latest flush has a weight of 1/N in the average.
 const SMOOTHING: u32 = 16;
 
 /// What the shard did since it last took requests.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Round {
-    /// One request, and no other waits.
+    /// It handled one request, and no other is waiting.
     Lonely,
-    /// Any number of them, in this time.
+    /// It handled requests for this long.
     Took(Duration),
-    /// It has more to do at once.
+    /// It has more work to do immediately.
     Unfinished,
 }
 
-/// How long flushes take lately.
+/// The moving average of flush times.
 #[derive(Debug)]
 pub(super) struct Pace {
     average: Duration,
 }
 
 impl Pace {
-    /// A disk is slow until it has shown otherwise.
+    /// Assumes a slow disk until measurements show otherwise.
     pub(super) fn new() -> Self {
         Self { average: 4 * QUICK }
     }
 
-    /// A flush took so long.
+    /// Records a flush time.
     pub(super) fn note(&mut self, took: Duration) {
         self.average = (self.average * (SMOOTHING - 1) + took) / SMOOTHING;
     }
 
-    /// Whether so many bytes are on disk in a time that everybody can wait for.
+    /// Whether flushing `bytes` is quick enough for other requests to wait.
     pub(super) fn is_quick_for(&self, bytes: usize) -> bool {
         bytes <= SHARED_BYTES_MAX && self.average < QUICK
     }
 
-    /// Whether the shard's thread writes so many bytes itself.
+    /// Whether the shard thread should flush `bytes` itself.
     pub(super) fn flushes_here(&self, round: Round, bytes: usize) -> bool {
         match round {
             Round::Lonely => bytes <= LONELY_BYTES_MAX,

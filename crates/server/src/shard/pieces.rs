@@ -1,7 +1,7 @@
-//! Splits a batch into pieces, and joins their answers.
+//! Splits a batch into pieces and joins their replies.
 //!
-//! The node answers pieces under a connection of our own; when all are answered, one answer goes to
-//! where the batch came from. The sizes and the order of pieces are up to [`super::deferred`].
+//! Pieces are sent under a reserved connection ID. When all have replies, one combined reply goes
+//! to the batch's sender. [`super::deferred`] chooses the size and order of pieces.
 
 use std::collections::HashMap;
 
@@ -10,21 +10,20 @@ use tanda_engine::{
     SettleItem, SettleResult,
 };
 
-/// Who asks for pieces. Real connections have other numbers.
+/// The connection ID for pieces, which no real connection has.
 const PIECES: ConnId = ConnId(0);
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Pieces {
-    /// Answers under construction, by the reply that is owed.
+    /// Combined replies under construction.
     owed: HashMap<u64, Owed>,
     next_owed: u64,
-    /// Pieces that the node has not answered: the answer they belong to, and their place in it.
+    /// Unanswered pieces: the ID of their combined reply, and their index in it.
     out: HashMap<u32, (u64, usize)>,
     next_token: u32,
 }
 
-/// What is left of a batch that is handled in pieces.
+/// The unhandled remainder of a split batch.
 #[derive(Debug)]
 pub(super) struct Split {
     owed: u64,
@@ -40,10 +39,10 @@ enum Rest {
 #[derive(Debug)]
 struct Owed {
     reply: ReplyTo,
-    /// By piece; `None` = not answered yet.
+    /// One per piece; `None` until its reply arrives.
     parts: Vec<Option<Part>>,
     answered: usize,
-    /// The last piece was cut.
+    /// Whether the last piece has been cut.
     is_complete: bool,
 }
 
@@ -55,8 +54,8 @@ enum Part {
 }
 
 impl Pieces {
-    /// Takes the request out of `whole` if it is a batch that can be split. A transaction cannot:
-    /// it is one record of the log.
+    /// Takes the request out of `whole` if it is a splittable batch. A transaction is not, because
+    /// it is one log record.
     pub(super) fn split(&mut self, whole: &mut Option<Request>) -> Option<Split> {
         let (reply, rest) = match whole.take() {
             Some(Request::Publish { reply, mut batch }) => {
@@ -101,8 +100,8 @@ impl Pieces {
         piece
     }
 
-    /// Puts the answers to pieces together: takes them out of `released`, and adds the answer of a
-    /// batch once all of its pieces are answered.
+    /// Removes the replies to pieces from `released`, and adds a batch's combined reply once all
+    /// its pieces have replies.
     pub(super) fn join(&mut self, released: &mut Vec<(ConnId, Event)>) {
         if self.out.is_empty() {
             return;
@@ -146,7 +145,6 @@ impl Pieces {
 }
 
 impl Rest {
-    /// Takes the next items, as a request with this reply.
     fn piece(&mut self, reply: ReplyTo, count: usize) -> Request {
         match self {
             Self::Publish(batch, items) => Request::Publish {
@@ -168,7 +166,7 @@ impl Rest {
 }
 
 impl Split {
-    /// The messages that are left; `None` for settlements.
+    /// The remaining messages; `None` for settlements.
     pub(super) fn messages(&self) -> Option<(&PublishBatch, &[PublishItem])> {
         match &self.rest {
             Rest::Publish(batch, items) => Some((batch, items.as_slice())),
@@ -194,8 +192,8 @@ impl Split {
 }
 
 impl Owed {
-    /// One answer out of all parts. When the log failed for one of them, it failed for the batch:
-    /// what became of the others is as unknown.
+    /// Combines the parts. A log failure in any part fails the whole batch, since the outcome of
+    /// the others is then equally unknown.
     fn answer(self) -> Event {
         let token = self.reply.token;
         let (mut published, mut settled) = (Vec::new(), Vec::new());

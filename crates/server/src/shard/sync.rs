@@ -1,4 +1,4 @@
-//! The threads that run what blocks on the disk: one syncs the log, one does what can wait.
+//! The threads for blocking disk work: one syncs the log, and one runs low-priority jobs.
 
 use std::{
     io,
@@ -15,24 +15,23 @@ use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
 use super::{ShardInbox, guard::abort_on_panic};
 
-/// After a job the background thread rests so many times as long as the job took: at least so much
-/// of the disk's time is the log's.
+/// After a job, the background thread rests this many times as long as the job took, which leaves
+/// most of the disk's time to the log.
 const REST_PER_WORK: u32 = 4;
-/// It rests this long at least: a fast disk is not filled in one go either, because what it is told
-/// at once holds up the log. Snapshots are written at 60 MiB/s so, at most.
+/// Minimum rest. Even on a fast disk, a burst of background writes delays the log. This caps
+/// snapshot writes at 60 MiB/s.
 const REST_MIN: Duration = Duration::from_millis(2);
-/// It rests no longer than this: a disk that hung once is no reason to wait.
+/// Maximum rest, so that one disk stall does not cause a long pause.
 const REST_MAX: Duration = Duration::from_millis(20);
 
-/// What came of a job.
+/// The outcome of a job.
 pub(crate) enum Finished<D: Disk> {
-    /// Of the sync thread, with the time it took.
+    /// With the time that the flush took.
     Flush(FlushOutcome<D>, Duration),
-    /// Of the background thread.
     Background(BackgroundOutcome<D>),
 }
 
-/// The shard's end of such a thread. Dropping it ends the thread.
+/// A handle to a worker thread. Dropping it stops the thread.
 #[derive(Debug)]
 pub(super) struct Worker<J> {
     jobs: SyncSender<J>,
@@ -66,9 +65,9 @@ impl<D: Disk> Worker<BackgroundJob<D>> {
 }
 
 impl<J> Worker<J> {
-    /// Hands a job over; its outcome comes through the inbox.
+    /// Submits a job. Its outcome arrives through the inbox.
     pub(super) fn begin(&self, job: J) {
-        // The thread ends only after this sender is gone, so there is someone to take it.
+        // The thread exits only after this sender is dropped.
         let sent = self.jobs.send(job);
         debug_assert!(sent.is_ok(), "a worker thread is gone");
     }
@@ -78,7 +77,7 @@ fn spawn<J: Send + 'static>(
     name: &'static str,
     run: impl FnOnce(Receiver<J>) + Send + 'static,
 ) -> io::Result<(Worker<J>, JoinHandle<()>)> {
-    // One job of each kind is out at a time, so the channel never holds more.
+    // At most one job of each kind is outstanding.
     let (jobs, work) = sync_channel(1);
     let thread = std::thread::Builder::new()
         .name(format!("tanda-{name}"))

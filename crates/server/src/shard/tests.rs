@@ -1,4 +1,4 @@
-//! The shard's threads over a disk in memory that can fail.
+//! Tests the shard's threads on an in-memory disk with fault injection.
 
 use std::{io, sync::Arc, thread::JoinHandle};
 
@@ -81,7 +81,7 @@ impl Bench {
         assert!(requests.is_empty(), "refused");
     }
 
-    /// The next event; there is only ever one under way.
+    /// The next event; at most one is ever in flight.
     fn event(&self) -> Event {
         let mut events = Vec::new();
         while events.is_empty() {
@@ -301,7 +301,7 @@ fn a_failed_sync_confirms_nothing_more_and_the_shard_stays_up_for_diagnosis() {
     bench.stop();
 }
 
-/// Whatever part of the way the answer had gone when its client was gone.
+/// Holds however far the reply had got when the client disconnected.
 #[test]
 fn what_was_popped_for_who_is_gone_goes_back_at_once() {
     use DeliveryDurability::{Committed, Fast};
@@ -324,7 +324,7 @@ fn what_was_popped_for_who_is_gone_goes_back_at_once() {
         bench.inbox.open(gone, Arc::clone(&mailbox));
         let mut requests = vec![connect(gone), pop(gone, 3_600_000)];
         if waits {
-            // The publish serves it, in the same round as its end.
+            // The publish satisfies the pop in the same round as the disconnect.
             bench.send_all(requests);
             requests = vec![publishing("q")];
         } else {
@@ -355,7 +355,7 @@ fn what_was_popped_for_who_is_gone_goes_back_at_once() {
             panic!("{answer:?}")
         };
         let items = got.batch.iter().flat_map(|batch| &batch.items);
-        // Nobody has seen it before.
+        // The undelivered pop did not count as an attempt.
         let attempts: Vec<u32> = items.map(|item| item.attempts).collect();
         assert_eq!(attempts, [1], "{durability:?}, {together}, {waits}");
         bench.stop();

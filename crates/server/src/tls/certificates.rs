@@ -1,4 +1,4 @@
-//! The certificates in use, and how they are replaced.
+//! The current TLS certificates, and their reloading.
 
 use std::{
     sync::{Arc, PoisonError, RwLock},
@@ -13,7 +13,7 @@ use super::{
     files::{Stamps, TlsFiles},
 };
 
-/// What new connections are greeted with.
+/// The TLS configuration for new connections.
 #[derive(Debug)]
 pub(crate) struct Certificates {
     files: TlsFiles,
@@ -22,10 +22,10 @@ pub(crate) struct Certificates {
 }
 
 impl Certificates {
-    /// Reads the files for the first time; logs what is suspicious about them.
+    /// Loads the files and logs any warnings.
     ///
     /// # Errors
-    /// The first file that cannot be used.
+    /// Names the first unusable file.
     pub(crate) fn load(files: TlsFiles) -> Result<Arc<Self>, TlsFileError> {
         let loaded = files.load()?;
         warn(&loaded.warnings);
@@ -36,18 +36,17 @@ impl Certificates {
         }))
     }
 
-    /// For the next handshake.
     pub(crate) fn current(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Reads the files again soon, whether they look changed or not.
+    /// Schedules a reload, whether or not the files have changed.
     pub(crate) fn reload(&self) {
         self.asked.notify_one();
     }
 
-    /// Looks at the files every `interval`, and reads them again when they have changed and rest:
-    /// of a certificate and key that are written one after the other, half is worth nothing.
+    /// Polls the files every `interval`. Reloads them once they have changed and then stayed the
+    /// same for one interval, so that a new certificate is not loaded with the old key.
     pub(crate) async fn watch(self: Arc<Self>, interval: Duration) {
         let mut used = self.stamps().await;
         let mut seen = used.clone();
@@ -73,14 +72,14 @@ impl Certificates {
         match spawn_blocking(move || this.files.load()).await {
             Ok(Ok(loaded)) => {
                 *self.current.write().unwrap_or_else(PoisonError::into_inner) = loaded.config;
-                tracing::info!("new TLS connections use the certificate that was read again");
+                tracing::info!("reloaded the TLS certificate; new connections use it");
                 warn(&loaded.warnings);
             }
             Ok(Err(error)) => tracing::error!(
                 %error,
-                "the files of TLS changed and cannot be used; the certificate of before stays"
+                "the changed TLS files cannot be used; keeping the previous certificate"
             ),
-            Err(error) => tracing::error!(%error, "a bug: reading the files of TLS panicked"),
+            Err(error) => tracing::error!(%error, "bug: reading the TLS files panicked"),
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Why the files of TLS cannot be used.
+//! Errors in the TLS files.
 
 use std::{fmt, io, path::PathBuf};
 
-/// A file that cannot be used.
+/// An unusable TLS file.
 #[derive(Debug)]
 pub struct TlsFileError {
     /// The option that names it.
@@ -18,21 +18,21 @@ pub struct TlsFileError {
 pub enum TlsFileProblem {
     /// It cannot be read.
     Read(io::Error),
-    /// It is larger than any such file, in bytes at most.
+    /// It exceeds this size limit in bytes.
     TooLarge(u64),
-    /// It is not PEM; what is wrong with it.
+    /// It is not valid PEM, for this reason.
     NotPem(&'static str),
-    /// It is PEM without a section of this name.
+    /// It has no PEM section with this label.
     Nothing(&'static str),
-    /// The private key is encrypted, and nobody is there to type its password.
+    /// The private key is encrypted, which is not supported.
     Encrypted,
     /// A certificate in it cannot be used.
     Certificate(rustls::Error),
     /// The private key in it cannot be used.
     Key(rustls::Error),
-    /// The private key belongs to another certificate than the one in this file.
+    /// The private key does not match the certificate in this file.
     OtherKey(PathBuf),
-    /// The authorities in it cannot be used.
+    /// Its CA certificates cannot be used.
     Authorities(String),
 }
 
@@ -42,8 +42,11 @@ impl fmt::Display for TlsFileError {
         write!(f, "{} (option {option}) ", path.display())?;
         match &self.problem {
             TlsFileProblem::Read(error) => write!(f, "cannot be read: {error}"),
-            TlsFileProblem::TooLarge(max) => write!(f, "is larger than {max} bytes: no PEM file"),
-            TlsFileProblem::NotPem(what) => write!(f, "is no PEM file: {what}"),
+            TlsFileProblem::TooLarge(max) => write!(
+                f,
+                "is larger than {max} bytes, which is too large for a PEM file"
+            ),
+            TlsFileProblem::NotPem(what) => write!(f, "is not a PEM file: {what}"),
             TlsFileProblem::Nothing(name) => {
                 write!(f, "has no \"-----BEGIN {name}-----\" in it: expected PEM")
             }
@@ -59,12 +62,12 @@ impl fmt::Display for TlsFileError {
             }
             TlsFileProblem::OtherKey(certificate) => write!(
                 f,
-                "does not belong to the certificate {} (option tls.certificate; its own \
-                 certificate must be the first in that file)",
+                "does not belong to the certificate {} (option tls.certificate; the server \
+                 certificate must come first in that file)",
                 certificate.display()
             ),
             TlsFileProblem::Authorities(what) => {
-                write!(f, "holds no usable certificate of an authority: {what}")
+                write!(f, "holds no usable CA certificate: {what}")
             }
         }
     }

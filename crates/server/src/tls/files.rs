@@ -1,4 +1,4 @@
-//! The PEM files: where they are, what they hold, whether they changed.
+//! Loads the PEM files and detects changes to them.
 
 use std::{
     fs::{self, File},
@@ -25,14 +25,13 @@ use super::{
 };
 use crate::config::{ClientAuth, Config};
 
-/// No certificate chain, key or list of authorities is larger.
+/// Size limit for a certificate chain, key or CA bundle.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 const CERTIFICATE: &str = "tls.certificate";
 const KEY: &str = "tls.key";
 const CLIENT_CA: &str = "tls.client_ca";
 
-/// The files that the options name.
 #[derive(Clone, Debug)]
 pub(crate) struct TlsFiles {
     certificate: PathBuf,
@@ -41,20 +40,19 @@ pub(crate) struct TlsFiles {
     client_auth: ClientAuth,
 }
 
-/// What the files hold.
 #[derive(Debug)]
 pub(crate) struct Loaded {
     pub(crate) config: Arc<ServerConfig>,
     pub(crate) warnings: Vec<String>,
 }
 
-/// By what a change of the files is noticed: modification time in ns, length, inode, device of
-/// each. A link that is pointed elsewhere shows too.
+/// Each file's modification time in ns, length, inode and device, for change detection. This also
+/// detects a retargeted symlink.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Stamps([Option<(i128, u64, u64, u64)>; 3]);
 
 impl TlsFiles {
-    /// The files that the configuration names; `None` when it names no certificate.
+    /// The configured files; `None` if no certificate is set.
     pub(crate) fn of(config: &Config) -> Option<Self> {
         Some(Self {
             certificate: config.tls_certificate.clone()?,
@@ -64,10 +62,10 @@ impl TlsFiles {
         })
     }
 
-    /// Reads all and checks that they fit together.
+    /// Reads all files and checks that they are consistent.
     ///
     /// # Errors
-    /// The first file that cannot be used, and why.
+    /// Names the first unusable file and the reason.
     pub(crate) fn load(&self) -> Result<Loaded, TlsFileError> {
         let provider = Arc::new(ring::default_provider());
         let mut warnings = Vec::new();
@@ -221,7 +219,7 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsFileError> {
     })
 }
 
-/// Without what the file holds: it may be a key.
+/// Describes the error without quoting the file, which may contain a key.
 fn why(error: &PemError) -> &'static str {
     match error {
         PemError::MissingSectionEnd { .. } => "a section has no end",
@@ -236,7 +234,8 @@ fn readable_by_others(key: &Path) -> Option<String> {
     let mode = fs::metadata(key).ok()?.mode();
     (mode & 0o007 != 0).then(|| {
         format!(
-            "every user of this machine may open the private key {} (mode {:o}): chmod o= it",
+            "every user of this machine may open the private key {} (mode {:o}): run chmod o= \
+             on it",
             key.display(),
             mode & 0o777
         )

@@ -1,6 +1,4 @@
-//! TLS of the doors: files, certificates in use, their replacement while the broker runs.
-//!
-//! Owns what is read from the files of `tls.*` and refuses to know what flows through a connection.
+//! TLS for the listeners: loads the `tls.*` files and reloads them while the broker runs.
 //!
 //! ```text
 //!  files ──load──► Certificates ──current()──► handshake of each new connection
@@ -21,11 +19,11 @@ pub(crate) use subject::user_names;
 
 use crate::config::Config;
 
-/// Reads and checks the files that the `tls.*` options name, as a start would, and says what is
-/// suspicious about them. Nothing to say when no files are named.
+/// Validates the `tls.*` files as startup would, and returns any warnings. Does nothing if no files
+/// are configured.
 ///
 /// # Errors
-/// The first file that cannot be used, and why.
+/// Names the first unusable file and the reason.
 pub fn check_tls_files(config: &Config) -> Result<Vec<String>, TlsFileError> {
     let Some(files) = TlsFiles::of(config) else {
         return Ok(Vec::new());

@@ -1,4 +1,4 @@
-//! The user names that the subject of a client certificate stands for.
+//! Derives user names from a client certificate's subject.
 
 use rustls::pki_types::CertificateDer;
 use webpki::EndEntityCert;

@@ -1,4 +1,4 @@
-//! What clients will think of a certificate.
+//! Warns about server certificates that clients may reject.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use rustls::{
 };
 use webpki::{EndEntityCert, Error, KeyUsage};
 
-/// How long before its end a certificate is warned of.
+/// How long before expiry to warn.
 const SOON: Duration = Duration::from_hours(14 * 24);
 const DAY_SECS: u64 = 24 * 60 * 60;
 
-/// What is suspicious about the certificate of a server; `None` when nothing is.
+/// A warning about a server certificate, if there is any.
 pub(super) fn doubts(
     certificate: &CertificateDer<'_>,
     provider: &CryptoProvider,
@@ -39,7 +39,7 @@ fn doubt_at(
     now: UnixTime,
 ) -> Option<String> {
     let error = verify(certificate, provider, now);
-    // The issuer is asked for last, so nothing else is wrong.
+    // The issuer is checked last, so nothing else is wrong.
     if error == Error::UnknownIssuer {
         return None;
     }
@@ -50,21 +50,21 @@ fn doubt_at(
     if let Error::CertNotValidYet { not_before, .. } = error {
         let ahead = not_before.as_secs().saturating_sub(now.as_secs()) / DAY_SECS;
         return Some(format!(
-            "it is not valid yet, but in {ahead} days: clients will refuse it"
+            "it becomes valid only in {ahead} days: clients will refuse it"
         ));
     }
     if error == Error::CaUsedAsEndEntity {
         return Some(
-            "it is that of an authority, which some clients refuse from a server, `tanda` too: \
-             give `openssl req -x509` the option `-addext basicConstraints=CA:FALSE`"
+            "it is a CA certificate, which some clients, including `tanda`, refuse from a \
+             server: pass `-addext basicConstraints=CA:FALSE` to `openssl req -x509`"
                 .to_owned(),
         );
     }
     Some(format!("clients may refuse it: {error}"))
 }
 
-/// Looks at what the certificate says of itself. No issuer is known, so this always ends in an
-/// error; `UnknownIssuer` when all else is well.
+/// Checks the certificate on its own. With no trust anchors this always fails; `UnknownIssuer`
+/// means that nothing else is wrong.
 fn verify(certificate: &EndEntityCert<'_>, provider: &CryptoProvider, at: UnixTime) -> Error {
     let algorithms = provider.signature_verification_algorithms.all;
     let usage = KeyUsage::server_auth();

@@ -1,4 +1,4 @@
-//! Somebody who was let in, and what becomes of that when users and keys change.
+//! An authenticated peer, and how changes to users and keys affect it.
 
 use std::{fmt, sync::Arc};
 
@@ -7,14 +7,13 @@ use tanda_session::login::Identity;
 
 use super::{Authenticator, Principals, key_identity::KeyIdentity};
 
-/// Who was let in, and by what.
+/// A peer's identity and the credential that it logged in with.
 #[derive(Clone)]
 pub(crate) struct Admitted {
     pub(crate) identity: Arc<dyn Identity>,
     pub(super) by: By,
 }
 
-/// What somebody was let in by.
 #[derive(Clone, Debug)]
 pub(super) enum By {
     Password(Arc<User>),
@@ -22,14 +21,13 @@ pub(super) enum By {
     Key(Arc<ApiKey>),
 }
 
-/// What a change of users and keys means for somebody who was let in.
+/// The effect of a change to users or keys on an authenticated peer.
 #[derive(Debug)]
 pub(crate) enum Renewal {
-    /// Nothing.
     Same,
-    /// It may do other things.
+    /// Its permissions may have changed.
     Changed(Admitted),
-    /// It has to go, for this reason.
+    /// It must be disconnected, for this reason.
     Gone(String),
 }
 
@@ -48,7 +46,7 @@ impl Admitted {
         }
     }
 
-    /// The user, when it is one.
+    /// `None` for an API key.
     pub(crate) const fn user(&self) -> Option<&Arc<User>> {
         match &self.by {
             By::Password(user) | By::Certificate(user) => Some(user),
@@ -56,7 +54,7 @@ impl Admitted {
         }
     }
 
-    /// From when on it is no good.
+    /// When the credentials expire.
     pub(crate) fn expires_at(&self) -> Option<Millis> {
         match &self.by {
             By::Password(_) | By::Certificate(_) => None,
@@ -64,12 +62,12 @@ impl Admitted {
         }
     }
 
-    /// Why it has to go at its end.
+    /// The close reason for expired credentials.
     pub(crate) fn expiry(&self) -> String {
         format!("the API key {} has expired", self.identity.name())
     }
 
-    /// Looks who it is now.
+    /// Re-checks the login against the current users and keys.
     pub(crate) fn renew(&self, authenticator: &Authenticator, newest: &Principals) -> Renewal {
         match &self.by {
             By::Key(key) => match newest.keys.find(key.id) {

@@ -1,4 +1,4 @@
-//! Finds out who peers are.
+//! Authenticates peers.
 
 use std::{
     collections::HashMap,
@@ -20,35 +20,34 @@ use super::{
 };
 use crate::clock::Clock;
 
-/// Logins that wait for their check; more are told to come again.
+/// Maximum logins waiting for a password check; further ones are told to retry.
 const WAITING_MAX: usize = 4_096;
-/// Users whose permissions are kept compiled; they are made again when there are more.
+/// Maximum users whose compiled permissions are cached; beyond it the cache is cleared.
 const IDENTITIES_MAX: usize = 1_024;
 
-/// What is allowed beside the catalog.
+/// Login rules from the configuration.
 #[derive(Clone, Debug)]
 pub(crate) struct Rules {
-    /// Whether the password that everybody knows lets guest in.
+    /// Whether guest may log in with the default password.
     pub(crate) default_password: bool,
-    /// The virtual host in which grants of API keys count.
+    /// The virtual host in which API key grants apply.
     pub(crate) grants_vhost: Arc<str>,
-    /// Users who may not come over the network.
+    /// Users who may connect only from this machine.
     pub(crate) loopback_users: Vec<String>,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Authenticator {
     principals: watch::Receiver<Principals>,
     clock: Clock,
     rules: Rules,
-    /// Checks that may run at a time.
+    /// Limits concurrent password checks.
     running: Semaphore,
-    /// Logins that may wait for one.
+    /// Limits the logins that wait for a check.
     waiting: Semaphore,
     seen: Seen,
     identities: Mutex<HashMap<UserId, Arc<UserIdentity>>>,
-    /// Where hashes go that take the place of older ones.
+    /// Receives upgraded password hashes.
     rehash: mpsc::Sender<UserRequest>,
 }
 
@@ -64,7 +63,7 @@ impl Authenticator {
             principals,
             clock,
             rules,
-            // Messages go on while many log in.
+            // Leave half of the cores for messaging during a burst of logins.
             running: Semaphore::new((cores / 2).max(1)),
             waiting: Semaphore::new(WAITING_MAX),
             seen: Seen::new(Instant::now()),
@@ -73,12 +72,13 @@ impl Authenticator {
         }
     }
 
-    /// The newest users and keys.
+    /// The current users and keys.
     pub(crate) fn newest(&self) -> Principals {
         self.principals.borrow().clone()
     }
 
-    /// Lets somebody in, or not. Takes long on purpose: do not wait for it where others wait.
+    /// Authenticates a login. This is deliberately slow, so do not await it where it would block
+    /// other work.
     pub(crate) async fn admit(
         &self,
         login: &Login,
@@ -117,13 +117,13 @@ impl Authenticator {
         found.ok().map(|key| Admitted::by_key(key, self))
     }
 
-    /// The virtual host in which grants of API keys count.
+    /// The virtual host in which API key grants apply.
     pub(crate) fn grants_vhost(&self) -> Arc<str> {
         Arc::clone(&self.rules.grants_vhost)
     }
 
     async fn by_password(&self, name: &str, secret: &[u8]) -> Result<Admitted, LoginError> {
-        // Keys are random, so that no guess finds one, and are checked in no time.
+        // Keys are random and cannot be guessed, so they need no slow hash.
         if let Some(admitted) = self.by_key(secret) {
             return Ok(admitted);
         }
@@ -138,7 +138,7 @@ impl Authenticator {
         })
     }
 
-    /// The user whose password it is.
+    /// Returns the user if the password is correct.
     async fn check(&self, name: &str, secret: &[u8]) -> Result<Arc<User>, LoginError> {
         if let Some(user) = self.known(name, secret) {
             return Ok(user);
@@ -150,7 +150,7 @@ impl Authenticator {
             .map_err(|_full| LoginError::Overloaded)?;
         let running = self.running.acquire().await.map_err(overloaded)?;
         drop(waiting);
-        // Somebody of the same name may have been first.
+        // A concurrent login of the same user may have filled the cache.
         if let Some(user) = self.known(name, secret) {
             return Ok(user);
         }
@@ -171,7 +171,7 @@ impl Authenticator {
         let (Some(stored), Some(_)) = (stored, user) else {
             return Err(LoginError::Refused);
         };
-        // Meanwhile the user may have another password, or be gone.
+        // The user may have been changed or deleted during the check.
         let user = self.newest().users.find(name).cloned();
         let user = user.filter(|user| user.password.as_ref() == Some(&stored));
         let user = user.filter(|_| verdict != Verdict::Wrong);
@@ -183,14 +183,14 @@ impl Authenticator {
         Ok(user)
     }
 
-    /// The user whose password it was found to be a moment ago.
+    /// Returns the user if this password was verified recently.
     fn known(&self, name: &str, secret: &[u8]) -> Option<Arc<User>> {
         let user = self.newest().users.find(name).cloned()?;
         let is_known = self.seen.has(&user, secret, Instant::now());
         is_known.then_some(user)
     }
 
-    /// Whoever logs in brings the password, of which the hash can be made as it is made now.
+    /// Upgrades an outdated hash, which is only possible at login, when the password is known.
     fn rehash(&self, user: &User, from: PasswordHash, to: &str) {
         let request = UserRequest::Rehash {
             user: user.name.to_string(),
@@ -198,23 +198,21 @@ impl Authenticator {
             to: PasswordHash::new(to),
         };
         if self.rehash.try_send(request).is_err() {
-            tracing::debug!(user = %user.name, "the hash of a password stays the old one");
+            tracing::debug!(user = %user.name, "cannot upgrade a password hash; keeping the old one");
         }
     }
 
-    /// Whether a password is a user's.
     pub(crate) async fn is_right(&self, name: &str, secret: &[u8]) -> bool {
         self.check(name, secret).await.is_ok()
     }
 
-    /// Whether the password of a user is the one that a hash was made of, as far as hashes tell.
+    /// Whether the user's stored hash is `hash`, or an upgrade of it.
     pub(crate) fn was_made_of(user: &User, hash: &PasswordHash) -> bool {
         let stored = user.password.as_ref();
         stored.is_some_and(|stored| password::was_made_of(stored.reveal(), hash.reveal()))
     }
 
-    /// Hashes a password for a user who is made or changed. `None` when it is too long, or too much
-    /// waits.
+    /// Hashes a new password. `None` if it is too long, or too many checks are waiting.
     pub(crate) async fn hash(&self, secret: Vec<u8>) -> Option<PasswordHash> {
         let waiting = self.waiting.try_acquire().ok()?;
         let running = self.running.acquire().await.ok()?;
@@ -225,7 +223,7 @@ impl Authenticator {
         Some(PasswordHash::new(&hash))
     }
 
-    /// What a user may do, shared by all its connections.
+    /// A user's compiled permissions, shared by all of that user's connections.
     pub(super) fn identity_of(&self, user: &Arc<User>) -> Arc<dyn Identity> {
         let mut identities = self
             .identities

@@ -1,4 +1,4 @@
-//! What a user may do: its permissions, compiled.
+//! A user's compiled permissions.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -7,10 +7,10 @@ use tanda_session::login::{Identity, Permission, TopicAccess};
 
 use super::pattern::{Pattern, topic_variables};
 
-/// A user with its permissions; all its connections share it.
+/// A user and their permissions, shared by all their connections.
 ///
-/// Decisions are not remembered: sessions ask once per channel and exchange, and an expression
-/// without look-around takes some tens of nanoseconds.
+/// Decisions are not cached: sessions ask once per channel and exchange, and an expression without
+/// look-around takes tens of nanoseconds.
 #[derive(Debug)]
 pub(super) struct UserIdentity {
     user: Arc<User>,
@@ -18,13 +18,13 @@ pub(super) struct UserIdentity {
     may_impersonate: bool,
 }
 
-/// In one virtual host.
+/// The permissions in one virtual host.
 #[derive(Debug)]
 struct Allowed {
     configure: Pattern,
     write: Pattern,
     read: Pattern,
-    /// By exchange: to publish and to bind with.
+    /// The write and read patterns for routing keys, by exchange.
     topics: BTreeMap<Arc<str>, (Pattern, Pattern)>,
 }
 
@@ -54,7 +54,7 @@ impl UserIdentity {
         }
     }
 
-    /// As of which version.
+    /// The version of the user that this was compiled from.
     pub(super) const fn user(&self) -> &Arc<User> {
         &self.user
     }
@@ -163,7 +163,7 @@ mod tests {
         assert!(anna.restricts_keys("shop", "t"));
         assert!(!anna.restricts_keys("shop", "u") && !anna.restricts_keys("/", "t"));
         assert!(access(Permission::Write, "t", "a.a.shop.x"));
-        // The name stands for itself, whatever is in it.
+        // The user name is matched literally.
         assert!(!access(Permission::Write, "t", "aXa.shop.x"));
         assert!(!access(Permission::Read, "t", "a.a.shop.x"));
         assert!(access(Permission::Write, "u", "x"));

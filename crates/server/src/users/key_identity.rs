@@ -1,4 +1,4 @@
-//! What an API key may do at doors that know users: its grants, as permissions.
+//! Maps an API key's grants to user permissions, for protocols that have users.
 //!
 //! | grant | permission |
 //! |---|---|
@@ -6,9 +6,9 @@
 //! | produce | write |
 //! | consume | read |
 //!
-//! for queues and exchanges whose names fit, in Fila's virtual host. Through the default exchange
-//! the routing key must be a queue's name that a produce grant covers. A superadmin may do
-//! everything, everywhere.
+//! They apply to queues and exchanges with matching names in Fila's virtual host. On the default
+//! exchange, the routing key must be a queue name that a produce grant covers. A superadmin key may
+//! do everything in every virtual host.
 
 use std::sync::Arc;
 
@@ -16,15 +16,15 @@ use tanda_engine::{ApiKey, Permission as Granted};
 use tanda_session::login::{Identity, Permission, TopicAccess};
 
 const DEFAULT_EXCHANGE: &str = "amq.default";
-/// Answers go to whoever asked, whatever the key is for.
+/// Direct replies are allowed regardless of the key's grants.
 const REPLY_TO: &str = "amq.rabbitmq.reply-to.";
 
-/// An API key as a user.
+/// An API key acting as a user.
 #[derive(Debug)]
 pub(super) struct KeyIdentity {
     key: Arc<ApiKey>,
     name: String,
-    /// Where its grants count.
+    /// The virtual host in which its grants apply.
     vhost: Arc<str>,
 }
 

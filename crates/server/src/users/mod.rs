@@ -1,10 +1,10 @@
-//! Who peers are, and what they may do.
+//! Authentication and authorization.
 //!
-//! Owns the check of passwords, certificates' names and API keys, and the answers to every question
-//! about permissions. The catalog itself is the engine's: here is its newest table.
+//! This module checks passwords, certificate names and API keys, and answers all permission
+//! queries. The engine owns the users and keys; this module reads their latest tables.
 //!
 //! ```text
-//!  session ─► Login ─► Authenticator ─► (argon2, on another thread) ─► Admitted ─► session
+//!  session ─► Login ─► Authenticator ─► (argon2, on another thread) ─► Authenticated ─► session
 //!                          ▲                                              │
 //!  shard ─► Principals ────┴──────────────── renew ◄──────────────────────┘
 //! ```
@@ -36,7 +36,7 @@ use std::sync::Arc;
 
 use tanda_engine::{KeyTable, UserTable};
 
-/// All who may come in, as of one version.
+/// A consistent snapshot of the API keys and users.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Principals {
     pub(crate) keys: Arc<KeyTable>,

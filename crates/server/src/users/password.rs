@@ -1,8 +1,8 @@
-//! Passwords, and what they are checked against.
+//! Password hashing and verification.
 //!
-//! A hash is text: a PHC string of argon2id (and `~` and a mark of the hash before), or what
-//! RabbitMQ makes, with a prefix: `rabbit-sha256:` or `rabbit-sha512:` and the base64 of four bytes
-//! of salt and the hash of salt and password.
+//! A stored hash is either an argon2id PHC string, optionally followed by `~` and a fingerprint of
+//! the hash it replaced, or a RabbitMQ hash: `rabbit-sha256:` or `rabbit-sha512:`, then the base64
+//! of a four-byte salt and the hash of salt and password.
 
 use argon2::{
     Algorithm, Argon2, Params, PasswordHasher, PasswordVerifier, Version,
@@ -15,21 +15,21 @@ use tanda_wire::base64;
 
 use crate::random;
 
-/// Longest password, in bytes: checking one takes memory and time.
+/// Maximum password length, which bounds the cost of a check.
 pub(crate) const PASSWORD_BYTES_MAX: usize = 4096;
 
-/// 19 MiB and two passes: the second of the settings that OWASP names equal (2026). About 25 ms on
-/// one core here.
+/// 19 MiB and two passes: the second of OWASP's equivalent settings (2026). A check takes about 25
+/// ms on one core.
 const MEMORY_KIB: u32 = 19 * 1024;
 const PASSES: u32 = 2;
 const LANES: u32 = 1;
 
-/// What a hash from elsewhere may cost, so that nobody's login takes the machine.
+/// Cost limits for imported hashes, so that one login cannot exhaust the machine.
 const MEMORY_KIB_MAX: u32 = 256 * 1024;
 const PASSES_MAX: u32 = 16;
 const LANES_MAX: u32 = 16;
 
-/// Of no password, at the cost of any other.
+/// A hash that matches no password and costs as much to check as a real one.
 const NOBODYS: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA\
                        $AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
@@ -37,12 +37,11 @@ const RABBIT_SHA256: &str = "rabbit-sha256:";
 const RABBIT_SHA512: &str = "rabbit-sha512:";
 const RABBIT_SALT_BYTES: usize = 4;
 
-/// What became of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Wrong,
     Right,
-    /// Right, and it should be hashed anew: the hash is an older one.
+    /// Correct, but the hash is outdated and should be upgraded.
     RightByOldHash,
 }
 
@@ -61,17 +60,17 @@ fn hasher() -> Argon2<'static> {
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
 }
 
-/// Checks a password against a hash; without one it takes as long as with one.
+/// Checks a password against a hash. Takes the same time if there is no hash.
 pub(crate) fn verify(hash: Option<&str>, password: &[u8]) -> Verdict {
     let Some(hash) = hash.filter(|_| password.len() <= PASSWORD_BYTES_MAX) else {
-        // Whatever it says, nobody has this password.
+        // Run only for its timing.
         let _: Verdict = verify_argon2(NOBODYS, password);
         return Verdict::Wrong;
     };
     let Some(is_right) = verify_rabbit(hash, password) else {
         return verify_argon2(hash, password);
     };
-    // It takes as long as any other check, or users with such hashes could be told apart.
+    // Take as long as any other check, or timing would reveal which users have such hashes.
     let unknown = verify_argon2(NOBODYS, password);
     if is_right && unknown == Verdict::Wrong {
         Verdict::RightByOldHash
@@ -96,7 +95,7 @@ fn verify_argon2(stored: &str, password: &[u8]) -> Verdict {
     }
 }
 
-/// A hash of argon2id whose check costs no more than it may.
+/// Parses an argon2id hash that is within the cost limits.
 fn read_argon2(hash: &str) -> Option<(Phc<'_>, Params)> {
     let phc = Phc::new(hash).ok()?;
     let params = Params::try_from(&phc).ok()?;
@@ -107,7 +106,7 @@ fn read_argon2(hash: &str) -> Option<(Phc<'_>, Params)> {
     (fits && is_ours && phc.hash.is_some() && phc.salt.is_some()).then_some((phc, params))
 }
 
-/// `None` when it is no hash of RabbitMQ's.
+/// `None` if this is not a RabbitMQ hash.
 fn verify_rabbit(hash: &str, password: &[u8]) -> Option<bool> {
     if let Some(text) = hash.strip_prefix(RABBIT_SHA256) {
         return Some(verify_salted::<Sha256>(text, password));
@@ -130,11 +129,10 @@ fn verify_salted<D: Digest>(text: &str, password: &[u8]) -> bool {
     found.as_slice().ct_eq(expected).into()
 }
 
-/// Takes a hash that somebody else made: RabbitMQ's by the name of its algorithm, or one of
-/// argon2id as it is exported here.
+/// Imports a RabbitMQ hash, given its algorithm's name, or an exported argon2id hash.
 ///
 /// # Errors
-/// What is wrong with it. The hash is not in it.
+/// Describes the problem without quoting the hash.
 pub(crate) fn import(algorithm: &str, hash: &str) -> Result<String, String> {
     let salted = |prefix: &str, bytes: usize| {
         let decoded = base64::decode_leniently(hash).map(|bytes| bytes.len());
@@ -143,7 +141,7 @@ pub(crate) fn import(algorithm: &str, hash: &str) -> Result<String, String> {
         }
         let expected = RABBIT_SALT_BYTES + bytes;
         Err(format!(
-            "password_hash is not the base64 of {expected} bytes, as {algorithm} makes it"
+            "password_hash is not the base64 of {expected} bytes, as {algorithm} requires"
         ))
     };
     match algorithm {
@@ -151,7 +149,7 @@ pub(crate) fn import(algorithm: &str, hash: &str) -> Result<String, String> {
         "rabbit_password_hashing_sha512" => salted(RABBIT_SHA512, 64),
         "argon2id" if read_argon2(hash).is_some() => Ok(hash.to_owned()),
         "argon2id" => Err(format!(
-            "password_hash is no PHC string of argon2id with at most {MEMORY_KIB_MAX} KiB, \
+            "password_hash is not an argon2id PHC string with at most {MEMORY_KIB_MAX} KiB, \
              {PASSES_MAX} passes and {LANES_MAX} lanes"
         )),
         other => Err(format!(
@@ -161,7 +159,7 @@ pub(crate) fn import(algorithm: &str, hash: &str) -> Result<String, String> {
     }
 }
 
-/// The name of a hash's algorithm and the hash, as [`import`] takes them.
+/// Splits a stored hash into the algorithm name and hash that [`import`] takes.
 pub(crate) fn export(hash: &str) -> (&'static str, &str) {
     if let Some(text) = hash.strip_prefix(RABBIT_SHA256) {
         return ("rabbit_password_hashing_sha256", text);
@@ -173,15 +171,15 @@ pub(crate) fn export(hash: &str) -> (&'static str, &str) {
     ("argon2id", hash)
 }
 
-/// Hashes a password whose hash is an older one. The new hash remembers which: a document with the
-/// old one says nothing new then. What it remembers are 32 bits; with the salt unknown, every
-/// password fits them as well as any other.
+/// Replaces an outdated hash. The new hash keeps a 32-bit fingerprint of the old one, so that
+/// importing the old one again changes nothing. Without the old salt, the fingerprint reveals
+/// nothing about the password.
 pub(super) fn hash_anew(password: &[u8], old: &str) -> Option<String> {
     let hash = hash(password)?;
     Some(format!("{hash}~{}", mark(old)))
 }
 
-/// Whether a user's hash is this one, or took its place.
+/// Whether `stored` is `other`, or an upgrade of it.
 pub(super) fn was_made_of(stored: &str, other: &str) -> bool {
     stored == other || split(stored).1.is_some_and(|marked| marked == mark(other))
 }
@@ -191,7 +189,7 @@ fn mark(hash: &str) -> String {
     HEXLOWER.encode(digest.get(..4).unwrap_or_default())
 }
 
-/// The hash itself, and what it remembers.
+/// Splits a stored hash from the fingerprint of its predecessor.
 fn split(stored: &str) -> (&str, Option<&str>) {
     match stored.split_once('~') {
         Some((hash, mark)) => (hash, Some(mark)),
@@ -232,7 +230,7 @@ mod tests {
         assert_eq!(verify(Some(&stored), b"test12"), Verdict::RightByOldHash);
         assert_eq!(verify(Some(&stored), b"test13"), Verdict::Wrong);
         assert_eq!(export(&stored), ("rabbit_password_hashing_sha256", TEST12));
-        // The new hash knows the old one.
+        // The new hash recognizes the old one.
         let anew = hash_anew(b"test12", &stored).unwrap();
         assert_eq!(verify(Some(&anew), b"test12"), Verdict::Right);
         assert!(was_made_of(&anew, &stored) && was_made_of(&stored, &stored));

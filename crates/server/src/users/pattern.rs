@@ -28,7 +28,7 @@ const STEPS_MAX: usize = 10_000;
 pub(crate) enum PatternOf {
     /// Names of queues and exchanges.
     Names,
-    /// Routing keys: it may say `{username}` and `{vhost}`.
+    /// Routing keys; the expression may contain `{username}` and `{vhost}`.
     Topics,
 }
 
@@ -83,7 +83,10 @@ impl Pattern {
     /// Compiles a stored expression. One that does not compile allows nothing.
     pub(super) fn checked(text: &str, variables: &Variables<'_>) -> Self {
         Self::compile(text, variables).unwrap_or_else(|problem| {
-            tracing::error!(problem, "a permission that cannot be used allows nothing");
+            tracing::error!(
+                problem,
+                "a permission has an invalid pattern and allows nothing"
+            );
             Self(Matcher::Nothing)
         })
     }
@@ -190,7 +193,7 @@ fn explain(error: &fancy_regex::Error) -> String {
     let CompileError::InnerError(inner) = &**error else {
         return error.to_string();
     };
-    // A syntax error draws the expression over several lines; the last says what is wrong.
+    // A syntax error spans several lines; the last one is the message.
     let syntax = inner.syntax_error().map(ToString::to_string);
     let line = syntax.as_deref().and_then(|text| text.lines().next_back());
     line.map_or_else(too_large, |line| {

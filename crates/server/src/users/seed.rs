@@ -1,4 +1,4 @@
-//! The user that exists from the start.
+//! The default user.
 
 use tanda_engine::{
     AdminReply, AdminRequest, NewUser, PasswordChange, PasswordHash, UserReply, UserRequest,
@@ -9,11 +9,11 @@ use tanda_wal::Disk;
 use super::password;
 use crate::keys::ask;
 
-/// Its name, and the password that it has.
+/// The default user's name and password.
 pub(crate) const GUEST: &str = "guest";
 
-/// Makes it where it was never made. Writes the log: call it before the node's threads are
-/// started. False when it could not be written.
+/// Creates the default user, once per data directory. Writes to the log, so call it before the
+/// node's threads start. Returns false if it cannot be stored.
 pub(crate) fn seed<D: Disk>(node: &mut Node<D>) -> bool {
     if node.users().is_seeded() {
         return true;

@@ -1,8 +1,8 @@
-//! Passwords that were found right a moment ago, so that a thousand clients of one user that come
-//! back at once do not take a thousand slow checks.
+//! Caches recently verified passwords, so that a thousand clients of one user reconnecting at once
+//! do not need a thousand slow checks.
 //!
-//! A password is not kept: what is kept is a hash of it, of its user and of the hash it was checked
-//! against, salted anew in each process. With another hash of the user it is not found again.
+//! The cache holds no passwords, only a digest of the password, user name and stored hash, with a
+//! per-process salt. Changing the user's hash invalidates the entry.
 
 use std::{
     collections::HashSet,
@@ -16,14 +16,13 @@ use tanda_engine::User;
 
 use crate::random;
 
-/// How long one is known at least; at most twice as long after it was last used.
+/// An entry lives at least this long after its last use, and at most twice as long.
 const KNOWN: Duration = Duration::from_secs(60);
-/// How many are known, twice.
+/// Maximum entries in each of the two generations.
 const KNOWN_MAX: usize = 5_000;
 
 type Print = [u8; 32];
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Seen {
     salt: [u128; 2],
@@ -62,7 +61,7 @@ impl Seen {
         Some(digest.finalize().into())
     }
 
-    /// Whether this is a user's password for sure.
+    /// Whether this password was recently verified for the user.
     pub(super) fn has(&self, user: &User, password: &[u8], now: Instant) -> bool {
         let Some(print) = self.print(user, password) else {
             return false;
@@ -76,7 +75,7 @@ impl Seen {
         is_old || state.young.contains(&print)
     }
 
-    /// This is the user's password.
+    /// Records a verified password.
     pub(super) fn add(&self, user: &User, password: &[u8], now: Instant) {
         if let Some(print) = self.print(user, password) {
             let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -143,7 +142,7 @@ mod tests {
         };
         seen.add(&nobody, b"pw", start);
         assert!(!seen.has(&nobody, b"pw", start));
-        // Used, it stays; unused, it goes.
+        // A used entry stays, and an unused one expires.
         let later = start + KNOWN + KNOWN / 2;
         assert!(seen.has(&anna, b"pw", later));
         assert!(seen.has(&anna, b"pw", later + KNOWN));

@@ -19,5 +19,5 @@ pub fn normalize_tag(tag: &str) -> &str {
 /// A warning for a well-known tag that is stored in another case.
 pub(crate) fn tag_warning(tag: &str) -> Option<String> {
     let known = normalize_tag(tag);
-    (known != tag).then(|| format!("the tag {tag:?} is stored but grants nothing; write {known:?}"))
+    (known != tag).then(|| format!("the tag {tag:?} is stored but grants nothing; use {known:?}"))
 }

@@ -1,4 +1,4 @@
-//! Many connections that say nothing or stop in the middle, and many keys.
+//! Many idle or stalled connections, and many keys.
 
 use std::{collections::BTreeSet, net::TcpStream, time::Duration};
 
@@ -9,7 +9,7 @@ use crate::{
     support::{TempDir, TestServer},
 };
 
-/// Of two ends each, in one process.
+/// Both ends of each are in this process.
 const CONNECTIONS: usize = 400;
 
 #[test]
@@ -22,12 +22,12 @@ fn half_frames_and_idle_connections_keep_nobody_out() {
     let mut halves = Vec::new();
     for n in 0..CONNECTIONS {
         let mut half = Peer::of(&server);
-        // Half a header, or a whole one with a part of what it declares.
+        // Half a header, or a full header with part of its payload.
         let bytes = [&header(COMMAND, 1, 64 << 10), &b"{\"command\":"[..]].concat();
         half.send_bytes(&bytes[..12 + n % 20]);
         halves.push(half);
     }
-    // More than there is room for: newcomers take the places of those that did nothing yet.
+    // Over the limit, new connections evict idle ones.
     let mut other = Peer::of(&server);
     assert_eq!(other.run("counter.add", json!({"key": "c"}))["value"], 2);
     assert_eq!(peer.run("counter.get", json!({"key": "c"}))["value"], 2);
@@ -35,7 +35,7 @@ fn half_frames_and_idle_connections_keep_nobody_out() {
     assert!(server.stop());
 }
 
-/// The system would let a client that finds no room try again after a second.
+/// If the backlog overflowed, the OS would make the client retry after a second.
 #[test]
 fn many_connect_at_once_while_a_door_is_busy() {
     let dir = TempDir::new();
@@ -110,7 +110,8 @@ fn who_uses_up_the_reservation_keeps_no_small_command_out() {
     wait.push_str(&" ".repeat((1 << 20) - wait.len()));
     hog.send_bytes(&request(COMMAND, 1, wait.as_bytes()));
     hog.run("server.ping", json!({}));
-    // The answer shows that the header behind it was seen: it has all of the reservation.
+    // The response proves that the header after it was read, so this peer holds the whole
+    // reservation.
     let ping = request(COMMAND, 2, br#"{"command":"server.ping"}"#);
     hog.send_bytes(&[ping, header(COMMAND, 3, 1 << 20)].concat());
     hog.answer(2).result();
@@ -149,7 +150,7 @@ fn no_name_is_of_any_length() {
     assert_eq!(peer.fail("queue.push", push), "BAD_REQUEST");
 }
 
-/// `serde_json`, which reads the answers here, stops at a depth of 128.
+/// `serde_json`, which parses the responses here, has a depth limit of 128.
 #[test]
 fn the_deepest_payload_that_is_taken_can_be_read_in_every_answer() {
     let dir = TempDir::new();

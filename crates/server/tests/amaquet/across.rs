@@ -21,7 +21,7 @@ fn start(check: impl FnOnce(&TestServer, &mut Peer)) {
     assert!(server.stop());
 }
 
-/// Content types, bodies, and the payloads that they are.
+/// Content types and bodies, with the payloads that they map to.
 fn bodies() -> Vec<(&'static str, &'static [u8], Value)> {
     let bytes = |data: &str| json!({"type": "bytes", "data": data});
     vec![
@@ -51,7 +51,7 @@ fn said(content_type: &str) -> PropertyValues<'_> {
 fn what_amqp_and_firemq_publish_to_a_topic_arrives_as_events() {
     start(|server, peer| {
         let mut amqp = Amqp::of(server);
-        // Who comes first makes it.
+        // The first client to declare the exchange creates it.
         amqp.declare_exchange("bus", "topic");
         subscribe(peer, 1, "a.*");
         let mut fire = Fire::of(server);
@@ -79,7 +79,7 @@ fn what_amqp_and_firemq_publish_to_a_topic_arrives_as_events() {
 #[test]
 fn what_is_published_to_a_topic_reaches_the_queues_bound_to_it() {
     start(|server, peer| {
-        // Its own first subscriber makes the exchange, which the others find.
+        // The first Amaquet subscriber creates the exchange, which the other protocols then see.
         subscribe(peer, 1, "#");
         let mut amqp = Amqp::of(server);
         amqp.declare_exchange("bus", "topic");
@@ -104,7 +104,7 @@ fn what_is_published_to_a_topic_reaches_the_queues_bound_to_it() {
             ),
         ] {
             let publish = json!({"key": "bus", "channel": "a.b", "payload": payload});
-            // One subscription; the queues are told apart from it.
+            // There is one subscription; the bound queues are separate from it.
             assert!(peer.run("pubsub.publish", publish)["receivers"].as_u64() >= Some(1));
             assert_eq!(peer.event(1)["payload"], payload);
             let expected = Message {

@@ -1,5 +1,5 @@
-//! Every command of `server.commands`, tried with each argument missing, of another type and at
-//! both sides of its bounds, on a key that is not there and on keys of other kinds.
+//! Runs every command of `server.commands` with each argument missing, mistyped, and on both sides
+//! of its bounds, on missing keys and on keys of other types.
 
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ use crate::{
     support::{TempDir, TestServer},
 };
 
-/// The id of no message.
+/// An ID that matches no message.
 const NO_MESSAGE: &str = "00000000-0000-0000-0000-000000000001";
 
 fn with_peer(check: impl FnOnce(&mut Peer, &[Value])) {
@@ -27,7 +27,7 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap()
 }
 
-/// A value of each argument with which commands go well on a key that is there.
+/// A valid value for each argument, for a key that exists.
 fn good(argument: &Value, name: &str) -> Value {
     match (text(&argument["name"]), text(&argument["type"])) {
         ("key" | "queue", _) => json!(name),
@@ -46,7 +46,7 @@ fn good(argument: &Value, name: &str) -> Value {
     }
 }
 
-/// The arguments that a command must have, and those of which it must have some.
+/// A command's required arguments, including those of which at least one is required.
 fn arguments(command: &Value, name: &str) -> Value {
     let mut all = json!({});
     for argument in command["arguments"].as_array().unwrap() {
@@ -58,7 +58,7 @@ fn arguments(command: &Value, name: &str) -> Value {
     all
 }
 
-/// Values that an argument of this type must not have.
+/// Invalid values for an argument of this type.
 fn wrong(argument: &Value) -> Vec<Value> {
     let not_payloads = [
         json!({"type": "text", "data": 7}),
@@ -115,7 +115,7 @@ fn wrong(argument: &Value) -> Vec<Value> {
     }
 }
 
-/// Asserts that a command with these arguments is refused with the name of the one at fault.
+/// Asserts that the command is rejected with an error that names the argument `fault`.
 fn refused_for(peer: &mut Peer, command: &Value, arguments: &Value, fault: &str) {
     let name = text(&command["name"]);
     let answer = peer.try_run(name, arguments.clone());
@@ -151,13 +151,13 @@ fn every_argument_that_is_missing_or_mistyped_is_named() {
             }
         }
         assert!(tried > 400, "{tried}");
-        // Nothing of it was done.
+        // None of the commands had any effect.
         assert_eq!(peer.run("key.scan", json!({}))["keys"], json!([]));
         assert_eq!(peer.run("server.info", json!({}))["queues"], 0);
     });
 }
 
-/// Arguments, what they may be and what not; 300,000 ms is the default of `max_wait`.
+/// Arguments with their valid and invalid values; 300,000 ms is the default `max_wait`.
 fn bounds() -> Vec<(&'static str, Vec<Value>, Vec<Value>)> {
     let long = |bytes: usize| json!("x".repeat(bytes));
     let longs = |bytes: usize| json!(["x".repeat(bytes)]);
@@ -203,7 +203,7 @@ fn bounds() -> Vec<(&'static str, Vec<Value>, Vec<Value>)> {
     ]
 }
 
-/// The same of the settings of queues.
+/// Like `bounds`, for queue settings.
 fn choices() -> Vec<(&'static str, Vec<Value>, Vec<Value>)> {
     vec![
         (
@@ -252,7 +252,7 @@ fn every_bound_holds_on_both_sides() {
             assert!(!found.is_empty(), "{argument}");
             for command in found {
                 let name = text(&command["name"]);
-                // Names of exchanges have another limit; a range may have any.
+                // Exchange names have a different limit, and a range has none.
                 let is_free = name == "ranking.range" && ["limit", "max"].contains(&argument);
                 if name.starts_with("pubsub.") || is_free {
                     continue;
@@ -276,7 +276,7 @@ fn every_bound_holds_on_both_sides() {
                 }
             }
         }
-        // Within a wait that is allowed, what is there comes at once.
+        // With a valid wait time, an available item is returned immediately.
         peer.run("list.push", json!({"key": "l", "values": [1]}));
         peer.run("list.pop", json!({"key": "l", "wait_ms": 300_000}));
         for (field, longest) in [("key", 255), ("channel", 255)] {
@@ -289,7 +289,7 @@ fn every_bound_holds_on_both_sides() {
     });
 }
 
-/// What each command says of a key or queue that is not there: a code, or (a part of) its result.
+/// Each command's response for a missing key or queue: an error code, or part of its result.
 fn of_absent(command: &str) -> Value {
     match command {
         "server.ping" => json!({"pong": true}),
@@ -323,7 +323,7 @@ fn what_is_not_there_is_told_or_made_as_each_command_says() {
             let name = text(&command["name"]);
             let target = match name {
                 "queue.redrive" => "absent.dlq",
-                // Publishing has made the other one.
+                // Publishing has created the topic `absent`.
                 "pubsub.channels" => "nowhere",
                 _ => "absent",
             };
@@ -334,7 +334,7 @@ fn what_is_not_there_is_told_or_made_as_each_command_says() {
             } else {
                 for (field, value) in expected.as_object().unwrap() {
                     let found = &answer.result()[field];
-                    // What grows from one to the next, over all keys.
+                    // These fields increase across all keys.
                     let grows = ["version", "token"].contains(&&**field);
                     let is_it = found == value
                         || grows && found.as_u64() > Some(0)
@@ -352,8 +352,8 @@ fn family(command: &Value) -> &str {
     text(&command["name"]).split('.').next().unwrap()
 }
 
-/// One key of each kind, named after it, a queue "queue" and a topic "pubsub"; returns the token
-/// of the lock.
+/// Creates one key of each type, named after the type, a queue "queue" and a topic "pubsub".
+/// Returns the lock's token.
 fn furnish(peer: &mut Peer) -> Value {
     for (kind, make, _) in KINDS {
         peer.run("key.delete", json!({"key": kind}));
@@ -455,7 +455,7 @@ fn every_command_that_makes_a_key_takes_its_time_to_live() {
             with["ttl_ms"] = json!(3_600_000);
             peer.run(name, with.clone());
             assert!(left(peer).unwrap() > 3_000_000, "{name}");
-            // Of a key that is there, only `value.set` changes it.
+            // Only `value.set` changes the TTL of an existing key.
             with["ttl_ms"] = json!(36_000_000);
             peer.run(name, with.clone());
             assert_eq!(
@@ -487,7 +487,8 @@ fn unknown_arguments_change_nothing() {
             }
             let answer = peer.try_run(name, with);
             if answer.payload["ok"] == false {
-                // That of a queue that is no dead-letter queue, with or without them.
+                // The error for a queue that is not a dead-letter queue, with or without the
+                // unknown arguments.
                 let expected = match name {
                     "queue.redrive" => ["NOT_FOUND", "BAD_REQUEST"],
                     _ => ["NOT_FOUND", "NOT_FOUND"],

@@ -1,4 +1,4 @@
-//! HELLO, the node's identity, what the server says of itself, and who is let in.
+//! HELLO, the node's identity, server information and authentication.
 
 use std::{os::unix::fs::PermissionsExt, path::Path};
 
@@ -10,7 +10,7 @@ use crate::{
     support::{self, TempDir, TestServer},
 };
 
-/// Sixteen bytes and what they are in base64.
+/// Sixteen bytes and their base64.
 const NONCE: (&[u8], &str) = (b"0123456789abcdef", "MDEyMzQ1Njc4OWFiY2RlZg==");
 
 fn unbase64(text: &Value) -> Vec<u8> {
@@ -147,7 +147,7 @@ fn a_damaged_identity_is_refused_and_left_as_it_is() {
         std::fs::write(&path, damaged).unwrap();
         let error = support::start_error(support::config(dir.path(), &[]));
         assert!(error.contains("node-key"), "{error}");
-        assert!(error.contains("bring the file back"), "{error}");
+        assert!(error.contains("restore the file"), "{error}");
         assert_eq!(std::fs::read_to_string(&path).unwrap(), damaged);
     }
 }
@@ -167,7 +167,7 @@ fn what_the_server_tells_of_itself() {
     assert_eq!(info["connections"], 2);
     assert!(info["uptime_ms"].is_u64(), "{info}");
     assert!(info["memory_bytes"].as_u64().unwrap() > 1 << 20, "{info}");
-    // Its dead letters have a queue of their own.
+    // The count includes the dead-letter queue.
     assert_eq!(info["queues"], 2);
 }
 
@@ -231,7 +231,7 @@ fn before_auth_everything_but_hello_and_auth_is_unauthenticated() {
     assert_eq!(peer.fail("no.command", json!({})), "UNAUTHENTICATED");
     let subscribe = json!({"key": "k", "channel": "c"});
     assert_eq!(peer.ask(SUBSCRIBE, &subscribe).code(), "UNAUTHENTICATED");
-    // Whatever else is wrong with it.
+    // Authentication is checked before any other error.
     assert_eq!(peer.ask(77, &json!([])).code(), "UNAUTHENTICATED");
     let wrong = json!({"api_key": "tanda_no-such-key-in-all-the-world-here-1"});
     assert_eq!(peer.ask(AUTH, &wrong).code(), "UNAUTHENTICATED");

@@ -1,4 +1,5 @@
-//! Every command on keys: its arguments, its result, what it is on another kind, and its absence.
+//! Every key-value command: its arguments and result, and its behavior on missing keys and keys of
+//! another type.
 
 use serde_json::{Value, json};
 
@@ -31,7 +32,7 @@ fn values_are_set_read_swapped_and_deleted() {
             let expected = json!({"value": payload, "version": version});
             assert_eq!(peer.run("value.get", json!({"key": "v"})), expected);
         }
-        // Any other JSON in a payload's place means json.
+        // Any other JSON value is treated as a `json` payload.
         for plain in [
             json!(7),
             json!("text"),
@@ -148,7 +149,7 @@ fn maps_hold_fields() {
         assert_eq!(peer.run("map.all", json!({"key": "m"})), all);
         assert_eq!(peer.run("map.remove", field("a"))["removed"], true);
         assert_eq!(peer.run("map.remove", field("n"))["removed"], true);
-        // Empty collections vanish.
+        // Empty collections are deleted.
         assert_eq!(peer.run("key.exists", json!({"key": "m"}))["exists"], false);
         assert_eq!(peer.fail("map.all", json!({"key": "m"})), "NOT_FOUND");
         assert_eq!(peer.fail("map.length", json!({"key": "m"})), "NOT_FOUND");
@@ -321,7 +322,7 @@ fn locks_have_tokens_that_only_grow() {
     let mut peer = Peer::of(&server);
     let third = peer.run("lock.acquire", take())["token"].as_u64().unwrap();
     assert!(third > second, "also across restarts");
-    // A disconnect does not release.
+    // A disconnect does not release the lock.
     drop(peer);
     assert_eq!(Peer::of(&server).fail("lock.acquire", take()), "CONFLICT");
 }

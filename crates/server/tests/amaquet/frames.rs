@@ -1,4 +1,4 @@
-//! Frames that are refused, those that do not come whole, and payloads that cannot be read.
+//! Invalid frames, incomplete frames and unparsable payloads.
 
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ fn ping() -> Vec<u8> {
     request(COMMAND, 1, br#"{"command":"server.ping"}"#)
 }
 
-/// What a new connection is told after these bytes before it closes: ids and codes.
+/// The IDs and codes that a new connection receives after sending `bytes`, before it is closed.
 fn refused(server: &TestServer, bytes: &[u8]) -> Vec<(u64, u16, String)> {
     let mut peer = Peer::of(server);
     peer.send_bytes(bytes);
@@ -46,7 +46,7 @@ fn a_frame_that_cannot_be_trusted_is_answered_and_ends_the_connection() {
     assert_eq!(refused(&server, &changed(11, 1)), told("BAD_FRAME"));
     let large = header(COMMAND, 1, (1 << 20) + 1);
     assert_eq!(refused(&server, &large), told("PAYLOAD_TOO_LARGE"));
-    // As much as is allowed.
+    // The largest allowed payload.
     let mut payload = br#"{"command":"server.ping"}"#.to_vec();
     payload.resize(1 << 20, b' ');
     let mut peer = Peer::of(&server);
@@ -61,7 +61,7 @@ fn without_the_magic_nothing_is_answered() {
     for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"AMQP\0\0\x09\x01", b"X"] {
         assert_eq!(refused(&server, bytes), [], "{bytes:?}");
     }
-    // Also behind a good one.
+    // Also after a valid frame.
     let mut peer = Peer::of(&server);
     peer.send_bytes(&[ping(), b"AMQX".to_vec()].concat());
     let said = peer.rest();
@@ -215,7 +215,7 @@ fn a_part_of_a_frame_has_a_deadline() {
     let mut peer = Peer::of(&server);
     peer.send_bytes(&ping[..7]);
     assert_eq!(peer.rest().len(), 0, "inside a header it is only closed");
-    // A connection that says nothing may stay.
+    // An idle connection stays open.
     assert_eq!(idle.run("server.ping", json!({})), json!({"pong": true}));
 }
 
@@ -239,13 +239,13 @@ fn a_payload_beyond_the_reservation_ends_the_connection_before_it_is_read() {
     ];
     let server = TestServer::start(dir.path(), &options);
     let mut first = Peer::of(&server);
-    // The answer shows that the header behind it was seen.
+    // The response proves that the header after it was read.
     first.send_bytes(&[ping(), header(COMMAND, 2, 1 << 20)].concat());
     assert_eq!(first.answer(1).result(), &json!({"pong": true}));
     let mut second = Peer::of(&server);
     second.send_bytes(&header(COMMAND, 1, 1 << 20));
     assert_eq!(second.rest().len(), 0);
-    // Small ones have room again when it is done.
+    // The reservation is released once the frame is complete.
     let mut payload = vec![b' '; 1 << 20];
     let text = br#"{"command":"server.ping"}"#;
     payload[..text.len()].copy_from_slice(text);
@@ -259,7 +259,7 @@ fn a_payload_beyond_the_reservation_ends_the_connection_before_it_is_read() {
     );
 }
 
-/// Whatever is said in them, answers have these fields and no others.
+/// Responses have exactly these fields, whatever their content.
 #[test]
 fn envelopes_have_these_fields() {
     let dir = TempDir::new();

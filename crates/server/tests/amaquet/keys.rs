@@ -1,4 +1,4 @@
-//! What holds for keys of every kind: kinds, times to live, names, the scan, restarts, grants.
+//! Behavior common to all key types: type checks, TTLs, names, scans, restarts and grants.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::{
     support::{TempDir, TestServer},
 };
 
-/// A command that makes a key of each kind, and one that reads it.
+/// For each key type, a command that creates it and one that reads it.
 pub(crate) const KINDS: [(&str, &str, &str); 7] = [
     ("value", "value.set", "value.get"),
     ("counter", "counter.set", "counter.get"),
@@ -21,7 +21,7 @@ pub(crate) const KINDS: [(&str, &str, &str); 7] = [
     ("lock", "lock.acquire", "lock.release"),
 ];
 
-/// Arguments with which each of them makes a key.
+/// Arguments with which each of those commands creates a key.
 pub(crate) fn made(key: &str, ttl_ms: Option<u64>) -> Value {
     let mut arguments = json!({"key": key, "value": 1, "field": "f", "values": [1],
         "members": ["m"], "member": "m", "score": 1, "ttl_ms": 3_600_000, "token": 1});
@@ -79,7 +79,7 @@ fn a_key_is_of_one_kind() {
         assert_eq!(peer.run("key.delete", key(kind))["deleted"], false);
         assert_eq!(peer.run("key.exists", key(kind))["exists"], false);
     }
-    // Queues and exchanges have names of their own.
+    // Queues and exchanges have separate namespaces.
     peer.run("counter.add", key("q"));
     peer.run("queue.create", json!({"queue": "q"}));
     peer.run(
@@ -114,7 +114,7 @@ fn a_time_to_live_is_set_told_and_taken_away() {
     let left = |peer: &mut Peer| peer.run("key.ttl", key("c"))["ttl_ms"].as_u64();
     let first = left(&mut peer).unwrap();
     assert!(0 < first && first <= 3_600_000);
-    // `ttl_ms` only counts where it makes the key.
+    // `ttl_ms` applies only when the command creates the key.
     peer.run("counter.add", json!({"key": "c", "ttl_ms": 1}));
     assert!(left(&mut peer).unwrap() > 3_000_000);
     let expires_at = peer.run("key.expire", expire(7_200_000))["expires_at"]
@@ -126,7 +126,7 @@ fn a_time_to_live_is_set_told_and_taken_away() {
     assert_eq!(left(&mut peer), None);
     assert_eq!(peer.run("key.persist", key("c"))["persisted"], false);
     assert_eq!(peer.fail("key.expire", expire(0)), "BAD_REQUEST");
-    // But a value's is set each time.
+    // But `value.set` always sets the TTL.
     let set = |ttl: Value| json!({"key": "v", "value": 1, "ttl_ms": ttl});
     peer.run("value.set", set(json!(3_600_000)));
     assert!(peer.run("key.ttl", key("v"))["ttl_ms"].is_u64());
@@ -173,7 +173,7 @@ fn a_scan_returns_every_key_in_pages() {
     );
     assert_eq!(scan(&mut peer, json!({"limit": 10_000})).len(), 251);
     assert_eq!(scan(&mut peer, json!({})).len(), 251);
-    // A thousand at once when nothing else is said.
+    // The default page size is 1000.
     for n in 0..1000 {
         peer.run("counter.add", key(&format!("more:{n}")));
     }
@@ -249,7 +249,7 @@ fn everything_is_there_after_a_restart() {
 
 const ROOT: &str = "tanda_the-first-key-of-all-that-is-here-01";
 
-/// A peer that shows a key with these grants, and the key.
+/// A peer authenticated with a new API key that has these grants, and that key.
 fn granted(server: &TestServer, grants: &[(&str, &str)]) -> (Peer, Value) {
     let mut fila = enter(server, ROOT);
     let made = create_key(&mut fila, "worker", 0, false);
@@ -283,7 +283,7 @@ fn grants_are_by_name() {
     assert_eq!(peer.fail("value.get_many", both), "FORBIDDEN");
     assert_eq!(peer.fail("server.info", json!({})), "FORBIDDEN");
     assert_eq!(peer.run("server.ping", json!({})), json!({"pong": true}));
-    // Of several keys the last one counts, until another is good.
+    // The most recently accepted API key applies.
     peer.ask(AUTH, &json!({"api_key": ROOT})).result();
     assert_eq!(peer.run("counter.get", key("yours"))["value"], 1);
     peer.ask(AUTH, &own).result();

@@ -1,4 +1,4 @@
-//! The Amaquet door over real sockets.
+//! Amaquet over real sockets.
 
 mod abuse;
 mod across;

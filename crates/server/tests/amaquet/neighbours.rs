@@ -1,4 +1,4 @@
-//! Peers of AMQP and FireMQ, which tell and bring messages beside Amaquet's.
+//! AMQP and FireMQ clients for cross-protocol tests.
 
 use std::{
     io::{Read, Write},
@@ -25,7 +25,7 @@ use crate::support::{self, TestServer};
 const FRAME_MAX: u32 = 131_072;
 const CHANNEL: u16 = 1;
 
-/// A message with what this file looks at.
+/// The message fields that these tests check.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Message {
     pub(crate) exchange: String,
@@ -38,7 +38,7 @@ fn short(text: &str) -> ShortStr<'_> {
     ShortStr::new(text.as_bytes()).unwrap()
 }
 
-/// A client of AMQP with one channel.
+/// An AMQP client with one channel.
 pub(crate) struct Amqp {
     stream: TcpStream,
     input: Vec<u8>,
@@ -119,7 +119,7 @@ impl Amqp {
         self.expect("DeclareOk");
     }
 
-    /// A queue bound to an exchange.
+    /// Declares a queue and binds it to an exchange.
     pub(crate) fn bind(&mut self, name: &str, exchange: &str, key: &str) {
         let declare = queue::Declare {
             queue: short(name),
@@ -158,7 +158,7 @@ impl Amqp {
         self.stream.write_all(&out).unwrap();
     }
 
-    /// Takes a message that is there.
+    /// Gets a message, which must be available.
     pub(crate) fn get(&mut self, name: &str) -> Message {
         let get = basic::Get {
             queue: short(name),
@@ -191,7 +191,7 @@ fn read_more(stream: &mut TcpStream, input: &mut Vec<u8>) {
     input.extend(&buffer[..count]);
 }
 
-/// A client of FireMQ.
+/// A FireMQ client.
 pub(crate) struct Fire {
     stream: TcpStream,
     input: Vec<u8>,
@@ -229,7 +229,7 @@ impl Fire {
         self.stream.write_all(&out).unwrap();
     }
 
-    /// The next frame: what it is, its header and its payload.
+    /// The next frame's opcode, header and payload.
     fn frame(&mut self) -> (Op, Vec<u8>, Vec<u8>) {
         loop {
             let split = firemq::frame::split_frame(&self.input, u32::MAX).unwrap();

@@ -1,4 +1,4 @@
-//! A peer that speaks Amaquet as raw bytes and JSON, written from the protocol's document.
+//! A raw Amaquet client, written from the specification.
 
 use std::{
     collections::VecDeque,
@@ -20,7 +20,6 @@ pub(crate) const CANCEL: u16 = 6;
 pub(crate) const RESPONSE: u8 = 2;
 pub(crate) const EVENT: u8 = 3;
 
-/// A frame as it came.
 #[derive(Clone, Debug)]
 pub(crate) struct Frame {
     pub(crate) kind: u8,
@@ -29,22 +28,21 @@ pub(crate) struct Frame {
     pub(crate) payload: Value,
 }
 
-/// One end of a connection.
 pub(crate) struct Peer<S = TcpStream> {
     pub(crate) stream: S,
-    /// Frames that came before the one that was waited for.
+    /// Frames received while waiting for another one.
     aside: VecDeque<Frame>,
     last_id: u64,
 }
 
-/// A request's bytes.
+/// Encodes a request.
 pub(crate) fn request(opcode: u16, id: u64, payload: &[u8]) -> Vec<u8> {
     let mut bytes = header(opcode, id, u32::try_from(payload.len()).unwrap());
     bytes.extend(payload);
     bytes
 }
 
-/// The head of a request that declares so long a payload.
+/// Encodes a request header that declares `payload_bytes`.
 pub(crate) fn header(opcode: u16, id: u64, payload_bytes: u32) -> Vec<u8> {
     let mut bytes = b"AMQT\x01\x01\0\0".to_vec();
     bytes.extend(opcode.to_be_bytes());
@@ -54,18 +52,18 @@ pub(crate) fn header(opcode: u16, id: u64, payload_bytes: u32) -> Vec<u8> {
     bytes
 }
 
-/// A command's payload: its name and its arguments together.
+/// Builds a command's payload from its name and arguments.
 pub(crate) fn command(name: &str, mut arguments: Value) -> Value {
     arguments["command"] = json!(name);
     arguments
 }
 
-/// What a value is as a payload of JSON.
+/// A `json` payload.
 pub(crate) fn of_json(data: &Value) -> Value {
     json!({"type": "json", "data": data})
 }
 
-/// What a text is as a payload.
+/// A `text` payload.
 pub(crate) fn of_text(data: &str) -> Value {
     json!({"type": "text", "data": data})
 }
@@ -78,14 +76,14 @@ pub(crate) fn fields(object: &Value) -> Vec<&str> {
 }
 
 impl Frame {
-    /// What an answer says went well.
+    /// The result of a successful response.
     pub(crate) fn result(&self) -> &Value {
         assert_eq!(self.kind, RESPONSE, "{self:?}");
         assert_eq!(self.payload["ok"], true, "{self:?}");
         &self.payload["result"]
     }
 
-    /// The code of an answer that says what went wrong.
+    /// The code of an error response.
     pub(crate) fn code(&self) -> &str {
         assert_eq!(self.kind, RESPONSE, "{self:?}");
         assert_eq!(self.payload["ok"], false, "{self:?}");
@@ -104,7 +102,6 @@ impl Peer {
         Self::dial(server.address("amaquet"))
     }
 
-    /// Says that nothing more comes.
     pub(crate) fn half_close(&self) {
         self.stream.shutdown(Shutdown::Write).unwrap();
     }
@@ -128,7 +125,7 @@ impl<S: Read + Write> Peer<S> {
         self.stream.write_all(bytes).unwrap();
     }
 
-    /// Begins a command under this id.
+    /// Sends a command without waiting for its response.
     pub(crate) fn begin(&mut self, id: u64, name: &str, arguments: Value) {
         self.send(COMMAND, id, &command(name, arguments));
     }
@@ -166,7 +163,7 @@ impl<S: Read + Write> Peer<S> {
         })
     }
 
-    /// The answer to the request of this id; events and other answers are kept for later.
+    /// The response to request `id`. Events and other responses are buffered.
     pub(crate) fn answer(&mut self, id: u64) -> Frame {
         let is_it = |frame: &Frame| frame.id == id && frame.kind == RESPONSE;
         if let Some(at) = self.aside.iter().position(is_it) {
@@ -181,7 +178,7 @@ impl<S: Read + Write> Peer<S> {
         }
     }
 
-    /// The next event of the subscription of this id.
+    /// The next event of subscription `id`.
     pub(crate) fn event(&mut self, id: u64) -> Value {
         let is_it = |frame: &Frame| frame.id == id && frame.kind == EVENT;
         if let Some(at) = self.aside.iter().position(is_it) {
@@ -197,7 +194,7 @@ impl<S: Read + Write> Peer<S> {
         }
     }
 
-    /// One request under an id of its own, and its answer.
+    /// Sends a request with a fresh ID and returns its response.
     pub(crate) fn ask(&mut self, opcode: u16, payload: &Value) -> Frame {
         self.last_id += 1;
         let id = self.last_id;
@@ -207,22 +204,21 @@ impl<S: Read + Write> Peer<S> {
         answer
     }
 
-    /// The answer to a command.
     pub(crate) fn try_run(&mut self, name: &str, arguments: Value) -> Frame {
         self.ask(COMMAND, &command(name, arguments))
     }
 
-    /// The result of a command that goes well.
+    /// Runs a command that must succeed, and returns its result.
     pub(crate) fn run(&mut self, name: &str, arguments: Value) -> Value {
         self.try_run(name, arguments).result().clone()
     }
 
-    /// The code of a command that fails.
+    /// Runs a command that must fail, and returns its error code.
     pub(crate) fn fail(&mut self, name: &str, arguments: Value) -> String {
         self.try_run(name, arguments).code().to_owned()
     }
 
-    /// Waits until the server has closed the connection, and returns what it still said.
+    /// Reads until the server closes the connection, and returns the remaining frames.
     pub(crate) fn rest(&mut self) -> Vec<Frame> {
         std::iter::from_fn(|| self.try_receive()).collect()
     }

@@ -1,4 +1,4 @@
-//! SUBSCRIBE, UNSUBSCRIBE, and what is published here and by other doors.
+//! SUBSCRIBE, UNSUBSCRIBE, and publishing over Amaquet and other protocols.
 
 use serde_json::{Value, json};
 
@@ -60,7 +60,7 @@ fn what_is_published_comes_as_an_event_of_the_subscription_s_id() {
             shape.starts_with("0000-00-00T00:00:00") && shape.ends_with('Z'),
             "{at}"
         );
-        // Its own are not left out.
+        // A subscriber also receives its own messages.
         assert_eq!(publish(&mut peer, "updates", json!(3)), 1);
         assert_eq!(peer.event(11)["payload"], of_json(&json!(3)));
         assert!(unsubscribe(&mut peer, "updates"));
@@ -189,7 +189,7 @@ fn wrong_subscriptions_are_refused() {
                 );
             }
         }
-        // A predeclared exchange that is no topic.
+        // A predeclared exchange that is not a topic exchange.
         let direct = json!({"key": "amq.direct", "channel": "a"});
         assert_eq!(peer.ask(SUBSCRIBE, &direct).code(), "WRONG_TYPE");
         let publish = json!({"key": "amq.fanout", "channel": "a", "payload": 1});
@@ -211,12 +211,12 @@ fn a_slow_subscriber_loses_events_is_told_how_many_and_slows_nobody() {
         slow.answer(1).result();
         let mut peer = Peer::of(server);
         let large = "x".repeat(512 << 10);
-        // More than a socket takes, while nothing is read.
+        // More than the socket buffers hold, while the subscriber reads nothing.
         let taken: u64 = (0..100)
             .map(|_| publish(&mut peer, "a", json!({"type": "text", "data": large})))
             .sum();
         assert!(taken < 100, "some were dropped");
-        // What was taken comes; what was not is counted in what comes after it.
+        // Accepted events arrive; dropped ones are counted in the next event.
         let mut came = 0;
         let mut dropped = 0;
         while came < taken {

@@ -1,4 +1,4 @@
-//! `queue.*` are the queues of every door.
+//! `queue.*` commands use the same queues as all other protocols.
 
 use serde_json::{Value, json};
 
@@ -16,7 +16,7 @@ fn queue() -> Value {
     json!({"queue": "q"})
 }
 
-/// Messages that were popped: their ids and payloads.
+/// Pops messages and returns their IDs and payloads.
 fn pop(peer: &mut Peer, arguments: Value) -> Vec<(String, Value)> {
     let popped = peer.run("queue.pop", arguments);
     let messages = popped["messages"].as_array().unwrap();
@@ -264,10 +264,10 @@ fn a_pop_waits_and_a_lease_ends() {
         peer.run("queue.push", push(&[json!(1)]));
         let first = waiting.answer(1).result().clone();
         assert_eq!(first["messages"][0]["payload"], of_json(&json!(1)));
-        // Its lease is over; then it comes again.
+        // The message is redelivered when its lease expires.
         let again = pop(peer, json!({"queue": "q", "wait_ms": 200_000}));
         assert_eq!(again[0].0, first["messages"][0]["id"]);
-        // A wait without a message ends empty.
+        // A wait that times out returns no messages.
         assert_eq!(pop(peer, json!({"queue": "q", "wait_ms": 1})), []);
     });
 }
@@ -312,7 +312,7 @@ fn each_message_of_a_push_has_its_own_result() {
     assert_eq!(fields(&results[1]), ["error"]);
     assert_eq!(results[1]["error"]["code"], "PAYLOAD_TOO_LARGE", "{pushed}");
     assert_eq!(peer.run("queue.stats", queue())["depth"], 2);
-    // One at once when nothing else is said, and all of what is asked for.
+    // A pop returns one message by default, or as many as requested.
     assert_eq!(pop(&mut peer, queue()).len(), 1);
     peer.run("queue.push", push(&vec![json!(1); 10]));
     let peek = |max: u64| json!({"queue": "q", "max": max});
@@ -349,7 +349,7 @@ fn a_redrive_takes_as_many_as_are_asked_for() {
     });
 }
 
-/// Its age is that of the oldest message that could go, whatever would come next.
+/// The age is that of the oldest ready message, whichever would be delivered next.
 #[test]
 fn the_oldest_message_has_an_age() {
     with_peer(|peer, _| {
@@ -359,7 +359,7 @@ fn the_oldest_message_has_an_age() {
             |peer: &mut Peer| peer.run("queue.stats", queue())["oldest_message_age_ms"].clone();
         let next = |peer: &mut Peer| peer.run("queue.peek", queue())["messages"][0].clone();
         let at = |message: &Value| message["enqueued_at"].as_u64().unwrap();
-        // Until the message that comes next is younger than the oldest.
+        // Repeat until the next message to be delivered is not the oldest.
         let oldest = loop {
             peer.run("queue.delete", queue());
             peer.run("queue.create", queue());
@@ -383,7 +383,7 @@ fn the_oldest_message_has_an_age() {
             .unwrap()
             - 1_000_000;
         assert!(age(peer).as_u64().unwrap() >= now - oldest);
-        // What is leased or waits for its time is not looked at.
+        // Leased and delayed messages do not count.
         assert_eq!(pop(peer, json!({"queue": "q", "max": 1000})).len(), 2);
         let later = json!({"queue": "q", "messages": [{"payload": 1, "delay_ms": 3_600_000}]});
         peer.run("queue.push", later);

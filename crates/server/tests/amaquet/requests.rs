@@ -1,4 +1,4 @@
-//! Many commands at once on one connection: answers out of order, waits, cancellation, limits.
+//! Concurrent commands on one connection: out-of-order responses, waits, cancellation and limits.
 
 use serde_json::{Value, json};
 
@@ -30,7 +30,7 @@ fn answers_come_as_they_are_ready() {
     assert!(peer.answer(2).result()["token"].is_u64());
     peer.begin(3, "list.push", push("a", json!([7])));
     assert_eq!(peer.answer(1).result()["value"], of_json(&json!(7)));
-    // The length counts what a waiting pop takes.
+    // The length includes the item that a waiting pop takes.
     assert_eq!(peer.answer(3).opcode, COMMAND);
     // An id is free again once it is answered.
     peer.begin(1, "server.ping", json!({}));
@@ -47,7 +47,7 @@ fn an_id_that_is_active_is_refused() {
     assert_eq!(peer.answer(1).code(), "DUPLICATE_REQUEST");
     peer.send(HELLO, 1, &json!({}));
     assert_eq!(peer.answer(1).code(), "DUPLICATE_REQUEST");
-    // The command itself goes on.
+    // The original command keeps running.
     peer.run("list.push", push("a", json!([7])));
     assert_eq!(peer.answer(1).result()["value"], of_json(&json!(7)));
 }
@@ -78,7 +78,7 @@ fn a_command_that_waits_is_cancelled() {
         assert_eq!(peer.answer(7).code(), "CANCELLED", "{name}");
         assert!(!cancel(&mut peer, 7), "{name} is over");
     }
-    // What comes after that is not lost to it.
+    // The cancelled pop does not consume a later push.
     peer.run("list.push", push("a", json!([1])));
     assert_eq!(
         peer.run("list.pop", pop("a", 0))["value"],
@@ -89,7 +89,7 @@ fn a_command_that_waits_is_cancelled() {
     let popped = peer.run("queue.pop", json!({"queue": "q"}));
     assert_eq!(popped["messages"][0]["payload"], of_json(&json!(1)));
     assert!(!cancel(&mut peer, 99), "nobody asked under this id");
-    // Its own id.
+    // A cancel that names its own ID.
     peer.send(CANCEL, 5, &json!({"request_id": 5}));
     assert_eq!(peer.answer(5).result()["cancelled"], false);
     assert_eq!(peer.ask(CANCEL, &json!({})).code(), "BAD_REQUEST");
@@ -109,7 +109,7 @@ fn waits_end_in_time_and_are_served_first_come_first_served() {
     let mut peers: Vec<Peer> = (0..5).map(|_| Peer::of(&server)).collect();
     for (n, waiting) in peers.iter_mut().enumerate() {
         waiting.begin(1, "list.pop", pop("a", 60_000));
-        // Answered behind it, so it waits when the next one comes.
+        // This later command has been answered, so the pop is already waiting before the next one.
         waiting.run("counter.add", json!({"key": "c"}));
         assert_eq!(peer.run("counter.get", json!({"key": "c"}))["value"], n + 1);
     }
@@ -143,7 +143,7 @@ fn what_was_waited_for_by_one_that_is_gone_goes_to_others() {
     assert_eq!(peer.fail("list.length", json!({"key": "a"})), "NOT_FOUND");
 }
 
-/// Whether the end is seen before the answer is a race; either way the thing is in one place.
+/// The disconnect races with the response; either way the item ends up in exactly one place.
 #[test]
 fn what_a_wait_takes_as_its_peer_ends_is_answered_or_back() {
     let dir = TempDir::new();
@@ -194,7 +194,7 @@ fn beyond_the_active_commands_of_a_connection_it_is_overloaded() {
     );
     assert_eq!(peer.answer(2).code(), "CANCELLED");
     assert_eq!(peer.run("server.ping", json!({})), json!({"pong": true}));
-    // Others have their own.
+    // Other connections have their own limit.
     assert_eq!(
         Peer::of(&server).run("server.ping", json!({})),
         json!({"pong": true})
@@ -213,7 +213,7 @@ fn beyond_the_active_commands_of_all_everybody_is_overloaded() {
     let mut other = Peer::of(&server);
     overloaded(&mut other);
     drop(peer);
-    // Soon its commands are over.
+    // The closed connection's commands soon end.
     while other.try_run("server.ping", json!({})).payload["ok"] == false {}
 }
 
@@ -229,7 +229,7 @@ fn everything_sent_at_once_is_answered_once() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peer = Peer::of(&server);
-    // No more under way than are allowed.
+    // Stay within the limit of active commands.
     for round in 0..20_u64 {
         let ids = round * 250..(round + 1) * 250;
         let add = command("counter.add", json!({"key": "c"})).to_string();

@@ -1,4 +1,4 @@
-//! The door with TLS.
+//! Amaquet over TLS.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! A publisher that an alarm blocks keeps its connection while it lives, and no longer.
+//! A publisher blocked by an alarm keeps its connection until it disconnects, and is then released.
 
 use std::{
     io::{Read, Write},
@@ -172,7 +172,8 @@ fn block_amqp(stream: &mut dyn Stream) -> Vec<u8> {
     message.concat()
 }
 
-/// Logs in and publishes; returns the message. `head` is what precedes a frame of a length.
+/// Logs in and publishes; returns the message. `head` builds the prefix for a frame of a given
+/// length.
 fn block_fire(stream: &mut dyn Stream, head: fn(u16) -> Vec<u8>) -> Vec<u8> {
     let frame = |op: u8, header: &[u8], body: &[u8]| {
         let header_len = u32::try_from(header.len()).unwrap().to_be_bytes();

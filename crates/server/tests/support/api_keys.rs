@@ -1,4 +1,4 @@
-//! API keys, as Fila makes them.
+//! Manages API keys over Fila.
 
 #![allow(
     clippy::allow_attributes,
@@ -28,11 +28,11 @@ pub fn handshake(key: Option<&str>) -> Vec<u8> {
     body
 }
 
-/// The answer to a request.
+/// Sends a request and returns its response.
 pub fn ask(peer: &mut Peer, opcode: u8, body: &[u8]) -> Frame {
     peer.send(opcode, 77, body);
     let answer = peer.answer();
-    // Answers of rare requests are numbered downwards.
+    // Admin opcodes are numbered downwards.
     let expected = if opcode < 0x80 {
         opcode + 1
     } else {
@@ -42,13 +42,13 @@ pub fn ask(peer: &mut Peer, opcode: u8, body: &[u8]) -> Frame {
     answer
 }
 
-/// A key that was made.
+/// A created API key.
 pub struct Key {
     pub id: String,
     pub secret: String,
 }
 
-/// Makes one that may nothing, or everything.
+/// Creates a key without grants, or a superadmin key.
 pub fn create_key(root: &mut Peer, name: &str, expires_at_ms: u64, superadmin: bool) -> Key {
     let mut body = string(name);
     body.extend(expires_at_ms.to_be_bytes());
@@ -74,7 +74,7 @@ pub fn create_key(root: &mut Peer, name: &str, expires_at_ms: u64, superadmin: b
     }
 }
 
-/// Gives a key these kinds of access, by pattern, and takes the others.
+/// Replaces a key's grants.
 pub fn set_acl(root: &mut Peer, id: &str, grants: &[(&str, &str)]) {
     let mut body = string(id);
     body.extend(u32::try_from(grants.len()).unwrap().to_be_bytes());
@@ -85,12 +85,12 @@ pub fn set_acl(root: &mut Peer, id: &str, grants: &[(&str, &str)]) {
     assert_eq!(ask(root, SET_ACL, &body).body, [OK]);
 }
 
-/// Ends a key.
+/// Revokes a key.
 pub fn revoke(root: &mut Peer, id: &str) {
     assert_eq!(ask(root, REVOKE_KEY, &string(id)).body, [OK]);
 }
 
-/// A connection that shows this key.
+/// Connects with this key.
 pub fn enter(server: &TestServer, key: &str) -> Peer {
     let mut peer = server.dial();
     peer.send(HANDSHAKE, 0, &handshake(Some(key)));

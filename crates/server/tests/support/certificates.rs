@@ -1,4 +1,4 @@
-//! Certificates for tests, and clients that check and show them.
+//! Test certificates, and TLS clients that verify and present them.
 
 #![allow(
     clippy::allow_attributes,
@@ -25,7 +25,7 @@ use rustls::{
 
 use crate::support::{Peer, dial};
 
-/// An authority.
+/// A certificate authority.
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 /// A certificate with its key, as PEM.
@@ -52,12 +52,12 @@ impl Authority {
         self.issue_until(2090)
     }
 
-    /// One whose last day is in this year.
+    /// A certificate that expires in `year`.
     pub fn issue_until(&self, year: i32) -> Identity {
         self.issue_to("rcgen self signed cert", year)
     }
 
-    /// One with this common name.
+    /// A certificate with this common name.
     pub fn issue_named(&self, name: &str) -> Identity {
         self.issue_to(name, 2090)
     }
@@ -75,7 +75,7 @@ impl Authority {
         }
     }
 
-    /// A client that trusts this authority.
+    /// A client that trusts this CA.
     pub fn client(&self) -> Client {
         let certificate = CertificateDer::from_pem_slice(self.pem().as_bytes()).unwrap();
         let mut roots = RootCertStore::empty();
@@ -88,8 +88,7 @@ impl Authority {
     }
 }
 
-/// What the AMQP door says to a client that wants to be let in by its certificate: the frame after
-/// `connection.start`.
+/// Attempts an AMQP EXTERNAL login and returns the frame after `connection.start`.
 pub fn login_by_certificate(mut stream: TlsStream) -> Option<Vec<u8>> {
     let frame = |stream: &mut TlsStream| {
         let mut head = [0; 7];
@@ -102,7 +101,7 @@ pub fn login_by_certificate(mut stream: TlsStream) -> Option<Vec<u8>> {
     stream.write_all(b"AMQP\0\0\x09\x01").unwrap();
     let start = frame(&mut stream).unwrap();
     let offered = start.windows(8).any(|bytes| bytes == b"EXTERNAL");
-    assert!(offered, "the door does not offer EXTERNAL");
+    assert!(offered, "the listener does not offer EXTERNAL");
     let payload = b"\0\x0a\0\x0b\0\0\0\0\x08EXTERNAL\0\0\0\0\x05en_US";
     let mut start_ok = vec![1, 0, 0];
     start_ok.extend(u32::try_from(payload.len()).unwrap().to_be_bytes());
@@ -121,7 +120,7 @@ impl Identity {
     }
 }
 
-/// Writes a file as a whole: nobody sees half of it.
+/// Writes a file atomically.
 pub fn write(dir: &Path, name: &str, text: &str) -> String {
     let path = dir.join(name);
     let fresh: PathBuf = dir.join(format!("{name}.new"));
@@ -130,7 +129,7 @@ pub fn write(dir: &Path, name: &str, text: &str) -> String {
     path.display().to_string()
 }
 
-/// How a client connects.
+/// A TLS client configuration.
 #[derive(Clone)]
 pub struct Client {
     roots: RootCertStore,
@@ -151,7 +150,7 @@ impl Client {
         self
     }
 
-    /// The stream before its handshake, which the first read or write does.
+    /// A stream whose first read or write performs the handshake.
     pub fn stream(&self, addr: SocketAddr) -> TlsStream {
         let provider = Arc::new(ring::default_provider());
         let builder = ClientConfig::builder_with_provider(provider)
@@ -173,7 +172,7 @@ impl Client {
         StreamOwned::new(connection, dial(addr))
     }
 
-    /// A connection after both handshakes.
+    /// A connection after the TLS and Fila handshakes.
     pub fn connect(&self, addr: SocketAddr) -> Peer<TlsStream> {
         let mut peer = Peer {
             stream: self.stream(addr),
@@ -182,10 +181,10 @@ impl Client {
         peer
     }
 
-    /// Why there is no connection. Panics when there is one.
+    /// The connection error. Panics if the connection succeeds.
     pub fn refusal(&self, addr: SocketAddr) -> String {
         let mut stream = self.stream(addr);
-        // In TLS 1.3 a client is done before the server has seen its certificate.
+        // In TLS 1.3, the client finishes before the server has verified its certificate.
         let written = stream.write_all(&[0; 4]);
         let read = written.and_then(|()| stream.read(&mut [0]));
         read.unwrap_err().to_string()

@@ -1,4 +1,4 @@
-//! Bodies of frames, encoded and decoded by the codec.
+//! Encodes and decodes frame bodies with the codec.
 
 #![allow(
     clippy::allow_attributes,
@@ -22,7 +22,7 @@ use tanda_wire::{
 
 use crate::support::{Frame, Peer};
 
-/// What follows the header of a frame.
+/// Encodes a frame body.
 pub fn bytes<'a, B: Body<'a>>(body: &B) -> Vec<u8> {
     let mut out = Vec::new();
     body.write(&mut out).unwrap();
@@ -97,12 +97,12 @@ impl Frame {
 }
 
 impl<S: Read + Write> Peer<S> {
-    /// Asks and waits for the answer.
+    /// Sends a request and waits for its response.
     pub fn ask<'a, B: Body<'a>>(&mut self, id: u32, body: &B) -> Frame {
         self.ask_bytes(B::OPCODE, id, &bytes(body))
     }
 
-    /// The same, with the body as bytes.
+    /// Like `ask`, with an encoded body.
     pub fn ask_bytes(&mut self, opcode: Opcode, id: u32, body: &[u8]) -> Frame {
         self.send(opcode.to_wire(), id, body);
         let answer = self.answer();
@@ -110,14 +110,14 @@ impl<S: Read + Write> Peer<S> {
         answer
     }
 
-    /// Makes a queue with these settings.
+    /// Creates a queue with these settings.
     pub fn create(&mut self, queue: &CreateQueue<'_>) {
         let answer = self.ask(1, queue);
         let result = answer.parse::<CreateQueueResult<'_>>();
         assert_eq!(result.error_code, ErrorCode::Ok);
     }
 
-    /// What becomes of one message.
+    /// Enqueues one message and returns its result.
     pub fn enqueue_item(&mut self, item: &EnqueueItem<'_>) -> (ErrorCode, MessageId) {
         let body = enqueue(std::slice::from_ref(item));
         let answer = self.ask_bytes(Opcode::Enqueue, 2, &body);

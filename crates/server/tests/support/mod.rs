@@ -1,4 +1,4 @@
-//! A server in this process and a peer that speaks Fila as raw bytes.
+//! An in-process server and a raw Fila client.
 
 #![allow(
     clippy::allow_attributes,
@@ -74,7 +74,7 @@ impl Drop for TempDir {
     }
 }
 
-/// A configuration of a server on free ports.
+/// A server configuration with free ports.
 pub fn config(data_dir: &Path, options: &[(&str, &str)]) -> Config {
     let data_dir = data_dir.display().to_string();
     let mut flags = vec![
@@ -96,7 +96,7 @@ pub fn config(data_dir: &Path, options: &[(&str, &str)]) -> Config {
     config::load(&sources).unwrap().config
 }
 
-/// Why a server with this configuration does not start.
+/// The startup error for this configuration.
 pub fn start_error(config: Config) -> String {
     let started = runtime().block_on(Server::start(Arc::new(config)));
     started.unwrap_err().to_string()
@@ -117,7 +117,7 @@ pub struct TestServer {
 }
 
 impl TestServer {
-    /// Starts one with these options besides the data directory.
+    /// Starts a server with these options.
     pub fn start(data_dir: &Path, options: &[(&str, &str)]) -> Self {
         let config = config(data_dir, options);
         let runtime = runtime();
@@ -138,13 +138,13 @@ impl TestServer {
         found.unwrap().1
     }
 
-    /// Does this while the only thread of the server's sockets does nothing.
+    /// Runs `act` while the server's only I/O thread is blocked.
     pub fn while_busy(&self, act: impl FnOnce()) {
         let (busy, is_busy) = mpsc::channel();
         let (done, is_done) = mpsc::channel::<()>();
         self.runtime.spawn(async move {
             busy.send(()).unwrap();
-            // It ends with an error, when the other end is dropped.
+            // Returns an error once the sender is dropped.
             is_done.recv().unwrap_err();
         });
         is_busy.recv().unwrap();
@@ -152,7 +152,7 @@ impl TestServer {
         drop(done);
     }
 
-    /// A connection on which nothing was said.
+    /// A connection before its handshake.
     pub fn dial(&self) -> Peer {
         Peer::dial(self.address("fila"))
     }
@@ -164,17 +164,17 @@ impl TestServer {
         peer
     }
 
-    /// Stops it as a signal would; true when all was finished.
+    /// Stops the server as a signal would. Returns true if it finished in time.
     pub fn stop(self) -> bool {
         self.runtime.block_on(self.server.stop())
     }
 
-    /// One HTTP request; status and body.
+    /// Sends one HTTP request and returns the status and body.
     pub fn http(&self, head: &str) -> (u16, serde_json::Value) {
         self.http_with(head, "")
     }
 
-    /// A request with a body, whose length and kind are not in `head`.
+    /// Sends a request with a body. `head` must not set its length or content type.
     pub fn http_with(&self, head: &str, body: &str) -> (u16, serde_json::Value) {
         let mut stream = TcpStream::connect(self.address("http")).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -202,7 +202,7 @@ impl TestServer {
     }
 }
 
-/// A frame as it came.
+/// A received frame.
 #[derive(Debug)]
 pub struct Frame {
     pub opcode: u8,
@@ -210,12 +210,12 @@ pub struct Frame {
     pub body: Vec<u8>,
 }
 
-/// One end of a connection.
+/// A raw Fila connection.
 pub struct Peer<S = TcpStream> {
     pub stream: S,
 }
 
-/// A socket that gives up when only a hang can be the reason.
+/// A socket with timeouts that only a hang reaches.
 pub fn dial(addr: SocketAddr) -> TcpStream {
     let stream = TcpStream::connect(addr).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -261,7 +261,7 @@ impl<S: Read + Write> Peer<S> {
         })
     }
 
-    /// The next frame that is not the keepalive's.
+    /// The next frame that is not a keepalive.
     pub fn answer(&mut self) -> Frame {
         loop {
             let frame = self.receive();
@@ -290,7 +290,7 @@ impl<S: Read + Write> Peer<S> {
         answer.body[5..21].try_into().unwrap()
     }
 
-    /// Subscribes without a limit of credit under this request id.
+    /// Subscribes with unlimited credit under this request ID.
     pub fn consume(&mut self, queue: &str, id: u32) {
         let mut body = string(queue);
         body.extend([0; 6]);
@@ -371,7 +371,7 @@ pub fn deliveries(frame: &Frame) -> Vec<([u8; 16], Vec<u8>)> {
         found.push((id, body[at..at + len].to_vec()));
         at += len;
         at += 2 + u16_at(at);
-        // Weight, attempts, redrives, three times.
+        // Weight, attempts, redrives, and three timestamps.
         at += 3 * 4 + 3 * 8;
     }
     found

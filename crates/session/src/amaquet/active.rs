@@ -1,7 +1,7 @@
-//! Commands that are not answered, by the token the engine knows them by and by their request id.
+//! In-flight commands, indexed by engine token and by request id.
 //!
-//! A command may wait for minutes while a million others are answered, so tokens name slots that
-//! are used again, and how often each was: a late event never reaches a successor.
+//! One command may block for minutes while a million others complete. A token therefore names a
+//! reusable slot and its generation, so a late event never reaches the slot's next command.
 
 use std::collections::BTreeMap;
 
@@ -11,54 +11,50 @@ use super::claims::{Claim, Reserved};
 use super::command::Call;
 use crate::pending::{CONSUMER_BIT, LARGE_READS_MAX};
 
-/// Most slots.
 const SLOTS_MAX: usize = 65_000;
 
-/// A command.
+/// An in-flight command.
 #[derive(Debug)]
 pub(super) struct Entry {
-    /// Its request id.
     pub(super) request_id: u64,
-    /// What is to be done with the answer.
+    /// How to handle the engine's reply.
     pub(super) call: Call,
-    /// For what it may wait.
+    /// Set for blocking commands.
     pub(super) wait: Option<Wait>,
-    /// Why it was told to stop waiting.
+    /// Why the wait was cancelled, if it was.
     pub(super) stopped: Option<Stop>,
-    /// Its place among all commands, and its payload: given back with this.
+    /// The command's permit and payload reservation, released on drop.
     pub(super) claims: (Claim, Reserved),
 }
 
-/// For what a command may wait.
+/// The target of a blocking command.
 #[derive(Debug)]
 pub(super) struct Wait {
     /// The key or queue.
     pub(super) name: Box<str>,
-    /// What the caller must be allowed there.
+    /// The permission that the caller needs on it.
     pub(super) permission: Permission,
 }
 
-/// Why a command was told to stop waiting.
+/// Why a blocking command was cancelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stop {
-    /// By its client.
+    /// The client cancelled it.
     Cancelled,
-    /// The caller may not do it any more.
+    /// The caller lost the permission.
     Forbidden,
-    /// The caller's key is gone.
+    /// The caller's API key was revoked or expired.
     KeyLost,
-    /// The connection is closed.
     Closing,
 }
 
 #[derive(Debug, Default)]
 struct Slot {
-    /// Times this slot was used before, so many that no event can be that late.
+    /// The slot's generation. It wraps too slowly for a late event to match.
     uses: u16,
     entry: Option<Entry>,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Active {
     slots: Vec<Slot>,
@@ -80,17 +76,16 @@ impl Active {
         !self.free.is_empty() || self.slots.len() < SLOTS_MAX
     }
 
-    /// Whether one more may have a very large answer.
+    /// Whether another large read may start.
     pub(super) const fn may_read(&self) -> bool {
         self.large_reads < LARGE_READS_MAX
     }
 
-    /// The token of the command of a request id.
     pub(super) fn token_of(&self, request_id: u64) -> Option<u32> {
         self.by_id.get(&request_id).copied()
     }
 
-    /// Takes a slot and returns its token; `None` when there is no room.
+    /// Allocates a slot and returns its token; `None` when full.
     pub(super) fn insert(&mut self, entry: Entry) -> Option<u32> {
         let index = match self.free.pop() {
             Some(index) => index,
@@ -109,13 +104,11 @@ impl Active {
         Some(token)
     }
 
-    /// The command of a token.
     pub(super) fn entry(&mut self, token: u32) -> Option<&mut Entry> {
         let slot = self.slot(token)?;
         slot.entry.as_mut()
     }
 
-    /// Frees the slot of a token.
     pub(super) fn remove(&mut self, token: u32) -> Option<Entry> {
         let slot = self.slot(token)?;
         let entry = slot.entry.take()?;
@@ -127,7 +120,7 @@ impl Active {
         Some(entry)
     }
 
-    /// Tokens of those that may wait and were not told to stop, by request id.
+    /// Tokens of the uncancelled blocking commands that match `stops`, in request id order.
     pub(super) fn waiting(&self, mut stops: impl FnMut(&Wait) -> bool) -> Vec<u32> {
         let mut tokens = Vec::new();
         for token in self.by_id.values() {
@@ -147,12 +140,12 @@ impl Active {
     fn slot(&mut self, token: u32) -> Option<&mut Slot> {
         let (uses, index) = split(token);
         let slot = self.slots.get_mut(usize::from(index))?;
-        // The highest bit of a token says that it is a subscription's.
+        // The highest bit marks subscription tokens.
         let is_same = token & CONSUMER_BIT == 0 && (slot.uses ^ uses) & (u16::MAX >> 1) == 0;
         is_same.then_some(slot)
     }
 
-    /// Panics when the counters contradict each other.
+    /// Panics if the counters are inconsistent.
     pub(super) fn assert_invariants(&self) {
         let used = self.slots.iter().filter(|slot| slot.entry.is_some());
         assert_eq!(used.count(), self.by_id.len(), "slots by id");
@@ -161,7 +154,7 @@ impl Active {
     }
 }
 
-/// How often the slot was used, and which it is.
+/// Splits a token into generation and slot index.
 const fn split(token: u32) -> (u16, u16) {
     let [a, b, c, d] = token.to_be_bytes();
     (u16::from_be_bytes([a, b]), u16::from_be_bytes([c, d]))

@@ -1,8 +1,8 @@
-//! Who the peer is, what it may do, and what it loses when its key goes.
+//! Authentication and authorization of an Amaquet connection.
 //!
-//! The session decides on a table of keys that the driver hands it whenever it has changed, without
-//! asking the engine. A key that is revoked or expires leaves the connection as it was before AUTH:
-//! its subscriptions and waits end, and it may log in again.
+//! The session checks the API key table that the driver supplies, without asking the engine. When
+//! the key is revoked or expires, the connection returns to its state before AUTH: subscriptions
+//! and waits end, and the client may authenticate again.
 
 use std::sync::Arc;
 
@@ -18,17 +18,17 @@ use super::outbound::Asked;
 use crate::audit::{AuditEvent, AuditOutcome};
 use crate::login::Authentication;
 
-/// Denials that wait to be written down; more are forgotten.
+/// Maximum pending denial audit events; further ones are dropped.
 const DENIALS_MAX: usize = 16;
 
-/// See the module.
+/// The connection's authentication state.
 #[derive(Debug)]
 pub(super) struct Authority {
-    /// As last told.
+    /// The latest API key table.
     pub(super) keys: Arc<KeyTable>,
-    /// `None`: nobody has logged in.
+    /// `None` until authenticated.
     pub(super) caller: Option<Caller>,
-    /// To be written down.
+    /// Pending audit events.
     pub(super) audit: Vec<AuditEvent>,
 }
 
@@ -64,10 +64,10 @@ impl Authority {
 }
 
 impl Link {
-    /// Answers AUTH.
+    /// Handles AUTH.
     ///
     /// # Errors
-    /// The payload makes no sense, or the key is no good.
+    /// The payload is malformed or the API key is invalid.
     pub(super) fn on_auth(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let secret = Fields::read(payload)?.text("api_key")?;
         if self.config.authentication == Authentication::Off {
@@ -107,8 +107,8 @@ impl Link {
         Ok(())
     }
 
-    /// Looks whether the key is still good, and what it may do now. Call it when the table of keys
-    /// or the time has changed.
+    /// Revalidates the API key and its permissions. Call this when the key table or the time
+    /// changes.
     pub(super) fn check_key(&mut self) {
         let Some(Caller::Key(key)) = &self.authority.caller else {
             return;
@@ -126,7 +126,7 @@ impl Link {
         }
     }
 
-    /// Ends what the caller may not do any more.
+    /// Ends the waits and subscriptions that the caller is no longer permitted.
     fn heed_caller(&mut self) {
         let authority = &self.authority;
         let tokens = self
@@ -138,10 +138,10 @@ impl Link {
         self.end_forbidden_subscriptions();
     }
 
-    /// Whether the caller may run a command.
+    /// Authorizes a command.
     ///
     /// # Errors
-    /// It may not.
+    /// The caller lacks the permission.
     pub(super) fn demand(&mut self, command: &Command<'_>) -> Result<(), Failure> {
         let spec = command.spec();
         let permission = match spec.permission {
@@ -175,7 +175,7 @@ impl Link {
         }
     }
 
-    /// Notes that the caller may not do something, and says so.
+    /// Audits a denied action and returns its error.
     pub(super) fn forbid(&mut self, action: &str, permission: Permission, name: &str) -> Failure {
         let by = self.authority.caller.as_ref().and_then(Caller::key);
         let event = AuditEvent::new(by, action, name, AuditOutcome::Forbidden);

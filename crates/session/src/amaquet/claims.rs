@@ -1,30 +1,27 @@
-//! What all connections of the door use together: counted here, and given back when the claim is
-//! dropped.
+//! Limits shared by all Amaquet connections. Dropping a claim releases its share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A payload up to this size is no more than the buffer that any connection reads into. It needs no
-/// reservation, so those who have taken all of it cannot have everybody else's connection closed.
+/// Payloads up to this size fit a connection's read buffer and need no reservation, so clients that
+/// exhaust the reservation cannot get all other connections closed.
 const SMALL_BYTES: u64 = 4 << 10;
-/// Nor is a small payload more than one part in so many of the reservation.
+/// A small payload is also at most `1 / SMALL_SHARE` of the reservation.
 const SMALL_SHARE: u64 = 4_096;
-/// Who has not logged in finds room only in the first of so many parts of the reservation.
+/// Unauthenticated peers may use only the first `1 / UNAUTHENTICATED_SHARE` of the reservation.
 const STRANGERS_SHARE: u64 = 4;
 
-/// Who declares a payload.
+/// The kind of peer that declares a payload.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Declarer {
-    /// A peer that may run commands.
     Known,
-    /// One that has still to log in.
     Stranger,
 }
 
-/// The room of a payload; `None` where it needs none.
+/// A payload's reservation; `None` if it needs none.
 pub(super) type Reserved = Option<Claim>;
 
-/// Counters over all connections of the door.
+/// Counters shared by all Amaquet connections.
 #[derive(Debug, Default)]
 pub struct AmaquetShared {
     active: AtomicU64,
@@ -32,24 +29,24 @@ pub struct AmaquetShared {
 }
 
 impl AmaquetShared {
-    /// Commands that are not answered.
+    /// Commands in flight.
     #[must_use]
     pub fn active(&self) -> u64 {
         self.active.load(Ordering::Relaxed)
     }
 
-    /// Bytes of the reservation that are taken.
+    /// Reserved payload bytes.
     #[must_use]
     pub fn payload_bytes(&self) -> u64 {
         self.payload_bytes.load(Ordering::Relaxed)
     }
 
-    /// Counts a command; `None` when there are `max` of them.
+    /// Claims a command permit; `None` if `max` are in flight.
     pub(super) fn begin(self: &Arc<Self>, max: usize) -> Option<Claim> {
         Claim::new(self, |shared| &shared.active, 1, max as u64)
     }
 
-    /// Counts a payload; `None` when a reservation of `max` bytes has no room for it.
+    /// Reserves payload bytes; `None` if that would exceed `max`.
     pub(super) fn reserve(
         self: &Arc<Self>,
         bytes: u32,
@@ -68,7 +65,7 @@ impl AmaquetShared {
     }
 }
 
-/// Something that is counted until this is dropped.
+/// A share of a counter, released on drop.
 #[derive(Debug)]
 pub(super) struct Claim {
     shared: Arc<AmaquetShared>,

@@ -1,4 +1,4 @@
-//! COMMAND: what it asks for, and what is kept of it until it is answered.
+//! COMMAND frames: dispatch, and the state kept until the reply.
 
 use tanda_engine::{
     AdminRequest, Caller, GetSpec, KeyRequest, Permission, QueueCounts, ReplyTo, Request,
@@ -14,12 +14,12 @@ use super::link::Link;
 use super::outbound::Asked;
 use super::queue_replies::Named;
 
-/// What is to be done with the answer to a command; texts are the names of queues.
+/// How to handle the engine's reply to a command. Strings are queue names.
 #[derive(Debug)]
 pub(super) enum Call {
-    /// A command on keys.
+    /// A key-value command.
     Keys(&'static Spec),
-    /// One that reads a whole collection, or many keys.
+    /// A key-value command that reads a whole collection or many keys.
     ManyKeys(&'static Spec),
     /// `server.info`.
     Info,
@@ -37,22 +37,19 @@ pub(super) enum Call {
     Peek(Box<str>),
     /// `queue.ack`, `queue.nack`, `queue.extend`.
     Settle {
-        /// The messages, as they were named.
+        /// The message ids as the client gave them.
         named: Vec<Named>,
-        /// It is `queue.extend`.
+        /// True for `queue.extend`.
         extends: bool,
     },
     /// `queue.stats`.
     Stats(Box<str>),
-    /// The same, when all is counted but the age.
+    /// `queue.stats`, second step: fetching the oldest message's age.
     Counted(Box<QueueCounts>),
     /// `queue.redrive`.
     Redrive(Box<str>),
-    /// The same, when it is done.
-    Left {
-        /// How many went.
-        redriven: u64,
-    },
+    /// `queue.redrive`, second step: counting the remaining dead letters.
+    Left { redriven: u64 },
     /// `queue.delete`.
     Delete(Box<str>),
     /// `pubsub.publish`.
@@ -62,7 +59,7 @@ pub(super) enum Call {
 }
 
 impl Call {
-    /// It never waits, and its answer may be very large or need whole messages to be read.
+    /// Whether this is a non-blocking read that may have a very large reply or load whole messages.
     pub(super) const fn is_large_read(&self) -> bool {
         matches!(
             self,
@@ -71,7 +68,7 @@ impl Call {
     }
 }
 
-/// A command that takes its place: its request id, its place among all commands, and its payload.
+/// An admitted command with its permit and payload reservation.
 #[derive(Debug)]
 pub(super) struct Begun {
     pub(super) request_id: u64,
@@ -79,7 +76,7 @@ pub(super) struct Begun {
 }
 
 impl Begun {
-    /// A command of which the engine is asked something more.
+    /// Continues a command that needs another engine request.
     pub(super) fn again(entry: Entry) -> Self {
         Self {
             request_id: entry.request_id,
@@ -89,10 +86,10 @@ impl Begun {
 }
 
 impl Link {
-    /// Runs a command, or begins to.
+    /// Runs or starts a command.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The command is invalid, forbidden or over a limit.
     pub(super) fn on_command(
         &mut self,
         request_id: u64,
@@ -148,11 +145,11 @@ impl Link {
         }
     }
 
-    /// Begins a command on keys.
+    /// Starts a key-value command.
     fn on_keys(&mut self, begun: Begun, command: &Command<'_>) -> Result<(), Failure> {
         let vhost = self.vhost()?;
         let caller = self.authority.caller.as_ref().unwrap_or(&Caller::Anyone);
-        // All that are not about keys were served before.
+        // Other commands were dispatched earlier.
         let Some(op) = key_op(command, caller) else {
             return Ok(());
         };
@@ -188,7 +185,7 @@ impl Link {
         Ok(())
     }
 
-    /// Asks the engine something rare.
+    /// Sends an admin request to the engine.
     pub(super) fn ask(
         &mut self,
         begun: Begun,
@@ -200,10 +197,10 @@ impl Link {
         Ok(())
     }
 
-    /// Keeps a command until the engine answers it.
+    /// Tracks a command until the engine replies.
     ///
     /// # Errors
-    /// There is no room.
+    /// All slots are in use.
     pub(super) fn begin(
         &mut self,
         begun: Begun,
@@ -211,7 +208,7 @@ impl Link {
         wait: Option<Wait>,
     ) -> Result<ReplyTo, Failure> {
         let (request_id, (place, reserved)) = (begun.request_id, begun.claims);
-        // What may wait for minutes keeps nothing of its payload but a name.
+        // A command that may block for minutes releases its payload reservation.
         let claims = (place, reserved.filter(|_| wait.is_none()));
         let token = self.active.insert(Entry {
             request_id,
@@ -222,11 +219,11 @@ impl Link {
         });
         match token {
             Some(token) => Ok(self.reply_to(token)),
-            None => Err(self.overloaded("too many commands are not answered yet")),
+            None => Err(self.overloaded("too many commands are in flight")),
         }
     }
 
-    /// A place among the commands that are not answered.
+    /// Acquires a permit for an in-flight command.
     fn begin_command(&self) -> Result<Claim, Failure> {
         let limits = &self.config.limits;
         let max = limits.active_per_connection;
@@ -240,7 +237,6 @@ impl Link {
     }
 }
 
-/// For what a command waits, if it does.
 pub(super) fn wait_of(name: &str, permission: Permission, wait_ms: u64) -> Option<Wait> {
     (wait_ms > 0).then(|| Wait {
         name: name.into(),

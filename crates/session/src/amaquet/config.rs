@@ -1,4 +1,4 @@
-//! The bounds of Amaquet connections, and what the session asks of the world around it.
+//! Limits of Amaquet connections, and the traits that the server implements for them.
 
 use core::fmt;
 use std::sync::Arc;
@@ -8,53 +8,52 @@ use tanda_wire::amaquet::frame::PAYLOAD_BYTES_DEFAULT;
 use super::claims::AmaquetShared;
 use crate::login::Authentication;
 
-/// What every Amaquet connection of a server is told.
+/// Configuration shared by all Amaquet connections.
 #[derive(Clone, Debug)]
 pub struct AmaquetConfig {
-    /// The virtual host that is served, by name.
+    /// The name of the virtual host to serve.
     pub vhost: String,
-    /// Whether peers must show a key. If so, the session needs to be told of the keys
-    /// ([`crate::Session::on_keys`]) before the first bytes.
+    /// Whether clients must present an API key. If so, call [`crate::Session::on_keys`] before
+    /// passing any input.
     pub authentication: Authentication,
-    /// The bounds.
+    /// Connection limits.
     pub limits: AmaquetLimits,
-    /// What all connections of the door use together.
+    /// Counters shared by all connections.
     pub shared: Arc<AmaquetShared>,
-    /// Who this node is.
+    /// This node's identity.
     pub node: Arc<dyn NodeIdentity>,
-    /// What the server knows of itself.
+    /// Server information.
     pub facts: Arc<dyn ServerFacts>,
 }
 
-/// The bounds of Amaquet connections.
+/// Limits of Amaquet connections.
 #[derive(Clone, Debug)]
 pub struct AmaquetLimits {
-    /// Largest payload that is taken, in bytes; told in HELLO. At most
+    /// Maximum payload size in bytes, advertised in HELLO. At most
     /// [`tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX`].
     pub max_payload: u32,
-    /// From the first byte of a frame to its last one; a second more for each 64 KiB that came.
+    /// Time allowed to complete a frame, plus one second per 64 KiB received.
     pub partial_frame_timeout_ms: u64,
-    /// Commands of one connection that are not answered. At most 65,000.
+    /// Maximum in-flight commands per connection. At most 65,000.
     pub active_per_connection: usize,
-    /// Commands of all connections that are not answered.
+    /// Maximum in-flight commands across all connections.
     pub active_total: usize,
-    /// Bytes of payloads, declared or in commands that are not answered, of all connections. Small
-    /// ones and those of commands that may wait do not count.
+    /// Maximum bytes of declared and in-flight payloads across all connections. Small payloads and
+    /// blocking commands do not count.
     pub payload_reservation: u64,
     /// Longest `wait_ms`.
     pub max_wait_ms: u64,
-    /// A message's body (`limits.max_message`), in bytes.
+    /// Maximum message body size in bytes (`limits.max_message`).
     pub max_message_bytes: u64,
-    /// Popped messages and events on their way to the peer, in budget bytes; the engine keeps to
-    /// it.
+    /// Outbound budget for popped messages and events, in bytes. The engine enforces it.
     pub outbound_bytes_max: u64,
-    /// Bytes not yet written; above it no further frame is taken.
+    /// Unwritten bytes above which the session stops reading frames.
     pub reply_bytes_max: u64,
-    /// Subscriptions of a connection.
+    /// Maximum subscriptions per connection.
     pub subscriptions_max: u32,
-    /// Told with OVERLOADED.
+    /// The retry hint sent with OVERLOADED.
     pub retry_after_ms: u64,
-    /// How long a connection that the server closes waits for answers under way.
+    /// How long a server-initiated close waits for in-flight replies.
     pub close_timeout_ms: u64,
 }
 
@@ -77,7 +76,7 @@ impl Default for AmaquetLimits {
     }
 }
 
-/// The identity of a node: an Ed25519 key pair, made at its first start.
+/// A node's identity: an Ed25519 key pair generated on first start.
 pub trait NodeIdentity: fmt::Debug + Send + Sync {
     /// The node's name: letters, digits and dashes.
     fn node_id(&self) -> &str;
@@ -89,15 +88,15 @@ pub trait NodeIdentity: fmt::Debug + Send + Sync {
     fn sign(&self, bytes: &[u8]) -> [u8; 64];
 }
 
-/// What the engine cannot know of the server.
+/// Server information that the engine does not have.
 pub trait ServerFacts: fmt::Debug + Send + Sync {
     /// The version of the broker.
     fn version(&self) -> &str;
 
-    /// Milliseconds since its start.
+    /// Milliseconds since the server started.
     fn uptime_ms(&self) -> u64;
 
-    /// Connections of all doors but HTTP.
+    /// Open connections, excluding HTTP.
     fn connections(&self) -> u64;
 
     /// Bytes of memory in use.

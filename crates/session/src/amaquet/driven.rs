@@ -25,8 +25,8 @@ impl Session for AmaquetSession {
         self.link.requests.pop(self.link.now)
     }
 
-    /// See [`crate::Session::on_refused`]. What the peer can repeat is answered with OVERLOADED;
-    /// the rest is offered again by `next_request` after [`AmaquetSession::next_deadline`].
+    /// See [`crate::Session::on_refused`]. Requests that the peer can retry fail with OVERLOADED;
+    /// `next_request` offers the others again after [`AmaquetSession::next_deadline`].
     fn on_refused(&mut self, request: Request) {
         let token = request.answer_to().map(|reply| reply.token);
         match token.and_then(|token| self.link.active.remove(token)) {
@@ -114,15 +114,15 @@ impl Session for AmaquetSession {
         self.link.outbound.assert_invariants();
     }
 
-    /// The server wants to stop, or the connection has to: takes no more requests, finishes what is
-    /// under way, and cancels what waits.
+    /// Starts a graceful close: stops reading requests, finishes those in flight and cancels
+    /// blocking ones.
     fn begin_shutdown(&mut self, now: Millis) {
         self.tell(now);
         self.finish();
     }
 
-    /// The peer sends no more. It may still read, but mostly it is gone, and what a command that
-    /// waits would take for it would be lost.
+    /// Handles end of input. The peer is usually gone, so blocking commands are cancelled: anything
+    /// they took would be lost.
     fn on_end(&mut self, now: Millis) {
         self.tell(now);
         if !matches!(self.state, State::Open) {

@@ -1,7 +1,7 @@
-//! What the engine says.
+//! Engine events.
 //!
-//! Answers may be large, and many may come at once. While the peer does not read, they stay what
-//! the engine gave, which shares its bytes with the keys; they become frames when there is room.
+//! Replies can be large and arrive in bursts. While the peer is not reading, they are kept as
+//! events, which share their bytes with the store, and are encoded once the output has capacity.
 
 use tanda_engine::{Event, KeyAnswer};
 use tanda_wire::amaquet::ErrorCode;
@@ -15,7 +15,7 @@ use super::undelivered::{Lot, is_look};
 use crate::convert::Unfit;
 
 impl Link {
-    /// Takes an event, now or when the peer has read what it was told before.
+    /// Handles an event, or defers it while the output is full.
     pub(super) fn on_event(&mut self, event: Event) {
         let is_answer = matches!(event, Event::Keys { .. } | Event::Got { .. });
         if is_answer && self.outbound.unwritten() > self.config.limits.reply_bytes_max {
@@ -26,7 +26,7 @@ impl Link {
         }
     }
 
-    /// Takes events that waited for the peer.
+    /// Handles deferred events while the output has capacity.
     pub(super) fn take_deferred(&mut self) {
         while self.outbound.unwritten() <= self.config.limits.reply_bytes_max
             && let Some(event) = self.deferred.pop_front()
@@ -52,7 +52,7 @@ impl Link {
                     self.on_answer(token, entry, event);
                 }
             }
-            // Answers to what this protocol never asks.
+            // Amaquet never sends the requests that cause these.
             Event::Committed { .. }
             | Event::Subscribed { .. }
             | Event::SubscribeFailed { .. }
@@ -95,15 +95,15 @@ impl Link {
         }
     }
 
-    /// The engine answered another question: that is our own fault.
+    /// Reports an engine reply of the wrong type, which is a broker bug.
     pub(super) fn say_confused(&mut self, entry: &Entry) {
-        let text = "the broker answered another question";
+        let text = "internal error: unexpected reply from the engine";
         let failure = Failure::new(ErrorCode::Internal, text.to_owned());
         let asked = Asked::command(entry.request_id);
         self.outbound.failure(asked, &failure);
     }
 
-    /// The outcome of the token's command is unknown, and the broker will not find out.
+    /// Reports that a storage failure left the command's outcome unknown.
     fn say_storage_failed(&mut self, token: u32) {
         if let Some(entry) = self.active.remove(token) {
             let text = "the log failed: the outcome of this command is unknown";
@@ -113,7 +113,7 @@ impl Link {
         }
     }
 
-    /// Takes an event of a connection that is gone: what it brought goes back.
+    /// Returns what an event acquired for a connection that has closed.
     #[expect(clippy::wildcard_enum_match_arm, reason = "others bring nothing")]
     pub(super) fn on_event_of_nobody(&mut self, event: Event) {
         match event {
@@ -145,8 +145,7 @@ impl Link {
         }
     }
 
-    /// Gives everything back that has not reached the peer, whose connection is gone: the newest
-    /// first.
+    /// Returns everything not yet written to the closed connection, newest first.
     pub(super) fn give_all_back(&mut self) {
         while let Some(event) = self.deferred.pop_back() {
             self.on_event_of_nobody(event);
@@ -158,7 +157,7 @@ impl Link {
     }
 }
 
-/// Rough bytes of what an event holds.
+/// An event's approximate memory use.
 fn memory_bytes(event: &Event) -> usize {
     let held = match event {
         Event::Keys { result, .. } => result.as_ref().map_or(0, KeyAnswer::memory_bytes),

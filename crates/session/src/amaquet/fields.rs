@@ -1,4 +1,4 @@
-//! Payloads of what is no command: objects with a few fields.
+//! Field access for the JSON payloads of frames other than COMMAND.
 
 use std::borrow::Cow;
 
@@ -6,15 +6,14 @@ use tanda_wire::amaquet::command::{FieldProblem, RequestError, ValueType};
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::{Json, JsonKind};
 
-/// The fields of a payload.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fields<'a>(Json<'a>);
 
 impl<'a> Fields<'a> {
-    /// Reads a payload.
+    /// Parses a payload.
     ///
     /// # Errors
-    /// It is no object.
+    /// The payload is not a JSON object.
     pub(super) fn read(payload: &'a [u8]) -> Result<Self, Failure> {
         let json =
             Json::parse_incoming(payload).map_err(|error| refused(&RequestError::Json(error)))?;
@@ -25,7 +24,7 @@ impl<'a> Fields<'a> {
         Err(refused(&RequestError::NotAnObject { found }))
     }
 
-    /// A field that may be left out, or be null. Of several the last counts.
+    /// An optional field; null counts as absent. The last duplicate wins.
     pub(super) fn optional(self, name: &str) -> Option<Json<'a>> {
         let fields = self.0.as_object().into_iter().flatten();
         let named = fields.filter(|(key, _)| key == name);
@@ -33,18 +32,18 @@ impl<'a> Fields<'a> {
         Some(value).filter(|value| value.kind() != JsonKind::Null)
     }
 
-    /// A text.
+    /// A required string.
     ///
     /// # Errors
-    /// It is missing, or no text.
+    /// The field is missing or has another type.
     pub(super) fn text(self, name: &str) -> Result<Cow<'a, str>, Failure> {
         self.required(name, ValueType::String, Json::as_str)
     }
 
-    /// An integer.
+    /// A required unsigned integer.
     ///
     /// # Errors
-    /// It is missing, or no such integer.
+    /// The field is missing or is not a `u64`.
     pub(super) fn u64(self, name: &str) -> Result<u64, Failure> {
         self.required(name, ValueType::U64, Json::as_u64)
     }
@@ -62,7 +61,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// A field of another type than is wanted.
+/// The error for a field of the wrong type.
 pub(super) fn mistyped(name: &str, wanted: ValueType, value: Json<'_>) -> Failure {
     let found = value.kind();
     let text = value.text();
@@ -83,7 +82,7 @@ pub(super) fn mistyped(name: &str, wanted: ValueType, value: Json<'_>) -> Failur
     )
 }
 
-/// A value that is not allowed.
+/// The error for a value out of range.
 pub(super) fn out_of_limits(name: &str, found: impl Into<String>, limits: &str) -> Failure {
     let (found, limits) = (found.into(), limits.to_owned());
     bad_field(name, FieldProblem::OutOfLimits { found, limits })
@@ -94,7 +93,7 @@ fn bad_field(name: &str, problem: FieldProblem) -> Failure {
     refused(&RequestError::Field { path, problem })
 }
 
-/// An item of an array makes no sense.
+/// The error for an invalid array item.
 pub(super) fn refused_within(array: &str, at: usize, error: RequestError) -> Failure {
     let error = match error {
         RequestError::Field { path, problem } => RequestError::Field {
@@ -108,7 +107,6 @@ pub(super) fn refused_within(array: &str, at: usize, error: RequestError) -> Fai
     refused(&error)
 }
 
-/// A request that makes no sense.
 pub(super) fn refused(error: &RequestError) -> Failure {
     Failure::new(error.code(), error.to_string())
 }

@@ -1,4 +1,4 @@
-//! HELLO: what the server says of itself.
+//! The HELLO handshake.
 
 use std::borrow::Cow;
 
@@ -14,14 +14,14 @@ use super::link::Link;
 use super::outbound::Asked;
 use crate::login::Authentication;
 
-/// What stands before the nonce in what is signed.
+/// The prefix that is signed together with the nonce.
 const SIGNED: &[u8] = b"amaquet-hello-v1";
 
 impl Link {
-    /// Answers HELLO.
+    /// Handles HELLO.
     ///
     /// # Errors
-    /// The payload makes no sense.
+    /// The payload is malformed.
     pub(super) fn on_hello(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let nonce = nonce_of(payload)?;
         let config = &*self.config;
@@ -66,7 +66,7 @@ fn text_of(bytes: &[u8]) -> String {
     String::from_utf8(text).unwrap_or_default()
 }
 
-/// The decoded nonce of a payload that may be absent.
+/// Decodes the payload's optional nonce.
 fn nonce_of(payload: &[u8]) -> Result<Option<Vec<u8>>, Failure> {
     const LIMITS: &str = "base64 of 16 to 64 bytes";
     if payload.is_empty() {

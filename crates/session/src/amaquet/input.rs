@@ -1,4 +1,4 @@
-//! Frames at the front of the input: which are taken now, and which end the connection.
+//! Reads frames from the input and closes the connection on framing errors.
 
 use bytes::{Buf, BytesMut};
 use tanda_engine::Millis;
@@ -10,22 +10,22 @@ use super::outbound::Asked;
 use super::{AmaquetSession, State};
 use crate::login::Authentication;
 
-/// So many bytes of a frame give its peer a second more.
+/// Each this many bytes received extend a frame's deadline by one second.
 const BYTES_PER_SECOND: u64 = 64 << 10;
 
-/// The beginning of a frame.
+/// A partially received frame.
 #[derive(Debug)]
 pub(super) struct Partial {
-    /// What the frame says of itself, once that is there, and the room for its payload.
+    /// The header, once complete, and the payload's reservation.
     declared: Option<(Header, Reserved)>,
-    /// Since when the rest is waited for; `None` while the socket is not read.
+    /// When the wait for the rest began; `None` while reading is paused.
     since: Option<Millis>,
-    /// What there is of it, in bytes.
+    /// Bytes received so far.
     have_bytes: usize,
 }
 
 impl AmaquetSession {
-    /// Takes whole frames off the front of `input` while that is possible.
+    /// Consumes complete frames from `input` while there is capacity.
     pub(super) fn take_frames(&mut self, input: &mut BytesMut) {
         let mut at = 0;
         while matches!(self.state, State::Open) && self.link.has_room() {
@@ -73,7 +73,7 @@ impl AmaquetSession {
         }
     }
 
-    /// Room for a payload; without any the connection closes.
+    /// Reserves memory for a payload, or closes the connection.
     fn reserve(&mut self, partial: Option<Partial>, header: Header) -> Option<Reserved> {
         if let Some((_, claim)) = partial.and_then(|partial| partial.declared) {
             return Some(claim);
@@ -91,7 +91,6 @@ impl AmaquetSession {
         claim
     }
 
-    /// The rest of a frame is still to come.
     fn on_partial(&mut self, header: Option<Header>, have_bytes: usize) {
         let partial = self.partial.take();
         let since = partial.as_ref().and_then(|partial| partial.since);
@@ -109,7 +108,7 @@ impl AmaquetSession {
         });
     }
 
-    /// Starts and stops the clock of the frame that has begun, as the socket is read or not.
+    /// Runs the partial frame's timer only while the socket is being read.
     pub(super) fn heed_reading(&mut self) {
         let reads = matches!(self.state, State::Open) && self.link.has_room();
         let now = self.link.now;
@@ -122,7 +121,7 @@ impl AmaquetSession {
         }
     }
 
-    /// When the frame that has begun must be whole.
+    /// The deadline for completing the partial frame.
     pub(super) fn frame_deadline(&self) -> Option<Millis> {
         let partial = self.partial.as_ref()?;
         let seconds = partial.have_bytes as u64 / BYTES_PER_SECOND;
@@ -131,7 +130,7 @@ impl AmaquetSession {
         Some(partial.since?.after_ms(allowed_ms))
     }
 
-    /// Ends the connection when the rest of a frame does not come.
+    /// Closes the connection if the partial frame has timed out.
     pub(super) fn cut_off_when_late(&mut self) {
         if matches!(self.state, State::Open)
             && self.frame_deadline().is_some_and(|at| at <= self.link.now)
@@ -140,7 +139,7 @@ impl AmaquetSession {
         }
     }
 
-    /// The rest of a frame does not come.
+    /// Closes the connection because of a truncated frame.
     pub(super) fn cut_off(&mut self) {
         let partial = self.partial.take();
         let declared = partial.and_then(|partial| {
@@ -157,7 +156,7 @@ impl AmaquetSession {
         }
     }
 
-    /// Nothing after such a frame can be trusted.
+    /// Reports a framing error and closes, since the rest of the stream cannot be trusted.
     fn refuse_stream(&mut self, error: &FrameError) {
         if let Some(code) = error.code() {
             let asked = Asked {

@@ -1,6 +1,4 @@
-//! Commands on keys, as the engine knows them.
-//!
-//! Each function knows the commands of one family.
+//! Converts key-value commands to engine operations. Each function handles one command family.
 
 use std::borrow::Cow;
 
@@ -11,7 +9,7 @@ use tanda_engine::{
 use tanda_wire::amaquet::Payload;
 use tanda_wire::amaquet::command::{self, Command, Key, Member, Side, TtlMs};
 
-/// What a command on keys asks the engine; `None` when it is about no key.
+/// The engine operation for a command; `None` if it is not a key-value command.
 pub(super) fn key_op(command: &Command<'_>, caller: &Caller) -> Option<KeyOp> {
     any_key(command, caller)
         .or_else(|| value(command))
@@ -222,7 +220,7 @@ fn ranking(command: &Command<'_>) -> Option<KeyOp> {
         }
         Command::RankingRange(it) => {
             let part = RankingPart {
-                // The parser has looked at it before.
+                // The parser has already validated the span.
                 span: ranking_span(it.span().ok()?),
                 reverse: it.reverse,
                 limit: it.limit,

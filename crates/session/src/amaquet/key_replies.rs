@@ -1,4 +1,4 @@
-//! What commands on keys came to.
+//! Replies to key-value commands.
 
 use std::borrow::Cow;
 
@@ -15,7 +15,6 @@ use super::outbound::{Asked, too_large};
 use super::undelivered::Lot;
 
 impl Link {
-    /// Answers a command on keys.
     pub(super) fn say_keys(
         &mut self,
         entry: &Entry,
@@ -56,7 +55,7 @@ impl Link {
         match written {
             Ok(()) => self.outbound.note_lot(lot(answer)),
             Err(error) => {
-                // The engine forgets the waits of a connection that gives something back.
+                // The engine drops all waits of a connection that returns a result.
                 self.stop_all(Stop::Cancelled);
                 self.give_back_of_gone(lot(answer));
                 self.outbound.failure(asked, &too_large(error));
@@ -64,16 +63,16 @@ impl Link {
         }
     }
 
-    /// Answers a command that was told not to wait any longer.
+    /// Replies to a cancelled blocking command.
     pub(super) fn say_stopped(&mut self, entry: &Entry) {
         let (code, text) = match entry.stopped {
             Some(Stop::Forbidden) => (
                 ErrorCode::Forbidden,
-                "the permission to wait for this was taken away",
+                "the permission for this blocking command was revoked",
             ),
             Some(Stop::KeyLost) => (
                 ErrorCode::Unauthenticated,
-                "the API key of this connection is no good any more",
+                "the API key of this connection was revoked or has expired",
             ),
             Some(Stop::Closing) => (ErrorCode::Cancelled, "the connection is being closed"),
             Some(Stop::Cancelled) | None => (ErrorCode::Cancelled, "the command was cancelled"),
@@ -90,20 +89,20 @@ impl Link {
             KeyError::Exists => (
                 ErrorCode::Exists,
                 match spec.name {
-                    "key.rename" => "a key with the name in to exists".to_owned(),
+                    "key.rename" => "the target key already exists".to_owned(),
                     _ => "the key exists".to_owned(),
                 },
             ),
             KeyError::VersionConflict { found: 0 } => {
-                let text = "if_version does not fit: the key does not exist";
+                let text = "if_version does not match: the key does not exist";
                 (ErrorCode::Conflict, text.to_owned())
             }
             KeyError::VersionConflict { found } => {
-                let text = format!("if_version does not fit: the value has version {found}");
+                let text = format!("if_version does not match: the value has version {found}");
                 (ErrorCode::Conflict, text)
             }
             KeyError::Overflow { value } => {
-                let text = format!("by would bring {value} beyond 64 bits");
+                let text = format!("adding to {value} would overflow 64 bits");
                 (ErrorCode::Conflict, text)
             }
             KeyError::Held { until } => {
@@ -111,25 +110,25 @@ impl Link {
                 (ErrorCode::Conflict, text)
             }
             KeyError::StaleToken => {
-                let text = "token is not that of who holds the lock";
+                let text = "token does not match the lock holder";
                 (ErrorCode::Conflict, text.to_owned())
             }
             KeyError::TimedOut => (ErrorCode::Timeout, timed_out(spec).to_owned()),
             KeyError::Cancelled => (ErrorCode::Cancelled, "cancelled".to_owned()),
             KeyError::AnswerTooLarge { bytes_max } => {
-                let text = format!("the answer would be over the limit of {bytes_max} bytes");
+                let text = format!("the reply would exceed the limit of {bytes_max} bytes");
                 (ErrorCode::PayloadTooLarge, text)
             }
             KeyError::BadCursor => {
-                let text = "cursor is none that key.scan gave";
+                let text = "cursor was not returned by key.scan";
                 (ErrorCode::BadRequest, text.to_owned())
             }
             KeyError::VhostNotFound => {
-                let text = "the virtual host of this door is gone";
+                let text = "the virtual host was deleted";
                 (ErrorCode::NotFound, text.to_owned())
             }
             KeyError::TooManyKeys { max } => {
-                return self.overloaded(format!("there is no room for more than {max} keys"));
+                return self.overloaded(format!("the limit of {max} keys is reached"));
             }
             KeyError::Storage => return self.no_room(),
         };
@@ -140,8 +139,8 @@ impl Link {
 fn not_found(spec: &Spec) -> &'static str {
     let has = |name: &str| spec.arguments.iter().any(|argument| argument.name == name);
     match spec.name {
-        "list.pop" => "the list has no item",
-        "lock.renew" | "lock.release" => "nobody holds the lock",
+        "list.pop" => "the list is empty",
+        "lock.renew" | "lock.release" => "the lock is not held",
         _ if has("field") => "key or field not found",
         _ if has("member") => "key or member not found",
         _ => "key not found",
@@ -151,19 +150,19 @@ fn not_found(spec: &Spec) -> &'static str {
 fn timed_out(spec: &Spec) -> &'static str {
     match spec.name {
         "lock.acquire" => "the lock was not free within wait_ms",
-        _ => "no item came within wait_ms",
+        _ => "no item arrived within wait_ms",
     }
 }
 
 fn wrong_type(spec: &Spec, found: KeyType) -> String {
     match (spec.name, found) {
-        ("map.add", KeyType::Map) => "the field holds no integer of 64 bits".to_owned(),
+        ("map.add", KeyType::Map) => "the field is not a 64-bit integer".to_owned(),
         ("key.rename", KeyType::Lock) => "a lock cannot be renamed".to_owned(),
         _ => format!("the key is a {}", found.name()),
     }
 }
 
-/// Writes a result; answers of one value have the name of the command's first field.
+/// Writes a result. A single value is named after the command's first result field.
 fn write_answer(out: &mut Writer<'_>, spec: &Spec, answer: &KeyAnswer) {
     let name = spec.result.first().map_or("", |field| field.name);
     out.object(|out| match answer {
@@ -241,7 +240,7 @@ fn write_versioned(out: &mut Writer<'_>, value: &VersionedDatum) {
     out.key("version").u64(value.version);
 }
 
-/// The payload that a key holds. What is said to be text was text when it came.
+/// The payload stored in a key. Text was validated as UTF-8 on write.
 fn payload(datum: &Datum) -> Payload<'_> {
     let text = || core::str::from_utf8(&datum.bytes).map(Cow::Borrowed).ok();
     let payload = match datum.form {

@@ -1,4 +1,4 @@
-//! What every state of a connection works with: identity, bounds, and both outgoing sides.
+//! State shared by all phases of a connection: identity, limits, and the request and output queues.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,20 +20,18 @@ use super::subs::Subs;
 use crate::pending::CONSUMER_BIT;
 use crate::requests::Requests;
 
-/// The name of the virtual host that is always there.
 const DEFAULT_VHOST: &str = "/";
 
-/// Of the question which virtual host it is. No command has it, and no subscription.
+/// The token of the virtual host lookup. No command or subscription uses it.
 pub(super) const VHOST_TOKEN: u32 = CONSUMER_BIT;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) conn: ConnId,
     pub(super) config: Arc<AmaquetConfig>,
-    /// The newest time the session was told.
+    /// The latest time passed to the session.
     pub(super) now: Millis,
-    /// What the broker is low on.
+    /// The active resource alarm.
     pub(super) alarm: Option<String>,
     pub(super) active: Active,
     pub(super) requests: Requests,
@@ -41,29 +39,28 @@ pub(super) struct Link {
     pub(super) authority: Authority,
     pub(super) vhost: Vhost,
     pub(super) subs: Subs,
-    /// Answers for which the peer has to read first.
+    /// Replies deferred until the peer reads.
     pub(super) deferred: VecDeque<Event>,
-    /// Rough bytes of them.
+    /// Approximate size of `deferred`.
     pub(super) deferred_bytes: usize,
-    /// The engine was or will be told of the connection.
+    /// The connection is, or is about to be, registered with the engine.
     pub(super) is_connected: bool,
-    /// The same of a connection that is gone.
+    /// The value of `is_connected` when the connection closed.
     pub(super) was_connected: bool,
 }
 
-/// The virtual host that is served.
+/// The state of the virtual host lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Vhost {
-    /// It is this one.
     Known(VhostId),
-    /// The engine is asked which it is.
+    /// The lookup is in flight.
     Asked,
-    /// There is none of this name.
+    /// No virtual host has the configured name.
     Missing,
 }
 
 impl Link {
-    /// Whether another frame may be taken.
+    /// Whether another frame may be read.
     pub(super) fn has_room(&self) -> bool {
         self.vhost != Vhost::Asked
             && self.active.may_read()
@@ -72,7 +69,6 @@ impl Link {
             && !self.requests.is_held_up()
     }
 
-    /// Where an answer with this token goes.
     pub(super) const fn reply_to(&self, token: u32) -> ReplyTo {
         ReplyTo {
             conn: self.conn,
@@ -80,7 +76,7 @@ impl Link {
         }
     }
 
-    /// Tells the engine of the connection: the peer has shown that it is one.
+    /// Registers the connection with the engine, once the peer has proved to be a client.
     pub(super) fn connect(&mut self) {
         if core::mem::replace(&mut self.is_connected, true) {
             return;
@@ -103,7 +99,7 @@ impl Link {
         }
     }
 
-    /// The answer to the question which virtual host it is.
+    /// Handles the result of the virtual host lookup.
     pub(super) fn on_vhost(&mut self, reply: &AdminReply) {
         self.vhost = if let AdminReply::Vhost(Ok(vhost)) = reply {
             Vhost::Known(*vhost)
@@ -112,25 +108,25 @@ impl Link {
         };
     }
 
-    /// The virtual host that commands are about.
+    /// The virtual host that commands apply to.
     ///
     /// # Errors
-    /// There is none.
+    /// It does not exist.
     pub(super) fn vhost(&self) -> Result<VhostId, Failure> {
         match self.vhost {
             Vhost::Known(vhost) => Ok(vhost),
             Vhost::Asked | Vhost::Missing => {
                 let name = &self.config.vhost;
-                let text = format!("the virtual host {name:?} that this door serves is not there");
+                let text = format!("the virtual host {name:?} of this listener does not exist");
                 Err(Failure::new(ErrorCode::NotFound, text))
             }
         }
     }
 
-    /// Does what a request asks for, or begins to.
+    /// Runs or starts a request.
     ///
     /// # Errors
-    /// What the peer is told that is wrong with it.
+    /// The failure to send to the peer.
     pub(super) fn serve(
         &mut self,
         asked: Asked,
@@ -139,7 +135,7 @@ impl Link {
     ) -> Result<(), Failure> {
         let is_before_auth = matches!(asked.opcode, Opcode::Hello | Opcode::Auth);
         if !is_before_auth && self.authority.caller.is_none() {
-            let text = "nobody has logged in on this connection: send AUTH with an API key";
+            let text = "this connection is not authenticated: send AUTH with an API key";
             return Err(Failure::new(ErrorCode::Unauthenticated, text.to_owned()));
         }
         if !matches!(asked.opcode, Opcode::Unknown(_)) {
@@ -164,14 +160,14 @@ impl Link {
         let text = if self.active.token_of(request_id).is_some() {
             format!("a command with the request ID {request_id} is not answered yet")
         } else if self.is_subscription(asked, payload) {
-            format!("the request ID {request_id} is that of a subscription")
+            format!("the request ID {request_id} is in use by a subscription")
         } else {
             return Ok(());
         };
         Err(Failure::new(ErrorCode::DuplicateRequest, text))
     }
 
-    /// Answers CANCEL.
+    /// Handles CANCEL.
     fn on_cancel(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let target = Fields::read(payload)?.u64("request_id")?;
         let token = self.active.token_of(target);
@@ -187,7 +183,7 @@ impl Link {
         Ok(())
     }
 
-    /// Tells a command not to wait any longer. One that does not wait goes on.
+    /// Cancels a blocking command. Other commands are unaffected.
     pub(super) fn stop(&mut self, token: u32, why: Stop) {
         let Some(entry) = self.active.entry(token) else {
             return;
@@ -199,19 +195,19 @@ impl Link {
         }
     }
 
-    /// Tells all commands not to wait any longer.
+    /// Cancels all blocking commands.
     pub(super) fn stop_all(&mut self, why: Stop) {
         for token in self.active.waiting(|_| true) {
             self.stop(token, why);
         }
     }
 
-    /// Answers with an object of a few fields.
+    /// Replies with a JSON object.
     pub(super) fn say_object(&mut self, asked: Asked, write: impl FnOnce(&mut Writer<'_>)) {
         self.outbound.result(asked, |out| out.object(write));
     }
 
-    /// Tells the engine what has left, at once when it is much.
+    /// Reports drained bytes to the engine, immediately if they reach a quarter of the budget.
     pub(super) fn report_drained(&mut self) {
         if self.is_connected {
             let bytes = self.outbound.take_drained();
@@ -220,7 +216,7 @@ impl Link {
         }
     }
 
-    /// Says that there is no room now.
+    /// An OVERLOADED error with a retry hint.
     pub(super) fn overloaded(&self, text: impl Into<String>) -> Failure {
         Failure {
             retry_after_ms: Some(self.config.limits.retry_after_ms),
@@ -228,7 +224,7 @@ impl Link {
         }
     }
 
-    /// The engine refused for lack of memory or storage.
+    /// The error for a memory or storage shortage.
     pub(super) fn no_room(&self) -> Failure {
         self.overloaded(crate::shortage::cause(self.alarm.as_deref()))
     }

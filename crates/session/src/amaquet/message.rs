@@ -1,4 +1,4 @@
-//! Messages on their way in, in the envelope that every door can read.
+//! Encodes published messages in the envelope that all protocols can read.
 
 use std::collections::BTreeMap;
 
@@ -11,23 +11,22 @@ use crate::batch::position;
 use crate::convert::to_amaquet::content_type;
 use crate::envelope::Envelope;
 
-/// AMQP's number for messages that are written to disk.
+/// AMQP's persistent delivery mode.
 const PERSISTENT: u8 = 2;
 
-/// The four lengths in an envelope.
+/// Total size of an envelope's four length fields.
 const LENGTHS_BYTES: usize = 10;
 
-/// Where a message goes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Address<'a> {
     pub(super) exchange: &'a str,
     pub(super) key: &'a str,
 }
 
-/// Appends the envelope of a message whose names are no longer than [`NAME_BYTES_MAX`].
+/// Appends a message's envelope. Its names must not exceed [`NAME_BYTES_MAX`].
 ///
 /// # Errors
-/// A header cannot be one of AMQP's.
+/// A header is not a valid AMQP header.
 pub(super) fn write_message(
     data: &mut Vec<u8>,
     address: Address<'_>,
@@ -63,7 +62,6 @@ pub(super) fn write_message(
     })
 }
 
-/// Appends a text.
 pub(super) fn append(data: &mut Vec<u8>, text: &str) -> Span {
     let start = data.len();
     data.extend_from_slice(text.as_bytes());
@@ -77,7 +75,7 @@ fn span_since(data: &[u8], start: usize) -> Span {
     }
 }
 
-/// The entries of a table of AMQP; of headers with the same name the last counts.
+/// Encodes headers as an AMQP field table. The last duplicate wins.
 fn header_table(headers: &TextFields<'_>) -> Result<Vec<u8>, RequestError> {
     let mut table = Vec::new();
     if headers.0.is_empty() {

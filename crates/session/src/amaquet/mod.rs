@@ -3,46 +3,42 @@
 //! ```text
 //!                 on_bytes
 //!  socket ──────► frames ─► Link::serve ─► hello, authority, command, ..
-//!                               │ answers at once   │
+//!                               │ immediate replies │
 //!                               ▼                   ▼ next_request
 //!  socket ◄────── Outbound ◄─ replies ◄─────────  engine
 //!         output                        on_event
 //! ```
 //!
-//! A driver treats it as [`crate::Session`] says. Commands are told apart by their request id and
-//! answered as the engine answers them. Everything else is done before the next frame is looked at.
+//! Drive it as described in [`crate::Session`]. Commands are identified by request id and answered
+//! in the engine's order. Other frames complete before the next one is read.
 //!
 //! Where the specification is silent:
 //!
-//! - What is looked at first: whether somebody has logged in (UNAUTHENTICATED), whether there is
-//!   such an opcode, whether the request id is free, whether there is room (OVERLOADED), the
-//!   payload, the permissions. Faults of the frame itself come before all that.
-//! - The time for a frame begins with its first byte and grows by a second for each 64 KiB that
-//!   came, so that a slow line can bring a large payload. It does not run while the server does
-//!   not read.
-//! - A payload counts as declared until its command is answered or may wait; small ones do not
-//!   count (`claims`). One that finds no room: the connection closes without an answer to it.
-//! - Before a close for a fault of a frame, and when the peer sends no more, commands that came
-//!   before are answered; those that wait are cancelled: a connection that was closed looks like
-//!   one whose peer still reads, and what was taken for it would be lost. What such a command has
-//!   taken already goes back.
-//! - CANCEL finds every command that is not answered; one that does not wait goes on and answers as
-//!   it does.
-//! - Answers that took something and were not wholly written when the connection ended go back: the
-//!   item to its list, the lock to who waits for it, messages to their queue. Events that come
-//!   after [`crate::Session::close`] count as not written; what is not offered to the session any
-//!   more, its driver gives back.
-//! - A subscription that ends without its client's doing (its exchange was deleted, the permission
-//!   is gone) is answered once more, with the error.
-//! - Settings of queues that are left out are the broker's defaults; `max_attempts` 0 is without
-//!   end, and a message without a part of the ordering key is refused. A push to a queue that is
-//!   not there, or to a dead-letter queue, fails as a whole, an id that is none by itself.
-//! - `queue.stats` tells the age of the oldest message that could be delivered, and `queue.redrive`
-//!   as `left` how many messages the dead-letter queue has then.
-//! - Of messages that do not fit an answer together those that fit come, and the others go back;
-//!   a pop passes over one that fits none. An event that fits no frame counts as dropped.
-//! - An answer may be longer than `max_payload`, up to the hard limit: text has escapes, and bytes
-//!   become base64.
+//! - Checks run in this order: framing, authentication (UNAUTHENTICATED), opcode, duplicate request
+//!   id, capacity (OVERLOADED), payload, permissions.
+//! - A frame's timeout starts at its first byte and grows by one second per 64 KiB received, so
+//!   that slow links can send large payloads. It does not run while the server is not reading.
+//! - A payload stays reserved until its command is answered or starts blocking; small ones are
+//!   exempt (`claims`). If the reservation fails, the connection closes without a reply to that
+//!   frame.
+//! - On a framing error or end of input, earlier commands are answered, and blocking ones are
+//!   cancelled and their results returned. A closed connection looks like a half-closed one, so
+//!   anything taken for it could be lost.
+//! - CANCEL finds any in-flight command; a non-blocking one completes normally.
+//! - If the connection ends before a reply is fully written, what the reply carried is returned: an
+//!   item to its list, a lock to the next waiter, messages to their queue. Events after
+//!   [`crate::Session::close`] count as unwritten; the driver returns those it no longer offers to
+//!   the session.
+//! - When the server ends a subscription (exchange deleted, permission revoked), it sends a second
+//!   reply with the error.
+//! - Omitted queue settings use the broker's defaults, `max_attempts` 0 is unlimited, and a message
+//!   that lacks part of the ordering key is rejected. A push to a missing or dead-letter queue
+//!   fails as a whole; an invalid id fails individually.
+//! - `queue.stats` reports the age of the oldest deliverable message. `left` of `queue.redrive` is
+//!   the dead-letter queue's size afterwards.
+//! - Messages that do not fit in a reply are requeued, and a pop skips one that fits no reply. An
+//!   event that exceeds the frame size counts as dropped.
+//! - A reply may exceed `max_payload`, up to the hard limit, because of text escapes and base64.
 
 mod active;
 mod authority;
@@ -89,12 +85,11 @@ use subs::Subs;
 
 use crate::requests::Requests;
 
-/// One connection's state. Without I/O, clock and threads.
+/// The state of one connection. It uses no I/O, clock or threads.
 #[derive(Debug)]
 pub struct AmaquetSession {
     link: Link,
     state: State,
-    /// The frame whose beginning is in the input.
     partial: Option<Partial>,
 }
 
@@ -105,15 +100,15 @@ enum State {
     Gone,
 }
 
-/// No request is taken any more; answers under way still go out.
+/// No new requests are read; in-flight replies are still sent.
 #[derive(Clone, Copy, Debug)]
 struct Closing {
-    /// When to close although answers are missing.
+    /// When to close even if replies are outstanding.
     give_up_at: Millis,
 }
 
 impl AmaquetSession {
-    /// A connection that was just accepted.
+    /// Creates the session for a newly accepted connection.
     #[must_use]
     pub fn new(conn: ConnId, config: Arc<AmaquetConfig>, now: Millis) -> Self {
         let authority = Authority::new(config.authentication);
@@ -148,7 +143,7 @@ impl AmaquetSession {
         }
     }
 
-    /// Takes no more, and closes when all that does not wait is answered.
+    /// Stops reading, and closes once all non-blocking commands are answered.
     fn finish(&mut self) {
         if matches!(self.state, State::Open) {
             self.link.stop_all(Stop::Closing);

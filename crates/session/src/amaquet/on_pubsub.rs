@@ -1,4 +1,4 @@
-//! `pubsub.*`: what the engine is asked, and what it answered.
+//! The `pubsub.*` commands.
 
 use bytes::Bytes;
 use tanda_engine::{
@@ -16,10 +16,10 @@ use super::message::{Address, write_message};
 use super::outbound::Asked;
 
 impl Link {
-    /// Begins `pubsub.publish`.
+    /// Starts `pubsub.publish`.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The command is invalid or over a limit.
     pub(super) fn on_publish(
         &mut self,
         begun: Begun,
@@ -50,10 +50,10 @@ impl Link {
         Ok(())
     }
 
-    /// Begins `pubsub.channels`.
+    /// Starts `pubsub.channels`.
     ///
     /// # Errors
-    /// There is no room.
+    /// Too many commands are in flight.
     pub(super) fn on_channels(
         &mut self,
         begun: Begun,
@@ -67,7 +67,6 @@ impl Link {
         self.ask(begun, Call::Channels, request)
     }
 
-    /// Answers `pubsub.publish`.
     pub(super) fn say_published(&mut self, entry: &Entry, results: &[PublishResult]) {
         let asked = Asked::command(entry.request_id);
         let result = results.first().copied();
@@ -86,7 +85,6 @@ impl Link {
         self.say_object(asked, |out| out.key("receivers").u64(receivers.into()));
     }
 
-    /// Answers `pubsub.channels`.
     pub(super) fn say_channels(&mut self, entry: &Entry, reply: AdminReply) {
         let AdminReply::Channels(result) = reply else {
             return self.say_confused(entry);

@@ -1,4 +1,4 @@
-//! `queue.*`: what the engine is asked.
+//! Converts `queue.*` commands to engine requests.
 
 use std::borrow::Cow;
 
@@ -22,10 +22,10 @@ use super::queue_replies::{Named, no_queue};
 use super::queue_settings;
 
 impl Link {
-    /// Begins a command on queues.
+    /// Starts a queue command.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The command is invalid or over a limit.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "no other command is about queues"
@@ -88,7 +88,7 @@ impl Link {
     }
 
     fn on_push(&mut self, begun: Begun, push: &QueuePush<'_>) -> Result<(), Failure> {
-        // Only a dead-letter queue has a longer name, and no envelope could hold it.
+        // Only a dead-letter queue can have a longer name, which would not fit in an envelope.
         if push.queue.0.len() > NAME_BYTES_MAX {
             return Err(no_queue(&push.queue.0));
         }
@@ -118,7 +118,7 @@ impl Link {
         Ok(())
     }
 
-    /// What else a message says of itself.
+    /// Adds a message's target and scheduling metadata to its item.
     fn pushed(
         &self,
         data: &mut Vec<u8>,
@@ -162,7 +162,6 @@ impl Link {
         self.ask_pop(begun, spec, wait)
     }
 
-    /// Asks the engine for leases.
     pub(super) fn ask_pop(
         &mut self,
         begun: Begun,
@@ -196,8 +195,8 @@ impl Link {
         self.settle(begun, &nack.queue.0, &nack.ids, fail, data)
     }
 
-    /// Settles messages; what cannot be an id is none of them. A span of the settlement lies in
-    /// `data`.
+    /// Settles messages, skipping malformed ids. `data` holds the bytes that the settlement's span
+    /// refers to.
     fn settle(
         &mut self,
         begun: Begun,

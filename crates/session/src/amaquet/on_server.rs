@@ -1,4 +1,4 @@
-//! `server.info`: what the engine counted, and what the server knows of itself.
+//! The `server.info` command.
 
 use tanda_engine::AdminReply;
 
@@ -7,7 +7,6 @@ use super::link::Link;
 use super::outbound::Asked;
 
 impl Link {
-    /// Answers `server.info`.
     pub(super) fn say_info(&mut self, entry: &Entry, reply: &AdminReply) {
         let AdminReply::VhostCounts(counts) = reply else {
             return self.say_confused(entry);

@@ -1,4 +1,4 @@
-//! Frames on their way to the peer.
+//! Outgoing frames.
 
 use std::ops::{Deref, DerefMut};
 
@@ -10,7 +10,6 @@ use tanda_wire::amaquet::{ErrorCode, Header, Opcode};
 use super::undelivered::Lot;
 use crate::outflow::Outflow;
 
-/// The outbound side of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Outbound {
     flow: Outflow<Lot>,
@@ -30,7 +29,7 @@ impl DerefMut for Outbound {
     }
 }
 
-/// Which request is answered.
+/// Identifies the request that a reply belongs to.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Asked {
     pub(super) opcode: Opcode,
@@ -38,7 +37,6 @@ pub(super) struct Asked {
 }
 
 impl Asked {
-    /// A command.
     pub(super) const fn command(request_id: u64) -> Self {
         let opcode = Opcode::Command;
         Self { opcode, request_id }
@@ -50,7 +48,7 @@ impl Asked {
 }
 
 impl Outbound {
-    /// Answers that it went well, or that the answer is too large.
+    /// Writes a success reply, or an error if it is too large.
     pub(super) fn result(&mut self, asked: Asked, write: impl FnOnce(&mut Writer<'_>)) {
         let mut written = Ok(());
         self.raw(|out| written = write_result(out, asked.header(), PAYLOAD_BYTES_HARD_MAX, write));
@@ -59,13 +57,13 @@ impl Outbound {
         }
     }
 
-    /// Answers what went wrong.
+    /// Writes an error reply.
     pub(super) fn failure(&mut self, asked: Asked, failure: &Failure) {
         self.raw(|out| write_failure(out, asked.header(), failure));
     }
 }
 
-/// An answer that does not fit a frame.
+/// The error for a reply that exceeds the frame size.
 pub(super) fn too_large(error: PayloadTooLarge) -> Failure {
     Failure::new(ErrorCode::PayloadTooLarge, error.to_string())
 }

@@ -1,7 +1,7 @@
-//! `queue.pop` and `queue.peek`: messages on their way to the peer.
+//! Replies to `queue.pop` and `queue.peek`.
 //!
-//! Messages that do not fit a frame beside the others go back; those that fit none at all are not
-//! offered to this door again.
+//! Messages that do not fit in the reply are requeued. Those too large for any reply are not
+//! offered to Amaquet again.
 
 use tanda_engine::{DeliveryBatch, DeliveryItem, FrameLimit, GetError, GetSpec, Got, SettleItem};
 use tanda_wire::amaquet::ErrorCode;
@@ -19,14 +19,14 @@ use crate::convert::Unfit;
 use crate::convert::to_amaquet::{headers, payload};
 use crate::own_settlements::OwnSettlements;
 
-/// Bytes around the messages of an answer, at most.
+/// Upper bound of a reply's size without its messages.
 const AROUND_BYTES: usize = 64;
 
 impl Link {
-    /// Answers `queue.pop`.
+    /// Replies to `queue.pop`.
     ///
     /// # Errors
-    /// Nothing was said, as none of the messages fits an answer.
+    /// No message fits in a reply, so none was written.
     pub(super) fn say_popped(
         &mut self,
         entry: &Entry,
@@ -47,7 +47,7 @@ impl Link {
         Ok(())
     }
 
-    /// Asks for what is behind messages that fit no answer.
+    /// Repeats a pop whose messages were all oversized.
     pub(super) fn pop_again(&mut self, mut entry: Entry, spec: GetSpec) {
         if entry.stopped.is_some() {
             return self.say_stopped(&entry);
@@ -89,7 +89,7 @@ impl Link {
         Ok(())
     }
 
-    /// Remembers what is on its way, and gives back what is not.
+    /// Tracks the messages in the reply and requeues the rest.
     fn keep_lots(&mut self, batch: &DeliveryBatch, taken: &[(&DeliveryBatch, &DeliveryItem)]) {
         let items = taken.iter().map(|(_, item)| *item);
         self.outbound.note_lot(Lot::popped_of(batch, items));
@@ -100,7 +100,6 @@ impl Link {
         }
     }
 
-    /// Answers `queue.peek`.
     pub(super) fn say_peeked(&mut self, entry: &Entry, queue: &str, got: Result<Got, GetError>) {
         let asked = Asked::command(entry.request_id);
         let batch = match got {
@@ -133,7 +132,7 @@ impl Link {
     }
 }
 
-/// As many messages as fit an answer together; one that fits none is passed over.
+/// The messages that fit in one reply, skipping those that are too large.
 fn fitting<'a>(
     all: &[(&'a DeliveryBatch, &'a DeliveryItem)],
 ) -> Vec<(&'a DeliveryBatch, &'a DeliveryItem)> {

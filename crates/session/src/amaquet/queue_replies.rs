@@ -1,4 +1,4 @@
-//! `queue.*`: what the engine answered.
+//! Replies to `queue.*` commands.
 
 use tanda_engine::{
     AdminReply, AdminRequest, DeleteQueueError, FrameLimit, GetError, GetSpec, Got, PublishError,
@@ -14,21 +14,20 @@ use super::command::{Begun, Call};
 use super::link::Link;
 use super::outbound::Asked;
 
-/// What stood for a message.
+/// A message id as the client gave it.
 #[derive(Debug)]
 pub(super) struct Named {
     pub(super) text: Box<str>,
-    /// It can be the id of one.
+    /// Whether `text` is a well-formed id.
     pub(super) is_id: bool,
 }
 
 impl Link {
-    /// Answers `queue.push`.
     pub(super) fn say_pushed(&mut self, entry: &Entry, queue: &str, results: &[PublishResult]) {
         let asked = Asked::command(entry.request_id);
         let of_all = results.iter().find_map(|result| match result {
             PublishResult::Refused(PublishError::Overloaded) => {
-                Some(self.overloaded("too much waits for the script of the queue"))
+                Some(self.overloaded("too many messages are waiting for the queue's script"))
             }
             PublishResult::Refused(PublishError::QueueNotFound) => Some(no_queue(queue)),
             PublishResult::Refused(PublishError::ReservedQueueName) => {
@@ -56,7 +55,7 @@ impl Link {
         });
     }
 
-    /// Why one message was not stored.
+    /// The error for a message that was not stored.
     pub(super) fn push_failure(&self, result: PublishResult) -> Option<Failure> {
         let error = match result {
             PublishResult::Stored(_) | PublishResult::Duplicate(_) | PublishResult::Sent { .. } => {
@@ -66,11 +65,14 @@ impl Link {
             PublishResult::Refused(error) => error,
         };
         let (code, text) = match error {
-            PublishError::QueueNotFound => (ErrorCode::NotFound, "no queue takes it"),
+            PublishError::QueueNotFound => (ErrorCode::NotFound, "no queue accepts the message"),
             PublishError::ReservedQueueName => {
                 (ErrorCode::BadRequest, "dead-letter queues take no messages")
             }
-            PublishError::Forbidden => (ErrorCode::Forbidden, "the caller may not publish there"),
+            PublishError::Forbidden => (
+                ErrorCode::Forbidden,
+                "the caller lacks permission to publish to this target",
+            ),
             PublishError::OrderingKeyMissing => (
                 ErrorCode::BadRequest,
                 "the message lacks a part of the queue's ordering_key",
@@ -90,12 +92,14 @@ impl Link {
                 "the queue's on_enqueue script took too long on the message",
             ),
             PublishError::Overloaded => {
-                return Some(self.overloaded("too much waits for the script of the queue"));
+                return Some(
+                    self.overloaded("too many messages are waiting for the queue's script"),
+                );
             }
             PublishError::ExchangeNotFound => (ErrorCode::NotFound, "key not found"),
             PublishError::ExchangeInternal => (
                 ErrorCode::WrongType,
-                "the exchange takes messages from other exchanges only",
+                "the exchange is internal and accepts messages only from other exchanges",
             ),
             PublishError::ExchangeNotTopic => (
                 ErrorCode::WrongType,
@@ -105,14 +109,14 @@ impl Link {
                 return Some(self.overloaded(crate::batch::ROUTE_TOO_COSTLY));
             }
             PublishError::TooManyExchanges => {
-                return Some(self.overloaded("there is no room for more exchanges"));
+                return Some(self.overloaded("the exchange limit is reached"));
             }
             PublishError::Storage => return Some(self.no_room()),
         };
         Some(Failure::new(code, text.to_owned()))
     }
 
-    /// Answers `queue.ack`, `queue.nack` and `queue.extend`.
+    /// Replies to `queue.ack`, `queue.nack` and `queue.extend`.
     pub(super) fn say_settled(
         &mut self,
         entry: &Entry,
@@ -134,8 +138,8 @@ impl Link {
         });
     }
 
-    /// Answers `queue.create`, `queue.stats`, `queue.redrive` and `queue.delete`, or asks what is
-    /// missing for that.
+    /// Replies to `queue.create`, `queue.stats`, `queue.redrive` and `queue.delete`, or sends their
+    /// follow-up request.
     pub(super) fn on_queue_reply(&mut self, entry: Entry, reply: AdminReply) {
         let asked = Asked::command(entry.request_id);
         let failure = match (&entry.call, reply) {
@@ -152,7 +156,8 @@ impl Link {
                 return self.say_object(asked, |out| out.key("deleted").bool(false));
             }
             (Call::Delete(queue), AdminReply::Deleted(Err(DeleteQueueError::ReservedName))) => {
-                let text = format!("queue is {queue:?}; a dead-letter queue goes with its queue");
+                let text =
+                    format!("queue is {queue:?}; a dead-letter queue is deleted with its queue");
                 Failure::new(ErrorCode::BadRequest, text)
             }
             (Call::Delete(queue), AdminReply::Deleted(Err(DeleteQueueError::Exclusive))) => {
@@ -200,7 +205,7 @@ impl Link {
         self.outbound.failure(asked, &failure);
     }
 
-    /// How old the oldest ready message is, the engine is asked, too.
+    /// Requests the oldest ready message, for its age.
     fn ask_oldest(&mut self, entry: Entry, counts: QueueCounts) {
         let Call::Stats(queue) = &entry.call else {
             return;
@@ -218,7 +223,7 @@ impl Link {
         }
     }
 
-    /// How many dead letters are left, the engine is asked, too.
+    /// Requests the number of remaining dead letters.
     fn ask_left(&mut self, entry: Entry, redriven: u64) {
         let Call::Redrive(queue) = &entry.call else {
             return;
@@ -235,7 +240,6 @@ impl Link {
         }
     }
 
-    /// Answers `queue.stats`.
     pub(super) fn say_stats(
         &mut self,
         entry: &Entry,
@@ -289,15 +293,16 @@ fn write_settled(out: &mut Writer<'_>, text: &str, result: Option<&SettleResult>
             ErrorCode::NotFound,
             "the message is not leased from this queue",
         ),
-        Some(Err(SettleError::Forbidden)) => {
-            (ErrorCode::Forbidden, "the caller may not consume there")
-        }
+        Some(Err(SettleError::Forbidden)) => (
+            ErrorCode::Forbidden,
+            "the caller lacks permission to consume from this queue",
+        ),
         None => (ErrorCode::BadRequest, "it is no id of a message"),
     };
     write_error(out, &Failure::new(code, text.to_owned()));
 }
 
-/// The error of one item of many.
+/// Writes the error of one batch item.
 fn write_error(out: &mut Writer<'_>, failure: &Failure) {
     out.key("error").object(|out| {
         out.key("code").str(failure.code.name());
@@ -308,14 +313,12 @@ fn write_error(out: &mut Writer<'_>, failure: &Failure) {
     });
 }
 
-/// There is no such queue.
 pub(super) fn no_queue(queue: &str) -> Failure {
     let shown: String = queue.chars().take(256).collect();
     Failure::new(ErrorCode::NotFound, format!("there is no queue {shown:?}"))
 }
 
 impl Link {
-    /// The engine refused something of the topology.
     pub(super) fn topology_failure(&self, error: TopologyError) -> Failure {
         let code = match error.code {
             TopologyCode::AccessRefused => ErrorCode::Forbidden,

@@ -1,4 +1,4 @@
-//! The settings of a new queue, in the engine's terms.
+//! Converts `queue.create` settings to a queue specification.
 
 use std::borrow::Cow;
 
@@ -13,10 +13,10 @@ use tanda_wire::amaquet::envelope::Failure;
 use super::fields::out_of_limits;
 use super::link::Link;
 
-/// What a `queue.create` asks for in a virtual host.
+/// Builds the queue specification.
 ///
 /// # Errors
-/// A part of a key is none.
+/// A key part is invalid.
 pub(super) fn spec(vhost: VhostId, create: &QueueCreate<'_>) -> Result<QueueSpec, Failure> {
     let backoff = create.backoff.map(|backoff| match backoff {
         command::Backoff::None => Backoff::None,
@@ -104,7 +104,6 @@ fn key_part(part: &str, for_dedup: bool) -> Option<KeyPart> {
 }
 
 impl Link {
-    /// Why a queue was not made.
     pub(super) fn create_failure(&self, queue: &str, error: &CreateQueueError) -> Failure {
         let (code, text) = match error {
             CreateQueueError::AlreadyExists => (
@@ -113,9 +112,7 @@ impl Link {
             ),
             CreateQueueError::ReservedName => (
                 ErrorCode::BadRequest,
-                format!(
-                    "queue is {queue:?}; names that end in .dlq are those of dead-letter queues"
-                ),
+                format!("queue is {queue:?}; the .dlq suffix is reserved for dead-letter queues"),
             ),
             CreateQueueError::InvalidSetting { setting, problem } => {
                 let setting = match *setting {
@@ -126,14 +123,14 @@ impl Link {
             }
             CreateQueueError::ScriptsUnsupported => (
                 ErrorCode::BadRequest,
-                "this server runs no scripts".to_owned(),
+                "scripts are disabled on this server".to_owned(),
             ),
             CreateQueueError::ScriptRefused { problem } => (ErrorCode::BadRequest, problem.clone()),
             CreateQueueError::TooManyQueues { max } => {
-                return self.overloaded(format!("there is no room for more than {max} queues"));
+                return self.overloaded(format!("the limit of {max} queues is reached"));
             }
             CreateQueueError::VhostNotFound => {
-                let text = format!("the virtual host {:?} is gone", self.config.vhost);
+                let text = format!("the virtual host {:?} was deleted", self.config.vhost);
                 (ErrorCode::NotFound, text)
             }
             CreateQueueError::Storage => return self.no_room(),

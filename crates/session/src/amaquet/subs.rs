@@ -1,7 +1,7 @@
 //! SUBSCRIBE, UNSUBSCRIBE and events.
 //!
-//! A subscription is a watch of the engine: what it does not take in time is lost, and counted. So
-//! that the engine knows how much is under way, it is told how many events have left.
+//! A subscription is an engine watch: events that overflow its buffer are dropped and counted. The
+//! session reports written events so that the engine knows how many are in flight.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,27 +19,24 @@ use super::time::TimeText;
 use crate::convert::to_amaquet::payload;
 use crate::pending::consumer_token;
 
-/// Events of a subscription under way when nothing else is asked for.
+/// Default maximum of in-flight events per subscription.
 const BUFFER_DEFAULT: u64 = 256;
-/// Most events that can be asked for.
 const BUFFER_MAX: u64 = 65_536;
 
-/// How long the engine may wait to hear that events have left, unless it is a good part of the
-/// buffer.
+/// Maximum delay before written events are reported, if they are under a quarter of the buffer.
 const LEFT_HOLD_MS: u64 = 20;
 
 /// Key and channel.
 type Name = (Box<str>, Box<str>);
 
-/// A subscription.
 #[derive(Debug)]
 struct Sub {
     request_id: u64,
     name: Name,
     buffer: u32,
-    /// Events that have left and were not told of.
+    /// Events written but not yet reported to the engine.
     left: u32,
-    /// Events that the peer does not get, as they fit no frame.
+    /// Events dropped for exceeding the frame size.
     lost: u64,
 }
 
@@ -50,29 +47,29 @@ pub(super) struct Subs {
     by_name: BTreeMap<Name, u32>,
     by_id: BTreeMap<u64, u32>,
     made: u32,
-    /// The one that the engine has not answered.
+    /// The subscription that awaits the engine's reply.
     starting: Option<u32>,
-    /// Events on their way: where each ends in the stream, and whose it is.
+    /// Unwritten events, as (end offset in the stream, subscription token).
     under_way: VecDeque<(u64, u32)>,
-    /// When the engine must be told of events that have left.
+    /// When written events must be reported.
     left_due: Option<Millis>,
     time: TimeText,
 }
 
 impl Subs {
-    /// Whether one has begun that the engine has not answered.
+    /// Whether a subscription awaits the engine's reply.
     pub(super) const fn are_starting(&self) -> bool {
         self.starting.is_some()
     }
 
-    /// The key and channel of the subscription of a request id.
+    /// The key and channel of the subscription with this request id.
     fn name_of(&self, request_id: u64) -> Option<(&str, &str)> {
         let sub = self.by_token.get(self.by_id.get(&request_id)?)?;
         let (key, channel) = &sub.name;
         Some((key, channel))
     }
 
-    /// When the engine must be told of events that have left.
+    /// When written events must be reported.
     pub(super) const fn deadline(&self) -> Option<Millis> {
         self.left_due
     }
@@ -95,7 +92,7 @@ impl Subs {
         Some(sub)
     }
 
-    /// Panics when the tables contradict each other.
+    /// Panics if the indexes are inconsistent.
     pub(super) fn assert_invariants(&self) {
         let all = self.by_token.len();
         assert_eq!(all, self.by_name.len(), "subscriptions by name");
@@ -103,12 +100,12 @@ impl Subs {
         let starting = self
             .starting
             .is_none_or(|it| self.by_token.contains_key(&it));
-        assert!(starting, "a subscription that starts is there");
+        assert!(starting, "the starting subscription exists");
     }
 }
 
 impl Link {
-    /// Whether a request id is that of a subscription, unless the request replaces it.
+    /// Whether the request id belongs to a subscription that this request does not replace.
     pub(super) fn is_subscription(&self, asked: Asked, payload: &[u8]) -> bool {
         let Some((key, channel)) = self.subs.name_of(asked.request_id) else {
             return false;
@@ -123,10 +120,10 @@ impl Link {
         !(same("key", key) && same("channel", channel))
     }
 
-    /// Begins SUBSCRIBE.
+    /// Starts SUBSCRIBE.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The request is invalid, forbidden or over the limit.
     pub(super) fn on_subscribe(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let fields = Fields::read(payload)?;
         let name = name_in(fields)?;
@@ -171,7 +168,7 @@ impl Link {
         Ok(())
     }
 
-    /// The engine has begun a watch, or refused it.
+    /// Handles the engine's reply to a watch request.
     pub(super) fn on_watching(&mut self, token: u32, result: Result<(), TopologyError>) {
         if self.subs.starting == Some(token) {
             self.subs.starting = None;
@@ -198,10 +195,10 @@ impl Link {
         }
     }
 
-    /// Answers UNSUBSCRIBE.
+    /// Handles UNSUBSCRIBE.
     ///
     /// # Errors
-    /// The payload makes no sense.
+    /// The payload is malformed.
     pub(super) fn on_unsubscribe(&mut self, asked: Asked, payload: &[u8]) -> Result<(), Failure> {
         let name = name_in(Fields::read(payload)?)?;
         let token = self.subs.by_name.get(&name).copied();
@@ -250,13 +247,13 @@ impl Link {
         let end = self.outbound.queued();
         self.subs.under_way.push_back((end, token));
         if written.is_err() {
-            // Nothing of it has to leave.
+            // Nothing was queued, so count the event as written.
             self.outbound.on_written(0);
             self.count_left();
         }
     }
 
-    /// The engine ended a watch: its exchange is gone.
+    /// Ends a subscription whose exchange was deleted.
     pub(super) fn on_watch_ended(&mut self, token: u32) {
         let text = "the key of the subscription was deleted";
         let failure = Failure::new(ErrorCode::NotFound, text.to_owned());
@@ -265,7 +262,7 @@ impl Link {
         }
     }
 
-    /// Ends subscriptions to what the caller may not consume (any more), and says so.
+    /// Ends, with an error reply, the subscriptions that the caller is no longer permitted.
     pub(super) fn end_forbidden_subscriptions(&mut self) {
         let may = |sub: &Sub| self.authority.may(Permission::Consume, &sub.name.0);
         let all = self.subs.by_token.iter();
@@ -276,11 +273,11 @@ impl Link {
         let (code, text) = match self.authority.caller {
             Some(_) => (
                 ErrorCode::Forbidden,
-                "the permission to consume this was taken away",
+                "the consume permission for this subscription was revoked",
             ),
             None => (
                 ErrorCode::Unauthenticated,
-                "the API key of this connection is no good any more",
+                "the API key of this connection was revoked or has expired",
             ),
         };
         let failure = Failure::new(code, text.to_owned());
@@ -291,7 +288,7 @@ impl Link {
         }
     }
 
-    /// Ends all subscriptions: the connection is about to close.
+    /// Ends all subscriptions before closing.
     pub(super) fn end_subscriptions(&mut self) {
         let all: Vec<u32> = self.subs.by_token.keys().copied().collect();
         for token in all {
@@ -301,7 +298,7 @@ impl Link {
         }
     }
 
-    /// Notes which events have left; tells the engine at once when it is a good part of a buffer.
+    /// Counts written events, and reports them immediately at a quarter of the buffer.
     pub(super) fn count_left(&mut self) {
         let written = self.outbound.queued() - self.outbound.unwritten();
         while let Some((end, token)) = self.subs.under_way.front().copied()
@@ -321,7 +318,7 @@ impl Link {
         }
     }
 
-    /// Tells the engine of all events that have left.
+    /// Reports all written events once the delay has passed.
     pub(super) fn report_left_when_due(&mut self) {
         if self.subs.left_due.is_none_or(|at| at > self.now) {
             return;
@@ -363,7 +360,8 @@ fn name_in(fields: Fields<'_>) -> Result<Name, Failure> {
     Ok((text("key")?, text("channel")?))
 }
 
-/// Behind a `#` a match may stand at each word of the pattern at once, and publishers pay for each.
+/// Limits the words after a `#`: the matcher may be at all of them at once, and publishers pay for
+/// each.
 fn check_pattern(pattern: &str) -> Result<(), Failure> {
     const WORDS_MAX: usize = 8;
     let from_hash = pattern.split('.').skip_while(|word| *word != "#");

@@ -1,10 +1,10 @@
-//! Times as texts (RFC 3339).
+//! RFC 3339 timestamps.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use tanda_engine::Millis;
 
-/// The text of the time that was last asked for: under load many events have the same.
+/// Caches the last formatted timestamp, which many events share under load.
 #[derive(Debug, Default)]
 pub(super) struct TimeText(Option<(Millis, String)>);
 
@@ -15,7 +15,7 @@ impl TimeText {
     }
 }
 
-/// Milliseconds since 1970 as a text in UTC.
+/// Formats Unix milliseconds in UTC.
 fn rfc3339(at: Millis) -> String {
     // `humantime` fails after the year 9999, and the calendar repeats every 400 years.
     const CYCLE_MS: u64 = 146_097 * 86_400_000;
@@ -33,7 +33,7 @@ mod tests {
     #[test]
     fn times_are_what_other_programs_say() {
         let mut time = TimeText::default();
-        // By date(1).
+        // Expected values from date(1).
         for (ms, text) in [
             (0, "1970-01-01T00:00:00.000Z"),
             (951_782_399_999, "2000-02-28T23:59:59.999Z"),

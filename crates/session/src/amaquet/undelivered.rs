@@ -1,4 +1,4 @@
-//! Answers that took something and never reached their client: it goes back.
+//! Returns items, locks and messages whose reply never reached the client.
 
 use tanda_engine::{
     DeliveryBatch, DeliveryItem, KeyAnswer, Millis, Request, SettleBatch, SettleItem, VhostId,
@@ -7,26 +7,24 @@ use tanda_engine::{
 use super::link::Link;
 use crate::pending::NO_ANSWER;
 
-/// What an answer took.
+/// What a reply acquired for its client.
 #[derive(Debug)]
 pub(super) enum Lot {
-    /// An item of a list, or a lock that was waited for.
+    /// A list item, or a lock granted after a wait.
     Keys {
         token: u32,
         vhost: VhostId,
         answer: Box<KeyAnswer>,
     },
-    /// Messages of a queue that were leased together, without their contents.
+    /// Messages leased together, without their contents.
     Popped(Box<DeliveryBatch>),
 }
 
 impl Lot {
-    /// The messages of a batch.
     pub(super) fn popped(batch: &DeliveryBatch) -> Self {
         Self::popped_of(batch, batch.items.iter())
     }
 
-    /// These messages of a batch.
     pub(super) fn popped_of<'a>(
         batch: &DeliveryBatch,
         items: impl Iterator<Item = &'a DeliveryItem>,
@@ -39,13 +37,13 @@ impl Lot {
     }
 }
 
-/// Whether the messages of a batch are shown without being leased.
+/// Whether the batch was peeked rather than leased.
 pub(super) fn is_look(batch: &DeliveryBatch) -> bool {
     batch.lease_expires_at == Millis(0)
 }
 
 impl Link {
-    /// Gives messages back that this client does not get.
+    /// Requeues messages that this client will not receive.
     pub(super) fn settle_own(&mut self, items: Vec<SettleItem>) {
         let batch = SettleBatch {
             items,
@@ -55,7 +53,7 @@ impl Link {
         self.requests.push(Request::Settle { reply, batch });
     }
 
-    /// Gives something back whose client is gone.
+    /// Returns a reply's acquisition to the engine.
     pub(super) fn give_back_of_gone(&mut self, lot: Lot) {
         let request = match lot {
             Lot::Keys {

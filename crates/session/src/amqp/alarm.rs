@@ -1,4 +1,4 @@
-//! Something runs short in the broker: who publishes has to wait, and is told why.
+//! Resource alarms: publishers are blocked and notified.
 
 use tanda_wire::amqp::{Arguments, FrameType, ShortStr, Split, connection, split_frame};
 
@@ -6,7 +6,7 @@ use super::link::Link;
 use super::open::Open;
 
 impl Open {
-    /// Who publishes hears of the alarm once, and once that it is over.
+    /// Notifies a publisher once when an alarm starts and once when it clears.
     pub(super) fn report_alarm(&mut self, link: &mut Link) {
         match &link.alarm {
             Some(reason) if self.is_publisher && !self.said_blocked => {
@@ -27,7 +27,7 @@ impl Open {
         }
     }
 
-    /// The peer publishes.
+    /// Marks the connection as a publisher.
     #[inline]
     pub(super) fn note_publisher(&mut self, link: &mut Link) {
         if !self.is_publisher {
@@ -37,7 +37,7 @@ impl Open {
     }
 }
 
-/// Whether the peer closes the connection somewhere in these bytes, which begin with a frame.
+/// Whether `input`, which starts at a frame boundary, contains `connection.close`.
 pub(super) fn holds_close(mut input: &[u8], frame_max: u32) -> bool {
     let close = const { connection::Close::ID.to_bytes() };
     while let Ok(Split::Frame(frame)) = split_frame(input, frame_max) {

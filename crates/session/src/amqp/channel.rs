@@ -1,4 +1,4 @@
-//! One channel: what its peer may say now, and what it has given and taken.
+//! Per-channel state.
 
 use std::collections::BTreeMap;
 
@@ -9,77 +9,72 @@ use crate::batch;
 use crate::permits::Written;
 use crate::unacked::{HeldMessage, Unacked};
 
-/// Number of a channel, and which opening of that number it was.
+/// A channel number and the epoch that distinguishes its reopenings.
 pub(super) type ChannelEpoch = (u16, u32);
 
-/// Messages of one read, of any channels.
+/// The messages of one read, across channels.
 pub(super) type Batch = batch::Batch<ChannelEpoch>;
 
-/// Messages of one channel.
+/// A batch's run of messages from one channel.
 pub(super) type Segment = batch::Segment<ChannelEpoch>;
 
-/// Messages on their way.
+/// A batch that awaits the engine's reply.
 pub(crate) type Published = batch::Published<ChannelEpoch>;
 
-/// Whether frames of a channel are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ChannelState {
-    /// Yes.
     Open,
-    /// The server closed it: everything but the peer's answer to that is dropped.
+    /// Closed by the server. Frames are dropped until the peer confirms.
     Closing,
 }
 
-/// One channel.
 #[derive(Debug)]
 pub(super) struct Channel {
     pub(super) number: u16,
-    /// Which channel of the connection this is, whatever its number.
+    /// Unique per opened channel on this connection.
     pub(super) epoch: u32,
     pub(super) state: ChannelState,
-    /// The engine owes an answer without which no further frame of this channel is taken.
+    /// Waiting for an engine reply; no further frames of this channel are processed.
     pub(super) is_busy: bool,
-    /// What an empty queue name stands for.
+    /// The queue that an empty queue name refers to.
     pub(super) last_queue: Option<String>,
-    /// Consumers by their tags: the tokens they have on this connection.
+    /// Consumer tokens by consumer tag.
     pub(super) consumers: BTreeMap<Box<str>, u32>,
-    /// The queue in which replies to this channel arrive.
+    /// The channel's direct reply-to queue.
     pub(super) reply_queue: Option<String>,
-    /// The delivery tag given last.
+    /// The last delivery tag assigned.
     pub(super) last_tag: u64,
     pub(super) unacked: Unacked,
-    /// Of each consumer that starts; 0 = no limit.
+    /// Prefetch limit for each new consumer; 0 = unlimited.
     pub(super) prefetch: u16,
-    /// Of all consumers together.
+    /// Prefetch limit shared by all consumers.
     pub(super) shared_prefetch: Option<u16>,
     pub(super) mode: Mode,
     pub(super) partial: Partial,
-    /// The exchange that was published to last, by permission.
+    /// The last exchange that passed the write permission check.
     pub(super) written: Option<Written>,
 }
 
-/// What becomes of publishes and settlements.
 #[derive(Debug)]
 pub(super) enum Mode {
-    /// Nobody hears of it.
+    /// No confirms and no transaction.
     Plain,
-    /// Publishes are confirmed.
     Confirm(Confirms),
-    /// They wait for a commit.
+    /// Publishes and settlements wait for a commit.
     Tx(Box<Tx>),
 }
 
-/// What waits for a commit.
+/// An uncommitted transaction.
 #[derive(Debug, Default)]
 pub(super) struct Tx {
     pub(super) batch: Batch,
     /// Taken from the channel's unacked messages.
     pub(super) settled: Vec<(u64, HeldMessage, Settlement)>,
-    /// The exchange that was found to exist last.
+    /// The last exchange verified to exist.
     pub(super) found: Option<Vec<u8>>,
 }
 
-/// What must come next of a message.
+/// The next expected frame of a publish.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Phase {
     /// A method.
@@ -87,22 +82,23 @@ pub(super) enum Phase {
     Idle,
     /// The content header.
     Header,
-    /// So many bytes of body.
+    /// A body frame, with this many bytes remaining.
     Body(u64),
 }
 
-/// A message of which not all has come.
+/// A partially received message.
 #[derive(Debug, Default)]
 pub(super) struct Partial {
     pub(super) phase: Phase,
-    /// Its envelope grows at the end of the connection's batch, from there on; else in `own`.
+    /// The envelope's offset if it is being built at the end of the connection's batch; otherwise
+    /// it is in `own`.
     pub(super) tail_at: Option<usize>,
     pub(super) own: Vec<u8>,
     pub(super) mandatory: bool,
-    /// Ranges count from the start of the envelope.
+    /// Spans are relative to the start of the envelope.
     pub(super) item: PublishItem,
     pub(super) extra_keys: Vec<Span>,
-    /// What has to stand behind the envelope: keys that are not in it.
+    /// BCC keys, which are stored after the envelope.
     pub(super) bcc: Vec<Vec<u8>>,
     pub(super) number_key: Option<String>,
 }
@@ -127,8 +123,7 @@ impl Channel {
         }
     }
 
-    /// Bytes it holds for its peer: of messages that have not come whole, or wait for a commit,
-    /// and of what it remembers of deliveries.
+    /// Memory held for partial messages, the open transaction and unacked deliveries.
     pub(super) fn held_bytes(&self) -> usize {
         let tx = match &self.mode {
             Mode::Tx(tx) => tx.batch.data.len() + tx.settled.len() * HeldMessage::BYTES,
@@ -138,7 +133,7 @@ impl Channel {
     }
 }
 
-/// The channels of one connection, by number. Any number may be used, so this is no array.
+/// A connection's channels. Channel numbers are sparse, so this is a map.
 #[derive(Debug, Default)]
 pub(super) struct Channels {
     by_number: BTreeMap<u16, Box<Channel>>,
@@ -146,40 +141,35 @@ pub(super) struct Channels {
 }
 
 impl Channels {
-    /// The channel of a number.
     #[inline]
     pub(super) fn find(&mut self, number: u16) -> Option<&mut Channel> {
         self.by_number.get_mut(&number).map(Box::as_mut)
     }
 
-    /// The same, to look at.
     pub(super) fn peek(&self, number: u16) -> Option<&Channel> {
         self.by_number.get(&number).map(Box::as_ref)
     }
 
-    /// How many are open or closing.
+    /// The number of open or closing channels.
     pub(super) fn count(&self) -> usize {
         self.by_number.len()
     }
 
-    /// Opens a number that is not in use.
+    /// Opens a channel on an unused number.
     pub(super) fn open(&mut self, number: u16) {
         self.epochs = self.epochs.wrapping_add(1);
         let slot = self.by_number.entry(number);
         slot.or_insert_with(|| Box::new(Channel::new(number, self.epochs)));
     }
 
-    /// Forgets a number.
     pub(super) fn remove(&mut self, number: u16) {
         self.by_number.remove(&number);
     }
 
-    /// All of them.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Channel> {
         self.by_number.values().map(Box::as_ref)
     }
 
-    /// Their numbers.
     pub(super) fn numbers(&self) -> Vec<u16> {
         self.iter().map(|channel| channel.number).collect()
     }

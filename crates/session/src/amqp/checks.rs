@@ -1,7 +1,6 @@
-//! What the properties and headers of a published message say to the broker.
+//! Validates and interprets the properties and headers of a published message.
 //!
-//! Headers stay in the bytes they came in; only `BCC`, which nobody may see, and a pseudo address
-//! for replies make new ones.
+//! Properties are re-encoded only to strip `BCC` or to replace the direct reply-to address.
 
 use tanda_engine::{Form, PublishItem, PublishTarget, Span};
 use tanda_wire::amqp::{
@@ -13,44 +12,43 @@ use crate::batch::position;
 use crate::login::Identity;
 use crate::republish::Republish;
 
-/// Where replies go directly (RabbitMQ's direct reply-to).
+/// The pseudo-queue of RabbitMQ's direct reply-to.
 pub(super) const REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
-/// The largest `expiration` in milliseconds, as RabbitMQ has it: ten years.
+/// RabbitMQ's maximum `expiration` in milliseconds: ten years.
 const EXPIRATION_MS_MAX: u64 = 315_360_000_000;
 
-/// Keys in `CC` and `BCC` of one message: each is routed while everybody else waits.
+/// Maximum `CC` and `BCC` keys per message. Routing each one blocks the shard.
 const EXTRA_KEYS_MAX: usize = 1024;
 
-/// What a message is checked against.
+/// The publishing context.
 pub(super) struct Publisher<'a> {
-    /// Who publishes.
     pub(super) identity: &'a dyn Identity,
-    /// The queue for replies to this channel, if it consumes them.
+    /// The channel's direct reply-to queue, if any.
     pub(super) reply_queue: Option<&'a str>,
 }
 
-/// What was found.
+/// The metadata extracted from a message's properties.
 #[derive(Debug, Default)]
 pub(super) struct Found {
-    /// Ranges count from the start of the properties.
+    /// Spans are relative to the start of the properties.
     pub(super) item: PublishItem,
-    /// More routing keys, in the properties.
+    /// `CC` routing keys, as spans in the properties.
     pub(super) cc: Vec<Span>,
-    /// More routing keys, which are not in the properties any more.
+    /// `BCC` routing keys, removed from the properties.
     pub(super) bcc: Vec<Vec<u8>>,
-    /// The header is there, with keys or without.
+    /// A `BCC` header is present, possibly empty.
     has_bcc: bool,
-    /// A fairness key that is a number in the headers.
+    /// A numeric fairness key, formatted as text.
     pub(super) number_key: Option<String>,
-    /// The properties to pass on, when they are not those that came.
+    /// Replacement properties, if they had to be changed.
     pub(super) rewritten: Option<Vec<u8>>,
 }
 
-/// Checks the properties of a message.
+/// Checks a message's properties.
 ///
 /// # Errors
-/// What RabbitMQ refuses, with its texts.
+/// Rejects what RabbitMQ rejects, with its reply texts.
 #[inline]
 pub(super) fn check(raw: Properties<'_>, publisher: &Publisher<'_>) -> Result<Found, Fault> {
     let mut found = Found {
@@ -63,7 +61,7 @@ pub(super) fn check(raw: Properties<'_>, publisher: &Publisher<'_>) -> Result<Fo
         },
         ..Found::default()
     };
-    // Flags of what has to be looked at; most messages have none of them.
+    // Most messages have none of these properties.
     if let Some(expiration) = raw.expiration() {
         found.item.ttl_ms = Some(check_expiration(expiration)?);
     }
@@ -87,7 +85,7 @@ pub(super) fn check(raw: Properties<'_>, publisher: &Publisher<'_>) -> Result<Fo
     Ok(found)
 }
 
-/// Passes on other properties than those that came: ranges are found again in the new ones.
+/// Re-encodes the properties and recomputes the spans into them.
 #[cold]
 fn rewrite(
     raw: Properties<'_>,
@@ -177,8 +175,8 @@ fn read_headers(
     Ok(())
 }
 
-/// What Tanda's own headers say. Values that mean nothing are no error: such headers may be
-/// somebody else's.
+/// Reads Tanda's extension headers. Invalid values are ignored, since an application may use the
+/// same names.
 fn read_extension(
     key: ShortStr<'_>,
     value: &Value<'_>,
@@ -231,7 +229,7 @@ fn keys<'a>(name: &str, value: &Value<'a>) -> Result<Vec<&'a [u8]>, Fault> {
     Ok(keys)
 }
 
-/// Where a part of the properties stands in them.
+/// The span of `part` within the properties.
 fn span_in(properties: Properties<'_>, part: &[u8]) -> Span {
     let start = part.as_ptr().addr() - properties.raw().as_ptr().addr();
     Span {
@@ -240,7 +238,7 @@ fn span_in(properties: Properties<'_>, part: &[u8]) -> Span {
     }
 }
 
-/// `expiration` is a number of milliseconds as decimal text.
+/// Parses `expiration`, a decimal number of milliseconds.
 fn check_expiration(expiration: ShortStr<'_>) -> Result<u64, Fault> {
     let shown = String::from_utf8_lossy(expiration.as_bytes());
     let invalid = |why: &str| Fault::precondition(format!("invalid expiration '{shown}': {why}"));

@@ -1,55 +1,54 @@
-//! The bounds of AMQP connections, and what the server says of itself.
+//! AMQP connection limits and server properties.
 
 use std::sync::Arc;
 
 use crate::secret::Entropy;
 
-/// What every AMQP connection of a server is told.
+/// Configuration shared by all AMQP connections.
 #[derive(Clone, Debug)]
 pub struct AmqpConfig {
-    /// `product` of the server's properties. Clients choose semantics by it (Kombu: what a
-    /// prefetch of a channel means), so it names the broker whose semantics these are.
+    /// The `product` server property. Clients select behaviour by it (Kombu: the meaning of channel
+    /// prefetch), so it names the broker that Tanda is compatible with.
     pub product: String,
-    /// `version` of the server's properties: of that product.
+    /// The `version` server property, for that product.
     pub version: String,
-    /// `platform` of the server's properties: what this server really is.
+    /// The `platform` server property, which identifies Tanda.
     pub platform: String,
-    /// `cluster_name` of the server's properties.
+    /// The `cluster_name` server property.
     pub cluster_name: String,
-    /// Channels of a connection; offered as `channel_max`.
+    /// Maximum channels per connection, offered as `channel_max`.
     pub channel_max: u16,
     /// Largest frame in either direction, in bytes; offered as `frame_max`. At least 4096.
     pub frame_max: u32,
-    /// Offered as `heartbeat`, in seconds; 0 = none. What the client answers counts.
+    /// The offered heartbeat in seconds; 0 = none. The client's value wins.
     pub heartbeat_s: u16,
-    /// From the first byte of silence to the end of the opening handshake.
+    /// Time allowed from connecting to the end of the handshake.
     pub handshake_timeout_ms: u64,
-    /// How long the server waits for the answer to its `connection.close`.
+    /// How long the server waits for `connection.close-ok`.
     pub close_timeout_ms: u64,
-    /// A message's body (`limits.max_message`), in bytes.
+    /// Maximum message body size in bytes (`limits.max_message`).
     pub max_message_bytes: u64,
-    /// Parts of unfinished messages, all channels together, in bytes.
+    /// Maximum bytes of partially received messages across all channels.
     pub partial_bytes_max: usize,
-    /// What a transaction may hold of messages, in bytes.
+    /// Maximum message bytes in a transaction.
     pub tx_bytes_max: usize,
-    /// Deliveries on their way to the peer, in budget bytes; the engine keeps to it.
+    /// Outbound budget for deliveries, in bytes. The engine enforces it.
     pub outbound_bytes_max: u64,
-    /// Answers not yet written, in bytes; above it no further frame is decoded.
+    /// Unwritten reply bytes above which the session stops decoding frames.
     pub reply_bytes_max: u64,
-    /// Consumers of a connection.
+    /// Maximum consumers per connection.
     pub consumers_max: u32,
-    /// Deliveries that a channel's peer has not settled. A consumer without prefetch limit has
-    /// this one.
+    /// Maximum unacked deliveries per channel. Also the prefetch of consumers that set none.
     pub unacked_max: u32,
-    /// How long a delivery may wait for its acknowledgement; `None` = for ever.
+    /// Delivery acknowledgement timeout; `None` disables it.
     pub ack_timeout_ms: Option<u64>,
-    /// Requests the engine has not answered; at this number no further frame is decoded.
+    /// Unanswered engine requests at which the session stops decoding frames.
     pub requests_in_flight_max: usize,
-    /// Bytes of messages in those requests.
+    /// Maximum message bytes in unanswered requests.
     pub publish_bytes_in_flight_max: usize,
     /// Whether clients may log in with their TLS certificate (`EXTERNAL`).
     pub external: bool,
-    /// Where names that nobody can foresee come from; without it they can be foreseen.
+    /// Randomness for generated names. Without it they are predictable.
     pub entropy: Option<Arc<dyn Entropy>>,
 }
 

@@ -1,8 +1,8 @@
-//! Publisher confirms of a channel: which tags were given, and how the answers are said.
+//! A channel's publisher confirms.
 //!
-//! Tags of one batch are answered together. When all tags before them are answered too, one
-//! cumulative `basic.ack` says it. A cumulative ack must never cover a tag that was nacked: after
-//! the first `basic.nack` acks are single.
+//! The tags of a batch are confirmed together, with one cumulative `basic.ack` if all earlier tags
+//! are confirmed. A cumulative ack must never cover a nacked tag, so after the first `basic.nack`
+//! acks are sent individually.
 
 use std::collections::VecDeque;
 
@@ -10,20 +10,19 @@ use tanda_wire::amqp::basic;
 
 use super::outbound::Outbound;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Confirms {
-    /// Tags given so far.
+    /// The last tag assigned.
     given: u64,
-    /// First and last tags of batches that were not answered, in order.
+    /// First and last tag of each unconfirmed batch, in order.
     open: VecDeque<(u64, u64)>,
     /// A tag was nacked.
     nacked: bool,
 }
 
 impl Confirms {
-    /// Gives the tag of the next message. Tags of one batch, `batch` being its first, follow each
-    /// other.
+    /// Assigns the next tag. `batch` is the first tag of the batch to extend, whose tags are
+    /// consecutive.
     pub(super) fn give(&mut self, batch: Option<u64>) -> u64 {
         self.given += 1;
         match (batch, self.open.back_mut()) {
@@ -33,8 +32,8 @@ impl Confirms {
         self.given
     }
 
-    /// The batch that begins with tag `first` was answered; `stored` says of each message whether
-    /// it was. Says so to the peer.
+    /// Confirms the batch that starts at tag `first`. `stored` selects ack or nack for each
+    /// message.
     pub(super) fn answer(
         &mut self,
         channel: u16,
@@ -63,7 +62,6 @@ impl Confirms {
         writer.finish();
     }
 
-    /// Messages that were not answered.
     #[cfg(test)]
     fn unanswered(&self) -> u64 {
         self.open.iter().map(|(first, last)| last - first + 1).sum()
@@ -73,7 +71,7 @@ impl Confirms {
 struct Writer<'a> {
     channel: u16,
     cumulative: bool,
-    /// First and last tag of acks not yet said.
+    /// First and last tag of the pending cumulative ack.
     run: Option<(u64, u64)>,
     outbound: &'a mut Outbound,
 }

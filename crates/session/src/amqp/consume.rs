@@ -19,30 +19,27 @@ use crate::login::Permission;
 use crate::pending::consumer_token;
 use crate::unacked::HeldMessage;
 
-/// Where a consumer is in its life.
+/// A consumer's lifecycle state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// The engine has not answered; the peer wants an answer, or not.
+    /// Waiting for the engine's reply.
     Starting {
-        /// It wants none.
         no_wait: bool,
     },
-    /// It gets messages.
     Live,
-    /// It gets what is under way, then the peer is told that it has ended.
+    /// Cancelled; in-flight deliveries are sent before `cancel-ok`.
     Ending,
-    /// Its channel ended before the engine answered.
+    /// Its channel closed before the engine replied.
     Dropped,
 }
 
-/// A consumer.
 #[derive(Debug)]
 pub(super) struct Consumer {
     pub(super) channel: u16,
     pub(super) tag: Box<str>,
     pub(super) queue: Box<str>,
     pub(super) no_ack: bool,
-    /// Settlements have to be reported as credit.
+    /// Settlements must be reported to the engine as credit.
     pub(super) is_limited: bool,
     pub(super) stage: Stage,
 }
@@ -55,14 +52,14 @@ pub(super) struct Consumers {
 }
 
 impl Consumers {
-    /// A token that no consumer had for long.
+    /// Allocates a token that has not been used recently.
     fn token(&mut self) -> u32 {
         let Self { by_token, made } = self;
         consumer_token(made, |token| by_token.contains_key(&token))
     }
 }
 
-/// A consumer's terms as they were asked for.
+/// The requested consumer options.
 struct Wanted {
     channel: u16,
     queue: String,
@@ -90,7 +87,7 @@ impl Open {
         let Some(channel) = self.channels.find(number) else {
             return Ok(());
         };
-        // Without `global` it is of each consumer from now on, and the shared limit goes.
+        // Without `global`, the limit applies to each new consumer and the shared limit is removed.
         let shared = Some(qos.prefetch_count).filter(|count| qos.global && *count > 0);
         if !qos.global {
             channel.prefetch = qos.prefetch_count;
@@ -222,7 +219,7 @@ impl Open {
         link.requests.push(Request::Subscribe { sub, spec });
     }
 
-    /// Replies arrive in a queue of the channel's own, whose name is their address.
+    /// Starts direct reply-to by declaring a private queue whose name is the reply address.
     fn on_consume_replies(
         &mut self,
         link: &mut Link,
@@ -254,7 +251,7 @@ impl Open {
         Ok(())
     }
 
-    /// The queue for replies is there.
+    /// Subscribes to the newly declared reply queue.
     pub(super) fn consume_replies(
         &mut self,
         link: &mut Link,
@@ -277,7 +274,6 @@ impl Open {
         self.subscribe(link, wanted);
     }
 
-    /// Nobody waits for replies any more.
     pub(super) fn remove_reply_queue(&mut self, link: &mut Link, name: String) {
         link.tell(AdminRequest::RemoveQueue {
             vhost: link.vhost,
@@ -314,8 +310,7 @@ impl Open {
             sub: link.sub_id(token),
             held: Held::Keep,
         });
-        // The answer to this comes after the deliveries that are under way; what it says does not
-        // matter.
+        // A barrier: its reply arrives after the in-flight deliveries, and its content is ignored.
         let declare = DeclareQueue {
             vhost: link.vhost,
             name: queue,
@@ -329,7 +324,7 @@ impl Open {
         Ok(())
     }
 
-    /// All that was delivered to a cancelled consumer has come.
+    /// Completes a cancel once the consumer's last delivery has arrived.
     pub(super) fn on_cancelled(&mut self, link: &mut Link, number: u16, token: u32) {
         let consumer = self.consumers.by_token.remove(&token);
         let Some(channel) = self.channels.find(number) else {
@@ -345,7 +340,7 @@ impl Open {
         }
     }
 
-    /// All consumers of a channel end, and what they hold goes back.
+    /// Ends a channel's consumers and requeues their messages.
     pub(super) fn end_consumers(&mut self, link: &mut Link, number: u16) {
         let Some(channel) = self.channels.find(number) else {
             return;
@@ -358,7 +353,7 @@ impl Open {
             match consumer.stage {
                 Stage::Starting { .. } => consumer.stage = Stage::Dropped,
                 Stage::Live | Stage::Ending | Stage::Dropped => {
-                    // Those that are ending were unsubscribed before; what they hold stays in
+                    // Cancelled consumers are already unsubscribed; their messages stay in
                     // `unacked`.
                     let consumer = self.consumers.by_token.remove(&token);
                     if consumer.is_none_or(|consumer| consumer.stage == Stage::Ending) {
@@ -373,7 +368,7 @@ impl Open {
             });
         }
         if !ended.is_empty() {
-            // The engine takes back what these hold.
+            // The engine requeues these consumers' messages.
             channel
                 .unacked
                 .forget(|message| ended.contains(&message.consumer));
@@ -399,7 +394,7 @@ impl Open {
         Ok(())
     }
 
-    /// Asks for the next message that fits a frame, as far as is known.
+    /// Requests the next message not known to exceed the frame size.
     pub(super) fn ask_get(&mut self, link: &mut Link, number: u16, no_ack: bool, queue: String) {
         self.occupy(number);
         let token = link.pending.insert(Waiting::Call {

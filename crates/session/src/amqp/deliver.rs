@@ -1,7 +1,7 @@
-//! Messages on their way to the peer: `basic.deliver`, `basic.get-ok`, `basic.return`.
+//! Encodes `basic.deliver`, `basic.get-ok` and `basic.return`.
 //!
-//! Method, header and bodies are written straight from the engine's buffers into the output.
-//! Messages of other doors are converted in between.
+//! Frames are written directly from the engine's buffers to the output. Messages from other
+//! protocols are converted first.
 
 use tanda_engine::{DeliveryBatch, DeliveryItem, Form};
 use tanda_wire::amqp::basic;
@@ -10,20 +10,20 @@ use tanda_wire::amqp::frame::FRAME_END;
 use crate::convert::{self, Message, Unfit};
 use crate::envelope::Envelope;
 
-/// Bytes that all frames of a message have together, apart from names, properties and bodies.
+/// Fixed size of a message's frames, excluding names, properties and body.
 const FIXED_BYTES: usize = 64;
 /// Bytes a frame adds to its payload.
 const OVERHEAD: usize = 8;
 
-/// Where a message goes and what it is called there.
+/// The channel and method fields of an outgoing message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Address<'a> {
     pub(super) channel: u16,
-    /// Agreed on; never 0.
+    /// The negotiated value; never 0.
     pub(super) frame_max: u32,
-    /// What stands in the method before exchange and routing key.
+    /// Method bytes before the exchange and routing key.
     pub(super) start: &'a [u8],
-    /// What stands in the method behind them.
+    /// Method bytes after them.
     pub(super) end: &'a [u8],
 }
 
@@ -67,8 +67,8 @@ fn size(len: usize) -> [u8; 4] {
     u32::try_from(len).unwrap_or(u32::MAX).to_be_bytes()
 }
 
-/// The start of a `basic.deliver`, of which the last nine bytes are the delivery tag and whether
-/// it was delivered before.
+/// The prefix of a `basic.deliver`. Its last nine bytes are the delivery tag and the redelivered
+/// flag.
 #[derive(Debug, Default)]
 pub(super) struct DeliverStart {
     bytes: Vec<u8>,
@@ -115,11 +115,10 @@ pub(super) fn return_start() -> Vec<u8> {
     start
 }
 
-/// A message of a batch in this protocol's terms. `scratch` is what it borrows from when it had to
-/// be converted.
+/// A batch item as an AMQP message, borrowing from `scratch` if it was converted.
 ///
 /// # Errors
-/// It fits no frame of this size.
+/// Its properties exceed the frame size.
 #[inline]
 pub(super) fn message<'a>(
     batch: &'a DeliveryBatch,
@@ -129,7 +128,7 @@ pub(super) fn message<'a>(
     scratch: &'a mut convert::Scratch,
 ) -> Result<Message<'a>, Unfit> {
     let properties_max = match no_ack && !item.is_leased {
-        // The engine knows that it fits.
+        // The engine has already checked that it fits.
         true => usize::MAX,
         false => (frame_max as usize).saturating_sub(OVERHEAD + 12),
     };
@@ -144,7 +143,7 @@ pub(super) fn message<'a>(
     convert::to_amqp(batch, item, properties_max, scratch)
 }
 
-/// A message that this protocol brought.
+/// A message that was published over AMQP.
 #[inline]
 pub(super) const fn of_envelope<'a>(envelope: &Envelope<'a>) -> Message<'a> {
     Message {

@@ -1,4 +1,4 @@
-//! What the engine says, as frames.
+//! Converts engine events to frames.
 
 use tanda_engine::{
     DeliveryBatch, Event, GetError, Got, SettleItem, SubscribeError, SubscriptionEnd,
@@ -19,10 +19,10 @@ use crate::own_settlements::OwnSettlements;
 use crate::unacked::HeldMessage;
 
 impl Open {
-    /// Takes one event. Those of requests and consumers that ended meanwhile are ignored.
+    /// Handles an event, ignoring those of ended requests and consumers.
     ///
     /// # Errors
-    /// The connection has to end.
+    /// The connection must close.
     pub(super) fn on_event(&mut self, link: &mut Link, event: Event) -> Result<(), Fault> {
         match event {
             Event::Delivery { token, batch } => self.on_delivery(link, token, &batch),
@@ -56,7 +56,7 @@ impl Open {
                 }
             }
             Event::StorageFailed { token } => return self.on_storage_failed(link, token),
-            // Of a door that this is not.
+            // These belong to Amaquet.
             Event::Keys { .. }
             | Event::Watching { .. }
             | Event::Watched { .. }
@@ -65,7 +65,7 @@ impl Open {
         Ok(())
     }
 
-    /// Finds what an answer belongs to; its channel takes frames again.
+    /// Looks up the call that a reply belongs to and unblocks its channel.
     pub(super) fn answered(&mut self, link: &mut Link, token: u32) -> Option<(u16, Answered)> {
         match link.pending.remove(token)? {
             Waiting::Call {
@@ -109,7 +109,7 @@ impl Open {
         }
     }
 
-    /// A consumer started whose channel has ended.
+    /// Cleans up a consumer whose channel closed while it was starting.
     fn on_dropped(&mut self, token: u32) {
         if let Some(consumer) = self.consumers.by_token.remove(&token)
             && let Some(channel) = self.channels.find(consumer.channel)
@@ -139,7 +139,7 @@ impl Open {
         self.fail(link, number, fault)
     }
 
-    /// Ends the channel of a fault, or says that the connection has to end.
+    /// Closes the channel, or returns the fault if it is a connection error.
     pub(super) fn fail(&mut self, link: &mut Link, number: u16, fault: Fault) -> Result<(), Fault> {
         if !fault.ends_channel_only() {
             return Err(fault);
@@ -236,7 +236,7 @@ impl Open {
                 deliver::write(out, &address, &message);
             }
         });
-        // Who acknowledges nothing has no limit that it would be given back.
+        // A no-ack consumer has no credit to refund.
         let limited = (!no_ack).then_some(token);
         self.settle_own(link, number, limited, own);
     }
@@ -329,7 +329,7 @@ impl Open {
         Ok(())
     }
 
-    /// The outcome of the token's request is unknown, and the broker will not find out.
+    /// Fails the connection, because a storage failure left a request's outcome unknown.
     fn on_storage_failed(&mut self, link: &mut Link, token: u32) -> Result<(), Fault> {
         let text = "the log failed: the outcome is unknown";
         let is_known =
@@ -341,7 +341,7 @@ impl Open {
     }
 }
 
-/// A method that was answered.
+/// A method that the engine has replied to.
 pub(super) struct Answered {
     pub(super) method: MethodId,
     pub(super) no_wait: bool,
@@ -359,7 +359,7 @@ fn subscribe_fault(link: &Link, queue: &str, error: SubscribeError) -> Fault {
     ))
 }
 
-/// Messages that were on their way to a consumer that is gone.
+/// Requeues deliveries for a consumer that no longer exists.
 pub(super) fn give_back(link: &mut Link, batch: &DeliveryBatch) {
     link.outbound.count_drained(batch.budget_bytes());
     let items = batch

@@ -1,4 +1,4 @@
-//! What ends a channel or a connection, and why.
+//! Channel and connection errors.
 
 use tanda_engine::{TopologyCode, TopologyError};
 use tanda_wire::amqp::{MethodId, ReplyCode, Scope};
@@ -6,22 +6,20 @@ use tanda_wire::cursor::{DecodeError, DecodeErrorKind};
 
 use crate::consumer_args::ArgumentError;
 
-/// Something the peer did, or that happened to it, which its channel or connection does not
-/// survive.
+/// An error that closes a channel or the connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fault {
-    /// The kind of it.
     pub(super) code: ReplyCode,
     /// The text, without the code's name.
     pub(super) text: String,
-    /// The method to blame.
+    /// The method that caused the error.
     pub(super) method: MethodId,
-    /// The code is one of a channel, but the connection has to end.
+    /// Close the connection even though the code is a channel error.
     is_fatal: bool,
 }
 
 impl Fault {
-    /// No method is to blame yet: see [`Fault::by`].
+    /// Creates a fault without a method; see [`Fault::by`].
     pub(super) fn new(code: ReplyCode, text: impl Into<String>) -> Self {
         Self {
             code,
@@ -31,7 +29,7 @@ impl Fault {
         }
     }
 
-    /// It is this method's fault, unless another is blamed already.
+    /// Sets the causing method, unless one is already set.
     pub(super) fn by(mut self, method: MethodId) -> Self {
         if self.method == MethodId::NONE {
             self.method = method;
@@ -39,13 +37,12 @@ impl Fault {
         self
     }
 
-    /// The connection ends, whatever the code says.
+    /// Makes the fault close the connection regardless of its code.
     pub(super) const fn fatal(mut self) -> Self {
         self.is_fatal = true;
         self
     }
 
-    /// Whether only the channel ends.
     pub(super) fn ends_channel_only(&self) -> bool {
         !self.is_fatal && self.code.scope() == Scope::Channel
     }
@@ -55,7 +52,6 @@ impl Fault {
         format!("{} - {}", self.code.name(), self.text)
     }
 
-    /// The engine refused something of the topology.
     pub(super) fn of_topology(error: TopologyError) -> Self {
         let code = match error.code {
             TopologyCode::AccessRefused => ReplyCode::AccessRefused,
@@ -73,8 +69,8 @@ impl Fault {
         Self::new(code, error.text)
     }
 
-    /// A table or the properties cannot be read. RabbitMQ answers a tag it does not know with an
-    /// internal error.
+    /// A malformed table or property list. RabbitMQ reports an unknown type tag as an internal
+    /// error.
     pub(super) fn of_layout(what: &str, error: DecodeError) -> Self {
         let code = if matches!(error.kind, DecodeErrorKind::UnknownTag { .. }) {
             ReplyCode::InternalError
@@ -84,7 +80,6 @@ impl Fault {
         Self::new(code, format!("{what}: {error}"))
     }
 
-    /// A consumer's arguments are refused.
     pub(super) fn of_argument(error: ArgumentError) -> Self {
         match error {
             ArgumentError::Layout(error) => Self::of_layout("arguments", error),
@@ -92,18 +87,17 @@ impl Fault {
         }
     }
 
-    /// There is no such queue.
     pub(super) fn no_queue(queue: &str, vhost: &str) -> Self {
         let text = format!("no queue '{queue}' in vhost '{vhost}'");
         Self::new(ReplyCode::NotFound, text)
     }
 
-    /// 403 with a text.
+    /// 403 ACCESS_REFUSED.
     pub(super) fn refused(text: String) -> Self {
         Self::new(ReplyCode::AccessRefused, text)
     }
 
-    /// 406 with a text.
+    /// 406 PRECONDITION_FAILED.
     pub(super) fn precondition(text: impl Into<String>) -> Self {
         Self::new(ReplyCode::PreconditionFailed, text)
     }

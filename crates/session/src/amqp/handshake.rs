@@ -1,7 +1,7 @@
-//! From the protocol header to `connection.open-ok`.
+//! The handshake, from the protocol header to `connection.open-ok`.
 //!
 //! ```text
-//! header ──► start ──► start-ok ──► (who is it?) ──► tune ──► tune-ok ──► open ──► open-ok
+//! header ──► start ──► start-ok ──► (login) ──► tune ──► tune-ok ──► open ──► open-ok
 //! ```
 
 use std::sync::Arc;
@@ -23,23 +23,23 @@ use super::sasl;
 use crate::lifecycle::{self, HandshakeState};
 use crate::login::{Identity, LoginError};
 
-/// Channels are at least allowed one.
+/// The lowest valid `channel_max`.
 const CHANNEL_MIN: u16 = 1;
 
 type Turn = lifecycle::Turn<Amqp>;
 
-/// What must come next.
+/// The next expected input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     /// `connection.start-ok`.
     StartOk,
-    /// The answer to who it is.
+    /// The authentication result.
     Login,
     /// `connection.tune-ok`.
     TuneOk,
     /// `connection.open`.
     Open,
-    /// The engine's answer to that.
+    /// The engine's virtual host lookup.
     Vhost,
 }
 
@@ -48,13 +48,13 @@ enum Step {
 pub(crate) struct Handshake {
     step: Step,
     mechanism: &'static str,
-    /// Who asked to be let in.
+    /// The claimed user name.
     account: String,
     heartbeat_ms: u64,
 }
 
 impl Handshake {
-    /// The protocol header was right.
+    /// Sends `connection.start` after a valid protocol header.
     pub(super) fn begin(link: &mut Link) -> Self {
         let external = link.protocol.certificate.is_some();
         let properties = server_properties(link);
@@ -164,7 +164,7 @@ impl HandshakeState<Amqp> for Handshake {
         }
     }
 
-    /// Who has not logged in is told nothing.
+    /// Unauthenticated peers get no error details.
     fn says_why(&self) -> bool {
         match self.step {
             Step::StartOk | Step::Login => false,
@@ -249,7 +249,7 @@ impl HandshakeState<Amqp> for Handshake {
         let result = vhost.map_err(|error| {
             let fault = Fault::of_topology(error);
             match fault.code.scope() {
-                // Of what concerns channels elsewhere, the connection has nothing.
+                // No channel exists yet, so channel errors become connection errors.
                 Scope::Channel | Scope::None => Fault::new(ReplyCode::NotAllowed, fault.text),
                 Scope::Connection => fault,
             }
@@ -270,7 +270,7 @@ fn unexpected(method: MethodId) -> Fault {
     Fault::new(ReplyCode::ChannelError, text).by(method)
 }
 
-/// A number that both sides have to agree on.
+/// A negotiated limit.
 struct Negotiated {
     name: &'static str,
     min: u32,
@@ -302,7 +302,6 @@ impl Negotiated {
     }
 }
 
-/// What the server says of itself.
 fn server_properties(link: &Link) -> Vec<u8> {
     const CAPABILITIES: &[&str] = &[
         "publisher_confirms",
@@ -336,7 +335,7 @@ fn server_properties(link: &Link) -> Vec<u8> {
     entries
 }
 
-/// What the client's properties say it can bear.
+/// Reads the client's capabilities from its properties.
 fn capabilities(properties: Table<'_>) -> Capabilities {
     let Ok(Some(Value::Table(table))) = properties.find(b"capabilities") else {
         return Capabilities::default();

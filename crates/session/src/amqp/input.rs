@@ -1,4 +1,4 @@
-//! Frames at the front of the input: which are taken now, and what ends the connection.
+//! Reads frames from the input and closes the connection on framing errors.
 
 use tanda_wire::amqp::{Arguments, FrameType, basic};
 

@@ -14,38 +14,37 @@ pub(super) type Link = lifecycle::Link<Amqp>;
 pub struct Amqp {
     /// The name in the peer's certificate.
     pub(super) certificate: Option<String>,
-    /// A new secret is being checked.
+    /// An `update-secret` is being verified.
     pub(super) is_renewing: bool,
     pub(super) capabilities: Capabilities,
-    /// Agreed on.
+    /// The negotiated channel limit.
     pub(super) channel_max: u16,
     pub(super) names_made: u64,
 }
 
-/// What the client said it can bear.
+/// The capabilities that the client advertised.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Capabilities {
-    /// A `connection.close` when its login is refused.
+    /// Accepts `connection.close` for a rejected login.
     pub(super) authentication_failure_close: bool,
-    /// `basic.cancel` from the server.
+    /// Accepts `basic.cancel` from the server.
     pub(super) consumer_cancel_notify: bool,
-    /// `connection.blocked`.
+    /// Accepts `connection.blocked`.
     pub(super) connection_blocked: bool,
 }
 
 impl Link {
-    /// What the engine is told of the agreed size of frames.
     pub(super) const fn frame_limit(&self) -> FrameLimit {
         FrameLimit::amqp(self.frame_max)
     }
 
-    /// Tells the engine something rare; nobody waits for the answer.
+    /// Sends an admin request whose reply is ignored.
     pub(super) fn tell(&mut self, request: AdminRequest) {
         let reply = self.reply_to(NO_ANSWER);
         self.requests.push(Request::Admin { reply, request });
     }
 
-    /// Says why the connection ends.
+    /// Sends `connection.close`.
     pub(super) fn close_connection(&mut self, fault: &Fault) {
         let text = fault.reply_text();
         let close = connection::Close {
@@ -57,7 +56,7 @@ impl Link {
         self.outbound.method(0, close);
     }
 
-    /// Says why a channel ends.
+    /// Sends `channel.close`.
     pub(super) fn close_channel(&mut self, channel: u16, fault: &Fault) {
         let text = fault.reply_text();
         let close = channel::Close {

@@ -1,4 +1,4 @@
-//! Methods of an open channel, and who takes each.
+//! Dispatches the methods of an open channel.
 
 use tanda_wire::amqp::{Method, ReplyCode, access, basic, channel, confirm, exchange, queue, tx};
 
@@ -121,7 +121,7 @@ impl Open {
                 Ok(())
             }
             basic::Method::RecoverAsync(it) => self.on_recover(link, number, it.requeue),
-            // A client may answer a `basic.cancel` of the server, which wanted no answer.
+            // Some clients reply to the server's `basic.cancel` despite its no-wait flag.
             basic::Method::CancelOk(_) => Ok(()),
             basic::Method::QosOk(_)
             | basic::Method::ConsumeOk(_)
@@ -142,7 +142,7 @@ impl Open {
         let confirm::Method::Select(select) = method else {
             return Err(no_method());
         };
-        // What came before is not confirmed.
+        // Earlier publishes are not confirmed.
         self.send_batch(link);
         let Some(channel) = self.channels.find(number) else {
             return Ok(());
@@ -173,7 +173,7 @@ impl Open {
     }
 }
 
-/// A method that only servers send.
+/// The error for a method that only servers send.
 fn no_method() -> Fault {
     Fault::new(ReplyCode::CommandInvalid, "unimplemented method")
 }

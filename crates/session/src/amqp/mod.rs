@@ -12,11 +12,11 @@
 //!         output
 //! ```
 //!
-//! RabbitMQ's behaviour is followed where the specification leaves a choice or RabbitMQ differs
-//! from it. A driver treats it as [`crate::Session`] says.
+//! The session follows RabbitMQ where the specification leaves a choice or RabbitMQ deviates from
+//! it. Drive it as described in [`crate::Session`].
 //!
-//! Frames of a channel whose method the engine has not answered stay in the input, and so does
-//! everything behind them: a channel does one thing after the other, as clients expect.
+//! While a channel waits for the engine, its next frame and all frames behind it stay in the input.
+//! Each channel therefore runs its methods sequentially, as clients expect.
 
 mod alarm;
 mod channel;
@@ -58,16 +58,16 @@ pub use config::AmqpConfig;
 pub use link::Amqp;
 use link::Link;
 
-/// No frame of a handshake is larger. The specification says 4096; some clients have much to say
-/// of themselves.
+/// Maximum frame size during the handshake. The specification says 4096, but some clients send
+/// larger properties.
 const HANDSHAKE_FRAME_MAX: u32 = 4 * FRAME_MIN_SIZE;
 
-/// One connection's state. Without I/O, clock and threads.
+/// The state of one connection. It uses no I/O, clock or threads.
 pub type AmqpSession = Lifecycle<Amqp>;
 
 impl AmqpSession {
-    /// A connection that was just accepted. `certificate` is the name in the certificate that the
-    /// peer proved in its TLS handshake.
+    /// Creates the session for a newly accepted connection. `certificate` is the name in the peer's
+    /// verified TLS certificate.
     #[must_use]
     pub fn new(
         conn: ConnId,

@@ -1,4 +1,4 @@
-//! Names and arguments as they come from the wire, and names that the server makes.
+//! Decodes names and arguments, and generates server-assigned names.
 
 use bytes::Bytes;
 use data_encoding::BASE64URL_NOPAD;
@@ -7,10 +7,10 @@ use tanda_wire::amqp::{ReplyCode, ShortStr, Table};
 use super::fault::Fault;
 use super::link::Link;
 
-/// Characters of a name that nobody can foresee: 128 bits of them.
+/// Length of a generated name's random part, which holds 128 bits.
 const UNIQUE_CHARS: usize = 22;
 
-/// A short string as text. RabbitMQ takes others for a broken frame.
+/// A short string as text. RabbitMQ treats invalid UTF-8 as a frame error.
 ///
 /// # Errors
 /// It is not UTF-8.
@@ -21,7 +21,7 @@ pub(super) fn text<'a>(value: ShortStr<'a>) -> Result<&'a str, Fault> {
     })
 }
 
-/// The name of an exchange or queue: without line breaks, which RabbitMQ takes out.
+/// An exchange or queue name, with line breaks stripped as in RabbitMQ.
 ///
 /// # Errors
 /// It is not UTF-8.
@@ -33,10 +33,10 @@ pub(super) fn name(value: ShortStr<'_>) -> Result<String, Fault> {
         .collect())
 }
 
-/// Arguments, checked, as they are kept.
+/// Validates and copies an argument table.
 ///
 /// # Errors
-/// They break the layout.
+/// The table is malformed.
 pub(super) fn arguments(table: Table<'_>) -> Result<Bytes, Fault> {
     table
         .validate()
@@ -45,12 +45,12 @@ pub(super) fn arguments(table: Table<'_>) -> Result<Bytes, Fault> {
 }
 
 impl Link {
-    /// A name that no other has.
+    /// Generates a unique name.
     pub(super) fn unique_name(&mut self, prefix: &str) -> String {
         let entropy = self.config.entropy.as_ref();
         let bits = entropy.and_then(|entropy| entropy.draw());
         let bits = bits.unwrap_or_else(|| {
-            // Foreseeable, but nobody else's: connections have their own numbers.
+            // Predictable but unique, because connection ids are.
             self.protocol.names_made += 1;
             let mut bits = [0; 32];
             let (conn, made) = (

@@ -1,4 +1,4 @@
-//! An open connection: which frame is allowed, and who takes it.
+//! Frame validation and dispatch for an open connection.
 
 use tanda_engine::{AdminRequest, Request, SettleBatch, SettleItem};
 use tanda_wire::amqp::{
@@ -17,12 +17,11 @@ use super::repeat::Repeat;
 use super::sasl;
 use crate::pending::NO_ANSWER;
 
-/// What a frame does to the connection.
+/// A frame's effect on the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// It stays open.
     Stay,
-    /// The peer has closed it.
+    /// The peer sent `connection.close`.
     Closed,
 }
 
@@ -49,28 +48,26 @@ impl Caller {
 pub(crate) struct Open {
     pub(super) channels: Channels,
     pub(super) consumers: Consumers,
-    /// Messages of this read.
+    /// Messages from the current read.
     pub(super) batch: Batch,
-    /// The channel whose unfinished message stands at the end of the batch.
+    /// The channel whose partial message is at the end of the batch.
     pub(super) tail: Option<u16>,
-    /// Bytes of unfinished messages in buffers of their own.
+    /// Bytes of partial messages in separate buffers.
     pub(super) partial_bytes: usize,
-    /// The last publish, for those that are like it.
+    /// The cached last publish, for the fast path.
     pub(super) repeat: Repeat,
-    /// Settlements of this read.
+    /// Settlements from the current read.
     pub(super) settled: Vec<SettleItem>,
-    /// By consumer: how many of its messages were settled in this read.
+    /// Messages settled in the current read, per consumer.
     pub(super) freed: Vec<(u32, u32)>,
-    /// By channel: how many messages of its consumers were.
+    /// Consumer messages settled in the current read, per channel.
     pub(super) pool_freed: Vec<(u16, i64)>,
-    /// It has published.
     pub(super) is_publisher: bool,
-    /// It was told of the alarm.
+    /// The peer was notified of the current alarm.
     pub(super) said_blocked: bool,
 }
 
 impl Open {
-    /// Takes one frame.
     #[inline]
     pub(super) fn on_frame(&mut self, link: &mut Link, frame: Frame<'_>) -> Result<Next, Fault> {
         let number = frame.channel;
@@ -103,7 +100,7 @@ impl Open {
         Ok(Next::Stay)
     }
 
-    /// The two methods that come a million times a second, then all others.
+    /// Dispatches a method, with fast paths for `basic.publish` and `basic.ack`.
     #[inline]
     fn on_method_frame(
         &mut self,
@@ -134,7 +131,7 @@ impl Open {
             .map_err(|fault| fault.by(method.id()))
     }
 
-    /// A channel that is not open takes `channel.open` only.
+    /// An unopened channel accepts only `channel.open`.
     fn on_unopened(&mut self, link: &mut Link, frame: Frame<'_>) -> Result<Next, Fault> {
         if frame.frame_type != FrameType::Method {
             return Err(unexpected(
@@ -146,7 +143,8 @@ impl Open {
             Method::Channel(channel::Method::Open(_)) => {
                 let max = link.protocol.channel_max;
                 let count = self.channels.count();
-                // As RabbitMQ does: some clients number their channels upwards without end.
+                // Like RabbitMQ, limit the count and not the number: some clients never reuse
+                // numbers.
                 if count >= usize::from(max) {
                     let text = format!(
                         "number of channels opened ({count}) has reached the negotiated \
@@ -158,7 +156,7 @@ impl Open {
                 link.outbound.method(frame.channel, channel::OpenOk {});
                 Ok(Next::Stay)
             }
-            // The answer to a close that crossed the peer's own.
+            // The reply to a server close that crossed the peer's own.
             Method::Channel(channel::Method::CloseOk(_)) => Ok(Next::Stay),
             Method::Connection(_)
             | Method::Channel(_)
@@ -174,7 +172,7 @@ impl Open {
         }
     }
 
-    /// The server closed the channel, and the peer may not have seen it yet.
+    /// Handles a frame on a channel that the server has closed.
     fn on_closing_frame(&mut self, link: &mut Link, frame: Frame<'_>) {
         let closes = const {
             [
@@ -189,13 +187,13 @@ impl Open {
         if frame.payload.starts_with(&close_ok) {
             self.channels.remove(frame.channel);
         } else if frame.payload.starts_with(&close) {
-            // Both sides closed at once: neither may wait for the other's answer.
+            // Both sides closed at once; reply so that neither waits for the other.
             link.outbound.method(frame.channel, channel::CloseOk {});
             self.channels.remove(frame.channel);
         }
     }
 
-    /// A channel did what it may not: says so, and gives back what it held.
+    /// Closes a channel with an error and requeues its messages.
     pub(super) fn fail_channel(&mut self, link: &mut Link, number: u16, fault: &Fault) {
         let Some(channel) = self.channels.find(number) else {
             return;
@@ -210,7 +208,7 @@ impl Open {
         }
     }
 
-    /// A channel ends, on either side's word: what it held goes back.
+    /// Releases a channel's resources, whichever side closed it.
     pub(super) fn end_channel(&mut self, link: &mut Link, number: u16) {
         self.drop_partial(number);
         self.flush(link);
@@ -224,13 +222,13 @@ impl Open {
         let is_busy = channel.is_busy;
         let epoch = channel.epoch;
         let ended = core::mem::replace(channel, Channel::new(number, epoch));
-        // An answer that is still due must find its channel, and let no frame pass before.
+        // An outstanding engine reply must still find the channel, and block its frames until then.
         channel.is_busy = is_busy;
         self.give_back(link, ended);
     }
 
-    /// Sends what was gathered from this read: messages first, so that a message that is passed on
-    /// is safe before its original goes.
+    /// Sends the current read's requests. Publishes go first, so that a forwarded message is stored
+    /// before its original is acked.
     pub(super) fn flush(&mut self, link: &mut Link) {
         self.send_batch(link);
         if !self.settled.is_empty() {
@@ -247,8 +245,7 @@ impl Open {
         self.grant(link);
     }
 
-    /// Asks the engine on behalf of a method, with whether its sender wants no answer. The channel
-    /// takes nothing before the answer.
+    /// Sends a method's admin request and blocks its channel until the reply.
     pub(super) fn call_for(
         &mut self,
         link: &mut Link,
@@ -267,14 +264,14 @@ impl Open {
         link.ask(waiting, request);
     }
 
-    /// No further frame of the channel is taken for now.
+    /// Blocks a channel's frames.
     pub(super) fn occupy(&mut self, number: u16) {
         if let Some(channel) = self.channels.find(number) {
             channel.is_busy = true;
         }
     }
 
-    /// Settles messages whose settlement nobody asked for.
+    /// Sends settlements that the session itself originates.
     pub(super) fn settle_now(link: &mut Link, items: Vec<SettleItem>) {
         if items.is_empty() {
             return;
@@ -288,8 +285,7 @@ impl Open {
         link.requests.push(Request::Settle { reply, batch });
     }
 
-    /// Whether the frame has to wait: its channel owes an answer, or it is a message that the
-    /// server has no room for.
+    /// Whether the frame must wait: its channel is blocked, or it is a publish during an alarm.
     #[inline]
     pub(super) fn must_wait(&self, link: &Link, frame: &Frame<'_>) -> bool {
         if link.alarm.is_some() && is_publish(frame) {
@@ -298,20 +294,19 @@ impl Open {
         frame.channel != 0 && self.is_busy(frame.channel)
     }
 
-    /// Whether the channel waits for an answer.
+    /// Whether the channel is waiting for the engine.
     pub(super) fn is_busy(&self, number: u16) -> bool {
         self.channels.peek(number).is_some_and(|it| it.is_busy)
     }
 }
 
-/// Whether a message begins here.
 #[inline]
 pub(super) fn is_publish(frame: &Frame<'_>) -> bool {
     let id = const { basic::Publish::ID.to_bytes() };
     frame.frame_type == FrameType::Method && frame.payload.starts_with(&id)
 }
 
-/// Channel 0 is the connection.
+/// Handles a frame on channel 0.
 fn on_connection_frame(link: &mut Link, frame: Frame<'_>) -> Result<Next, Fault> {
     match frame.frame_type {
         FrameType::Heartbeat => return Ok(Next::Stay),
@@ -346,7 +341,7 @@ fn on_connection_frame(link: &mut Link, frame: Frame<'_>) -> Result<Next, Fault>
     }
 }
 
-/// A method frame that cannot be read.
+/// The error for an undecodable method frame.
 pub(super) fn bad_method(error: &MethodError) -> Fault {
     match error {
         MethodError::Unknown { id } => {

@@ -1,4 +1,4 @@
-//! Frames on their way to the peer.
+//! Outgoing frames.
 
 use std::ops::{Deref, DerefMut};
 
@@ -6,7 +6,6 @@ use tanda_wire::amqp::{Method, encode};
 
 use crate::outflow::Outflow;
 
-/// The outbound side of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct Outbound {
     flow: Outflow<()>,
@@ -27,13 +26,11 @@ impl DerefMut for Outbound {
 }
 
 impl Outbound {
-    /// Appends a method frame.
     pub(super) fn method<'a>(&mut self, channel: u16, method: impl Into<Method<'a>>) {
         let method = method.into();
         self.raw(|out| encode::write_any_method(out, channel, &method));
     }
 
-    /// Appends a heartbeat.
     pub(super) fn heartbeat(&mut self) {
         self.raw(encode::write_heartbeat);
     }

@@ -1,4 +1,4 @@
-//! What the answers of the engine are waited for.
+//! Engine requests that await a reply.
 
 use tanda_engine::Settlement;
 use tanda_wire::amqp::MethodId;
@@ -7,31 +7,26 @@ use super::channel::Published;
 use crate::pending::Awaited;
 use crate::unacked::HeldMessage;
 
-/// What an answer belongs to.
+/// The request that a reply belongs to.
 #[derive(Debug)]
 pub(crate) enum Waiting {
-    /// Messages.
     Publish(Published),
-    /// Settlements, of which the peer hears nothing.
+    /// Settlements, which the peer gets no reply to.
     Settle,
-    /// A method of a channel, which takes no other before the answer.
+    /// A method whose channel is blocked until the reply.
     Call {
-        /// The channel.
         channel: u16,
-        /// Its method.
         method: MethodId,
-        /// The peer wants no answer.
         no_wait: bool,
-        /// What is to be done with the answer.
         call: Call,
     },
     /// `connection.open`.
     Vhost,
-    /// Something that has to be gone before `connection.close` is answered.
+    /// Cleanup that must finish before `connection.close-ok`.
     Closing,
 }
 
-/// What is to be done with the answer to a method.
+/// How to handle the engine's reply to a method.
 #[derive(Debug)]
 pub(crate) enum Call {
     /// `exchange.declare`.
@@ -44,11 +39,8 @@ pub(crate) enum Call {
     UnbindExchange,
     /// `queue.declare`.
     DeclareQueue,
-    /// `queue.declare` of an address for replies, which is only looked for.
-    FindReplyQueue {
-        /// The address.
-        name: String,
-    },
+    /// `queue.declare` of a direct reply-to address, which only checks that it exists.
+    FindReplyQueue { name: String },
     /// `queue.delete`.
     DeleteQueue,
     /// `queue.purge`.
@@ -58,34 +50,17 @@ pub(crate) enum Call {
     /// `queue.unbind`.
     UnbindQueue,
     /// `basic.get`.
-    Get {
-        /// It needs no acknowledgement.
-        no_ack: bool,
-        /// From where.
-        queue: String,
-    },
-    /// `basic.cancel`: an answer that comes after all deliveries.
-    Cancel {
-        /// The consumer's.
-        token: u32,
-        /// Its tag.
-        tag: Box<str>,
-    },
-    /// `basic.consume` of direct replies: its queue is being made.
-    MakeReplyQueue {
-        /// Its tag.
-        tag: Box<str>,
-    },
-    /// `basic.publish` in a transaction: its exchange is being looked for.
-    FindExchange {
-        /// The exchange.
-        exchange: Vec<u8>,
-    },
+    Get { no_ack: bool, queue: String },
+    /// `basic.cancel`, whose reply follows all deliveries.
+    Cancel { token: u32, tag: Box<str> },
+    /// `basic.consume` of direct reply-to, while its queue is created.
+    MakeReplyQueue { tag: Box<str> },
+    /// `basic.publish` in a transaction, while its exchange is looked up.
+    FindExchange { exchange: Vec<u8> },
     /// `tx.commit`.
     Commit {
-        /// The messages.
         published: Published,
-        /// The settlements, for the case that nothing comes of it.
+        /// The settlements, to restore if the commit fails.
         settled: Vec<(u64, HeldMessage, Settlement)>,
     },
 }

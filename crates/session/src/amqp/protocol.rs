@@ -20,7 +20,7 @@ use super::{Amqp, AmqpConfig, input};
 use crate::lifecycle::{OpenState, Protocol, Stop, Turn};
 use crate::login::{Identity, LoginError};
 
-/// The header of AMQP 0-9, whose frames are the same; old clients send it.
+/// The AMQP 0-9 protocol header, which old clients send. Its frames are the same.
 const OLD_HEADER: &[u8; 8] = b"AMQP\x01\x01\x00\x09";
 
 impl Protocol for Amqp {
@@ -31,7 +31,7 @@ impl Protocol for Amqp {
     type Fault = Fault;
     type Handshake = Handshake;
     type Open = Open;
-    /// The answer to a method of this channel.
+    /// The engine's reply to a method on this channel.
     type Blocker = u16;
 
     const CLOSING: Waiting = Waiting::Closing;
@@ -40,14 +40,14 @@ impl Protocol for Amqp {
     const STOPS_WAITING_AT_EOF: bool = false;
     const TRACKS_OUTPUT_TIME: bool = false;
 
-    /// The first eight bytes say which protocol it is.
+    /// Reads the eight-byte protocol header.
     fn take_preamble(link: &mut Link, input: &mut BytesMut) -> Turn<Self> {
         let is_old = input.starts_with(OLD_HEADER);
         match protocol_header(input) {
             ProtocolHeader::Incomplete => Turn::Goes,
             ProtocolHeader::Refused if OLD_HEADER.starts_with(input) && !is_old => Turn::Goes,
             ProtocolHeader::Refused if !is_old => {
-                // The answer to any other protocol is which one is spoken here.
+                // Reply to an unsupported protocol with the supported header.
                 link.outbound
                     .raw(|out| out.extend_from_slice(&PROTOCOL_HEADER));
                 Turn::Silent
@@ -133,7 +133,7 @@ impl OpenState<Amqp> for Open {
         self.on_event(link, event)
     }
 
-    /// `connection.update-secret`: somebody who is logged in shows another secret.
+    /// `connection.update-secret`: an authenticated client presents a new secret.
     fn on_new_secret(
         &mut self,
         link: &mut Link,
@@ -147,7 +147,7 @@ impl OpenState<Amqp> for Open {
                 link.identity = identity;
                 self.forget_permissions();
             }
-            // As with RabbitMQ's own users: the peer stays who it was.
+            // As with RabbitMQ's internal users, the identity stays unchanged.
             Err(_) if link.identity.needs_no_renewal() => {}
             Err(_) => {
                 let text = "New secret was refused by one of the backends";
@@ -192,7 +192,7 @@ impl OpenState<Amqp> for Open {
             channel.unacked.assert_invariants();
             let at_tail = channel.partial.tail_at.is_some();
             let owns_tail = self.tail == Some(channel.number);
-            assert_eq!(at_tail, owns_tail, "who stands at the end of the batch");
+            assert_eq!(at_tail, owns_tail, "owner of the batch's tail");
             for (tag, token) in &channel.consumers {
                 let consumer = self.consumers.by_token.get(token);
                 let found = consumer.map(|it| (it.channel, &it.tag));

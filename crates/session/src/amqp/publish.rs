@@ -1,8 +1,7 @@
-//! `basic.publish`: a message comes in a method, a header and any number of bodies.
+//! `basic.publish`: assembles a message from its method, header and body frames.
 //!
-//! Its envelope grows at the end of the connection's batch, where it is copied once, from the
-//! frames. Only a message that is not finished with its read, or that another channel interrupts,
-//! moves to a buffer of its own.
+//! The envelope is built at the end of the connection's batch, with one copy from the frames. A
+//! message moves to a separate buffer only if it spans reads or another channel interleaves.
 
 use tanda_engine::{AdminRequest, ExchangeSpec, Request, Span};
 use tanda_wire::amqp::{Arguments, ContentHeader, ReplyCode, basic};
@@ -16,16 +15,16 @@ use super::pending::{Call, Waiting};
 use crate::batch::{position, shifted};
 use crate::envelope::Envelope;
 
-/// Bytes of a batch after which it is sent although more can be read.
+/// Bytes at which a batch is sent even if more input is available.
 pub(super) const BATCH_BYTES_MAX: usize = 256 << 10;
-/// Messages of a batch after which it is sent.
+/// Messages at which a batch is sent.
 pub(super) const BATCH_ITEMS_MAX: usize = 8 << 10;
-/// A message of its own buffer that is small enough to be copied into a batch.
+/// Largest separately buffered message that is copied into a batch.
 const COPY_BYTES_MAX: usize = 64 << 10;
-/// Room made for a body that was only announced.
+/// Most memory to preallocate for an announced body.
 const ROOM_AHEAD_MAX: u64 = 1 << 20;
 
-/// Whether the peer may use the routing keys in a message's headers, where keys are restricted.
+/// Checks topic permissions for the `CC` and `BCC` routing keys.
 #[inline]
 fn demand_more_keys(
     link: &Link,
@@ -48,7 +47,7 @@ fn demand_more_keys(
 }
 
 impl Open {
-    /// The method. What can be refused now is refused now.
+    /// Handles the method frame, rejecting early what it can.
     pub(super) fn on_publish(
         &mut self,
         link: &mut Link,
@@ -80,7 +79,6 @@ impl Open {
         Ok(())
     }
 
-    /// The content header.
     pub(super) fn on_header(
         &mut self,
         link: &mut Link,
@@ -148,7 +146,6 @@ impl Open {
         Ok(())
     }
 
-    /// A part of the body.
     pub(super) fn on_body(
         &mut self,
         link: &mut Link,
@@ -175,7 +172,7 @@ impl Open {
                 partial.own.extend_from_slice(part);
                 self.partial_bytes += part.len();
                 if self.partial_bytes > link.config.partial_bytes_max {
-                    let text = "too much of unfinished messages";
+                    let text = "partially received messages exceed the connection's size limit";
                     return Err(Fault::new(ReplyCode::ResourceError, text));
                 }
             }
@@ -186,7 +183,7 @@ impl Open {
         Ok(())
     }
 
-    /// A message is complete.
+    /// Handles a complete message.
     fn on_message(&mut self, link: &mut Link, number: u16) -> Result<(), Fault> {
         let envelope_at = self.join_batch(link, number);
         let Some(channel) = self.channels.find(number) else {
@@ -209,7 +206,7 @@ impl Open {
         Ok(())
     }
 
-    /// Brings a complete envelope to the end of the batch. Returns where it begins.
+    /// Moves a complete envelope to the end of the batch and returns its offset.
     fn join_batch(&mut self, link: &mut Link, number: u16) -> usize {
         let Some(channel) = self.channels.find(number) else {
             return self.batch.data.len();
@@ -231,14 +228,14 @@ impl Open {
         0
     }
 
-    /// No unfinished message stands at the end of the batch afterwards, except this channel's.
+    /// Moves another channel's partial message out of the batch.
     pub(super) fn free_tail(&mut self, number: u16) {
         if self.tail.is_some_and(|owner| owner != number) {
             self.move_tail();
         }
     }
 
-    /// The unfinished message at the end of the batch goes to a buffer of its own.
+    /// Moves the batch's trailing partial message to a separate buffer.
     pub(super) fn move_tail(&mut self) {
         let Some(owner) = self.tail.take() else {
             return;
@@ -253,7 +250,7 @@ impl Open {
         }
     }
 
-    /// Drops what has come of a channel's message.
+    /// Discards a channel's partial message.
     pub(super) fn drop_partial(&mut self, number: u16) {
         let Some(channel) = self.channels.find(number) else {
             return;
@@ -266,7 +263,7 @@ impl Open {
         }
     }
 
-    /// Sends what is complete.
+    /// Sends the batch's complete messages.
     pub(super) fn send_batch(&mut self, link: &mut Link) {
         self.move_tail();
         if self.batch.items.is_empty() {
@@ -280,7 +277,7 @@ impl Open {
         link.requests.push(Request::Publish { reply, batch });
     }
 
-    /// A message in a transaction waits for the commit; its exchange has to be there now.
+    /// Buffers a message until the commit, but checks now that its exchange exists.
     fn on_tx_message(
         &mut self,
         link: &mut Link,
@@ -295,7 +292,9 @@ impl Open {
             return Ok(());
         };
         if tx.batch.data.len().saturating_add(envelope.len()) > link.config.tx_bytes_max {
-            return Err(Fault::precondition("the transaction holds too much"));
+            return Err(Fault::precondition(
+                "the transaction exceeds its size limit",
+            ));
         }
         let at = tx.batch.data.len();
         tx.batch.data.extend_from_slice(&envelope);
@@ -331,7 +330,6 @@ pub(super) const NO_HEADER: &str =
     "expected content header for class 60, got non content header frame instead";
 pub(super) const NO_BODY: &str = "expected content body, got non content body frame instead";
 
-/// A frame that may not come now.
 pub(super) fn unexpected(text: &str) -> Fault {
     Fault::new(ReplyCode::UnexpectedFrame, text)
 }
@@ -347,7 +345,7 @@ fn check_size(link: &Link, body_size: u64) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Adds a message whose envelope stands from `at` to the end of the batch's data.
+/// Adds the message whose envelope spans from `at` to the end of the batch's data.
 fn finish(channel: &mut Channel, batch: &mut Batch, at: usize, first_tag: Option<u64>) {
     let partial = &mut channel.partial;
     partial.phase = Phase::Idle;
@@ -388,7 +386,6 @@ fn finish(channel: &mut Channel, batch: &mut Batch, at: usize, first_tag: Option
 }
 
 impl Tx {
-    /// Whether nothing waits.
     pub(super) fn is_empty(&self) -> bool {
         self.batch.items.is_empty() && self.settled.is_empty()
     }

@@ -1,4 +1,4 @@
-//! What became of published messages: returns, confirms, and faults.
+//! Publish results: returns, confirms and errors.
 
 use tanda_engine::{PublishError, PublishResult};
 use tanda_wire::amqp::{Arguments, ReplyCode, basic};
@@ -24,7 +24,7 @@ impl Open {
         }
     }
 
-    /// The messages of one channel were taken, or not.
+    /// Handles the results for one channel's run of messages.
     fn on_segment(
         &mut self,
         link: &mut Link,
@@ -40,7 +40,7 @@ impl Open {
             return;
         }
         if segment.mandatory {
-            // Before the confirms, which mean that all is said of a message.
+            // Returns must precede confirms, which are final.
             self.say_returned(link, published, segment, results);
         }
         let fault = results.iter().enumerate().find_map(|(at, result)| {
@@ -73,7 +73,7 @@ impl Open {
         }
     }
 
-    /// Sends back the mandatory messages of a run that reached no queue.
+    /// Sends `basic.return` for a run's unroutable mandatory messages.
     pub(super) fn say_returned(
         &self,
         link: &mut Link,
@@ -101,14 +101,14 @@ impl Open {
     }
 }
 
-/// What a message does to its channel that could not be taken now, when no confirm tells it: a
-/// publisher that hears nothing would go on losing messages.
+/// The channel error for a rejected message without confirms. An uninformed publisher would keep
+/// losing messages.
 fn silent_fault(error: PublishError, told: bool, alarm: Option<&str>) -> Option<Fault> {
     let reason = match error {
         _ if told => return None,
         PublishError::Storage => &crate::shortage::cause(alarm),
-        PublishError::Overloaded => "too much waits for the script of its queue",
-        PublishError::TooLarge => "with its keys it is too large for so many queues",
+        PublishError::Overloaded => "too many messages are waiting for its queue's script",
+        PublishError::TooLarge => "with its keys it is too large for this many queues",
         PublishError::RouteTooCostly => crate::batch::ROUTE_TOO_COSTLY,
         PublishError::ReservedQueueName => "dead-letter queues take no messages from outside",
         PublishError::QueueNotFound
@@ -126,7 +126,7 @@ fn silent_fault(error: PublishError, told: bool, alarm: Option<&str>) -> Option<
     Some(Fault::new(ReplyCode::PreconditionFailed, text))
 }
 
-/// What a refused message does to its channel; `None` for refusals that only a confirm tells.
+/// The channel error for a rejected message; `None` if only a nack reports it.
 fn publish_fault(link: &Link, error: PublishError, envelope: &Envelope<'_>) -> Option<Fault> {
     let exchange = String::from_utf8_lossy(envelope.exchange);
     let vhost = &link.vhost_name;
@@ -141,7 +141,7 @@ fn publish_fault(link: &Link, error: PublishError, envelope: &Envelope<'_>) -> O
         )),
         PublishError::QueueNotFound
         | PublishError::ReservedQueueName
-        // Of messages that name a topic, as AMQP has none.
+        // These two apply only to topic publishes, which AMQP lacks.
         | PublishError::ExchangeNotTopic
         | PublishError::TooManyExchanges
         | PublishError::Forbidden

@@ -1,9 +1,8 @@
-//! Publishers mostly say the same again and again: only the body is another one.
+//! Fast path for consecutive publishes that differ only in their body.
 //!
-//! The frames of a publish and its content header are kept when they were taken in full, with what
-//! was made of them. Messages that begin with the same bytes, but for the body's size, and whose
-//! body is one frame, need no decoding, no checks and no permission: that they may be sent, and
-//! what they mean, is known. Whatever could change that forgets what is kept.
+//! The last method and header frames are cached with their decoded result. A message with the same
+//! bytes, apart from the body size, and a single body frame skips decoding, validation and
+//! authorization. Anything that could change the result clears the cache.
 
 use tanda_engine::PublishItem;
 use tanda_wire::amqp::FrameType;
@@ -15,41 +14,39 @@ use super::open::Open;
 use super::publish::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
 use crate::batch::{position, shifted};
 
-/// Frames that are longer are not kept.
+/// Longer frames are not cached.
 const KEPT_BYTES_MAX: usize = 1024;
-/// Where the body's size stands in the frame of a content header: behind the frame's own header,
-/// class and weight.
+/// Offset of the body size in a content header frame: after the frame header, class and weight.
 const SIZE_AT: usize = 7 + 4;
 const SIZE_END: usize = SIZE_AT + 8;
-/// What a frame has before its payload.
 const FRAME_HEADER: usize = 7;
 
-/// The last publish that can be taken again without a look.
+/// The cached publish.
 #[derive(Debug, Default)]
 pub(super) struct Repeat {
-    /// The channel, and which opening of it; 0: none.
+    /// The channel and its epoch; 0 = empty cache.
     channel: (u16, u32),
-    /// The frames of the method and the content header.
+    /// The method and content header frames.
     frames: Vec<u8>,
-    /// Where the content header begins in them.
+    /// Offset of the content header in `frames`.
     header_at: usize,
     /// The envelope up to the body's length.
     envelope: Vec<u8>,
-    /// Ranges count from the start of the envelope.
+    /// Spans are relative to the start of the envelope.
     item: PublishItem,
     mandatory: bool,
-    /// Bytes and messages of the batch that was sent last.
+    /// Bytes and messages of the last batch sent.
     expected: (usize, usize),
 }
 
 impl Repeat {
-    /// The next batch will be like this one.
+    /// Uses this batch's size as the estimate for the next.
     pub(super) fn expect(&mut self, batch: &Batch) {
         self.expected = (batch.data.len(), batch.items.len());
     }
 
-    /// Room for a batch like the last one, but for no more than what has come: a batch that grows
-    /// step by step is copied as often, and its messages may keep its memory for long.
+    /// Reserves the estimated size, capped by the bytes received. Growing stepwise would copy
+    /// repeatedly, and queued messages can pin excess capacity for long.
     fn make_room(&self, batch: &mut Batch, come: usize) {
         let bytes = (self.expected.0 + self.expected.0 / 8).min(come);
         batch
@@ -59,13 +56,11 @@ impl Repeat {
         batch.items.reserve(items.saturating_sub(batch.items.len()));
     }
 
-    /// Nothing is known.
     pub(super) fn forget(&mut self) {
         self.channel = (0, 0);
     }
 
-    /// The body of the message at the front of `input`, if it is like the last one, and the bytes
-    /// that the message takes.
+    /// If the next message in `input` matches the cache, returns its body and its encoded length.
     #[inline]
     fn body_of<'a>(&self, input: &'a [u8], link: &Link) -> Option<(&'a [u8], usize)> {
         let head = input.get(..self.frames.len())?;
@@ -98,8 +93,8 @@ impl Repeat {
 }
 
 impl Open {
-    /// Keeps a publish whose method and header were just taken, if nothing of it has to be looked
-    /// at each time.
+    /// Caches the publish whose method and header were just processed, unless it needs per-message
+    /// work.
     pub(super) fn keep_repeat(&mut self, number: u16, method: &[u8], header: &[u8]) {
         self.repeat.forget();
         let Some(channel) = self.channels.find(number) else {
@@ -121,9 +116,9 @@ impl Open {
             return;
         };
         let is_short = method.len() + header.len() <= KEPT_BYTES_MAX;
-        // Another channel's method may stand in between.
+        // Another channel's method may have been interleaved.
         let is_one = method.get(1..3) == header.get(1..3);
-        // What was rewritten depends on more than these bytes.
+        // Rewritten properties depend on more than these bytes.
         if !is_plain || !is_short || !is_one || !envelope.ends_with(properties) {
             return;
         }
@@ -139,7 +134,7 @@ impl Open {
         it.mandatory = partial.mandatory;
     }
 
-    /// Takes messages like the last one off the front of `input`; returns the bytes they took.
+    /// Consumes messages that match the cache. Returns the bytes consumed.
     #[inline]
     pub(super) fn take_repeats(&mut self, link: &mut Link, input: &[u8]) -> usize {
         if self.repeat.channel.1 == 0 || link.alarm.is_some() || self.tail.is_some() {
@@ -160,7 +155,7 @@ impl Open {
         }
     }
 
-    /// Takes them while the batch has room.
+    /// Consumes matching messages until the batch is full.
     fn take_run(&mut self, link: &Link, input: &[u8]) -> usize {
         let (repeat, batch) = (&self.repeat, &mut self.batch);
         let Some(channel) = self.channels.find(repeat.channel.0) else {
@@ -219,7 +214,7 @@ impl Open {
     }
 }
 
-/// Whether a message may begin on the channel, which is still the one that was opened then.
+/// Whether the channel has the cached epoch and can start a message.
 fn may_repeat(channel: &Channel, epoch: u32) -> bool {
     let takes = match channel.mode {
         Mode::Plain | Mode::Confirm(_) => true,

@@ -1,4 +1,4 @@
-//! The engine's answers to methods of the topology.
+//! Converts the engine's replies to topology methods into frames.
 
 use tanda_engine::{AdminReply, DeclaredQueue, TopologyCode, TopologyError};
 use tanda_wire::amqp::{ShortStr, basic, exchange, queue};
@@ -77,7 +77,7 @@ impl Open {
         Ok(())
     }
 
-    /// Calls whose answer counts whatever it says. Gives back the others.
+    /// Completes the calls that can succeed despite an engine error, and returns the others.
     fn finish_quietly(
         &mut self,
         link: &mut Link,
@@ -96,7 +96,7 @@ impl Open {
             return None;
         }
         if let Call::FindReplyQueue { name } = &call {
-            // Another connection's, and so it is there.
+            // Locked by another connection, so it exists.
             let is_there = match result {
                 Ok(_) => true,
                 Err(error) => error.code == TopologyCode::ResourceLocked,

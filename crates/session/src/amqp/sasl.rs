@@ -1,24 +1,21 @@
-//! Mechanisms of authentication: what clients send, as something that can be checked.
+//! Parses SASL responses into logins.
 
 use tanda_wire::amqp::{LongStr, ShortStr, Table};
 
 use crate::login::{Login, Password, Proof};
 
-/// Longest name of a user, in bytes.
 const USER_BYTES_MAX: usize = 255;
-/// Longest password, in bytes: checking one takes memory and time.
+/// Limits the memory and time of a password check.
 const PASSWORD_BYTES_MAX: usize = 4096;
 
-/// Why a response is no login.
+/// Why a response could not be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NoLogin {
-    /// The server does not offer this mechanism.
     UnknownMechanism,
-    /// The response is not one of the mechanism.
     BadResponse,
 }
 
-/// The names of what the server offers.
+/// The offered mechanisms.
 pub(super) const fn offered(external: bool) -> &'static str {
     if external {
         "PLAIN AMQPLAIN EXTERNAL"
@@ -27,7 +24,7 @@ pub(super) const fn offered(external: bool) -> &'static str {
     }
 }
 
-/// Reads a response. `certificate` is the name in the peer's certificate, when there is one and
+/// Parses a response. `certificate` is the name in the peer's certificate, if there is one and
 /// `EXTERNAL` is offered.
 pub(super) fn login(
     mechanism: ShortStr<'_>,
@@ -48,7 +45,7 @@ pub(super) fn login(
     Ok(Login { mechanism, proof })
 }
 
-/// RFC 4616: an identity to act as (which is not offered), a name, a password.
+/// RFC 4616: authorization identity (empty or the user), user name, password.
 fn plain(response: &[u8]) -> Option<Proof> {
     let mut parts = response.splitn(3, |byte| *byte == 0);
     let (act_as, user, password) = (parts.next()?, parts.next()?, parts.next()?);
@@ -58,7 +55,7 @@ fn plain(response: &[u8]) -> Option<Proof> {
     password_proof(user, password)
 }
 
-/// A table without its length: `LOGIN` and `PASSWORD`.
+/// A field table without its length prefix, with `LOGIN` and `PASSWORD`.
 fn amqplain(response: &[u8]) -> Option<Proof> {
     let table = Table::new(response).ok()?;
     let text = |key: &[u8]| table.find(key).ok()??.as_long_string();
@@ -75,8 +72,7 @@ fn password_proof(user: &[u8], password: &[u8]) -> Option<Proof> {
     })
 }
 
-/// The question whether a new secret belongs to somebody who logged in before. One that is too long
-/// is nobody's.
+/// The login that verifies a new secret for `user`. An overlong secret never matches.
 pub(super) fn renewal(user: &str, secret: LongStr<'_>) -> Login {
     let secret = secret.as_bytes();
     let secret = secret.get(..PASSWORD_BYTES_MAX + 1).unwrap_or(secret);

@@ -10,10 +10,10 @@ use super::open::Open;
 use crate::own_settlements::OwnSettlements;
 use crate::unacked::HeldMessage;
 
-/// Settlements of one request at most.
+/// Maximum settlements per request.
 const ITEMS_MAX: usize = 16 << 10;
 
-/// Which messages a method speaks of.
+/// The delivery tags that a method covers.
 #[derive(Clone, Copy, Debug)]
 struct Which {
     tag: u64,
@@ -63,7 +63,7 @@ impl Open {
         self.settle(link, number, which, Settlement::Nack { requeue })
     }
 
-    /// All messages of the channel go back.
+    /// Requeues all of the channel's unacked messages.
     pub(super) fn on_recover(
         &mut self,
         link: &mut Link,
@@ -134,7 +134,7 @@ impl Open {
         add(&mut self.pool_freed, number, 1);
     }
 
-    /// Settles what is not for the peer to settle. What a consumer did not get it may have again.
+    /// Sends the session's own settlements, and refunds the credit of oversized deliveries.
     pub(super) fn settle_own(
         &mut self,
         link: &mut Link,
@@ -155,7 +155,7 @@ impl Open {
         }
     }
 
-    /// The broker took back what a consumer of the channel had.
+    /// Records that the broker reclaimed a consumer's messages.
     pub(super) fn lose(&mut self, number: u16, consumer: u32) {
         let Some(channel) = self.channels.find(number) else {
             return;
@@ -174,7 +174,7 @@ impl Open {
         );
     }
 
-    /// Settled in a transaction that was committed.
+    /// Frees the credit of a message settled in a committed transaction.
     pub(super) fn note_freed(&mut self, number: u16, message: &HeldMessage) {
         if message.consumer != HeldMessage::GET {
             add(&mut self.freed, message.consumer, 1);
@@ -182,7 +182,7 @@ impl Open {
         }
     }
 
-    /// Lets consumers have as many messages again as were settled.
+    /// Grants credit for the settled messages.
     pub(super) fn grant(&mut self, link: &mut Link) {
         for (token, credit) in self.freed.drain(..) {
             let consumer = self.consumers.by_token.get(&token);
@@ -203,10 +203,10 @@ impl Open {
         }
     }
 
-    /// What a channel that ended has taken and not settled goes back, and so do its consumers'
-    /// queues and limits.
+    /// Requeues a closed channel's unacked messages and removes its shared limit and reply queue.
     pub(super) fn give_back(&mut self, link: &mut Link, mut ended: Channel) {
-        // Consumers that live took theirs along; those of ended ones and of `get` are left.
+        // Unsubscribing requeued the live consumers' messages; those of cancelled consumers and
+        // gets remain.
         let items = ended
             .unacked
             .iter()
@@ -226,7 +226,7 @@ impl Open {
     }
 }
 
-/// The highest tag that is meant; 0 means all.
+/// The highest tag covered; tag 0 means all.
 fn upto(channel: &Channel, which: Which) -> Result<u64, Fault> {
     if which.tag == 0 {
         return Ok(u64::MAX);
@@ -260,7 +260,7 @@ fn unknown_tag(tag: u64) -> Fault {
     Fault::precondition(format!("unknown delivery tag {tag}"))
 }
 
-/// Adds to the count of a key; most of a read's settlements are of one.
+/// Adds to a key's count. A linear search suffices, since most reads have one key.
 #[inline]
 fn add<K: PartialEq, N: core::ops::AddAssign>(counts: &mut Vec<(K, N)>, key: K, more: N) {
     match counts.iter_mut().rev().find(|(known, _)| *known == key) {

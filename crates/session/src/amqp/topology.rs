@@ -1,4 +1,4 @@
-//! Exchanges, queues and bindings: what the session checks, and what it asks of the engine.
+//! Validates exchange, queue and binding methods and converts them to engine requests.
 
 use bytes::Bytes;
 use tanda_engine::{AdminRequest, BindingSpec, DeclareQueue, Destination, ExchangeSpec};
@@ -128,8 +128,7 @@ impl Open {
         Ok(())
     }
 
-    /// An address for replies can only be looked for, whatever is asked. The address that stands
-    /// for each channel's own always exists.
+    /// Declaring a reply address is always passive. The pseudo-queue itself always exists.
     fn find_reply_queue(
         &mut self,
         link: &mut Link,
@@ -224,7 +223,7 @@ impl Open {
         last.ok_or_else(|| Fault::new(ReplyCode::NotFound, "no previously declared queue"))
     }
 
-    /// The ends of a queue's binding. Without a queue and a key, the key is the queue's name too.
+    /// Resolves a queue binding. If queue and key are both empty, the key is the queue's name.
     fn queue_ends(
         &self,
         number: u16,
@@ -246,7 +245,7 @@ impl Open {
     }
 }
 
-/// Says that replies can be sent to this address.
+/// Sends `declare-ok` for a reply address.
 pub(super) fn say_reply_queue(link: &mut Link, number: u16, no_wait: bool, name: &str) {
     if !no_wait {
         let declare_ok = queue::DeclareOk {
@@ -265,7 +264,7 @@ struct Ends {
 }
 
 impl Ends {
-    /// A binding takes from its source and gives to its destination.
+    /// Checks read permission on the source and write permission on the destination.
     fn check(self, link: &Link, arguments: Table<'_>) -> Result<Box<BindingSpec>, Fault> {
         let args: Bytes = names::arguments(arguments)?;
         let spec = BindingSpec {

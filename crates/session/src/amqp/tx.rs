@@ -1,4 +1,4 @@
-//! `tx`: publishes and settlements of a channel that take effect together, or not at all.
+//! `tx`: atomic publishes and settlements on a channel.
 
 use tanda_engine::{PublishError, PublishResult, Request, SettleBatch, SettleResult, Settlement};
 use tanda_wire::amqp::{Arguments, tx};
@@ -10,11 +10,11 @@ use super::open::Open;
 use super::pending::{Call, Waiting};
 use crate::unacked::HeldMessage;
 
-/// A settlement that waits for a commit.
+/// An uncommitted settlement.
 type Settled = (u64, HeldMessage, Settlement);
 
 impl Channel {
-    /// Nothing comes of what waits for a commit; the messages stay unacknowledged.
+    /// Discards the open transaction; its messages stay unacknowledged.
     pub(super) fn forget_tx(&mut self) {
         if let Mode::Tx(tx) = &mut self.mode {
             let tx = core::mem::take(&mut **tx);
@@ -34,7 +34,7 @@ pub(super) struct CommitResults<'a> {
 
 impl Open {
     pub(super) fn on_select(&mut self, link: &mut Link, number: u16) -> Result<(), Fault> {
-        // What came before is not part of it.
+        // Earlier publishes and settlements are not part of the transaction.
         self.flush(link);
         let Some(channel) = self.channels.find(number) else {
             return Ok(());
@@ -103,7 +103,6 @@ impl Open {
         Ok(())
     }
 
-    /// A commit was answered.
     pub(super) fn on_committed(
         &mut self,
         link: &mut Link,
@@ -123,8 +122,8 @@ impl Open {
         if let Some(error) = refused {
             return self.on_commit_failed(link, number, settled, partial_commit(error));
         }
-        // A message that somebody else took meanwhile (its acknowledgement came too late) is no
-        // reason to fail: RabbitMQ does not look either.
+        // As in RabbitMQ, a late ack of a message that was redelivered elsewhere does not fail the
+        // commit.
         debug_assert!(done.len() == settled.len() || done.is_empty());
         for (_, message, _) in &settled {
             self.note_freed(number, message);
@@ -139,7 +138,7 @@ impl Open {
         link.outbound.method(number, tx::CommitOk {});
     }
 
-    /// Nothing of a commit took effect.
+    /// Restores the unacked messages and closes the channel.
     pub(super) fn on_commit_failed(
         &mut self,
         link: &mut Link,

@@ -1,6 +1,6 @@
-//! Messages of one door in the terms of another.
+//! Converts messages between protocols.
 //!
-//! Bodies are never touched, and nothing is converted before somebody takes the message.
+//! Conversion happens on delivery and never changes the body.
 
 pub(crate) mod to_amaquet;
 mod to_amqp;
@@ -19,7 +19,7 @@ pub(crate) use to_fire::{FireForm, FireScratch, fire_form, to_fire};
 use tanda_wire::firemq::frame::FrameTooLarge;
 use tanda_wire::mapping::MapError;
 
-/// A message does not fit the frames of who is to get it, or has no form in its protocol.
+/// A message exceeds the recipient's frame size or cannot be represented in its protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Unfit;
 

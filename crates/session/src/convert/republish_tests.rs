@@ -1,4 +1,4 @@
-//! What a delivery does to `x-delay` and `x-idempotency-key`, between AMQP and FireMQ.
+//! How delivery changes `x-delay` and `x-idempotency-key` in AMQP and FireMQ.
 
 use tanda_engine::Form;
 use tanda_wire::amqp::{self, Properties, Property, ShortStr, Table, TableWriter};

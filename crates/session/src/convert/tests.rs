@@ -1,4 +1,4 @@
-//! One message by every door, as every door delivers it.
+//! A message from each protocol, as each protocol delivers it.
 
 use bytes::Bytes;
 use tanda_engine::{DeliveryBatch, DeliveryItem, Form, MessageId};
@@ -43,7 +43,7 @@ pub(super) fn envelope(properties: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Of Fila: two headers of one name, of which the first counts elsewhere.
+/// A Fila message with a duplicate header, of which other protocols keep the first.
 fn by_fila() -> Vec<u8> {
     let mut out = Vec::new();
     let pairs = [("tenant", "a"), ("tenant", "b"), ("n", "7")];
@@ -52,7 +52,7 @@ fn by_fila() -> Vec<u8> {
     out
 }
 
-/// Of AMQP: every property, and headers of every kind.
+/// An AMQP message with every property and header type.
 fn by_amqp() -> Vec<u8> {
     let text = ShortStr::clip;
     let mut table = Vec::new();
@@ -106,7 +106,7 @@ fn by_amqp() -> Vec<u8> {
     envelope(&properties)
 }
 
-/// Of FireMQ: the same, and what only MessagePack has.
+/// A FireMQ message with the same, plus MessagePack-only types.
 fn by_fire(persistent: bool) -> Vec<u8> {
     let mut props = Vec::new();
     firemq::Properties {
@@ -170,12 +170,12 @@ fn by_fire(persistent: bool) -> Vec<u8> {
     envelope(&properties)
 }
 
-/// What AMQP delivers: address, properties, headers, body.
+/// The AMQP delivery: address, properties, headers, body.
 fn at_amqp(form: Form, content: &[u8]) -> Vec<String> {
     let (batch, item) = delivered(form, content);
     let mut scratch = Scratch::default();
     let message = if form == Form::Amqp {
-        // Its session passes them on as they are.
+        // The AMQP session forwards these unchanged.
         let envelope = Envelope::read(batch.content(&item)).unwrap();
         Message {
             names: envelope.names,
@@ -225,13 +225,12 @@ fn name<'a>(key: &Value<'a>) -> &'a str {
     text
 }
 
-/// What FireMQ delivers.
 fn at_fire(form: Form, content: &[u8]) -> Vec<String> {
     let (batch, item) = delivered(form, content);
     let mut scratch = FireScratch::default();
     let message = to_fire(&batch, &item, FRAME_MAX, &mut scratch).unwrap();
     let mut lines = vec![format!("{} {}", message.exchange, message.key)];
-    // What is written is well-formed.
+    // The output must be well-formed.
     let props = Props::decode(message.props.as_bytes()).unwrap();
     let headers = RawMap::decode(message.headers.as_bytes()).unwrap();
     for (key, value) in RawMap::decode(props.as_bytes()).unwrap() {
@@ -251,7 +250,6 @@ fn at_fire(form: Form, content: &[u8]) -> Vec<String> {
     lines
 }
 
-/// What Fila delivers.
 fn at_fila(form: Form, content: &[u8]) -> Vec<String> {
     let (batch, item) = delivered(form, content);
     let content = to_fila(&batch, &item);
@@ -265,7 +263,6 @@ fn at_fila(form: Form, content: &[u8]) -> Vec<String> {
     lines
 }
 
-/// What Amaquet delivers.
 fn at_amaquet(form: Form, content: &[u8]) -> Vec<String> {
     let payload = to_amaquet::payload(form, content);
     let headers = to_amaquet::headers(form, content, &payload);
@@ -279,7 +276,7 @@ fn at_amaquet(form: Form, content: &[u8]) -> Vec<String> {
     lines
 }
 
-/// What a door delivers of a message.
+/// Renders a message as one protocol delivers it.
 type Door = fn(Form, &[u8]) -> Vec<String>;
 
 #[test]
@@ -354,7 +351,7 @@ fn headers_that_do_not_fit_the_frame_make_a_message_unfit() {
     }
 }
 
-/// A message of AMQP or FireMQ that says this of its body.
+/// An AMQP or FireMQ message with this content type.
 fn said(form: Form, content_type: &str, body: &[u8]) -> Vec<u8> {
     let mut properties = Vec::new();
     if form == Form::Amqp {
@@ -411,7 +408,7 @@ fn amaquet_shows_a_body_as_its_content_type_says_if_it_is_that() {
             let content = said(form, content_type, body);
             let found = to_amaquet::payload(form, &content);
             assert_eq!(found, expected, "{form:?} {content_type}");
-            // Only what the payload's type tells is not told again.
+            // The content type is omitted only if the payload type implies it.
             let headers = to_amaquet::headers(form, &content, &found);
             let told = headers.iter().find(|it| it.0 == "amqp.content_type");
             let is_own = to_amaquet::content_type(&found) == content_type;

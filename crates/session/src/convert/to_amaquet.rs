@@ -1,5 +1,4 @@
-//! Messages of every door as Amaquet shows them: a payload whose type the content type tells, and
-//! headers as texts.
+//! Converts messages for Amaquet: a payload typed by the content type, and string headers.
 //!
 //! | `content_type` | `payload.type` |
 //! |---|---|
@@ -7,9 +6,9 @@
 //! | `text/...` | `text`, when the body is valid UTF-8 |
 //! | others, none | `bytes` |
 //!
-//! Properties of AMQP and FireMQ are headers named `amqp.content_type` ..., as Fila's consumers see
-//! them. What every message of Amaquet says of itself is left out: that it is persistent, and a
-//! content type that `payload.type` tells.
+//! AMQP and FireMQ properties become headers such as `amqp.content_type`, as for Fila consumers.
+//! The properties that every Amaquet message has are omitted: persistence, and a content type that
+//! `payload.type` implies.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -19,17 +18,13 @@ use tanda_wire::amaquet::{Json, Payload};
 use tanda_wire::amqp::{Properties, PropertyKind};
 use tanda_wire::mapping::FireMessage;
 
-/// The content type of messages whose payload is of type json.
 pub(crate) const JSON: &str = "application/json";
-/// The content type of messages whose payload is of type text.
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
-/// The content type of messages whose payload is of type bytes.
 pub(crate) const BYTES: &str = "application/octet-stream";
 
 /// The headers of a message, in their order.
 pub(crate) type TextHeaders<'a> = Vec<(Cow<'a, str>, Cow<'a, str>)>;
 
-/// The content type of a payload.
 pub(crate) const fn content_type(payload: &Payload<'_>) -> &'static str {
     match payload {
         Payload::Json(_) => JSON,
@@ -38,7 +33,6 @@ pub(crate) const fn content_type(payload: &Payload<'_>) -> &'static str {
     }
 }
 
-/// The payload of a message.
 pub(crate) fn payload(form: Form, content: &[u8]) -> Payload<'_> {
     let body = Content::new(form, content).payload().unwrap_or_default();
     let said = said_type(form, content);
@@ -64,14 +58,14 @@ pub(crate) fn payload(form: Form, content: &[u8]) -> Payload<'_> {
     Payload::Bytes(Cow::Borrowed(body))
 }
 
-/// What a message says of its body.
+/// The message's content type.
 fn said_type(form: Form, content: &[u8]) -> &str {
     let properties = Content::new(form, content).properties();
     match form {
         Form::Fila => "",
         Form::Amqp => {
             let properties = Properties::decode(properties).ok();
-            // A short string with its length before it.
+            // Skip the short string's length prefix.
             let raw = properties.and_then(|it| it.raw_value(PropertyKind::ContentType));
             let text = raw.and_then(|raw| raw.get(1..)).unwrap_or_default();
             core::str::from_utf8(text).unwrap_or_default()
@@ -80,8 +74,8 @@ fn said_type(form: Form, content: &[u8]) -> &str {
     }
 }
 
-/// The headers of a message whose payload is shown as this. Of several with one name the first
-/// counts, as at the other doors: they become an object.
+/// The headers to deliver with `payload`. They become a JSON object, so the first duplicate wins,
+/// as in other protocols.
 pub(crate) fn headers<'a>(form: Form, content: &'a [u8], payload: &Payload<'_>) -> TextHeaders<'a> {
     let is_own = |name: &str, value: &str| match name {
         "amqp.content_type" => value == content_type(payload),

@@ -1,15 +1,15 @@
-//! Messages of other doors as AMQP delivers them.
+//! Converts messages for AMQP.
 //!
 //! | from | exchange, routing key | properties |
 //! |---|---|---|
-//! | Fila | "", the queue | headers as texts, the rest from what the broker knows |
-//! | FireMQ | as published | as [`tanda_wire::mapping`] says, persistent or not as it was |
-//! | AMQP | as published | as they came |
+//! | Fila | "", the queue | string headers, the rest from broker metadata |
+//! | FireMQ | as published | per [`tanda_wire::mapping`], with the original persistence |
+//! | AMQP | as published | unchanged |
 //!
-//! Headers then change as [`crate::republish`] says.
+//! Headers are then edited as described in [`crate::republish`].
 //!
-//! What does not fit the peer's frames is not delivered to it: properties cannot be split, and a
-//! client that agreed on small frames ends a connection that brings it a larger one.
+//! A message whose properties exceed the peer's frame size is not delivered to it: properties
+//! cannot be split, and clients close the connection on an oversized frame.
 
 use tanda_engine::{Content, DeliveryBatch, DeliveryItem, Form};
 use tanda_wire::amqp::{Properties, Property, ShortStr, Table, TableWriter, Value};
@@ -20,18 +20,17 @@ use super::Unfit;
 use crate::envelope::Envelope;
 use crate::republish::Republish;
 
-/// A message in AMQP's terms.
+/// A message in AMQP form.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Message<'a> {
     /// Exchange and routing key as short strings.
     pub(crate) names: &'a [u8],
     /// Property flags and values.
     pub(crate) properties: &'a [u8],
-    /// The body.
     pub(crate) body: &'a [u8],
 }
 
-/// What converted messages are made in; reused between them.
+/// Reusable conversion buffers.
 #[derive(Debug, Default)]
 pub(crate) struct Scratch {
     names: Vec<u8>,
@@ -39,14 +38,13 @@ pub(crate) struct Scratch {
     edited: Vec<u8>,
 }
 
-/// The header that says how often a message came back.
+/// The header that counts redeliveries.
 const COUNT: &str = "x-delivery-count";
 
-/// Converts a message for AMQP, and says how often it came back. Its properties get
-/// `properties_max` bytes.
+/// Converts a message for AMQP and adds its delivery count.
 ///
 /// # Errors
-/// They would need more.
+/// The properties exceed `properties_max` bytes.
 pub(crate) fn to_amqp<'a>(
     batch: &'a DeliveryBatch,
     item: &DeliveryItem,
@@ -65,7 +63,7 @@ pub(crate) fn to_amqp<'a>(
         Form::Fila => of_fila(batch, item, properties_max, names, properties)?,
         Form::Amqp | Form::Fire => of_envelope(batch, item, properties_max, names, properties)?,
     };
-    // A message that only fits as it is stays deliverable.
+    // Skip the edit if the message fits only without it.
     if edit_headers(message.properties, batch.returns(item), edited)
         && (edited.len() <= properties_max || batch.returns(item) > 0)
     {
@@ -77,10 +75,10 @@ pub(crate) fn to_amqp<'a>(
     Ok(message)
 }
 
-/// Whether a delivery passes these properties on as they are, but for the count of returns.
+/// Whether a delivery leaves these properties unchanged, apart from the delivery count.
 #[inline]
 pub(crate) fn keeps_properties(properties: &[u8]) -> bool {
-    /// The flag of the headers in the first byte of the property flags.
+    /// The headers bit in the first byte of the property flags.
     const HAS_HEADERS: u8 = 0x20;
     if properties.first().is_none_or(|it| it & HAS_HEADERS == 0) {
         return true;
@@ -91,8 +89,8 @@ pub(crate) fn keeps_properties(properties: &[u8]) -> bool {
     !Republish::of_amqp(headers.unwrap_or_default()).changes_headers()
 }
 
-/// Appends the properties with the headers that a delivery changes. Returns false, and appends
-/// nothing, when none changes or they cannot be read.
+/// Appends the properties with their delivery-time header edits. Returns false, and appends
+/// nothing, if there are no edits or the properties are malformed.
 fn edit_headers(properties: &[u8], returns: u32, out: &mut Vec<u8>) -> bool {
     let Ok(old) = Properties::decode(properties) else {
         return false;
@@ -140,7 +138,7 @@ fn of_fila<'a>(
     })
 }
 
-/// A message of AMQP or FireMQ.
+/// Converts an AMQP or FireMQ message.
 fn of_envelope<'a>(
     batch: &'a DeliveryBatch,
     item: &DeliveryItem,

@@ -1,10 +1,10 @@
-//! Messages of other doors as Fila delivers them: properties and headers become texts.
+//! Converts messages for Fila: properties and headers become strings.
 
 use std::borrow::Cow;
 
 use tanda_engine::{Content, DeliveryBatch, DeliveryItem, Form};
 
-/// The content of an item in Fila's layout. Its own are the bytes that came.
+/// An item's content in Fila's layout. Fila messages are borrowed unchanged.
 #[inline]
 pub(crate) fn to_fila<'a>(batch: &'a DeliveryBatch, item: &DeliveryItem) -> Cow<'a, [u8]> {
     let bytes = batch.content(item);

@@ -1,13 +1,13 @@
-//! Messages as FireMQ delivers them.
+//! Converts messages for FireMQ.
 //!
 //! | from | exchange, key | props and headers |
 //! |---|---|---|
-//! | FireMQ | as published | the bytes that came |
-//! | AMQP | as published | as [`tanda_wire::mapping`] says |
-//! | Fila | "", the queue | headers as texts, the rest from what the broker knows |
+//! | FireMQ | as published | unchanged |
+//! | AMQP | as published | per [`tanda_wire::mapping`] |
+//! | Fila | "", the queue | string headers, the rest from broker metadata |
 //!
-//! Headers then change as [`crate::republish`] says. What does not fit the peer's frames is not
-//! delivered to it.
+//! Headers are then edited as described in [`crate::republish`]. A message that exceeds the peer's
+//! frame size is not delivered to it.
 
 use std::borrow::Cow;
 
@@ -21,22 +21,17 @@ use super::Unfit;
 use crate::envelope::Envelope;
 use crate::republish::Republish;
 
-/// A message in FireMQ's terms.
+/// A message in FireMQ form.
 #[derive(Clone, Debug)]
 pub(crate) struct FireForm<'a> {
-    /// The exchange it was published to.
     pub(crate) exchange: Cow<'a, str>,
-    /// The routing key it was published with.
     pub(crate) key: Cow<'a, str>,
-    /// Its properties.
     pub(crate) props: Props<'a>,
-    /// Its headers.
     pub(crate) headers: RawMap<'a>,
-    /// The body.
     pub(crate) body: &'a [u8],
 }
 
-/// What converted messages are made in; reused between them.
+/// Reusable conversion buffers.
 #[derive(Debug, Default)]
 pub(crate) struct FireScratch {
     props: Vec<u8>,
@@ -44,11 +39,10 @@ pub(crate) struct FireScratch {
     edited: Vec<u8>,
 }
 
-/// A message of a batch. `frame_max` bounds its headers; whether all of it fits a frame is seen
-/// when it is written.
+/// Converts a batch item. `frame_max` bounds only its headers; the full size is checked on write.
 ///
 /// # Errors
-/// The headers need more, or have no form here.
+/// The headers are too large or cannot be represented.
 #[inline]
 pub(crate) fn to_fire<'a>(
     batch: &'a DeliveryBatch,
@@ -76,7 +70,7 @@ pub(crate) fn to_fire<'a>(
     Ok(message)
 }
 
-/// A message that this protocol brought.
+/// A message that was published over FireMQ.
 #[inline]
 pub(crate) fn fire_form<'a>(envelope: &Envelope<'a>) -> FireForm<'a> {
     let message = FireMessage::decode(envelope.properties);

@@ -18,30 +18,30 @@ use super::unsent::Lot;
 use super::{FilaSession, State};
 use crate::audit::{AuditEvent, AuditOutcome};
 
-/// How long a connection whose key is gone waits for its next request before it closes without.
+/// How long a connection with an invalidated key waits for a request before closing.
 const LOST_KEY_MS: u64 = 2_000;
 
-/// Denials that wait to be written down; more are forgotten.
+/// Maximum pending denial audit events; further ones are dropped.
 const DENIALS_MAX: usize = 16;
 
-/// See the module.
+/// The connection's authentication state.
 #[derive(Debug)]
 pub(super) struct Authority {
-    /// As last told.
+    /// The latest API key table.
     pub(super) keys: Arc<KeyTable>,
-    /// Before the handshake: anyone, who cannot do anything yet.
+    /// `Anyone` before the handshake, when no request is accepted yet.
     pub(super) caller: Caller,
-    /// The caller's key is gone.
+    /// Set once the key is revoked or expired.
     pub(super) lost: Option<Lost>,
-    /// To be written down.
+    /// Pending audit events.
     pub(super) audit: Vec<AuditEvent>,
 }
 
-/// A key that is gone.
+/// An invalidated API key.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lost {
     pub(super) error: CredentialError,
-    /// When the connection closes, without a request too.
+    /// When the connection closes if no request arrives.
     pub(super) close_at: Millis,
 }
 
@@ -55,12 +55,12 @@ impl Authority {
         }
     }
 
-    /// Whether every request passes unseen.
+    /// Whether permission checks can be skipped.
     fn is_unrestricted(&self) -> bool {
         self.caller.is_superadmin()
     }
 
-    /// When something happens by itself.
+    /// When the key expires or the connection closes.
     pub(super) fn deadline(&self) -> Option<Millis> {
         match self.lost {
             Some(lost) => Some(lost.close_at),
@@ -85,7 +85,7 @@ impl FilaSession {
 }
 
 impl Link {
-    /// Takes the key of a handshake. False: it is no good; answered.
+    /// Authenticates a handshake. Returns false after sending the error.
     pub(super) fn authenticate(&mut self, secret: Option<&str>) -> bool {
         if self.config.authentication == Authentication::Off {
             return true;
@@ -115,8 +115,8 @@ impl Link {
             .error(request_id, ErrorCode::Unauthorized, &text, &[]);
     }
 
-    /// Looks whether the key is still good, and what it may do now. Call it when the table of keys
-    /// or the time has changed.
+    /// Revalidates the API key and its permissions. Call this when the key table or the time
+    /// changes.
     pub(super) fn check_key(&mut self) {
         let Some(key) = self.authority.caller.key() else {
             return;
@@ -161,7 +161,7 @@ impl Link {
             }
             let queue = queue.to_owned();
             self.note_denial("subscription", &queue);
-            let text = format!("this key may not consume from {queue:?} any more");
+            let text = format!("this key may no longer consume from {queue:?}");
             self.end_subscription(request_id, ErrorCode::Forbidden, &text);
         }
         let caller = &self.authority.caller;
@@ -171,21 +171,21 @@ impl Link {
         }
     }
 
-    /// The peer may not do what it asked for.
+    /// Audits a denied request.
     pub(super) fn note_denial(&mut self, action: &str, object: &str) {
         let by = self.authority.caller.key();
         let event = AuditEvent::new(by, action, object, AuditOutcome::Forbidden);
         self.authority.note(event);
     }
 
-    /// Something about keys was done, or was not.
+    /// Audits an API key operation.
     pub(super) fn note_outcome(&mut self, action: &str, object: &str, outcome: AuditOutcome) {
         let by = self.authority.caller.key();
         let event = AuditEvent::new(by, action, object, outcome);
         self.authority.note(event);
     }
 
-    /// Marks what the peer may not produce; the engine passes it by.
+    /// Marks forbidden publishes, which the engine skips.
     pub(super) fn refuse_publishes(&mut self, call: &Call, items: &mut [PublishItem]) {
         if self.authority.is_unrestricted() {
             return;
@@ -203,7 +203,7 @@ impl Link {
         }
     }
 
-    /// Marks what the peer may not settle; the engine passes it by.
+    /// Marks forbidden settlements, which the engine skips.
     pub(super) fn refuse_settlements(&mut self, call: &Call, items: &mut [SettleItem]) {
         if self.authority.is_unrestricted() {
             return;
@@ -222,25 +222,25 @@ impl Link {
         }
     }
 
-    /// Ends a subscription and tells the peer why.
+    /// Ends a subscription with an error.
     fn end_subscription(&mut self, request_id: u32, code: ErrorCode, text: &str) {
         let Some(token) = self.slots.subscription(request_id) else {
             return;
         };
         self.cancel(request_id);
-        // One that the engine has not answered yet is answered then.
+        // If the engine has not replied yet, the error is sent when it does.
         if !self.slots.deny(token, code) {
             self.outbound.error(request_id, code, text, &[]);
         }
     }
 }
 
-/// Asks the same of many names, of which most follow their like.
+/// Checks one permission for many queue names, caching the last result.
 struct Gate<'caller, 'name> {
     caller: &'caller Caller,
     permission: Permission,
     last: Option<(&'name str, bool)>,
-    /// The first name that was refused.
+    /// The first rejected name.
     refused: Option<&'name str>,
 }
 

@@ -1,4 +1,4 @@
-//! The bounds of Fila connections.
+//! Limits of Fila connections.
 
 use std::sync::Arc;
 
@@ -7,56 +7,55 @@ use tanda_engine::VhostId;
 pub use crate::login::Authentication;
 use crate::secret::Entropy;
 
-/// What every Fila connection of a server is told.
+/// Configuration shared by all Fila connections.
 #[derive(Clone, Debug)]
 pub struct SessionConfig {
     /// The virtual host whose queues are served.
     pub vhost: VhostId,
-    /// Largest frame body in either direction, in bytes; told to the peer in `HandshakeOk`.
-    /// At least [`SessionConfig::MAX_FRAME_SIZE_MIN`]; a smaller value counts as that.
+    /// Maximum frame body in either direction, in bytes, advertised in `HandshakeOk`. Values below
+    /// [`SessionConfig::MAX_FRAME_SIZE_MIN`] are raised to it.
     pub max_frame_size: u32,
-    /// Bytes of bodies under reassembly, all of a connection's together (`limits.max_body`).
+    /// Maximum bytes under reassembly per connection (`limits.max_body`).
     pub max_body_bytes: usize,
-    /// Bodies under reassembly.
+    /// Maximum bodies under reassembly.
     pub unfinished_max: usize,
-    /// A message's body (`limits.max_message`), in bytes.
+    /// Maximum message body size in bytes (`limits.max_message`).
     pub max_message_bytes: u32,
-    /// Items of one batch. It bounds what a batch of empty messages makes the server allocate.
+    /// Maximum items per batch. Bounds the memory that a batch of empty messages can allocate.
     pub batch_items_max: usize,
-    /// Deliveries on their way to the peer, in budget bytes; the engine keeps to it.
+    /// Outbound budget for deliveries, in bytes. The engine enforces it.
     pub outbound_bytes_max: u64,
-    /// Answers not yet written, in bytes; above it no further frame is decoded.
+    /// Unwritten reply bytes above which the session stops decoding frames.
     pub reply_bytes_max: u64,
-    /// Live subscriptions.
+    /// Maximum subscriptions per connection.
     pub subscriptions_max: u32,
-    /// Requests the engine has not answered; at this number no further frame is decoded.
-    /// Together with `subscriptions_max` at most 65,000.
+    /// Unanswered engine requests at which the session stops decoding frames. The sum with
+    /// `subscriptions_max` must not exceed 65,000.
     pub requests_in_flight_max: usize,
-    /// Of these: rare requests, whose answers may be large.
+    /// How many of those may be admin requests, whose replies can be large.
     pub admin_in_flight_max: usize,
-    /// From the first byte of silence before the handshake to the close.
+    /// Time allowed from connecting to the handshake.
     pub handshake_timeout_ms: u64,
-    /// Silence before the server pings.
+    /// Idle time before the server pings.
     pub ping_idle_ms: u64,
-    /// From the ping to the close when no pong came. Also the longest wait for answers under way
-    /// once a connection is closing.
+    /// How long to wait for a pong. Also how long a closing connection waits for in-flight replies.
     pub pong_timeout_ms: u64,
-    /// Told with `ChannelFull`.
+    /// The retry hint sent with `ChannelFull`.
     pub retry_after_ms: u64,
     /// This node's `host:port` for clients.
     pub advertised_addr: String,
-    /// Whether peers must show a key. If so, the session needs to be told of the keys
-    /// ([`crate::Session::on_keys`]) before the first bytes.
+    /// Whether clients must present an API key. If so, call [`crate::Session::on_keys`] before
+    /// passing any input.
     pub authentication: Authentication,
-    /// Where the secrets of new keys come from; without it none can be made.
+    /// Randomness for API key secrets. Without it no keys can be created.
     pub entropy: Option<Arc<dyn Entropy>>,
 }
 
 impl SessionConfig {
-    /// The least frame size that lets deliveries and errors through without silly splitting.
+    /// The smallest frame size that avoids excessive splitting of deliveries and errors.
     pub const MAX_FRAME_SIZE_MIN: u32 = 1024;
 
-    /// The frame size in force, in bytes.
+    /// The effective frame size, in bytes.
     pub(super) const fn frame_bytes_max(&self) -> usize {
         if self.max_frame_size < Self::MAX_FRAME_SIZE_MIN {
             Self::MAX_FRAME_SIZE_MIN as usize

@@ -13,10 +13,10 @@ use crate::Session;
 use crate::audit::AuditEvent;
 
 impl Session for FilaSession {
-    /// Takes whole frames off the front of `input` while the bounds allow it, and leaves the rest.
+    /// Consumes complete frames from `input` while the limits allow, and leaves the rest.
     ///
-    /// The driver only ever appends to `input` in between. Bodies are not copied; a body in
-    /// continuation frames is copied once, when it is joined.
+    /// The driver may only append to `input` between calls. Bodies are not copied, except once to
+    /// join continuation frames.
     fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
         self.tell(now);
         if input.len() > self.seen_bytes
@@ -37,10 +37,10 @@ impl Session for FilaSession {
         self.after_input();
     }
 
-    /// The next request for the engine. Pull until `None` after every other call.
+    /// The next request for the engine. Drain it after every other call.
     ///
-    /// The first is `Connect` (after the handshake), the last is `Disconnect` (after
-    /// [`FilaSession::close`]); a connection without handshake has neither.
+    /// The first is `Connect` (after the handshake) and the last is `Disconnect` (after
+    /// [`FilaSession::close`]). A connection without a handshake sends neither.
     fn next_request(&mut self) -> Option<Request> {
         if self
             .drained_due
@@ -51,10 +51,10 @@ impl Session for FilaSession {
         self.link.requests.pop(self.link.now)
     }
 
-    /// The engine's channel had no room for this request.
+    /// Handles a request that the engine's full inbox rejected.
     ///
-    /// What the peer can repeat is answered with `ChannelFull`; the rest is offered again by
-    /// `next_request` after [`FilaSession::next_deadline`].
+    /// Requests that the peer can retry fail with `ChannelFull`; `next_request` offers the others
+    /// again after [`FilaSession::next_deadline`].
     fn on_refused(&mut self, request: Request) {
         let token = request.answer_to().map(|reply| reply.token);
         match token.filter(|token| *token != Slots::NO_ANSWER) {
@@ -68,7 +68,7 @@ impl Session for FilaSession {
         self.after_input();
     }
 
-    /// Takes one event of the engine and encodes what it means for the peer.
+    /// Handles an engine event and encodes its frames.
     fn on_event(&mut self, now: Millis, event: Event) {
         self.tell(now);
         if !matches!(self.state, State::Gone) {
@@ -106,7 +106,7 @@ impl Session for FilaSession {
             }
             State::AwaitHandshake(waiting) if waiting.deadline <= now => {
                 let waited_ms = self.link.config.handshake_timeout_ms;
-                let problem = format!("no Handshake came within {waited_ms} ms");
+                let problem = format!("no Handshake arrived within {waited_ms} ms");
                 self.link.invalid_frame(0, &problem);
                 self.begin_closing();
             }
@@ -148,8 +148,8 @@ impl Session for FilaSession {
         all.into_iter().flatten().min()
     }
 
-    /// Whether the socket should be read: false while too much waits for the engine or the peer.
-    /// A closing session reads on, to throw away.
+    /// Whether to read the socket. False under backpressure from the engine or the peer. A closing
+    /// session reads and discards.
     fn wants_read(&self) -> bool {
         match self.state {
             State::AwaitHandshake(_) | State::Open(_) => self.link.has_room(),
@@ -168,7 +168,7 @@ impl Session for FilaSession {
         }
     }
 
-    /// Bytes held for the peer: parts of unfinished bodies, and what is not written yet.
+    /// Memory held for partial bodies and unwritten output.
     fn held_bytes(&self) -> usize {
         let unfinished = match &self.state {
             State::Open(open) => open.held_bytes(),
@@ -182,8 +182,8 @@ impl Session for FilaSession {
         self.link.outbound.assert_invariants();
     }
 
-    /// The server wants to stop: tells the peer, takes no more requests, finishes what is under
-    /// way. [`FilaSession::is_closing`] says when that is done.
+    /// Starts a graceful close: notifies the peer, stops reading requests and finishes those in
+    /// flight. [`FilaSession::is_closing`] reports completion.
     fn begin_shutdown(&mut self, now: Millis) {
         self.tell(now);
         match &mut self.state {
@@ -196,8 +196,8 @@ impl Session for FilaSession {
         }
     }
 
-    /// The connection must give up what it holds: tells the peer, takes no more requests, finishes
-    /// what is under way. No request of the peer is to blame, so the answer names none.
+    /// Closes gracefully to free the connection's memory. No request caused it, so the error has
+    /// request ID 0.
     fn on_overload(&mut self, now: Millis) {
         self.tell(now);
         if self.is_receiving() {
@@ -206,8 +206,8 @@ impl Session for FilaSession {
         }
     }
 
-    /// The peer sends no more, but may still read: takes no more requests, finishes what is under
-    /// way, as after a `Disconnect`. Bytes of an unfinished frame are lost with their request.
+    /// Handles end of input like a `Disconnect`: finishes the requests in flight, since the peer
+    /// may still read. A partial frame is discarded.
     fn on_end(&mut self, now: Millis) {
         self.tell(now);
         if self.is_receiving() {
@@ -229,8 +229,8 @@ impl Session for FilaSession {
         }
     }
 
-    /// Takes the newest table of keys, with authentication on. What it takes from the peer is in
-    /// force when this returns; call it before the bytes and events that come after the change.
+    /// Updates the API key table when authentication is on. Revocations take effect before this
+    /// returns; call it before passing later bytes and events.
     fn on_keys(&mut self, now: Millis, keys: &Arc<KeyTable>) {
         self.tell(now);
         self.link.authority.keys = Arc::clone(keys);
@@ -239,8 +239,8 @@ impl Session for FilaSession {
         self.after_input();
     }
 
-    /// What is to be written down of keys and of who was turned away, oldest first. Pull it after
-    /// every other call; a few denials are kept, more are forgotten.
+    /// Takes the pending audit events, oldest first. Call it after every other method, because only
+    /// a few denials are kept.
     fn take_audit(&mut self) -> Vec<AuditEvent> {
         core::mem::take(&mut self.link.authority.audit)
     }

@@ -1,4 +1,4 @@
-//! Which Fila code stands for which refusal of the engine. Each function is exhaustive.
+//! Maps engine errors to Fila error codes.
 
 use tanda_engine::{
     CreateApiKeyError, CreateQueueError, DeleteQueueError, PublishError, RedriveError,
@@ -18,8 +18,8 @@ pub(super) const fn publish(error: PublishError) -> ErrorCode {
         PublishError::Forbidden => ErrorCode::Forbidden,
         PublishError::OrderingKeyMissing => ErrorCode::OrderingKeyMissing,
         PublishError::TooLarge | PublishError::RouteTooCostly => ErrorCode::InvalidFrame,
-        // The one code that tells a producer to come again later.
-        // As an item it arises only where a batch is answered as a whole.
+        // The only code that tells a producer to retry. `Overloaded` is answered for the whole
+        // batch.
         PublishError::QueueFull | PublishError::Overloaded => ErrorCode::ChannelFull,
         PublishError::ScriptFailed => ErrorCode::ScriptError,
         PublishError::ScriptTimedOut => ErrorCode::ScriptTimeout,
@@ -35,7 +35,7 @@ pub(super) const fn settle(error: SettleError) -> ErrorCode {
     }
 }
 
-/// The `Error` that answers a `Consume`: code and text.
+/// The code and text of the `Error` reply to a `Consume`.
 pub(super) fn subscribe(error: &SubscribeError) -> (ErrorCode, String) {
     match error {
         SubscribeError::QueueNotFound => (
@@ -44,12 +44,15 @@ pub(super) fn subscribe(error: &SubscribeError) -> (ErrorCode, String) {
         ),
         SubscribeError::TokenInUse => (
             ErrorCode::InternalError,
-            "the broker already knows a subscription under this token".to_owned(),
+            "the subscription token is already in use".to_owned(),
         ),
-        // Waiting does not help, so it must not be ChannelFull.
+        // Retrying does not help, so this must not be ChannelFull.
         SubscribeError::TooMany { max } => (
             ErrorCode::InvalidConfigValue,
-            format!("this connection has its {max} subscriptions: cancel one or open another"),
+            format!(
+                "this connection is at its limit of {max} subscriptions: cancel one or \
+                 open another connection"
+            ),
         ),
         SubscribeError::InvalidThrottle { name, problem } => (
             ErrorCode::InvalidThrottle,
@@ -79,13 +82,13 @@ pub(super) const fn create_queue(error: &CreateQueueError) -> ErrorCode {
         CreateQueueError::ScriptsUnsupported | CreateQueueError::ScriptRefused { .. } => {
             ErrorCode::LuaCompilationError
         }
-        // That of Fila is always there.
+        // Fila's virtual host always exists.
         CreateQueueError::VhostNotFound | CreateQueueError::Storage => ErrorCode::StorageError,
     }
 }
 
-/// `UpdateQueueResult`. What is fixed at creation has no field in `UpdateQueue`; all that is left
-/// to try are the settings of a dead-letter queue, which are fixed when its queue is made.
+/// `UpdateQueueResult`. `UpdateQueue` has no fields for immutable settings, so `ImmutableSetting`
+/// arises only for dead-letter queues.
 pub(super) const fn update_queue(error: &UpdateQueueError) -> ErrorCode {
     match error {
         UpdateQueueError::NotFound => ErrorCode::QueueNotFound,
@@ -131,7 +134,7 @@ pub(super) const fn create_key(error: &CreateApiKeyError) -> ErrorCode {
         CreateApiKeyError::BadName { .. } | CreateApiKeyError::TooMany { .. } => {
             ErrorCode::InvalidConfigValue
         }
-        // The secret was drawn at random.
+        // Secrets are random, so a collision is a bug.
         CreateApiKeyError::SecretInUse => ErrorCode::InternalError,
         CreateApiKeyError::Storage => ErrorCode::StorageError,
     }
@@ -147,7 +150,7 @@ pub(super) const fn set_acl(error: &SetAclError) -> ErrorCode {
     }
 }
 
-/// The code of a result whose success carries nothing.
+/// The code of a result without a success value.
 pub(super) fn code_of<T, E>(result: Result<T, E>, code: impl FnOnce(E) -> ErrorCode) -> ErrorCode {
     result.map_or_else(code, |_| ErrorCode::Ok)
 }

@@ -1,4 +1,4 @@
-//! What the engine says, as frames.
+//! Converts engine events to frames.
 
 use tanda_engine::{
     DeliveryBatch, Event, Form, MessageId, PublishError, PublishResult, SettleResult,
@@ -18,14 +18,14 @@ use super::slots::Kind;
 use super::unsent::Lot;
 use crate::convert::to_fila;
 
-/// Body bytes of a delivery frame, a larger single message excepted: enough to make the cost of a
-/// frame vanish, little enough that an answer queued behind it does not wait long.
+/// Target body size of a delivery frame; a single message may exceed it. It amortizes the frame
+/// overhead without delaying queued replies for long.
 const DELIVERY_BYTES_MAX: usize = 1 << 20;
 
 /// A content without headers and payload.
 const EMPTY_CONTENT: &[u8] = &[0; 6];
 
-/// Takes one event. Events of requests and subscriptions that ended meanwhile are ignored.
+/// Handles an event, ignoring those of ended requests and subscriptions.
 pub(super) fn on_event(link: &mut Link, event: Event) {
     match event {
         Event::Published { token, results } => published(link, token, &results),
@@ -40,7 +40,7 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
             }
         }
         Event::StorageFailed { token } => storage_failed(link, token),
-        // Answers to what this protocol never asks.
+        // Fila never sends the requests that cause these.
         Event::Committed { .. }
         | Event::Got { .. }
         | Event::Keys { .. }
@@ -55,7 +55,7 @@ fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
         return;
     };
     if results.contains(&PublishResult::Refused(PublishError::Overloaded)) {
-        // Then nothing of the batch was taken.
+        // The engine rejected the whole batch.
         return link.channel_full(entry.request_id);
     }
     link.outbound
@@ -66,7 +66,7 @@ fn published(link: &mut Link, token: u32, results: &[PublishResult]) {
                 let (code, id, duplicate) = match result {
                     PublishResult::Stored(id) => (ErrorCode::Ok, *id, false),
                     PublishResult::Duplicate(id) => (ErrorCode::Ok, *id, true),
-                    // Fila names queues; a message that goes to none of them was refused.
+                    // Fila publishes to named queues, so an unrouted message is an error.
                     PublishResult::Unroutable | PublishResult::Sent { .. } => {
                         (ErrorCode::QueueNotFound, MessageId::NIL, false)
                     }
@@ -132,7 +132,7 @@ fn subscribed(link: &mut Link, token: u32, consumer: u64) {
     {
         let request_id = entry.request_id;
         link.slots.remove(token);
-        let text = "this key may not consume from this queue any more";
+        let text = "this key may no longer consume from this queue";
         return link.outbound.error(request_id, code, text, &[]);
     }
     if let Some(request_id) = link.slots.on_subscribed(token) {
@@ -157,7 +157,7 @@ fn subscription_ended(link: &mut Link, token: u32, reason: SubscriptionEnd) {
     if let Some(entry) = link.slots.remove(token) {
         let (code, text) = match reason {
             SubscriptionEnd::QueueDeleted => (ErrorCode::QueueNotFound, "the queue was deleted"),
-            // Fila's subscriptions ask for no such time.
+            // Unreachable: Fila subscriptions set no ack timeout.
             SubscriptionEnd::AckTimedOut { .. } => (
                 ErrorCode::InternalError,
                 "a message was held unsettled for too long",
@@ -167,7 +167,7 @@ fn subscription_ended(link: &mut Link, token: u32, reason: SubscriptionEnd) {
     }
 }
 
-/// The outcome of the token's request is unknown, and the broker will not find out.
+/// Reports that a storage failure left the request's outcome unknown.
 fn storage_failed(link: &mut Link, token: u32) {
     if let Some(entry) = link.slots.remove(token) {
         let text = "the log failed: the outcome of this request is unknown";
@@ -182,7 +182,7 @@ fn delivery(link: &mut Link, token: u32, batch: &DeliveryBatch) {
         .filter(|entry| matches!(entry.kind, Kind::Subscribed))
         .map(|entry| entry.request_id)
     else {
-        // Its subscription was cancelled meanwhile.
+        // The subscription was cancelled in the meantime.
         link.outbound.count_drained(batch.budget_bytes());
         return link.give_back(&Lot::of(batch, &batch.items));
     };

@@ -1,4 +1,4 @@
-//! The first frame of a connection.
+//! The Fila handshake.
 
 use tanda_engine::{ConnLimits, Millis, Request};
 use tanda_wire::fila::control::{Handshake, HandshakeOk};
@@ -9,13 +9,12 @@ use tanda_wire::fila::{Capabilities, ErrorCode, Opcode, PROTOCOL_VERSION};
 use super::link::{Call, Link};
 use super::open::Open;
 
-/// What this server offers.
 const SERVER_CAPABILITIES: Capabilities = Capabilities::CREDIT_FLOW_CONTROL;
 
-/// Nothing but a handshake may come.
+/// A connection that accepts only a handshake.
 #[derive(Debug)]
 pub(super) struct AwaitHandshake {
-    /// When the peer has waited too long.
+    /// When the handshake times out.
     pub(super) deadline: Millis,
 }
 
@@ -26,8 +25,8 @@ impl AwaitHandshake {
         }
     }
 
-    /// Looks at a header as soon as it is there, before its body is waited for. Answers and
-    /// returns false when it cannot begin a connection.
+    /// Checks the first header without waiting for its body. Returns false after sending an error
+    /// if it is not a valid handshake.
     pub(super) fn accepts(link: &mut Link, header: FrameHeader) -> bool {
         let problem = if header.opcode != Opcode::Handshake {
             format!(
@@ -35,9 +34,12 @@ impl AwaitHandshake {
                 header.opcode
             )
         } else if header.request_id != 0 {
-            format!("a Handshake has request ID 0, not {}", header.request_id)
+            format!(
+                "a Handshake must have request ID 0, not {}",
+                header.request_id
+            )
         } else if header.flags != 0 {
-            format!("a Handshake has no flags, not 0x{:02X}", header.flags)
+            format!("a Handshake must have no flags, not 0x{:02X}", header.flags)
         } else {
             return true;
         };
@@ -45,7 +47,7 @@ impl AwaitHandshake {
         false
     }
 
-    /// Takes the handshake. `None`: refused and answered, close.
+    /// Handles the handshake. Returns `None` after sending an error; the caller must close.
     pub(super) fn on_handshake(link: &mut Link, call: &Call) -> Option<Open> {
         let handshake: Handshake<'_> = link.decode(call)?;
         let Some(negotiated_version) = negotiate(handshake.protocol_version) else {
@@ -78,7 +80,7 @@ impl AwaitHandshake {
     }
 }
 
-/// The highest version of both sides.
+/// The highest version that both sides support.
 const fn negotiate(client_max: u16) -> Option<u16> {
     if client_max < PROTOCOL_VERSION {
         None

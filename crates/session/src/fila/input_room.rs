@@ -1,18 +1,17 @@
-//! Room for a frame of which only the beginning has come.
+//! Grows the input buffer for a partially received frame.
 
 use bytes::BytesMut;
 use tanda_wire::fila::frame::frame_size;
 
-/// Room made at once for a frame that has only begun; more follows as bytes come.
+/// The minimum to reserve for a partial frame.
 const READ_AHEAD_BYTES: usize = 4 << 10;
-/// Room for a frame, as a multiple of what has come of it.
+/// Reserve up to this multiple of the bytes received.
 const ROOM_FACTOR: usize = 16;
-/// Beyond this much, only as much room again as has come.
+/// Above this size, the buffer only doubles.
 const ROOM_AHEAD_BYTES_MAX: usize = 1 << 20;
 
-/// Makes room for the frame that has begun, but not beyond a multiple of what has come of it,
-/// because its length is only a claim. Room that is not written to costs no memory; growing in
-/// small steps copies what is there each time.
+/// Reserves capacity for a partial frame, bounded by the bytes received because the declared length
+/// is untrusted. Untouched capacity costs no memory, whereas small steps would copy repeatedly.
 pub(super) fn make_room(input: &mut BytesMut) {
     let missing = frame_size(input)
         .unwrap_or_default()

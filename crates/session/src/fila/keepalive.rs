@@ -1,17 +1,16 @@
-//! Noticing that a peer is gone: a ping after silence, a close when no pong follows.
+//! Detects dead peers: pings after idle time, and closes if no pong follows.
 
 use tanda_engine::Millis;
 
 use super::SessionConfig;
 
-/// What is to be done now.
+/// The keepalive action that is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Due {
-    /// Nothing yet.
     Nothing,
     /// Send a ping with this request ID.
     Ping(u32),
-    /// No pong came in time.
+    /// The pong timed out.
     Dead,
 }
 
@@ -21,17 +20,16 @@ struct Ping {
     sent_at: Millis,
 }
 
-/// The keepalive of one open connection.
 #[derive(Debug)]
 pub(super) struct Keepalive {
     heard_at: Millis,
     ping: Option<Ping>,
     last_id: u32,
-    /// While the server does not read the socket, a pong could not be seen.
+    /// The socket is not being read, so a pong could not arrive.
     deaf: bool,
 }
 
-/// The first request ID of a server.
+/// Marks server-originated request IDs.
 const SERVER_ID_BIT: u32 = 1 << 31;
 
 impl Keepalive {
@@ -44,7 +42,7 @@ impl Keepalive {
         }
     }
 
-    /// A request ID of the server's own.
+    /// The next server-originated request ID.
     pub(super) const fn next_id(&mut self) -> u32 {
         self.last_id = if self.last_id == u32::MAX {
             SERVER_ID_BIT + 1
@@ -54,19 +52,19 @@ impl Keepalive {
         self.last_id
     }
 
-    /// Bytes came.
+    /// Records received bytes.
     pub(super) const fn on_heard(&mut self, now: Millis) {
         self.heard_at = now;
     }
 
-    /// A pong came. Pongs to other pings say nothing.
+    /// Handles a pong, ignoring those for other pings.
     pub(super) fn on_pong(&mut self, id: u32) {
         if self.ping.is_some_and(|ping| ping.id == id) {
             self.ping = None;
         }
     }
 
-    /// The session wants the socket read, or not.
+    /// Pauses the timer while the socket is not read, and restarts it afterwards.
     pub(super) fn on_reading(&mut self, now: Millis, reading: bool) {
         if self.deaf && reading {
             self.heard_at = now;
@@ -77,7 +75,7 @@ impl Keepalive {
         self.deaf = !reading;
     }
 
-    /// When [`Keepalive::due`] says something new.
+    /// When to call [`Keepalive::due`].
     pub(super) fn deadline(&self, config: &SessionConfig) -> Option<Millis> {
         if self.deaf {
             return None;
@@ -88,7 +86,7 @@ impl Keepalive {
         })
     }
 
-    /// What is due now. A ping counts as sent.
+    /// The action due at `now`. A returned ping is recorded as sent.
     pub(super) fn due(&mut self, now: Millis, config: &SessionConfig) -> Due {
         if self.deadline(config).is_none_or(|at| at > now) {
             return Due::Nothing;

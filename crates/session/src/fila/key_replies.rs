@@ -1,4 +1,4 @@
-//! The engine's answers about keys, as result frames and as lines for the operator's log.
+//! Converts API key replies to result frames and audit events.
 
 use tanda_engine::{
     AclOf, AdminReply, ApiKeyInfo, ApiKeyNotFound, CreateApiKeyError, Millis, SetAclError,
@@ -14,7 +14,7 @@ use super::on_keys::{KeysCall, name_of};
 use super::slots::{Entry, Kind};
 use crate::audit::AuditOutcome;
 
-/// Answers the request of `entry`. Replies about anything else are not for here.
+/// Replies to the request in `entry`. Ignores replies that are not about API keys.
 pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
     let id = entry.request_id;
     match reply {

@@ -1,4 +1,4 @@
-//! What every state of a connection works with: identity, bounds, and both outgoing sides.
+//! State shared by all phases of a connection: identity, limits, and the request and output queues.
 
 use std::sync::Arc;
 
@@ -14,29 +14,25 @@ use super::outbound::Outbound;
 use super::requests::Requests;
 use super::slots::{Kind, Slots};
 
-/// A request of the peer, complete and not yet decoded.
+/// A complete, undecoded request.
 #[derive(Debug)]
 pub(super) struct Call {
-    /// What it is.
     pub(super) opcode: Opcode,
-    /// The client's request ID.
     pub(super) request_id: u32,
-    /// Its whole body.
     pub(super) body: Bytes,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) conn: ConnId,
     pub(super) config: Arc<SessionConfig>,
-    /// The newest time the session was told.
+    /// The latest time passed to the session.
     pub(super) now: Millis,
     pub(super) slots: Slots,
     pub(super) requests: Requests,
     pub(super) outbound: Outbound,
     pub(super) authority: Authority,
-    /// The handshake is done, so the engine was or will be told of the connection.
+    /// The handshake is done, so the connection is or will be registered with the engine.
     pub(super) is_connected: bool,
 }
 
@@ -65,7 +61,7 @@ impl Link {
         );
     }
 
-    /// Decodes the body of a call, or answers what is wrong with it.
+    /// Decodes a call's body, or replies with the error.
     pub(super) fn decode<'a, B: Body<'a>>(&mut self, call: &'a Call) -> Option<B> {
         match B::read(&mut Reader::new(&call.body)) {
             Ok(body) => Some(body),
@@ -76,13 +72,13 @@ impl Link {
         }
     }
 
-    /// Answers that a body does not follow its layout.
+    /// Replies that a body is malformed.
     pub(super) fn bad_body(&mut self, call: &Call, error: DecodeError) {
         let problem = format!("{}: {error}", call.opcode);
         self.invalid_frame(call.request_id, &problem);
     }
 
-    /// Takes a slot for a call, or answers that there is none.
+    /// Allocates a slot for a call, or replies `ChannelFull`.
     pub(super) fn slot(&mut self, request_id: u32, kind: Kind) -> Option<u32> {
         let token = self.slots.insert(request_id, kind);
         if token.is_none() {
@@ -91,7 +87,6 @@ impl Link {
         token
     }
 
-    /// Where an answer with this token goes.
     pub(super) const fn reply_to(&self, token: u32) -> ReplyTo {
         ReplyTo {
             conn: self.conn,
@@ -99,7 +94,6 @@ impl Link {
         }
     }
 
-    /// The subscription with this token.
     pub(super) const fn sub_id(&self, token: u32) -> SubId {
         SubId {
             conn: self.conn,
@@ -107,7 +101,7 @@ impl Link {
         }
     }
 
-    /// Asks the engine something rare.
+    /// Sends an admin request to the engine.
     pub(super) fn ask(&mut self, request_id: u32, kind: Kind, request: AdminRequest) {
         if let Some(token) = self.slot(request_id, kind) {
             let reply = self.reply_to(token);
@@ -115,7 +109,7 @@ impl Link {
         }
     }
 
-    /// Ends all subscriptions, on the peer's word or because the connection closes.
+    /// Ends all subscriptions.
     pub(super) fn cancel_all(&mut self) {
         for request_id in self.slots.subscribed_ids() {
             self.cancel(request_id);

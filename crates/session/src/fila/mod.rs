@@ -3,22 +3,22 @@
 //! ```text
 //!                 on_bytes                       next_request
 //!  socket ──────► frames ─► Open ─► on_*.rs ───► Requests ──────► engine
-//!                             │ answers at once
+//!                             │ immediate replies
 //!                             ▼
 //!  socket ◄────── Outbound ◄─ events.rs, replies.rs ◄──────────── engine
 //!         output                                    on_event
 //! ```
 //!
-//! The driver owns socket, buffers and clock and does this, in any order:
-//! - bytes came, or an event was taken while `input` is not empty: [`FilaSession::on_bytes`];
-//!   frames beyond the bounds stay in `input` until answers make room;
-//! - after every call: pull [`FilaSession::next_request`] until it is empty, write what
-//!   [`FilaSession::output`] holds, and report it with [`FilaSession::on_written`];
+//! The driver owns the socket, the buffers and the clock. It must:
+//! - call [`FilaSession::on_bytes`] when bytes arrive, and after an event if `input` is not empty;
+//!   frames over the limits stay in `input` until replies free capacity;
+//! - after every call, drain [`FilaSession::next_request`], write [`FilaSession::output`], and
+//!   report it with [`FilaSession::on_written`];
 //! - read the socket only while [`FilaSession::wants_read`];
 //! - call [`FilaSession::on_timer`] at [`FilaSession::next_deadline`];
-//! - once [`FilaSession::is_closing`] and the output is written: shut the sending side, read to the
-//!   end for a moment (unread bytes would turn the close into a reset that swallows the last
-//!   answer), close, [`FilaSession::close`].
+//! - once [`FilaSession::is_closing`] and the output is written, shut down the write side, briefly
+//!   drain the input (unread bytes would cause a reset that discards the last reply), close the
+//!   socket and call [`FilaSession::close`].
 
 mod authority;
 mod config;
@@ -66,26 +66,27 @@ use outbound::Outbound;
 use requests::Requests;
 use slots::Slots;
 
-/// How long the engine may wait to hear that deliveries have left, unless something else is said
-/// to it meanwhile: most consumers ack at once, and a report of its own would double the wakeups.
+/// How long a drain report may wait for another request to accompany. Most consumers ack
+/// immediately, and a separate report would double the wakeups.
 const DRAINED_HOLD_MS: u64 = 20;
 
-/// How long a length over the limit may stand alone before it is answered without its request ID.
+/// How long to wait for the header after an oversized length, before replying without its request
+/// ID.
 const LONE_LENGTH_MS: u64 = 1_000;
 
-/// The largest handshake: its key is at most 65,535 bytes, and fields may be appended one day.
+/// Maximum handshake size. The API key has at most 65,535 bytes; the rest allows for future fields.
 const HANDSHAKE_BYTES_MAX: u32 = 128 << 10;
 
-/// One connection's state. Without I/O, clock and threads.
+/// The state of one connection. It uses no I/O, clock or threads.
 #[derive(Debug)]
 pub struct FilaSession {
     link: Link,
     state: State,
-    /// Bytes of the input that were looked at before.
+    /// Input bytes left over from the previous call.
     seen_bytes: usize,
-    /// A length over the limit whose header has not come, since when.
+    /// An oversized length that awaits its header, and when it arrived.
     lone_length: Option<(Millis, FrameError)>,
-    /// When the engine must hear of drained deliveries at the latest.
+    /// When drained bytes must be reported to the engine.
     drained_due: Option<Millis>,
 }
 
@@ -97,15 +98,15 @@ enum State {
     Gone,
 }
 
-/// No request is taken any more; answers under way still go out.
+/// No new requests are read; in-flight replies are still sent.
 #[derive(Debug)]
 struct Closing {
-    /// When to close although answers are missing.
+    /// When to close even if replies are outstanding.
     give_up_at: Millis,
 }
 
 impl FilaSession {
-    /// A connection that was just accepted.
+    /// Creates the session for a newly accepted connection.
     #[must_use]
     pub fn new(conn: ConnId, config: Arc<SessionConfig>, now: Millis) -> Self {
         let outbound = Outbound::new(config.frame_bytes_max());
@@ -141,7 +142,7 @@ impl FilaSession {
         matches!(self.state, State::AwaitHandshake(_) | State::Open(_))
     }
 
-    /// Takes one whole frame, or finds that the stream cannot be followed any further.
+    /// Takes one complete frame, or starts closing on a framing error.
     fn take_frame(&mut self, input: &mut BytesMut) -> Option<(FrameHeader, Bytes)> {
         let length_max = self.length_max();
         let found = split_frame(input, length_max).map(|frame| frame.map(|frame| frame.consumed));
@@ -213,14 +214,14 @@ impl FilaSession {
         }
     }
 
-    /// Nothing after a bad length can be trusted.
+    /// Reports a bad length and closes, since the rest of the stream cannot be trusted.
     fn refuse_stream(&mut self, error: &FrameError) {
         self.link
             .invalid_frame(error.request_id(), &error.to_string());
         self.begin_closing();
     }
 
-    /// Tells the keepalive whether the peer is listened to.
+    /// Tells the keepalive whether the socket is being read.
     fn after_input(&mut self) {
         let reading = self.wants_read();
         if let State::Open(open) = &mut self.state {
@@ -228,7 +229,7 @@ impl FilaSession {
         }
     }
 
-    /// Tells the engine what has left, at once when it is much.
+    /// Reports drained bytes to the engine, immediately if they reach a quarter of the budget.
     fn after_output(&mut self) {
         let drained = self.link.outbound.drained();
         if drained == 0 || matches!(self.state, State::Gone) {
@@ -260,7 +261,7 @@ impl FilaSession {
         self.state = State::Closing(Closing { give_up_at });
     }
 
-    /// Nobody is there to read what waits.
+    /// Closes without flushing, because the peer is unresponsive.
     fn on_dead(&mut self) {
         self.link.cancel_all();
         self.link.outbound.shut();

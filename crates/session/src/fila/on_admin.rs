@@ -1,4 +1,4 @@
-//! Rare requests about queues and runtime configuration.
+//! Admin requests for queues and runtime configuration.
 
 use tanda_engine::AdminRequest;
 use tanda_wire::fila::ErrorCode;

@@ -11,8 +11,8 @@ use tanda_wire::fila::cluster::{
 use super::link::{Call, Link};
 use super::slots::Kind;
 
-/// The names are checked now and read again when the engine's list is there, so that a frame of
-/// millions of names costs no more memory than its bytes.
+/// Validates the names now and parses them again when the engine's list arrives, so that millions
+/// of names need no memory beyond their frame.
 pub(super) fn on_routes(link: &mut Link, call: Call) {
     for name in RouteNames::new(&call.body) {
         if let Err(error) = name {
@@ -29,7 +29,7 @@ pub(super) fn on_routes(link: &mut Link, call: Call) {
 /// The queue names of a `GetRoutes` body; yields nothing after an error.
 pub(super) struct RouteNames<'a> {
     reader: Reader<'a>,
-    /// Names left; the count itself could not be read.
+    /// Names remaining, or the error from reading the count.
     left: Result<u32, Option<DecodeError>>,
 }
 
@@ -40,7 +40,7 @@ impl<'a> RouteNames<'a> {
         Self { reader, left }
     }
 
-    /// Whether every queue is meant.
+    /// Whether the request is for all queues.
     pub(super) const fn is_all(&self) -> bool {
         matches!(self.left, Ok(0))
     }
@@ -75,7 +75,7 @@ pub(super) fn on_drain_node(link: &mut Link, call: &Call) {
     }
 }
 
-/// The queue is looked up first, because an unknown queue is the better thing to say.
+/// Looks up the queue first, because a missing queue is the more useful error.
 pub(super) fn on_move_leader(link: &mut Link, call: &Call) {
     let Some(frame) = link.decode::<MoveQueueLeader<'_>>(call) else {
         return;

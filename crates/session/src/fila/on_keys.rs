@@ -11,12 +11,12 @@ use super::link::{Call, Link};
 use super::slots::Kind;
 use crate::secret::Secret;
 
-/// What a reply about keys does not say.
+/// Request state that the engine's reply lacks.
 #[derive(Debug)]
 pub(super) enum KeysCall {
-    /// `CreateApiKey`: the secret, which only its answer shows.
+    /// `CreateApiKey`: the secret, which is revealed only in the reply.
     Create(Secret),
-    /// `RevokeApiKey` and `SetAcl`: the key's id as it was given, for the log.
+    /// `RevokeApiKey` and `SetAcl`: the key id as given, for the audit log.
     Change(String),
 }
 
@@ -26,7 +26,7 @@ pub(super) fn on_create_key(link: &mut Link, call: &Call) {
     };
     let drawn = link.config.entropy.as_ref().and_then(|from| from.draw());
     let Some(bits) = drawn else {
-        let text = "the system gives no random bytes, without which there is no secret";
+        let text = "cannot generate a secret: the system's random source is unavailable";
         return link
             .outbound
             .error(call.request_id, ErrorCode::InternalError, text, &[]);
@@ -94,7 +94,7 @@ fn permission_of(kind: &str) -> Option<Permission> {
     Permission::ALL.into_iter().find(is)
 }
 
-/// A permission as the protocol spells it.
+/// A permission's name on the wire.
 pub(super) const fn name_of(permission: Permission) -> &'static str {
     match permission {
         Permission::Produce => PERMISSION_PRODUCE,

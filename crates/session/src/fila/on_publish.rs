@@ -1,6 +1,6 @@
-//! `Enqueue`: messages on their way in.
+//! `Enqueue`.
 //!
-//! The frame is decoded in place: the engine gets spans into the bytes that came from the socket.
+//! The frame is decoded in place: the engine gets spans into the received bytes.
 
 use tanda_engine::{PublishBatch, PublishError, PublishItem, PublishTarget, Request, Span};
 use tanda_wire::cursor::DecodeError;
@@ -34,7 +34,7 @@ pub(super) fn on_enqueue(link: &mut Link, call: Call) {
     link.requests.push(Request::Publish { reply, batch });
 }
 
-/// Refuses a batch of more items than a connection may make the server allocate.
+/// Rejects a batch over the item limit. Returns true if it did.
 pub(super) fn too_many(link: &mut Link, call: &Call, count: u32) -> bool {
     let max = link.config.batch_items_max;
     let is_over = count as usize > max;
@@ -52,7 +52,7 @@ fn decode_items(
     batch: EnqueueBatch<'_>,
     config: &SessionConfig,
 ) -> Result<Vec<PublishItem>, DecodeError> {
-    // `decode_header` made sure that the body can hold so many.
+    // `decode_header` checked the count against the body size.
     let mut items = Vec::with_capacity(batch.item_count() as usize);
     for message in batch {
         items.push(item(&message?, config.max_message_bytes));
@@ -82,7 +82,7 @@ fn item(message: &EnqueueMessage<'_>, max_message_bytes: u32) -> PublishItem {
     }
 }
 
-/// A range of a body. `decode_header` refused bodies of 4 GiB or more.
+/// A span of a body. `decode_header` rejects bodies of 4 GiB or more.
 #[inline]
 #[expect(
     clippy::cast_possible_truncation,

@@ -41,7 +41,7 @@ pub(super) fn on_extend(link: &mut Link, call: Call) {
     settle(link, call, items, Kind::Extend);
 }
 
-/// The items of a batch; `None` when it was refused as a whole, and answered.
+/// Decodes a batch's items. Returns `None` after replying with an error.
 fn decode_items<'a, T: Field<'a>>(
     link: &mut Link,
     call: &'a Call,
@@ -55,7 +55,7 @@ fn decode_items<'a, T: Field<'a>>(
             return None;
         }
     };
-    // `decode_header` made sure that the body can hold so many.
+    // `decode_header` checked the count against the body size.
     let mut items = Vec::with_capacity(batch.item_count() as usize);
     for item in batch {
         match item {

@@ -8,7 +8,7 @@ use super::link::{Call, Link};
 use super::slots::Kind;
 use super::throttles;
 
-/// `has_credit`: both sides speak `CREDIT_FLOW_CONTROL`; otherwise credit means nothing.
+/// Credit is ignored unless `has_credit`, meaning both sides support `CREDIT_FLOW_CONTROL`.
 pub(super) fn on_consume(link: &mut Link, call: &Call, has_credit: bool) {
     let Some(consume) = link.decode::<Consume<'_>>(call) else {
         return;
@@ -40,7 +40,7 @@ pub(super) fn on_consume(link: &mut Link, call: &Call, has_credit: bool) {
     link.requests.push(Request::Subscribe { sub, spec });
 }
 
-/// Credit for an unknown subscription is ignored, as `fila.md` demands.
+/// The specification requires ignoring credit for an unknown subscription.
 pub(super) fn on_credit(link: &mut Link, call: &Call) {
     let Some(credit) = link.decode::<Credit>(call) else {
         return;

@@ -1,4 +1,4 @@
-//! An open connection: which frame is allowed, and who takes it.
+//! Frame validation and dispatch for an open connection.
 
 use bytes::Bytes;
 use tanda_wire::fila::continuation::{Reassembler, ReassemblyLimits};
@@ -13,12 +13,11 @@ use super::{
     on_admin, on_cluster, on_keys, on_publish, on_settle, on_subscribe, permissions, throttles,
 };
 
-/// What a frame does to the connection.
+/// A frame's effect on the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// It stays open.
     Stay,
-    /// It closes once the answers under way are out.
+    /// Close once the in-flight replies are sent.
     Close,
 }
 
@@ -27,7 +26,7 @@ pub(super) enum Next {
 pub(super) struct Open {
     pub(super) keepalive: Keepalive,
     reassembler: Reassembler,
-    /// Both sides speak `CREDIT_FLOW_CONTROL`.
+    /// Both sides support `CREDIT_FLOW_CONTROL`.
     has_credit: bool,
 }
 
@@ -43,12 +42,12 @@ impl Open {
         }
     }
 
-    /// Bytes of unfinished bodies.
+    /// Bytes under reassembly.
     pub(super) const fn held_bytes(&self) -> usize {
         self.reassembler.held_bytes()
     }
 
-    /// Takes one frame; `part` is what follows its header.
+    /// Handles a frame; `part` is what follows its header.
     pub(super) fn on_frame(&mut self, link: &mut Link, header: FrameHeader, part: Bytes) -> Next {
         if let Some(lost) = link.authority.lost {
             return on_lost_key(link, header, lost);
@@ -61,7 +60,7 @@ impl Open {
         let body = if header.is_continued() || self.reassembler.unfinished() > 0 {
             match self.reassembler.push(header, &part) {
                 Ok(None) => return Next::Stay,
-                // Only a joined body is a new buffer; a whole one stays where it came in.
+                // Only a reassembled body is copied.
                 Ok(Some(std::borrow::Cow::Owned(whole))) => Bytes::from(whole),
                 Ok(Some(std::borrow::Cow::Borrowed(_))) => part,
                 Err(error) => {
@@ -89,7 +88,10 @@ impl Open {
         )
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "on_rare takes all the rest")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "on_admin_call handles the rest"
+    )]
     fn on_call(&mut self, link: &mut Link, call: Call) -> Next {
         match call.opcode {
             Opcode::Ping => {
@@ -112,14 +114,14 @@ impl Open {
         Next::Stay
     }
 
-    /// Says goodbye: the server wants to close.
+    /// Sends `Disconnect`.
     pub(super) fn on_shutdown(&mut self, link: &mut Link) {
         let id = self.keepalive.next_id();
         link.outbound.body(id, &Disconnect {});
     }
 }
 
-/// The key of this connection was revoked or has expired: its next request is its last.
+/// Rejects the first request after the API key was revoked or expired, and closes.
 fn on_lost_key(link: &mut Link, header: FrameHeader, lost: Lost) -> Next {
     if header.opcode == Opcode::Pong {
         return Next::Stay;
@@ -130,10 +132,10 @@ fn on_lost_key(link: &mut Link, header: FrameHeader, lost: Lost) -> Next {
     Next::Close
 }
 
-/// Everything but the hot path. Opcodes that are no requests were refused before.
+/// Dispatches everything but the hot path. Non-request opcodes were rejected earlier.
 #[expect(
     clippy::wildcard_enum_match_arm,
-    reason = "the rest are answers, refused in problem_of"
+    reason = "the rest are replies, which problem_of rejects"
 )]
 fn on_rare(link: &mut Link, call: Call) {
     if permissions::refuses(link, &call) {
@@ -165,7 +167,7 @@ fn on_rare(link: &mut Link, call: Call) {
     }
 }
 
-/// What is wrong with a header, whatever its body holds (`Request ID Space`, `Frame Header`).
+/// Validates a header (specification sections `Request ID Space` and `Frame Header`).
 fn problem_of(link: &Link, header: FrameHeader) -> Option<String> {
     let FrameHeader {
         opcode,
@@ -181,7 +183,7 @@ fn problem_of(link: &Link, header: FrameHeader) -> Option<String> {
         Direction::Unknown => return Some(format!("opcode 0x{:02X} is unknown", opcode.to_wire())),
     }
     if opcode == Opcode::Handshake {
-        return Some("this connection has had its Handshake".to_owned());
+        return Some("this connection has already completed its Handshake".to_owned());
     }
     if has_own_id_rules(opcode) {
         return None;
@@ -200,7 +202,7 @@ fn problem_of(link: &Link, header: FrameHeader) -> Option<String> {
     }
 }
 
-/// Frames that begin no request of their own.
+/// Whether the frame does not start a new request.
 fn has_own_id_rules(opcode: Opcode) -> bool {
     matches!(
         opcode,

@@ -1,4 +1,4 @@
-//! Frames on their way to the peer.
+//! Outgoing frames.
 
 use std::ops::{Deref, DerefMut};
 
@@ -12,7 +12,6 @@ use tanda_wire::fila::{Body, EncodeError, ErrorCode, Opcode};
 use super::unsent::Lot;
 use crate::outflow::Outflow;
 
-/// The outbound side of one connection.
 #[derive(Debug)]
 pub(super) struct Outbound {
     flow: Outflow<Lot>,
@@ -41,7 +40,7 @@ impl Outbound {
         }
     }
 
-    /// The largest frame, in the protocol's count.
+    /// The maximum frame size, as the protocol's length field counts it.
     pub(super) const fn frame_bytes_max(&self) -> usize {
         self.max_frame_size as usize
     }
@@ -66,7 +65,6 @@ impl Outbound {
         self.finish(before, request_id, done);
     }
 
-    /// Appends an error frame.
     pub(super) fn error(
         &mut self,
         request_id: u32,
@@ -85,8 +83,8 @@ impl Outbound {
         );
     }
 
-    /// Begins a delivery frame, in which the first of `items` stand that fit `body_bytes_max`; a
-    /// single larger one goes alone and is split. Returns how many it took: 0 at the end.
+    /// Writes a delivery frame with as many of `items` as fit `body_bytes_max`. A larger item is
+    /// sent alone, in continuation frames. Returns the number written.
     pub(super) fn deliveries<'a>(
         &mut self,
         request_id: u32,
@@ -102,7 +100,7 @@ impl Outbound {
             if writer.count() > 0 && size > body_bytes_max {
                 break;
             }
-            // Names and keys came in as strings of the protocol, so each fits its prefix.
+            // Names and keys arrived as protocol strings, so they fit their length prefixes.
             let pushed = writer.push(&item);
             debug_assert!(pushed.is_ok(), "{pushed:?}");
             taken += 1;
@@ -119,8 +117,8 @@ impl Outbound {
         taken
     }
 
-    /// Counts what was appended. A body that cannot be said in the protocol (a list or text longer
-    /// than its prefix) becomes an error, because a request must not stay without an answer.
+    /// Accounts for the appended bytes. A body that cannot be encoded (a list or string too long
+    /// for its prefix) becomes an error frame, because every request needs a reply.
     fn finish(&mut self, before: usize, request_id: u32, done: Result<(), EncodeError>) {
         if self.flow.is_shut() {
             self.flow.filling().truncate(before);

@@ -1,7 +1,7 @@
-//! Which permission each request needs, in one table (docs/security.md).
+//! The permission that each request needs (docs/security.md).
 //!
-//! `Enqueue`, `Ack`, `Nack` and `ExtendLease` are not here: they are checked item by item. What a
-//! list shows is decided when it is there.
+//! `Enqueue`, `Ack`, `Nack` and `ExtendLease` are checked per item instead, and lists are filtered
+//! when the reply arrives.
 
 use tanda_engine::Permission;
 use tanda_wire::cursor::Reader;
@@ -20,18 +20,17 @@ use tanda_wire::fila::{ErrorCode, Opcode};
 
 use super::link::{Call, Link};
 
-/// What a request needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Need {
     Nothing,
-    /// This for the queue whose name the body begins with.
+    /// This permission on the queue named at the start of the body.
     Queue(Permission),
     /// `admin` on `*`.
     WholeBroker,
     Superadmin,
 }
 
-/// Whether the peer may not do this; then it is answered and noted.
+/// Returns true, after replying and auditing, if the request is forbidden.
 pub(super) fn refuses(link: &mut Link, call: &Call) -> bool {
     let caller = &link.authority.caller;
     let queue = first_string(&call.body).unwrap_or_default();
@@ -49,7 +48,7 @@ pub(super) fn refuses(link: &mut Link, call: &Call) -> bool {
     true
 }
 
-/// What is not named here is for superadmins.
+/// Unlisted opcodes require a superadmin.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "a request that was forgotten here is refused, not allowed"
@@ -76,14 +75,15 @@ const fn need_of(opcode: Opcode) -> Need {
     }
 }
 
-/// The string that a body begins with. A body without one cannot be decoded either.
+/// The body's leading string. A body without one fails to decode anyway.
 fn first_string(body: &[u8]) -> Option<&str> {
     let mut reader = Reader::new(body);
     let len = reader.u16_be().ok()?;
     reader.utf8(len.into(), "string").ok()
 }
 
-/// The request's own result where it has an `error_code`, else an `Error`.
+/// Replies `Forbidden` in the request's result frame if that has an `error_code`, else in an
+/// `Error`.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "all others have no result frame with a code"

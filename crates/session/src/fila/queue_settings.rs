@@ -1,8 +1,7 @@
-//! The settings of a queue, from wire numbers to the engine's types.
+//! Converts queue settings from wire values to engine types.
 //!
-//! Checks what only the wire knows: numbers outside their table and combinations the frame's
-//! layout allows but its comments forbid. All of them are `InvalidConfigValue`; names, lengths and
-//! limits are checked by the engine.
+//! This module rejects unknown enum values and combinations that the specification forbids, all as
+//! `InvalidConfigValue`. The engine checks names, lengths and limits.
 
 use tanda_engine::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, MissingOrderingKey, Ordering, QueueChanges,
@@ -13,13 +12,12 @@ use tanda_wire::fila::queue_admin::{
     self as wire, CreateQueue, QueueOrdering, ScriptChange, UpdateQueue, WhenOrderingKeyMissing,
 };
 
-/// A setting has a value it cannot have. Reaches: the request.
+/// An invalid setting, which fails only its request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct InvalidSetting;
 
 type Checked<T> = Result<T, InvalidSetting>;
 
-/// What a `CreateQueue` asks for.
 pub(super) fn spec(frame: &CreateQueue<'_>, vhost: VhostId) -> Checked<QueueSpec> {
     Ok(QueueSpec {
         vhost,
@@ -45,7 +43,6 @@ pub(super) fn spec(frame: &CreateQueue<'_>, vhost: VhostId) -> Checked<QueueSpec
     })
 }
 
-/// What an `UpdateQueue` asks for.
 pub(super) fn changes(frame: &UpdateQueue<'_>) -> Checked<QueueChanges> {
     Ok(QueueChanges {
         on_enqueue: script_change(frame.on_enqueue_change, frame.on_enqueue_script)?,
@@ -64,7 +61,7 @@ pub(super) fn changes(frame: &UpdateQueue<'_>) -> Checked<QueueChanges> {
 
 fn ordering(frame: &CreateQueue<'_>) -> Checked<Ordering> {
     let ordering = QueueOrdering::from_wire(frame.ordering).ok_or(InvalidSetting)?;
-    // Out of range is refused also where the field does not count.
+    // An invalid value is rejected even if the field is unused.
     let missing = match WhenOrderingKeyMissing::from_wire(frame.when_ordering_key_missing) {
         Some(WhenOrderingKeyMissing::Reject) => MissingOrderingKey::Reject,
         Some(WhenOrderingKeyMissing::Unordered) => MissingOrderingKey::Unordered,
@@ -136,7 +133,7 @@ fn durability(value: u8) -> Checked<DeliveryDurability> {
     }
 }
 
-/// A script that comes with "unchanged" or "remove" is a contradiction.
+/// Rejects a script that accompanies "unchanged" or "remove".
 fn script_change(change: u8, script: &str) -> Checked<Option<Option<String>>> {
     match (ScriptChange::from_wire(change), script.is_empty()) {
         (Some(ScriptChange::Unchanged), true) => Ok(None),

@@ -1,4 +1,4 @@
-//! The engine's answers to rare requests, as result frames.
+//! Converts admin replies to result frames.
 
 use bytes::Bytes;
 use tanda_engine::{
@@ -24,7 +24,6 @@ use super::on_cluster::RouteNames;
 use super::slots::{Entry, Kind};
 use super::throttles;
 
-/// Answers the request of `entry`.
 #[expect(clippy::too_many_lines, reason = "one arm for each kind of reply")]
 pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
     let id = entry.request_id;
@@ -73,7 +72,7 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
         AdminReply::ClusterStatus(status) => cluster_status(link, id, *status),
         AdminReply::Inspected(result) => {
             let error_code = match result {
-                // The queue's group has this node as its only member, and it has no ID.
+                // This node is the only member of the queue's group, and it has no ID.
                 Ok(_) => ErrorCode::NodeNotFound,
                 Err(QueueNotFound) => ErrorCode::QueueNotFound,
             };
@@ -106,7 +105,7 @@ pub(super) fn on_reply(link: &mut Link, entry: &Entry, reply: &AdminReply) {
         | AdminReply::ScriptsChecked(_)
         | AdminReply::Explained(_)
         | AdminReply::Bootstrapped(_) => {
-            let problem = "the broker answered a request that this protocol does not have";
+            let problem = "internal error: unexpected reply from the engine";
             link.outbound
                 .error(id, ErrorCode::InternalError, problem, &[]);
         }
@@ -205,8 +204,8 @@ fn list_queues(link: &mut Link, id: u32, queues: &[QueueSummary]) {
     );
 }
 
-/// `body` is the frame's, checked before. Queues that do not exist are left out, and those that the
-/// peer may not touch.
+/// `body` is the validated request body. Omits missing queues and those the peer has no permission
+/// on.
 fn routes(link: &mut Link, id: u32, body: &Bytes, queues: &[QueueSummary]) {
     let addr = link.config.advertised_addr.clone();
     let route = |queue| QueueRoute {

@@ -1,17 +1,17 @@
-//! Requests on their way to the engine, and what happens when its channel is full.
+//! The queue of requests for the engine, and its handling of a full inbox.
 //!
-//! A request the peer can repeat is refused to the peer. What it cannot repeat, because it has no
-//! answer (`Grant`, `Unsubscribe`, `Drained`, `Connect`, `Disconnect`), is kept and offered again.
+//! A request that the peer can retry fails. Requests without a reply (`Grant`, `Unsubscribe`,
+//! `Drained`, `Connect`, `Disconnect`) are kept and retried.
 
 use std::collections::VecDeque;
 
 use tanda_engine::{ConnId, Millis, Request};
 
-/// How long a refused request waits before it is offered again.
+/// Delay before a rejected request is retried.
 const RETRY_MS: u64 = 5;
 
-/// The queue of one connection. The number of kept requests is bounded by the number of
-/// subscriptions: equal ones are merged.
+/// One connection's request queue. Kept requests are merged, so the number of subscriptions bounds
+/// them.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     queue: VecDeque<Request>,
@@ -20,12 +20,11 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    /// Adds a request behind all others.
     pub(super) fn push(&mut self, request: Request) {
         self.queue.push_back(request);
     }
 
-    /// The next request, in the order of `push`; kept ones first once their time has come.
+    /// The next request in FIFO order. Kept requests go first once their retry is due.
     pub(super) fn pop(&mut self, now: Millis) -> Option<Request> {
         if let Some(at) = self.retry_at {
             if at <= now {
@@ -42,7 +41,7 @@ impl Requests {
         self.queue.pop_front()
     }
 
-    /// Keeps a request the channel had no room for.
+    /// Keeps a rejected request for a retry.
     pub(super) fn keep(&mut self, now: Millis, request: Request) {
         self.retry_at.get_or_insert_with(|| now.after_ms(RETRY_MS));
         for kept in &mut self.kept {
@@ -53,18 +52,18 @@ impl Requests {
         self.kept.push_back(request);
     }
 
-    /// When `pop` has something to offer again.
+    /// When the kept requests are retried.
     pub(super) const fn retry_at(&self) -> Option<Millis> {
         self.retry_at
     }
 
-    /// Whether nothing waits, kept requests aside.
+    /// Whether the queue is empty, ignoring kept requests.
     pub(super) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
 
-    /// The connection is gone: drops what has no meaning without it, and says `Disconnect` last,
-    /// unless the engine never heard of the connection.
+    /// Drops requests that a closed connection no longer needs, and appends `Disconnect` unless
+    /// `Connect` was never sent.
     pub(super) fn on_gone(&mut self, conn: ConnId) {
         self.retry_at = None;
         while let Some(request) = self.kept.pop_back() {
@@ -90,7 +89,7 @@ const fn waits_for_all(request: &Request) -> bool {
     matches!(request, Request::Disconnect { .. })
 }
 
-/// Adds `new` to `kept` when both say the same of the same thing.
+/// Merges `new` into `kept` if they have the same kind and target.
 fn merge(kept: &mut Request, new: &Request) -> bool {
     match (kept, new) {
         (
@@ -214,7 +213,7 @@ mod tests {
             conn: CONN,
             bytes: 3,
         };
-        // What goes to the engine although the connection is gone, and finds its channel full.
+        // A request that the full inbox rejects after the connection closed.
         requests.keep(Millis(0), kept);
         assert_eq!(names(&mut requests, 4), Vec::<String>::new());
         assert_eq!(names(&mut requests, 5), ["drained 3", "disconnect"]);

@@ -1,8 +1,7 @@
-//! What the engine has not answered yet, and the live subscriptions.
+//! Pending requests and live subscriptions.
 //!
-//! Fila lets a client use a request ID again before its answer came, so the ID cannot serve as the
-//! token given to the engine. A token names a slot and how often the slot was used: a late event
-//! for an ended subscription never reaches its successor.
+//! Fila lets a client reuse a request ID before its reply, so the ID cannot be the engine token. A
+//! token names a slot and its generation, so a late event never reaches the slot's next user.
 
 use std::collections::BTreeMap;
 
@@ -11,18 +10,15 @@ use tanda_wire::fila::ErrorCode;
 
 use super::on_keys::KeysCall;
 
-/// What an event with a token belongs to.
+/// The request or subscription behind a token.
 #[derive(Debug)]
 pub(super) struct Entry {
-    /// The client's request ID.
     pub(super) request_id: u32,
-    /// What was asked.
     pub(super) kind: Kind,
-    /// The queue of a subscription, where its permission may be taken away.
+    /// A subscription's queue, recorded if its permission can be revoked.
     queue: Option<Box<str>>,
 }
 
-/// What was asked.
 #[derive(Debug)]
 pub(super) enum Kind {
     /// `Enqueue`.
@@ -35,19 +31,19 @@ pub(super) enum Kind {
     Extend,
     /// `Consume`, not answered yet.
     Subscribing,
-    /// `Consume`, cancelled before its answer: the answer is still owed.
+    /// `Consume`, cancelled before its reply, which must still be sent.
     Cancelled,
-    /// `Consume`, no longer permitted before its answer: it is answered with this.
+    /// `Consume`, forbidden before its reply, which will be this error.
     Denied(ErrorCode),
     /// A live subscription.
     Subscribed,
-    /// A rare request whose reply says which one it was.
+    /// An admin request whose reply identifies it.
     Admin,
-    /// `GetRoutes`, which the engine answers with its queues; the frame's body.
+    /// `GetRoutes` with its frame body. The engine replies with its queue list.
     Routes(Bytes),
-    /// `MoveQueueLeader`, for which the engine is asked whether the queue exists.
+    /// `MoveQueueLeader`, which checks that the queue exists.
     MoveLeader,
-    /// A request about keys whose reply does not say all of it.
+    /// An API key request that needs extra state for its reply.
     Keys(KeysCall),
 }
 
@@ -66,37 +62,36 @@ impl Kind {
 
 #[derive(Debug, Default)]
 struct Slot {
-    /// Times this slot was used before, so many that no event can be that late.
+    /// The slot's generation. It wraps too slowly for a late event to match.
     uses: u16,
     entry: Option<Entry>,
 }
 
-/// The slots of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Slots {
     slots: Vec<Slot>,
     free: Vec<u16>,
-    /// Live or wanted subscriptions: request ID to token.
+    /// Tokens of live and pending subscriptions, by request ID.
     subscriptions: BTreeMap<u32, u32>,
     waiting: usize,
     admin_waiting: usize,
 }
 
 impl Slots {
-    /// The token of requests whose answer nobody waits for; no slot ever has it.
+    /// The token of requests whose reply is ignored; no slot has it.
     pub(super) const NO_ANSWER: u32 = u32::MAX;
 
-    /// Entries the engine owes an answer.
+    /// Entries that await an engine reply.
     pub(super) const fn waiting(&self) -> usize {
         self.waiting
     }
 
-    /// Of these: rare requests.
+    /// Admin entries that await an engine reply.
     pub(super) const fn admin_waiting(&self) -> usize {
         self.admin_waiting
     }
 
-    /// Takes a slot and returns its token; `None` when all 65,535 are taken.
+    /// Allocates a slot and returns its token; `None` when all 65,535 are in use.
     pub(super) fn insert(&mut self, request_id: u32, kind: Kind) -> Option<u32> {
         let index = match self.free.pop() {
             Some(index) => index,
@@ -123,13 +118,12 @@ impl Slots {
         Some(token)
     }
 
-    /// The entry of a token, if it is still the slot's.
+    /// A token's entry, unless the slot was reused.
     pub(super) fn entry(&self, token: u32) -> Option<&Entry> {
         let slot = self.slots.get(index_of(token))?;
         slot.entry.as_ref().filter(|_| slot.uses == uses_of(token))
     }
 
-    /// Frees the slot of a token and returns what it held.
     pub(super) fn remove(&mut self, token: u32) -> Option<Entry> {
         let slot = self.slots.get_mut(index_of(token))?;
         if slot.uses != uses_of(token) {
@@ -146,7 +140,7 @@ impl Slots {
         Some(entry)
     }
 
-    /// The engine accepted a subscription. Returns its request ID.
+    /// Marks a subscription as accepted and returns its request ID.
     pub(super) fn on_subscribed(&mut self, token: u32) -> Option<u32> {
         let slot = self.slots.get_mut(index_of(token))?;
         let entry = slot
@@ -154,7 +148,7 @@ impl Slots {
             .as_mut()
             .filter(|_| slot.uses == uses_of(token))?;
         if !matches!(entry.kind, Kind::Subscribing) {
-            // Cancelled meanwhile: with this answer nothing is owed any more.
+            // It was cancelled in the meantime, so this reply completes it.
             return self.remove(token).map(|entry| entry.request_id);
         }
         entry.kind = Kind::Subscribed;
@@ -162,12 +156,12 @@ impl Slots {
         Some(entry.request_id)
     }
 
-    /// The token of the live or wanted subscription of a request ID.
+    /// The token of a live or pending subscription.
     pub(super) fn subscription(&self, request_id: u32) -> Option<u32> {
         self.subscriptions.get(&request_id).copied()
     }
 
-    /// Ends the subscription of a request ID on the peer's side. Returns its token.
+    /// Cancels a subscription and returns its token.
     pub(super) fn cancel(&mut self, request_id: u32) -> Option<u32> {
         let token = self.subscriptions.remove(&request_id)?;
         let entry = self.slots.get_mut(index_of(token))?.entry.as_mut()?;
@@ -179,20 +173,19 @@ impl Slots {
         Some(token)
     }
 
-    /// Notes which queue a subscription is of.
     pub(super) fn set_queue(&mut self, token: u32, queue: &str) {
         if let Some(entry) = self.entry_mut(token) {
             entry.queue = Some(queue.into());
         }
     }
 
-    /// The queue of the live or wanted subscription of a request ID, if it was noted.
+    /// The queue of a live or pending subscription, if recorded.
     pub(super) fn queue_of(&self, request_id: u32) -> Option<&str> {
         self.entry(self.subscription(request_id)?)?.queue.as_deref()
     }
 
-    /// A cancelled subscription whose answer is still owed will be answered with `code`. False
-    /// when nothing is owed.
+    /// Sets the error for a cancelled subscription that awaits its reply. Returns false if no reply
+    /// is pending.
     pub(super) fn deny(&mut self, token: u32, code: ErrorCode) -> bool {
         let cancelled = self
             .entry_mut(token)
@@ -209,18 +202,18 @@ impl Slots {
         slot.entry.as_mut().filter(|_| slot.uses == uses_of(token))
     }
 
-    /// The request IDs of all live or wanted subscriptions.
+    /// The request IDs of all live and pending subscriptions.
     pub(super) fn subscribed_ids(&self) -> Vec<u32> {
         self.subscriptions.keys().copied().collect()
     }
 
-    /// Panics when counters, list of free slots and subscriptions contradict the slots.
+    /// Panics if the counters, free list or subscriptions disagree with the slots.
     pub(super) fn assert_invariants(&self) {
         let entries = || self.slots.iter().filter_map(|slot| slot.entry.as_ref());
         let waiting = entries().filter(|entry| entry.kind.is_waiting()).count();
         assert_eq!(waiting, self.waiting, "entries that wait");
         let admin = entries().filter(|entry| entry.kind.is_admin()).count();
-        assert_eq!(admin, self.admin_waiting, "rare entries that wait");
+        assert_eq!(admin, self.admin_waiting, "admin entries that wait");
         assert_eq!(
             entries().count() + self.free.len(),
             self.slots.len(),

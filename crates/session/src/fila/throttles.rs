@@ -1,4 +1,4 @@
-//! Throttles: declarations from the wire to the engine, their state from there to the wire.
+//! Converts throttle declarations from the wire, and throttle statistics to it.
 
 use tanda_engine::{
     AdminRequest, KeyKind, KeyPart, MissingThrottleKey, ThrottleLimit, ThrottleNotFound,
@@ -16,13 +16,13 @@ use super::link::{Call, Link};
 use super::queue_settings;
 use super::slots::Kind;
 
-/// A declaration holds numbers that mean nothing.
+/// A declaration with an invalid enum value or key part.
 pub(super) struct InvalidThrottle<'a> {
     pub(super) name: &'a str,
     pub(super) problem: &'static str,
 }
 
-/// What a `Consume` declares. What the values must be to each other the engine checks.
+/// Converts a `Consume`'s declarations. The engine checks that the values are consistent.
 pub(super) fn specs<'a>(
     declarations: &[ThrottleDeclaration<'a>],
 ) -> Result<Vec<ThrottleSpec>, InvalidThrottle<'a>> {
@@ -37,13 +37,15 @@ fn spec<'a>(declaration: &ThrottleDeclaration<'a>) -> Result<ThrottleSpec, Inval
         Some(WhenThrottleKeyMissing::Unthrottled) => MissingThrottleKey::Unthrottled,
         None => {
             return Err(invalid(
-                "what to do without a key is 0 (shared) or 1 (unthrottled)",
+                "when_key_missing must be 0 (shared) or 1 (unthrottled)",
             ));
         }
     };
     let key = queue_settings::key(&declaration.key, false).map_err(
         |queue_settings::InvalidSetting| {
-            invalid("its key has a part that only deduplication keys can have, or a wrong name")
+            invalid(
+                "its key has an invalid part name, or a part that only deduplication keys allow",
+            )
         },
     )?;
     let limits = declaration.limits.iter().map(|limit| ThrottleLimit {
@@ -90,7 +92,6 @@ pub(super) fn on_throttle_bucket(link: &mut Link, call: &Call) {
     link.ask(call.request_id, Kind::Admin, request);
 }
 
-/// Answers `GetThrottleStats`.
 pub(super) fn stats(link: &mut Link, id: u32, result: &Result<ThrottleStats, ThrottleNotFound>) {
     let stats = match result {
         Ok(stats) => stats,
@@ -114,7 +115,6 @@ pub(super) fn stats(link: &mut Link, id: u32, result: &Result<ThrottleStats, Thr
     link.outbound.body(id, &result);
 }
 
-/// Answers `GetThrottleBucket`.
 pub(super) fn bucket(
     link: &mut Link,
     id: u32,

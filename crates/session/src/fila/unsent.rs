@@ -1,5 +1,4 @@
-//! Deliveries that have not left: the engine gets them back, so that others need not wait for their
-//! leases to end.
+//! Requeues unsent deliveries, so that other consumers need not wait for their leases to expire.
 
 use std::sync::Arc;
 
@@ -11,14 +10,12 @@ use tanda_engine::{
 use super::link::Link;
 use super::slots::Slots;
 
-/// A message goes back only while its lease has this long to live: else it comes back by itself
-/// before the request does any good.
+/// Leases with less time left are not requeued, since they expire before the request would help.
 const GIVE_BACK_MARGIN_MS: u64 = 1_000;
 
 /// Messages that were leased together.
 #[derive(Debug)]
 pub(super) struct Lot {
-    /// Its name.
     pub(super) queue: Arc<str>,
     queue_id: QueueId,
     consumer: u64,
@@ -34,7 +31,6 @@ struct Leased {
 }
 
 impl Lot {
-    /// These items of a batch.
     pub(super) fn of(batch: &DeliveryBatch, items: &[DeliveryItem]) -> Self {
         let items = items.iter().map(|item| Leased {
             id: item.id,
@@ -52,7 +48,7 @@ impl Lot {
 }
 
 impl Link {
-    /// Messages whose subscription or permission is gone: the peer does not get them.
+    /// Requeues messages whose subscription or permission has ended.
     pub(super) fn give_back(&mut self, lot: &Lot) {
         if self.now.after_ms(GIVE_BACK_MARGIN_MS) >= lot.lease_expires_at {
             return;

@@ -1,4 +1,4 @@
-//! Something runs short in the broker: the peer is asked to pause, and waits when it does not.
+//! Resource alarms: the peer is asked to pause, and is blocked if it keeps publishing.
 
 use tanda_wire::firemq::Op;
 use tanda_wire::firemq::frame::{Split, split_frame};
@@ -6,8 +6,8 @@ use tanda_wire::firemq::frame::{Split, split_frame};
 use super::open::Open;
 
 impl Open {
-    /// Whether a message at the front of these bytes has to wait. What comes before a `close` is
-    /// taken all the same: there is no later for it, and not much that was read ahead.
+    /// Whether the publish at the start of `input` must wait. Publishes before a `close` are
+    /// accepted, because they cannot wait and the read-ahead bounds them.
     pub(super) fn must_pause(&mut self, input: &[u8], frame_max: u32) -> bool {
         if !self.is_paused || self.is_leaving {
             return false;
@@ -17,7 +17,7 @@ impl Open {
     }
 }
 
-/// Whether the peer closes the connection somewhere in these bytes, which begin with a frame.
+/// Whether `input`, which starts at a frame boundary, contains `close`.
 fn holds_close(mut input: &[u8], frame_max: u32) -> bool {
     while let Ok(Split::Frame(frame)) = split_frame(input, frame_max) {
         if frame.op == Op::Close {

@@ -1,41 +1,42 @@
-//! The bounds of FireMQ connections, and what the server says of itself.
+//! FireMQ connection limits and server information.
 
 use tanda_wire::firemq::frame::MAX_FRAME_DEFAULT;
 
-/// What every FireMQ connection of a server is told.
+/// Configuration shared by all FireMQ connections.
 #[derive(Clone, Debug)]
 pub struct FireConfig {
-    /// `server.name` of `welcome`: the broker whose protocol this is.
+    /// `server.name` of `welcome`: the broker that defined the protocol.
     pub server_name: String,
     /// `server.version` of `welcome`.
     pub server_version: String,
-    /// Largest frame in either direction, in bytes as `len` counts them; said in `welcome`.
+    /// Maximum frame size in either direction, in bytes as `len` counts them. Advertised in
+    /// `welcome`.
     pub max_frame: u32,
-    /// The server's heartbeat interval in seconds; 0 = what the client wants. The smaller of both
-    /// counts, and none when the client wants none.
+    /// The server's heartbeat interval in seconds; 0 defers to the client. The smaller value
+    /// applies, and the client can disable heartbeats.
     pub heartbeat_s: u16,
-    /// From the first byte of silence to `welcome`.
+    /// Time allowed from connecting to `welcome`.
     pub handshake_timeout_ms: u64,
-    /// How long the server waits for the answer to its `close`.
+    /// How long the server waits for the reply to its `close`.
     pub close_timeout_ms: u64,
-    /// A message's body (`limits.max_message`), in bytes.
+    /// Maximum message body size in bytes (`limits.max_message`).
     pub max_message_bytes: u64,
-    /// Deliveries on their way to the peer, in budget bytes; the engine keeps to it.
+    /// Outbound budget for deliveries, in bytes. The engine enforces it.
     pub outbound_bytes_max: u64,
-    /// Answers not yet written, in bytes; above it no further frame is decoded.
+    /// Unwritten reply bytes above which the session stops decoding frames.
     pub reply_bytes_max: u64,
-    /// Subscriptions of a connection.
+    /// Maximum subscriptions per connection.
     pub subscriptions_max: u32,
-    /// Deliveries that the peer has not settled, whatever credit it grants.
+    /// Maximum unacked deliveries, regardless of credit.
     pub unacked_max: u32,
-    /// How long a delivery may wait for its acknowledgement; `None` = for ever.
+    /// Delivery acknowledgement timeout; `None` disables it.
     pub ack_timeout_ms: Option<u64>,
-    /// Requests the engine has not answered; at this number no further frame is decoded.
+    /// Unanswered engine requests at which the session stops decoding frames.
     pub requests_in_flight_max: usize,
-    /// Bytes of messages in those requests.
+    /// Maximum message bytes in unanswered requests.
     pub publish_bytes_in_flight_max: usize,
-    /// Whether clients may log in with their TLS certificate: `auth.mech` "external", which the
-    /// document does not have.
+    /// Whether clients may log in with their TLS certificate (`auth.mech` "external", an extension
+    /// to the specification).
     pub external: bool,
 }
 

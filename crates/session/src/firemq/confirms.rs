@@ -1,7 +1,7 @@
-//! Publisher confirms: which numbers were given, and how the answers are said.
+//! Publisher confirms.
 //!
-//! What is rejected is said at once. What is taken is said by the highest number below which
-//! everything has its answer, so a rejection never comes after a confirm that covers it.
+//! Rejections are sent immediately. Accepted publishes are confirmed cumulatively, once all earlier
+//! ones have a result, so a rejection never follows a confirm that covers it.
 
 use std::collections::VecDeque;
 
@@ -10,26 +10,25 @@ use tanda_wire::firemq::publish::Confirm;
 
 use super::outbound::{Outbound, clip};
 
-/// Publishes whose numbers follow each other and which are answered together.
+/// Consecutive publishes that the engine answers together.
 #[derive(Clone, Copy, Debug)]
 struct Run {
     first: u64,
     last: u64,
     is_answered: bool,
-    /// The highest number in it that was taken; 0 = none.
+    /// The highest accepted sequence number in the run; 0 = none.
     taken: u64,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Confirms {
-    /// The last number given.
+    /// The last sequence number assigned.
     given: u64,
-    /// Runs in order, from the first that is not answered on.
+    /// Runs in order, starting at the first unanswered one.
     runs: VecDeque<Run>,
-    /// The highest number below which all is answered and which was taken.
+    /// The highest accepted number whose predecessors all have a result.
     taken: u64,
-    /// The last number that was said to be taken.
+    /// The last number confirmed to the peer.
     said: u64,
 }
 
@@ -41,13 +40,13 @@ pub(super) struct Rejection<'a> {
 }
 
 impl Confirms {
-    /// The number that the next publish must have.
+    /// The sequence number that the next publish must have.
     pub(super) const fn next(&self) -> u64 {
         self.given.saturating_add(1)
     }
 
-    /// Counts the next publish. Those of one run, `run` being its first, follow each other.
-    /// Returns the first of its run.
+    /// Registers the next publish, extending the run that starts at `run` if possible. Returns its
+    /// run's first number.
     pub(super) fn give(&mut self, run: Option<u64>) -> u64 {
         self.given = self.next();
         match (run, self.runs.back_mut()) {
@@ -67,8 +66,8 @@ impl Confirms {
         }
     }
 
-    /// The run that begins with `first` was answered; `outcomes` says of each publish whether it
-    /// was taken, or why not. Says rejections; see [`Confirms::say`] for the others.
+    /// Records the outcomes of the run that starts at `first`, and sends its rejections.
+    /// [`Confirms::say`] confirms the rest.
     pub(super) fn answer<'a>(
         &mut self,
         first: u64,
@@ -96,7 +95,7 @@ impl Confirms {
         }
     }
 
-    /// Says what was taken since it was said last.
+    /// Sends a cumulative confirm if there is anything new.
     pub(super) fn say(&mut self, outbound: &mut Outbound) {
         if self.taken > self.said {
             self.said = self.taken;
@@ -104,12 +103,12 @@ impl Confirms {
         }
     }
 
-    /// Bytes it takes to remember what is not answered.
+    /// Memory held for unconfirmed runs.
     pub(super) fn held_bytes(&self) -> usize {
         self.runs.len() * size_of::<Run>()
     }
 
-    /// Panics when runs contradict each other.
+    /// Panics if the runs are inconsistent.
     pub(super) fn assert_invariants(&self) {
         let mut next = None;
         for run in &self.runs {
@@ -118,9 +117,13 @@ impl Confirms {
             next = run.last.checked_add(1);
         }
         let end = next.unwrap_or_else(|| self.next());
-        assert_eq!(end, self.next(), "the last run ends at what was given");
-        assert!(self.said <= self.taken, "{} said", self.said);
-        assert!(self.taken <= self.given, "{} taken", self.taken);
+        assert_eq!(
+            end,
+            self.next(),
+            "the last run ends at the last assigned number"
+        );
+        assert!(self.said <= self.taken, "{} confirmed", self.said);
+        assert!(self.taken <= self.given, "{} accepted", self.taken);
     }
 }
 
@@ -177,7 +180,7 @@ mod tests {
         assert_eq!(said(&mut out), [("upto", 3)]);
         answer(&mut confirms, second, &[true], &mut out);
         assert_eq!(said(&mut out), [("upto", 4)]);
-        // An answer that comes twice says nothing.
+        // A duplicate answer sends nothing.
         answer(&mut confirms, second, &[true], &mut out);
         assert_eq!(said(&mut out), []);
     }

@@ -1,7 +1,7 @@
-//! Messages on their way to the peer: `deliver` and `get_ok`.
+//! Encodes `deliver` and `get_ok`.
 //!
-//! Head and body are written straight from the engine's buffers into the output. Messages of other
-//! doors are converted in between.
+//! Frames are written directly from the engine's buffers to the output. Messages from other
+//! protocols are converted first.
 
 use tanda_engine::{DeliveryBatch, DeliveryItem, Request, SettleItem};
 use tanda_wire::firemq::RawMap;
@@ -17,10 +17,10 @@ use crate::convert::{FireForm, FireScratch, Unfit, to_fire};
 use crate::own_settlements::OwnSettlements;
 use crate::unacked::HeldMessage;
 
-/// Where a message goes.
+/// The addressing fields of a delivery.
 #[derive(Clone, Copy, Debug)]
 struct To {
-    /// Subscription or request.
+    /// The subscription id or request id.
     number: u64,
     tag: u64,
     frame_max: u32,
@@ -61,7 +61,7 @@ impl Open {
         let unfit = own.unfit;
         Self::settle_now(link, own.items);
         if unfit > 0 {
-            // The peer has not spent this credit.
+            // Refund the credit of the oversized deliveries.
             self.pool_freed += i64::from(unfit) * i64::from(!no_ack);
             link.requests.push(Request::Grant {
                 sub: link.sub_id(token),
@@ -70,7 +70,7 @@ impl Open {
         }
     }
 
-    /// The broker ends a subscription. Who asked for that already hears the answer to it.
+    /// Cancels a subscription from the broker's side, unless the peer is already unsubscribing.
     pub(super) fn cancel(&mut self, link: &mut Link, token: u32, fault: Fault) {
         let Some(sub) = self.subs.by_token.get(&token) else {
             return;
@@ -80,7 +80,7 @@ impl Open {
         }
         if let Some(sub) = self.subs.remove(token) {
             match sub.starting {
-                // It has not begun for the peer.
+                // The subscribe is still unanswered, so fail it instead.
                 Some(rid) => link.outbound.error(&fault.of(rid)),
                 None => link.outbound.frame(&Cancelled {
                     sub: sub.id,
@@ -91,10 +91,10 @@ impl Open {
         }
     }
 
-    /// The answer to `get`.
+    /// Replies to `get`.
     ///
     /// # Errors
-    /// The message fits no frame, and went back for others.
+    /// The message exceeds the frame size and was requeued.
     pub(super) fn say_got(
         &mut self,
         link: &mut Link,
@@ -134,7 +134,7 @@ impl Open {
         written
     }
 
-    /// Messages that the peer does not get.
+    /// Requeues deliveries that the peer will not receive.
     pub(super) fn give_back(
         &mut self,
         link: &mut Link,
@@ -147,8 +147,7 @@ impl Open {
     }
 }
 
-/// The largest frame for a message. Of one that is gone from its queue the engine knows that it
-/// fits.
+/// The frame limit for a message. The engine has already checked one that it removed on delivery.
 fn frame_max_of(item: &DeliveryItem, frame_max: u32, no_ack: bool) -> u32 {
     if no_ack && !item.is_leased {
         u32::MAX
@@ -213,7 +212,7 @@ fn write_got(
     Ok(())
 }
 
-/// A message's headers with strings as keys: an existing log can hold messages with other keys.
+/// A message's headers with string keys. An existing log can hold messages with other keys.
 #[inline]
 fn headers_of<'a>(
     message: &FireForm<'a>,

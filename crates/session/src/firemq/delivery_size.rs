@@ -11,9 +11,9 @@ use super::fault::Fault;
 
 /// The marker header that a delivery with `x-idempotency-key` gets, and a longer count of headers.
 const MARKER_BYTES_MAX: usize = 64 + 2;
-/// A negated `x-delay`.
+/// Maximum size of a negated `x-delay`.
 const DELAY_BYTES_MAX: usize = 9;
-/// More than all that a delivery has besides exchange, key, properties, headers and body.
+/// Upper bound of a delivery's size without exchange, key, properties, headers and body.
 const OVERHEAD_BYTES_MAX: usize = 256;
 
 /// Refuses a message whose largest delivery is over `frame_max`.

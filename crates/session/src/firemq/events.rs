@@ -1,4 +1,4 @@
-//! What the engine says, as frames.
+//! Converts engine events to frames.
 
 use tanda_engine::{Event, GetError, Got, SubscribeError, SubscriptionEnd, TopologyCode};
 use tanda_wire::firemq::ReplyCode;
@@ -12,10 +12,10 @@ use crate::answers::subscribe_refusal;
 use crate::convert::Unfit;
 
 impl Open {
-    /// Takes one event. Those of requests and subscriptions that ended meanwhile are ignored.
+    /// Handles an event, ignoring those of ended requests and subscriptions.
     ///
     /// # Errors
-    /// The connection has to end.
+    /// The connection must close.
     pub(super) fn on_event(&mut self, link: &mut Link, event: Event) -> Result<(), Fault> {
         match event {
             Event::Delivery { token, batch } => self.on_delivery(link, token, &batch),
@@ -30,10 +30,10 @@ impl Open {
             }
             Event::Admin { token, reply } => self.on_reply(link, token, *reply),
             Event::Got { token, result } => self.on_got(link, token, result),
-            // The answer to what this protocol never asks.
+            // FireMQ has no transactions.
             Event::Committed { .. } => {}
             Event::StorageFailed { token } => return self.on_storage_failed(link, token),
-            // Of a door that this is not.
+            // These belong to Amaquet.
             Event::Keys { .. }
             | Event::Watching { .. }
             | Event::Watched { .. }
@@ -68,7 +68,7 @@ impl Open {
                 Fault::new(ReplyCode::NotFound, "the queue was deleted")
             }
             SubscriptionEnd::AckTimedOut { timeout_ms } => {
-                // They were requeued, and may be somebody else's by now.
+                // The engine requeued them, and other consumers may hold them now.
                 let gone = self.unacked.forget(|message| message.consumer == token);
                 self.pool_freed += i64::try_from(gone).unwrap_or(0);
                 Fault::precondition(format!(
@@ -113,7 +113,7 @@ impl Open {
         }
     }
 
-    /// The outcome of the token's request is unknown, and the broker will not find out.
+    /// Fails the connection, because a storage failure left a request's outcome unknown.
     fn on_storage_failed(&mut self, link: &mut Link, token: u32) -> Result<(), Fault> {
         let rid = match (link.pending.remove(token), self.subs.by_token.get(&token)) {
             (Some(Waiting::Call { rid, .. }), _) => rid,
@@ -128,7 +128,7 @@ impl Open {
 
 fn subscribe_fault(link: &Link, queue: &str, error: SubscribeError) -> Fault {
     let mut refusal = subscribe_refusal(error, queue, &link.vhost_name, "subscriptions");
-    // AMQP has a code of its own for an exclusive consumer, this protocol has not.
+    // Unlike AMQP, FireMQ has no separate code for an exclusive consumer.
     if refusal.code == TopologyCode::AccessRefused {
         refusal.code = TopologyCode::ResourceLocked;
     }

@@ -1,4 +1,4 @@
-//! What a peer is told that went wrong.
+//! Errors sent to the peer.
 
 use tanda_engine::{TopologyCode, TopologyError};
 use tanda_wire::firemq::{ReplyCode, SyntaxError};
@@ -8,16 +8,16 @@ use crate::consumer_args::ArgumentError;
 /// The content of an `error`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fault {
-    /// The request; 0 = none.
+    /// The request id; 0 = none.
     pub(super) rid: u64,
     pub(super) code: ReplyCode,
     pub(super) text: String,
-    /// The connection ends.
+    /// Whether the connection closes.
     pub(super) fatal: bool,
 }
 
 impl Fault {
-    /// No request is to blame yet (see [`Fault::of`]), and the connection goes on.
+    /// Creates a non-fatal fault without a request id; see [`Fault::of`].
     pub(super) fn new(code: ReplyCode, text: impl Into<String>) -> Self {
         Self {
             rid: 0,
@@ -27,40 +27,38 @@ impl Fault {
         }
     }
 
-    /// It answers this request.
+    /// Sets the request id.
     pub(super) const fn of(mut self, rid: u64) -> Self {
         self.rid = rid;
         self
     }
 
-    /// The connection ends.
+    /// Makes the fault close the connection.
     pub(super) const fn fatal(mut self) -> Self {
         self.fatal = true;
         self
     }
 
-    /// A header that cannot be read.
+    /// A malformed header.
     pub(super) fn of_header(error: &SyntaxError) -> Self {
         Self::new(SyntaxError::CODE, error.to_string())
     }
 
-    /// 403 with a text.
+    /// 403 ACCESS_REFUSED.
     pub(super) fn refused(text: impl Into<String>) -> Self {
         Self::new(ReplyCode::AccessRefused, text)
     }
 
-    /// 406 with a text.
+    /// 406 PRECONDITION_FAILED.
     pub(super) fn precondition(text: impl Into<String>) -> Self {
         Self::new(ReplyCode::PreconditionFailed, text)
     }
 
-    /// There is no such queue.
     pub(super) fn no_queue(queue: &str, vhost: &str) -> Self {
         let text = format!("no queue '{queue}' in vhost '{vhost}'");
         Self::new(ReplyCode::NotFound, text)
     }
 
-    /// A consumer's arguments are refused.
     pub(super) fn of_argument(error: ArgumentError) -> Self {
         match error {
             ArgumentError::Layout(error) => Self::precondition(format!("arguments: {error}")),
@@ -68,7 +66,6 @@ impl Fault {
         }
     }
 
-    /// The engine refused something of the topology.
     pub(super) fn of_topology(error: TopologyError) -> Self {
         let code = match error.code {
             TopologyCode::AccessRefused => ReplyCode::AccessRefused,

@@ -1,11 +1,10 @@
-//! From the first frame to `welcome`.
+//! The handshake, from the first frame to `welcome`.
 //!
 //! ```text
-//! hello ──► (who is it?) ──► (which virtual host?) ──► welcome
+//! hello ──► (login) ──► (virtual host lookup) ──► welcome
 //! ```
 //!
-//! Every failure here is fatal, also those that are not later: nothing can follow a `hello` that
-//! was refused, not even another one.
+//! Every handshake error is fatal: nothing may follow a rejected `hello`, not even another one.
 
 use std::sync::Arc;
 
@@ -21,25 +20,24 @@ use super::pending::Waiting;
 use crate::lifecycle::{self, HandshakeState};
 use crate::login::{Identity, Login, LoginError, Password, Proof};
 
-/// Longest name of a user, in bytes.
 const USER_BYTES_MAX: usize = 255;
-/// Longest password, in bytes: checking one takes memory and time.
+/// Limits the memory and time of a password check.
 const PASSWORD_BYTES_MAX: usize = 4096;
-/// The mechanism of clients that show a certificate.
+/// The mechanism for client certificates.
 const MECHANISM_EXTERNAL: &str = "external";
-/// The virtual host that an empty name means.
+/// The virtual host for an empty name.
 const VHOST_DEFAULT: &str = "/";
 
 type Turn = lifecycle::Turn<Fire>;
 
-/// What must come next.
+/// The next expected input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     /// `hello`.
     Hello,
-    /// The answer to who it is.
+    /// The authentication result.
     Login,
-    /// The engine's answer to which virtual host.
+    /// The engine's virtual host lookup.
     Vhost,
 }
 
@@ -47,7 +45,7 @@ enum Step {
 #[derive(Debug)]
 pub(crate) struct Handshake {
     step: Step,
-    /// Who asked to be let in.
+    /// The claimed user name.
     account: String,
     heartbeat_s: u64,
 }
@@ -64,7 +62,7 @@ impl Handshake {
     fn on_hello(&mut self, link: &mut Link, hello: &Hello<'_>) -> Result<(), Fault> {
         if hello.ver != PROTOCOL_VERSION {
             let text = format!(
-                "version {} of the protocol is not spoken here, only {PROTOCOL_VERSION}",
+                "protocol version {} is not supported: use {PROTOCOL_VERSION}",
                 hello.ver
             );
             return Err(Fault::new(ReplyCode::NotImplemented, text));
@@ -104,7 +102,7 @@ impl HandshakeState<Fire> for Handshake {
         self.step == Step::Hello
     }
 
-    /// Takes one frame. Requests before `hello` are 503.
+    /// Handles a frame. Requests before `hello` fail with 503.
     fn on_frame(&mut self, link: &mut Link, frame: Frame<'_>) -> Turn {
         if frame.op == Op::Close {
             return Turn::GivenUp;
@@ -164,7 +162,7 @@ impl HandshakeState<Fire> for Handshake {
         if !matches!(link.pending.remove(token), Some(Waiting::Vhost)) {
             return Turn::Goes;
         }
-        // Whatever keeps a virtual host from being opened: it is not allowed.
+        // Every failure to open a virtual host is reported as NOT_ALLOWED.
         let vhost = vhost.map_err(|error| Fault::new(ReplyCode::NotAllowed, error.text));
         match vhost.and_then(|vhost| link.enter(vhost).map_err(Fault::refused)) {
             Ok(()) => {
@@ -176,7 +174,7 @@ impl HandshakeState<Fire> for Handshake {
     }
 }
 
-/// The virtual host of a connection. One in the URL stands for an empty one in `hello`.
+/// Selects the virtual host. The URL's applies if `hello` names none.
 fn vhost<'a>(asked: &'a str, of_url: Option<&'a str>) -> Result<&'a str, Fault> {
     let of_url = of_url.filter(|name| !name.is_empty());
     match (asked, of_url) {
@@ -190,7 +188,7 @@ fn vhost<'a>(asked: &'a str, of_url: Option<&'a str>) -> Result<&'a str, Fault> 
     }
 }
 
-/// What can be checked; `None` when it is nothing that anybody could be let in with.
+/// The login to verify; `None` if the mechanism or credentials are unusable.
 fn login(auth: &Auth<'_>, certificate: Option<&str>) -> Option<Login> {
     let (mechanism, proof) = match (auth.mech, certificate) {
         (MECHANISM_PLAIN, _) => {
@@ -216,7 +214,8 @@ fn denied() -> Fault {
     Fault::refused("the login was refused: see the broker's log for the reason")
 }
 
-/// None when the client wants none; else the smaller of what both want, 0 being no wish.
+/// Negotiates the heartbeat: 0 from the client disables it, 0 from the server defers, otherwise the
+/// smaller wins.
 fn heartbeat_s(client: u64, server: u64) -> u64 {
     match (client, server) {
         (0, _) => 0,

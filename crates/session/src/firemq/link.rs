@@ -16,7 +16,6 @@ pub struct Fire {
 }
 
 impl Link {
-    /// What the engine is told of the agreed size of frames.
     pub(super) const fn frame_limit(&self) -> FrameLimit {
         FrameLimit::fire(self.frame_max)
     }

@@ -12,27 +12,25 @@
 //!         output
 //! ```
 //!
-//! A driver treats it as [`crate::Session`] says. Input and output are a byte stream in which each
-//! frame stands behind its length; the door of a transport that frames messages itself adds these
-//! lengths to what it reads and cuts the output at them.
+//! Drive it as described in [`crate::Session`]. Input and output are streams of length-prefixed
+//! frames; the listener of a message-based transport adds and strips the prefixes.
 //!
-//! Requests are sent to the engine in the order in which they came, and do not wait for each
-//! other's answers: the peer knows those by their `rid`. What the document does not say:
+//! Requests go to the engine in arrival order without waiting for earlier replies, which the peer
+//! matches by `rid`. Where the specification is silent:
 //!
 //! - Before `welcome` every error is fatal.
-//! - The peer's `close` is answered when everything is answered that came before it.
-//! - A second `hello`, and an op that only servers send, are 503 and not fatal.
-//! - A `publish` whose `seq` is not the last one and 1 is 503 and fatal: both sides would count
-//!   differently from then on. One that cannot be read is nacked with 502 when its `seq` can be
-//!   read; else there is an `error`.
-//! - `credit` for a subscription that is not there is ignored, since it may cross `cancelled`, and
-//!   `unsubscribe` is ok, since nothing comes any more.
-//! - A subscription id that is in use, and more subscriptions than allowed: 530.
-//! - Names and keys longer than 255 bytes, and a binding of both a queue and an exchange, or of
-//!   neither: 406.
-//! - A message that is larger than a frame ends an acknowledging subscription with `cancelled` 406
-//!   and is a 406 for `get`; others get it. Without acknowledgements it is gone from the queue
-//!   already, so it is sent all the same.
+//! - The peer's `close` is answered after all earlier requests.
+//! - A second `hello` or a server-only op is a non-fatal 503.
+//! - A `publish` with an out-of-sequence `seq` is a fatal 503, because the two sides would count
+//!   differently. A malformed one is nacked with 502 if its `seq` is readable, and gets an `error`
+//!   otherwise.
+//! - `credit` for an unknown subscription is ignored, since it may cross `cancelled`. `unsubscribe`
+//!   for one succeeds.
+//! - A duplicate subscription id, or too many subscriptions, is 530.
+//! - A name or key over 255 bytes, or a binding with both or neither of a queue and an exchange, is
+//!   406.
+//! - Subscriptions and `get` skip a message that exceeds the frame size; it stays in the queue for
+//!   other consumers.
 
 mod alarm;
 mod config;
@@ -68,13 +66,12 @@ use handshake::Handshake;
 pub use link::Fire;
 use link::Link;
 
-/// One connection's state. Without I/O, clock and threads.
+/// The state of one connection. It uses no I/O, clock or threads.
 pub type FireSession = Lifecycle<Fire>;
 
 impl FireSession {
-    /// A connection that was just accepted. With a `preamble` its stream begins with `FMQ1`, as
-    /// over TCP. `certificate` is the name in the certificate that the peer proved in its TLS
-    /// handshake.
+    /// Creates the session for a newly accepted connection. With `preamble`, the stream starts with
+    /// `FMQ1`, as over TCP. `certificate` is the name in the peer's verified TLS certificate.
     #[must_use]
     pub fn new(
         conn: ConnId,
@@ -101,7 +98,7 @@ impl FireSession {
         Self::start(link, (!preamble).then(Handshake::new))
     }
 
-    /// The virtual host in the URL by which the peer came; an empty one in its `hello` means this.
+    /// Sets the virtual host from the WebSocket URL, which applies if `hello` names none.
     #[must_use]
     pub fn with_vhost(mut self, vhost: Option<String>) -> Self {
         self.link.protocol.vhost = vhost;

@@ -1,4 +1,4 @@
-//! An open connection: which frame is allowed, and who takes it.
+//! Frame validation and dispatch for an open connection.
 
 use tanda_engine::SettleItem;
 use tanda_wire::firemq::consume::Ack;
@@ -15,14 +15,13 @@ use super::subscribe::Subs;
 use crate::permits::Written;
 use crate::unacked::Unacked;
 
-/// What a frame does to the connection.
+/// A frame's effect on the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// It stays open.
     Stay,
-    /// The frame has to wait for an end of a subscription; it was not taken.
+    /// The frame was not consumed; it must wait for an unsubscribe to finish.
     Wait,
-    /// The peer has closed it.
+    /// The peer sent `close`.
     Closed,
 }
 
@@ -31,33 +30,33 @@ pub(super) enum Next {
 pub(crate) struct Open {
     pub(super) subs: Subs,
     pub(super) unacked: Unacked,
-    /// The delivery tag given last.
+    /// The last delivery tag assigned.
     pub(super) last_tag: u64,
-    /// Messages of this read.
+    /// Messages from the current read.
     pub(super) batch: Batch,
     pub(super) confirms: Confirms,
-    /// Settlements of this read.
+    /// Settlements from the current read.
     pub(super) settled: Vec<SettleItem>,
-    /// How many messages of subscriptions were settled in this read.
+    /// Subscription messages settled in the current read.
     pub(super) pool_freed: i64,
-    /// The engine was told how many messages the peer may hold.
+    /// The unacked limit was sent to the engine.
     pub(super) has_pool: bool,
-    /// The exchange that was published to last, by permission.
+    /// The last exchange that passed the write permission check.
     pub(super) written: Option<Written>,
-    /// The peer was asked to publish nothing.
+    /// The peer was asked to pause publishing.
     pub(super) is_paused: bool,
-    /// The peer's `close` stands in the input.
+    /// The input contains the peer's `close`.
     pub(super) is_leaving: bool,
 }
 
 impl Open {
-    /// Takes one frame.
+    /// Handles a frame.
     ///
     /// # Errors
-    /// What the peer is told; the connection ends when it says so.
+    /// The fault to send to the peer; a fatal one closes the connection.
     #[inline]
     pub(super) fn on_frame(&mut self, link: &mut Link, frame: &Frame<'_>) -> Result<Next, Fault> {
-        // The two that come a million times a second, then all others.
+        // Fast paths for `publish` and `ack`.
         if frame.op == Op::Publish {
             return self.on_publish(link, frame).map(|()| Next::Stay);
         }
@@ -70,7 +69,7 @@ impl Open {
 
     fn on_rare_frame(&mut self, link: &mut Link, frame: &Frame<'_>) -> Result<Next, Fault> {
         if frame.op == Op::Close {
-            // Whatever it says: who closes is not kept.
+            // Honour a `close` even if its header is malformed.
             return Ok(Next::Closed);
         }
         let rid = || peek_uint(frame.header, "rid").unwrap_or(0);
@@ -100,7 +99,7 @@ impl Open {
             }
             ToServer::Close(_) => return Ok(Next::Closed),
             ToServer::Hello(_) => {
-                let text = "hello was said before";
+                let text = "hello was already received";
                 return Err(Fault::new(ReplyCode::CommandInvalid, text));
             }
             ToServer::Credit(it) => {
@@ -113,7 +112,7 @@ impl Open {
                 return next.map_err(|fault| fault.of(it.rid));
             }
             ToServer::Unsubscribe(it) => return Ok(self.on_unsubscribe(link, *it)),
-            // The first two were taken before.
+            // `publish` and `ack` were handled by the fast path.
             ToServer::Publish(_) | ToServer::Ack(_) | ToServer::Pong(_) => return Ok(Next::Stay),
             ToServer::DeclareExchange(it) => (it.rid, self.on_declare_exchange(link, it)),
             ToServer::DeleteExchange(it) => (it.rid, self.on_delete_exchange(link, it)),

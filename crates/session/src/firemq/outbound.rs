@@ -1,4 +1,4 @@
-//! Frames on their way to the peer, each behind its length.
+//! Outgoing length-prefixed frames.
 
 use std::ops::{Deref, DerefMut};
 
@@ -10,10 +10,9 @@ use tanda_wire::firemq::{Header, ReplyCode};
 use super::fault::Fault;
 use crate::outflow::Outflow;
 
-/// Bytes of a text for people; it may repeat what a peer said.
+/// Maximum length of an error text, which may quote the peer's input.
 const TEXT_BYTES_MAX: usize = 2_048;
 
-/// The outbound side of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct Outbound {
     flow: Outflow<()>,
@@ -34,7 +33,7 @@ impl DerefMut for Outbound {
 }
 
 impl Outbound {
-    /// Appends a frame without a payload. Texts in it are short.
+    /// Appends a frame without a payload. Its strings must be short.
     pub(super) fn frame<'a, H: Header<'a>>(&mut self, header: &H) {
         self.raw(|out| {
             let written = write_frame(out, Framing::Stream, header, u32::MAX);
@@ -42,7 +41,6 @@ impl Outbound {
         });
     }
 
-    /// Appends an `error`.
     pub(super) fn error(&mut self, fault: &Fault) {
         self.frame(&ErrorReply {
             rid: fault.rid,
@@ -52,19 +50,17 @@ impl Outbound {
         });
     }
 
-    /// Appends a `close`.
     pub(super) fn close(&mut self, code: ReplyCode, msg: &str) {
         let msg = clip(msg);
         self.frame(&Close { code, msg });
     }
 
-    /// Appends a `ping`.
     pub(super) fn ping(&mut self) {
         self.frame(&Ping {});
     }
 }
 
-/// The start of a text, cut between characters.
+/// Truncates a text at a character boundary.
 pub(super) fn clip(text: &str) -> &str {
     let mut end = text.len().min(TEXT_BYTES_MAX);
     while !text.is_char_boundary(end) {

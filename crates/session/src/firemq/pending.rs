@@ -1,4 +1,4 @@
-//! What the answers of the engine are waited for.
+//! Engine requests that await a reply.
 
 use crate::batch;
 use crate::pending::Awaited;
@@ -6,36 +6,33 @@ use crate::pending::Awaited;
 /// Whether messages are to be confirmed.
 pub(super) type Confirmed = bool;
 
-/// Messages of one read.
+/// The messages of one read.
 pub(super) type Batch = batch::Batch<Confirmed>;
 
-/// Messages whose envelopes follow each other.
+/// A run of messages with contiguous envelopes.
 pub(super) type Segment = batch::Segment<Confirmed>;
 
-/// Messages on their way.
+/// A batch that awaits the engine's reply.
 pub(crate) type Published = batch::Published<Confirmed>;
 
-/// What an answer belongs to.
+/// The request that a reply belongs to.
 #[derive(Debug)]
 pub(crate) enum Waiting {
-    /// Messages.
     Publish(Published),
-    /// Settlements, of which the peer hears nothing.
+    /// Settlements, which the peer gets no reply to.
     Settle,
-    /// A request of the peer.
+    /// A request from the peer.
     Call {
-        /// Its number.
         rid: u64,
-        /// What is to be done with the answer.
         call: Call,
     },
-    /// Which virtual host it is.
+    /// The virtual host lookup.
     Vhost,
-    /// Something that has to be gone before `close` is answered.
+    /// Cleanup that must finish before `close` is answered.
     Closing,
 }
 
-/// What is to be done with the answer to a request.
+/// How to handle the engine's reply to a request.
 #[derive(Debug)]
 pub(crate) enum Call {
     /// `declare_exchange`, `bind`.
@@ -51,17 +48,9 @@ pub(crate) enum Call {
     /// `purge_queue`.
     Purge,
     /// `get`.
-    Get {
-        /// It needs no acknowledgement.
-        no_ack: bool,
-        /// From where.
-        queue: String,
-    },
-    /// `unsubscribe`: an answer that comes after all deliveries.
-    Unsubscribe {
-        /// The subscription's.
-        token: u32,
-    },
+    Get { no_ack: bool, queue: String },
+    /// `unsubscribe`, whose reply follows all deliveries.
+    Unsubscribe { token: u32 },
 }
 
 impl Awaited for Waiting {

@@ -34,7 +34,7 @@ impl Protocol for Fire {
     const STOPS_WAITING_AT_EOF: bool = true;
     const TRACKS_OUTPUT_TIME: bool = true;
 
-    /// The first four bytes say which protocol it is.
+    /// Reads the four-byte preamble.
     fn take_preamble(_link: &mut Link, input: &mut BytesMut) -> Turn<Self> {
         match check_preamble(input) {
             Ok(false) => Turn::Goes,
@@ -134,7 +134,7 @@ impl OpenState<Fire> for Open {
         self.written = None;
     }
 
-    /// The peer hears of each change; whether it publishes only shows when it does.
+    /// Notifies the peer of each change, since it may start publishing at any time.
     fn on_alarm(&mut self, link: &mut Link) {
         let pause = link.alarm.is_some();
         if self.is_paused != pause {

@@ -1,7 +1,6 @@
-//! `publish`: a message comes in one frame.
+//! `publish`, which carries a message in one frame.
 //!
-//! Its envelope is written to the end of the batch of this read, into which the body is copied
-//! once.
+//! The envelope is appended to the current read's batch, with one copy of the body.
 
 use tanda_engine::{Form, PublishItem, PublishTarget, Request, Span};
 use tanda_wire::firemq::frame::Frame;
@@ -21,19 +20,19 @@ use crate::envelope::Envelope;
 use crate::login::Identity;
 use crate::republish::Republish;
 
-/// Headers of one message. The engine reads them for keys and routing, while everybody else waits.
+/// Maximum header bytes per message. Reading them for keys and routing blocks the shard.
 const HEADERS_BYTES_MAX: usize = 1 << 20;
 
-/// Bytes of a batch after which it is sent although more can be read.
+/// Bytes at which a batch is sent even if more input is available.
 const BATCH_BYTES_MAX: usize = 256 << 10;
-/// Messages of a batch after which it is sent.
+/// Messages at which a batch is sent.
 const BATCH_ITEMS_MAX: usize = 8 << 10;
 
 impl Open {
-    /// Takes a message.
+    /// Handles a publish.
     ///
     /// # Errors
-    /// Only of messages that are not confirmed; a number that does not follow the last is fatal.
+    /// A publish without confirms was rejected, or `seq` is out of sequence (fatal).
     #[inline]
     pub(super) fn on_publish(&mut self, link: &mut Link, frame: &Frame<'_>) -> Result<(), Fault> {
         let publish = match Publish::decode(frame.header) {
@@ -43,7 +42,7 @@ impl Open {
                 return self.refuse(link, seq, Fault::of_header(&error));
             }
         };
-        // Stored as it is delivered, so that every check of its size holds for the delivery.
+        // Store the headers in their delivered form, so that the size checks hold for the delivery.
         let mut scratch = Vec::new();
         let publish = match with_string_keys(publish.headers, &mut scratch, HEADERS_BYTES_MAX) {
             Ok(headers) => Publish { headers, ..publish },
@@ -57,7 +56,7 @@ impl Open {
         }
     }
 
-    /// What can be refused now is refused now.
+    /// Rejects what can be rejected without the engine.
     #[inline]
     fn check(
         &mut self,
@@ -165,18 +164,18 @@ impl Open {
         Ok(())
     }
 
-    /// Whether this number may come now.
+    /// Checks that `seq` is in sequence.
     #[inline]
     fn count(&self, seq: u64) -> Result<(), Fault> {
         let next = self.confirms.next();
         if seq != 0 && seq != next {
-            let text = format!("publish with seq {seq} where {next} must follow");
+            let text = format!("publish with seq {seq} is out of sequence: expected {next}");
             return Err(Fault::new(ReplyCode::CommandInvalid, text).fatal());
         }
         Ok(())
     }
 
-    /// A message is not taken: its confirm says so, or, when it has none, an error.
+    /// Rejects a message with a nack, or with an error if it has no `seq`.
     #[cold]
     fn refuse(&mut self, link: &mut Link, seq: u64, fault: Fault) -> Result<(), Fault> {
         self.count(seq)?;
@@ -184,7 +183,7 @@ impl Open {
             return Err(fault);
         }
         if let Some(last) = self.batch.segments.last_mut() {
-            // The numbers of a run follow each other.
+            // End the run, because its numbers must be consecutive.
             last.is_closed = true;
         }
         let first = self.confirms.give(None);
@@ -197,7 +196,6 @@ impl Open {
         Ok(())
     }
 
-    /// Sends what is complete.
     pub(super) fn send_batch(&mut self, link: &mut Link) {
         if self.batch.items.is_empty() {
             return;
@@ -210,7 +208,7 @@ impl Open {
     }
 }
 
-/// What the properties say to the broker.
+/// The properties that the engine needs.
 #[derive(Clone, Copy, Debug, Default)]
 struct Checked {
     priority: u8,
@@ -227,9 +225,8 @@ fn check_user(props: &Properties<'_>, identity: &dyn Identity) -> Result<(), Fau
     )))
 }
 
-/// What Tanda's own headers say. Values that mean nothing are no error: such headers may be
-/// somebody else's. `at` is where the headers stand in the batch. Returns a fairness key that is a
-/// number.
+/// Reads Tanda's extension headers, which start at `at` in the batch. Invalid values are ignored,
+/// since an application may use the same names. Returns a numeric fairness key as text.
 fn read_headers(headers: RawMap<'_>, at: u32, item: &mut PublishItem) -> Option<String> {
     let mut number_key = None;
     for (key, value) in headers {
@@ -242,7 +239,7 @@ fn read_headers(headers: RawMap<'_>, at: u32, item: &mut PublishItem) -> Option<
         } else {
             None
         };
-        // Of a repeated key the last counts.
+        // The last duplicate wins.
         match (key, value) {
             ("x-fairness-key", Value::Str(text)) => {
                 number_key = None;
@@ -267,7 +264,7 @@ fn read_headers(headers: RawMap<'_>, at: u32, item: &mut PublishItem) -> Option<
     number_key
 }
 
-/// Where a text of the headers stands in them.
+/// The span of `part` within the headers.
 fn span_in(headers: RawMap<'_>, part: &str) -> Span {
     let start = part.as_ptr().addr() - headers.as_bytes().as_ptr().addr();
     Span {

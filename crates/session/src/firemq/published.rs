@@ -1,4 +1,4 @@
-//! What became of published messages: returns, confirms, and errors.
+//! Publish results: returns, confirms and errors.
 
 use tanda_engine::{PublishError, PublishResult};
 use tanda_wire::firemq::ReplyCode;
@@ -24,7 +24,7 @@ impl Open {
             let (mine, others) = rest.split_at_checked(segment.count).unwrap_or((rest, &[]));
             rest = others;
             if segment.mandatory && mine.contains(&PublishResult::Unroutable) {
-                // Before the confirm, which means that all is said of a message.
+                // Returns must precede confirms, which are final.
                 say_returned(link, &published, segment, mine);
             }
             match segment.first_tag {
@@ -62,7 +62,7 @@ impl Open {
     }
 }
 
-/// Sends back the messages of a run that reached no queue.
+/// Returns a run's unroutable messages.
 fn say_returned(
     link: &mut Link,
     published: &Published,
@@ -85,7 +85,7 @@ fn say_returned(
             headers: message.headers,
         };
         link.outbound.raw(|out| {
-            // It came in a frame that was hardly shorter.
+            // No size limit: the publish frame was nearly as large.
             let body = message.body;
             let written = write_head(out, Framing::Stream, &returned, body.len(), u32::MAX);
             debug_assert!(written.is_ok(), "{written:?}");
@@ -94,8 +94,8 @@ fn say_returned(
     }
 }
 
-/// Says what went wrong with messages that are not confirmed. A queue that is full drops them, as
-/// who wants no confirm accepts.
+/// Reports errors for messages without confirms. A full queue drops them silently, which such a
+/// publisher accepts.
 fn say_refused(
     link: &mut Link,
     published: &Published,
@@ -129,7 +129,7 @@ fn say_refused(
     }
 }
 
-/// Why a message was not taken; `None` when it was.
+/// The fault for a rejected message; `None` if it was accepted.
 fn refusal(link: &Link, envelope: &Envelope<'_>, result: PublishResult) -> Option<Fault> {
     let PublishResult::Refused(error) = result else {
         return None;
@@ -161,7 +161,7 @@ fn refusal(link: &Link, envelope: &Envelope<'_>, result: PublishResult) -> Optio
         ),
         PublishError::OrderingKeyMissing => (
             ReplyCode::PreconditionFailed,
-            "the queue asks for an ordering key that the message has not".to_owned(),
+            "the message lacks the ordering key that the queue requires".to_owned(),
         ),
         PublishError::TooLarge => (
             ReplyCode::PreconditionFailed,
@@ -176,15 +176,15 @@ fn refusal(link: &Link, envelope: &Envelope<'_>, result: PublishResult) -> Optio
         ),
         PublishError::ScriptFailed => (
             ReplyCode::PreconditionFailed,
-            "the script of the queue failed on the message".to_owned(),
+            "the queue's script failed on the message".to_owned(),
         ),
         PublishError::ScriptTimedOut => (
             ReplyCode::PreconditionFailed,
-            "the script of the queue ran out of time on the message".to_owned(),
+            "the queue's script timed out on the message".to_owned(),
         ),
         PublishError::Overloaded => (
             ReplyCode::ResourceError,
-            "too much waits for the script of the queue".to_owned(),
+            "too many messages are waiting for the queue's script".to_owned(),
         ),
         PublishError::Storage => (
             ReplyCode::ResourceError,

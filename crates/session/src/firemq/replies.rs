@@ -1,4 +1,4 @@
-//! The engine's answers to requests about the topology.
+//! Converts the engine's topology replies to frames.
 
 use tanda_engine::{AdminReply, TopologyCode, TopologyError};
 use tanda_wire::firemq::ReplyCode;
@@ -46,7 +46,7 @@ fn say_done(link: &mut Link, rid: u64, answer: &Answer) {
     link.outbound.frame(&ok);
 }
 
-/// What is not there need not be removed, and what is built in cannot be.
+/// Removing a missing object succeeds; removing a built-in exchange is NOT_ALLOWED.
 fn say_failed(link: &mut Link, rid: u64, call: &Call, error: TopologyError) {
     let is_missing = error.code == TopologyCode::NotFound;
     let is_built_in = error.code == TopologyCode::AccessRefused;

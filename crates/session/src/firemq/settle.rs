@@ -11,7 +11,7 @@ use super::subscribe::POOL;
 use crate::pending::NO_ANSWER;
 use crate::unacked::HeldMessage;
 
-/// Settlements of one request at most.
+/// Maximum settlements per request.
 const ITEMS_MAX: usize = 16 << 10;
 
 impl Open {
@@ -25,7 +25,7 @@ impl Open {
         self.settle(link, nack.tag, nack.multiple, Settlement::Nack { requeue })
     }
 
-    /// Settles one delivery, or all up to it. The one that is named must be unsettled.
+    /// Settles one delivery, or all up to it. `tag` itself must be unsettled.
     #[inline]
     fn settle(
         &mut self,
@@ -58,11 +58,11 @@ impl Open {
         Ok(())
     }
 
-    /// Sends what was gathered from this read: messages first, so that a message that is passed on
-    /// is safe before its original goes.
+    /// Sends the current read's requests. Publishes go first, so that a forwarded message is stored
+    /// before its original is acked.
     pub(super) fn flush(&mut self, link: &mut Link) {
         self.send_batch(link);
-        // Of messages that were refused at once there may be no answer that says it.
+        // After an immediate rejection, no engine reply may follow to trigger the confirm.
         self.confirms.say(&mut link.outbound);
         if !self.settled.is_empty() {
             let items = core::mem::take(&mut self.settled);
@@ -78,7 +78,7 @@ impl Open {
         self.report_freed(link);
     }
 
-    /// Lets the peer hold as many messages again as it does not hold any more.
+    /// Returns the freed capacity to the connection's unacked limit.
     pub(super) fn report_freed(&mut self, link: &mut Link) {
         let freed = core::mem::take(&mut self.pool_freed);
         if freed > 0 && self.has_pool {
@@ -90,7 +90,7 @@ impl Open {
         }
     }
 
-    /// Settles messages whose settlement nobody asked for.
+    /// Sends settlements that the session itself originates.
     pub(super) fn settle_now(link: &mut Link, items: Vec<SettleItem>) {
         if items.is_empty() {
             return;

@@ -19,19 +19,18 @@ use crate::consumer_args;
 use crate::login::Permission;
 use crate::pending::consumer_token;
 
-/// The limit that all subscriptions with acknowledgements share.
+/// The id of the unacked limit that all acknowledging subscriptions share.
 pub(super) const POOL: u32 = 0;
 
-/// A subscription.
 #[derive(Debug)]
 pub(super) struct Sub {
-    /// The client's number.
+    /// The client-assigned id.
     pub(super) id: u64,
     pub(super) queue: Box<str>,
     pub(super) no_ack: bool,
-    /// The request that is not answered yet.
+    /// The `rid` of the unanswered subscribe.
     pub(super) starting: Option<u64>,
-    /// It gets what is under way, then the peer is told that it has ended.
+    /// Unsubscribed; in-flight deliveries are sent before the reply.
     pub(super) is_ending: bool,
 }
 
@@ -39,19 +38,19 @@ pub(super) struct Sub {
 #[derive(Debug, Default)]
 pub(super) struct Subs {
     pub(super) by_token: BTreeMap<u32, Sub>,
-    /// Tokens by the client's number.
+    /// Tokens by client-assigned id.
     by_id: BTreeMap<u64, u32>,
     made: u32,
     ending: usize,
 }
 
 impl Subs {
-    /// Whether one has been ended and its answer is due.
+    /// Whether an unsubscribe is pending.
     pub(super) const fn are_ending(&self) -> bool {
         self.ending > 0
     }
 
-    /// Whether the engine has not answered for one.
+    /// Whether a subscribe is pending.
     pub(super) fn are_starting(&self) -> bool {
         self.by_token.values().any(|sub| sub.starting.is_some())
     }
@@ -90,7 +89,7 @@ impl Subs {
         Some(sub)
     }
 
-    /// Panics when the two ways to a subscription differ.
+    /// Panics if the indexes are inconsistent.
     pub(super) fn assert_invariants(&self) {
         assert_eq!(self.by_token.len(), self.by_id.len(), "subscriptions");
         let mut ending = 0;
@@ -119,7 +118,7 @@ impl Open {
             None => {}
         }
         if subscribe.offset.is_some() {
-            let text = "offset is of streams, which are not spoken here".to_owned();
+            let text = "offset applies to streams, which are not supported".to_owned();
             return refused(ReplyCode::NotImplemented, text);
         }
         let max = link.config.subscriptions_max;
@@ -178,7 +177,7 @@ impl Open {
         Ok(Next::Stay)
     }
 
-    /// What the peer may hold unsettled, whatever credit it grants.
+    /// Sets the connection's unacked limit, once.
     fn open_pool(&mut self, link: &mut Link) {
         if !core::mem::replace(&mut self.has_pool, true) {
             link.requests.push(Request::Pool {
@@ -208,8 +207,7 @@ impl Open {
             sub: link.sub_id(token),
             held: Held::Keep,
         });
-        // The answer to this comes after the deliveries that are under way; what it says does not
-        // matter.
+        // A barrier: its reply arrives after the in-flight deliveries, and its content is ignored.
         let declare = DeclareQueue {
             vhost: link.vhost,
             name: queue,
@@ -247,7 +245,7 @@ impl Open {
         Ok(())
     }
 
-    /// Asks for the next message that fits a frame, as far as is known.
+    /// Requests the next message not known to exceed the frame size.
     pub(super) fn ask_get(link: &mut Link, rid: u64, no_ack: bool, queue: String) {
         let spec = GetSpec {
             vhost: link.vhost,
@@ -270,7 +268,7 @@ impl Open {
     }
 }
 
-/// As much credit as the engine counts.
+/// Clamps credit to the engine's range.
 fn credit(credit: u64) -> u32 {
     u32::try_from(credit).unwrap_or(u32::MAX)
 }

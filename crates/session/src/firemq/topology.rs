@@ -1,4 +1,4 @@
-//! Exchanges, queues and bindings: what the session checks, and what it asks of the engine.
+//! Validates exchange, queue and binding requests and converts them to engine requests.
 
 use bytes::Bytes;
 use tanda_engine::{
@@ -17,10 +17,10 @@ use super::open::Open;
 use super::pending::{Call, Waiting};
 use crate::login::Permission;
 
-/// Longest name of an exchange or queue, routing key and consumer tag, in bytes: what AMQP can say.
+/// AMQP's limit for exchange and queue names, routing keys and consumer tags, in bytes.
 pub(super) const NAME_BYTES_MAX: usize = 255;
 
-/// Bytes of arguments, as a map and as a table.
+/// Maximum size of arguments, both as a map and as a table.
 const ARGUMENTS_BYTES_MAX: usize = 128 << 10;
 
 impl Open {
@@ -159,14 +159,14 @@ impl Open {
         Ok(())
     }
 
-    /// Asks the engine on behalf of a request, behind all that came before.
+    /// Sends a request's admin call after flushing earlier publishes and settlements.
     fn call(&mut self, link: &mut Link, rid: u64, call: Call, request: AdminRequest) {
         self.flush(link);
         link.ask(Waiting::Call { rid, call }, request);
     }
 }
 
-/// A binding as it was asked for.
+/// A binding as requested.
 struct Ends<'a> {
     exchange: &'a str,
     queue: &'a str,
@@ -180,7 +180,7 @@ impl Ends<'_> {
             (queue, "") if !queue.is_empty() => Destination::Queue(name(queue)?),
             ("", exchange) if !exchange.is_empty() => Destination::Exchange(name(exchange)?),
             _ => {
-                let text = "exactly one of queue and to_exchange is set";
+                let text = "exactly one of queue and to_exchange must be set";
                 return Err(Fault::precondition(text));
             }
         };
@@ -200,7 +200,7 @@ impl Ends<'_> {
     }
 }
 
-/// The name of an exchange or queue: without line breaks, as AMQP clients get it.
+/// An exchange or queue name, with line breaks stripped as for AMQP clients.
 pub(super) fn name(value: &str) -> Result<String, Fault> {
     if value.len() > NAME_BYTES_MAX {
         return Err(too_long("name", value));
@@ -218,7 +218,7 @@ fn too_long(what: &str, value: &str) -> Fault {
     ))
 }
 
-/// Arguments as they are kept: a table of AMQP.
+/// Converts arguments to their stored form, an AMQP field table.
 pub(super) fn arguments(args: RawMap<'_>) -> Result<Bytes, Fault> {
     if args.is_empty() {
         return Ok(Bytes::new());

@@ -5,19 +5,19 @@ use tanda_engine::{AdminRequest, Event, Millis};
 use super::{Link, Protocol};
 use crate::pending::Awaited;
 
-/// No request is taken any more.
+/// A closing connection, which accepts no more requests.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Closing {
     /// The peer was told, and may answer.
     pub(super) awaits_close: bool,
-    /// The peer has closed, and is not answered yet.
+    /// The peer sent `close`, which is not yet answered.
     owes_close: bool,
-    /// When to close whatever is missing.
+    /// When to close regardless.
     pub(super) give_up_at: Millis,
 }
 
 impl Closing {
-    /// Nothing is waited for.
+    /// A close that waits for nothing.
     pub(super) const fn done(now: Millis) -> Self {
         Self {
             awaits_close: false,
@@ -34,7 +34,7 @@ impl Closing {
         }
     }
 
-    /// The peer's own queues have to be gone when it hears that its connection is closed.
+    /// Deletes the peer's exclusive queues before replying to its `close`.
     pub(super) fn by_peer<P: Protocol>(link: &mut Link<P>) -> Self {
         if core::mem::take(&mut link.has_own_queues) {
             link.ask(P::CLOSING, AdminRequest::RemoveOwnQueues);
@@ -51,7 +51,7 @@ impl Closing {
         self.give_up_at <= now || !self.awaits_close && !self.owes_close
     }
 
-    /// Answers the peer's `close` when nothing is to be done before.
+    /// Replies to the peer's `close` once no pending request delays it.
     pub(super) fn say_close<P: Protocol>(&mut self, link: &mut Link<P>) {
         if self.owes_close && (!link.pending.delays_close() || self.give_up_at <= link.now) {
             self.owes_close = false;
@@ -59,7 +59,7 @@ impl Closing {
         }
     }
 
-    /// An event for a connection that is ending.
+    /// Handles an event while closing.
     pub(super) fn on_last_event<P: Protocol>(&mut self, link: &mut Link<P>, event: &Event) {
         let token = match event {
             Event::Admin { token, .. } | Event::StorageFailed { token } => *token,

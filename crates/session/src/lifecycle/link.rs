@@ -1,4 +1,4 @@
-//! What every state of a connection works with: identity, bounds, and both outgoing sides.
+//! State shared by all phases of a connection: identity, limits, and the request and output queues.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::pending::Pending;
 use crate::permits::Permits;
 use crate::requests::Requests;
 
-/// Denials that wait to be written down; more are forgotten.
+/// Maximum pending denial audit events; further ones are dropped.
 const DENIALS_MAX: usize = 16;
 
 /// The settings that the lifecycle needs, copied from the protocol's configuration.
@@ -35,26 +35,26 @@ pub(crate) struct Link<P: Protocol> {
     pub(crate) conn: ConnId,
     pub(crate) config: Arc<P::Config>,
     pub(super) limits: Limits,
-    /// The newest time the session was told.
+    /// The latest time passed to the session.
     pub(crate) now: Millis,
-    /// What the broker is low on.
+    /// The active resource alarm.
     pub(crate) alarm: Option<String>,
     pub(crate) pending: Pending<P::Waiting>,
     pub(crate) requests: Requests,
     pub(crate) outbound: P::Outbound,
-    /// Who the peer is; before it logged in, nobody.
+    /// The authenticated user; `Nobody` before login.
     pub(crate) identity: Arc<dyn Identity>,
-    /// A login that nobody has looked at.
+    /// A login that the driver has not yet taken.
     pub(crate) login: Option<Login>,
     pub(crate) vhost: VhostId,
     pub(crate) vhost_name: String,
-    /// The largest frame that is taken now.
+    /// The current frame size limit.
     pub(crate) frame_max: u32,
-    /// To be written down.
+    /// Pending audit events.
     pub(super) audit: Vec<AuditEvent>,
-    /// The engine was or will be told of the connection.
+    /// The connection is, or is about to be, registered with the engine.
     is_connected: bool,
-    /// It asked for queues of its own, which have to be gone when it is closed.
+    /// The peer declared exclusive queues, which must be deleted on close.
     pub(crate) has_own_queues: bool,
 }
 
@@ -91,13 +91,13 @@ impl<P: Protocol> Link<P> {
     pub(crate) fn on_login_error(&mut self, account: &str, error: LoginError) {
         let reason = match error {
             LoginError::Refused => "wrong user or password",
-            LoginError::LoopbackOnly => "this user may come from loopback only",
+            LoginError::LoopbackOnly => "this user may connect only from loopback",
             LoginError::Overloaded => "too many logins are being checked",
         };
         self.audit_denial(account, reason);
     }
 
-    /// Who was turned away is not told why; the operator is.
+    /// Audits the reason for a rejected login, and returns an error that does not reveal it.
     pub(crate) fn audit_denial(&mut self, account: &str, reason: &'static str) {
         if self.audit.len() < DENIALS_MAX {
             let outcome = AuditOutcome::Refused(reason);
@@ -119,7 +119,7 @@ impl<P: Protocol> Link<P> {
         self.ask(waiting, AdminRequest::OpenVhost { name });
     }
 
-    /// The virtual host exists; may the peer enter it?
+    /// Checks the user's access to an existing virtual host.
     pub(crate) fn enter(&mut self, vhost: VhostId) -> Result<(), String> {
         let name = &self.vhost_name;
         if !self.identity.may_open(name) {
@@ -154,7 +154,7 @@ impl<P: Protocol> Link<P> {
             && !self.requests.is_held_up()
     }
 
-    /// Tells the engine what has left, at once when it is much.
+    /// Reports drained bytes to the engine, immediately if they reach a quarter of the budget.
     pub(crate) fn report_drained(&mut self) {
         if self.is_connected {
             let bytes = self.outbound.take_drained();
@@ -163,7 +163,6 @@ impl<P: Protocol> Link<P> {
         }
     }
 
-    /// Where an answer with this token goes.
     pub(crate) const fn reply_to(&self, token: u32) -> ReplyTo {
         ReplyTo {
             conn: self.conn,
@@ -171,7 +170,6 @@ impl<P: Protocol> Link<P> {
         }
     }
 
-    /// The subscription with this token.
     pub(crate) const fn sub_id(&self, token: u32) -> SubId {
         SubId {
             conn: self.conn,
@@ -186,7 +184,6 @@ impl<P: Protocol> Link<P> {
         self.requests.push(Request::Admin { reply, request });
     }
 
-    /// What the peer may do.
     pub(crate) fn permits(&self) -> Permits<'_> {
         Permits {
             identity: &*self.identity,
@@ -194,10 +191,10 @@ impl<P: Protocol> Link<P> {
         }
     }
 
-    /// Whether the peer may do something to an exchange or queue.
+    /// Authorizes an operation on an exchange or queue.
     ///
     /// # Errors
-    /// It may not.
+    /// The user lacks the permission.
     pub(crate) fn demand(
         &self,
         permission: Permission,

@@ -29,10 +29,10 @@ use closing::Closing;
 pub(crate) use link::{Limits, Link};
 pub(crate) use protocol::{HandshakeState, OpenState, Protocol, Stall, Stop, Turn};
 
-/// Bytes read ahead of a message that has to wait, to notice that the peer leaves.
+/// Bytes to read ahead while blocked, to detect that the peer closes.
 const READ_AHEAD_BYTES: usize = 256 << 10;
 
-/// One connection's state. Without I/O, clock and threads.
+/// The state of one connection. It uses no I/O, clock or threads.
 #[derive(Debug)]
 pub struct Lifecycle<P: Protocol> {
     pub(crate) link: Link<P>,
@@ -41,17 +41,17 @@ pub struct Lifecycle<P: Protocol> {
     open_by: Millis,
     /// Used only while the connection is open.
     heartbeat: Heartbeat,
-    /// The peer has closed, and what it asked before is answered by then.
+    /// After the peer's `close`: the deadline for answering its earlier requests.
     closes_at: Option<Millis>,
-    /// Why whole frames may be left in the input.
+    /// Why complete frames may remain in the input.
     stall: Stall<P::Blocker>,
-    /// Bytes of the input that were looked at before.
+    /// Input bytes left over from the previous call.
     seen_bytes: usize,
 }
 
 #[derive(Debug)]
 enum State<P: Protocol> {
-    /// Nothing but a protocol header may come.
+    /// Waiting for the protocol header.
     Preamble,
     Handshake(P::Handshake),
     Open(P::Open),
@@ -143,9 +143,9 @@ impl<P: Protocol> Session for Lifecycle<P> {
     fn wants_input(&self) -> bool {
         match &self.state {
             State::Preamble | State::Closing(_) => true,
-            // One frame at most is sent ahead of an answer, and then it waits in the socket.
+            // A client pipelines at most one frame here, which can wait in the socket.
             State::Handshake(handshake) => handshake.takes_frames(),
-            // What follows a `close` is thrown away.
+            // Input after a `close` is discarded.
             State::Open(_) if self.closes_at.is_some() => true,
             State::Open(open) => {
                 self.link.has_room()
@@ -202,7 +202,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     fn on_end(&mut self, now: Millis) {
         self.tell(now);
         match &self.state {
-            // It hears the answer to its `close`.
+            // The peer still gets the reply to its `close`.
             State::Open(_) if self.closes_at.is_some() => {}
             State::Preamble | State::Handshake(_) | State::Open(_) => {
                 self.send_rest();
@@ -342,8 +342,7 @@ impl<P: Protocol> Lifecycle<P> {
         }
     }
 
-    /// Takes one frame of a connection that is not open yet, or not any more. False: there is
-    /// none.
+    /// Consumes one frame during the handshake or close. Returns false if none is available.
     fn take_frame(&mut self, input: &mut BytesMut) -> bool {
         let taken = P::split(input, self.link.frame_max).map(|found| {
             let (frame, consumed) = found?;
@@ -422,7 +421,7 @@ impl<P: Protocol> Lifecycle<P> {
                 P::write_heartbeat(link);
                 self.heartbeat.on_sent(link.outbound.queued());
             }
-            // Nobody is there to read what waits.
+            // Closes without flushing, because the peer is unresponsive.
             Due::Dead => {
                 self.send_rest();
                 self.link.outbound.shut();
@@ -431,8 +430,7 @@ impl<P: Protocol> Lifecycle<P> {
         }
     }
 
-    /// What every call ends with: closes when all is answered that came before the peer's `close`,
-    /// and tells the heartbeats what was said and whether the peer is listened to.
+    /// Runs after every call: continues a pending `close` and updates the heartbeat timers.
     fn after_input(&mut self) {
         let State::Open(open) = &self.state else {
             return;
@@ -449,7 +447,7 @@ impl<P: Protocol> Lifecycle<P> {
         self.heartbeat.on_reading(now, reading);
     }
 
-    /// Messages and settlements that were complete count.
+    /// Forwards the complete messages and settlements to the engine.
     fn send_rest(&mut self) {
         if let State::Open(open) = &mut self.state {
             open.send_batch(&mut self.link);
@@ -461,7 +459,7 @@ impl<P: Protocol> Lifecycle<P> {
         self.state = State::Closing(Closing::done(self.link.now));
     }
 
-    /// Ends the connection, and says why.
+    /// Sends a fatal error and closes.
     fn fail(&mut self, fault: &P::Fault) {
         self.send_rest();
         P::write_fault(&mut self.link, fault);

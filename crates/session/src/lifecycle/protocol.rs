@@ -58,7 +58,7 @@ pub(crate) trait Protocol: Debug + Sized {
 
     fn write_heartbeat(link: &mut Link<Self>);
 
-    /// Says why the connection ends.
+    /// Sends `connection.close`.
     fn write_fault(link: &mut Link<Self>, fault: &Self::Fault);
 
     /// Starts a close that the peer did not cause.
@@ -70,7 +70,7 @@ pub(crate) trait Protocol: Debug + Sized {
 
 /// A connection between its preamble and the opening of its virtual host.
 pub(crate) trait HandshakeState<P: Protocol>: Debug {
-    /// Whether frames are taken now.
+    /// Whether frames can be processed in this step.
     fn takes_frames(&self) -> bool;
 
     /// Whether the peer is told of a framing error.
@@ -80,14 +80,13 @@ pub(crate) trait HandshakeState<P: Protocol>: Debug {
 
     fn on_frame(&mut self, link: &mut Link<P>, frame: P::Frame<'_>) -> Turn<P>;
 
-    /// It was found out who it is.
+    /// Handles the authentication result.
     fn on_login(
         &mut self,
         link: &mut Link<P>,
         answer: Result<Arc<dyn Identity>, LoginError>,
     ) -> Turn<P>;
 
-    /// The engine answers.
     fn on_event(&mut self, link: &mut Link<P>, event: Event) -> Turn<P>;
 }
 
@@ -125,27 +124,24 @@ pub(crate) trait OpenState<P: Protocol>: Debug + Default {
         false
     }
 
-    /// Bytes held for the peer, but for its output.
+    /// Memory held for the peer, excluding output.
     fn held_bytes(&self) -> usize;
 
-    /// Panics when counters contradict what they count. For tests and the simulator.
+    /// Panics if the counters are inconsistent. For tests and the simulator.
     fn assert_invariants(&self);
 }
 
-/// How a step went.
+/// The outcome of a handshake step.
 #[derive(Debug)]
 pub(crate) enum Turn<P: Protocol> {
-    /// The next one follows.
     Goes,
     /// The preamble is valid, and the handshake begins.
     Started(P::Handshake),
-    /// The connection is open; heartbeats come so often, in milliseconds.
+    /// The connection is open, with this heartbeat interval in milliseconds.
     Opened(u64),
-    /// The peer closes.
     GivenUp,
-    /// It ends without a word.
+    /// Close the socket without sending anything.
     Silent,
-    /// It ends with this error.
     Failed(P::Fault),
 }
 
@@ -166,12 +162,12 @@ pub(crate) enum Stop<P: Protocol> {
 /// What the frame at the front of the input waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stall<B> {
-    /// Nothing: it is not whole.
+    /// The frame is incomplete.
     None,
     /// The engine's response to an earlier request.
     Engine(B),
     /// The end of an alarm.
     Alarm,
-    /// Room.
+    /// Request or output capacity.
     Room,
 }

@@ -1,4 +1,4 @@
-//! An administrator: creates, changes, redrives, and asks for statistics.
+//! A simulated administrator that creates, updates and redrives queues and requests statistics.
 
 use std::collections::BTreeMap;
 
@@ -21,25 +21,24 @@ use crate::history::{
 use crate::invariants::protocol;
 use crate::random::Random;
 
-/// The text of scripts: nobody reads it.
+/// A placeholder script. The simulator's host ignores the text.
 pub(crate) const SCRIPT: &str = "-- as the simulator has it";
 
-/// See the module.
 #[derive(Default)]
 pub(crate) struct Admin {
     open: BTreeMap<u32, Asked>,
     keys: KeyAdmin,
-    /// Counters that were asked for, by name of the queue.
+    /// The last counters received, by queue name.
     pub(crate) stats: BTreeMap<String, Counters>,
-    /// Queues that are surely there now.
+    /// Queues that are known to exist.
     found: Vec<String>,
 }
 
-/// What a request was about.
+/// A pending request.
 struct Asked {
     what: What,
     queue: String,
-    /// Queues that were surely there when it was sent.
+    /// Queues that were known to exist when the request was sent.
     found: Vec<String>,
 }
 
@@ -52,7 +51,7 @@ enum What {
     Stats,
 }
 
-/// Of a `GetStatsResult`.
+/// The counters of a `GetStatsResult`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counters {
     pub(crate) depth: u64,
@@ -101,7 +100,7 @@ impl Admin {
         }
     }
 
-    /// Asks for the counters of a queue.
+    /// Requests the counters of a queue.
     pub(crate) fn ask(&mut self, peer: &mut Peer, queue: String) {
         let id = peer.request(&GetStats { queue: &queue });
         self.stats.remove(&queue);
@@ -251,7 +250,7 @@ impl Admin {
         judge(cx.history, &asked, code)
     }
 
-    /// Refused or not: the outcome does not matter, but for keys.
+    /// Handles an error response, which matters only for API key requests.
     pub(crate) fn on_error(&mut self, request_id: u32, error: &ErrorFrame<'_>, cx: &mut Cx<'_>) {
         if self.keys.on_error(request_id, error, cx).is_none() {
             self.open.remove(&request_id);
@@ -264,7 +263,7 @@ impl Admin {
     }
 }
 
-/// A queue that is there is found, and created once.
+/// Checks that an existing queue is found and is not created twice.
 fn judge(history: &mut History, asked: &Asked, code: ErrorCode) -> Check {
     let name = main_of(&asked.queue).0;
     let Some(facts) = history.queues.get_mut(name) else {
@@ -277,7 +276,7 @@ fn judge(history: &mut History, asked: &Asked, code: ErrorCode) -> Check {
             !was_there
         }
         (What::Create, ErrorCode::QueueAlreadyExists) => {
-            // An answer that never came said so before.
+            // An earlier request created the queue, but its response was lost.
             facts.is_there = !facts.is_scratch;
             true
         }

@@ -1,4 +1,4 @@
-//! What an administrator does about API keys: makes them, gives them permissions, revokes them.
+//! The administrator's API key actions: create, set permissions and revoke.
 
 use std::collections::BTreeMap;
 
@@ -16,17 +16,16 @@ use crate::history::{Change, KeyFacts, Keys, draw_acl};
 use crate::invariants::{authority, protocol};
 use crate::random::Random;
 
-/// Keys that are to be good at a time.
+/// The number of valid keys to maintain.
 const LIVE_MIN: usize = 3;
 
-/// See the module.
 #[derive(Default)]
 pub(super) struct KeyAdmin {
     open: BTreeMap<u32, Asked>,
 }
 
 enum Asked {
-    /// A key of this name, that ends then.
+    /// Creates a key with this name and expiry.
     Create(String, Option<Millis>),
     Change(usize, Change),
 }
@@ -36,14 +35,14 @@ impl KeyAdmin {
         self.open.is_empty()
     }
 
-    /// Keys are made as long as there are few, and changed now and then.
+    /// Acts often while there are few keys, and occasionally otherwise.
     pub(super) fn wants_to_act(&self, random: &mut Random, cx: &Cx<'_>) -> bool {
         let keys = &cx.history.keys;
         let of = if live(keys, cx.now) < LIVE_MIN { 2 } else { 6 };
         keys.are_asked_for && self.open.len() < 2 && random.one_in(of)
     }
 
-    /// One thing about keys, if there is anything to do.
+    /// Sends one key request, if there is one to send.
     pub(super) fn act(&mut self, random: &mut Random, peer: &mut Peer, cx: &mut Cx<'_>) {
         let now = cx.now;
         if live(&cx.history.keys, now) < LIVE_MIN && self.open.is_empty() {
@@ -106,7 +105,7 @@ impl KeyAdmin {
         self.open.insert(id, Asked::Change(number, change));
     }
 
-    /// `None` when the frame answers no request of this kind.
+    /// Returns `None` if the frame is not a response to a key request.
     pub(super) fn on_frame(&mut self, frame: &Incoming, cx: &mut Cx<'_>) -> Option<Check> {
         let asked = self.open.remove(&frame.request_id)?;
         let bad = |error| protocol::bad_body(frame.opcode, error);
@@ -136,7 +135,7 @@ impl KeyAdmin {
         Some(code.map_err(bad).and_then(|code| judge(&asked, code, cx)))
     }
 
-    /// `None` when no request of this kind had this id.
+    /// Returns `None` if the ID is not that of a key request.
     pub(super) fn on_error(
         &mut self,
         request_id: u32,
@@ -187,10 +186,10 @@ fn judge(asked: &Asked, code: ErrorCode, cx: &mut Cx<'_>) -> Check {
             if key.is_some_and(|key| key.revocations() <= revocations) {
                 return Err(Violation {
                     invariant: authority::NAME,
-                    what: format!("nobody revoked {key:?}, and it is not found"),
+                    what: format!("{key:?} is not found, but was never revoked"),
                 });
             }
-            // One of before has come.
+            // An earlier revocation took effect.
             keys.on_changed(*number, &Change::Revocation);
             Ok(())
         }

@@ -1,7 +1,7 @@
-//! Clients as seeded state machines that speak Fila, AMQP, FireMQ or Amaquet bytes.
+//! Seeded clients that speak Fila, AMQP, FireMQ or Amaquet.
 //!
-//! Each has a random stream of its own. They know what they sent and saw; what it proves is the
-//! history's to say.
+//! Each has its own random stream and reports what it sends and receives to the history, which
+//! checks it.
 
 mod admin;
 mod amaquet;
@@ -29,14 +29,14 @@ pub(crate) use consumer::{Consumer, Manner};
 pub(crate) use peer::{Hello, Incoming, Peer};
 pub(crate) use producer::Producer;
 
-/// What a client reaches while it acts.
+/// The context in which a client acts.
 pub(crate) struct Cx<'a> {
     pub(crate) now: Millis,
     pub(crate) history: &'a mut History,
     pub(crate) trace: &'a mut Trace,
 }
 
-/// What a client does for a living.
+/// The role of a client.
 pub(crate) enum Role {
     Producer(Producer),
     Consumer(Consumer),
@@ -46,7 +46,7 @@ pub(crate) enum Role {
 }
 
 impl Role {
-    /// An error frame came.
+    /// Handles an error frame.
     fn on_error(&mut self, peer: &Peer, frame: &Incoming, cx: &mut Cx<'_>) -> Check {
         let request_id = frame.request_id;
         let error = ErrorFrame::decode(&frame.body)
@@ -57,8 +57,8 @@ impl Role {
             authority::on_unauthorized(&cx.history.keys, peer.holder, cx.now)?;
             cx.history.counts.turned_away += u64::from(request_id == 0 || !peer.is_open);
         }
-        // The handshake was refused or came too late, or the connection is over without a request:
-        // the broker closes.
+        // A connection-level error, such as a rejected or late handshake. The broker closes the
+        // connection.
         let is_end = error.error_code == ErrorCode::Unauthorized || !peer.is_open;
         if request_id == 0 && is_end {
             return Ok(());
@@ -75,7 +75,7 @@ impl Role {
         }
     }
 
-    /// It shows the configured key, which may do everything.
+    /// Whether the client uses the configured root key.
     pub(crate) const fn is_root(&self) -> bool {
         match self {
             Self::Admin(_) => true,
@@ -85,13 +85,12 @@ impl Role {
     }
 }
 
-/// One client.
 pub(crate) struct Client {
     pub(crate) role: Role,
-    /// Its connection, if it has one.
+    /// The Fila connection, if any.
     pub(crate) peer: Option<Peer>,
     pub(crate) random: Random,
-    /// It starts nothing new.
+    /// The client sends no new requests.
     pub(crate) is_resting: bool,
 }
 
@@ -105,12 +104,12 @@ impl Client {
         }
     }
 
-    /// It has a connection now.
+    /// Opens a Fila connection.
     pub(crate) fn connect(&mut self, conn: u64, hello: &Hello) {
         self.peer = Some(Peer::new(conn, hello));
     }
 
-    /// It has no connection.
+    /// Whether the client is disconnected.
     pub(crate) const fn is_away(&self) -> bool {
         match &self.role {
             Role::Amqp(client) => client.link.is_none(),
@@ -119,7 +118,7 @@ impl Client {
         }
     }
 
-    /// Its connection, and what it has said there.
+    /// The connection's number and its outgoing bytes.
     pub(crate) fn outgoing(&mut self) -> Option<(u64, &mut Vec<u8>)> {
         match &mut self.role {
             Role::Amqp(client) => {
@@ -137,7 +136,7 @@ impl Client {
         }
     }
 
-    /// It ends its sending side.
+    /// Shuts down the sending side.
     pub(crate) fn end(&mut self) {
         if let Role::Amqp(client) = &mut self.role {
             if let Some(link) = &mut client.link {
@@ -152,14 +151,15 @@ impl Client {
         }
     }
 
-    /// A change of the key it shows was answered, when so many bytes had been sent to it.
+    /// Handles a confirmed change to the client's API key, after `sent_bytes` were sent to the
+    /// client.
     pub(crate) fn on_key_changed(&mut self, sent_bytes: u64, cx: &mut Cx<'_>) {
         if let (Role::Consumer(consumer), Some(peer)) = (&mut self.role, &self.peer) {
             consumer.on_key_changed(sent_bytes, peer.holder, cx);
         }
     }
 
-    /// One step of its own accord.
+    /// Performs one random action.
     pub(crate) fn act(&mut self, cx: &mut Cx<'_>) {
         if let Role::Amqp(client) = &mut self.role {
             if !self.is_resting {
@@ -191,7 +191,7 @@ impl Client {
         }
     }
 
-    /// Bytes came from the broker.
+    /// Handles bytes from the broker.
     pub(crate) fn on_bytes(&mut self, bytes: &[u8], cx: &mut Cx<'_>) -> Check {
         if let Role::Amqp(client) = &mut self.role {
             return client.on_bytes(bytes, cx);
@@ -221,7 +221,7 @@ impl Client {
         Ok(())
     }
 
-    /// The connection is gone.
+    /// Handles the loss of the connection.
     pub(crate) fn on_lost(&mut self, cx: &mut Cx<'_>) -> Check {
         self.peer = None;
         match &mut self.role {
@@ -246,7 +246,7 @@ impl Client {
     }
 }
 
-/// Errors that a correct client may meet.
+/// Accepts the errors that a correct client may receive.
 fn refusal(error: &ErrorFrame<'_>) -> Result<(), Violation> {
     if is_refusal(error) || error.error_code == ErrorCode::StorageError {
         return Ok(());
@@ -254,7 +254,7 @@ fn refusal(error: &ErrorFrame<'_>) -> Result<(), Violation> {
     Err(protocol::unexpected(error.message, error.error_code))
 }
 
-/// Nothing was done; else the outcome is unknown.
+/// Whether the error means that the request had no effect. Otherwise the outcome is unknown.
 fn is_refusal(error: &ErrorFrame<'_>) -> bool {
     matches!(
         error.error_code,

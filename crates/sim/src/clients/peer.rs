@@ -1,4 +1,4 @@
-//! The client's end of one connection: frames in both directions.
+//! The client side of a Fila connection.
 
 use std::collections::BTreeMap;
 
@@ -14,32 +14,30 @@ use crate::failure::Violation;
 use crate::history::{Holder, Right};
 use crate::invariants::protocol;
 
-/// What a client says of itself when it connects.
+/// The credentials of a handshake.
 #[derive(Clone, Debug)]
 pub(crate) struct Hello {
     pub(crate) holder: Holder,
     pub(crate) secret: Option<String>,
-    /// To connect.
+    /// The right to connect.
     pub(crate) right: Right,
 }
 
-/// One connection as its client sees it.
 pub(crate) struct Peer {
-    /// The connection's number.
     pub(crate) conn: u64,
-    /// Bytes for the broker; the network takes them.
+    /// Outgoing bytes, drained by the network.
     pub(crate) out: Vec<u8>,
-    /// The handshake is answered.
+    /// The handshake is complete.
     pub(crate) is_open: bool,
-    /// It has ended its sending side: it reads only.
+    /// The client has shut down its sending side.
     pub(crate) has_ended: bool,
-    /// Who it says it is.
+    /// The identity presented in the handshake.
     pub(crate) holder: Holder,
-    /// To connect.
+    /// The right to connect.
     pub(crate) right: Right,
-    /// Bytes of frames that were taken.
+    /// Bytes of the frames consumed so far.
     taken_bytes: u64,
-    /// Where bodies begin whose frames have not all come.
+    /// The stream offset of each partly received body, by request ID.
     begun: BTreeMap<u32, u64>,
     inbox: BytesMut,
     reassembler: Reassembler,
@@ -47,17 +45,17 @@ pub(crate) struct Peer {
     max_frame_size: u32,
 }
 
-/// A whole frame from the broker.
+/// A reassembled frame from the broker.
 pub(crate) struct Incoming {
     pub(crate) opcode: Opcode,
     pub(crate) request_id: u32,
     pub(crate) body: Vec<u8>,
-    /// The byte of the connection at which its first frame began.
+    /// The stream offset of its first fragment.
     pub(crate) begins_at: u64,
 }
 
 impl Peer {
-    /// Connects and says hello.
+    /// Connects and sends the handshake.
     pub(crate) fn new(conn: u64, hello: &Hello) -> Self {
         let mut peer = Self {
             conn,
@@ -102,18 +100,17 @@ impl Peer {
         id
     }
 
-    /// Sends a frame with an id of before.
+    /// Sends a frame with an existing request ID.
     pub(crate) fn body<'a, B: Body<'a>>(&mut self, id: u32, body: &B) {
         let written = write_body(&mut self.out, id, self.max_frame_size, body);
         debug_assert!(written.is_ok(), "the simulator's frames are small");
     }
 
-    /// Bytes came.
     pub(crate) fn receive(&mut self, bytes: &[u8]) {
         self.inbox.extend_from_slice(bytes);
     }
 
-    /// The next whole frame, handshake and pings aside.
+    /// Returns the next complete frame. Handles the handshake and pings itself.
     pub(crate) fn next_frame(&mut self) -> Result<Option<Incoming>, Violation> {
         loop {
             let most = effective_max_frame(self.max_frame_size);

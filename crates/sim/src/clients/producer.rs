@@ -1,4 +1,5 @@
-//! A producer: batches of new messages, of messages whose fate is unknown, and of old ones.
+//! A Fila producer. It sends new messages, retries those with an unknown outcome and repeats old
+//! ones.
 
 use std::collections::BTreeMap;
 
@@ -15,24 +16,23 @@ use crate::history::{
 use crate::invariants::{authority, protocol};
 use crate::random::Random;
 
-/// Messages of one run, of all producers.
+/// Maximum messages per run, across all producers.
 const SENT_MAX: usize = 600;
 const BATCH_MAX: usize = 12;
 
-/// See the module.
 pub(crate) struct Producer {
     requests_max: usize,
     open: BTreeMap<u32, Batch>,
-    /// To be sent again.
+    /// Tags of the messages to resend.
     again: Vec<usize>,
 }
 
 struct Batch {
     sent_at: Millis,
     tags: Vec<usize>,
-    /// To produce, of each.
+    /// The right to produce, per message.
     rights: Vec<Right>,
-    /// Queues that were surely there when it was sent.
+    /// Queues that were known to exist when the batch was sent.
     found: Vec<String>,
 }
 
@@ -172,7 +172,7 @@ impl Producer {
         for (_, batch) in std::mem::take(&mut self.open) {
             self.give_up(batch, SendOutcome::Unknown, cx)?;
         }
-        // Some producers forget what they did not hear of.
+        // Some unconfirmed messages are never retried.
         self.again.retain(|_| random.percent(70));
         Ok(())
     }
@@ -196,7 +196,7 @@ fn rights(peer: &Peer, cx: &Cx<'_>, tags: &[usize]) -> Vec<Right> {
     sent.map(right).collect()
 }
 
-/// Whether a key decided right.
+/// Checks the authorization decision for one message.
 fn judge(cx: &mut Cx<'_>, right: &Right, code: ErrorCode) -> Check {
     if code == ErrorCode::Ok {
         return authority::on_allowed(&cx.history.keys, right, "to produce");
@@ -208,7 +208,7 @@ fn judge(cx: &mut Cx<'_>, right: &Right, code: ErrorCode) -> Check {
     Ok(())
 }
 
-/// A full disk refuses messages; a queue that may not be there is not found.
+/// Checks that an error code is legitimate, as for a full disk or a queue that may not exist.
 fn allowed(history: &History, batch: &Batch, tag: usize, code: ErrorCode) -> Check {
     let name = &history.sent(tag)?.queue;
     let was_there = batch.found.contains(name);
@@ -246,7 +246,7 @@ fn send(peer: &mut Peer, history: &History, tags: &[usize]) -> u32 {
     })
 }
 
-/// By the key's number, or any.
+/// Derives the weight from the fairness key, or picks a random one.
 fn weight(random: &mut Random, draw: &QueueDraw, key: Option<&str>) -> Option<u32> {
     if draw.keeps_weights {
         let number = key.and_then(|key| key.bytes().last());

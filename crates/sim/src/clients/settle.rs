@@ -1,4 +1,4 @@
-//! Settlements on their way: what is waited for, and the frames.
+//! Pending Fila settlements and their encoding.
 
 use tanda_engine::Millis;
 use tanda_wire::fila::Opcode;
@@ -9,18 +9,18 @@ use tanda_wire::fila::settle::{
 use super::Peer;
 use crate::history::{Forbidden, Held, Right};
 
-/// A request that waits for its answer.
+/// A pending settlement request.
 pub(super) struct Settle {
     pub(super) sent_at: Millis,
     pub(super) kind: Kind,
     /// With each nack's `retry_after`, or the length of each extension.
     pub(super) items: Vec<(Held, Option<u64>)>,
-    /// To consume, of each.
+    /// The right to consume, per item.
     pub(super) rights: Vec<Right>,
 }
 
 impl Settle {
-    /// Its items with the right to each.
+    /// Iterates over the items with their rights.
     pub(super) fn each(&self) -> impl Iterator<Item = (&(Held, Option<u64>), &Right)> {
         self.items.iter().zip(&self.rights)
     }

@@ -1,4 +1,4 @@
-//! What Amaquet clients asked, and what they know of it.
+//! The history of Amaquet commands and their known outcomes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,20 +12,20 @@ use crate::random::Random;
 pub(crate) const COUNTERS: [&str; 2] = ["counter-a", "counter-b"];
 pub(crate) const LISTS: [&str; 2] = ["list-a", "list-b"];
 pub(crate) const LOCKS: [&str; 2] = ["lock-a", "lock-b"];
-/// Their queue, and their topic exchange.
+/// The shared queue and topic exchange.
 pub(crate) const QUEUE: &str = "of-amaquet";
 pub(crate) const TOPIC: &str = "bus";
-/// How long leases of the queue last.
+/// The queue's lease duration.
 pub(crate) const LEASE_MS: u64 = 3_000;
 
-/// Counters of a run, to see that it did something.
+/// Amaquet counters of a run, used to check that it exercised the broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AmaquetCounts {
-    /// Answers that it went well.
+    /// Successful responses.
     pub answered: u64,
-    /// Items of lists that were taken.
+    /// List items popped.
     pub popped: u64,
-    /// Of these, by who had waited.
+    /// Items popped by a blocking pop.
     pub waited: u64,
     /// Commands that were cancelled.
     pub cancelled: u64,
@@ -33,60 +33,60 @@ pub struct AmaquetCounts {
     pub granted: u64,
     /// Messages of the queue that were acknowledged.
     pub acked: u64,
-    /// Events of subscriptions, and messages that these lost.
+    /// Subscription events received.
     pub events: u64,
-    /// See `events`.
+    /// Events that subscriptions dropped.
     pub dropped: u64,
-    /// Commands whose outcome nobody knows.
+    /// Commands with an unknown outcome.
     pub unknown: u64,
 }
 
-/// A key that one connection writes to, a number that grows.
+/// A key to which one connection writes increasing numbers.
 #[derive(Debug, Default)]
 pub(crate) struct Written {
     /// The newest number that was sent.
     pub(crate) issued: u64,
-    /// The newest one that was answered or read.
+    /// The newest number that was confirmed or read.
     pub(crate) floor: u64,
 }
 
-/// A counter that everybody adds one to.
+/// A counter that all clients increment.
 #[derive(Debug, Default)]
 pub(crate) struct Added {
     /// Additions that were sent.
     pub(crate) issued: u64,
-    /// Additions that were answered.
+    /// Additions that were confirmed.
     pub(crate) answered: u64,
-    /// The highest value that was answered or read.
+    /// The highest value returned or read.
     pub(crate) floor: u64,
-    /// What additions were answered with.
+    /// The values that additions returned.
     seen: BTreeSet<u64>,
 }
 
-/// Where an item or a message is, as far as clients know.
+/// Whether an item or message exists, as far as clients know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum There {
-    /// It was sent, and not answered.
+    /// Sent but not confirmed.
     Maybe,
     Yes,
     No,
 }
 
-/// A list: its items are texts, each once.
+/// A list of unique text items.
 #[derive(Debug, Default)]
 pub(crate) struct Listed {
     pub(crate) items: BTreeMap<String, There>,
-    /// Pops without an answer: each may have taken an item.
+    /// Pops without a response. Each may have removed an item.
     pub(crate) lost_pops: u64,
 }
 
-/// A lock that somebody was granted.
+/// A granted lock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Granted {
     pub(crate) token: u64,
     pub(crate) at: Millis,
     pub(crate) ends_at: Millis,
-    /// Its holder has given it back, or has tried to.
+    /// The holder has sent a release.
     pub(crate) is_released: bool,
 }
 
@@ -95,15 +95,14 @@ pub(crate) struct Granted {
 pub(crate) struct Queued {
     pub(crate) there: There,
     pub(crate) id: Option<String>,
-    /// When its leases that clients heard of end. They may hear of them in any order.
+    /// The expiry times of the observed leases, in any order.
     pub(crate) leased_until: Vec<Millis>,
-    /// Acknowledgements without an answer: it may be gone.
+    /// Acks without a response. Each may have removed the message.
     pub(crate) acks_open: u32,
-    /// How many acknowledgements had been answered when this one's was.
+    /// The number of confirmed acks when this message's ack was confirmed.
     pub(crate) gone_at: u64,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Amaquet {
     pub(crate) is_there: bool,
@@ -111,20 +110,20 @@ pub(crate) struct Amaquet {
     pub(crate) added: BTreeMap<&'static str, Added>,
     pub(crate) lists: BTreeMap<&'static str, Listed>,
     pub(crate) locks: BTreeMap<&'static str, Vec<Granted>>,
-    /// The newest token that somebody knows of.
+    /// The newest lock token observed.
     pub(crate) newest_token: u64,
     /// Messages of the queue by their texts.
     pub(crate) queued: BTreeMap<String, Queued>,
     /// The newest number that each connection published.
     pub(crate) published: BTreeMap<String, u64>,
-    /// The topic exchange was made, or may have been.
+    /// The topic exchange may exist.
     pub(crate) has_topic: bool,
     pub(crate) counts: AmaquetCounts,
 }
 
 impl Amaquet {
-    /// A quarter of the runs without AMQP has such clients. The name of the stream is one by which
-    /// none of the seeds that once found something does.
+    /// A quarter of the runs without AMQP have Amaquet clients. The stream name is chosen so that
+    /// no regression seed has them.
     pub(crate) fn draw(seed: u64, is_free: bool) -> Self {
         let is_there = is_free && Random::stream(seed, "amaquet?").one_in(4);
         Self {
@@ -133,7 +132,7 @@ impl Amaquet {
         }
     }
 
-    /// An addition was answered, that was sent when the counter was at least `floor`.
+    /// Records a confirmed addition that was sent when the counter was at least `floor`.
     pub(crate) fn on_added(&mut self, key: &'static str, floor: u64, value: u64) -> Check {
         let added = self.added.entry(key).or_default();
         promise::in_bounds(key, value, floor + 1, added.issued)?;
@@ -143,7 +142,7 @@ impl Amaquet {
         Ok(())
     }
 
-    /// An item came out of a list.
+    /// Records a popped item.
     pub(crate) fn on_popped(&mut self, list: &'static str, item: &str) -> Check {
         let listed = self.lists.entry(list).or_default();
         let before = listed.items.insert(item.to_owned(), There::No);
@@ -151,7 +150,7 @@ impl Amaquet {
         promise::popped(list, item, before)
     }
 
-    /// A lock was granted. `newest` is the newest token that was known when it was asked for.
+    /// Records a granted lock. `newest` is the newest token known when it was requested.
     pub(crate) fn on_granted(
         &mut self,
         lock: &'static str,
@@ -166,7 +165,7 @@ impl Amaquet {
         Ok(())
     }
 
-    /// Its holder gives a lock back.
+    /// Records that a release was sent.
     pub(crate) fn on_release(&mut self, lock: &'static str, token: u64) {
         let grants = self.locks.entry(lock).or_default();
         for granted in grants.iter_mut().filter(|it| it.token == token) {
@@ -174,8 +173,7 @@ impl Amaquet {
         }
     }
 
-    /// A message of the queue came, with a lease until then. `acked` is how many acknowledgements
-    /// had been answered when it was asked for.
+    /// Records a delivered message. `acked` is the number of confirmed acks when it was requested.
     pub(crate) fn on_taken(
         &mut self,
         text: &str,
@@ -195,7 +193,7 @@ impl Amaquet {
         Ok(())
     }
 
-    /// Acknowledgements are sent.
+    /// Records that acks were sent.
     pub(crate) fn on_acks(&mut self, texts: &[String]) {
         for text in texts {
             if let Some(queued) = self.queued.get_mut(text) {
@@ -204,7 +202,7 @@ impl Amaquet {
         }
     }
 
-    /// An acknowledgement was answered.
+    /// Records the response to an ack.
     pub(crate) fn on_acked(&mut self, text: &str, is_ok: bool) {
         self.counts.acked += u64::from(is_ok);
         if let Some(queued) = self.queued.get_mut(text) {

@@ -1,7 +1,7 @@
-//! API keys: what is known of each, and so of what its holders may do.
+//! Tracks API keys and the permissions of their holders.
 //!
-//! A change that was sent and not answered may have come, or may come yet: until it is settled, all
-//! that may be in force counts.
+//! A change without a response may have taken effect or may still do so. Until that is resolved,
+//! every possible state is allowed.
 
 use std::collections::BTreeSet;
 
@@ -12,29 +12,29 @@ use crate::random::Random;
 /// Permissions with patterns of queue names.
 pub(crate) type Acl = Vec<(Permission, &'static str)>;
 
-/// Who a connection says it is.
+/// The identity that a connection presents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Holder {
-    /// It may do everything: nobody is asked for a key, or it shows the configured one.
+    /// Unrestricted: authentication is off, or the connection has the root key.
     Anyone,
-    /// It shows the key of this number.
+    /// The key with this index.
     Key(usize),
-    /// It shows what is nobody's key.
+    /// An invalid key.
     Nobody,
 }
 
-/// What was known, when it was used, of whether something is allowed.
+/// Whether an operation was known to be allowed when it was sent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Right {
     holder: Holder,
-    /// Of the key, then.
+    /// The key's version at that time.
     version: u64,
     is_sure: bool,
     is_possible: bool,
 }
 
 impl Right {
-    /// It may be allowed.
+    /// Whether the operation may be allowed.
     pub(crate) const fn is_possible(&self) -> bool {
         self.is_possible
     }
@@ -47,43 +47,43 @@ pub(crate) enum Change {
     Revocation,
 }
 
-/// A key whose creation was answered.
+/// A key whose creation was confirmed.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyFacts {
     pub(crate) id: String,
     pub(crate) name: String,
     pub(crate) secret: String,
     pub(crate) expires_at: Option<Millis>,
-    /// Changes of it that were sent so far.
+    /// The number of changes sent.
     version: u64,
-    /// Revocations that may have come.
+    /// Revocations that may have taken effect.
     revocations: u32,
     is_revoked: bool,
     /// One of these is in force, unless one of `coming` is.
     acls: Vec<Acl>,
-    /// Sent, without an answer.
+    /// ACLs that were sent and not confirmed.
     coming: Vec<Acl>,
-    /// Somebody waits for the answer to a change.
+    /// A change is pending.
     pub(crate) is_busy: bool,
 }
 
 impl KeyFacts {
-    /// Its revocation was answered.
+    /// Whether a revocation was confirmed.
     pub(crate) const fn is_revoked(&self) -> bool {
         self.is_revoked
     }
 
-    /// Nobody has ever sent a revocation of it that was not refused.
+    /// Whether no revocation can have taken effect.
     pub(crate) const fn is_unrevoked(&self) -> bool {
         !self.is_revoked && self.revocations == 0
     }
 
-    /// Revocations of it that were sent and not refused.
+    /// Revocations that were sent and not rejected.
     pub(crate) const fn revocations(&self) -> u32 {
         self.revocations
     }
 
-    /// It was never given permissions.
+    /// Whether the key was never changed.
     pub(crate) const fn is_fresh(&self) -> bool {
         self.version == 0
     }
@@ -92,7 +92,7 @@ impl KeyFacts {
         self.expires_at.is_some_and(|at| at <= now)
     }
 
-    /// What may be in force.
+    /// The ACLs that may be in force.
     pub(crate) fn possible_acls(&self) -> impl Iterator<Item = &Acl> {
         self.acls.iter().chain(&self.coming)
     }
@@ -111,22 +111,22 @@ impl KeyFacts {
     }
 }
 
-/// What a right is of.
+/// An operation that needs authorization.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Need<'a> {
     Connect,
     Queue(Permission, &'a str),
 }
 
-/// All that is known of keys.
+/// The history of API keys.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keys {
-    /// Clients must show a key.
+    /// Whether authentication is required.
     pub(crate) are_asked_for: bool,
     pub(crate) known: Vec<KeyFacts>,
-    /// Names of keys that may be there and that nobody has the secret of.
+    /// Names of keys that may exist but whose secret no client received.
     pub(crate) unanswered: BTreeSet<String>,
-    /// Keys whose change was answered, and whose connections are to be told apart from then on.
+    /// Keys with a confirmed change whose connections have not been notified yet.
     pub(crate) changed: Vec<usize>,
     names: u64,
 }
@@ -139,7 +139,7 @@ impl Keys {
         }
     }
 
-    /// Whether this holder may do that, as far as is known now.
+    /// Returns what is known now about whether `holder` may perform the operation.
     pub(crate) fn right(&self, holder: Holder, now: Millis, need: Need<'_>) -> Right {
         let key = match holder {
             Holder::Key(key) => self.known.get(key),
@@ -155,7 +155,7 @@ impl Keys {
         }
     }
 
-    /// It was allowed when it was used, and still is: nothing has changed since.
+    /// Whether the operation was allowed when sent and the key has not changed or expired since.
     pub(crate) fn must_be_allowed(&self, right: &Right, now: Millis) -> bool {
         let expired = match right.holder {
             Holder::Key(key) => self.known.get(key).is_some_and(|key| key.is_expired(now)),
@@ -164,7 +164,7 @@ impl Keys {
         right.is_sure && self.is_unchanged(right) && !expired
     }
 
-    /// It was forbidden when it was used, and nothing was sent since that would allow it.
+    /// Whether the operation was forbidden when sent and the key has not changed since.
     pub(crate) fn must_be_refused(&self, right: &Right) -> bool {
         !right.is_possible && self.is_unchanged(right)
     }
@@ -179,7 +179,7 @@ impl Keys {
         }
     }
 
-    /// The creation of a key is on its way; returns its name.
+    /// Records that a key creation was sent, and returns the key's name.
     pub(crate) fn on_creation_sent(&mut self) -> String {
         self.names += 1;
         let name = format!("worker {}", self.names);
@@ -215,7 +215,7 @@ impl Keys {
         }
     }
 
-    /// A change was answered with Ok: it is in force.
+    /// Records a confirmed change.
     pub(crate) fn on_changed(&mut self, number: usize, change: &Change) {
         let Some(key) = self.known.get_mut(number) else {
             return;
@@ -231,7 +231,7 @@ impl Keys {
         self.changed.push(number);
     }
 
-    /// A change has surely not come, and will not.
+    /// Records a rejected change.
     pub(crate) fn on_change_refused(&mut self, number: usize, change: &Change) {
         let Some(key) = self.known.get_mut(number) else {
             return;
@@ -243,14 +243,14 @@ impl Keys {
         }
     }
 
-    /// The answer to a change will not come.
+    /// Records that a change will get no response.
     pub(crate) fn on_change_unknown(&mut self, number: usize) {
         if let Some(key) = self.known.get_mut(number) {
             key.is_busy = false;
         }
     }
 
-    /// Nothing that was sent before will come any more, but it may have come.
+    /// After a crash, unconfirmed changes can no longer arrive but may have taken effect.
     pub(super) fn on_crash(&mut self) {
         for key in &mut self.known {
             key.acls.append(&mut key.coming);
@@ -266,7 +266,7 @@ impl KeyFacts {
     }
 }
 
-/// Mostly all that a worker needs, sometimes a part of it or nothing.
+/// Generates an ACL: usually full produce and consume access, sometimes partial or none.
 pub(crate) fn draw_acl(random: &mut Random) -> Acl {
     match random.below(10) {
         0..=6 => vec![(Permission::Produce, "*"), (Permission::Consume, "*")],

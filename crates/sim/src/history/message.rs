@@ -1,4 +1,4 @@
-//! Messages: what was sent under a tag, and what is known of each id.
+//! Sent messages by tag, and the known state of each message ID.
 
 use std::collections::BTreeSet;
 
@@ -6,11 +6,11 @@ use tanda_engine::Millis;
 
 use super::{Order, Right};
 
-/// A content that was sent, once or again and again. Its tag is its index in the history.
+/// A message that was sent one or more times. Its tag is its index in the history.
 #[derive(Clone, Debug)]
 pub(crate) struct Sent {
     pub(crate) queue: String,
-    /// Headers and payload as they stand on the wire.
+    /// Headers and payload in wire encoding.
     pub(crate) content: Vec<u8>,
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) payload: Vec<u8>,
@@ -19,17 +19,17 @@ pub(crate) struct Sent {
     pub(crate) delay_ms: Option<u64>,
     pub(crate) idempotency_key: Option<String>,
     pub(crate) group: Option<String>,
-    /// The queue takes it once only.
+    /// Whether the queue deduplicates the message.
     pub(crate) is_deduplicated: bool,
-    /// Number of its first send.
+    /// The sequence number of the first send.
     pub(crate) first_sent: u64,
-    /// Sends without an answer so far.
+    /// Sends awaiting a response.
     pub(crate) open: u32,
-    /// Sends that will never be answered.
+    /// Sends that will never get a response.
     pub(crate) unknown: u32,
-    /// The ids under which it is known.
+    /// The IDs observed for the message.
     pub(crate) ids: BTreeSet<u128>,
-    /// Of each send.
+    /// The right to produce, per send.
     pub(crate) rights: Vec<Right>,
 }
 
@@ -37,9 +37,9 @@ pub(crate) struct Sent {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Holding {
     pub(crate) leased_at: Millis,
-    /// As the delivery said.
+    /// The expiry stated in the delivery.
     pub(crate) expires_at: Millis,
-    /// A crash took the memory of a fast queue.
+    /// When a crash may have lost the lease of a fast queue.
     pub(crate) forgotten_at: Option<Millis>,
     pub(crate) redrives: u32,
     /// From the queue itself, not from its dead-letter queue.
@@ -52,12 +52,12 @@ pub(crate) struct SettleSend {
     pub(crate) sent_at: Millis,
     /// To the queue itself, not to its dead-letter queue.
     pub(crate) is_main: bool,
-    /// Redrives of the message that had been seen.
+    /// The message's redrive count at that time.
     pub(crate) redrives: u32,
     pub(crate) answered_at: Option<Millis>,
 }
 
-/// When a settlement was sent, and whether to the queue itself.
+/// When a settlement was sent, and whether to the main queue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sending {
     pub(crate) at: Millis,
@@ -77,12 +77,12 @@ pub(crate) struct ExtendSend {
     /// To the queue itself, not to its dead-letter queue.
     pub(crate) is_main: bool,
     pub(crate) by_ms: u64,
-    /// The new end of the lease, as the answer said.
+    /// The new lease expiry from the response.
     pub(crate) answer: Option<Millis>,
 }
 
 impl ExtendSend {
-    /// When the broker did it, once that is known: a lease then ends `by_ms` later.
+    /// When the broker applied the extension, derived from the response.
     fn applied_at(&self) -> Option<Millis> {
         self.answer
             .map(|end| Millis(end.0.saturating_sub(self.by_ms)))
@@ -93,29 +93,29 @@ impl ExtendSend {
 #[derive(Clone, Debug)]
 pub(crate) struct MessageFacts {
     pub(crate) tag: usize,
-    /// Its storing was answered, as new or as the original of a duplicate.
+    /// The ID was confirmed, as a new message or as the original of a duplicate.
     pub(crate) is_confirmed: bool,
-    /// It was answered as new.
+    /// The ID was confirmed as a new message.
     pub(crate) is_known_new: bool,
     /// When the first ack was sent.
     pub(crate) ack_sent: Option<Millis>,
     /// Acks that were sent and not forbidden.
     pub(crate) acks: u32,
-    /// Who holds it has lost its key.
+    /// The holder's API key is no longer valid.
     pub(crate) is_orphan: bool,
-    /// When the answer to a successful ack came.
+    /// When an ack was confirmed.
     pub(crate) ack_ok: Option<Millis>,
-    /// Redrives and attempts of its deliveries.
+    /// The redrive count and attempt number of each delivery.
     pub(crate) attempts: BTreeSet<(u32, u32)>,
     pub(crate) holdings: Vec<Holding>,
-    /// Those that were refused are left out.
+    /// Excludes rejected settlements.
     pub(crate) settles: Vec<SettleSend>,
-    /// Those that were refused are left out.
+    /// Excludes rejected extensions.
     pub(crate) extensions: Vec<ExtendSend>,
-    /// Not again before `.1` when leased after `.0` with `.2` redrives: a nack's `retry_after`.
+    /// A nack's `retry_after`: a lease after `.0` with `.2` redrives must not begin before `.1`.
     pub(crate) retry_floor: Option<(Millis, Millis, u32)>,
     pub(crate) order: Order,
-    /// It was seen while the queues were drained.
+    /// The message was delivered during the final drain.
     pub(crate) was_drained: bool,
 }
 
@@ -143,8 +143,8 @@ impl MessageFacts {
         }
     }
 
-    /// The earliest moment at which a lease may have ended: the next message of its group may not
-    /// be leased before.
+    /// The earliest time at which a lease may have ended. The next message of its group must not be
+    /// leased before.
     pub(crate) fn released_min(&self, holding: &Holding) -> Millis {
         let from = holding.leased_at;
         let settles = self.settles.iter();
@@ -158,7 +158,7 @@ impl MessageFacts {
         settled.map_or(end, |at| at.min(end))
     }
 
-    /// The settlement sent then has taken effect.
+    /// Records that a settlement took effect.
     pub(crate) fn answer_settle(&mut self, now: Millis, sent: Sending) -> Option<SettleSend> {
         let settle = self
             .settles
@@ -168,14 +168,14 @@ impl MessageFacts {
         Some(*settle)
     }
 
-    /// The settlement sent then did nothing.
+    /// Records that a settlement had no effect.
     pub(crate) fn refuse_settle(&mut self, sent: Sending) {
         if let Some(index) = self.settles.iter().position(|settle| settle.is_open(sent)) {
             self.settles.remove(index);
         }
     }
 
-    /// No ack has come, nor will one.
+    /// Records that a sent ack had no effect.
     pub(crate) fn forget_ack(&mut self) {
         self.acks = self.acks.saturating_sub(1);
         if self.acks == 0 {
@@ -184,7 +184,7 @@ impl MessageFacts {
         }
     }
 
-    /// The extension sent then moved the end of the lease to this, or did nothing.
+    /// Records the new lease expiry of an extension, or `None` if it had no effect.
     pub(crate) fn answer_extension(&mut self, sent: Sending, end: Option<Millis>) {
         let open = |extend: &ExtendSend| {
             (extend.sent_at, extend.is_main) == (sent.at, sent.is_main) && extend.answer.is_none()
@@ -203,13 +203,13 @@ impl MessageFacts {
     fn ends_min(&self, holding: &Holding) -> Millis {
         let from = holding.leased_at;
         let applies = |extend: &&ExtendSend| {
-            // An answered extension was applied at a known moment.
+            // A confirmed extension was applied at a known time.
             let is_later = extend.applied_at().is_none_or(|at| at >= from);
             extend.is_main == holding.is_main && is_later
         };
         let mut extensions = self.extensions.iter().filter(applies);
-        // One applied in the very millisecond in which this lease began may have been of the lease
-        // before, which was given back and never seen here.
+        // An extension applied in the millisecond in which this lease began may belong to an
+        // earlier lease that was returned unseen.
         let is_of_this = |at: Millis| at > from && at < holding.expires_at;
         if let (Some(only), None) = (extensions.next(), extensions.next())
             && only.applied_at().is_some_and(is_of_this)

@@ -1,7 +1,6 @@
-//! What clients sent and saw: the only knowledge the checks use.
+//! The history of what clients sent and received, which is all that the invariants use.
 //!
-//! Owns the facts and when each check is asked. Refuses to know the broker's state: everything
-//! here comes from bytes on the clients' side of the wire.
+//! It is built only from bytes on the clients' side of the wire, never from the broker's state.
 
 pub(crate) mod amaquet;
 pub(crate) mod amqp;
@@ -33,7 +32,7 @@ pub(crate) use queue::{
 };
 pub(crate) use settled::{Forbidden, Settled};
 
-/// A message that some consumer holds; any consumer may settle it.
+/// A leased message. Any consumer may settle it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Held {
     /// The queue it was delivered from.
@@ -41,7 +40,7 @@ pub(crate) struct Held {
     pub(crate) id: u128,
 }
 
-/// A message that came while its queue was drained.
+/// A message delivered during the final drain.
 #[derive(Clone, Debug)]
 pub(crate) struct Drained {
     pub(crate) queue: String,
@@ -49,76 +48,73 @@ pub(crate) struct Drained {
     pub(crate) leased_at: Millis,
 }
 
-/// Counters of a run, to see that it did something.
+/// Counters of a run, used to check that it exercised the broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Messages confirmed as new.
     pub confirmed: u64,
-    /// Answers that named an original.
+    /// Publishes confirmed as duplicates.
     pub duplicates: u64,
-    /// Sends without an answer.
+    /// Sends without a response.
     pub unknown_sends: u64,
-    /// Messages delivered, repetitions included.
+    /// Deliveries, including redeliveries.
     pub delivered: u64,
-    /// Acks answered with Ok.
+    /// Successful acks.
     pub acked: u64,
-    /// Nacks answered with Ok.
+    /// Successful nacks.
     pub nacked: u64,
     /// Deliveries from dead-letter queues.
     pub dead_lettered: u64,
     /// Deliveries of redriven messages.
     pub redriven: u64,
-    /// What keys did not allow: messages, settlements, subscriptions.
+    /// Forbidden publishes, settlements and subscriptions.
     pub forbidden: u64,
-    /// Connections whose key was no good, or no longer.
+    /// Connections rejected or closed because of an invalid API key.
     pub turned_away: u64,
-    /// Deliveries of messages that were held with a key when it was revoked.
+    /// Redeliveries of messages whose holder's key was revoked.
     pub inherited: u64,
 }
 
-/// Everything known so far.
+/// The history of a run.
 #[derive(Default)]
 pub(crate) struct History {
     pub(crate) queues: BTreeMap<String, QueueFacts>,
     pub(crate) sent: Vec<Sent>,
     pub(crate) messages: BTreeMap<u128, MessageFacts>,
-    /// Held messages that their consumers left to others.
+    /// Leased messages that any consumer may pick up and settle.
     pub(crate) pool: Vec<Held>,
-    /// No faults any more; every delivery counts as drained.
+    /// Faults have stopped, and every delivery is part of the final drain.
     pub(crate) is_draining: bool,
     pub(crate) counts: Counts,
     pub(crate) purges: Vec<Purge>,
-    /// What came out of queues, dead-letter queues aside, while they were drained.
+    /// Deliveries during the final drain.
     pub(crate) drained: Vec<Drained>,
-    /// The newest decision about each failed message that no crash may have taken back.
+    /// The newest script decision for each failed message since the last crash.
     pub(crate) decided: BTreeMap<u128, Decided>,
-    /// When messages of each bucket were leased, in order, by the throttle's name and key.
+    /// Sorted lease times, by throttle name and bucket key.
     pub(crate) throttled: BTreeMap<(String, String), Vec<u64>>,
-    /// What is known of API keys.
     pub(crate) keys: Keys,
-    /// What AMQP clients sent and saw.
     pub(crate) amqp: amqp::Amqp,
-    /// What Amaquet clients sent and saw.
     pub(crate) amaquet: amaquet::Amaquet,
-    /// Contents are small: memory has a limit, and the largest record counts.
+    /// Keep contents small, because the largest record counts toward the memory limit.
     pub(crate) is_small: bool,
-    /// Things that happened so far.
+    /// The logical clock.
     pub(crate) ticks: u64,
 }
 
-/// The queue a name belongs to, and whether it is its dead-letter queue.
+/// Returns the main queue's name, and whether `name` is its dead-letter queue.
 pub(crate) fn main_of(name: &str) -> (&str, bool) {
     name.strip_suffix(".dlq")
         .map_or((name, false), |main| (main, true))
 }
 
-/// What an `EnqueueResult` said of one message.
+/// The outcome of sending one message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SendOutcome {
     New(u128),
     Duplicate(u128),
     Refused,
-    /// No answer will come.
+    /// No response will arrive.
     Unknown,
 }
 
@@ -147,7 +143,7 @@ impl History {
         there.map(|(name, _)| name.clone()).collect()
     }
 
-    /// A message was sent, once more, with this right.
+    /// Records one send of a message.
     pub(crate) fn on_send(&mut self, tag: usize, right: Right) {
         let tick = self.tick();
         if let Some(sent) = self.sent.get_mut(tag) {
@@ -157,7 +153,7 @@ impl History {
         }
     }
 
-    /// A send came to its end at `now`; it was sent at `sent_at`.
+    /// Records the outcome of a send.
     pub(crate) fn on_send_ended(
         &mut self,
         now: Millis,
@@ -194,12 +190,12 @@ impl History {
             }
         }
         ensure(now >= sent_at, invariants::not_early::NAME, || {
-            "an answer came before its request".to_owned()
+            "a response arrived before its request".to_owned()
         })?;
         invariants::delivered_was_sent::once_per_send(self, tag)
     }
 
-    /// A message came to a consumer. Returns its tag.
+    /// Checks and records a delivery.
     pub(crate) fn on_delivery(
         &mut self,
         now: Millis,
@@ -238,7 +234,7 @@ impl History {
         })
     }
 
-    /// The broker's memory is gone: fast queues have forgotten their leases.
+    /// Records a crash, in which fast queues may lose their leases.
     pub(crate) fn on_crash(&mut self, now: Millis, death: Death) {
         self.amqp.on_crash(death);
         self.decided.clear();
@@ -261,7 +257,7 @@ impl History {
         }
     }
 
-    /// Ties an id to a tag.
+    /// Associates an ID with a tag.
     fn learn(&mut self, tag: usize, id: u128) -> Result<&mut MessageFacts, Violation> {
         let message = self
             .messages
@@ -272,7 +268,7 @@ impl History {
             invariants::delivered_was_sent::NAME,
             || {
                 format!(
-                    "id {id:032x} stands for message {} and for message {tag}",
+                    "id {id:032x} identifies both message {} and message {tag}",
                     message.tag
                 )
             },

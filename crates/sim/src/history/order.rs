@@ -1,20 +1,20 @@
-//! The order of what clients did and saw: finer than the clock, which often stands still.
+//! A logical clock that orders client events within one millisecond.
 
 use super::{Held, History};
 
-/// When things happened to a message, in numbers of the history.
+/// The logical ticks of a message's events.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Order {
-    /// Its storing was answered.
+    /// The publish was confirmed.
     pub(crate) confirmed: Option<u64>,
     /// The first ack was sent.
     pub(crate) ack_sent: Option<u64>,
-    /// The answer to a successful ack came.
+    /// An ack was confirmed.
     pub(crate) ack_ok: Option<u64>,
 }
 
 impl History {
-    /// The number of what happens next.
+    /// Advances the logical clock.
     pub(crate) const fn tick(&mut self) -> u64 {
         self.ticks += 1;
         self.ticks

@@ -1,4 +1,4 @@
-//! Purges: which messages may be gone without an ack.
+//! Purges, which may remove messages without an ack.
 
 use tanda_engine::Millis;
 
@@ -7,15 +7,15 @@ use super::{History, enqueued_at, main_of};
 /// A purge of a queue or its dead-letter queue.
 #[derive(Clone, Debug)]
 pub(crate) struct Purge {
-    /// The queue's own name.
+    /// The name of the main queue.
     queue: String,
     sent_at: Millis,
-    /// When its end was known.
+    /// When the purge was known to have ended.
     ended_at: Option<Millis>,
 }
 
 impl History {
-    /// A purge is on its way.
+    /// Records that a purge was sent.
     pub(crate) fn on_purge_sent(&mut self, now: Millis, name: &str) {
         self.purges.push(Purge {
             queue: main_of(name).0.to_owned(),
@@ -24,14 +24,14 @@ impl History {
         });
     }
 
-    /// The newest purge came to its end, answered or with the process.
+    /// Records that the newest purge ended, by a response or a crash.
     pub(crate) fn on_purge_ended(&mut self, now: Millis) {
         if let Some(purge) = self.purges.last_mut() {
             purge.ended_at.get_or_insert(now);
         }
     }
 
-    /// When a purge may have taken this message, at the earliest.
+    /// The earliest time at which a purge may have removed this message.
     pub(crate) fn purged_at_min(&self, id: u128) -> Option<Millis> {
         let message = self.messages.get(&id)?;
         let queue = &self.sent.get(message.tag)?.queue;
@@ -41,7 +41,7 @@ impl History {
         later.map(|purge| purge.sent_at).min()
     }
 
-    /// It was confirmed, and nothing known has taken it away.
+    /// Whether the message was confirmed and nothing known may have removed it.
     pub(crate) fn must_be_there(&self, id: u128) -> bool {
         self.messages.get(&id).is_some_and(|message| {
             message.is_confirmed && message.ack_sent.is_none() && self.purged_at_min(id).is_none()

@@ -1,4 +1,4 @@
-//! Queues: how a seed draws them, and what is known of them.
+//! The Fila queues of a run: generated settings and known state.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use tanda_engine::Millis;
 
 use crate::random::Random;
 
-/// What is delivered one at a time.
+/// How a queue forms ordering groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Grouping {
     None,
@@ -16,7 +16,7 @@ pub(crate) enum Grouping {
     FairnessKey,
 }
 
-/// What makes two messages of a queue the same.
+/// A queue's deduplication key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dedup {
     /// The idempotency key, if a message has one.
@@ -28,7 +28,7 @@ pub(crate) enum Dedup {
 
 /// The header that names a message's ordering group.
 pub(crate) const GROUP_HEADER: &str = "group";
-/// The header that names a message.
+/// The header that carries a message's tag.
 pub(crate) const TAG_HEADER: &str = "tag";
 
 /// Which scripts a queue has.
@@ -38,7 +38,7 @@ pub(crate) struct ScriptDraw {
     pub(crate) classifies: bool,
     /// `on_failure` decides what follows a failed delivery.
     pub(crate) decides: bool,
-    /// What cannot be classified is parked, else refused.
+    /// Messages that cannot be classified are parked instead of rejected.
     pub(crate) parks: bool,
     pub(crate) park_dead_letter_after: u32,
 }
@@ -74,13 +74,13 @@ impl ThrottleDraw {
         }
     }
 
-    /// A whole run's messages pass in reasonable time.
+    /// Whether the throttle allows a run's messages to drain in reasonable time.
     pub(crate) const fn is_quick(&self) -> bool {
         self.window_ms <= 100 * self.deliveries
     }
 }
 
-/// What a queue is created with.
+/// The initial settings of a queue.
 #[derive(Clone, Debug)]
 pub(crate) struct QueueDraw {
     pub(crate) grouping: Grouping,
@@ -89,13 +89,13 @@ pub(crate) struct QueueDraw {
     pub(crate) lease_ms: u64,
     pub(crate) dedup_window_ms: u64,
     pub(crate) attempts_max: u32,
-    /// A number of the wire.
+    /// The wire code of the backoff strategy.
     pub(crate) backoff: u8,
     pub(crate) backoff_initial_ms: u64,
     pub(crate) backoff_max_ms: u64,
     pub(crate) reclaim_grace_ms: u64,
     pub(crate) script: ScriptDraw,
-    /// Each fairness key keeps its weight; else each message has one of its own.
+    /// The weight is fixed per fairness key instead of random per message.
     pub(crate) keeps_weights: bool,
 }
 
@@ -107,7 +107,7 @@ impl QueueDraw {
             grouping: match random.below(8) {
                 0 => Grouping::WholeQueue,
                 1 | 2 => Grouping::Header,
-                // Clients could not tell the groups of keys that scripts give.
+                // Clients cannot know the groups of script-assigned keys.
                 3 if !script.classifies => Grouping::FairnessKey,
                 _ => Grouping::None,
             },
@@ -146,13 +146,13 @@ pub(crate) fn attempts_max(random: &mut Random) -> u32 {
     u32::try_from(random.between(1, 4)).unwrap_or(1)
 }
 
-/// What is known of a queue. Settings that were ever sent count as ever in force.
+/// The known state of a queue. Any setting that was ever sent may be in force.
 #[derive(Clone, Debug)]
 pub(crate) struct QueueFacts {
     pub(crate) draw: QueueDraw,
-    /// Its creation was answered, and it is never deleted.
+    /// The creation was confirmed, and the queue is never deleted.
     pub(crate) is_there: bool,
-    /// It is deleted now and then: nothing in it is promised to stay.
+    /// The queue is deleted occasionally, so its messages may vanish.
     pub(crate) is_scratch: bool,
     pub(crate) was_fast: bool,
     pub(crate) lease_ms: BTreeSet<u64>,
@@ -191,7 +191,7 @@ impl QueueFacts {
     }
 }
 
-/// The later of two moments, when both are known.
+/// The earlier of two times, or `b` if `a` is unknown.
 pub(crate) fn earlier(a: Option<Millis>, b: Millis) -> Option<Millis> {
     Some(a.map_or(b, |a| a.min(b)))
 }

@@ -1,4 +1,4 @@
-//! Settlements: sent, answered, forbidden.
+//! Records Fila settlements and their outcomes.
 
 use tanda_engine::Millis;
 
@@ -6,21 +6,21 @@ use super::message::{ExtendSend, Sending, SettleSend};
 use super::queue::earlier;
 use super::{Held, History, main_of};
 
-/// A settlement that was answered.
+/// The outcome of a settlement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Settled {
     Ack,
-    /// It asked to be retried after so many milliseconds.
+    /// A nack with its retry delay in milliseconds.
     Nack(Option<u64>),
     /// The new end of the lease.
     Extended(Millis),
-    /// An ack or nack that did nothing.
+    /// An ack or nack that had no effect.
     RefusedSettle,
-    /// An extension that did nothing.
+    /// An extension that had no effect.
     RefusedExtension,
 }
 
-/// A settlement that a key did not allow.
+/// The kind of a forbidden settlement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Forbidden {
     Ack,
@@ -29,7 +29,7 @@ pub(crate) enum Forbidden {
 }
 
 impl History {
-    /// An ack or nack is on its way.
+    /// Records that an ack or nack was sent.
     pub(crate) fn on_settle_sent(&mut self, now: Millis, held: &Held, is_ack: bool) {
         if is_ack {
             self.note_ack_sent(held);
@@ -54,7 +54,7 @@ impl History {
         });
     }
 
-    /// An extension is on its way.
+    /// Records that an extension was sent.
     pub(crate) fn on_extend_sent(&mut self, now: Millis, held: &Held, by_ms: u64) {
         if let Some(message) = self.messages.get_mut(&held.id) {
             message.extensions.push(ExtendSend {
@@ -66,7 +66,7 @@ impl History {
         }
     }
 
-    /// A settlement sent at `sent_at` was answered.
+    /// Records the response to a settlement sent at `sent_at`.
     pub(crate) fn on_settled(
         &mut self,
         now: Millis,
@@ -104,7 +104,7 @@ impl History {
         }
     }
 
-    /// A settlement sent at `sent_at` was forbidden: it did nothing.
+    /// Records that a settlement sent at `sent_at` was forbidden and had no effect.
     pub(crate) fn on_settle_forbidden(
         &mut self,
         now: Millis,
@@ -123,11 +123,11 @@ impl History {
         {
             message.forget_ack();
         }
-        // Somebody else may settle it.
+        // Another consumer may settle the message.
         self.pool.push(held);
     }
 
-    /// Who holds this has lost its key, and cannot settle it any more.
+    /// Records that the message's holder has lost its API key.
     pub(crate) fn on_orphaned(&mut self, id: u128) {
         if let Some(message) = self.messages.get_mut(&id) {
             message.is_orphan = true;

@@ -1,4 +1,4 @@
-//! Connections that are made, and who their peers are.
+//! Accepts and authenticates connections.
 
 use std::sync::Arc;
 
@@ -13,11 +13,11 @@ use tanda_session::login::Unrestricted;
 use super::{Conn, Host};
 use crate::invariants::bounded_memory::Bounds;
 
-/// What is published beyond the bound in one go, at most: the messages of one read.
+/// How far publishes may exceed their limit: the messages of one read.
 const RETURNED_BYTES: u64 = 300_000;
 
 impl Host {
-    /// Accepts a connection at Fila's door; `None` while the process is down.
+    /// Accepts a Fila connection; `None` while the process is down.
     pub(crate) fn accept(&mut self, client: usize, now: Millis) -> Option<u64> {
         let config = Arc::clone(&self.session_config);
         let bounds = Bounds {
@@ -30,12 +30,12 @@ impl Host {
         })
     }
 
-    /// Accepts a connection at AMQP's door; `None` while the process is down.
+    /// Accepts an AMQP connection; `None` while the process is down.
     pub(crate) fn accept_amqp(&mut self, client: usize, now: Millis) -> Option<u64> {
         let config = Arc::clone(&self.amqp_config);
         let bounds = Bounds {
             outbound_bytes: config.outbound_bytes_max,
-            // Whole messages come back to who published them.
+            // Returned messages include their bodies.
             reply_bytes: config.reply_bytes_max
                 + config.publish_bytes_in_flight_max as u64
                 + RETURNED_BYTES,
@@ -46,12 +46,12 @@ impl Host {
         })
     }
 
-    /// Accepts a connection at FireMQ's door; `None` while the process is down.
+    /// Accepts a FireMQ connection; `None` while the process is down.
     pub(crate) fn accept_fire(&mut self, client: usize, now: Millis) -> Option<u64> {
         let config = Arc::clone(&self.fire_config);
         let bounds = Bounds {
             outbound_bytes: config.outbound_bytes_max,
-            // Whole messages come back to who published them.
+            // Returned messages include their bodies.
             reply_bytes: config.reply_bytes_max
                 + config.publish_bytes_in_flight_max as u64
                 + RETURNED_BYTES,
@@ -68,7 +68,7 @@ impl Host {
         Some(number)
     }
 
-    /// Accepts a connection at Amaquet's door; `None` while the process is down.
+    /// Accepts an Amaquet connection; `None` while the process is down.
     pub(crate) fn accept_amaquet(&mut self, client: usize, now: Millis) -> Option<u64> {
         let config = Arc::clone(&self.amaquet_config);
         let bounds = Bounds {
@@ -100,7 +100,7 @@ impl Host {
         Some(self.next_conn)
     }
 
-    /// Whoever asks to be let in is.
+    /// Accepts any pending login.
     pub(super) fn let_in(&mut self, number: u64) {
         let Some(conn) = self.conns.get_mut(&number) else {
             return;

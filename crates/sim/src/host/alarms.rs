@@ -1,14 +1,14 @@
-//! What runs short, as FireMQ's sessions hear of it.
+//! Resource alarms for FireMQ sessions.
 //!
-//! They hear whenever they are looked at, not at once: connections of the server are tasks of their
-//! own. Runs of AMQP clients alone are without alarms.
+//! A session learns of an alarm when it next runs, as connection tasks do in the server. Runs with
+//! only AMQP clients have no alarms.
 
 use tanda_engine::Millis;
 
 use super::Host;
 
 impl Host {
-    /// What is short, in words for peers.
+    /// The alarm reason reported to peers.
     fn shortage(&self) -> Option<&'static str> {
         let node = self.node.as_ref()?;
         match (node.memory_short(), node.storage_full()) {
@@ -19,7 +19,7 @@ impl Host {
         }
     }
 
-    /// Tells a session what it does not know yet.
+    /// Notifies a session if the alarm has changed.
     pub(super) fn heed_alarm(&mut self, number: u64, now: Millis) {
         let reason = self.shortage();
         let Some(conn) = self.conns.get_mut(&number) else {

@@ -1,4 +1,4 @@
-//! The backup under way: begun, read record by record, written as `tanda backup` writes it.
+//! Takes a backup and encodes it record by record, as `tanda backup` does.
 
 use tanda_node::{BackupError, BackupSource, StreamWriter};
 
@@ -7,16 +7,16 @@ use crate::Canary;
 use crate::disk::SimDisk;
 use crate::random::Random;
 
-/// The canary of backups leaves one record in so many out.
+/// The backup canary omits one record in this many.
 const GAP_OF: u64 = 3;
 
-/// How far it is.
+/// The state of the backup.
 #[derive(Default)]
 pub(super) enum Backup {
     #[default]
     None,
     Asked,
-    /// Nobody waits for it any more: it is dropped when it comes.
+    /// The requester is gone, so the backup is dropped when it is ready.
     Abandoned,
     Read(Box<Reading>),
 }
@@ -28,26 +28,26 @@ pub(super) struct Reading {
     records: u64,
 }
 
-/// What a step of it came to.
+/// The result of one backup step.
 pub(crate) enum BackupStep {
     /// There was nothing to do.
     Nothing,
-    /// It was asked for.
+    /// The backup was requested.
     Asked,
-    /// It can be read.
+    /// The backup is ready to be read.
     Ready,
-    /// Some of it was read.
+    /// Some records were read.
     Read,
-    /// It is whole: the bytes of its file.
+    /// The complete backup file.
     Done(Vec<u8>),
-    /// There will be none.
+    /// The backup was rejected.
     Refused,
-    /// It ended before its end.
+    /// Reading the backup failed.
     Failed(BackupError),
 }
 
 impl Host {
-    /// Whoever asked for it has gone away.
+    /// Abandons the backup.
     pub(crate) fn drop_backup(&mut self) {
         self.backup = match self.backup {
             Backup::Asked | Backup::Abandoned => Backup::Abandoned,
@@ -55,7 +55,7 @@ impl Host {
         };
     }
 
-    /// The process is gone.
+    /// Forgets the backup after a crash.
     pub(super) fn lose_backup(&mut self) {
         self.backup = Backup::None;
     }
@@ -77,7 +77,7 @@ impl Host {
         }
     }
 
-    /// Goes on with it.
+    /// Runs the next step of the backup.
     pub(crate) fn go_on_with_backup(&mut self, random: &mut Random) -> BackupStep {
         match core::mem::take(&mut self.backup) {
             Backup::None => BackupStep::Nothing,
@@ -134,7 +134,7 @@ impl Host {
 }
 
 impl Reading {
-    /// Reads some records; true after the last.
+    /// Reads some records. Returns `true` after the last.
     fn go_on(&mut self, canary: Canary, random: &mut Random) -> Result<bool, BackupError> {
         for _ in 0..random.length(8) {
             let Some(record) = self.source.next_record()? else {

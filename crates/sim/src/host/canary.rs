@@ -1,4 +1,4 @@
-//! Bugs built into the glue between sessions and node.
+//! Canaries: deliberate bugs between the sessions and the node.
 
 use tanda_engine::{
     AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, ConnId, DeliveryItem, Event, Form, KeyOp,
@@ -7,10 +7,10 @@ use tanda_engine::{
 
 use crate::Canary;
 
-/// One request in so many is forgotten.
+/// One request in this many is dropped.
 const FORGOTTEN_OF: u64 = 20;
 
-/// Counts what a canary could strike.
+/// Counts the requests and deliveries that a canary could affect.
 #[derive(Default)]
 pub(super) struct Toll {
     requests: u64,
@@ -18,7 +18,7 @@ pub(super) struct Toll {
 }
 
 impl Toll {
-    /// The answer to a request that is not to reach the node.
+    /// Returns a fake response if the request is to be dropped.
     pub(super) fn forget(
         &mut self,
         canary: Canary,
@@ -97,7 +97,7 @@ impl Toll {
         is_struck.then_some((reply.conn.0, event))
     }
 
-    /// The answer to a binding that is not to be made.
+    /// Returns a fake response if the binding is to be dropped.
     pub(super) fn forget_binding(
         &mut self,
         canary: Canary,
@@ -123,7 +123,7 @@ impl Toll {
         is_struck.then_some((reply.conn.0, event))
     }
 
-    /// Whether an event is to reach its session twice.
+    /// Whether to deliver the event twice.
     pub(super) fn repeats(&mut self, canary: Canary, event: &Event) -> bool {
         let Event::Delivery { batch, .. } = event else {
             return false;
@@ -142,7 +142,7 @@ impl Toll {
     }
 }
 
-/// What the canaries of deliveries do to one.
+/// Applies the canaries that corrupt deliveries.
 pub(super) fn spoil(canary: Canary, event: &mut Event) {
     let Event::Delivery { batch, .. } = event else {
         return;
@@ -171,7 +171,7 @@ pub(super) fn spoil(canary: Canary, event: &mut Event) {
     }
 }
 
-/// What takes an item back that its client is told of as well.
+/// Returns a request that puts back an item that the client also receives.
 pub(super) fn taken_back(canary: Canary, conn: u64, event: &Event) -> Option<Request> {
     let Event::Keys {
         token,
@@ -193,7 +193,7 @@ pub(super) fn taken_back(canary: Canary, conn: u64, event: &Event) -> Option<Req
     })
 }
 
-/// What the canaries that change requests do to one.
+/// Applies the canaries that modify requests.
 pub(super) fn strip(canary: Canary, request: &mut Request) {
     if canary == Canary::LostDeadLetters
         && let Request::Settle { batch, .. } = request

@@ -1,4 +1,4 @@
-//! The broker's end of one connection, and the bytes on the way in both directions.
+//! The broker side of a connection, and the bytes in flight in both directions.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,7 +9,6 @@ use tanda_session::Session;
 
 use crate::invariants::bounded_memory::Bounds;
 
-/// See the module.
 pub(crate) struct Conn {
     pub(crate) session: Box<dyn Session>,
     /// Read from the socket, not yet taken by the session.
@@ -19,62 +18,59 @@ pub(crate) struct Conn {
     pub(crate) mail: VecDeque<Event>,
     /// The client's index in the world.
     pub(crate) client: usize,
-    /// What the client's end of the connection is like.
     pub(crate) far_end: FarEnd,
-    /// Nothing arrives at the broker before.
+    /// No bytes reach the broker before this time.
     pub(crate) to_broker_from: Millis,
-    /// Nothing arrives at the client before, or it reads nothing.
+    /// No bytes reach the client before this time.
     pub(crate) to_client_from: Millis,
-    /// Bytes that the network keeps for a client that does not read.
+    /// Bytes that the network buffers for a client that does not read.
     pub(crate) window_bytes: usize,
-    /// Bytes that the network has taken so far.
+    /// Bytes sent so far.
     pub(crate) sent_bytes: u64,
-    /// The table of keys that the session knows.
+    /// The API key table that the session last received.
     pub(super) keys: Option<Arc<KeyTable>>,
-    /// What the session knows to be short, if it hears of that.
+    /// The alarm that the session last received.
     pub(super) alarm: Option<&'static str>,
     pub(super) hears_alarms: bool,
-    /// Its session notices who has vanished.
+    /// Whether the session detects dead peers.
     pub(crate) has_pings: bool,
-    /// What was given to the session and has not left.
     pub(crate) load: Load,
-    /// What it may take of memory.
+    /// The connection's memory limits.
     pub(super) bounds: Bounds,
-    /// The server waits no longer for its peer.
+    /// A socket timeout has expired.
     pub(crate) is_given_up: bool,
-    /// When bytes last came.
+    /// When bytes were last read.
     pub(super) read_at: Millis,
-    /// Since when the network has taken nothing of what waits.
+    /// Since when the output has made no progress.
     blocked_at: Option<Millis>,
 }
 
-/// The client's end of a connection.
+/// The state of the client side of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FarEnd {
-    /// It sends and reads.
     Open,
-    /// It has ended its sending side, and reads. The broker has not noticed.
+    /// The client has shut down sending and still reads. The broker has not noticed yet.
     HalfClosed,
-    /// It is gone; the broker has not noticed, and will when it looks.
+    /// The connection is broken. The broker notices at its next poll.
     Cut,
-    /// It is gone, and nothing will tell the broker.
+    /// The client is gone without any signal to the broker.
     Vanished,
 }
 
-/// Deliveries on their way through the session, as the engine counts them.
+/// Deliveries buffered in the session, as the engine counts them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Load {
     /// Released, and not reported as drained.
     pub(crate) budget_bytes: u64,
-    /// The heaviest single delivery so far.
+    /// The largest single delivery so far.
     pub(crate) heaviest_bytes: u64,
-    /// The heaviest message that was got so far: it comes whatever else is on its way.
+    /// The largest get so far. Gets are exempt from the budget.
     pub(crate) got_bytes: u64,
     /// Items of the largest request so far.
     pub(crate) items_max: usize,
 }
 
-/// How long the server waits for the rest of a frame, and for a peer that reads nothing.
+/// The server's timeout for an incomplete frame and for a peer that does not read.
 pub(crate) const PATIENCE_MS: u64 = 60_000;
 
 impl Conn {
@@ -109,17 +105,17 @@ impl Conn {
         }
     }
 
-    /// The client reads what arrives.
+    /// Whether the client still reads.
     pub(crate) const fn is_read(&self) -> bool {
         matches!(self.far_end, FarEnd::Open | FarEnd::HalfClosed)
     }
 
-    /// Nothing more will come from the client than what is on its way.
+    /// Whether the client will send nothing beyond the bytes in flight.
     pub(crate) const fn is_ended(&self) -> bool {
         matches!(self.far_end, FarEnd::Cut | FarEnd::HalfClosed)
     }
 
-    /// The session asks this of the engine.
+    /// Updates the load for a request to the engine.
     pub(crate) fn note(&mut self, request: &Request) {
         let items = match request {
             Request::Publish { batch, .. } => batch.items.len(),
@@ -150,7 +146,7 @@ impl Conn {
         self.load.items_max = self.load.items_max.max(items);
     }
 
-    /// The engine says this to the session.
+    /// Updates the load for an event from the engine.
     pub(crate) fn load_with(&mut self, event: &Event) {
         if let Event::Got {
             result: Ok(Got {
@@ -178,7 +174,7 @@ impl Conn {
         self.read_at = now;
     }
 
-    /// The network took so many bytes of what waits.
+    /// Records that the network accepted `count` bytes of output.
     pub(crate) fn on_taken(&mut self, now: Millis, count: usize) {
         if self.session.output().is_empty() {
             self.blocked_at = None;
@@ -187,7 +183,7 @@ impl Conn {
         }
     }
 
-    /// When the server gives up on a peer that stopped in a frame, or reads nothing.
+    /// The deadline for a peer that stopped mid-frame or does not read.
     pub(crate) fn socket_deadline(&self) -> Option<Millis> {
         let in_a_frame = !self.input.is_empty() && self.session.wants_read();
         let read = in_a_frame.then(|| self.read_at.after_ms(PATIENCE_MS));
@@ -195,20 +191,19 @@ impl Conn {
         read.into_iter().chain(written).min()
     }
 
-    /// The next moment at which something is due.
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         let own = self.session.next_deadline();
         own.into_iter().chain(self.socket_deadline()).min()
     }
 
-    /// Frames that were read before there was room for them.
+    /// Decodes frames that were read while the session had no capacity.
     pub(crate) fn decode_rest(&mut self, now: Millis) {
         if !self.input.is_empty() && self.session.wants_input() {
             self.session.on_bytes(now, &mut self.input);
         }
     }
 
-    /// The session is done and all it said is on its way.
+    /// Whether the session is closing and has sent all its output.
     pub(crate) fn is_finished(&mut self) -> bool {
         self.session.is_closing() && self.session.output().is_empty()
     }

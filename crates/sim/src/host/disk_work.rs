@@ -1,4 +1,4 @@
-//! What the process does with its disk on other threads, at the disk's pace.
+//! The flush and background threads, paced by the disk's speed.
 
 use tanda_engine::Millis;
 use tanda_node::{BackgroundJob, BackgroundOutcome, Node};
@@ -7,30 +7,30 @@ use tanda_wal::{DiskCall, FlushJob, FlushOutcome};
 use super::Host;
 use crate::disk::SimDisk;
 
-/// How long the disk takes. Zero is a quick one: then steps alone decide.
+/// Disk latencies. With zero, only the order of steps matters.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Pace {
-    /// From the beginning of a flush to its end, at least.
+    /// Minimum duration of a flush.
     pub(crate) flush_ms: u64,
-    /// For each read; whoever reads waits for it.
+    /// Duration of each read, which blocks the reader.
     pub(crate) read_ms: u64,
-    /// From the beginning of a background job to its end, at least.
+    /// Minimum duration of a background job.
     pub(crate) background_ms: u64,
 }
 
-/// The most that the reads of one step take together.
+/// Maximum total read time per step.
 const READS_MS_MAX: u64 = 1_000;
 
-/// Jobs that are out.
+/// Jobs in flight.
 #[derive(Default)]
 pub(super) struct DiskWork {
     flush: Option<FlushJob<SimDisk>>,
     flushed: Option<FlushOutcome<SimDisk>>,
-    /// The flush is not done before.
+    /// The earliest end of the flush.
     flush_until: Millis,
     background: Option<BackgroundJob<SimDisk>>,
     done: Option<BackgroundOutcome<SimDisk>>,
-    /// The background job is not done before.
+    /// The earliest end of the background job.
     background_until: Millis,
     /// Reads so far.
     reads: u64,
@@ -52,7 +52,7 @@ impl Host {
         self.work.flush.is_some()
     }
 
-    /// The sync thread does its work.
+    /// Runs the flush job, as the sync thread would.
     pub(crate) fn run_flush(&mut self, now: Millis) -> bool {
         if now < self.work.flush_until {
             return false;
@@ -64,7 +64,7 @@ impl Host {
         true
     }
 
-    /// The node hears of it.
+    /// Passes the flush outcome to the node.
     pub(crate) fn finish_flush(&mut self, now: Millis) -> bool {
         let (Some(node), Some(outcome)) = (&mut self.node, self.work.flushed.take()) else {
             return false;
@@ -82,7 +82,7 @@ impl Host {
         self.work.background.is_some()
     }
 
-    /// The background thread does its work.
+    /// Runs the job, as the background thread would.
     pub(crate) fn run_background(&mut self, now: Millis) -> bool {
         if now < self.work.background_until {
             return false;
@@ -94,7 +94,7 @@ impl Host {
         true
     }
 
-    /// The node hears of it.
+    /// Passes the job's outcome to the node.
     pub(crate) fn finish_background(&mut self, now: Millis) -> bool {
         let (Some(node), Some(outcome)) = (&mut self.node, self.work.done.take()) else {
             return false;
@@ -111,14 +111,14 @@ impl Host {
         new.saturating_mul(self.pace.read_ms).min(READS_MS_MAX)
     }
 
-    /// Nobody reads slowly.
+    /// Removes the network's buffer limits.
     pub(crate) fn widen(&mut self) {
         for conn in self.conns.values_mut() {
             conn.window_bytes = usize::MAX;
         }
     }
 
-    /// The disk is as quick as it can be, and scripts do what they are to do.
+    /// Removes disk latency and script faults.
     pub(crate) fn hurry(&mut self) {
         self.scripts.be_kind();
         self.pace = Pace::default();

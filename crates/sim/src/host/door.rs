@@ -1,28 +1,28 @@
-//! Requests that no Fila frame carries: they come through the HTTP door, one at a time.
+//! Administrative requests that Fila lacks, sent one at a time as the HTTP API would.
 
 use tanda_engine::{AdminReply, AdminRequest, ConnId, Event, ReplyTo, Request};
 
 use super::{CHANNEL_MAX, Host};
 
-/// The door's connection, beyond all others.
+/// The connection ID of the HTTP API, above all others.
 pub(super) const DOOR: ConnId = ConnId(u64::MAX);
 
-/// The request under way and its answer.
+/// The pending request and its response.
 #[derive(Default)]
 pub(super) struct Door {
     is_asked: bool,
     answer: Option<Answer>,
 }
 
-/// What became of a request.
+/// The outcome of a request.
 pub(crate) enum Answer {
     Said(Box<AdminReply>),
-    /// The log has failed, or the process ended: nobody knows.
+    /// The log failed or the process ended.
     Unknown,
 }
 
 impl Host {
-    /// Asks, unless something is asked already or the channel is full. True when it was asked.
+    /// Sends a request. Returns `false` if one is pending or the channel is full.
     pub(crate) fn ask_door(&mut self, request: AdminRequest) -> bool {
         let is_free = !self.door.is_asked && self.door.answer.is_none();
         if !is_free || self.node.is_none() || self.channel.len() >= CHANNEL_MAX {
@@ -37,7 +37,7 @@ impl Host {
         true
     }
 
-    /// The answer, once there is one.
+    /// Takes the response, if it has arrived.
     pub(crate) const fn door_answer(&mut self) -> Option<Answer> {
         self.door.answer.take()
     }
@@ -62,7 +62,7 @@ impl Host {
         };
     }
 
-    /// The process is gone.
+    /// Marks a pending request as unknown after a crash.
     pub(super) fn lose_door(&mut self) {
         if core::mem::take(&mut self.door.is_asked) {
             self.door.answer = Some(Answer::Unknown);

@@ -1,4 +1,4 @@
-//! API keys as `server` handles them: the configured one, and the table of keys on its way to the
+//! API key handling as in `server`: bootstraps the configured key and passes the key table to
 //! sessions.
 
 use core::fmt;
@@ -15,20 +15,20 @@ use crate::Canary;
 use crate::disk::SimDisk;
 use crate::random::Random;
 
-/// The configured key, which may do everything.
+/// The configured root key.
 pub(crate) const ROOT_SECRET: &str = "the configured key of the simulator";
 
-/// Whose request the configured key is: nobody's.
+/// The reply address of the bootstrap request, which has no connection.
 const NOBODY: ReplyTo = ReplyTo {
     conn: ConnId(0),
     token: 0,
 };
 
-/// Why a process did not start.
+/// An error starting the process.
 #[derive(Debug)]
 pub(crate) enum StartError {
     Open(OpenError),
-    /// The configured key could not be written down.
+    /// The configured key could not be stored.
     Keys,
 }
 
@@ -36,12 +36,12 @@ impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Open(error) => error.fmt(f),
-            Self::Keys => f.write_str("the configured key could not be written down"),
+            Self::Keys => f.write_str("the configured key could not be stored"),
         }
     }
 }
 
-/// Where the secrets of a run come from.
+/// Seeded entropy for secrets.
 #[derive(Debug)]
 pub(super) struct SimEntropy(AtomicU64);
 
@@ -63,7 +63,7 @@ impl Entropy for SimEntropy {
     }
 }
 
-/// Makes the configured key, unless it was made before.
+/// Creates the configured key unless it exists.
 pub(super) fn bootstrap(node: &mut Node<SimDisk>) -> Result<(), StartError> {
     let now = node.clock_floor();
     let request = AdminRequest::Bootstrap {
@@ -88,13 +88,13 @@ pub(super) fn bootstrap(node: &mut Node<SimDisk>) -> Result<(), StartError> {
 }
 
 impl Host {
-    /// Clients must show a key.
+    /// Whether clients must present a key.
     pub(crate) fn asks_for_keys(&self) -> bool {
         self.session_config.authentication == Authentication::On
     }
 
-    /// Tells a session of the newest keys, if it does not know them. It comes before everything
-    /// that a change may forbid.
+    /// Passes the newest key table to a session that lacks it. Must precede anything that a change
+    /// may forbid.
     pub(super) fn heed_keys(&mut self, number: u64, now: Millis) -> bool {
         if !self.asks_for_keys() {
             return false;
@@ -113,7 +113,7 @@ impl Host {
         true
     }
 
-    /// Sessions wake because keys have changed: one, or all.
+    /// Wakes up to `most` sessions whose key table is stale.
     pub(crate) fn wake_for_keys(&mut self, most: usize, now: Millis) -> usize {
         let numbers: Vec<u64> = self.conns.keys().copied().collect();
         let told = numbers

@@ -1,7 +1,7 @@
-//! The broker's process: what `server` does around node and sessions, one small piece at a time.
+//! The simulated broker process: what `server` does around the node and the sessions.
 //!
-//! Owns the node, its outstanding flush, the command channel and the broker's ends of connections.
-//! Each method is one thing that can happen; the world draws which one happens next.
+//! Holds the node, its pending flush, the command channel and the broker side of each connection.
+//! Each method is one small step; the world picks which runs next.
 
 mod accept;
 mod alarms;
@@ -46,21 +46,20 @@ pub(crate) use keys::{ROOT_SECRET, StartError};
 use scripts::Scripts;
 use settings::Settings;
 
-/// Requests in the command channel.
+/// Capacity of the command channel.
 const CHANNEL_MAX: usize = 64;
-/// Above this the node gets no requests while a flush is out.
+/// Above this backlog the node gets no requests while a flush is in flight.
 const BACKLOG_BYTES_MAX: usize = 256 << 10;
 
 /// How the process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Death {
-    /// Power loss: what was not synced is lost in part.
+    /// Power loss: some unsynced data is lost.
     PowerLoss,
-    /// SIGKILL: the machine goes on.
+    /// SIGKILL: the machine stays up.
     Kill,
 }
 
-/// See the module.
 pub(crate) struct Host {
     pub(crate) disk: MemDisk,
     canary: Canary,
@@ -72,13 +71,13 @@ pub(crate) struct Host {
     pub(crate) node: Option<Node<SimDisk>>,
     pub(crate) channel: VecDeque<Request>,
     pub(crate) conns: BTreeMap<u64, Conn>,
-    /// How slow the disk is now.
+    /// The current disk latencies.
     pub(crate) pace: Pace,
     work: DiskWork,
     door: Door,
     scripts: Scripts,
     backup: Backup,
-    /// Bytes that a connection's network holds.
+    /// The network's buffer size per connection.
     window_bytes: usize,
     released: Vec<(ConnId, Event)>,
     next_conn: u64,
@@ -118,7 +117,7 @@ impl Host {
         }
     }
 
-    /// Starts the process. `wall` is what the wall clock says; it may be behind the log.
+    /// Starts the process. The wall clock `wall` may be behind the log.
     pub(crate) fn open(&mut self, wall: Millis, random: &mut Random) -> Result<(), StartError> {
         self.config.engine.seed = [random.draw(), random.draw(), random.draw(), random.draw()];
         let disk = Arc::new(SimDisk::new(self.disk.clone(), self.canary));
@@ -130,7 +129,7 @@ impl Host {
         Ok(())
     }
 
-    /// Ends the process: everything in memory is gone. Returns whose connections were cut.
+    /// Ends the process and returns the clients that lost their connection.
     pub(crate) fn die(&mut self, death: Death) -> Vec<usize> {
         self.node = None;
         self.work = DiskWork::default();
@@ -154,7 +153,7 @@ impl Host {
             .collect()
     }
 
-    /// What the canary does: one of several segments goes, needed or not.
+    /// The `FreedSegment` canary: removes the oldest segment file, even if it is needed.
     fn free_oldest_segment(&self) {
         let names = self.disk.names();
         let segments: Vec<&String> = names.iter().filter(|it| it.ends_with(".seg")).collect();
@@ -162,12 +161,12 @@ impl Host {
             let removed = self.disk.remove(oldest).and_then(|()| self.disk.sync_dir());
             debug_assert!(
                 removed.is_ok(),
-                "the disk has just begun a life: {removed:?}"
+                "a freshly restarted disk cannot fail: {removed:?}"
             );
         }
     }
 
-    /// Opens a node of the same settings on a sound copy of the disk.
+    /// Opens a node with the same settings on a fault-free copy of the disk.
     pub(crate) fn open_copy(
         &self,
         disk: &MemDisk,
@@ -177,7 +176,7 @@ impl Host {
         Node::open(disk, self.config.clone(), now)
     }
 
-    /// Some of the bytes on the way to the broker arrive.
+    /// Passes up to `most` bytes from the network to the session.
     pub(crate) fn receive(&mut self, number: u64, most: usize, now: Millis) -> usize {
         self.heed_keys(number, now);
         self.heed_alarm(number, now);
@@ -196,7 +195,7 @@ impl Host {
         count
     }
 
-    /// The socket takes some of what the session has to say.
+    /// Passes up to `most` bytes from the session to the network.
     pub(crate) fn transmit(&mut self, number: u64, most: usize, now: Millis) -> usize {
         self.heed_keys(number, now);
         self.heed_alarm(number, now);
@@ -218,7 +217,7 @@ impl Host {
         count
     }
 
-    /// Some events of the node reach the session.
+    /// Passes up to `most` events from the node to the session.
     pub(crate) fn deliver_mail(&mut self, number: u64, most: usize, now: Millis) -> usize {
         self.heed_keys(number, now);
         self.heed_alarm(number, now);
@@ -234,7 +233,7 @@ impl Host {
         count
     }
 
-    /// The timers of sessions and sockets.
+    /// Fires the due session and socket timers.
     pub(crate) fn session_timers(&mut self, now: Millis) -> usize {
         if self.canary == Canary::NoTimers {
             return 0;
@@ -252,7 +251,7 @@ impl Host {
             };
             conn.session.on_timer(now);
             let is_over = conn.socket_deadline().is_some_and(|at| at <= now);
-            // Of a client that is gone nobody needs to hear; others see it when they look.
+            // A vanished client needs no notice. Other clients see the close at the next poll.
             if is_over && conn.far_end == FarEnd::Vanished {
                 self.close(*number);
             } else if is_over {
@@ -263,7 +262,7 @@ impl Host {
         due.len()
     }
 
-    /// Moves requests into the channel; what does not fit is refused.
+    /// Moves the session's requests into the channel, and rejects those that do not fit.
     fn pump(&mut self, number: u64) {
         self.let_in(number);
         let Some(conn) = self.conns.get_mut(&number) else {
@@ -271,7 +270,7 @@ impl Host {
         };
         while let Some(request) = conn.session.next_request() {
             conn.note(&request);
-            // Room for a connection's end is always found, as in `server`.
+            // A disconnect always fits, as in `server`.
             let is_last = matches!(request, Request::Disconnect { .. });
             if self.channel.len() < CHANNEL_MAX || is_last {
                 self.channel.push_back(request);
@@ -281,11 +280,11 @@ impl Host {
         }
     }
 
-    /// The socket is closed on the client's side and the broker has noticed.
+    /// Closes the broker side of a connection.
     pub(crate) fn close(&mut self, number: u64) {
         if let Some(conn) = self.conns.get_mut(&number) {
             conn.session.close();
-            // What it was not told of has not reached its client.
+            // The closed session must return the events that never reached its client.
             for event in core::mem::take(&mut conn.mail) {
                 conn.session.on_event(conn.read_at, event);
             }
@@ -294,7 +293,7 @@ impl Host {
         self.conns.remove(&number);
     }
 
-    /// The node takes requests from the channel.
+    /// Passes up to `most` requests from the channel to the node.
     pub(crate) fn handle(&mut self, most: usize, now: Millis) -> usize {
         let Some(node) = &self.node else { return 0 };
         if self.work.is_flushing() && node.backlog_bytes() > BACKLOG_BYTES_MAX {
@@ -327,14 +326,14 @@ impl Host {
         count
     }
 
-    /// One pass of the node. True when it has more to do.
+    /// Runs one pass of the node. Returns `true` if it has more work.
     pub(crate) fn run_node(&mut self, now: Millis) -> bool {
         let more = self.node.as_mut().is_some_and(|node| node.run(now));
         self.take_script_jobs(now);
         more
     }
 
-    /// What may leave goes into the mailboxes.
+    /// Moves the released events into the connections' mailboxes.
     pub(crate) fn release(&mut self, now: Millis, trace: &mut Trace) -> usize {
         let Some(node) = &mut self.node else { return 0 };
         node.drain_released(&mut self.released);
@@ -381,7 +380,7 @@ impl Host {
         count
     }
 
-    /// When something is due although nothing comes.
+    /// The next deadline of the node or a session.
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         let node = self.node.as_ref().and_then(Node::next_deadline);
         let sessions = self
@@ -392,7 +391,7 @@ impl Host {
         sessions.chain(node).min()
     }
 
-    /// No connection holds more than its bounds.
+    /// Checks that every connection is within its memory limits.
     pub(crate) fn check_loads(&mut self) -> Check {
         for conn in self.conns.values_mut() {
             let waiting = conn.session.output().len() as u64;
@@ -431,7 +430,7 @@ const fn name_of(event: &Event) -> &'static str {
 }
 
 impl Conn {
-    /// Some of the bytes on the way to the client arrive there.
+    /// Takes up to `most` bytes that are in flight to the client.
     pub(crate) fn take_for_client(&mut self, most: usize) -> Vec<u8> {
         let count = most.min(self.to_client.len());
         let mut bytes = vec![0; count];

@@ -1,5 +1,5 @@
-//! A host of scripts that runs none: it says after a while what a script would have said, fails as
-//! its seed has it, and gives jobs back in any order.
+//! A fake script host. It returns results after a random delay and in any order, and fails at
+//! seeded rates.
 
 use tanda_engine::{
     CallContent, Classification, Content, Decision, FailureCall, Form, Millis, Request,
@@ -12,18 +12,17 @@ use crate::history::TAG_HEADER;
 use crate::invariants::scripted;
 use crate::random::Random;
 
-/// See the module.
 pub(super) struct Scripts {
     random: Random,
-    /// Percents of calls.
+    /// Percentages of calls that fail or time out.
     fails: u64,
     times_out: u64,
     takes_ms_max: u64,
-    /// It does what it is to do, at once.
+    /// Scripts succeed without delay.
     is_kind: bool,
-    /// Jobs, and when each is done.
+    /// Pending jobs with their completion times.
     jobs: Vec<(Millis, ScriptJob)>,
-    /// Decisions about failed messages that are on their way to the engine.
+    /// Decisions about failed messages that were sent to the engine.
     pub(super) decided: Vec<(FailureCall, Decision)>,
 }
 
@@ -48,7 +47,7 @@ impl Scripts {
         }
     }
 
-    /// The process is gone.
+    /// Drops all jobs after a crash.
     pub(super) fn lose(&mut self) {
         self.jobs.clear();
         self.decided.clear();
@@ -127,7 +126,7 @@ fn classify(canary: Canary, content: &CallContent) -> Result<Classification, Scr
 }
 
 impl Host {
-    /// Takes what the node has for scripts.
+    /// Collects new script jobs from the node.
     pub(super) fn take_script_jobs(&mut self, now: Millis) {
         let Some(node) = &mut self.node else { return };
         let mut jobs = Vec::new();
@@ -142,7 +141,7 @@ impl Host {
         }
     }
 
-    /// One of the jobs that are done goes back. Returns how many did.
+    /// Returns one completed job to the node. The result is 1 if there was one.
     pub(crate) fn finish_script(&mut self, now: Millis) -> usize {
         let jobs = self.scripts.jobs.iter().enumerate();
         let done: Vec<usize> = jobs.filter(|(_, it)| it.0 <= now).map(|(n, _)| n).collect();
@@ -152,12 +151,12 @@ impl Host {
         let (_, job) = self.scripts.jobs.swap_remove(index);
         let outcome = self.scripts.run(self.canary, &job.task);
         let job = Box::new(job);
-        // Room for it is always found, as in `server`.
+        // A script result always fits, as in `server`.
         self.channel.push_back(Request::ScriptDone { job, outcome });
         1
     }
 
-    /// What was decided since the last call.
+    /// Takes the decisions made since the last call.
     pub(crate) fn decisions(&mut self) -> Vec<(FailureCall, Decision)> {
         core::mem::take(&mut self.scripts.decided)
     }

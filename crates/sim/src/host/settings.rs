@@ -1,4 +1,4 @@
-//! Settings of one run's broker, drawn from its seed.
+//! The broker settings of a run, generated from its seed.
 
 use std::sync::Arc;
 
@@ -11,21 +11,20 @@ use tanda_session::firemq::FireConfig;
 use super::keys::SimEntropy;
 use crate::random::Random;
 
-/// See the module.
 pub(super) struct Settings {
     pub(super) config: NodeConfig,
     pub(super) session: SessionConfig,
     pub(super) amqp: AmqpConfig,
     pub(super) fire: FireConfig,
     pub(super) amaquet: AmaquetConfig,
-    /// Bytes that the network holds for a client that does not read.
+    /// Bytes that the network buffers for a client that does not read.
     pub(super) window_bytes: usize,
 }
 
-/// What the keys of a run take in memory at most.
+/// Maximum memory for the API keys of a run.
 const KEYS_BYTES: u64 = 20_000;
 
-/// What an emptied broker of small messages may take beside the caches of its log.
+/// Maximum memory of a drained broker with small messages, excluding the log's caches.
 const EMPTY_BYTES: u64 = 80_000;
 
 fn amqp(seed: u64) -> AmqpConfig {
@@ -33,7 +32,8 @@ fn amqp(seed: u64) -> AmqpConfig {
     AmqpConfig {
         frame_max: *random.pick(&[4096, 131_072]).unwrap_or(&4096),
         outbound_bytes_max: *random.pick(&[1, 4096, 8 << 20]).unwrap_or(&1),
-        // Less than a heartbeat would keep the session from reading whenever one waits.
+        // With a limit below the size of a heartbeat, a pending heartbeat would stop the session
+        // from reading.
         reply_bytes_max: *random.pick(&[64, 2048, 4 << 20]).unwrap_or(&64),
         requests_in_flight_max: random.length(64),
         publish_bytes_in_flight_max: 16 << 10,
@@ -53,7 +53,7 @@ fn fire(seed: u64) -> FireConfig {
     }
 }
 
-/// Whom nobody asks for: no client says HELLO or asks for what the server knows of itself.
+/// A stub identity. No client sends HELLO or requests server information.
 #[derive(Debug)]
 struct Nobody;
 
@@ -116,7 +116,7 @@ impl Settings {
         config.log.chunk_bytes = 4096 << random.below(3);
         config.log.cache_bytes = random.index(128 << 10);
         config.log.read_cache_bytes = random.index(32 << 10);
-        // Snapshots and pages come often and at other moments in every run.
+        // Snapshots and paging are frequent and vary between runs.
         config.snapshot_bytes = config.log.segment_bytes * random.between(1, 6);
         config.snapshot_messages = random.between(50, 2000);
         config.engine.page_messages = u32::try_from(random.between(1, 12)).unwrap_or(1);
@@ -130,7 +130,7 @@ impl Settings {
             config.reclaim_bytes_per_second = random.between(4 << 20, 64 << 20);
         }
         if random.one_in(4) {
-            // Some are reached, all are above what an empty broker takes.
+            // Low enough to be reached in some runs, but above the usage of an empty broker.
             let caches = config.log.cache_bytes + config.log.read_cache_bytes;
             config.memory_limit_bytes = caches as u64 + EMPTY_BYTES + random.below(300_000);
         }

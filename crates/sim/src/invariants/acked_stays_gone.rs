@@ -1,6 +1,6 @@
-//! An acked message of a committed queue never comes back, whatever happens to broker and disk.
+//! An acked message of a committed queue is never redelivered, under any broker or disk fault.
 //!
-//! Source: delivery durability, "committed: an ack succeeds once on disk".
+//! On a committed queue an ack succeeds only once it is on disk.
 
 use tanda_engine::Millis;
 use tanda_wire::fila::delivery::DeliveryMessage;
@@ -10,7 +10,8 @@ use crate::history::History;
 
 pub(crate) const NAME: &str = "acked stays gone";
 
-/// A delivery may still be on its way when the ack is answered, so only a lease of later counts.
+/// A delivery may still be in flight when the ack is confirmed, so only later leases are
+/// violations.
 pub(crate) fn on_delivery(history: &History, message: &DeliveryMessage<'_>) -> Check {
     if !history.queue(message.queue)?.is_committed() {
         return Ok(());
@@ -20,7 +21,7 @@ pub(crate) fn on_delivery(history: &History, message: &DeliveryMessage<'_>) -> C
     let leased_at = Millis(message.meta.leased_at_ms);
     ensure(acked_at.is_none_or(|at| leased_at <= at), NAME, || {
         format!(
-            "{id:032x} of {:?} was leased at {leased_at:?}, although its ack was answered at \
+            "{id:032x} of {:?} was leased at {leased_at:?}, although its ack was confirmed at \
              {acked_at:?}",
             message.queue
         )

@@ -1,8 +1,8 @@
-//! What Amaquet's clients are promised.
+//! The guarantees to Amaquet clients: a confirmed write persists, an item is popped once and is put
+//! back if no client received it, lock tokens increase, a lock has one holder, and an acknowledged
+//! message is not redelivered.
 //!
-//! Source: `docs/amaquet.md` and the commands' own descriptions: a write that was answered is
-//! there, an item is popped once and goes back to its place when nobody heard of it, tokens only
-//! grow, a lock has one holder, a message that was acknowledged stays gone.
+//! Source: `docs/amaquet.md` and the command descriptions.
 
 use tanda_engine::Millis;
 
@@ -11,7 +11,7 @@ use crate::history::amaquet::{Amaquet, Granted, LEASE_MS, Queued, There};
 
 pub(crate) const NAME: &str = "Amaquet's keys, queues and topics are as answered";
 
-/// Something that no promise has a better name for.
+/// Creates a violation of this invariant.
 pub(crate) fn of(what: String) -> Violation {
     Violation {
         invariant: NAME,
@@ -19,29 +19,29 @@ pub(crate) fn of(what: String) -> Violation {
     }
 }
 
-/// What was read or answered is not older than what was known before it was asked, and was sent.
+/// A returned value was sent, and is no older than the value known before the request.
 pub(crate) fn in_bounds(key: &str, found: u64, floor: u64, issued: u64) -> Check {
     ensure((floor..=issued).contains(&found), NAME, || {
-        format!("{key} is {found}: at least {floor} was answered, {issued} was sent")
+        format!("{key} is {found}: at least {floor} was confirmed, {issued} was sent")
     })
 }
 
-/// No two additions have one result.
+/// No two additions return the same value.
 pub(crate) fn once(key: &str, value: u64, is_new: bool) -> Check {
     ensure(is_new, NAME, || {
-        format!("two additions to {key} are answered with {value}")
+        format!("two additions to {key} returned {value}")
     })
 }
 
-/// An item that comes was pushed, and had not come before.
+/// A popped item was pushed and not popped before.
 pub(crate) fn popped(list: &str, item: &str, before: Option<There>) -> Check {
     let is_fine = matches!(before, Some(There::Maybe | There::Yes));
     ensure(is_fine, NAME, || {
-        format!("{item} comes out of {list}, where it was {before:?}")
+        format!("{item} was popped from {list}, where its state was {before:?}")
     })
 }
 
-/// Tokens only grow, and a lock has one holder at a time.
+/// Tokens increase, and a lock has one holder at a time.
 pub(crate) fn granted(lock: &str, newest: u64, known: &[Granted], new: Granted) -> Check {
     ensure(new.token > newest, NAME, || {
         format!("{lock} was granted as {new:?} after a token of {newest}")
@@ -56,15 +56,15 @@ pub(crate) fn granted(lock: &str, newest: u64, known: &[Granted], new: Granted) 
     })
 }
 
-/// A lock that was held is given back.
+/// A release may fail only if the lock has expired.
 pub(crate) fn released(lock: &str, now: Millis, ends_at: Millis, code: &str) -> Check {
     ensure(now >= ends_at, NAME, || {
-        format!("at {now:?} {lock}, held until {ends_at:?}, cannot be given back: {code}")
+        format!("at {now:?} {lock}, held until {ends_at:?}, cannot be released: {code}")
     })
 }
 
-/// A message that comes was sent, is not acknowledged, and is leased to nobody else. Who asked
-/// before its acknowledgement was answered may hear of it later.
+/// A delivered message was sent, is not acknowledged and has no overlapping lease. A request sent
+/// before the ack was confirmed may still receive it.
 pub(crate) fn taken(
     text: &str,
     id: &str,
@@ -73,11 +73,11 @@ pub(crate) fn taken(
     acked: u64,
 ) -> Check {
     let Some(known) = known else {
-        return Err(of(format!("nobody sent {text:?}")));
+        return Err(of(format!("{text:?} was never sent")));
     };
     let is_gone = known.there == There::No && known.gone_at <= acked;
     ensure(!is_gone, NAME, || {
-        format!("{text} was acknowledged, and comes again")
+        format!("{text} was redelivered after its acknowledgement")
     })?;
     let is_same = known.id.as_ref().is_none_or(|known| known == id);
     ensure(is_same, NAME, || format!("{text} is {known:?}, and {id}"))?;
@@ -87,26 +87,26 @@ pub(crate) fn taken(
     })
 }
 
-/// Events of one publisher come in order, each once, and were published.
+/// The events of one publisher were published, and arrive once and in order.
 pub(crate) fn event(from: &str, number: u64, last: u64, issued: u64) -> Check {
     ensure(number > last && number <= issued, NAME, || {
         format!("event {number} of {from} comes after {last}; {issued} were published")
     })
 }
 
-/// Once lists and the queue are empty.
+/// Checks after the drain that no confirmed item or message is missing.
 pub(crate) fn when_drained(amaquet: &Amaquet) -> Check {
     for (list, listed) in &amaquet.lists {
         let left = listed.items.iter().filter(|(_, it)| **it == There::Yes);
         let left: Vec<_> = left.map(|(item, _)| item).collect();
         ensure(left.len() as u64 <= listed.lost_pops, NAME, || {
             let pops = listed.lost_pops;
-            format!("{left:?} did not come out of {list}; {pops} pops were not answered")
+            format!("{left:?} are missing from {list}; {pops} pops had no response")
         })?;
     }
     let mut queued = amaquet.queued.iter();
     let lost = queued.find(|(_, it)| it.there == There::Yes && it.acks_open == 0);
     ensure(lost.is_none(), NAME, || {
-        format!("a message did not come out of the queue: {lost:?}")
+        format!("a message is missing from the queue: {lost:?}")
     })
 }

@@ -1,7 +1,5 @@
-//! Attempts count every delivery of a committed queue once, and end at the queue's limit.
-//!
-//! Source: message life, "`attempt_count` is 1 on the first delivery", "`max_attempts` deliveries
-//! in total"; delivery durability, "attempts never exceed the limit across a crash".
+//! On a committed queue, each delivery has its own attempt number, from 1 up to `max_attempts`,
+//! even across crashes.
 
 use tanda_wire::fila::delivery::DeliveryMessage;
 
@@ -27,7 +25,7 @@ pub(crate) fn on_delivery(history: &mut History, message: &DeliveryMessage<'_>) 
         return Ok(());
     }
     let max = queue.attempts_max;
-    // A script decides without the limit.
+    // An `on_failure` script is not bound by the limit.
     let is_limited = !main_of(name).1 && !queue.draw.script.decides;
     ensure(!is_limited || attempt <= max, NAME, || {
         format!("{id:032x}: attempt {attempt} in {name:?}, which allows {max}")

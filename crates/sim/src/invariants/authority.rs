@@ -1,13 +1,11 @@
-//! Keys decide who does what: nothing is taken from whom a key does not allow it, nothing is
-//! delivered to whose key is gone, and keys are there after a restart as they were confirmed.
+//! API keys are enforced: forbidden operations fail, a revoked key receives no more deliveries, and
+//! confirmed keys survive a restart.
 //!
-//! Source: connection, "a missing, unknown, expired or revoked key gets `Error` Unauthorized and a
-//! close", "it takes effect at once on this node"; permissions, "a batch is checked per item:
-//! Forbidden for that item, the rest goes on".
+//! A missing, unknown, expired or revoked key gets Unauthorized and a close. Batches are checked
+//! per item.
 //!
-//! What matters is when the answer to a change came to who asked for it. What is used after that
-//! is refused, what was allowed before and was not changed since is allowed. A frame that began
-//! before that moment may come to its end.
+//! A change takes effect at the latest when its requester receives the response. A frame that began
+//! before then may be completed. An operation that was allowed stays allowed until the key changes.
 
 use tanda_engine::{ApiKey, ApiKeyId, KeyTable, Millis};
 
@@ -16,22 +14,22 @@ use crate::history::{History, Holder, KeyFacts, Keys, Right};
 
 pub(crate) const NAME: &str = "keys decide who does what";
 
-/// The broker did what was asked of it.
+/// Checks that an accepted operation was not forbidden.
 pub(crate) fn on_allowed(keys: &Keys, right: &Right, what: &str) -> Check {
     ensure(!keys.must_be_refused(right), NAME, || {
-        format!("{what}: it was allowed to {right:?}")
+        format!("{what}: allowed despite {right:?}")
     })
 }
 
-/// The broker refused what was asked of it.
+/// Checks that a forbidden operation was not certain to be allowed.
 pub(crate) fn on_forbidden(keys: &Keys, right: &Right, now: Millis) -> Check {
     let is_right = keys.are_asked_for && !keys.must_be_allowed(right, now);
     ensure(is_right, NAME, || {
-        format!("it was forbidden at {now:?}, although nothing took it from {right:?}")
+        format!("forbidden at {now:?}, although {right:?} is unchanged")
     })
 }
 
-/// The broker says that the key of a connection is no good.
+/// Checks that a key reported as unauthorized may be invalid.
 pub(crate) fn on_unauthorized(keys: &Keys, holder: Holder, now: Millis) -> Check {
     let is_good = match holder {
         Holder::Anyone => true,
@@ -46,27 +44,27 @@ pub(crate) fn on_unauthorized(keys: &Keys, holder: Holder, now: Millis) -> Check
     })
 }
 
-/// The moment from which on a subscription gets nothing.
+/// The point from which a subscription must receive no deliveries.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deaf {
-    /// Bytes that had been sent to its connection then.
+    /// Bytes sent to the connection by then.
     pub(crate) from: u64,
-    /// That it has no right then.
+    /// The subscription's right at that point.
     pub(crate) right: Right,
 }
 
-/// Something was delivered, in a frame that begins at this byte of its connection.
+/// Checks a delivery whose frame begins at stream offset `begins_at`.
 pub(crate) fn on_delivery(keys: &Keys, deaf: Option<Deaf>, begins_at: u64) -> Check {
     let Some(deaf) = deaf else {
         return Ok(());
     };
     let is_late = begins_at >= deaf.from && keys.must_be_refused(&deaf.right);
     ensure(!is_late, NAME, || {
-        format!("a delivery began at byte {begins_at}, and this was answered before: {deaf:?}")
+        format!("a delivery began at byte {begins_at}, after its permission was removed: {deaf:?}")
     })
 }
 
-/// A message is one that somebody was allowed to send.
+/// A delivered message was sent with a key that may have allowed it.
 pub(crate) fn on_message(history: &History, tag: usize) -> Check {
     let rights = &history.sent(tag)?.rights;
     let keys = &history.keys;
@@ -76,14 +74,15 @@ pub(crate) fn on_message(history: &History, tag: usize) -> Check {
     })
 }
 
-/// A broker that has just started knows what was confirmed, and what may have come.
+/// After a restart the broker has all confirmed keys, and no others except those that may have been
+/// created.
 pub(crate) fn when_started(keys: &Keys, table: &KeyTable) -> Check {
     for key in &keys.known {
         let found = ApiKeyId::parse(&key.id).and_then(|id| table.find(id));
         match found {
             Some(found) => is_same(key, found)?,
             None => ensure(!key.is_unrevoked(), NAME, || {
-                format!("nobody revoked {key:?}, and it is gone")
+                format!("{key:?} is missing, but was never revoked")
             })?,
         }
     }
@@ -93,7 +92,7 @@ pub(crate) fn when_started(keys: &Keys, table: &KeyTable) -> Check {
         let is_known = keys.known.iter().any(|known| known.id == id);
         let may_be = keys.unanswered.contains(&*key.name);
         ensure(is_known || may_be, NAME, || {
-            format!("nobody made {key:?}, and it is there")
+            format!("{key:?} exists, but was never created")
         })?;
     }
     let is_ready = !keys.are_asked_for || table.was_bootstrapped();
@@ -102,7 +101,7 @@ pub(crate) fn when_started(keys: &Keys, table: &KeyTable) -> Check {
 
 fn is_same(key: &KeyFacts, found: &ApiKey) -> Check {
     ensure(!key.is_revoked(), NAME, || {
-        format!("{key:?} was revoked, and is there again")
+        format!("{key:?} was revoked, but exists again")
     })?;
     let grants = found.grants.iter();
     let grants: Vec<_> = grants

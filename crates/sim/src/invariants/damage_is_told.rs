@@ -1,7 +1,7 @@
-//! Damage on the disk is refused, or was not needed: it never passes for an empty place.
+//! Disk corruption either fails recovery or affects no needed data. It is never treated as missing
+//! data.
 //!
-//! Source: `docs/formats/log.md`, "Errors": what was synced and does not check is corruption, and
-//! a start refuses it.
+//! Source: `docs/formats/log.md`, "Errors".
 
 use tanda_engine::MessagePlace;
 use tanda_node::OpenError;
@@ -13,23 +13,23 @@ use crate::world::Places;
 
 pub(crate) const NAME: &str = "damage is told";
 
-/// A sound disk is not blamed for what its bytes say.
+/// Corruption must not be reported as an I/O error.
 pub(crate) fn on_refused(error: &OpenError) -> Check {
     let is_disk = matches!(error, OpenError::Log(tanda_wal::OpenError::Disk(_)));
     ensure(!is_disk, NAME, || {
-        format!("damage was taken for a disk that fails: {error}")
+        format!("corruption was reported as an I/O error: {error}")
     })
 }
 
-/// It started all the same: everything is there.
+/// If the node opens despite the damage, no message may be missing.
 pub(crate) fn when_opened(history: &History, places: &Places, file: &str, offset: usize) -> Check {
     for (id, [main, dead_letters]) in places {
         let is_there = *main != MessagePlace::Unknown || *dead_letters != MessagePlace::Unknown;
         let message = history.message(*id)?;
         ensure(is_there || !must_be_there(history, *id), NAME, || {
             format!(
-                "a bit of {file} turned at {offset}; the node started without a word, and \
-                 {id:032x} (message {}) is gone",
+                "a bit of {file} flipped at {offset}; the node started without an error, and \
+                 {id:032x} (message {}) is missing",
                 message.tag
             )
         })?;

@@ -1,8 +1,7 @@
-//! A queue takes a deduplication key once while it remembers it, also across crashes.
+//! A queue accepts a deduplication key once while it remembers it, even across crashes.
 //!
-//! Source: deduplication, "a key is remembered while its message is in the queue or its DLQ, and
-//! for `dedup_window` after it leaves; committed in the same write as its message"; "a duplicate
-//! gets Ok, the original's ID".
+//! A key is committed with its message, and is remembered while the message is in the queue or its
+//! DLQ and for `dedup_window` afterwards. A duplicate is confirmed with the original's ID.
 
 use tanda_engine::Millis;
 
@@ -11,7 +10,7 @@ use crate::history::{History, enqueued_at};
 
 pub(crate) const NAME: &str = "a deduplication key is taken once";
 
-/// Two messages of one key: the older had left, and its window was over, when the newer came.
+/// If two messages share a key, the older one's window had ended when the newer was stored.
 pub(crate) fn on_id(history: &History, id: u128) -> Check {
     let tag = history.message(id)?.tag;
     let sent = history.sent(tag)?;
@@ -40,7 +39,7 @@ pub(crate) fn on_id(history: &History, id: u128) -> Check {
     Ok(())
 }
 
-/// A duplicate's answer names a message that is, or was a window ago, in the queue.
+/// A duplicate's original is in the queue, or was within the window.
 pub(crate) fn on_duplicate(history: &History, tag: usize, id: u128, sent_at: Millis) -> Check {
     let sent = history.sent(tag)?;
     let queue = history.queue(&sent.queue)?;

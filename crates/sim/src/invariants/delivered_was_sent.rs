@@ -1,7 +1,6 @@
-//! What is delivered is what was sent, unchanged, and once per send.
+//! A delivered message was sent, is unchanged and is stored once per send.
 //!
-//! Source: message life; "a timeout counts as unknown": a send without an answer may or may not
-//! have stored its message.
+//! A send without a response may or may not have stored its message.
 
 use tanda_wire::fila::delivery::DeliveryMessage;
 
@@ -10,7 +9,7 @@ use crate::history::{History, Sent, TAG_HEADER, enqueued_at, main_of};
 
 pub(crate) const NAME: &str = "what is delivered was sent";
 
-/// Finds what was sent, and compares everything that must not change.
+/// Finds the sent message and checks the fields that must not change.
 pub(crate) fn tag_of(history: &History, message: &DeliveryMessage<'_>) -> Result<usize, Violation> {
     let id = u128::from_be_bytes(message.meta.message_id);
     let tag = message.headers.find(TAG_HEADER);
@@ -32,7 +31,7 @@ pub(crate) fn tag_of(history: &History, message: &DeliveryMessage<'_>) -> Result
     })?;
     let key = sent.fairness_key.as_deref().unwrap_or_default();
     let weight = sent.weight.unwrap_or(1).max(1);
-    // What a script makes of it is for another promise.
+    // The `scripted` invariant checks script-assigned values.
     let is_scripted = history.queue(name)?.draw.script.classifies;
     ensure(is_scripted || message.fairness_key == key, NAME, || {
         format!(
@@ -56,7 +55,7 @@ pub(crate) fn tag_of(history: &History, message: &DeliveryMessage<'_>) -> Result
     Ok(tag)
 }
 
-/// A message as it lies in a broker without clients.
+/// A message found in a restored broker.
 pub(crate) struct Stored<'a> {
     pub(crate) id: u128,
     pub(crate) queue: &'a str,
@@ -65,8 +64,7 @@ pub(crate) struct Stored<'a> {
     pub(crate) weight: u32,
 }
 
-/// A message of a restored backup is one that clients know, or one of theirs that they have not
-/// seen since, unchanged.
+/// A message in a restored backup was sent and is unchanged, whether or not clients know its ID.
 pub(crate) fn when_restored(history: &History, stored: &Stored<'_>) -> Check {
     let Stored { id, queue, .. } = stored;
     let name = main_of(queue).0;
@@ -77,7 +75,7 @@ pub(crate) fn when_restored(history: &History, stored: &Stored<'_>) -> Check {
     };
     let sent = sent.ok_or_else(|| Violation {
         invariant: NAME,
-        what: format!("{id:032x} of {queue:?} was restored, and was not sent so"),
+        what: format!("{id:032x} of {queue:?} was restored, but matches no sent message"),
     })?;
     let key = sent.fairness_key.as_deref().unwrap_or_default();
     let weight = sent.weight.unwrap_or(1).max(1);
@@ -99,8 +97,8 @@ pub(crate) fn once_per_send(history: &History, tag: usize) -> Check {
     let unanswered = sent.open + sent.unknown;
     ensure(unexplained <= unanswered as usize, NAME, || {
         format!(
-            "message {tag} has {unexplained} ids that no answer called new, and only \
-             {unanswered} sends without an answer: {:032x?}",
+            "message {tag} has {unexplained} ids that were not confirmed as new, and only \
+             {unanswered} sends without a response: {:032x?}",
             sent.ids
         )
     })

@@ -1,11 +1,11 @@
-//! Turns are fair: in every window of deliveries, keys that have messages all along are served as
-//! their weights say, within one round.
+//! In every window of deliveries, backlogged fairness keys are served in proportion to their
+//! weights, within one round.
 //!
-//! Source: fairness, "deficit round robin in messages: a key's turn adds `weight * quantum`; each
-//! delivery costs 1"; "weights hold in every short window".
+//! The scheduler is deficit round robin: a key's turn adds `weight * quantum`, and each delivery
+//! costs 1.
 //!
-//! Judged where clients can know it: in what one consumer gets of a queue at rest, in one instant,
-//! with nothing new coming. A key has messages there until the last one of it has come.
+//! Checked only where clients know the backlog: in the deliveries that one consumer gets at one
+//! instant from an otherwise idle queue. A key is backlogged until its last delivery.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,14 +14,13 @@ use crate::history::{Drained, Grouping, History, Sent, ThrottleDraw};
 
 pub(crate) const NAME: &str = "turns are fair in every window";
 
-/// Per key: its weight, and where in the sequence its messages stand.
+/// Per key: its weight and the positions of its deliveries.
 type Keys<'a> = BTreeMap<&'a str, (u64, Vec<usize>)>;
 
-/// What came out of each queue while it was drained, in order.
+/// Checks the delivery order of each queue during the drain.
 pub(crate) fn when_drained(history: &History, quantum: u32) -> Check {
     for (name, facts) in &history.queues {
-        // Groups, scripts and purges hide from clients what was there.
-        // .. and what waits for room is not there.
+        // Groups, scripts and throttles hide from clients which messages were ready.
         let is_throttled = facts.throttle.as_ref().is_some_and(ThrottleDraw::is_quick);
         if is_throttled || facts.draw.grouping != Grouping::None || facts.draw.script.classifies {
             continue;
@@ -44,8 +43,8 @@ pub(crate) fn when_drained(history: &History, quantum: u32) -> Check {
                 compare(turns, (places, other_places)).map_err(|what| Violation {
                     invariant: NAME,
                     what: format!(
-                        "in {name:?} key {a:?} of weight {weight} got too much beside key {b:?} of \
-                         weight {other_weight}, quantum {quantum}: {what}"
+                        "in {name:?} key {a:?} of weight {weight} got too much compared to key \
+                         {b:?} of weight {other_weight}, quantum {quantum}: {what}"
                     ),
                 })?;
             }
@@ -54,7 +53,7 @@ pub(crate) fn when_drained(history: &History, quantum: u32) -> Check {
     Ok(())
 }
 
-/// Keys whose weight is known: it was the same for all messages that may be its newest.
+/// Collects the keys whose weight is known because all their messages had the same one.
 fn keys_of<'a>(history: &'a History, sequence: &[&'a Drained]) -> Result<Keys<'a>, Violation> {
     let mut keys = Keys::new();
     let mut unclear = BTreeSet::new();
@@ -83,14 +82,14 @@ fn keys_of<'a>(history: &'a History, sequence: &[&'a Drained]) -> Result<Keys<'a
     Ok(keys)
 }
 
-/// While both have messages, the first may have begun one turn more than the other has ended, in
-/// any window: what it got, in turns, is at most one more than what the other got.
+/// While both keys are backlogged, the first may be at most one turn ahead of the second in any
+/// window.
 fn compare(turns: (u64, u64), places: (&[usize], &[usize])) -> Result<(), String> {
     let (a, b) = places;
     let both_until = a.last().min(b.last()).copied().unwrap_or(0);
     let mut worst = (0_i128, 0, 0);
-    // The excess of the first within a window, times both turns: the largest over all windows is
-    // found in one pass.
+    // The first key's excess, scaled by both turn sizes. One pass finds its maximum over all
+    // windows.
     let (mut excess, mut from) = (0_i128, 0);
     let mut all: Vec<(usize, bool)> = a.iter().map(|place| (*place, true)).collect();
     all.extend(b.iter().map(|place| (*place, false)));

@@ -1,7 +1,7 @@
-//! A peer that is gone without a word is noticed.
+//! The broker detects a peer that disappears silently.
 //!
-//! Source: connection, "the server pings after 15 s of silence and closes when no Pong came within
-//! 30 s"; `limits.frame_timeout` for one that takes nothing or stopped in a frame.
+//! It pings after 15 s of silence and closes after 30 s without a Pong. `limits.frame_timeout`
+//! covers a peer that does not read or stops mid-frame.
 
 use tanda_engine::Millis;
 
@@ -10,12 +10,12 @@ use crate::host::PATIENCE_MS;
 
 pub(crate) const NAME: &str = "a peer that is gone is noticed";
 
-/// Pings, the wait for their answers, and once more for what a closing session waits for.
+/// The frame timeout, the ping interval, the Pong timeout and the wait of a closing session.
 const NOTICED_MS: u64 = PATIENCE_MS + 15_000 + 30_000 + 30_000;
 
-/// Nothing came of it since `since`, and its connection is still there.
+/// Checks a connection that is still open although its peer vanished at `since`.
 pub(crate) fn when_there(now: Millis, since: Millis) -> Check {
     ensure(now <= since.after_ms(NOTICED_MS), NAME, || {
-        format!("nobody was there since {since:?}, and at {now:?} its connection still is")
+        format!("the peer vanished at {since:?}, and its connection is still open at {now:?}")
     })
 }

@@ -1,9 +1,8 @@
-//! When all messages are gone, with their deduplication windows, nothing of them remains on disk:
-//! a few segments, settings, and files that are kept for what comes next.
+//! Once all messages are gone and their deduplication windows have passed, the disk holds only a
+//! few segments, the settings and preallocated files.
 //!
-//! Source: `docs/formats/records.md`, "What a log without its beginning means";
-//! `docs/formats/pages.md`, the page file "grows and shrinks by 64 slots";
-//! `docs/formats/deliveries.md`; `docs/recovery.md`.
+//! Source: `docs/formats/records.md`; `docs/formats/pages.md`; `docs/formats/deliveries.md`;
+//! `docs/recovery.md`.
 
 use tanda_node::NodeStats;
 
@@ -11,21 +10,21 @@ use crate::failure::{Check, ensure};
 
 pub(crate) const NAME: &str = "a dead log shrinks";
 
-/// The open segment, the one before it, and one that the move of the last records has begun.
+/// The open segment, the previous one, and one begun when recovery copied the tail.
 const SEGMENTS_MAX: usize = 3;
-/// The page file keeps at most the slots of one step of its growth, and of the one under way.
+/// The page file keeps at most two growth steps of 64 slots.
 const PAGE_FILE_BYTES_MAX: u64 = 2 * 64 * 4096;
-/// Two areas.
+/// The two areas of the delivery journal.
 const NOTES_FILE_BYTES_MAX: u64 = 512 << 10;
 /// A snapshot's file is preallocated.
 const SNAPSHOT_FILE_BYTES_MAX: u64 = 1 << 20;
-/// Of a snapshot: its frame, and the settings of a queue with its dead-letter queue.
+/// Snapshot overhead, and the settings of one queue with its dead-letter queue.
 const SNAPSHOT_BYTES_MAX: u64 = 1024;
 const QUEUE_BYTES_MAX: u64 = 1024;
 /// A key with its permissions.
 const KEY_BYTES_MAX: u64 = 256;
 
-/// What does not depend on messages.
+/// The state that does not depend on messages.
 #[derive(Clone, Copy)]
 pub(crate) struct Fixed<'a> {
     pub(crate) log: &'a tanda_wal::Config,

@@ -1,6 +1,7 @@
-//! The promises, one file each, with their source.
+//! The invariants, one per file.
 //!
-//! A check reads the history and what just came, draws nothing and changes nothing.
+//! A check reads the history and the latest observation. It uses no randomness and does not affect
+//! the run.
 
 pub(crate) mod acked_stays_gone;
 pub(crate) mod amaquet;

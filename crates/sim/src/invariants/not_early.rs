@@ -1,8 +1,7 @@
-//! Nothing is delivered before its time, and a lease is as long as the queue says.
+//! No message is delivered before it is due, and a lease lasts as long as configured.
 //!
-//! Source: message life, "`enqueued_at + delay_ms` is the not-before time; it survives redrive";
-//! "`retry_after_ms` on a nack replaces the delay"; settled details, "`lease_expires_at` =
-//! `leased_at` + visibility timeout exactly".
+//! A message is due at `enqueued_at + delay_ms`, even after a redrive. A nack's `retry_after_ms`
+//! replaces the backoff. `lease_expires_at` is exactly `leased_at` plus the visibility timeout.
 
 use tanda_engine::Millis;
 use tanda_wire::fila::delivery::DeliveryMessage;

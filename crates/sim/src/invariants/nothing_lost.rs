@@ -1,14 +1,14 @@
-//! Nothing confirmed is lost.
+//! No confirmed message is lost.
 //!
-//! Source: message life, "an accepted enqueue is on disk before its result is sent"; a duplicate's
-//! answer promises the same of the original.
+//! An accepted enqueue is on disk before its result is sent. So is the original of a confirmed
+//! duplicate.
 
 use crate::failure::{Check, ensure};
 use crate::history::History;
 
 pub(crate) const NAME: &str = "nothing confirmed is lost";
 
-/// When all queues are empty, every confirmed message was acked or purged by somebody.
+/// Once all queues are empty, every confirmed message was acked or purged.
 pub(crate) fn when_drained(history: &History) -> Check {
     for (id, message) in &history.messages {
         let sent = history.sent(message.tag)?;
@@ -17,7 +17,7 @@ pub(crate) fn when_drained(history: &History) -> Check {
         }
         ensure(!history.must_be_there(*id), NAME, || {
             format!(
-                "{id:032x} (message {}) was confirmed in {:?} and is not there; delivered {} \
+                "{id:032x} (message {}) was confirmed in {:?} and is missing; delivered {} \
                  times before",
                 message.tag,
                 sent.queue,

@@ -1,10 +1,7 @@
-//! A backup is exactly what was confirmed at one moment, between its request and when it could be
-//! read.
+//! A backup holds exactly what was confirmed at one point in time between its request and its
+//! readiness.
 //!
-//! Source: `docs/recovery.md`, backups: "everything that was confirmed when it was asked for, and
-//! whatever came until its snapshot began"; what came and went is told apart by what clients saw.
-//!
-//! Times here are numbers of the clients' history, which order all they did and saw.
+//! Source: `docs/recovery.md`, backups. Times here are ticks of the history's logical clock.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +10,7 @@ use crate::history::History;
 
 pub(crate) const NAME: &str = "a backup is one moment";
 
-/// When the backup was asked for, and when it could be read.
+/// When the backup was requested and when it was ready.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span {
     pub(crate) asked: u64,
@@ -28,7 +25,7 @@ pub(crate) fn when_restored(history: &History, span: Span, found: &BTreeSet<u128
     } = span;
     let (mut came, mut went) = (0, 0);
     for id in found {
-        // Of one that no client has seen only its content is known.
+        // For an ID that no client has seen, only the content can be checked.
         let Some(message) = history.messages.get(id) else {
             continue;
         };
@@ -47,8 +44,8 @@ pub(crate) fn when_restored(history: &History, span: Span, found: &BTreeSet<u128
     }
     ensure(asked <= ready, NAME, || {
         format!(
-            "it has {came:032x}, sent at {asked}, and {went:032x}, whose ack was answered at \
-             {ready}; it was taken in {span:?}"
+            "the backup has {came:032x}, sent at {asked}, and {went:032x}, whose ack was \
+             confirmed at {ready}; it was taken in {span:?}"
         )
     })?;
     let mut missing = BTreeSet::new();
@@ -64,15 +61,15 @@ pub(crate) fn when_restored(history: &History, span: Span, found: &BTreeSet<u128
     }
     let mut moment = asked;
     for (confirmed, acked, id) in missing {
-        // It was there all the time between.
+        // The message existed at this time, so the backup must be later.
         if confirmed < moment && moment < acked {
             moment = acked;
         }
         ensure(moment <= ready, NAME, || {
             format!(
-                "{id:032x} is missing, confirmed at {confirmed}, acked at {acked} at the earliest; \
-                 what is there was there together between {asked} and {ready}; it was taken in \
-                 {span:?}"
+                "{id:032x} is missing, confirmed at {confirmed}, acked at {acked} at the \
+                 earliest; the restored messages coexisted between {asked} and {ready}; the \
+                 backup was taken in {span:?}"
             )
         })?;
     }

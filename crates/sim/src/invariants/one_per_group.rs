@@ -1,8 +1,7 @@
-//! At most one message of an ordering group is in flight, and they go in order of arrival.
+//! At most one message of an ordering group is in flight, and messages are delivered in arrival
+//! order.
 //!
-//! Source: ordering, "at most one message per group is in flight; the next goes only after ack or
-//! dead-letter"; "arrival order decides inside a group". In flight is what consumers hold: from the
-//! delivery's lease until a settlement is sent or the lease ends.
+//! A message is in flight from its lease until a settlement is sent or the lease expires.
 
 use crate::failure::{Check, Violation};
 use crate::history::{History, Holding, MessageFacts};

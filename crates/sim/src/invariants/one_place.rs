@@ -1,7 +1,6 @@
-//! A message is in exactly one place, also after a restart.
+//! A message is in exactly one of a queue and its dead-letter queue, even after a restart.
 //!
-//! Source: message life: a message waits, is delayed, is leased or is a dead letter; an accepted
-//! enqueue is on disk before its result is sent, and an ack of a committed queue before its answer.
+//! A confirmed enqueue is durable, and so is a confirmed ack on a committed queue.
 
 use tanda_engine::MessagePlace;
 
@@ -11,7 +10,7 @@ use crate::world::Places;
 
 pub(crate) const NAME: &str = "one message, one place";
 
-/// The message must be there: it was confirmed, and nobody acked or purged it.
+/// Whether the message was confirmed and not acked or purged.
 pub(crate) fn must_be_there(history: &History, id: u128) -> bool {
     let Ok(message) = history.message(id) else {
         return false;
@@ -21,7 +20,7 @@ pub(crate) fn must_be_there(history: &History, id: u128) -> bool {
     history.must_be_there(id) && queue.is_ok_and(|it| !it.is_scratch)
 }
 
-/// What the broker says of its places after it was opened on what a crash has left.
+/// Checks the message locations that the broker reports after crash recovery.
 pub(crate) fn when_opened(history: &History, places: &Places) -> Check {
     for (id, [of_main, of_dead_letters]) in places {
         let message = history.message(*id)?;
@@ -32,7 +31,11 @@ pub(crate) fn when_opened(history: &History, places: &Places) -> Check {
         ensure(
             is_dead_letter == is_in_dead_letters || is_in_main,
             NAME,
-            || format!("{id:032x}: {of_main:?}, but there it is {of_dead_letters:?}"),
+            || {
+                format!(
+                    "{id:032x}: {of_main:?}, but the dead-letter queue reports {of_dead_letters:?}"
+                )
+            },
         )?;
         ensure(!(is_in_main && is_in_dead_letters), NAME, || {
             format!("{id:032x} is in two places: {of_main:?} and {of_dead_letters:?}")
@@ -40,7 +43,7 @@ pub(crate) fn when_opened(history: &History, places: &Places) -> Check {
         let is_there = is_in_main || is_in_dead_letters;
         ensure(is_there || !must_be_there(history, *id), NAME, || {
             format!(
-                "{id:032x} (message {}) is in no place after a crash",
+                "{id:032x} (message {}) is missing after a crash",
                 message.tag
             )
         })?;

@@ -1,6 +1,7 @@
-//! The broker speaks the protocol: frames parse, answers belong to requests, errors are expected.
+//! The broker follows the Fila protocol: frames parse, responses match requests, and only expected
+//! errors occur.
 //!
-//! Source: `fila.md`; settled details, "a failed request answers its own result frame".
+//! Source: `fila.md`. A failed request is answered with its own result frame.
 
 use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::{ErrorCode, Opcode};
@@ -26,6 +27,6 @@ pub(crate) fn unexpected(what: &str, code: ErrorCode) -> Violation {
 pub(crate) fn stray(opcode: Opcode, request_id: u32) -> Violation {
     Violation {
         invariant: NAME,
-        what: format!("{opcode} answers no request: {request_id}"),
+        what: format!("{opcode} matches no request: {request_id}"),
     }
 }

@@ -1,12 +1,12 @@
-//! A purge takes all that is pending, says how much that was, and takes nothing else.
+//! A purge deletes exactly the pending messages and reports their number. Leased messages stay.
 //!
-//! Source: `docs/http-api.md`, purge: "deletes the pending messages of a queue; leased ones stay".
+//! Source: `docs/http-api.md`, purge.
 
 use crate::failure::{Check, ensure};
 
 pub(crate) const NAME: &str = "a purge is exact";
 
-/// A queue at rest held `pending` messages, and the purge said that it deleted `deleted`.
+/// Compares an idle queue's `pending` messages with the number that the purge reported.
 pub(crate) fn at_rest(queue: &str, pending: u64, deleted: u64) -> Check {
     ensure(pending == deleted, NAME, || {
         format!("{queue:?} held {pending} messages, and a purge says that it deleted {deleted}")

@@ -1,4 +1,4 @@
-//! The broker opens again after every fault it promises to survive, and comes to rest.
+//! The broker reopens and becomes idle after every fault that it guarantees to survive.
 //!
 //! Source: `docs/formats/log.md`, "Recovery" and "Errors": a torn tail is not corruption; a failed
 //! write or sync poisons the log until restart; a full disk is an alarm.
@@ -10,7 +10,7 @@ use crate::host::StartError;
 
 pub(crate) const NAME: &str = "the broker recovers";
 
-/// A start may fail while the disk fails calls; it may never see corruption.
+/// Startup may fail with an injected I/O error, but never with corruption.
 pub(crate) fn on_start_failed(error: &StartError, disk_is_sound: bool) -> Result<(), Violation> {
     let is_disk = match error {
         StartError::Open(error) => {
@@ -27,7 +27,7 @@ pub(crate) fn on_start_failed(error: &StartError, disk_is_sound: bool) -> Result
     })
 }
 
-/// At the end, with nothing left, publishes are taken again.
+/// An empty broker accepts publishes again.
 pub(crate) fn has_room(stats: &NodeStats) -> Result<(), Violation> {
     if !stats.memory_full && !stats.storage_full {
         return Ok(());

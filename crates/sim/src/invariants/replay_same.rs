@@ -1,7 +1,7 @@
-//! The same files give the same state, however often they are opened.
+//! The same files yield the same state, however often they are opened.
 //!
-//! Source: `docs/formats/log.md`, "Recovery": replay draws nothing, and a start that was
-//! interrupted can be repeated.
+//! Source: `docs/formats/log.md`, "Recovery": replay is deterministic, and an interrupted recovery
+//! can be repeated.
 
 use std::collections::BTreeMap;
 
@@ -25,8 +25,8 @@ pub(crate) fn equal(first: &Places, second: &Places) -> Check {
     })
 }
 
-/// One copy, opened, killed and opened again: time has passed, so places may differ, but nothing
-/// came or went.
+/// One copy, opened, killed and reopened. Message states may differ because time has passed, but
+/// the set of messages may not.
 pub(crate) fn as_many(first: &Places, again: &Places) -> Check {
     let is_there = |places: &[MessagePlace; 2]| {
         let [main, dead_letters] = places;
@@ -40,15 +40,14 @@ pub(crate) fn as_many(first: &Places, again: &Places) -> Check {
     Ok(())
 }
 
-/// AMQP's queues on two copies of one disk, opened at the same time: one gives what the other does.
+/// Two copies of one disk, opened at the same time, have identical AMQP queues.
 pub(crate) fn equal_amqp(first: &Emptied, second: &Emptied) -> Check {
     ensure(first == second, NAME, || {
         format!("{first:?} in one copy and {second:?} in the other")
     })
 }
 
-/// AMQP's queues on one copy that was opened, killed and opened again: where nothing leaves by
-/// itself, as many messages come out.
+/// One copy, opened, killed and reopened, has as many messages in each AMQP queue without expiry.
 pub(crate) fn as_many_amqp(history: &Amqp, first: &Emptied, again: &Emptied) -> Check {
     ensure(first.found == again.found, NAME, || {
         format!(

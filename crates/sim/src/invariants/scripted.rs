@@ -1,9 +1,8 @@
-//! What scripts say is what happens: a message goes by its classification, and a failed one by the
-//! decision about it; until then it does not go.
+//! Script results are applied: a message is delivered according to its classification, and a failed
+//! one according to the `on_failure` decision.
 //!
-//! Source: Lua hooks, "the hook wins over the producer for every field it returns"; "park:
-//! accepted, stored unclassified, not deliverable"; message life, "the queue's `on_failure` script,
-//! if it runs: its decision is final".
+//! A script's fields override the producer's, a parked message is not deliverable, and the
+//! `on_failure` decision is final.
 
 use tanda_engine::{Decision, FailureCall, FailureReason, Millis};
 use tanda_wire::fila::delivery::DeliveryMessage;
@@ -13,12 +12,12 @@ use crate::history::{History, main_of};
 
 pub(crate) const NAME: &str = "scripts are followed";
 
-/// A decision that went to the engine.
+/// A decision that was sent to the engine.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Decided {
     redrives: u32,
     attempts: u32,
-    /// Not delivered before; `None` = not at all from its queue.
+    /// The earliest redelivery; `None` if the message is dead-lettered.
     floor: Option<Millis>,
 }
 
@@ -48,7 +47,7 @@ pub(crate) fn classified(tag: usize) -> (String, u32) {
 pub(crate) fn on_delivery(history: &History, message: &DeliveryMessage<'_>) -> Check {
     let (name, is_dead_letter) = main_of(message.queue);
     let draw = &history.queue(name)?.draw;
-    // What was parked too often is a dead letter as its producer sent it, also once redriven.
+    // A message parked too often is dead-lettered unclassified, and may stay so after a redrive.
     if is_dead_letter || message.meta.redrive_count > 0 {
         return Ok(());
     }

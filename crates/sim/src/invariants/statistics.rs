@@ -1,13 +1,11 @@
-//! `GetStats` counts what is there.
-//!
-//! Source: message life, "`depth` counts pending messages, not the leased ones".
+//! `GetStats` is exact. `depth` counts pending messages and excludes leased ones.
 
 use crate::failure::{Check, ensure};
 use crate::history::{History, main_of};
 
 pub(crate) const NAME: &str = "statistics are exact";
 
-/// What `GetStats` said of a queue and its dead-letter queue, at rest.
+/// The idle `GetStats` totals of a queue and its dead-letter queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counted {
     pub(crate) depth: u64,
@@ -20,7 +18,7 @@ impl Counted {
     }
 }
 
-/// Before draining: between what must be there and what may be there.
+/// Before the drain, the count is between the messages that must exist and those that may.
 pub(crate) fn before_drain(history: &History, queue: &str, counted: Counted) -> Check {
     let facts = history.queue(queue)?;
     if facts.is_scratch {
@@ -39,7 +37,7 @@ pub(crate) fn before_drain(history: &History, queue: &str, counted: Counted) -> 
     }
     let total = counted.total();
     ensure((low..=high).contains(&total), NAME, || {
-        format!("{queue:?} has {counted:?}, but from {low} to {high} messages must be there")
+        format!("{queue:?} has {counted:?}, but should have {low} to {high} messages")
     })
 }
 
@@ -54,7 +52,7 @@ pub(crate) fn after_drain(history: &History, queue: &str, counted: Counted) -> C
         drained += u64::from(history.sent(message.tag)?.queue == queue);
     }
     ensure(drained == counted.total(), NAME, || {
-        format!("{queue:?} had {counted:?}, and {drained} messages came out of it")
+        format!("{queue:?} had {counted:?}, but {drained} messages were drained")
     })
 }
 

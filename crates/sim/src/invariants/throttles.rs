@@ -1,11 +1,8 @@
-//! No window of a throttle holds more deliveries than its limit, whoever gets them, across queues
-//! that share it and across restarts.
+//! No sliding window of a throttle has more deliveries than its limit, across consumers, queues
+//! that share it and restarts. Redeliveries count.
 //!
-//! Source: throttles, "at most N deliveries in any sliding window of W: exact"; "a redelivery
-//! counts as a delivery"; "restart forgets nothing it could exceed".
-//!
-//! Judged by when messages were leased: a delivery is charged when it leaves, which is not before,
-//! and it has room reserved from its lease on.
+//! Checked on lease times: a delivery reserves capacity when it is leased, and is charged when it
+//! is sent.
 
 use tanda_wire::fila::delivery::DeliveryMessage;
 
@@ -19,7 +16,7 @@ pub(crate) fn on_delivery(history: &mut History, message: &DeliveryMessage<'_>) 
     let Some(throttle) = history.queue(name)?.throttle.clone() else {
         return Ok(());
     };
-    // Nobody declares it who drains a queue that would take too long.
+    // The draining consumer does not declare slow throttles.
     if is_dead_letter || (history.is_draining && !throttle.is_quick()) {
         return Ok(());
     }
@@ -31,7 +28,7 @@ pub(crate) fn on_delivery(history: &mut History, message: &DeliveryMessage<'_>) 
     let bucket = (throttle.name.clone(), key.to_owned());
     let leased_at = message.meta.leased_at_ms;
     let leases = history.throttled.entry(bucket).or_default();
-    // They come in another order than they were leased in.
+    // Deliveries arrive out of lease order.
     let place = leases.partition_point(|at| *at <= leased_at);
     leases.insert(place, leased_at);
     let limit = usize::try_from(throttle.deliveries).unwrap_or(usize::MAX);

@@ -1,5 +1,4 @@
-//! Amaquet clients in the world: how they connect, and how what they left is read, emptied and
-//! removed at the end.
+//! Connects Amaquet clients, and drains and deletes their data at the end of a run.
 
 use tanda_engine::{AdminReply, AdminRequest, VhostId};
 
@@ -10,7 +9,7 @@ use crate::history::amaquet::TOPIC;
 use crate::invariants::amaquet as promise;
 use crate::random::Random;
 
-/// Simulated time until everything is emptied: the longest lease several times.
+/// Simulated time limit for the drain: several times the longest lease.
 const DRAIN_MS_MAX: u64 = 60_000;
 
 impl World {
@@ -27,7 +26,7 @@ impl World {
         }
     }
 
-    /// Reads every key, empties lists and queue, looks at what came, and removes it all.
+    /// Reads every key, drains the lists and the queue, checks the results and deletes everything.
     pub(super) fn drain_amaquet(&mut self) -> Check {
         if !self.history.amaquet.is_there {
             return Ok(());
@@ -46,7 +45,7 @@ impl World {
                 break;
             }
             ensure(self.now < until, promise::NAME, || {
-                "what Amaquet's clients left cannot be emptied".to_owned()
+                "the Amaquet data does not drain".to_owned()
             })?;
             self.wait()?;
         }

@@ -1,5 +1,4 @@
-//! AMQP clients in the world: how they connect, and how their queues are counted, emptied and
-//! removed at the end.
+//! Connects AMQP clients, and counts, drains and deletes their queues at the end of a run.
 
 use std::collections::BTreeMap;
 
@@ -17,9 +16,9 @@ use crate::random::Random;
 
 use super::World;
 
-/// Simulated time until all is answered.
+/// Simulated time limit for pending responses.
 const ANSWER_MS_MAX: u64 = 60_000;
-/// Simulated time until the queues are empty: the longest time to live many times.
+/// Simulated time limit for the drain: many times the longest TTL.
 const DRAIN_MS_MAX: u64 = 120_000;
 
 /// Ready messages and those in flight, by queue.
@@ -52,12 +51,12 @@ impl World {
         })
     }
 
-    /// Requests that a full channel has held up come a moment later.
+    /// Waits for requests that a full command channel has delayed.
     pub(super) fn finish_amqp(&mut self) -> Check {
         let until = self.now.after_ms(ANSWER_MS_MAX);
         while !self.amqp_is_idle() {
             ensure(self.now < until, unexpected::NAME, || {
-                "a client waits for an answer that does not come".to_owned()
+                "a client's request gets no response".to_owned()
             })?;
             self.wait()?;
             self.calm()?;
@@ -65,7 +64,7 @@ impl World {
         Ok(())
     }
 
-    /// Consumers that do nothing lose what they hold of queues that do not wait for ever.
+    /// Waits until acknowledgement timeouts have requeued the messages of idle consumers.
     pub(super) fn time_out_amqp(&mut self) -> Check {
         let queues = self.history.amqp.queues.iter();
         let queues = queues.filter(|(_, it)| it.known.there == There::Yes);
@@ -87,7 +86,7 @@ impl World {
         }
     }
 
-    /// Asks the administrator for the counters of AMQP's queues.
+    /// Gets the counters of the AMQP queues through the administrator.
     fn count_amqp(&mut self) -> Result<Counted, Violation> {
         let queues = self.history.amqp.queues.iter();
         let names = queues.filter(|(_, it)| it.known.there == There::Yes);
@@ -113,8 +112,8 @@ impl World {
         Ok(counted)
     }
 
-    /// Messages of AMQP's queues that are on their way to an exchange for dead letters: they are
-    /// no queue's, and come some time after a disk that was full has room again.
+    /// Counts the messages being dead-lettered. They are in no queue, and arrive some time after a
+    /// full disk has space again.
     fn departing(&mut self) -> Result<u64, Violation> {
         let mut all = 0;
         for name in self.history.amqp.queues.keys().cloned().collect::<Vec<_>>() {
@@ -131,7 +130,7 @@ impl World {
         Ok(all)
     }
 
-    /// Empties AMQP's queues, looks at what came, and removes them.
+    /// Drains the AMQP queues, checks the results and deletes the queues.
     pub(super) fn drain_amqp(&mut self) -> Check {
         if !self.history.amqp.is_there() {
             return Ok(());
@@ -140,7 +139,7 @@ impl World {
         let until = self.now.after_ms(DRAIN_MS_MAX);
         while self.departing()? > 0 {
             ensure(self.now < until, recovers::NAME, || {
-                "AMQP's dead letters do not leave".to_owned()
+                "AMQP dead-lettering does not finish".to_owned()
             })?;
             self.wait()?;
         }
@@ -181,7 +180,7 @@ impl World {
         self.remove_amqp()
     }
 
-    /// Purges one of AMQP's queues: what it held is gone then, and no more.
+    /// Purges one AMQP queue and checks that exactly its messages were deleted.
     fn purge_amqp(&mut self, counted: &mut Counted) -> Check {
         let names: Vec<String> = counted.keys().cloned().collect();
         let Some(name) = self.amqp_rest.pick(&names).cloned() else {
@@ -190,33 +189,33 @@ impl World {
         let (vhost, queue) = (VhostId::DEFAULT, name.clone());
         let answer = self.ask_at_rest(AdminRequest::Purge { vhost, name: queue })?;
         let AdminReply::QueuePurged(Ok(deleted)) = answer else {
-            return Err(unexpected::of(format!("a purge says {answer:?}")));
+            return Err(unexpected::of(format!("a purge returned {answer:?}")));
         };
         let pending = counted.insert(name.clone(), (0, 0));
         let pending = pending.map_or(0, |(ready, _)| ready);
         self.trace
             .event(self.now, "purged", deleted, name.as_bytes());
         self.history.amqp.on_purged(&name);
-        // Between the counting and the purge no time has passed.
+        // No time has passed between the count and the purge.
         purge_is_exact::at_rest(&name, pending, deleted)
     }
 
-    /// Asks through the operator's door.
+    /// Sends an administrative request to the idle broker and waits for the reply.
     pub(super) fn ask_at_rest(&mut self, request: AdminRequest) -> Result<AdminReply, Violation> {
         drop(self.host.door_answer());
         ensure(self.host.ask_door(request), unexpected::NAME, || {
-            "the door is busy".to_owned()
+            "an administrative request is already pending".to_owned()
         })?;
         self.calm()?;
         match self.host.door_answer() {
             Some(Answer::Said(reply)) => Ok(*reply),
             Some(Answer::Unknown) | None => Err(unexpected::of(
-                "a request of an operator was not answered".to_owned(),
+                "an administrative request got no response".to_owned(),
             )),
         }
     }
 
-    /// Nothing of AMQP's is left: what the log holds then is as small as without it.
+    /// Deletes the AMQP topology so that the log can shrink completely.
     fn remove_amqp(&mut self) -> Check {
         if let Some(client) = self.clients.last_mut() {
             client.is_resting = true;

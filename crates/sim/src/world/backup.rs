@@ -1,4 +1,4 @@
-//! An operator who backs up the running broker, restores what he got, and looks at it.
+//! An operator that backs up the running broker, then restores and checks the backup.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,15 +19,15 @@ use super::emptied::empty;
 use super::examine::copy_of;
 use super::restored::Drain;
 
-/// Of the steps of an operator, one in so many begins a backup.
+/// One backup step in this many begins a backup.
 const BEGIN_OF: u64 = 10;
-/// .. and one in so many of those with a backup under way gives it up.
+/// One backup step in this many abandons a backup in progress.
 const DROP_OF: u64 = 60;
-/// Simulated time until a backup at rest can be read.
+/// Simulated time limit for an idle broker's backup to become ready.
 const READY_MS_MAX: u64 = 60_000;
 
 impl World {
-    /// Begins a backup, or goes on with it. Zero when there was nothing to do.
+    /// Begins or continues a backup. Returns 0 if there was nothing to do.
     pub(super) fn back_up(&mut self) -> Result<usize, Violation> {
         if !self.backups {
             return Ok(0);
@@ -66,7 +66,7 @@ impl World {
             BackupStep::Asked | BackupStep::Read | BackupStep::Refused => {}
             BackupStep::Failed(error) => {
                 self.trace.note(self.now, || format!("  {error}"));
-                // The disk may have failed the reader, or got full, or turned a bit.
+                // A read error, a full disk or a flipped bit may fail a backup.
                 let is_explained = self.plan.has_disk_faults();
                 ensure(is_explained, recovers::NAME, || {
                     format!("a backup failed without a fault: {error}")
@@ -81,16 +81,16 @@ impl World {
         Ok(1)
     }
 
-    /// One backup more, while nothing else happens: it comes, whatever was before.
+    /// Takes a backup of the idle broker, which must succeed despite earlier faults.
     pub(super) fn back_up_at_rest(&mut self) -> Check {
         self.begin_backup();
         ensure(self.host.is_backing_up(), recovers::NAME, || {
-            "a broker at rest refuses a backup".to_owned()
+            "an idle broker rejects a backup".to_owned()
         })?;
         self.end_backup()
     }
 
-    /// Waits for the end of the one under way, if there is one.
+    /// Waits for the backup in progress, if any, to end.
     pub(super) fn end_backup(&mut self) -> Check {
         let until = self.now.after_ms(READY_MS_MAX);
         while self.host.is_backing_up() {
@@ -99,20 +99,23 @@ impl World {
                 self.wait()?;
             }
             ensure(self.now < until, recovers::NAME, || {
-                "a backup of a broker at rest does not come".to_owned()
+                "the backup of an idle broker does not finish".to_owned()
             })?;
         }
-        // The node sees at its next look that it was read.
+        // The node notices at its next poll that the reader is done.
         self.now = self.now.after_ms(1_000);
         self.calm()
     }
 
-    /// Restores it to a new disk, maybe after a try that was interrupted, and empties what came.
+    /// Restores a backup to a new disk, sometimes after an interrupted attempt, and drains it.
     fn try_backup(&mut self, bytes: &[u8]) -> Check {
         let cut = self.looks.index(bytes.len());
         let part = bytes.get(..cut).unwrap_or_default();
         ensure(records_of(part).is_err(), one_moment::NAME, || {
-            format!("{cut} of {} bytes pass for the whole", bytes.len())
+            format!(
+                "{cut} of {} bytes are accepted as a complete backup",
+                bytes.len()
+            )
         })?;
         let records = records_of(bytes).map_err(|what| Violation {
             invariant: one_moment::NAME,
@@ -121,7 +124,7 @@ impl World {
         if self.looks.one_in(3) {
             let interrupted = MemDisk::new(self.looks.draw());
             interrupted.crash_after(self.looks.below(40));
-            // Whatever is left of it has another name, and nobody opens it.
+            // An interrupted restore has a temporary name and is never opened.
             drop(self.restore(&interrupted, &records));
         }
         let disk = MemDisk::new(self.looks.draw());
@@ -129,9 +132,9 @@ impl World {
             invariant: one_moment::NAME,
             what: format!("a backup cannot be restored: {what}"),
         })?;
-        // Its power goes at once: all of it must be on disk.
+        // Lose power at once: the restore must be durable.
         let disk = disk.crash();
-        // A copy, as queues expire in the time that it takes to drain others.
+        // Use a copy, because queues may expire while others are drained.
         self.empty_restored(&copy_of(&disk))?;
         let mut drain = Drain {
             history: &self.history,
@@ -145,7 +148,7 @@ impl World {
         one_moment::when_restored(&self.history, self.backup_span, &found)
     }
 
-    /// AMQP's queues, as they come out of a broker of their own.
+    /// Drains and checks the AMQP queues of a restored disk.
     fn empty_restored(&self, disk: &MemDisk) -> Check {
         if !self.history.amqp.is_there() {
             return Ok(());
@@ -176,7 +179,7 @@ impl World {
     }
 }
 
-/// The records of a backup's file, if it is whole.
+/// Reads the records of a backup file. Fails if it is incomplete.
 fn records_of(bytes: &[u8]) -> Result<Vec<Vec<u8>>, String> {
     let mut reader = StreamReader::open(bytes).map_err(|error| error.to_string())?;
     let mut records = Vec::new();

@@ -1,4 +1,4 @@
-//! Who takes part in a run: its queues and its clients, drawn from the seed.
+//! Generates the queues and clients of a run from its seed.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::history::amqp::{Amqp, Door};
 use crate::history::{QueueDraw, QueueFacts, ThrottleDraw};
 use crate::random::Random;
 
-/// Four queues that stay, and one that comes and goes.
+/// Generates up to four permanent queues and sometimes a scratch queue.
 pub(super) fn queues(seed: u64) -> BTreeMap<String, QueueFacts> {
     let mut random = Random::stream(seed, "queues");
     let count = random.between(1, 4);
@@ -27,7 +27,7 @@ pub(super) fn queues(seed: u64) -> BTreeMap<String, QueueFacts> {
     queues
 }
 
-/// Some queues have throttles, maybe one and the same.
+/// Adds throttles to some queues, sometimes a shared one.
 fn throttle(seed: u64, queues: &mut BTreeMap<String, QueueFacts>) {
     let mut random = Random::stream(seed, "throttles");
     let shared = random
@@ -41,7 +41,8 @@ fn throttle(seed: u64, queues: &mut BTreeMap<String, QueueFacts>) {
     }
 }
 
-/// `of_amqp`: there are clients of the model of AMQP, and maybe no others but the administrator.
+/// Generates the clients. A run with AMQP or Amaquet clients may have no Fila client but the
+/// administrator.
 pub(super) fn clients(seed: u64, of_amqp: &Amqp, of_amaquet: &Amaquet) -> Vec<Client> {
     let mut random = Random::stream(seed, "clients");
     let mut clients = vec![Client::new(
@@ -78,8 +79,8 @@ pub(super) fn clients(seed: u64, of_amqp: &Amqp, of_amaquet: &Amaquet) -> Vec<Cl
     clients
 }
 
-/// AMQP's clients: producers, consumers, workers, and one who changes the topology. None in runs
-/// without AMQP. Among several doors each client has one of its own.
+/// Generates the AMQP producers, consumers, workers and declarer. In a mixed run each client picks
+/// its protocol.
 fn amqp_clients(seed: u64, amqp: &Amqp) -> Vec<Client> {
     let mut random = Random::stream(seed, "amqp clients");
     let mut doors = Random::stream(seed, "doors");
@@ -119,7 +120,7 @@ fn amqp_clients(seed: u64, amqp: &Amqp) -> Vec<Client> {
     clients
 }
 
-/// The door of a client: FireMQ has no transactions.
+/// Picks a client's protocol. FireMQ has no transactions.
 fn door(random: &mut Random, job: Job) -> Door {
     match job {
         Job::Worker => Door::Amqp,

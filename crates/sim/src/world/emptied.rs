@@ -1,5 +1,4 @@
-//! What a copy of the disk holds of AMQP's queues: a broker on its own opens it and gives all of
-//! it away.
+//! Drains the AMQP queues on a copy of the disk with a standalone node.
 
 use std::collections::BTreeMap;
 
@@ -18,29 +17,29 @@ use crate::invariants::recovers;
 
 use super::topology::find;
 
-/// Steps until it must be empty.
+/// Step limit for the drain.
 const STEPS_MAX: usize = 200_000;
-/// Simulated time until it must be empty: the longest time to live many times.
+/// Simulated time limit for the drain: many times the longest TTL.
 const DRAIN_MS_MAX: u64 = 120_000;
 
 const CONN: ConnId = ConnId(1);
 
-/// A message that came out.
+/// A drained message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Taken {
     pub(crate) body: Vec<u8>,
-    /// Times it was delivered, this one included.
+    /// The delivery count, including this delivery.
     pub(crate) deliveries: u32,
 }
 
-/// Exchanges, queues and bindings, and what came out of each queue, in order.
+/// The topology, and the messages drained from each queue in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Emptied {
     pub(crate) found: Found,
     pub(crate) taken: BTreeMap<String, Vec<Taken>>,
 }
 
-/// Takes everything from every queue that AMQP declared, and acknowledges it.
+/// Consumes and acknowledges all messages of all AMQP queues.
 pub(super) fn empty(node: &mut Node<SimDisk>, now: Millis) -> Result<Emptied, Violation> {
     node.assert_invariants();
     let found = find(node, now)?;
@@ -97,10 +96,10 @@ impl Emptying<'_> {
                 "AMQP's queues on a copy of the disk do not drain".to_owned()
             })?;
         }
-        Err(recovers::stuck("a copy of the disk does not come to rest"))
+        Err(recovers::stuck("a copy of the disk does not become idle"))
     }
 
-    /// True when something moved.
+    /// Runs all pending work. Returns `true` on progress.
     fn move_on(&mut self) -> bool {
         let mut moved = self.node.run(self.now);
         if let Some(job) = self.node.take_flush() {
@@ -151,7 +150,7 @@ impl Emptying<'_> {
         self.node.handle(self.now, Request::Settle { reply, batch });
     }
 
-    /// Whether all queues say that they hold nothing, and nothing has come meanwhile.
+    /// Whether all queues report no messages and no delivery arrived meanwhile.
     fn is_empty(&mut self, names: &[String]) -> bool {
         for name in names {
             let reply = ReplyTo {

@@ -1,5 +1,4 @@
-//! What a start would find, looked at on copies of a crashed disk: the run itself goes on as if
-//! nobody had looked.
+//! Checks recovery on copies of a crashed disk, without affecting the run.
 
 use std::collections::BTreeMap;
 
@@ -17,18 +16,18 @@ use crate::invariants::{amqp, damage_is_told, one_place, recovers, replay_same};
 use super::World;
 use super::emptied::{Emptied, empty};
 
-/// Messages looked for at most.
+/// Maximum messages looked up.
 const SAMPLE_MAX: usize = 40;
-/// Later than any record: leases that end at the start are over for every copy.
+/// An offset past every record, so that leases that end at startup have ended in every copy.
 const LATER_MS: u64 = 10;
-/// Passes of a node that only looks for messages.
+/// Pass limit for a node that only looks up messages.
 const PASSES_MAX: usize = 100_000;
 
-/// Where the broker says that a message is: asked of its queue and of its dead-letter queue.
+/// The location of each message, as reported by its queue and by its dead-letter queue.
 pub(crate) type Places = BTreeMap<u128, [MessagePlace; 2]>;
 
 impl World {
-    /// After a crash, before the start.
+    /// Runs between a crash and the restart.
     pub(super) fn examine(&mut self) -> Check {
         if self.looks.one_in(3) {
             self.open_twice()?;
@@ -46,14 +45,14 @@ impl World {
         let places = self.places_on(&first, &ids)?;
         one_place::when_opened(&self.history, &places)?;
         replay_same::equal(&places, &self.places_on(&second, &ids)?)?;
-        // Killed in the middle of what a start does, and opened again.
+        // Kill the node during startup and reopen it.
         let again = self.places_on(&first.kill(), &ids)?;
         replay_same::as_many(&places, &again)?;
         self.compare_topology(&copy_of(&self.host.disk))?;
         self.empty_copies()
     }
 
-    /// What AMQP's queues hold is what was confirmed, and the same in every copy.
+    /// Checks that the AMQP queues hold what was confirmed, identically in every copy.
     fn empty_copies(&self) -> Check {
         if !self.history.amqp.is_there() {
             return Ok(());
@@ -74,7 +73,7 @@ impl World {
         empty(&mut node, now)
     }
 
-    /// A bit of what is on disk has turned while the machine was down.
+    /// Flips a bit on a copy of the disk and checks recovery.
     fn damage_a_copy(&mut self) -> Check {
         let copy = copy_of(&self.host.disk);
         let names = copy.names();
@@ -91,20 +90,19 @@ impl World {
             Err(error) => return damage_is_told::on_refused(&error),
         };
         if newest == Some(name.clone()) {
-            // Where the log ends, damage cannot be told from a write that was torn.
+            // At the end of the log, damage is indistinguishable from a torn write.
             return Ok(());
         }
         let places = self.ask(&mut node, &ids)?;
         if node.stats().page_errors > 0 {
-            // Pages are read when they are needed: it is told, and the messages of a damaged one
-            // wait
-            // where nobody can name them.
+            // Pages are read on demand. The error is reported, and the messages of a damaged page
+            // cannot be looked up.
             return Ok(());
         }
         damage_is_told::when_opened(&self.history, &places, &name, offset)
     }
 
-    /// Some of the messages that are known, all over the run.
+    /// Samples known messages evenly across the run.
     fn sample(&mut self) -> Vec<u128> {
         let known = self.history.messages.len();
         let step = known.div_ceil(SAMPLE_MAX).max(1);
@@ -129,7 +127,8 @@ impl World {
     fn ask(&self, node: &mut Node<SimDisk>, ids: &[u128]) -> Result<Places, Violation> {
         node.assert_invariants();
         let now = node.clock_floor().max(self.now).after_ms(LATER_MS);
-        // At rest first: a search must not miss what moves between memory and pages meanwhile.
+        // Let the node become idle first, or a search could miss messages that move between memory
+        // and pages.
         answers(node, now, 0)?;
         let mut asked = Vec::new();
         for id in ids {
@@ -164,7 +163,7 @@ impl World {
     }
 }
 
-/// Lets the node answer everything.
+/// Runs the node until it has answered `count` requests and is idle.
 fn answers(
     node: &mut Node<SimDisk>,
     now: Millis,
@@ -195,7 +194,7 @@ fn answers(
     Err(recovers::stuck("a copy of the disk does not answer"))
 }
 
-/// What is on the disk, without the faults that are planned for it.
+/// Copies the disk's files without its planned faults.
 pub(super) fn copy_of(disk: &MemDisk) -> MemDisk {
     let copy = MemDisk::new(1);
     for name in disk.names() {
@@ -206,7 +205,7 @@ pub(super) fn copy_of(disk: &MemDisk) -> MemDisk {
     copy
 }
 
-/// The file of the log's newest segment: names say nothing of that, headers do
+/// Finds the newest segment's file by its header, because names do not show the order
 /// (`docs/formats/log.md`, "Segment header").
 fn newest_segment(disk: &MemDisk) -> Option<String> {
     const STATE: std::ops::Range<usize> = 10..12;

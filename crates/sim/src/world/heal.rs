@@ -1,4 +1,4 @@
-//! The end of a run: no more faults; everything comes to rest, is counted, drained and gone.
+//! The healing phase of a run: faults stop, and all queues are counted and drained.
 
 use tanda_engine::Millis;
 
@@ -12,19 +12,19 @@ use crate::random::Random;
 
 use super::World;
 
-/// Rounds of moving everything that can move, until nothing moves.
+/// Limit on rounds until the system is idle.
 const ROUNDS_MAX: usize = 20_000;
-/// Passes of the node without a pause.
+/// Limit on consecutive passes of the node.
 const PASSES_MAX: usize = 10_000;
-/// Deadlines until all leases have ended, or all messages were drained.
+/// Limit on deadlines until all leases have ended or all messages are drained.
 const DEADLINES_MAX: usize = 20_000;
 /// Simulated time that draining may take: the longest lease, delay and backoff several times.
 const DRAIN_MS_MAX: u64 = 300_000;
 
-/// Simulated time until a snapshot that was asked for counts, at rest.
+/// Simulated time limit for a requested snapshot on an idle broker.
 const SNAPSHOT_MS_MAX: u64 = 60_000;
 
-/// Simulated time until what is dead has gone: a round of copying at the slowest rate, and more.
+/// Simulated time to free dead segments: more than a round of copying at the slowest rate.
 const SETTLE_MS: u64 = 60_000;
 
 impl World {
@@ -39,7 +39,7 @@ impl World {
             .node
             .as_ref()
             .is_none_or(|node| node.failed().is_some());
-        // A planned fault that has not struck is forgotten with the process.
+        // A restart cancels planned faults that have not triggered yet.
         if is_ill || self.plan.has_disk_faults() || self.process.one_in(2) {
             self.restart()?;
         }
@@ -85,11 +85,11 @@ impl World {
         self.start(true)
     }
 
-    /// Connections whose clients vanished end by themselves.
+    /// Checks that the broker closes the connections of vanished clients.
     fn notice_the_gone(&mut self) -> Check {
         let last = self.clients.len().saturating_sub(1);
         if self.process.one_in(3) && self.clients.get(last).is_some_and(Client::is_away) {
-            // One more, who has said hello and no more.
+            // Add a client that only completes its handshake.
             self.act_as(last);
             self.calm()?;
         }
@@ -109,7 +109,7 @@ impl World {
         }
     }
 
-    /// For people: what connections wait for.
+    /// Adds the state of each connection to the trace, for debugging.
     pub(super) fn note_conns(&mut self) {
         for (number, conn) in &mut self.host.conns {
             let waiting = conn.session.output().len();
@@ -130,7 +130,7 @@ impl World {
         }
     }
 
-    /// Every request of a living connection was answered; then the consumers go away.
+    /// Checks that every request on a live connection got a response, then disconnects the clients.
     fn finish_requests(&mut self) -> Check {
         for (index, client) in self.clients.iter().enumerate() {
             let is_idle = match &client.role {
@@ -141,13 +141,13 @@ impl World {
                 Role::Amaquet(client) => client.is_idle(),
             };
             ensure(is_idle, protocol::NAME, || {
-                format!("client {index} waits for an answer that does not come")
+                format!("a request of client {index} gets no response")
             })?;
         }
         let numbers: Vec<u64> = self.host.conns.keys().copied().collect();
         for number in numbers {
             let client = self.host.conns.get(&number).map(|conn| conn.client);
-            // The first client is the administrator, who still asks for statistics.
+            // The first client is the administrator, which still requests statistics.
             if client != Some(0) {
                 self.cut(number)?;
             }
@@ -155,7 +155,7 @@ impl World {
         self.calm()
     }
 
-    /// Waits until nothing is leased: nobody is there to be leased to.
+    /// Waits until all leases have expired. No consumer is connected.
     fn end_leases(&mut self) -> Check {
         let until = self.now.after_ms(DRAIN_MS_MAX);
         for _ in 0..DEADLINES_MAX {
@@ -191,7 +191,7 @@ impl World {
         Err(recovers::stuck("the queues do not drain"))
     }
 
-    /// Once the deduplication windows are over, the log gives its segments back.
+    /// Checks that the log frees its segments once the deduplication windows have passed.
     fn shrink(&mut self) -> Check {
         let windows = self
             .history
@@ -220,7 +220,7 @@ impl World {
         log_shrinks::when_empty(fixed, &node.stats(), &files.collect::<Vec<_>>())
     }
 
-    /// One more snapshot, of nothing but settings.
+    /// Takes a final snapshot, which holds only settings.
     fn renew_snapshot(&mut self) -> Check {
         let sequence = |world: &Self| {
             let node = world.host.node.as_ref();
@@ -234,12 +234,12 @@ impl World {
         let until = self.now.after_ms(SNAPSHOT_MS_MAX);
         while sequence(self) == before {
             ensure(self.now < until, recovers::NAME, || {
-                format!("a snapshot that was asked for does not come: {before} is the newest")
+                format!("a requested snapshot is not published: {before} is the newest")
             })?;
             self.calm()?;
             self.wait()?;
         }
-        // What only the one before needed goes with the next flush.
+        // The next flushes free what only the previous snapshot needed.
         for _ in 0..4 {
             self.calm()?;
             self.wait()?;
@@ -247,7 +247,7 @@ impl World {
         self.calm()
     }
 
-    /// Asks for the counters of every queue and its dead-letter queue.
+    /// Gets the counters of every queue and its dead-letter queue.
     fn count(&mut self) -> Result<Vec<(String, Counted)>, Violation> {
         self.ask_all()?;
         let names: Vec<String> = self.history.queues.keys().cloned().collect();
@@ -313,15 +313,12 @@ impl World {
         })
     }
 
-    /// To the next deadline.
+    /// Advances time to the next deadline.
     pub(super) fn wait(&mut self) -> Check {
         let next = self.host.next_deadline();
         let is_ahead = next.is_none_or(|at| at > self.now);
         ensure(is_ahead, recovers::NAME, || {
-            format!(
-                "at rest at {:?}, but something is due at {next:?}",
-                self.now
-            )
+            format!("idle at {:?}, but work is due at {next:?}", self.now)
         })?;
         self.now = next.unwrap_or_else(|| self.now.after_ms(1_000));
         self.history.amqp.on_time(self.now);
@@ -329,27 +326,27 @@ impl World {
         Ok(())
     }
 
-    /// Moves everything until nothing moves, without time passing.
+    /// Runs all components until they are idle, without advancing time.
     pub(super) fn calm(&mut self) -> Check {
         for _ in 0..ROUNDS_MAX {
             self.step += 1;
             let before = self.now;
             if !self.round()? {
-                debug_assert_eq!(before, self.now, "time stands still");
+                debug_assert_eq!(before, self.now, "time must not advance");
                 return Ok(());
             }
         }
-        Err(recovers::stuck("the broker does not come to rest"))
+        Err(recovers::stuck("the broker does not become idle"))
     }
 
-    /// True when something moved.
+    /// Runs every component once. Returns `true` on progress.
     fn round(&mut self) -> Result<bool, Violation> {
         let now: Millis = self.now;
         self.history.amqp.on_time(now);
         let mut moved = self.host.session_timers(now);
         for index in 0..self.clients.len() {
             let client = self.clients.get(index);
-            // The administrator, and whoever drains, come back.
+            // The administrator and the draining clients reconnect.
             if client.is_some_and(|c| index == 0 || !c.is_resting || !c.is_away()) {
                 self.act_as(index);
             }

@@ -1,4 +1,4 @@
-//! API keys: who shows which, and what a start knows of them.
+//! Chooses the API keys that clients present, and checks the keys after a restart.
 
 use tanda_engine::Millis;
 
@@ -10,7 +10,7 @@ use crate::invariants::authority;
 
 use super::World;
 
-/// What a client says of itself when it connects; `None` while it has no key.
+/// Chooses a client's credentials; `None` while no key is available.
 pub(super) fn hello(keys: &Keys, client: &mut Client, now: Millis) -> Option<Hello> {
     let (holder, secret) = if !keys.are_asked_for {
         (Holder::Anyone, None)
@@ -26,7 +26,7 @@ pub(super) fn hello(keys: &Keys, client: &mut Client, now: Millis) -> Option<Hel
     })
 }
 
-/// Mostly a key that is good, sometimes one that was, rarely none.
+/// Usually picks a valid key, sometimes an invalid one, and rarely none.
 fn show(keys: &Keys, client: &mut Client, now: Millis) -> Option<(Holder, Option<String>)> {
     let random = &mut client.random;
     match random.below(50) {
@@ -46,7 +46,7 @@ fn show(keys: &Keys, client: &mut Client, now: Millis) -> Option<(Holder, Option
 }
 
 impl World {
-    /// Connections that show a key whose change was answered are told apart from now on.
+    /// Notifies the clients whose key has a newly confirmed change.
     pub(super) fn tell_of_keys(&mut self) {
         for number in core::mem::take(&mut self.history.keys.changed) {
             let holder = Holder::Key(number);
@@ -66,7 +66,7 @@ impl World {
         }
     }
 
-    /// What the broker has just read from its disk is what was confirmed.
+    /// Checks the recovered keys against the confirmed ones.
     pub(super) fn compare_keys(&self) -> Check {
         match &self.host.node {
             Some(node) => authority::when_started(&self.history.keys, node.keys()),

@@ -1,4 +1,4 @@
-//! Queues that go by themselves, when nobody is connected any more.
+//! Checks ephemeral queues after the clients have disconnected.
 
 use tanda_engine::{AdminReply, AdminRequest, VhostId};
 
@@ -8,7 +8,7 @@ use crate::history::main_of;
 use crate::invariants::amqp::{lives, unexpected};
 
 impl World {
-    /// Nobody is connected but the administrator: looks which of them are left.
+    /// Checks which ephemeral queues remain while only the administrator is connected.
     pub(super) fn look_at_lives(&mut self) -> Check {
         if !self.history.amqp.has_lives {
             return Ok(());
@@ -20,7 +20,7 @@ impl World {
         self.history.amqp.on_found_at_rest(&found)
     }
 
-    /// Whoever drained them is gone, too: nothing is left that is not for ever.
+    /// Disconnects the draining client and checks that the ephemeral queues are deleted.
     pub(super) fn end_lives(&mut self) -> Check {
         if !self.history.amqp.has_lives {
             return Ok(());
@@ -48,11 +48,13 @@ impl World {
         Ok(())
     }
 
-    /// Names of queues that are not Fila's.
+    /// Lists the queues that are not Fila queues.
     fn queues_of_amqp(&mut self) -> Result<Vec<String>, Violation> {
         let answer = self.ask_at_rest(AdminRequest::ListQueues(VhostId::DEFAULT))?;
         let AdminReply::Queues(all) = answer else {
-            return Err(unexpected::of(format!("a list of queues is {answer:?}")));
+            return Err(unexpected::of(format!(
+                "listing the queues returned {answer:?}"
+            )));
         };
         let names = all.into_iter().map(|queue| queue.name);
         let of_fila = |name: &String| self.history.queues.contains_key(main_of(name).0);

@@ -1,4 +1,4 @@
-//! The world: draws what happens next, and ends the run when a promise is broken.
+//! The simulation loop: picks the next step, and ends the run on a violation.
 
 mod amaquet;
 mod amqp;
@@ -38,31 +38,31 @@ pub(crate) use emptied::Emptied;
 pub(crate) use examine::Places;
 use step::{DRAWS_MAX, STEPS, Step};
 
-/// A run that found nothing.
+/// The result of a successful run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// What was given.
+    /// The seed of the run.
     pub seed: u64,
     /// SHA-256 of every event in order, in hexadecimal: the same for the same seed.
     pub digest: String,
-    /// Events in it.
+    /// The number of events.
     pub events: u64,
     /// Times the broker was started.
     pub starts: u64,
-    /// Backups that were made, restored and emptied.
+    /// Backups that were taken, restored and drained.
     pub backups: u64,
-    /// What clients did and saw.
+    /// Counters of the Fila clients.
     pub counts: Counts,
-    /// What AMQP clients did and saw.
+    /// Counters of the AMQP and FireMQ clients.
     pub amqp: AmqpCounts,
-    /// What Amaquet clients did and saw.
+    /// Counters of the Amaquet clients.
     pub amaquet: AmaquetCounts,
 }
 
-/// Runs one seed to its end.
+/// Runs one seed to completion.
 ///
 /// # Errors
-/// A broken promise, or a panic anywhere below; the failure names the seed.
+/// A violated invariant or a panic. The failure includes the seed.
 pub fn run(seed: u64, options: &Options) -> Result<Report, Box<Failure>> {
     let mut world = World::new(seed, options);
     let outcome = catch_unwind(AssertUnwindSafe(|| world.live(options.steps)));
@@ -104,18 +104,18 @@ struct World {
     network: Random,
     clock: Random,
     process: Random,
-    /// Of what looks at a run and changes nothing in it.
+    /// The random stream of checks that do not affect the run.
     looks: Random,
-    /// Of what happens to AMQP's queues at rest.
+    /// The random stream of the final AMQP purge.
     amqp_rest: Random,
-    /// Somebody purges queues.
+    /// Whether this run purges queues.
     purges: bool,
-    /// Somebody makes backups.
+    /// Whether this run takes backups.
     backups: bool,
     backups_done: u64,
-    /// When the newest backup was asked for, and ready.
+    /// When the newest backup was requested and ready.
     backup_span: Span,
-    /// What AMQP clients knew when it was asked for.
+    /// The AMQP history at the time of that request.
     backup_asked: Amqp,
     /// How often each kind of step is drawn.
     weights: Vec<(Step, u64)>,
@@ -135,7 +135,7 @@ impl World {
         let keys = Keys::new(host.asks_for_keys());
         let mut amqp = Amqp::draw(seed);
         let amaquet = Amaquet::draw(seed, !amqp.is_there());
-        // What is restored is looked through by clients that know of no keys.
+        // The checks of restored backups do not cover Amaquet keys.
         let has_keys = amaquet.is_there;
         let plan = Plan::draw(seed);
         amqp.may_be_full = is_small || plan.has_disk_faults();
@@ -222,7 +222,7 @@ impl World {
         Step::Clock
     }
 
-    /// False when there was nothing to do.
+    /// Returns `false` if there was nothing to do.
     fn do_step(&mut self, step: Step) -> Result<bool, Violation> {
         let now = self.now;
         let count = match step {
@@ -236,7 +236,7 @@ impl World {
                 self.host.handle(most, now)
             }
             Step::Run => {
-                // A pass is worth its step also when nothing is left after it.
+                // Trace the pass even if it leaves no more work.
                 self.trace.event(now, "run", 0, &[]);
                 return Ok(self.host.run_node(now));
             }
@@ -263,7 +263,7 @@ impl World {
         Ok(count > 0)
     }
 
-    /// Mostly a little; sometimes up to the next deadline or far beyond.
+    /// Advances time, usually a little, sometimes to the next deadline or far beyond.
     fn pass_time(&mut self) -> usize {
         let next = self.host.next_deadline().map_or(0, |at| self.now.until(at));
         let ms = match self.clock.below(20) {
@@ -277,13 +277,13 @@ impl World {
         1
     }
 
-    /// One client does something of its own accord.
+    /// Lets a random client act.
     fn act(&mut self) -> usize {
         let index = self.schedule.index(self.clients.len());
         self.act_as(index)
     }
 
-    /// Returns how many bytes it had to say.
+    /// Returns the number of bytes that the client sent.
     fn act_as(&mut self, index: usize) -> usize {
         let Some(client) = self.clients.get_mut(index) else {
             return 0;
@@ -343,7 +343,7 @@ impl World {
         }
     }
 
-    /// Ends what the disk has ended, restarts what an operator would restart.
+    /// Ends the process if the disk is down, and restarts it as an operator would.
     fn keep_process(&mut self) -> Check {
         if self.host.disk.is_down() {
             return self.die(Death::PowerLoss);
@@ -390,9 +390,9 @@ impl World {
         Ok(())
     }
 
-    /// Starts the process. It may fail while the disk fails calls, never on a sound disk.
+    /// Starts the process. This may fail only while the disk has faults.
     fn start(&mut self, disk_is_sound: bool) -> Check {
-        // A start must not read what its operator would have to repair.
+        // Undo bit rot, which would require a manual repair.
         self.host.disk.mend();
         self.examine()?;
         // The wall clock may have been set back while the process was down, or the start is slow.
@@ -429,11 +429,11 @@ impl World {
     }
 
     fn after_step(&mut self) -> Check {
-        // What a dead machine did last never leaves it.
+        // Nothing that happened after a power loss may be observed.
         if self.host.disk.is_down() {
             return self.die(Death::PowerLoss);
         }
-        // Whoever read has waited for it.
+        // Reads block, so they advance the clock.
         self.now = self.now.after_ms(self.host.reads_took_ms());
         self.history.amqp.on_time(self.now);
         self.host.assert_invariants();

@@ -1,4 +1,4 @@
-//! Bytes on their way, in arbitrary pieces, and connections that break.
+//! The simulated network: arbitrary fragmentation and broken connections.
 
 use crate::clients::{Client, Cx};
 use crate::failure::{Check, Violation};
@@ -7,7 +7,7 @@ use crate::host::{Conn, FarEnd};
 use super::World;
 
 impl World {
-    /// Puts what a client has said on its way.
+    /// Moves a client's output into the network.
     pub(super) fn collect(&mut self, index: usize) -> usize {
         let client = self.clients.get_mut(index);
         let Some((number, out)) = client.and_then(Client::outgoing) else {
@@ -23,7 +23,7 @@ impl World {
         count
     }
 
-    /// One of the connections that have something to do.
+    /// Picks a connection that has work.
     fn draw_conn(&mut self, has_work: impl Fn(&mut Conn) -> bool) -> Option<u64> {
         let conns = self.host.conns.iter_mut();
         let busy = conns.filter_map(|(number, conn)| has_work(conn).then_some(*number));
@@ -31,7 +31,7 @@ impl World {
         self.network.pick(&busy).copied()
     }
 
-    /// A piece of any size, often all there is.
+    /// Picks a fragment size, often unlimited.
     fn draw_size(&mut self) -> usize {
         if self.network.one_in(2) {
             usize::MAX
@@ -74,7 +74,7 @@ impl World {
         }
         let is_read = conn.is_read();
         if is_read && self.network.one_in(2) {
-            // What the network has may still come.
+            // Buffered bytes may still arrive.
             self.arrive(number, usize::MAX)?;
         }
         let conn = self.host.conns.get(&number);
@@ -121,7 +121,7 @@ impl World {
         Ok(1)
     }
 
-    /// Bytes reach a client.
+    /// Delivers up to `most` bytes to a client.
     pub(super) fn arrive(&mut self, number: u64, most: usize) -> Check {
         let Some(conn) = self.host.conns.get_mut(&number) else {
             return Ok(());
@@ -147,7 +147,7 @@ impl World {
         Ok(())
     }
 
-    /// A client's connection is gone.
+    /// Notifies a client that its connection is lost.
     pub(super) fn lose(&mut self, index: usize) -> Check {
         let Some(client) = self.clients.get_mut(index) else {
             return Ok(());
@@ -165,7 +165,7 @@ impl World {
         number.map_or(Ok(()), |number| self.cut(number))
     }
 
-    /// A client ends its sending side. What it sent before arrives.
+    /// Shuts down a client's sending side. Bytes already sent still arrive.
     pub(super) fn half_close_one(&mut self) {
         let number = self.draw_conn(|conn| conn.far_end == FarEnd::Open);
         let conn = number.and_then(|number| self.host.conns.get_mut(&number));
@@ -176,7 +176,7 @@ impl World {
         }
     }
 
-    /// One direction of a connection stops for a while.
+    /// Stalls one direction of a connection for a while.
     pub(super) fn stall_one(&mut self) {
         let ms = if self.network.one_in(3) {
             self.network.below(30_000)
@@ -195,9 +195,9 @@ impl World {
         }
     }
 
-    /// A client is gone, and nothing tells the broker. Some of what it said may still arrive.
+    /// Makes a client vanish without notice. Some of its bytes may still arrive.
     pub(super) fn lose_one_silently(&mut self) -> Check {
-        // Who has no pings leaves that to the network, which here tells it at once.
+        // Protocols without pings rely on the network, which reports a loss at once here.
         let Some(number) = self.draw_conn(|conn| conn.is_read() && conn.has_pings) else {
             return Ok(());
         };
@@ -208,7 +208,7 @@ impl World {
         Ok(())
     }
 
-    /// Breaks a connection. What is on its way may still arrive, or a part of it.
+    /// Breaks a connection. Some or all bytes in flight may still arrive.
     pub(super) fn cut(&mut self, number: u64) -> Check {
         self.trace.event(self.now, "cut", number, &[]);
         if self.network.one_in(2) {
@@ -231,7 +231,7 @@ impl World {
         self.lose(client)
     }
 
-    /// The process is about to die: what its machine has sent may still arrive.
+    /// Delivers some of the bytes that the dying process has already sent.
     pub(super) fn lose_wires(&mut self) -> Check {
         let numbers: Vec<u64> = self.host.conns.keys().copied().collect();
         for number in numbers {

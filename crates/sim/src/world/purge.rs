@@ -1,4 +1,4 @@
-//! An operator who purges queues through the HTTP door.
+//! An operator that purges queues through the HTTP API.
 
 use tanda_engine::{AdminReply, AdminRequest, VhostId};
 
@@ -9,11 +9,11 @@ use crate::invariants::{protocol, purge_is_exact};
 
 use super::World;
 
-/// Of the steps at the door, one in so many begins a purge.
+/// One HTTP step in this many begins a purge.
 const PURGE_OF: u64 = 12;
 
 impl World {
-    /// Reads the answer at the door, or asks for something. Zero when there was nothing to do.
+    /// Reads the pending response or sends a purge. Returns 0 if there was nothing to do.
     pub(super) fn at_door(&mut self) -> Result<usize, Violation> {
         if let Some(answer) = self.host.door_answer() {
             self.history.on_purge_ended(self.now);
@@ -53,8 +53,7 @@ impl World {
         is_asked
     }
 
-    /// Purges one of the queues, while nothing is leased and nothing comes: what it held is gone
-    /// then, and no more.
+    /// Purges an idle queue and checks that exactly its pending messages were deleted.
     pub(super) fn purge_at_rest(&mut self, counted: &mut [(String, Counted)]) -> Check {
         let index = self.process.index(counted.len());
         let Some((name, counted)) = counted.get_mut(index) else {
@@ -62,7 +61,7 @@ impl World {
         };
         let name = name.clone();
         let pending = self.counters(&name)?.depth;
-        // An answer of before may still lie there.
+        // Discard any earlier response.
         drop(self.host.door_answer());
         self.history.on_purge_ended(self.now);
         if !self.purge(&name) {
@@ -74,14 +73,14 @@ impl World {
             invariant: protocol::NAME,
             what: format!("the purge of {name:?} was not answered"),
         })?;
-        // A queue that comes and goes may be gone.
+        // A scratch queue may not exist.
         let deleted = deleted(&answer)?.unwrap_or(0);
         counted.depth -= deleted.min(counted.depth);
         purge_is_exact::at_rest(&name, pending, deleted)
     }
 }
 
-/// How many messages; `None` when nobody knows, or the queue is not there.
+/// The number of purged messages; `None` if it is unknown or the queue does not exist.
 fn deleted(answer: &Answer) -> Result<Option<u64>, Violation> {
     let Answer::Said(reply) = answer else {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! A broker on its own, without clients and network: it is emptied, to see what it held.
+//! Drains a standalone restored node to check its contents.
 
 use std::collections::BTreeSet;
 
@@ -15,14 +15,13 @@ use crate::failure::{Check, Violation, ensure};
 use crate::history::History;
 use crate::invariants::{delivered_was_sent, recovers};
 
-/// Steps until it must be empty.
+/// Step limit for the drain.
 const STEPS_MAX: usize = 200_000;
-/// Simulated time until it must be empty: the longest lease, delay and backoff several times.
+/// Simulated time limit for the drain: several times the longest lease, delay and backoff.
 const DRAIN_MS_MAX: u64 = 300_000;
 
 const CONN: ConnId = ConnId(1);
 
-/// See the module.
 pub(super) struct Drain<'a> {
     pub(super) history: &'a History,
     pub(super) node: Node<SimDisk>,
@@ -31,7 +30,7 @@ pub(super) struct Drain<'a> {
 }
 
 impl Drain<'_> {
-    /// Takes and acks everything, from every queue and dead-letter queue.
+    /// Consumes and acks all messages of every queue and dead-letter queue.
     pub(super) fn run(&mut self) -> Check {
         let limits = ConnLimits {
             outbound_bytes_max: u64::MAX,
@@ -43,7 +42,7 @@ impl Drain<'_> {
             .iter()
             .flat_map(|it| [it.clone(), format!("{it}.dlq")]);
         for name in &names {
-            // Nobody runs scripts here: what is not classified goes as its producer sent it.
+            // There is no script host here, so remove the scripts to release unclassified messages.
             let changes = QueueChanges {
                 on_enqueue: Some(None),
                 on_failure: Some(None),
@@ -86,14 +85,14 @@ impl Drain<'_> {
                 "a restored broker does not drain".to_owned()
             })?;
         }
-        Err(recovers::stuck("a restored broker does not come to rest"))
+        Err(recovers::stuck("a restored broker does not become idle"))
     }
 
     fn ask(&mut self, request: Request) {
         self.node.handle(self.now, request);
     }
 
-    /// True when something moved.
+    /// Runs all pending work. Returns `true` on progress.
     fn move_on(&mut self) -> Result<bool, Violation> {
         let mut moved = self.node.run(self.now);
         if let Some(job) = self.node.take_flush() {
@@ -130,7 +129,7 @@ impl Drain<'_> {
             delivered_was_sent::when_restored(self.history, &stored)?;
             let is_new = self.found.insert(item.id.0);
             ensure(is_new, delivered_was_sent::NAME, || {
-                format!("{:032x} came twice out of a restored broker", item.id.0)
+                format!("a restored broker delivered {:032x} twice", item.id.0)
             })?;
             items.push(SettleItem {
                 queue: SettleQueue::Name(Span {
@@ -154,7 +153,7 @@ impl Drain<'_> {
         Ok(())
     }
 
-    /// Whether all queues say that they hold nothing.
+    /// Whether all queues report no messages.
     fn is_empty(&mut self, queues: impl Iterator<Item = String>) -> Result<bool, Violation> {
         for name in queues {
             let reply = ReplyTo {

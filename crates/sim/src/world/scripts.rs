@@ -1,4 +1,4 @@
-//! Scripts: what their host gives back, and new ones for what the old ones could not do.
+//! Returns script results to the engine, and replaces scripts at the end of a run.
 
 use tanda_engine::{AdminReply, AdminRequest, QueueChanges, UpdateQueueError, VhostId};
 
@@ -11,7 +11,7 @@ use crate::invariants::{protocol, recovers};
 use super::World;
 
 impl World {
-    /// A job goes back to the engine; what it decides counts from now on.
+    /// Returns one job to the engine and records its decisions.
     pub(super) fn finish_script(&mut self) -> usize {
         let count = self.host.finish_script(self.now);
         for (call, decision) in self.host.decisions() {
@@ -23,9 +23,9 @@ impl World {
         count
     }
 
-    /// Every queue gets another script, so that what the old one failed on is classified.
+    /// Replaces every `on_enqueue` script so that parked messages are classified again.
     pub(super) fn renew_scripts(&mut self) -> Check {
-        // An answer of before may still lie at the door.
+        // Discard any earlier response.
         drop(self.host.door_answer());
         self.history.on_purge_ended(self.now);
         let queues = self.history.queues.iter();
@@ -35,7 +35,10 @@ impl World {
             let until = self.now.after_ms(RENEW_MS_MAX);
             while !self.renew(&name)? {
                 ensure(self.now < until, recovers::NAME, || {
-                    format!("{name:?} gets no other script, because the disk or memory is full")
+                    format!(
+                        "the script of {name:?} cannot be replaced, because the disk or \
+                         memory is full"
+                    )
                 })?;
                 self.wait()?;
                 self.calm()?;
@@ -44,7 +47,7 @@ impl World {
         Ok(())
     }
 
-    /// False while there is no room.
+    /// Returns `false` while the broker is full.
     fn renew(&mut self, name: &str) -> Result<bool, Violation> {
         let changes = QueueChanges {
             on_enqueue: Some(Some(format!("{SCRIPT} now"))),
@@ -56,7 +59,7 @@ impl World {
             changes: Box::new(changes),
         };
         ensure(self.host.ask_door(request), protocol::NAME, || {
-            "the door is busy".to_owned()
+            "an administrative request is already pending".to_owned()
         })?;
         self.calm()?;
         let said = match self.host.door_answer() {
@@ -74,5 +77,5 @@ impl World {
     }
 }
 
-/// Simulated time until there is room for settings.
+/// Simulated time limit for the broker to accept a settings change.
 const RENEW_MS_MAX: u64 = 60_000;

@@ -1,6 +1,5 @@
-//! What can happen in one step, and how often each is drawn.
+//! The kinds of step and their weights.
 
-/// What can happen in one step.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
     Act,
@@ -52,7 +51,7 @@ impl Step {
     }
 }
 
-/// Draws of one step until something happens.
+/// Attempts per step to pick one that has work.
 pub(super) const DRAWS_MAX: usize = 5;
 
 pub(super) const STEPS: &[(Step, u64)] = &[

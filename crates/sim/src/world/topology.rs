@@ -1,4 +1,4 @@
-//! What a copy of the disk knows of exchanges, queues and bindings.
+//! Checks the exchanges, queues and bindings on a copy of the disk.
 
 use tanda_engine::{AdminReply, AdminRequest, ConnId, Event, Millis, ReplyTo, Request, VhostId};
 use tanda_node::Node;
@@ -11,7 +11,7 @@ use crate::invariants::recovers;
 
 use super::World;
 
-/// Passes of a node that only answers.
+/// Pass limit for one request.
 const PASSES_MAX: usize = 10_000;
 
 impl World {
@@ -31,7 +31,7 @@ impl World {
     }
 }
 
-/// Asks for all exchanges, queues and bindings.
+/// Lists all exchanges, queues and bindings.
 pub(super) fn find(node: &mut Node<SimDisk>, now: Millis) -> Result<Found, Violation> {
     let vhost = VhostId::DEFAULT;
     let mut found = Found::default();
@@ -55,7 +55,7 @@ pub(super) fn find(node: &mut Node<SimDisk>, now: Millis) -> Result<Found, Viola
                 name,
             },
         )?;
-        // Queues of other doors are judged elsewhere.
+        // Fila queues are checked elsewhere.
         if let AdminReply::Inspected(Ok(it)) = inspected
             && let Some(policy) = it.config.amqp
         {

@@ -18,18 +18,18 @@ pub(crate) const fn padded(bytes: usize) -> usize {
     bytes.next_multiple_of(in_memory(BLOCK_BYTES))
 }
 
-/// What a batch says about the rest of the log at the time it was sealed.
+/// What a batch header records about the log at the time the batch was sealed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Claims {
     /// Everything below this position had been synced.
     pub(crate) synced: u64,
-    /// Nothing below this position (the base of a segment) is needed any more.
+    /// Nothing below this position, a segment base, is needed any more.
     pub(crate) start: u64,
 }
 
-/// First value of the checksums of one epoch of one log.
+/// The checksum seed of one epoch of one log.
 ///
-/// A batch of another log or epoch therefore fails its checksum even if its fields match.
+/// A batch from another log or epoch fails its checksum even if its fields match.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Seed(u32);
 
@@ -57,18 +57,18 @@ pub(crate) struct BatchHeader {
     body_checksum: u32,
 }
 
-/// Why bytes are not the batch that should be there.
+/// The reason a batch is invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum BadBatch {
-    /// The bytes end before the header or the body does.
+    /// The header or body is truncated.
     Short,
-    /// Not a batch header at all.
+    /// The magic number is wrong.
     Magic,
     /// A checksummed header of a version this build does not know.
     Version(u16),
     /// The header's checksum does not match.
     HeaderChecksum,
-    /// A batch of another place or epoch.
+    /// The batch belongs to another position or epoch.
     Stale,
     /// The body's checksum does not match.
     BodyChecksum,
@@ -83,7 +83,7 @@ impl BadBatch {
             Self::Magic => "no batch header",
             Self::Version(_) => "a batch of an unknown version",
             Self::HeaderChecksum => "a batch header with a wrong checksum",
-            Self::Stale => "a batch of another place or epoch",
+            Self::Stale => "a batch from another position or epoch",
             Self::BodyChecksum => "a batch body with a wrong checksum",
             Self::Records => "record lengths that do not add up",
         }
@@ -91,7 +91,7 @@ impl BadBatch {
 }
 
 impl BatchHeader {
-    /// The header for `body`; `body.len()` is below 4 GiB.
+    /// Builds the header for `body`, which must be smaller than 4 GiB.
     pub(crate) fn seal(seed: Seed, place: (u64, u64), claims: Claims, body: Body<'_>) -> Self {
         let (epoch, position) = place;
         Self {
@@ -123,7 +123,7 @@ impl BatchHeader {
         out
     }
 
-    /// Reads the header that should stand at `position` in `epoch`; does not look at the body.
+    /// Decodes the header expected at `position` in `epoch`, without checking the body.
     pub(crate) fn decode(
         bytes: &[u8],
         seed: Seed,
@@ -205,7 +205,8 @@ pub(crate) struct Body<'a> {
     pub(crate) records: u32,
 }
 
-/// The records of a batch: position of the payload, payload. Stops at the first bad length.
+/// Iterates over the position and payload of each record in a batch. Stops at the first invalid
+/// length.
 #[derive(Clone, Debug)]
 pub(crate) struct Records<'a> {
     position: u64,

@@ -1,4 +1,4 @@
-//! The bytes on disk: segment headers and batches. Written down in `docs/formats/log.md`.
+//! The on-disk format of segment headers and batches, specified in `docs/formats/log.md`.
 
 mod batch;
 mod segment_header;

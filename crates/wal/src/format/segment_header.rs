@@ -1,4 +1,4 @@
-//! The first block of a segment file: whose it is and what it holds.
+//! The segment header: the first block of a segment file.
 
 use bytes::{Buf, BufMut};
 
@@ -7,8 +7,7 @@ use crate::lsn::{SegmentIndex, in_memory};
 
 const MAGIC: [u8; 8] = *b"TANDALOG";
 
-/// Encoded bytes. They lie in the first 512-byte sector, which a disk writes whole or not at
-/// all, so a header is either the old or the new one.
+/// Encoded size. The header fits in the first 512-byte sector, which a disk writes atomically.
 const HEADER_BYTES: usize = 96;
 
 const _: () = assert!(HEADER_BYTES <= 512, "the header must fit one sector");
@@ -16,16 +15,15 @@ const _: () = assert!(HEADER_BYTES <= 512, "the header must fit one sector");
 /// What a slot file holds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum SlotState {
-    /// Nothing yet.
+    /// An unused file.
     Spare,
-    /// A segment.
     Live {
         /// First window.
         index: SegmentIndex,
         /// Number of windows; more than one for a jumbo segment.
         span: u32,
-        /// Where the log ends in the segment before this one: everything below was synced
-        /// before this header was written. 0 for the first segment.
+        /// Where the log ends in the previous segment, or 0 for the first segment. Everything below
+        /// was synced before this header was written.
         previous_end: u64,
         /// Nothing below this position is needed any more.
         start: u64,
@@ -38,14 +36,15 @@ pub(crate) struct SegmentHeader {
     pub(crate) log_id: u128,
     pub(crate) shard: u32,
     pub(crate) segment_shift: u32,
-    /// Of the run that wrote it; in a spare, the highest epoch that may have left batches in it.
+    /// The epoch that wrote the header. In a spare file, the highest epoch that may have left
+    /// batches in it.
     pub(crate) epoch: u64,
     /// Length the file was allocated with.
     pub(crate) file_bytes: u64,
     pub(crate) state: SlotState,
 }
 
-/// Why a header cannot be used.
+/// The reason a header is invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum BadHeader {
     Short,

@@ -1,4 +1,4 @@
-//! What each segment is to the log, and which of what is missing was ever there.
+//! Classifies the surveyed segments and decides which gaps in them are data loss.
 
 use super::chain::{self, Link, Part};
 use super::file::Content;
@@ -6,12 +6,12 @@ use super::report::{Fault, FileState, SegmentReport};
 use crate::format::BLOCK_BYTES;
 use crate::lsn::Geometry;
 
-/// A segment with what was read of it.
+/// A segment and the batches found in it.
 pub(super) struct Seen {
-    /// Which file it is.
+    /// Index of the file in the survey.
     pub(super) number: usize,
     pub(super) name: String,
-    /// Length of the file, and what it was made with (0 when that is lost).
+    /// Actual and allocated file length. `allocated` is 0 if the header is lost.
     pub(super) bytes: u64,
     pub(super) allocated: u64,
     pub(super) is_cold: bool,
@@ -19,10 +19,10 @@ pub(super) struct Seen {
     pub(super) content: Content,
 }
 
-/// See the module head.
+/// The start of the log and the state of each file.
 pub(super) struct Verdict {
     pub(super) start: u64,
-    /// By number of the file.
+    /// Pairs of file index and state.
     pub(super) states: Vec<(usize, FileState)>,
 }
 
@@ -38,7 +38,7 @@ pub(super) fn assess(geometry: Geometry, seen: Vec<Seen>, faults: &mut Vec<Fault
         let is_double = other.report.base == one.report.base;
         if is_double {
             let index = one.report.index;
-            let detail = format!("both it and {} say they are segment {index}", one.name);
+            let detail = format!("both it and {} claim to be segment {index}", one.name);
             faults.push(Fault::of(&other.name, detail));
             states.push((other.number, FileState::Unknown));
         }
@@ -73,8 +73,8 @@ pub(super) fn assess(geometry: Geometry, seen: Vec<Seen>, faults: &mut Vec<Fault
     Verdict { start, states }
 }
 
-/// A run that began in a segment whose header is lost says in its first batch where the log ended
-/// before.
+/// Infers `previous_end` for segments with a lost header. The first batch of a new epoch records
+/// where the log ended before.
 fn guess_previous_ends(own: &mut [Seen]) {
     let mut epoch_before = 0;
     for it in own {
@@ -89,7 +89,7 @@ fn guess_previous_ends(own: &mut [Seen]) {
     }
 }
 
-/// The highest start that anything claims.
+/// The highest start claimed by any header or batch.
 fn start_of(own: &[Seen]) -> u64 {
     let claims = own.iter().map(|it| {
         let batches = it.content.batches.iter().map(|batch| batch.start).max();
@@ -108,25 +108,26 @@ impl Seen {
         }
     }
 
-    /// Everything up to `end` was on disk once.
+    /// Reports the gaps below `end`, up to which the segment is known to have been synced.
     fn gaps_until(&self, end: u64, faults: &mut Vec<Fault>) {
         let end = end.saturating_sub(self.report.base);
         for gap in self.content.gaps.iter().filter(|gap| gap.from < end) {
-            let detail = format!("{}, although the log goes on behind it", gap.detail);
+            let detail = format!("{}, although the log continues after it", gap.detail);
             faults.push(self.fault(gap.from, gap.to.min(end), detail));
         }
         let last = self.content.batches.last();
         let last = last.map_or(BLOCK_BYTES, |batch| batch.end - self.report.base);
         if end < u64::MAX - self.report.base && last < end {
             let detail = format!(
-                "no whole batch from here on, although the log was synced to byte {end} of \
+                "no intact batch from here on, although the log was synced to byte {end} of \
                  this file"
             );
             faults.push(self.fault(last, end, detail));
         }
     }
 
-    /// The newest segment: what nothing claims may have been torn. Returns where it ends.
+    /// Checks the newest segment and returns its end. Gaps above the highest synced claim are torn
+    /// writes, not faults.
     fn tail(&self, faults: &mut Vec<Fault>) -> Option<u64> {
         let base = self.report.base;
         if self.bytes < self.allocated {

@@ -1,8 +1,8 @@
-//! Which segments make up the log, as far as what is left tells.
+//! Reconstructs the chain of segments from the surviving files.
 
 use super::report::Fault;
 
-/// A segment among others.
+/// A segment's position and its link to the previous segment.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Link {
     pub(super) base: u64,
@@ -11,16 +11,16 @@ pub(super) struct Link {
     pub(super) previous_end: Option<u64>,
 }
 
-/// What a segment is to the log.
+/// A segment's role in the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Part {
-    /// In the chain, up to this position if that is known.
+    /// Part of the chain, up to this position if known.
     In(Option<u64>),
     PassedOver,
 }
 
-/// Follows the log back from the newest segment, which is the last. Faults that lie before `start`
-/// are none: nothing there is needed. Names are those of the segments' files.
+/// Follows the chain back from the newest segment, the last of `links`. Segments missing before
+/// `start` are not faults. `names` are the file names of `links`.
 pub(super) fn walk(
     links: &[Link],
     names: &[String],

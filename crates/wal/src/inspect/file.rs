@@ -1,14 +1,14 @@
-//! Reading one file to its end, whatever is in the way.
+//! Scans a possibly damaged file for intact batches.
 
 use super::report::{BatchReport, Fault};
 use crate::disk::{DiskFile, read_up_to};
 use crate::format::{BATCH_HEADER_BYTES, BLOCK_BYTES, BadBatch, BatchHeader, Seed};
 use crate::lsn::in_memory;
 
-/// How much is read at once.
+/// Size of one read.
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// Where a file's batches belong.
+/// The log, epoch and base position that a file's batches belong to.
 #[derive(Clone, Copy)]
 pub(super) struct Place {
     pub(super) log_id: u128,
@@ -22,13 +22,13 @@ impl Place {
     }
 }
 
-/// A file with a buffer. Blocks that the disk cannot read count as zeros, and are told.
+/// A buffered file reader. Unreadable blocks are recorded and read as zeros.
 pub(super) struct Reader<'a, F> {
     file: &'a F,
     bytes: u64,
     window: Vec<u8>,
     offset: u64,
-    /// Offsets of blocks that the disk refuses, with what it said.
+    /// Offset and I/O error of each unreadable block.
     pub(super) refused: Vec<(u64, String)>,
 }
 
@@ -73,7 +73,7 @@ impl<'a, F: DiskFile> Reader<'a, F> {
         }
     }
 
-    /// One bad sector must not hide what lies around it.
+    /// Reads block by block so that one bad sector does not hide its neighbours.
     fn fill_by_blocks(&mut self) {
         let mut at = self.offset;
         for block in self.window.chunks_mut(in_memory(BLOCK_BYTES)) {
@@ -87,7 +87,7 @@ impl<'a, F: DiskFile> Reader<'a, F> {
         }
     }
 
-    /// The batch that should stand at `offset`, checked.
+    /// Reads and verifies the batch expected at `offset`.
     pub(super) fn batch(&mut self, place: Place, offset: u64) -> Result<BatchReport, Bad> {
         let position = place.base + offset;
         let seed = place.seed();
@@ -118,16 +118,16 @@ impl<'a, F: DiskFile> Reader<'a, F> {
     }
 }
 
-/// A batch that is not whole.
+/// A damaged batch.
 pub(super) struct Bad {
     pub(super) bad: BadBatch,
-    /// Where the next one starts, if its header is whole.
+    /// Offset of the next batch, if the header is intact.
     pub(super) end: Option<u64>,
-    /// What its header claims, 0 without one.
+    /// The synced position in the header, or 0 if the header is damaged.
     synced: u64,
 }
 
-/// Bytes between whole batches.
+/// An unusable range between intact batches.
 pub(super) struct Gap {
     /// Offsets in the file.
     pub(super) from: u64,
@@ -135,18 +135,18 @@ pub(super) struct Gap {
     pub(super) detail: String,
 }
 
-/// What was found in a segment's file.
+/// The result of scanning a segment file.
 #[derive(Default)]
 pub(super) struct Content {
     pub(super) batches: Vec<BatchReport>,
-    /// Between whole batches and before the first. What lies behind the last is none: nothing says
-    /// that there was anything.
+    /// Gaps before or between intact batches. Space after the last batch is not a gap: it may never
+    /// have been written.
     pub(super) gaps: Vec<Gap>,
-    /// The highest claim of what was synced, also of batches that are not whole otherwise.
+    /// The highest synced claim, including those of batches with a damaged body.
     pub(super) synced: u64,
 }
 
-/// Finds all whole batches of a file.
+/// Finds all intact batches of a file.
 pub(super) fn read<F: DiskFile>(reader: &mut Reader<'_, F>, place: Place) -> Content {
     let mut content = Content::default();
     let mut offset = BLOCK_BYTES;
@@ -176,8 +176,8 @@ pub(super) fn read<F: DiskFile>(reader: &mut Reader<'_, F>, place: Place) -> Con
     content
 }
 
-/// Without a header, the batches tell where they belong: the newest run, and in it the highest
-/// place.
+/// Infers the placement of a file with a lost header from its batches: the newest epoch, then the
+/// highest base.
 pub(super) fn guess<F: DiskFile>(
     reader: &mut Reader<'_, F>,
     log_id: u128,
@@ -208,7 +208,7 @@ pub(super) fn guess<F: DiskFile>(
     found
 }
 
-/// The faults of blocks that the disk refused.
+/// Converts unreadable blocks to faults.
 pub(super) fn refused(name: &str, refused: &[(u64, String)]) -> Vec<Fault> {
     let fault = |(offset, error): &(u64, String)| Fault {
         file: name.to_owned(),

@@ -1,4 +1,4 @@
-//! Opening all files of a log, whatever state they are in.
+//! Opens all files of a log, including damaged ones.
 
 use std::sync::Arc;
 
@@ -13,14 +13,14 @@ use crate::slots::slot_number;
 pub(super) struct Raw<F> {
     pub(super) name: String,
     pub(super) bytes: u64,
-    /// `None` when it cannot be opened, or a newer build wrote it.
+    /// `None` if the file cannot be opened or a newer build wrote it.
     pub(super) file: Option<Arc<F>>,
-    /// `None` when it is damaged.
+    /// `None` if the header is damaged.
     pub(super) header: Option<SegmentHeader>,
     pub(super) is_cold: bool,
 }
 
-/// The files of the log, by name; what else lies there is none of its.
+/// Opens the log's files, sorted by name. Other files are ignored.
 pub(super) fn open_all<D: Disk>(
     disk: &D,
     faults: &mut Vec<Fault>,
@@ -65,7 +65,7 @@ fn open<D: Disk>(disk: &D, raw: &mut Raw<D::File>) -> Result<(), String> {
     match SegmentHeader::decode(&block) {
         Ok(header) => raw.header = Some(header),
         Err(bad @ BadHeader::Version(version)) => {
-            // The version lies before the checksum: it may be the damage.
+            // The version is read before the checksum is verified, so it may itself be damaged.
             return Err(format!("{}, {version}", bad.describe()));
         }
         Err(bad) => return Err(bad.describe().to_owned()),

@@ -1,13 +1,11 @@
-//! Looking at a log without opening it: for reports, checks and rescue.
+//! Read-only inspection of a possibly damaged log, for reports, checks and salvage.
 //!
-//! Owns finding out what can still be read of a directory, damaged or not, and what is wrong with
-//! the rest. Nothing here writes. Refuses to know what a record means, and whether the broker would
-//! take the log: that is [`crate::Log::open`], which [`Overlay`] lets run without touching the
-//! disk.
+//! This module does not decide whether the broker would accept the log. [`crate::Log::open`] does,
+//! and [`Overlay`] runs it without modifying the disk.
 //!
-//! - [`Survey::of`] reads all files once and says what each one holds.
-//! - [`Survey::replay`] gives the records of all batches that are whole, in order.
-//! - [`Survey::reader`] gives bytes at a position, if the batch around them is whole.
+//! - [`Survey::of`] reads all files once and reports their contents.
+//! - [`Survey::replay`] visits the records of all intact batches, in order.
+//! - [`Survey::reader`] reads bytes at a position if their batch is intact.
 
 mod assess;
 mod chain;

@@ -1,4 +1,4 @@
-//! A directory that can be written to without changing anything: what is written stays in memory.
+//! A copy-on-write view of a directory that keeps all writes in memory.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -7,11 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::disk::{Disk, DiskFile};
 use crate::lsn::in_memory;
 
-/// Another disk seen through changes that are kept in memory. Nothing reaches the other disk except
-/// its lock and reads, so that a log can be opened as the broker would open it, to see what
-/// happens.
+/// A disk that keeps all changes in memory and only locks and reads the underlying disk. Used for a
+/// dry run of recovery.
 ///
-/// Memory: the blocks that are written, so a little more than the newest segment's tail.
+/// Memory use is the written blocks: a little more than the tail of the newest segment.
 pub struct Overlay<D: Disk> {
     under: D,
     files: Mutex<BTreeMap<String, Arc<Node<D::File>>>>,
@@ -29,7 +28,7 @@ struct Node<F> {
 
 struct State {
     bytes: u64,
-    /// Of the file below as much as was never cut off.
+    /// Length of the prefix of the underlying file that was never truncated.
     under_bytes: u64,
     /// Blocks that were written, by number.
     blocks: BTreeMap<u64, Vec<u8>>,
@@ -38,10 +37,10 @@ struct State {
 const BLOCK_BYTES: u64 = 4096;
 
 impl<D: Disk> Overlay<D> {
-    /// Looks at `under` as it is now.
+    /// Creates an overlay of the current files of `under`.
     ///
     /// # Errors
-    /// What the system says when its files are listed and opened.
+    /// Any I/O error from listing or opening the files.
     pub fn new(under: D) -> io::Result<Self> {
         let mut files = BTreeMap::new();
         for name in under.list()? {
@@ -129,7 +128,7 @@ impl<D: Disk> Disk for Overlay<D> {
 }
 
 impl<F: DiskFile> OverlayFile<F> {
-    /// Part of one block from `offset` on, as it is below.
+    /// Reads from the underlying file, padding with zeros.
     fn below(&self, state: &State, offset: u64, into: &mut [u8]) -> io::Result<()> {
         into.fill(0);
         let there = state.under_bytes.saturating_sub(offset);
@@ -212,7 +211,7 @@ impl<F: DiskFile> DiskFile for OverlayFile<F> {
     }
 }
 
-/// A read may ask for any length; lengths in memory are bounded below 4 GiB.
+/// Caps a read, because `in_memory` requires lengths below 4 GiB.
 const READ_BYTES_MAX: u64 = 1 << 30;
 
 #[cfg(test)]

@@ -1,24 +1,24 @@
-//! What a survey says.
+//! The results of a survey.
 
 use std::fmt;
 
 use crate::error::Corruption;
 
-/// Something that is not as it was written.
+/// Damaged or missing data.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Fault {
     /// The file.
     pub file: String,
-    /// Where in it, in bytes.
+    /// Byte offset in the file.
     pub offset: u64,
-    /// How many bytes cannot be used; 0 when that is not known or a whole file is missing.
+    /// Number of unusable bytes; 0 if unknown or if a whole file is missing.
     pub bytes: u64,
-    /// What is wrong.
+    /// A description of the fault.
     pub detail: String,
 }
 
 impl Fault {
-    /// Of a whole file.
+    /// Creates a fault that concerns a whole file.
     pub(crate) fn of(file: &str, detail: String) -> Self {
         Self {
             file: file.to_owned(),
@@ -50,33 +50,33 @@ impl From<Corruption> for Fault {
     }
 }
 
-/// What one file holds.
+/// The contents of one file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FileReport {
-    /// Its name.
+    /// The file name.
     pub name: String,
-    /// Its length.
+    /// The file length.
     pub bytes: u64,
-    /// What it is.
+    /// The file's role in the log.
     pub state: FileState,
-    /// The batches in it that are whole, by position.
+    /// The intact batches, by position.
     pub batches: Vec<BatchReport>,
 }
 
-/// What a file is.
+/// A file's role in the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum FileState {
-    /// Holds nothing, to be used later.
+    /// An unused file kept for reuse.
     Spare,
     /// A segment of the log that recovery reads.
     Replayed(SegmentReport),
-    /// A segment before the start of the log; bodies of messages may lie in it.
+    /// A segment before the start of the log, which may hold message bodies.
     Kept(SegmentReport),
-    /// A segment that recovery once passed over, because nothing in it was proven.
+    /// A segment that an earlier recovery skipped because nothing in it was proven.
     PassedOver(SegmentReport),
     /// Bodies that were copied out of other segments.
     Cold(SegmentReport),
-    /// It cannot be said.
+    /// The role cannot be determined.
     Unknown,
 }
 
@@ -94,7 +94,7 @@ impl FileState {
         }
     }
 
-    /// The segment in it.
+    /// The segment in the file, if any.
     #[must_use]
     pub const fn segment(&self) -> Option<&SegmentReport> {
         match self {
@@ -104,39 +104,39 @@ impl FileState {
     }
 }
 
-/// A segment, as its header tells it.
+/// The header fields of a segment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SegmentReport {
-    /// Its first window.
+    /// The first window.
     pub index: u64,
-    /// How many windows it has.
+    /// The number of windows.
     pub windows: u32,
-    /// The run that wrote its batches.
+    /// The epoch that wrote the batches.
     pub epoch: u64,
     /// Position of its first byte.
     pub base: u64,
-    /// Where the log ends in the segment before; `None` when the header is lost and its batches do
-    /// not tell.
+    /// Where the log ends in the previous segment; `None` if the header is lost and the batches do
+    /// not show it.
     pub previous_end: Option<u64>,
-    /// Nothing below was replayed any more when it was begun.
+    /// The start of the log when the segment was begun.
     pub start: u64,
-    /// Position after what counts of it; `None` when no file that is left tells.
+    /// The end of the valid data; `None` if no surviving file records it.
     pub end: Option<u64>,
-    /// The header is lost: this is what its batches tell.
+    /// The header is lost and the fields were inferred from the batches.
     pub is_guessed: bool,
 }
 
-/// A batch that is whole.
+/// An intact batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BatchReport {
     /// Position of its header in the log.
     pub position: u64,
-    /// Position after it.
+    /// Position after the batch.
     pub end: u64,
-    /// How many records it holds.
+    /// The number of records.
     pub records: u32,
-    /// Everything below was on disk when it was written.
+    /// The synced position when the batch was written.
     pub synced: u64,
-    /// Nothing below was replayed any more.
+    /// The start of the log when the batch was written.
     pub start: u64,
 }

@@ -1,4 +1,4 @@
-//! All files of a log, and what makes sense of them together.
+//! Surveys all files of a log and combines the results.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,24 +11,24 @@ use crate::disk::{Disk, DiskError, read_up_to};
 use crate::format::{BATCH_HEADER_BYTES, BatchHeader, Seed, SlotState};
 use crate::lsn::{Geometry, Lsn, in_memory};
 
-/// What can be read of a log. See the module head.
+/// The readable contents and the faults of a log.
 pub struct Survey<D: Disk> {
     log_id: u128,
     geometry: Geometry,
     start: u64,
     files: Vec<FileReport>,
     handles: Vec<Option<Arc<D::File>>>,
-    /// Files with segments by the first position in them.
+    /// Index of each segment's file, by base position.
     by_base: BTreeMap<u64, usize>,
     faults: Vec<Fault>,
 }
 
 impl<D: Disk> Survey<D> {
-    /// Reads all files in the directory of `disk`. `log_id` is what the data directory says, if
-    /// that can be read; otherwise the files decide.
+    /// Reads all files of `disk`. Pass the data directory's `log_id` if it is readable; otherwise
+    /// the most common ID in the files is used.
     ///
     /// # Errors
-    /// Only when the directory cannot be listed; everything else is a fault in the result.
+    /// The directory cannot be listed. All other problems are reported as faults.
     pub fn of(disk: &D, log_id: Option<u128>) -> Result<Self, DiskError> {
         let mut faults = Vec::new();
         let raw = open_all(disk, &mut faults)?;
@@ -58,7 +58,7 @@ impl<D: Disk> Survey<D> {
         &self.files
     }
 
-    /// Everything that is wrong with them, by file.
+    /// All faults, sorted by file.
     #[must_use]
     pub fn faults(&self) -> &[Fault] {
         &self.faults
@@ -82,7 +82,7 @@ impl<D: Disk> Survey<D> {
         self.geometry.segment_bytes()
     }
 
-    /// The file and the offset in it of a position.
+    /// Maps a position to a file name and offset.
     #[must_use]
     pub fn place_of(&self, at: Lsn) -> Option<(&str, u64)> {
         let (base, file) = self.by_base.range(..=at.0).next_back()?;
@@ -91,8 +91,8 @@ impl<D: Disk> Survey<D> {
         (offset < report.bytes).then_some((report.name.as_str(), offset))
     }
 
-    /// Gives the records of all whole batches of the log, oldest first; `with_kept`, also those of
-    /// segments before the start of the log.
+    /// Visits the records of all intact batches, oldest first. `with_kept` includes the segments
+    /// before the start of the log.
     pub fn replay(&self, with_kept: bool, visit: &mut dyn FnMut(Lsn, &[u8])) {
         for number in self.by_base.values() {
             let Some(report) = self.files.get(*number) else {
@@ -114,7 +114,7 @@ impl<D: Disk> Survey<D> {
         }
     }
 
-    /// Reads bytes at positions. Keeps the last batch in memory, for the next read is often near.
+    /// Returns a random-access reader that caches the last batch read.
     #[must_use]
     pub const fn reader(&self) -> SurveyReader<'_, D> {
         SurveyReader {
@@ -124,7 +124,7 @@ impl<D: Disk> Survey<D> {
         }
     }
 
-    /// The bytes of a batch, up to the end of its records; checked again.
+    /// Reads and re-verifies a batch, and returns it without padding.
     fn batch(&self, number: usize, segment: &SegmentReport, batch: BatchReport) -> Option<Vec<u8>> {
         let file = self.handles.get(number)?.as_ref()?;
         let mut bytes = vec![0; in_memory(batch.end - batch.position)];
@@ -156,7 +156,7 @@ impl<D: Disk> Survey<D> {
         }
     }
 
-    /// Reads a file; notes what it is, as far as it can be said of the file alone.
+    /// Scans one file and classifies it without regard to the others.
     fn look_at(&mut self, raw: Raw<D::File>) -> Option<Seen> {
         let number = self.files.len();
         let mut report = FileReport {
@@ -233,7 +233,7 @@ impl<D: Disk> Survey<D> {
         else {
             return None;
         };
-        // An index that cannot be is a header that is wrong.
+        // An index that overflows means that the header is invalid.
         index.0.checked_mul(self.segment_bytes())?;
         Some(SegmentReport {
             index: index.0,
@@ -285,7 +285,7 @@ pub struct SurveyReader<'a, D: Disk> {
 }
 
 impl<D: Disk> SurveyReader<'_, D> {
-    /// `len` bytes at a position, if they lie in the records of a batch that is whole.
+    /// Returns `len` bytes at `at` if they are within the records of an intact batch.
     pub fn read(&mut self, at: Lsn, len: u32) -> Option<&[u8]> {
         let is_in = at.0 >= self.position && at.0 - self.position < self.batch.len() as u64;
         if !is_in {
@@ -312,7 +312,7 @@ impl<D: Disk> SurveyReader<'_, D> {
     }
 }
 
-/// The value that comes most often.
+/// Returns the most frequent value.
 fn most<T: Ord + Copy>(values: impl Iterator<Item = T>) -> Option<T> {
     let mut counts: BTreeMap<T, u64> = BTreeMap::new();
     for value in values {
@@ -322,6 +322,6 @@ fn most<T: Ord + Copy>(values: impl Iterator<Item = T>) -> Option<T> {
     best.map(|(value, _)| value)
 }
 
-/// Sizes of segments that a log can have, as powers of two.
+/// Valid segment sizes, as powers of two.
 const SHIFTS: std::ops::RangeInclusive<u32> = 14..=30;
 const DEFAULT_SHIFT: u32 = 26;

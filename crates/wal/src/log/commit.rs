@@ -1,4 +1,4 @@
-//! Committing: flush jobs out, outcomes in, and what becomes free by it.
+//! Committing: creating flush jobs and applying their outcomes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use crate::slots::Opened;
 use crate::tail::SealedBatch;
 
 impl<D: Disk> Log<D> {
-    /// Seals what is pending and hands it out to be written; `None` when there is nothing to do,
-    /// a job is out already, the disk is still full, or the log is poisoned.
+    /// Seals the pending records into a flush job. Returns `None` if there is nothing to do, a job
+    /// is in flight, the disk is still full, or the log is poisoned.
     ///
-    /// Call it again after each [`Self::on_flushed`], and after appends when no job is out.
+    /// Call it after each [`Self::on_flushed`], and after appends when no job is in flight.
     #[must_use]
     pub fn take_flush(&mut self) -> Option<FlushJob<D>> {
         if self.poison.is_some() || self.slots.is_none() {
@@ -49,10 +49,10 @@ impl<D: Disk> Log<D> {
         Some(job)
     }
 
-    /// Takes note of what a flush did and returns the new durable position.
+    /// Applies the outcome of a flush and returns the new durable position.
     ///
     /// # Errors
-    /// A write or sync failed, now or earlier: the durable position stays where it was.
+    /// A write or sync failed, now or earlier. The durable position does not advance.
     pub fn on_flushed(&mut self, outcome: FlushOutcome<D>) -> Result<Lsn, Poisoned> {
         self.in_flight_bytes = 0;
         let FlushOutcome {
@@ -64,7 +64,7 @@ impl<D: Disk> Log<D> {
         } = outcome;
         let stall = match ended {
             Ended::Failed(cause) => {
-                // Kept for the lock only: no job is handed out any more.
+                // Kept only to hold the directory lock; no more jobs are created.
                 self.slots = Some(slots);
                 return Err(self.poison(cause));
             }
@@ -86,12 +86,12 @@ impl<D: Disk> Log<D> {
         Ok(self.durable())
     }
 
-    /// To be called when nothing was appended for a while (a few hundred milliseconds) and from
-    /// time to time while [`Self::room`] is refused.
+    /// Schedules a marker batch that proves the newest records and records the start of the log,
+    /// and a new check for disk space.
     ///
-    /// Lets the log write a marker that proves the newest records to be synced and tells what is
-    /// no longer needed, and lets it look for disk space again. Call [`Self::take_flush`] after it.
-    /// False while something is being written that will leave more to prove: call it again.
+    /// Call it after a few hundred milliseconds without appends, and periodically while
+    /// [`Self::room`] rejects publishes; then call [`Self::take_flush`]. Returns `false` if a
+    /// pending write will need a marker later, in which case call it again.
     pub fn on_idle(&mut self) -> bool {
         if self.space.alarm.is_some() {
             self.space.retry = true;
@@ -103,8 +103,8 @@ impl<D: Disk> Log<D> {
         is_idle || !is_behind || self.poison.is_some()
     }
 
-    /// Somebody waits until [`Self::proven`] has reached `at`, which is not beyond [`Self::end`],
-    /// although no record may lie below it: [`Self::on_idle`] sees to it.
+    /// Requests that [`Self::on_idle`] advance [`Self::proven`] to `at`, even if no record needs
+    /// it. `at` must not exceed [`Self::end`].
     pub fn want_proven(&mut self, at: Lsn) {
         self.marks.wanted = self.marks.wanted.max(at.0);
     }

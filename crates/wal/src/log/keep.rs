@@ -1,4 +1,4 @@
-//! Which segments stay: where the log starts, which older segments are kept, cold ones.
+//! Segment retention: the start of the log, older segments that are kept, and cold segments.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -11,29 +11,29 @@ use crate::error::OpenError;
 use crate::lsn::Lsn;
 use crate::segments::Segment;
 
-/// A file that holds needed data.
+/// A segment file in use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SegmentFile {
-    /// Its first window.
+    /// The first window.
     pub index: u64,
-    /// How many windows it has; more than one for a large record.
+    /// The number of windows; more than one for a large record.
     pub windows: u64,
-    /// Bytes of the file.
+    /// The file length.
     pub bytes: u64,
-    /// A cold segment.
+    /// Whether this is a cold segment.
     pub is_cold: bool,
-    /// It will be replayed: it lies at or behind [`Log::claimed_start`]. Neither this nor a cold
-    /// segment that is still written to goes before that has changed.
+    /// Whether the segment is at or after [`Log::claimed_start`]. Such a segment cannot be freed
+    /// yet, nor can a cold segment that is still being written.
     pub is_replayed: bool,
 }
 
 impl<D: Disk> Log<D> {
-    /// Says which segments still hold something that is needed, after opening and before anything
-    /// else: windows that positions lie in ([`Self::segment_of`]). Segments before the start of the
-    /// log and cold ones that are not among them go; those that will be replayed stay anyway.
+    /// Keeps the segments that cover the `needed` windows ([`Self::segment_of`]) and frees all
+    /// other cold segments and segments before the start. Must be the first call after opening.
     ///
     /// # Errors
-    /// `MissingKept` when one is not there: the log must not be used then, and nothing was freed.
+    /// `MissingKept` if a needed segment is missing. Nothing is freed, and the log must not be
+    /// used.
     pub fn keep_segments(&mut self, needed: &BTreeSet<u64>) -> Result<(), OpenError> {
         let missing = |window: &&u64| self.segments.covering(**window).is_none();
         if let Some(index) = needed.iter().find(missing).copied() {
@@ -52,34 +52,34 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Says that recovery need not read what lies before `at`, which is below [`Self::proven`].
+    /// Lets recovery skip everything before `at`, which must be below [`Self::proven`].
     ///
-    /// The next batch says so on disk (or a marker; see [`Self::on_idle`]); [`Self::claimed_start`]
-    /// moves when that is synced. Segments before it stay until [`Self::free_segment`]. If what was
-    /// appended before this call is lost in a crash, so is this call.
+    /// The next batch or marker ([`Self::on_idle`]) records the new start, and
+    /// [`Self::claimed_start`] advances once that is synced. Earlier segments stay until
+    /// [`Self::free_segment`]. A crash that loses earlier appends also loses this call.
     pub fn set_start(&mut self, at: Lsn) {
-        // Not beyond `at`, even if nothing lies between it and the next segment: a start that is
-        // claimed beyond the caller's position means that the caller's is too old.
+        // Never claim a start beyond `at`, even if no record follows it in its segment: recovery
+        // would treat the caller's position as outdated.
         let window = self.geometry.base(self.geometry.index_of(at.0));
         let start = self.segments.start_for(at.0).min(window);
         self.tail.claims.start = self.tail.claims.start.max(start);
     }
 
-    /// The first position of the segment that recovery begins with, as far as the disk says so.
+    /// The base of the segment at which recovery starts, as recorded on disk.
     ///
-    /// Never beyond what [`Self::set_start`] was given. If it is beyond the position that the log
-    /// was opened from, there was a newer one: records between them may be gone.
+    /// Never beyond the argument of [`Self::set_start`]. If it is beyond the position the log was
+    /// opened from, a newer snapshot existed and the records between may be gone.
     #[must_use]
     pub const fn claimed_start(&self) -> Lsn {
         Lsn(self.marks.start_claimed)
     }
 
-    /// Says that nothing in the segment that has this window is needed any more; says whether there
-    /// is one. A segment with several windows ([`Self::segment_windows`]) goes as a whole.
+    /// Frees the segment that covers `window`, with all its windows ([`Self::segment_windows`]).
+    /// Returns whether such a segment exists.
     ///
-    /// A segment that would still be replayed goes when the log starts behind it, a cold one that
-    /// is
-    /// still written to when that ends without another copy in it. Files go with the next flush.
+    /// A segment that would still be replayed is freed once the start has passed it. An open cold
+    /// segment is freed when it is closed, unless more was copied into it. The next flush releases
+    /// the files.
     pub fn free_segment(&mut self, window: u64) -> bool {
         let is_known = self.segments.covering(window).is_some();
         if is_known {
@@ -90,13 +90,13 @@ impl<D: Disk> Log<D> {
         is_known
     }
 
-    /// All windows of the segment that has this one.
+    /// Returns all windows of the segment that covers `window`.
     #[must_use]
     pub fn segment_windows(&self, window: u64) -> Option<Range<u64>> {
         self.segments.covering(window).map(Segment::windows)
     }
 
-    /// The files that hold needed data: the log's own by age, then the cold ones.
+    /// Returns the segment files in use: log segments oldest first, then cold segments.
     pub fn segment_files(&self) -> impl Iterator<Item = SegmentFile> {
         self.segments.iter().map(|segment| {
             let index = segment.window.index.0;
@@ -111,7 +111,7 @@ impl<D: Disk> Log<D> {
         })
     }
 
-    /// A writer of cold segments; `None` while there is one.
+    /// Creates the cold segment writer, or returns `None` if one exists.
     #[must_use]
     pub fn cold_writer(&mut self) -> Option<ColdWriter<D>> {
         if Arc::strong_count(&self.cold.numbers) > 1 {
@@ -131,7 +131,7 @@ impl<D: Disk> Log<D> {
     pub fn add_cold(&mut self, written: ColdWritten<D>) {
         for part in written.parts {
             let index = part.window.index.0;
-            // Whoever freed it did not know of what was added now.
+            // An earlier request to free the segment does not cover the new data.
             let numbers = part.window.numbers();
             self.frees
                 .windows
@@ -160,8 +160,8 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Takes out the segments that may go now. Those before the start only that a synced batch
-    /// claims: until then a crash brings back a log that reads them.
+    /// Removes the freed segments that can be released now. A log segment must be before a synced
+    /// start, or recovery after a crash would still read it.
     pub(super) fn collect_free(&mut self) {
         if !std::mem::take(&mut self.frees.is_due) {
             return;

@@ -1,4 +1,4 @@
-//! The log: its state, appending, and the figures it shows.
+//! The state of the log, appending and statistics.
 //!
 //! Opening is in `recover`, committing in `commit`, reading in `read`.
 
@@ -26,7 +26,7 @@ use crate::segments::Segments;
 use crate::slots::{Slot, Slots};
 use crate::tail::{Place, ReadBy, Tail};
 
-/// One shard's log. See the crate's head for the flow.
+/// The write-ahead log of one shard. See the crate documentation for an overview.
 pub struct Log<D: Disk> {
     pub(crate) config: Config,
     pub(crate) geometry: Geometry,
@@ -34,9 +34,9 @@ pub struct Log<D: Disk> {
     cache: WriteCache,
     read_cache: ReadCache,
     segments: Segments<D::File>,
-    /// `None` while a flush job is out.
+    /// `None` while a flush job is in flight.
     slots: Option<Box<Slots<D>>>,
-    /// Files to be handed back with the next job.
+    /// Files to recycle with the next job.
     freed: Vec<Slot<D::File>>,
     frees: Frees,
     cold: Cold,
@@ -50,34 +50,33 @@ pub struct Log<D: Disk> {
     poison: Option<Poisoned>,
 }
 
-/// How far the durable log speaks of itself.
+/// Positions recorded by durable batch headers.
 #[derive(Clone, Copy, Debug, Default)]
 struct Marks {
-    /// A durable claim says that everything below is synced: a damage there is corruption.
+    /// A durable header claims that everything below is synced, so damage there is corruption.
     proven: u64,
     /// End of the newest durable batch that holds records.
     records_end: u64,
-    /// Somebody waits until `proven` has come so far, records or not.
+    /// The position that `proven` was requested to reach, even without records.
     wanted: u64,
-    /// What a durable claim says is no longer needed.
+    /// The start of the log according to a durable header.
     start_claimed: u64,
     /// Write a marker with the next flush if nothing else is written.
     marker_due: bool,
 }
 
-/// Which segments may go.
+/// Pending requests to free segments.
 #[derive(Debug, Default)]
 struct Frees {
-    /// These windows.
     windows: BTreeSet<u64>,
-    /// Something has changed since this was last looked at.
+    /// `collect_free` has work to do.
     is_due: bool,
 }
 
-/// What the log knows of the writing of cold segments.
+/// The state of cold segment writing.
 struct Cold {
     numbers: Arc<ColdNumbers>,
-    /// The cold segment that is still written to.
+    /// The cold segment being written.
     open: Option<u64>,
 }
 
@@ -86,76 +85,75 @@ struct Cold {
 struct Space {
     /// Why a file could not be created.
     alarm: Option<Arc<DiskError>>,
-    /// A batch is waiting for a file that could not be made.
+    /// A batch is waiting for a file that could not be created.
     stalled: bool,
     retry: bool,
     spare_count: usize,
     spare_bytes: u64,
 }
 
-/// What recovery hands over.
+/// The result of recovery.
 pub(crate) struct Recovered<D: Disk> {
     pub(crate) slots: Slots<D>,
     pub(crate) segments: Segments<D::File>,
     pub(crate) epoch: u64,
     pub(crate) place: Place,
-    /// What the files already claim.
+    /// The claims already on disk.
     pub(crate) claims: Claims,
     /// End of the newest batch that holds records.
     pub(crate) records_end: u64,
-    /// The first number that no cold segment has.
+    /// The first unused cold segment number.
     pub(crate) next_cold: u64,
 }
 
-/// Takes each record at recovery: its position and its bytes.
+/// The recovery callback, called with the position and bytes of each record.
 pub type Replay<'a> = dyn FnMut(Lsn, &[u8]) -> Result<(), ReplayError> + 'a;
 
-/// Whether publishes can be taken.
+/// Whether there is disk space for publishes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Room {
-    /// Yes.
+    /// Publishes can be accepted.
     Ok,
-    /// No file can be created ([`Log::room_error`] says why): refuse what adds data; acks and
-    /// reclaim still go on in the reserve.
+    /// No file can be created (see [`Log::room_error`]). Reject requests that add data; acks and
+    /// reclamation continue in the reserve.
     PublishRefused,
 }
 
-/// Figures of a log.
+/// Log statistics.
 #[derive(Clone, Debug)]
 pub struct LogStats {
-    /// Segments that hold needed data: replayed, kept and cold ones.
+    /// Segments in use: replayed, kept and cold.
     pub segments: usize,
-    /// Bytes of all files, spare ones included, as far as they are durable.
+    /// Bytes of all durable files, including spares.
     pub bytes_on_disk: u64,
     /// Free files ready for use.
     pub spare: usize,
-    /// Bytes of batches in memory: written ones kept for reading, and read back ones.
+    /// Bytes in the write and read caches.
     pub cached_bytes: usize,
     /// Appended and not yet durable.
     pub undurable_bytes: usize,
     /// See [`Log::durable`].
     pub durable: Lsn,
-    /// Why the log has stopped, if it has.
+    /// The error that stopped the log, if any.
     pub poisoned: Option<Poisoned>,
 }
 
 impl<D: Disk> Log<D> {
-    /// Opens the log in the directory of `disk`; an empty directory becomes a new log.
+    /// Opens the log in the directory of `disk`, or creates one if the directory is empty.
     ///
-    /// Calls `replay` for every valid record from `from` on (0 for all), but none that lies before
-    /// the segment that the log claims to start with ([`Self::claimed_start`]), in order, with its
-    /// position and bytes. Then a new epoch is begun in a new segment, to which a tail that was
-    /// not proven to be synced has been copied: what was replayed is durable when this returns,
-    /// and nothing else of the old tail can come back. The log goes on to claim the start that it
-    /// had; [`Self::set_start`] moves it to `from`.
+    /// Calls `replay` in order for every valid record from `from` (0 for all) or from
+    /// [`Self::claimed_start`], whichever is later. A new epoch then begins in a new segment, into
+    /// which the unproven tail is copied. On return every replayed record is durable, and nothing
+    /// else from the old tail can reappear. The claimed start is unchanged until
+    /// [`Self::set_start`].
     ///
     /// Records above [`Self::proven`] may get new positions; `replay` sees the new ones.
     ///
-    /// Segments before the start and cold ones are held, unread, until [`Self::keep_segments`] says
-    /// which of them are needed; the caller must call it, once, before anything else.
+    /// Cold segments and segments before the start are held unread. The caller must call
+    /// [`Self::keep_segments`] once, before any other method.
     ///
     /// # Errors
-    /// See [`OpenError`]. Nothing unreadable is ever taken for empty.
+    /// See [`OpenError`]. Unreadable data is never treated as empty.
     pub fn open(
         disk: Arc<D>,
         config: Config,
@@ -229,26 +227,25 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Adds a record and returns its position. Memory only; never waits.
+    /// Appends a record in memory and returns its position. Never blocks.
     ///
-    /// The record is durable once [`Self::durable`] has reached what [`Self::end`] is right after
-    /// this call. Empty records are allowed. The caller bounds what is pending
-    /// ([`Self::pending_bytes`]).
+    /// The record is durable once [`Self::durable`] reaches the value of [`Self::end`] right after
+    /// this call. Empty records are allowed. The caller must bound [`Self::pending_bytes`].
     ///
-    /// Cost: one copy of the record, and its checksum when the batch is sealed.
+    /// Costs one copy of the record, and its checksum when the batch is sealed.
     ///
     /// # Errors
-    /// `TooLarge` (nothing happened), `Poisoned` (open the log again).
+    /// `TooLarge` (nothing was appended) or `Poisoned` (reopen the log).
     #[inline]
     pub fn append(&mut self, record: &[u8]) -> Result<Lsn, AppendError> {
         self.append_for(record, ReadBy::Anybody)
     }
 
-    /// The same for a record that only recovery is expected to read: it keeps no batch in the
-    /// cache. It can be read all the same, from the disk.
+    /// Like [`Self::append`], for a record that only recovery is expected to read. It does not keep
+    /// its batch in the cache, but can still be read from disk.
     ///
     /// # Errors
-    /// Those of [`Self::append`].
+    /// See [`Self::append`].
     #[inline]
     pub fn append_uncached(&mut self, record: &[u8]) -> Result<Lsn, AppendError> {
         self.uncached_bytes += record.len() as u64;
@@ -286,10 +283,10 @@ impl<D: Disk> Log<D> {
         Lsn(self.durable)
     }
 
-    /// Everything below this position is also known to be durable by what the disk itself says,
-    /// so that damage there is seen as corruption and positions there never change. Follows
-    /// [`Self::durable`] by one commit, or by an idle marker. (Whoever later refers to positions
-    /// from outside the log, as a snapshot does, may only refer to positions below this.)
+    /// Everything below this position is marked as synced by a durable batch header, so damage
+    /// there is detected as corruption and positions there never change. Trails [`Self::durable`]
+    /// by one commit or idle marker. Snapshots and other external references may only use positions
+    /// below it.
     #[must_use]
     pub const fn proven(&self) -> Lsn {
         Lsn(self.marks.proven)
@@ -301,13 +298,13 @@ impl<D: Disk> Log<D> {
         self.tail.pending_bytes()
     }
 
-    /// Bytes in the flush job that is out; 0 when none is.
+    /// Bytes in the flush job in flight, or 0.
     #[must_use]
     pub const fn in_flight_bytes(&self) -> usize {
         self.in_flight_bytes
     }
 
-    /// The segment window that a position lies in.
+    /// The segment window that contains `at`.
     #[must_use]
     pub const fn segment_of(&self, at: Lsn) -> SegmentIndex {
         self.geometry.index_of(at.0)
@@ -319,7 +316,7 @@ impl<D: Disk> Log<D> {
         Lsn(self.segments.oldest().unwrap_or(self.durable))
     }
 
-    /// Whether publishes can be taken.
+    /// Whether there is disk space for publishes.
     #[must_use]
     pub const fn room(&self) -> Room {
         if self.space.alarm.is_some() {
@@ -329,16 +326,16 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Why [`Self::room`] refuses publishes, if it does.
+    /// The error that makes [`Self::room`] reject publishes, if any.
     #[must_use]
     pub fn room_error(&self) -> Option<&DiskError> {
         self.space.alarm.as_deref()
     }
 
     /// Whether `bytes` more can be written without the reserve. A record that waits for space
-    /// holds up every record behind it, including the acks that would free space.
+    /// blocks all later records, including the acks that would free space.
     ///
-    /// Asks the disk only when the segment that was created ahead does not suffice.
+    /// Queries the disk only if the preallocated segment is too small.
     #[must_use]
     pub fn has_room_for(&self, bytes: usize) -> bool {
         let (bytes, payload_max) = (bytes as u64, self.segment_bytes() - 2 * BLOCK_BYTES);
@@ -346,12 +343,13 @@ impl<D: Disk> Log<D> {
         if undurable <= payload_max {
             return true;
         }
-        // A start after a crash copies the unproven tail, and no spare file holds a jumbo segment.
+        // Crash recovery copies the unproven tail, and a jumbo segment does not fit in a spare
+        // file.
         let copy = if bytes > payload_max { bytes } else { 0 };
         self.disk_has(undurable + copy + self.config.keep_free_bytes)
     }
 
-    /// Whether the disk has `bytes` free now, or does not say.
+    /// Whether the disk has `bytes` free. Returns `true` if the free space is unknown.
     #[must_use]
     pub fn disk_has(&self, bytes: u64) -> bool {
         self.disk.free_bytes().is_none_or(|free| free >= bytes)
@@ -377,13 +375,13 @@ impl<D: Disk> Log<D> {
         self.read_cache.trim();
     }
 
-    /// Why the log has stopped, if it has.
+    /// The error that stopped the log, if any.
     #[must_use]
     pub const fn poisoned(&self) -> Option<&Poisoned> {
         self.poison.as_ref()
     }
 
-    /// Figures for operators.
+    /// Returns the log's statistics.
     #[must_use]
     pub fn stats(&self) -> LogStats {
         LogStats {
@@ -397,10 +395,10 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Checks what must always hold.
+    /// Checks the internal invariants.
     ///
     /// # Panics
-    /// When it does not: a bug in this crate.
+    /// If one is violated, which is a bug in this crate.
     pub fn assert_invariants(&self) {
         let end = self.tail.end();
         assert!(
@@ -424,6 +422,6 @@ impl<D: Disk> Log<D> {
     }
 }
 
-/// Chunks kept for reuse beyond those that fill the cache: one open, one in flight and its
-/// double, and one that a reader is slow to let go.
+/// Chunks kept for reuse in addition to those in the cache: one open, two for the flush in flight,
+/// and one held by a slow reader.
 const CHUNKS_BEYOND_CACHE: usize = 4;

@@ -1,4 +1,4 @@
-//! Reading bytes of records, from memory or back from disk.
+//! Reading records from the caches or from disk.
 
 use bytes::Bytes;
 
@@ -11,14 +11,13 @@ use crate::lsn::{Lsn, in_memory};
 use crate::segments::Segment;
 
 impl<D: Disk> Log<D> {
-    /// `len` bytes at `at`, all inside one record.
+    /// Reads `len` bytes at `at`, which must be within one record.
     ///
-    /// From memory where possible, without copying (bytes of the batch that is still open are
-    /// copied); otherwise the whole batch is read back, checked and kept for the next reads, with
-    /// some small batches after it. Blocks on the disk in that case only.
+    /// Cached bytes are not copied, except from the open batch. A cache miss blocks on the disk:
+    /// the whole batch is read, verified and cached, along with some small batches after it.
     ///
-    /// The result shares a buffer of up to a chunk (1 MiB by default) or one large record: hold
-    /// it until it is sent, and copy it if it is to stay longer.
+    /// The result shares a buffer of up to one chunk (1 MiB by default) or one large record. Copy
+    /// it if it is needed after it has been sent.
     ///
     /// # Errors
     /// See [`ReadError`].
@@ -27,9 +26,9 @@ impl<D: Disk> Log<D> {
         Ok(found.into_range(at.0, len))
     }
 
-    /// Like [`Self::read`], but gives all of the buffer that holds the bytes, with the position of
-    /// its first byte: who reads many neighbours finds them there without asking again. Only bytes
-    /// of records mean something; batch headers and padding lie between them.
+    /// Like [`Self::read`], but returns the whole buffer and the position of its first byte, so
+    /// that the caller can read neighbouring records from it. The buffer also contains batch
+    /// headers and padding.
     ///
     /// # Errors
     /// See [`ReadError`].
@@ -38,7 +37,7 @@ impl<D: Disk> Log<D> {
         Ok((Lsn(found.position), found.batch))
     }
 
-    /// Like [`Self::read`], but `None` where it would have to go to the disk.
+    /// Like [`Self::read`], but returns `None` on a cache miss.
     pub fn read_cached(&mut self, at: Lsn, len: u32) -> Option<Bytes> {
         let found = self.find_cached(at, len)?;
         Some(found.into_range(at.0, len))
@@ -116,7 +115,7 @@ fn read_run<D: Disk>(
                 batches.push((next, rest.slice(..batch_bytes)));
                 next = header.end();
             }
-            // A bad batch matters to whoever asks for it, not to the one before.
+            // A damaged batch in the read-ahead must not fail this read.
             Err(_) if next > at => break,
             Err(bad) => {
                 return Err(ReadError::Corrupt(Corruption {

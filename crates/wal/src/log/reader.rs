@@ -1,4 +1,4 @@
-//! Reading old parts of the log from another thread, while the log goes on.
+//! Reading older parts of the log from another thread.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,14 @@ use crate::format::Seed;
 use crate::lsn::Lsn;
 use crate::segments::Segment;
 
-/// Memory for what was read last.
+/// Size of the reader's cache.
 const CACHE_BYTES: usize = 8 << 20;
 
-/// The segments that the log had when this was made. Make it when what is to be read is on disk,
-/// and
-/// free none of its segments meanwhile: what was freed may be written over, and is then refused as
-/// damaged.
+/// Reads the segments that the log had when the reader was created. Create it once the data is
+/// durable, and free no segment while it is in use: a freed segment may be overwritten and then
+/// reads as corrupt.
 pub struct LogReader<D: Disk> {
-    /// By the position of their first byte.
+    /// Keyed by base position.
     segments: BTreeMap<u64, Segment<D::File>>,
     log_id: u128,
     read_ahead_bytes: usize,
@@ -28,10 +27,10 @@ pub struct LogReader<D: Disk> {
 }
 
 impl<D: Disk> Log<D> {
-    /// What reads the present segments, on any thread.
+    /// Creates a reader of the current segments for use on any thread.
     #[must_use]
     pub fn reader(&self) -> LogReader<D> {
-        // Without the tables of batches, which go on growing: batches are looked for.
+        // The batch tables keep growing, so the reader searches for batches instead.
         let segments = self.segments.iter().map(|segment| {
             let slot = segment.slot.clone();
             let copy = Segment::unread(self.geometry, segment.window, segment.epoch, slot);
@@ -47,12 +46,11 @@ impl<D: Disk> Log<D> {
 }
 
 impl<D: Disk> LogReader<D> {
-    /// `len` bytes at `at`, all inside one record that was durable when this was made. Blocks on
-    /// the
-    /// disk.
+    /// Reads `len` bytes at `at`, within one record that was durable when the reader was created.
+    /// Blocks on the disk.
     ///
     /// # Errors
-    /// See [`ReadError`]; `Reclaimed` when the log did not have the segment.
+    /// See [`ReadError`]; `Reclaimed` if the log did not have the segment.
     pub fn read(&mut self, at: Lsn, len: u32) -> Result<Bytes, ReadError> {
         if let Some(found) = self.cache.find(at.0, len) {
             return Ok(found.into_range(at.0, len));

@@ -1,11 +1,9 @@
-//! Reading a segment of which no table of batches was made: the batch is looked for.
+//! Reading from a segment that has no batch table.
 //!
-//! From the block of the first byte asked for backwards, to a header that is whole, stands at its
-//! own
-//! position and says that its batch holds the bytes. A batch may hold a copy of another one's
-//! header
-//! in a record: its position is not that of the copy. And whatever header is taken, the bytes
-//! returned are those at the position asked for, and a checksum over them matches.
+//! The search goes backwards from the block of the first requested byte to an intact header that
+//! records its own position and covers the bytes. A copy of a header inside a record fails the
+//! position check. Whichever header is found, the returned bytes are those at the requested
+//! position and are covered by a valid checksum.
 
 use bytes::Bytes;
 
@@ -16,9 +14,9 @@ use crate::format::{BATCH_HEADER_BYTES, BLOCK_BYTES, BadBatch, BatchHeader, Seed
 use crate::lsn::in_memory;
 use crate::segments::Segment;
 
-/// Reads and checks the batch that holds `len` bytes at `at`, and some after it.
+/// Reads and verifies the batch that holds `len` bytes at `at`, and some after it.
 ///
-/// Reading on from where a run ended takes one read and no search.
+/// Continuing at the end of the previous run takes one read and no search.
 pub(super) fn read_run<F: DiskFile>(
     segment: &Segment<F>,
     seed: Seed,
@@ -38,7 +36,7 @@ pub(super) fn read_run<F: DiskFile>(
     let mut damaged: Option<(u64, BadBatch)> = None;
     let mut headers = Headers::default();
     while block >= first {
-        // The first look is the read itself: it is nearly always the right place.
+        // Read the first candidate directly: it is nearly always the right block.
         let is_candidate = block + BLOCK_BYTES > at || headers.may_cover(&search, block, first)?;
         if is_candidate {
             match search.try_batch(block)? {
@@ -86,14 +84,14 @@ impl<F: DiskFile> Search<'_, F> {
         BatchHeader::decode(bytes, self.seed, self.segment.epoch, position)
     }
 
-    /// Whether the records of a batch with this header hold the bytes, and the file the batch.
+    /// Whether the batch covers the requested bytes and fits in the file.
     fn holds(&self, header: &BatchHeader) -> bool {
         let records = header.position + BATCH_HEADER_BYTES as u64;
         let in_file = header.end() - self.segment.base <= self.segment.slot.bytes;
         in_file && records <= self.at && self.end <= records + u64::from(header.body_bytes)
     }
 
-    /// Reads the batch at `position` and those behind it, if it holds the bytes.
+    /// Reads the batch at `position` and the following ones, if it covers the requested bytes.
     fn try_batch(&self, position: u64) -> Result<Tried, ReadError> {
         let mut bytes = Vec::new();
         self.read_on(
@@ -133,9 +131,9 @@ impl<F: DiskFile> Search<'_, F> {
         }))
     }
 
-    /// Checks the batch at `end` in the run that `bytes` are from `position` on, and says where it
-    /// ends. One that was cut off by the read is completed, unless it is long: it would be read
-    /// again next, and a drain is to read each byte about once.
+    /// Verifies the batch at `end` and returns its end. `bytes` holds the run from `position`. A
+    /// partly read batch is completed unless it is large, so that draining a queue reads each byte
+    /// about once.
     fn next_batch(
         &self,
         position: u64,
@@ -144,7 +142,7 @@ impl<F: DiskFile> Search<'_, F> {
     ) -> Result<Option<u64>, ReadError> {
         let skip = in_memory(end - position);
         let rest = bytes.get(skip..).unwrap_or_default();
-        // A bad batch matters to whoever asks for it, not to the one before.
+        // A damaged batch in the read-ahead must not fail this read.
         let Ok(header) = self.header(rest, end) else {
             return Ok(None);
         };
@@ -158,7 +156,7 @@ impl<F: DiskFile> Search<'_, F> {
         Ok(header.body(self.seed, rest).is_ok().then(|| header.end()))
     }
 
-    /// Reads on until there are `wanted` bytes from `position` on, or the file ends.
+    /// Extends `bytes` to `wanted` bytes from `position`, or to the end of the file.
     fn read_on(&self, position: u64, bytes: &mut Vec<u8>, wanted: usize) -> Result<(), ReadError> {
         let have = bytes.len();
         if have < wanted {
@@ -179,7 +177,7 @@ impl<F: DiskFile> Search<'_, F> {
     }
 }
 
-/// The blocks before the one asked for, read in growing pieces from the back.
+/// The blocks before the requested one, read backwards in growing pieces.
 #[derive(Default)]
 struct Headers {
     bytes: Vec<u8>,
@@ -187,7 +185,7 @@ struct Headers {
 }
 
 impl Headers {
-    /// Whether the header of a batch that holds the bytes stands at `block`.
+    /// Whether `block` starts with the header of a batch that covers the requested bytes.
     fn may_cover<F: DiskFile>(
         &mut self,
         search: &Search<'_, F>,

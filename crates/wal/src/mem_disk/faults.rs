@@ -1,14 +1,14 @@
-//! Counting calls, and the calls that are to fail.
+//! Call counting and fault injection.
 
 use std::collections::BTreeMap;
 use std::io;
 
 use crate::disk::DiskCall;
 
-/// What happens to a call.
+/// A fault injected into a disk call.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
-    /// It fails and does nothing.
+    /// The call fails without effect.
     Fail(io::ErrorKind),
     /// A read or write handles this many bytes only (at least one).
     Short(usize),
@@ -29,7 +29,7 @@ impl Faults {
         self.planned.insert((call, number), fault);
     }
 
-    /// Counts a call and says what is to happen to it.
+    /// Counts a call and returns its planned fault, if any.
     pub(super) fn count(&mut self, call: DiskCall) -> Option<Fault> {
         self.total += 1;
         let number = self.calls.entry(call).or_default();

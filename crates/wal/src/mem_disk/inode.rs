@@ -1,4 +1,4 @@
-//! One file's content: what readers see, what is on disk, and the writes in between.
+//! The content of one file: the visible bytes, the synced bytes and the unsynced writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,9 +14,9 @@ pub(super) struct Inode {
     synced: Vec<u8>,
     /// Not synced, in order.
     writes: Vec<Write>,
-    /// Written before a sync that failed, by sector: can be read, may or may not be on disk.
+    /// Sectors written before a failed sync. They are readable but may not be on disk.
     doubtful: BTreeMap<usize, Write>,
-    /// Offsets of bytes that are read with a bit turned, until they are written again.
+    /// Offsets of bytes that read with a flipped bit until they are rewritten.
     rotten: BTreeSet<usize>,
 }
 
@@ -26,7 +26,7 @@ struct Write {
 }
 
 impl Inode {
-    /// A file that is on disk as it is.
+    /// Creates a file whose content is already synced.
     pub(super) fn synced(content: &[u8]) -> Self {
         Self {
             seen: content.to_vec(),
@@ -58,12 +58,12 @@ impl Inode {
         count
     }
 
-    /// From now on this byte is read with a bit turned.
+    /// Makes the byte at `offset` read with a flipped bit.
     pub(super) fn rot(&mut self, offset: usize) {
         self.rotten.insert(offset);
     }
 
-    /// Every byte is read as it is.
+    /// Undoes all bit rot.
     pub(super) fn mend(&mut self) {
         self.rotten.clear();
     }
@@ -100,7 +100,7 @@ impl Inode {
         self.synced.resize(self.seen.len(), 0);
         for write in std::mem::take(&mut self.writes) {
             write.apply_within(&mut self.synced);
-            // A sector that is written again is written whole, with what was doubtful in it.
+            // Rewriting part of a sector also persists the doubtful data in it.
             for sector in write.sectors() {
                 if let Some(doubtful) = self.doubtful.remove(&sector.number()) {
                     doubtful.apply_within(&mut self.synced);
@@ -155,7 +155,7 @@ impl Write {
         }
     }
 
-    /// The same write in pieces that each lie in one sector.
+    /// Splits the write at sector boundaries.
     fn sectors(&self) -> Vec<Self> {
         let mut sectors = Vec::new();
         let mut offset = self.offset;

@@ -1,14 +1,14 @@
-//! A disk in memory that can crash, fail and fill up, for tests and the simulator.
+//! An in-memory disk that can crash, fail and fill up, for tests and the simulator.
 //!
-//! Everything is decided by the seed and the order of calls. What it promises of a real disk, and
-//! nothing more:
-//! - `sync_data` makes a file's content and length survive, `sync_dir` the names. What was not
-//!   synced survives a [`MemDisk::crash`] in part: each 512-byte sector of each write, each length
-//!   and each change of a name by its own draw, so writes are lost, torn and reordered.
-//! - A sector is written whole or not at all.
-//! - After a failed `sync_data` the data written before can still be read, but later syncs do
-//!   not save it (as Linux does: the pages count as clean).
-//! - Content that was synced is never lost; [`MemDisk::set_content`] is there to damage it.
+//! Its behaviour depends only on the seed and the order of calls. It assumes only this of a real
+//! disk:
+//! - `sync_data` makes a file's content and length durable, and `sync_dir` the names. In a
+//!   [`MemDisk::crash`] each unsynced 512-byte sector, length and name change survives at random,
+//!   so writes are lost, torn and reordered.
+//! - A sector is written atomically.
+//! - After a failed `sync_data` the written data is still readable, but later syncs do not persist
+//!   it (as on Linux, which marks the pages clean).
+//! - Synced content is never lost. Use [`MemDisk::set_content`] to damage it.
 
 mod faults;
 mod inode;
@@ -21,10 +21,10 @@ use crate::disk::{Disk, DiskCall, DiskFile, EMFILE};
 pub use faults::Fault;
 use state::State;
 
-/// A handle on a disk in memory; clones share the disk.
+/// A handle to an in-memory disk. Clones share the disk.
 ///
-/// After [`Self::crash`], [`Self::kill`] or [`Self::restart`] the file operations of older handles
-/// and their files fail; take the handle that the call returns. The control methods work on any.
+/// After [`Self::crash`], [`Self::kill`] or [`Self::restart`], file operations on older handles and
+/// their files fail; use the returned handle. The control methods work on any handle.
 #[derive(Clone)]
 pub struct MemDisk {
     state: Arc<Mutex<State>>,
@@ -41,15 +41,14 @@ impl MemDisk {
         }
     }
 
-    /// Power loss: what was not synced is lost, torn or kept as the seed has it; all handles die.
-    /// Pending faults and a pending [`Self::crash_after`] are forgotten. Returns a new handle.
+    /// Simulates a power loss: unsynced data is lost, torn or kept according to the seed. Cancels
+    /// pending faults and [`Self::crash_after`], and returns a new handle.
     #[must_use = "older handles no longer work"]
     pub fn crash(&self) -> Self {
         self.next_life(State::lose_unsynced)
     }
 
-    /// The process is killed, the machine goes on: all writes so far stay readable, and are still
-    /// not synced. Returns a new handle.
+    /// Simulates killing the process: all writes stay readable but unsynced. Returns a new handle.
     #[must_use = "older handles no longer work"]
     pub fn kill(&self) -> Self {
         self.next_life(|_| {})
@@ -61,24 +60,24 @@ impl MemDisk {
         self.lock_state().crash_after(operations);
     }
 
-    /// Whether a [`Self::crash_after`] has struck.
+    /// Whether a [`Self::crash_after`] has triggered.
     #[must_use]
     pub fn is_down(&self) -> bool {
         self.lock_state().is_down()
     }
 
-    /// Power comes back: the same as [`Self::crash`].
+    /// Restores power. Equivalent to [`Self::crash`].
     #[must_use = "older handles no longer work"]
     pub fn restart(&self) -> Self {
         self.crash()
     }
 
-    /// Lets the `nth` call (1 is the next) of this kind from now fail or fall short.
+    /// Injects `fault` into the `nth` call of this kind from now; 1 is the next call.
     pub fn inject(&self, call: DiskCall, nth: u64, fault: Fault) {
         self.lock_state().faults.inject(call, nth, fault);
     }
 
-    /// How much fits on the disk, in bytes of all files; `None` for no limit.
+    /// Limits the total size of all files; `None` for no limit.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.lock_state().capacity = bytes;
     }
@@ -94,8 +93,8 @@ impl MemDisk {
         self.lock_state().used_bytes()
     }
 
-    /// Makes `sync_data` and `sync_dir` do nothing and report success: a check of a test's own
-    /// sharpness, which must then fail.
+    /// Makes `sync_data` and `sync_dir` succeed without syncing, to verify that a test detects data
+    /// loss.
     pub fn set_lying(&self, is_lying: bool) {
         self.lock_state().is_lying = is_lying;
     }
@@ -130,24 +129,22 @@ impl MemDisk {
         self.lock_state().content(name)
     }
 
-    /// Puts a file with this content on the disk, synced, whatever was there: for fixtures and
-    /// for damaging a file.
+    /// Creates or replaces a synced file, for fixtures and for damaging a file.
     pub fn set_content(&self, name: &str, content: &[u8]) {
         self.lock_state().set_content(name, content);
     }
 
-    /// Flips a bit of a file in place, under the feet of whoever has it open.
+    /// Flips a bit of a file in place. Open handles see the change.
     pub fn damage(&self, name: &str, offset: usize) {
         self.lock_state().damage(name, offset);
     }
 
-    /// A bit of a file turns under the feet of whoever reads it, until [`Self::mend`], or until the
-    /// byte is written again.
+    /// Makes a byte read with a flipped bit until [`Self::mend`] or until it is rewritten.
     pub fn rot(&self, name: &str, offset: usize) {
         self.lock_state().rot(name, offset);
     }
 
-    /// Takes back every [`Self::rot`].
+    /// Undoes every [`Self::rot`].
     pub fn mend(&self) {
         self.lock_state().mend();
     }
@@ -163,7 +160,7 @@ impl MemDisk {
     }
 
     fn lock_state(&self) -> MutexGuard<'_, State> {
-        // A panic in another test thread while it held the lock says nothing about the state.
+        // A panic in another test thread does not invalidate the state.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -174,7 +171,7 @@ pub struct MemFile {
     inode: u64,
 }
 
-/// The lock of a [`MemDisk`]; released when dropped or when the disk starts a new life.
+/// The lock of a [`MemDisk`]. Released on drop, crash or kill.
 pub struct MemLock {
     disk: MemDisk,
 }
@@ -286,7 +283,7 @@ impl DiskFile for MemFile {
                 Ok(())
             }
             Err(e) => {
-                // A machine that has stopped does not try.
+                // No sync is attempted once the machine is down.
                 if is_working {
                     state.inode(self.inode)?.fail_sync();
                 }

@@ -1,4 +1,4 @@
-//! The disk behind all handles: names, files, faults, and the draws of a crash.
+//! The state shared by all handles: names, files, faults and the random source for crashes.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -10,7 +10,6 @@ use super::faults::{Fault, Faults};
 use super::inode::Inode;
 use crate::disk::DiskCall;
 
-/// The shared state of a `MemDisk`.
 pub(super) struct State {
     random: Random,
     inodes: BTreeMap<u64, Inode>,
@@ -25,14 +24,14 @@ pub(super) struct State {
     pub(super) files_max: Option<usize>,
     pub(super) bytes_read: u64,
     operations_left: Option<u64>,
-    /// Handles of earlier lives no longer work.
+    /// Incremented on each crash or kill to invalidate older handles.
     life: u64,
     is_locked: bool,
 }
 
 type Names = BTreeMap<String, u64>;
 
-/// A change of the directory that survives a crash whole or not at all.
+/// An atomic change to the directory.
 enum NameChange {
     Create(String, u64),
     Remove(String),
@@ -63,12 +62,12 @@ impl State {
         }
     }
 
-    /// Counts a call; fails if it is to fail.
+    /// Counts a call and applies its planned fault.
     pub(super) fn begin(&mut self, life: u64, call: DiskCall) -> io::Result<()> {
         self.begin_sized(life, call, 0).map(|_| ())
     }
 
-    /// The same for a call on `len` bytes; returns how many it may handle.
+    /// Like `begin`, for a call on `len` bytes. Returns how many bytes it may transfer.
     pub(super) fn begin_sized(
         &mut self,
         life: u64,
@@ -98,7 +97,7 @@ impl State {
         self.operations_left == Some(0)
     }
 
-    /// Whether a call of a handle of this life reaches the disk.
+    /// Whether a call on a handle of this generation reaches the disk.
     pub(super) fn is_working(&self, life: u64) -> bool {
         life == self.life && !self.is_down()
     }
@@ -200,7 +199,7 @@ impl State {
             .map(|capacity| capacity.saturating_sub(self.used_bytes()))
     }
 
-    /// Files without a name count no more, although an open handle may keep one.
+    /// Excludes unlinked files, even if they are still open.
     pub(super) fn used_bytes(&self) -> u64 {
         self.names
             .values()
@@ -275,7 +274,7 @@ impl NameChange {
     }
 }
 
-/// The draws of one disk: SplitMix64 (public domain algorithm by S. Vigna).
+/// The disk's random source: SplitMix64 (public domain algorithm by S. Vigna).
 pub(super) struct Random(SplitMix64);
 
 impl Random {

@@ -1,8 +1,8 @@
-//! Taking the unproven tail into the first segment of the new epoch.
+//! Copies the unproven tail into the first segment of the new epoch.
 //!
-//! What can be read of the tail now may be in the page cache only, and not on disk even after
-//! another sync (an earlier sync may have failed). And behind a torn batch there may be whole ones
-//! that would seem to follow once the hole is filled. Copying under a new epoch ends both.
+//! After a failed sync the tail may exist only in the page cache, and another sync would not
+//! persist it. Intact batches after a torn one could also become valid again once the hole is
+//! overwritten. Copying under a new epoch solves both problems.
 
 use super::chain::Live;
 use super::reader::SegmentReader;
@@ -15,7 +15,7 @@ use crate::lsn::{Geometry, SegmentIndex, in_memory};
 use crate::slots::{Slot, Slots, sync};
 use crate::tail::Place;
 
-/// Where the log goes on.
+/// The segment and epoch in which the log continues.
 pub(super) struct Move {
     pub(super) geometry: Geometry,
     pub(super) index: SegmentIndex,
@@ -32,10 +32,10 @@ pub(super) struct Carried<F> {
     pub(super) carried: bool,
 }
 
-/// Makes the new segment, with the tail in it, and makes it count.
+/// Creates the new segment, copies the tail into it and activates it.
 ///
-/// In this order, each step synced: a spare header that uses up the epoch, so that another
-/// attempt takes a higher one; the batches; the header that makes the file part of the log.
+/// Each step is synced, in this order: a spare header that consumes the epoch, so that a retry uses
+/// a higher one; the batches; the header that makes the file part of the log.
 pub(super) fn carry<D: Disk>(
     slots: &mut Slots<D>,
     config: &Config,
@@ -93,7 +93,7 @@ fn copy_batches<F: DiskFile>(
     let mut bytes = Vec::new();
     for from in &old.scan.unproven {
         let (header, records) = reader.batch(*from)?.map_err(|bad| {
-            // It was valid a moment ago.
+            // The batch was valid during the tail scan.
             old.newest.corrupt(*from, bad.describe().to_owned())
         })?;
         let body = Body {

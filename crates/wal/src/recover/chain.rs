@@ -1,4 +1,4 @@
-//! Which segments make up the log: each names where the log ends in the one before it.
+//! The chain of segments: each header records where the log ends in the previous segment.
 
 use super::as_live;
 use super::inventory::Found;
@@ -9,7 +9,7 @@ use crate::segments::Segment;
 use crate::slots::Slot;
 use crate::tail::Window;
 
-/// A file whose header says that it is a segment.
+/// A file whose header marks it as a segment.
 pub(super) struct Live<F> {
     pub(super) window: Window,
     pub(super) base: u64,
@@ -24,12 +24,12 @@ impl<F> Live<F> {
         self.base + self.window.span as u64 * geometry.segment_bytes()
     }
 
-    /// The segment, to be kept without reading it.
+    /// Converts to a segment that is kept without being read.
     pub(super) fn into_unread(self, geometry: Geometry) -> Segment<F> {
         Segment::unread(geometry, self.window, self.header.epoch, self.slot)
     }
 
-    /// A corruption of this file at log position `at`.
+    /// Builds a corruption error for log position `at` in this file.
     pub(super) fn corrupt(&self, at: u64, detail: String) -> OpenError {
         OpenError::Corrupt(Corruption {
             file: self.slot.name.clone(),
@@ -39,12 +39,11 @@ impl<F> Live<F> {
     }
 }
 
-/// The segments that count, and the others.
+/// The segments before the newest, classified.
 pub(super) struct Chain<F> {
-    /// Oldest first, each with the position where the log ends in it; the newest is not among
-    /// them.
+    /// The segments to replay, oldest first, each with its end position. Excludes the newest.
     pub(super) links: Vec<(Live<F>, u64)>,
-    /// Segments that recovery once passed over, because nothing in them was proven.
+    /// Segments that an earlier recovery skipped because nothing in them was proven.
     pub(super) passed_over: Vec<Live<F>>,
     /// Segments before the start of the log, by index.
     pub(super) held: Vec<Live<F>>,
@@ -68,7 +67,7 @@ pub(super) fn sort_files<F>(files: Vec<Found<F>>) -> Result<SortedFiles<F>, Open
     for (one, other) in live.iter().zip(live.iter().skip(1)) {
         if one.window.index == other.window.index {
             let detail = format!(
-                "both this file and {} say they are segment {}",
+                "both this file and {} claim to be segment {}",
                 one.slot.name, one.window.index
             );
             return Err(other.corrupt(other.base, detail));

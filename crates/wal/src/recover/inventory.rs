@@ -1,4 +1,4 @@
-//! Which files are there, and what their headers say.
+//! Lists the log's files and reads their headers.
 
 use std::sync::Arc;
 
@@ -22,11 +22,11 @@ pub(super) struct Files<F> {
     /// Cold segments.
     pub(super) cold: Vec<Found<F>>,
     pub(super) next_number: u32,
-    /// The highest epoch that any header names; 0 for none.
+    /// The highest epoch in any header, or 0.
     pub(super) epoch_max: u64,
 }
 
-/// Reads the directory; removes files whose making was interrupted, ignores foreign ones.
+/// Reads the directory. Removes partly created files and ignores unrelated ones.
 pub(super) fn read<D: Disk>(disk: &D, config: &Config) -> Result<Files<D::File>, OpenError> {
     let mut names = disk
         .list()
@@ -55,8 +55,8 @@ pub(super) fn read<D: Disk>(disk: &D, config: &Config) -> Result<Files<D::File>,
             files.cold.push(found);
         }
     }
-    // A process that was killed may have left names that are not on disk yet: without this, a file
-    // that is put to use now could lose its name in a crash.
+    // A killed process may have left unsynced names. Without this sync, a file put to use now could
+    // vanish in a crash.
     disk.sync_dir()
         .map_err(|e| DiskError::new(DiskCall::SyncDir, "", e))?;
     Ok(files)
@@ -76,7 +76,8 @@ pub fn stored_segment_bytes<D: Disk>(disk: &D, log_id: u128) -> Option<u64> {
     })
 }
 
-/// A cold file has the segment of its name; the log's own files have no cold ones.
+/// Checks that a cold file holds the segment its name implies, and that other files hold no cold
+/// segment.
 fn check_place<F>(
     found: &Found<F>,
     cold_number: Option<u64>,

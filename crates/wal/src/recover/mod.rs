@@ -1,8 +1,8 @@
-//! Opening a log: what is there, what of it counts, and a safe place to go on.
+//! Recovery: finds the valid records and a safe position to continue from.
 //!
-//! The order matters, because a crash may come at any point of it and the next attempt must
-//! find the same records. Nothing is overwritten that the old log may still need until the new
-//! segment's header, which takes over, has been synced. See `docs/formats/log.md`, "Recovery".
+//! The order of steps matters: after a crash at any point, the next attempt must find the same
+//! records. Nothing that the old log may need is overwritten until the new segment's header is
+//! synced. See `docs/formats/log.md`, "Recovery".
 
 mod carry;
 mod chain;
@@ -27,7 +27,6 @@ use inventory::Found;
 pub use inventory::stored_segment_bytes;
 use tail_scan::TailScan;
 
-/// Opens the log. See the module head.
 pub(crate) fn open<D: Disk>(
     disk: Arc<D>,
     config: &Config,
@@ -90,7 +89,7 @@ fn begin_log<D: Disk>(
 ) -> Result<Recovered<D>, OpenError> {
     let geometry = Geometry::new(config.segment_bytes);
     if found.epoch > 0 {
-        // A spare that was made while a log was in use: its segments are gone.
+        // This spare was created by a running log, so the log's segments are missing.
         return Err(OpenError::MissingSegment {
             before: Lsn(0),
             named_by: found
@@ -124,17 +123,17 @@ fn begin_log<D: Disk>(
     })
 }
 
-/// What was found of an existing log. Its proven records have been replayed.
+/// An existing log whose proven records have been replayed.
 struct OldLog<F> {
     newest: Live<F>,
     scan: TailScan,
-    /// Those before the start of the log, unread, and then those with proven records, oldest first.
+    /// The unread segments before the start, then those with proven records, oldest first.
     segments: Segments<F>,
     passed_over: Vec<Live<F>>,
     /// Proven end of the log.
     proven_end: u64,
-    /// Where the log starts: where it said so before or, when all of it is replayed, the base of
-    /// the oldest segment, if one has proven records.
+    /// The previously claimed start or, on a full replay, the base of the oldest segment with
+    /// proven records.
     start: Option<u64>,
 }
 
@@ -167,8 +166,8 @@ impl<F: DiskFile> OldLog<F> {
         } else {
             newest.previous_end
         };
-        // Nothing lies between the proven end and the first batch of a segment without a proven
-        // one.
+        // If the newest segment has no proven batch, no record lies between the proven end and its
+        // first batch.
         if from.0 > scan.proven.max(proven_end) {
             return Err(OpenError::EndsEarly {
                 end: Lsn(proven_end),
@@ -191,8 +190,8 @@ impl<F: DiskFile> OldLog<F> {
             segments.push(reader::replay_segment(&newest, end, config, &mut replay)?);
         }
         if from > Lsn(0) {
-            // What lets the caller begin here may be lost before the log says so: what lies between
-            // stays until then.
+            // The caller's snapshot may still be lost, so keep the old start until a new one is
+            // claimed.
             start = Some(scan.start);
         }
         Ok(Self {
@@ -206,7 +205,7 @@ impl<F: DiskFile> OldLog<F> {
     }
 }
 
-/// Passes on the records from `from` on.
+/// Wraps `replay` to skip the records before `from`.
 fn from_on(
     from: Lsn,
     replay: &mut Replay<'_>,
@@ -219,7 +218,7 @@ fn from_on(
     }
 }
 
-/// Begins a new epoch after the old log, taking its unproven tail along.
+/// Begins a new epoch after the old log and copies the unproven tail into it.
 fn go_on<D: Disk>(
     disk: Arc<D>,
     config: &Config,
@@ -280,16 +279,16 @@ fn go_on<D: Disk>(
     })
 }
 
-/// Adds to the spare files what can be overwritten at once, and returns those files that have to
-/// wait until the new segment counts.
+/// Adds the files that can be overwritten now to the spares. Returns those that must wait until the
+/// new segment is active.
 fn sort_leftovers<D: Disk>(
     config: &Config,
     found: &mut Inventory<D>,
     old: &mut OldLog<D::File>,
 ) -> Result<Vec<Slot<D::File>>, OpenError> {
     if !old.passed_over.is_empty() {
-        // It is the newest segment's header that leaves them out, and it may be in the page cache
-        // only, after a sync that failed. Writing it again as it is makes sure of it.
+        // Only the newest segment's header excludes the skipped segments, and after a failed sync
+        // it may exist only in the page cache. Rewrite it to make it durable.
         let slot = &old.newest.slot;
         write_all_at(&*slot.file, 0, &old.newest.header.encode())
             .map_err(|e| DiskError::new(DiskCall::Write, &slot.name, e))?;
@@ -306,7 +305,7 @@ fn sort_leftovers<D: Disk>(
     Ok(odd)
 }
 
-/// Gives up what the old newest segment does not need: all of it, or the unused rest.
+/// Frees the old newest segment, or truncates it to its proven part.
 fn retire<D: Disk>(
     slots: &mut Slots<D>,
     segments: &mut Segments<D::File>,
@@ -317,10 +316,10 @@ fn retire<D: Disk>(
     match segments.last_mut() {
         Some(last) if last.window == newest.window => {
             let needed = proven - geometry.base(newest.window.index);
-            // On a full disk the file stays whole: once freed, it replaces the reserve file that
-            // this start took.
+            // Do not truncate on a full disk: once freed, the file replaces the reserve file that
+            // recovery used.
             let is_cut = needed < last.slot.bytes && slots.has_room_for_spare();
-            // Ignored: a file that stays long only takes space.
+            // A failed truncation only wastes space.
             if is_cut && last.slot.file.set_len(needed).is_ok() {
                 last.slot.bytes = needed;
             }
@@ -337,7 +336,7 @@ fn no_slot(e: NoSlot) -> OpenError {
 
 const FIRST_EPOCH: u64 = 1;
 
-/// A slot file's segment, as its header tells it.
+/// Returns the segment in a slot file, or the slot if it is spare.
 fn as_live<F>(found: Found<F>, geometry: Geometry) -> Result<Live<F>, Slot<F>> {
     match found.header.state {
         SlotState::Spare => Err(found.slot),

@@ -30,7 +30,7 @@ impl<'a, F: DiskFile> SegmentReader<'a, F> {
         }
     }
 
-    /// The header that should stand at `position`; the body is not looked at.
+    /// Decodes the header expected at `position`, without checking the body.
     pub(super) fn header(
         &mut self,
         position: u64,
@@ -46,7 +46,7 @@ impl<'a, F: DiskFile> SegmentReader<'a, F> {
         }
     }
 
-    /// The batch that should stand at `position`, checked.
+    /// Reads and verifies the batch expected at `position`.
     pub(super) fn batch(
         &mut self,
         position: u64,
@@ -56,7 +56,7 @@ impl<'a, F: DiskFile> SegmentReader<'a, F> {
             Err(bad) => return Ok(Err(bad)),
         };
         let offset = position - self.live.base;
-        // Also bounds what is allocated: a header cannot ask for more than the file has.
+        // This also limits the allocation to the file size.
         if offset + header.total_bytes() > self.live.slot.bytes {
             return Ok(Err(BadBatch::Short));
         }

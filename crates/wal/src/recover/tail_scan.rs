@@ -1,4 +1,4 @@
-//! Where the log ends: a torn tail is told from corruption here.
+//! Finds the end of the log and distinguishes a torn tail from corruption.
 
 use super::chain::Live;
 use super::reader::SegmentReader;
@@ -8,17 +8,17 @@ use crate::error::OpenError;
 use crate::format::{BLOCK_BYTES, BadBatch};
 use crate::lsn::Geometry;
 
-/// What the newest segment holds.
+/// The result of scanning the newest segment.
 pub(super) struct TailScan {
     /// Position after the last batch of the unbroken run from the segment's start.
     pub(super) end: u64,
-    /// Everything below was synced, as some batch claims; a batch boundary, at least the first.
+    /// The highest synced position that a batch claims. A batch boundary, at least the first.
     pub(super) proven: u64,
     /// Positions of the batches from `proven` to `end`.
     pub(super) unproven: Vec<u64>,
-    /// Whether those hold any records.
+    /// Whether the unproven batches hold any records.
     pub(super) has_unproven_records: bool,
-    /// Nothing below is needed, as some batch claims.
+    /// The highest start that a batch claims.
     pub(super) start: u64,
 }
 
@@ -30,7 +30,7 @@ struct Seen {
     start: u64,
 }
 
-/// Reads all of the newest segment, also what lies behind the first bad batch.
+/// Scans the whole newest segment, including everything after the first bad batch.
 pub(super) fn scan<F: DiskFile>(newest: &Live<F>, config: &Config) -> Result<TailScan, OpenError> {
     let first = Geometry::new(config.segment_bytes).first_batch(newest.window.index);
     check_length(newest)?;
@@ -64,7 +64,7 @@ pub(super) fn scan<F: DiskFile>(newest: &Live<F>, config: &Config) -> Result<Tai
     conclude(newest, &seen, end, claimed)
 }
 
-/// A segment is allocated whole before it is used; only older ones are ever cut.
+/// A segment is fully allocated before use, and only older segments are truncated.
 fn check_length<F>(newest: &Live<F>) -> Result<(), OpenError> {
     if newest.slot.bytes < newest.header.file_bytes {
         let detail = format!(
@@ -76,8 +76,8 @@ fn check_length<F>(newest: &Live<F>) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Looks behind the bad batch at `hole` for one that was written after `hole` had been synced.
-/// Returns the highest claim found.
+/// Fails if a batch after the bad one at `hole` was written after `hole` was synced. Returns the
+/// highest claim found.
 fn scan_on<F: DiskFile>(
     newest: &Live<F>,
     reader: &mut SegmentReader<'_, F>,

@@ -324,7 +324,7 @@ fn what_only_recovery_reads_leaves_the_cache_once_it_is_durable() {
     flush(&mut log).unwrap();
     assert_eq!(log.stats().cached_bytes, 0);
     assert_eq!(log.read(alone, 5).unwrap(), b"alone"[..]);
-    // One record that is wanted keeps its batch.
+    // One cached record keeps its whole batch in the cache.
     let wanted = log.append(b"wanted").unwrap();
     log.append_uncached(b"beside").unwrap();
     flush(&mut log).unwrap();

@@ -1,4 +1,4 @@
-//! Cold segments: written beside the log, kept as long as they are needed, never replayed.
+//! Cold segments are written alongside the log, kept while needed and never replayed.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -13,7 +13,7 @@ fn records(numbers: std::ops::Range<usize>, len: usize) -> Vec<Bytes> {
     numbers.map(|it| record(it, len).into()).collect()
 }
 
-/// Writes the records into cold segments and ends them.
+/// Writes the records to cold segments and finishes the writer.
 fn write_cold(log: &mut Log<MemDisk>, records: &[Bytes]) -> Vec<Lsn> {
     let mut writer = log.cold_writer().unwrap();
     let places = writer.append(records).unwrap();
@@ -58,7 +58,7 @@ fn copies_are_read_also_after_a_restart_and_never_replayed() {
         for (at, bytes) in places.iter().zip(&all).rev() {
             assert_eq!(log.read(*at, len).unwrap(), bytes);
         }
-        // What comes next has other places.
+        // Later copies get new positions.
         let more = write_cold(&mut log, &all);
         assert!(more[0] > *places.last().unwrap());
     }
@@ -75,7 +75,7 @@ fn a_writer_goes_on_in_its_file_and_the_file_stays_until_it_does_not() {
     let written = writer.sync().unwrap();
     log.add_cold(written);
     let window = log.segment_of(first).0;
-    // Freed while the writer is at it, and then another copy comes.
+    // The segment is freed while open, then receives another copy.
     assert!(log.free_segment(window));
     flush(&mut log).unwrap();
     let second = writer.append(&records(1..2, 30)).unwrap()[0];
@@ -90,7 +90,7 @@ fn a_writer_goes_on_in_its_file_and_the_file_stays_until_it_does_not() {
     assert_eq!(log.segment_windows(window), None);
     flush(&mut log).unwrap();
     assert_eq!(cold_files(&disk).len(), 0);
-    // Freed while the writer is at it, and nothing comes.
+    // The segment is freed while open and receives nothing more.
     let mut writer = log.cold_writer().unwrap();
     let third = writer.append(&records(2..3, 30)).unwrap()[0];
     log.add_cold(writer.sync().unwrap());
@@ -131,7 +131,7 @@ fn what_is_not_needed_goes_at_the_start_and_what_is_missing_is_refused() {
         open(&copy, &tiny()).map(drop),
         Err(OpenError::EndsEarly { .. })
     ));
-    // Under another name it is not what it says it is.
+    // A renamed cold file does not match its header.
     let copy = copy_of(&disk);
     copy.set_content("000077.cold", &disk.content(&name).unwrap());
     assert!(matches!(
@@ -164,7 +164,7 @@ fn a_failed_call_leaves_nothing_behind_and_can_be_tried_again() {
             log.add_cold(writer.sync().unwrap());
             disk.inject(call, nth, Fault::Fail(ErrorKind::StorageFull));
             let mut written = Vec::new();
-            // As often as it takes.
+            // Retry until it succeeds.
             let places = loop {
                 let places = writer.append(&records(1..9, 3000));
                 let synced = places.and_then(|places| Ok((places, writer.sync()?)));

@@ -1,7 +1,7 @@
-//! Crashes at any point, drawn from seeds.
+//! Seeded random crashes.
 //!
-//! Invariants: what was durable survives, in order; what is recovered is a prefix of what was
-//! appended; positions in what was proven do not change; nothing else ever comes out.
+//! Invariants: durable records survive in order, the recovered records are a prefix of the appended
+//! ones, and proven positions do not change.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -45,7 +45,7 @@ fn the_same_seed_gives_the_same_bytes() {
     }
 }
 
-/// One life after another on one disk.
+/// A sequence of process lifetimes on one disk.
 struct Run {
     draw: Draw,
     disk: MemDisk,
@@ -57,7 +57,7 @@ struct Run {
     confirmed: usize,
     /// Records below this number may be gone.
     needed_from: usize,
-    /// Where the records are, in this life, as far as it knows.
+    /// Known record positions in the current process.
     positions: BTreeMap<usize, Lsn>,
     /// Below this, positions must not change.
     proven: Lsn,
@@ -102,7 +102,7 @@ impl Run {
         self.begin_life().map(drop)
     }
 
-    /// Opens the log, with crashes on the way, and checks what it replays.
+    /// Opens the log, with crashes during recovery, and checks the replayed records.
     fn begin_life(&mut self) -> Result<Log<MemDisk>, String> {
         while self.draw.below(3) == 0 {
             self.disk.crash_after(self.draw.below(60));
@@ -165,7 +165,7 @@ impl Run {
         Ok(())
     }
 
-    /// Works with the log until something stops it.
+    /// Runs random operations until the process ends.
     fn live(&mut self, mut log: Log<MemDisk>) -> Result<(), String> {
         if self.draw.below(3) == 0 {
             self.disk.crash_after(self.draw.below(200));

@@ -1,4 +1,5 @@
-//! Damaged files: a torn tail is cut, everything else is refused, wrong data never comes out.
+//! Damaged files: a torn tail is truncated, other damage is rejected, and wrong data is never
+//! returned.
 
 use tanda_wal::mem_disk::MemDisk;
 use tanda_wal::{Corruption, OpenError};
@@ -8,7 +9,7 @@ use crate::support::{
     tiny,
 };
 
-/// Bytes of a batch that mean something: header and records without the padding.
+/// Bytes of a batch without padding.
 const SMALL_BATCH_BYTES: usize = 64 + 4 + 30;
 
 /// Three batches of one record in the newest segment.
@@ -81,7 +82,7 @@ fn a_flipped_byte_of_the_unproven_tail_cuts_the_tail() {
     }
     drop(log);
     let name = newest_segment(&disk);
-    // The third batch is the newest: nothing says that it had been synced.
+    // The third batch is the newest, so nothing proves that it was synced.
     for offset in 12288..12288 + SMALL_BATCH_BYTES {
         let result = open_with(&disk, &name, |content| content[offset] ^= 0x80);
         assert_eq!(contents(&result.unwrap()), written[..2], "byte {offset}");
@@ -114,7 +115,7 @@ fn a_hole_among_unsynced_batches_is_a_torn_tail() {
     let live = live_segments(&disk);
     let (_, name) = live.first().unwrap();
     let records = open_with(&disk, name, |content| content[8192 + 70] ^= 1);
-    // The segment after it says that this one was synced to its end.
+    // The next segment proves that this one was synced to its end.
     assert_eq!(corruption(records).offset, 8192);
 
     let disk = MemDisk::new(4);
@@ -191,7 +192,7 @@ fn a_missing_or_doubled_segment_is_refused() {
     let copy = copy_of(&disk);
     copy.set_content("000099.seg", &disk.content(&live[1].1).unwrap());
     assert!(matches!(open(&copy, &tiny()), Err(OpenError::Corrupt(_))));
-    // Only spare files of a log in use: not a new log.
+    // A directory with only the spare files of a used log is not a new log.
     let copy = MemDisk::new(0);
     let is_live = |name: &String| live.iter().any(|(_, other)| other == name);
     for name in disk.names().iter().filter(|name| !is_live(name)) {

@@ -1,7 +1,6 @@
-//! One test for each kind of disk call: it fails at each of its occurrences in turn, in a run that
-//! makes a log, fills segments, frees some, reads and opens it again. Whatever fails: the error
-//! names the call, confirmed records are found by the next start, and what was never appended is
-//! not.
+//! Fails each occurrence of each kind of disk call in turn, in a run that creates a log, fills and
+//! frees segments, reads and reopens. The error must name the call, and recovery must find all
+//! confirmed records and none that were never appended.
 
 use std::io::ErrorKind;
 
@@ -12,19 +11,19 @@ use crate::support::{Records, contents, number_of, open, record, tiny, truncate}
 
 const RECORDS: usize = 14;
 const RECORD_BYTES: usize = 2500;
-/// Records before this one are given up on the way.
+/// Records before this one are reclaimed during the run.
 const NEEDED: usize = 5;
 
-/// What is known of the records of a run.
+/// The records of a run.
 #[derive(Default)]
 struct Ledger {
-    /// Positions of those appended, in order.
+    /// Positions of the appended records, in order.
     appended: Vec<Lsn>,
-    /// So many of them are confirmed.
+    /// The number of confirmed records.
     confirmed: usize,
 }
 
-/// A call that is to fail, and how.
+/// The call to fail and its fault.
 #[derive(Clone, Copy)]
 struct Plan {
     call: DiskCall,
@@ -32,7 +31,7 @@ struct Plan {
 }
 
 impl Plan {
-    /// An error of a disk call in this run: the one that was asked for.
+    /// Asserts that an error comes from the planned call.
     fn check(self, call: DiskCall, text: &str) {
         assert_eq!(call, self.call, "{text}");
         assert!(text.contains(call.name()), "{text} does not name the call");
@@ -42,16 +41,16 @@ impl Plan {
 /// Runs the script with the fault at the `nth` call; false when there are fewer.
 fn run(plan: Plan, nth: u64, is_power_lost: bool) -> bool {
     let disk = MemDisk::new(nth);
-    // Its making was interrupted.
+    // A partly created file.
     disk.set_content("000099.tmp", b"");
     disk.inject(plan.call, nth, plan.fault);
     let mut ledger = Ledger::default();
     if let Some((log, _)) = try_to_open(&disk, plan, &ledger) {
         write(log, plan, &mut ledger);
-        // A start that fails leaves everything for the next one.
+        // A failed open leaves the log intact for the next attempt.
         let disk = disk.clone();
         if let Some((log, records)) = try_to_open(&disk, plan, &ledger) {
-            // What was not proven has other positions now.
+            // Unproven records have new positions now.
             let places = records.iter().map(|(at, bytes)| (number_of(bytes), *at));
             read_all(log, plan, places.filter(|(number, _)| *number >= NEEDED));
         }
@@ -91,7 +90,7 @@ fn write(mut log: Log<MemDisk>, plan: Plan, ledger: &mut Ledger) {
             .appended
             .push(log.append(&record(number, RECORD_BYTES)).unwrap());
         if flush(&mut log, plan).is_none() {
-            // Nothing more is taken, nothing more is confirmed, and what is durable can be read.
+            // The log accepts and confirms nothing more, but durable records stay readable.
             let durable = log.durable();
             assert!(log.append(b"more").is_err() && log.take_flush().is_none());
             assert_eq!(log.durable(), durable);
@@ -120,7 +119,7 @@ fn flush(log: &mut Log<MemDisk>, plan: Plan) -> Option<Lsn> {
     Some(log.durable())
 }
 
-/// Confirmed records can be read; a read that the disk refuses says so and can be repeated.
+/// Reads the confirmed records. A failed read must report the error and succeed on retry.
 fn read_all(mut log: Log<MemDisk>, plan: Plan, places: impl Iterator<Item = (usize, Lsn)>) {
     let len = u32::try_from(RECORD_BYTES).unwrap();
     for (number, at) in places {
@@ -137,7 +136,8 @@ fn read_all(mut log: Log<MemDisk>, plan: Plan, places: impl Iterator<Item = (usi
     }
 }
 
-/// All confirmed records that are needed, in order, and of the others only such as were appended.
+/// Checks that all needed confirmed records are present in order, and that any others were
+/// appended.
 fn check(records: &Records, ledger: &Ledger) {
     let found = contents(records);
     let number = |bytes: &&[u8]| number_of(bytes);
@@ -158,7 +158,7 @@ fn check(records: &Records, ledger: &Ledger) {
     }
 }
 
-/// Every occurrence of the call, with the process killed and with power lost afterwards.
+/// Fails every occurrence of the call, followed by a kill and by a power loss.
 fn everywhere(call: DiskCall, fault: Fault, at_least: u64) {
     let plan = Plan { call, fault };
     let mut nth = 1;

@@ -1,5 +1,5 @@
-//! The bytes of a small log, made by hand after `docs/formats/log.md` (with a separate encoder and
-//! CRC32C), so that neither the writer nor the reader can drift from the document.
+//! A small log encoded by hand from `docs/formats/log.md`, with a separate encoder and CRC32C, so
+//! that neither the writer nor the reader can drift from the specification.
 
 use tanda_wal::mem_disk::MemDisk;
 

@@ -1,5 +1,5 @@
-//! Damaged directories: refused with file, offset and the command that helps; a survey finds the
-//! same place, and everything else in them.
+//! A damaged directory is rejected with the file, offset and repair command. A survey finds the
+//! same fault and all intact data.
 
 use tanda_wal::OpenError;
 use tanda_wal::inspect::{FileState, Survey};
@@ -9,7 +9,7 @@ use crate::support::{
     Draw, commit, config, contents, copy_of, idle, live_segments, open, record, tiny,
 };
 
-/// Several segments by two runs, with a marker at the end.
+/// Writes several segments in two epochs, ending with a marker.
 fn written() -> (MemDisk, Vec<Vec<u8>>) {
     let mut disk = MemDisk::new(1);
     let mut written = Vec::new();
@@ -59,7 +59,7 @@ fn a_sound_log_has_no_faults() {
     assert_eq!(found.faults(), []);
     assert_eq!(replayed(&found), written);
     assert_eq!(found.segment_bytes(), tiny().segment_bytes);
-    // Without the identity, the files say whose they are.
+    // Without a log ID, the survey takes it from the files.
     assert_eq!(Survey::of(&disk, None).unwrap().log_id(), tiny().log_id);
     let (_, records) = open(&disk, &tiny()).unwrap();
     assert_eq!(contents(&records), written);
@@ -82,7 +82,7 @@ fn a_flipped_bit_is_found_where_the_log_finds_it() {
                 (fault.file.as_str(), fault.offset) == (name.as_str(), corruption.offset)
             });
             assert!(is_there, "{corruption}: {:?}", found.faults());
-            // A header says nothing that the batches do not say too.
+            // A lost header can be inferred from the batches.
             let lost = usize::from(offset >= 4096);
             let rest = replayed(&found);
             assert!(rest.len() + lost >= written.len(), "{name} {offset}");
@@ -169,7 +169,7 @@ fn names_of_slots_mean_nothing_and_other_files_are_none_of_the_logs() {
     assert_eq!(replayed(&found), written);
     let (_, records) = open(&swapped, &tiny()).unwrap();
     assert_eq!(contents(&records), written);
-    // A file over another one is one too many and one too few.
+    // Overwriting one file with another yields a duplicate and a missing segment.
     let doubled = copy_of(&disk);
     doubled.set_content(&live[0].1, &disk.content(&live[1].1).unwrap());
     assert!(!survey(&doubled).faults().is_empty());

@@ -1,4 +1,4 @@
-//! Opening from a position on, and segments that are kept before it.
+//! Opening from a position, and keeping the segments before it.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ fn twenty() -> (MemDisk, Log<MemDisk>, Vec<Lsn>) {
     (disk, log, written)
 }
 
-/// The same, of which a start needs the last only.
+/// Like `twenty`, but recovery needs only the last record.
 fn twenty_of_which_one() -> (MemDisk, Vec<Lsn>) {
     let (disk, mut log, written) = twenty();
     log.set_start(written[19]);
@@ -53,7 +53,7 @@ fn replay_begins_at_the_position_and_older_segments_stay_readable() {
         idle(&mut log).unwrap();
         assert_eq!(log.claimed_start().0, at.0 / 16384 * 16384);
         drop(log);
-        // That stays the start, and what was kept stays.
+        // The start and the kept segments survive reopening.
         let (mut log, replayed) = open_from(&copy, &tiny(), Lsn(0), &windows).unwrap();
         assert!(number_of(&replayed[0].1) <= from);
         assert!(replayed[0].0.0 / 16384 == at.0 / 16384);
@@ -99,7 +99,7 @@ fn kept_segments_are_named_by_any_of_their_windows() {
         assert_eq!(log.read(large, 100_000).unwrap(), record(0, 100_000));
         let windows = log.segment_windows(window).unwrap();
         assert!(windows.contains(&(large.0 >> 14)) && windows.contains(&last));
-        // In the middle of it, too.
+        // A position in the middle of the record works too.
         let middle = Lsn(large.0 + 70_000);
         drop(log);
         let (mut log, _) = open_from(&copy, &tiny(), at, &BTreeSet::from([window])).unwrap();
@@ -142,7 +142,7 @@ fn what_is_not_kept_becomes_spare_and_what_is_missing_is_refused() {
         refused,
         OpenError::MissingKept { index, file: None } if index == gone
     ));
-    // Nothing was freed by that.
+    // The failed open freed nothing.
     let (mut log, _) = open_from(&disk, &tiny(), from, &BTreeSet::from([kept])).unwrap();
     assert_eq!(log.read(written[0], 30).unwrap(), record(0, 30));
 }

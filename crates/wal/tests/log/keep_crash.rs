@@ -1,10 +1,8 @@
-//! Snapshots, kept segments and cold copies under crashes at any point, drawn from seeds.
+//! Snapshots, kept segments and cold copies under seeded random crashes.
 //!
-//! A small broker keeps messages in the log: it stores and settles them by records, takes
-//! snapshots,
-//! moves the start of the log on, copies messages into cold segments and frees what nothing needs.
-//! After any crash the newest snapshot and the records from its position on give the same messages
-//! again, and each can be read.
+//! A model broker stores and settles messages, takes snapshots, advances the start of the log,
+//! copies messages to cold segments and frees unused segments. After any crash, the newest snapshot
+//! and the log must yield the same messages, all readable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -72,7 +70,7 @@ impl Default for Rules {
     }
 }
 
-/// Messages and where they lie.
+/// Message positions, by number.
 type Messages = BTreeMap<usize, Lsn>;
 
 #[derive(Clone, Default)]
@@ -82,7 +80,7 @@ struct Snapshot {
     messages: Messages,
 }
 
-/// Why a window that no message lies in may not go yet.
+/// What an empty window waits for before it can be freed.
 enum Wait {
     Durable(Lsn),
     SnapshotAfter(usize),
@@ -95,16 +93,16 @@ struct World {
     rules: Rules,
     /// Lengths of all messages ever stored.
     lens: Vec<usize>,
-    /// Stored, and the log was durable behind that.
+    /// Messages whose record is durable.
     stored: BTreeSet<usize>,
-    /// Settled, durable or not; and those for which it is known to be durable.
+    /// Settled messages, and those whose settlement is known to be durable.
     settling: BTreeSet<usize>,
     settled: BTreeSet<usize>,
     published: Snapshot,
     snapshots: usize,
 }
 
-/// One life.
+/// The state of one process.
 struct Broker {
     log: Log<MemDisk>,
     writer: Option<ColdWriter<MemDisk>>,
@@ -223,7 +221,7 @@ impl World {
         for number in broker.messages.keys().copied().collect::<Vec<_>>() {
             self.read(&mut broker, number)?;
         }
-        // All of that is durable.
+        // Everything recovered is durable.
         self.stored = broker.messages.keys().copied().collect();
         self.settled = (0..self.lens.len())
             .filter(|number| !self.stored.contains(number))
@@ -232,7 +230,7 @@ impl World {
         Ok(broker)
     }
 
-    /// One action; `false` when this life is over.
+    /// Runs one action. Returns `false` if the process has ended.
     fn step(&mut self, broker: &mut Broker) -> Result<bool, String> {
         match self.draw.below(24) {
             0..=6 => self.store(broker)?,
@@ -393,7 +391,7 @@ impl World {
     }
 
     fn any(&mut self, broker: &Broker) -> Option<usize> {
-        // Mostly the newest, so that some stay for long.
+        // Prefer recent messages so that some old ones stay for long.
         let count = broker.messages.len();
         let skip = self
             .draw

@@ -8,10 +8,10 @@ use tanda_wal::{Log, Lsn, ReadError};
 
 use crate::support::{commit, flush, idle, live_segments, open, open_from, record, tiny};
 
-/// Files with the places of the records 0, 1, 2 in them.
+/// File names with the positions of their records 0, 1 and 2.
 type Files = Vec<(String, Vec<Lsn>)>;
 
-/// A log with a kept segment and a cold one of three batches each: windows, and places by file.
+/// Builds a log with a kept and a cold segment of three batches each.
 fn world() -> (MemDisk, BTreeSet<u64>, Lsn, Files) {
     let disk = MemDisk::new(1);
     let (mut log, _) = open(&disk, &tiny()).unwrap();
@@ -69,7 +69,7 @@ fn any_flipped_byte_is_refused_or_harmless() {
     assert_eq!(harmful, 6 * 98);
 }
 
-/// The log opened anew, so that nothing of it is in memory.
+/// A reopened log with empty caches.
 struct Fresh {
     log: Log<MemDisk>,
 }
@@ -113,8 +113,8 @@ fn a_file_that_ends_early_is_damage() {
 
 #[test]
 fn a_record_that_looks_like_batches_is_still_read() {
-    // A whole segment file as a record, once more where its blocks lie as they did in the file, and
-    // then with headers that claim to be where they lie.
+    // Stores a whole segment file as a record: unaligned, block-aligned, and with headers that
+    // claim their actual positions.
     let (donor, _, _, files) = world();
     let file = donor.content(&files[0].0).unwrap();
     let config = crate::support::config();

@@ -1,4 +1,4 @@
-//! A crash at every single disk call of what moves the start, keeps, copies and frees.
+//! A crash at every disk call while advancing the start and keeping, copying and freeing segments.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use tanda_wal::{Log, Lsn};
 
 use crate::support::{commit, flush, idle, number_of, open, open_from, record, tiny};
 
-/// What stands written down outside the log.
+/// The state stored outside the log.
 struct Snapshot {
     from: Lsn,
     /// Messages before that position that are still needed.
@@ -61,7 +61,8 @@ fn play(
 ) -> Option<()> {
     log.set_start(snapshot.from);
     idle(&mut log).ok()?;
-    // Two messages of the first segment go into a cold one, the others of the first three are done.
+    // Two messages of the first segment move to a cold one. The others in the first three segments
+    // are settled.
     let mut writer = log.cold_writer()?;
     let copied = [1, 4];
     let bytes = copied.map(|number| Bytes::from(record(number, 30)));

@@ -1,4 +1,4 @@
-//! Giving segments up and using their files again.
+//! Freeing segments and reusing their files.
 
 use tanda_wal::mem_disk::MemDisk;
 use tanda_wal::{DiskCall, Log, Lsn, ReadError};
@@ -121,7 +121,7 @@ fn everything_can_be_truncated() {
     drop(log);
     let (mut log, replayed) = open(&disk, &tiny()).unwrap();
     assert_eq!(contents(&replayed), [b"new"]);
-    // Again and again, with nothing but what is needed staying behind.
+    // Repeated truncation leaves only the needed files.
     for number in 0..30 {
         truncate_all(&mut log);
         commit(&mut log, &record(number, 10));

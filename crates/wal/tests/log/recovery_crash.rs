@@ -1,4 +1,4 @@
-//! Crashes in the middle of recovery, in the situations that need more than luck to come about.
+//! Crashes during recovery, in situations that random tests rarely reach.
 
 use std::io::ErrorKind;
 
@@ -47,7 +47,7 @@ fn with_torn_tail(seed: u64) -> (MemDisk, usize) {
     }
     let job = log.take_flush().unwrap();
     disk.crash_after(draw.below(4));
-    // Whether it fails or not, the log is gone.
+    // The process ends whether or not the flush failed.
     log.on_flushed(job.run()).ok();
     drop(log);
     let disk = if draw.below(4) == 0 && !disk.is_down() {
@@ -60,8 +60,8 @@ fn with_torn_tail(seed: u64) -> (MemDisk, usize) {
 
 #[test]
 fn a_half_made_copy_does_not_come_alive_behind_newer_batches() {
-    // The first attempt copies three batches, the second finds only some of them on disk. What is
-    // written after those has the size of the others, whose copies still lie behind it.
+    // The first attempt copies three batches, and the second finds only some of them. Later batches
+    // have the same size, so the stale copies line up right after them.
     let one_batch_each = Config {
         chunk_bytes: 4096,
         ..config()
@@ -112,7 +112,7 @@ fn a_start_that_may_yet_be_lost_overwrites_nothing() {
             for number in 0..7 {
                 written.push(commit(&mut log, &record(number, 30)));
             }
-            // The batch that gives up the first segments is in the page cache only.
+            // The batch that advances the start is only in the page cache.
             log.append(&record(7, 30)).unwrap();
             truncate(&mut log, written[6]);
             disk.inject(DiskCall::Sync, 1, Fault::Fail(ErrorKind::Other));
@@ -143,7 +143,7 @@ fn a_start_that_may_yet_be_lost_overwrites_nothing() {
 
 #[test]
 fn a_takeover_that_may_yet_be_lost_overwrites_nothing() {
-    // The first attempt makes a new segment but cannot sync it, the second sees it all the same.
+    // The first attempt creates a new segment but fails to sync it. The second still sees it.
     for older in [0, 3, 5] {
         for nth in 1..8 {
             for seed in 0..4 {

@@ -1,4 +1,4 @@
-//! A full disk is an alarm: nothing is lost, and it ends by itself.
+//! A full disk raises an alarm that loses no data and clears by itself.
 
 use tanda_wal::mem_disk::{Fault, MemDisk};
 use tanda_wal::{DiskCall, Lsn, OpenError, Room, stored_segment_bytes};
@@ -17,12 +17,12 @@ fn a_full_disk_refuses_publishes_and_lets_acks_and_reclaim_go_on() {
         assert!(written.len() < 1000, "the alarm never came");
     }
     assert!(log.stats().spare >= config().reserve_segments);
-    // Acks still go through: more than the rest of the segment holds.
+    // Acks still succeed, even more than fit in the current segment.
     for number in 0..20 {
         commit(&mut log, &record(number, 10));
     }
     assert_eq!(log.room(), Room::PublishRefused);
-    // Reclaim brings space: its own flush is one of those acks.
+    // Reclamation frees space. Its flush uses the reserve, as acks do.
     truncate(&mut log, written[70]);
     idle(&mut log).unwrap();
     assert_eq!(log.room(), Room::Ok);
@@ -50,7 +50,7 @@ fn a_log_without_any_space_left_waits_and_goes_on() {
     assert!(log.take_flush().is_none(), "no use in trying again at once");
     let stuck = log.durable();
     assert_eq!(idle(&mut log).unwrap(), stuck);
-    // What waits can be read.
+    // Pending records are readable.
     let (mut reader, at) = (log, stuck);
     let last = reader.append(&record(20, 30)).unwrap();
     assert_eq!(reader.read(last, 30).unwrap(), record(20, 30));

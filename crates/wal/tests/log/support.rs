@@ -62,7 +62,7 @@ pub(crate) fn flush(log: &mut Log<MemDisk>) -> Result<Lsn, Poisoned> {
     Ok(log.durable())
 }
 
-/// Lets the log write its marker.
+/// Writes the idle marker.
 pub(crate) fn idle(log: &mut Log<MemDisk>) -> Result<Lsn, Poisoned> {
     log.on_idle();
     flush(log)
@@ -75,8 +75,7 @@ pub(crate) fn commit(log: &mut Log<MemDisk>, record: &[u8]) -> Lsn {
     at
 }
 
-/// Record contents without positions.
-/// Nothing below `at` is needed any more: the log starts at it, and whole segments before go.
+/// Advances the start of the log to `at` and frees the segments before it.
 pub(crate) fn truncate(log: &mut Log<MemDisk>, at: Lsn) {
     log.set_start(at);
     let first = log.segment_of(at).0;
@@ -92,7 +91,7 @@ pub(crate) fn contents(records: &Records) -> Vec<&[u8]> {
     contents.collect()
 }
 
-/// A record of at least 4 bytes that tell which one it is.
+/// Builds a record of at least 4 bytes that starts with its number.
 pub(crate) fn record(number: usize, len: usize) -> Vec<u8> {
     let mut bytes = u32::try_from(number).unwrap().to_le_bytes().to_vec();
     while bytes.len() < len {
@@ -113,7 +112,7 @@ pub(crate) fn newest_segment(disk: &MemDisk) -> String {
     live.pop().unwrap().1
 }
 
-/// Index and name of all files whose header says that they are segments, by index.
+/// Index and name of all segment files, sorted by index.
 pub(crate) fn live_segments(disk: &MemDisk) -> Vec<(u64, String)> {
     let mut live = Vec::new();
     for name in disk.names() {
@@ -136,7 +135,7 @@ pub(crate) fn copy_of(disk: &MemDisk) -> MemDisk {
     copy
 }
 
-/// A small generator of numbers, for tests that draw from a seed.
+/// A small seeded random number generator.
 pub(crate) struct Draw(SplitMix64);
 
 impl Draw {

@@ -1,4 +1,4 @@
-//! The envelope of answers (`Response payload`).
+//! The response envelope (`Response payload`).
 //!
 //! ```text
 //! {"ok":true,"result":{}}
@@ -9,22 +9,22 @@ use super::ErrorCode;
 use super::frame::{Header, PayloadTooLarge, write_frame};
 use super::json::{Json, Writer};
 
-/// Longest message of an error, in bytes: what clients send is echoed shortened.
+/// The maximum length of an error message, in bytes. Echoed client input is truncated.
 pub const MESSAGE_BYTES_MAX: usize = 1024;
 
-/// An error as it is told.
+/// An error to send to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     /// The code.
     pub code: ErrorCode,
-    /// What happened, naming field, value and limit.
+    /// A description that names the field, value and limit.
     pub message: String,
-    /// When to try again, in milliseconds.
+    /// The suggested retry delay, in milliseconds.
     pub retry_after_ms: Option<u64>,
 }
 
 impl Failure {
-    /// One without a time.
+    /// Creates a failure without a retry delay.
     #[must_use]
     pub const fn new(code: ErrorCode, message: String) -> Self {
         Self {
@@ -35,26 +35,26 @@ impl Failure {
     }
 }
 
-/// An answer, as a client reads it.
+/// A parsed response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer<'a> {
-    /// It went well.
+    /// The request succeeded with this result.
     Result(Json<'a>),
-    /// It did not.
+    /// The request failed.
     Failure {
-        /// The code, as it is written: a later server may have more.
+        /// The error code, verbatim: a newer server may send unknown codes.
         code: String,
-        /// What happened.
+        /// A human-readable description.
         message: String,
-        /// When to try again, in milliseconds.
+        /// The suggested retry delay, in milliseconds.
         retry_after_ms: Option<u64>,
     },
 }
 
-/// Appends a frame that says that it went well; `write` writes the result.
+/// Appends a success response; `write` writes the result.
 ///
 /// # Errors
-/// When the answer is over the limit: nothing of it is left in `out`.
+/// Fails if the payload exceeds the limit; `out` is left unchanged.
 pub fn write_result(
     out: &mut Vec<u8>,
     header: Header,
@@ -68,8 +68,7 @@ pub fn write_result(
     })
 }
 
-/// Appends a frame that says what went wrong. Its payload is at most about six times
-/// [`MESSAGE_BYTES_MAX`].
+/// Appends an error response. Its payload is at most about six times [`MESSAGE_BYTES_MAX`].
 pub fn write_failure(out: &mut Vec<u8>, header: Header, failure: &Failure) {
     let written = write_frame(out, header, u32::MAX, |out| {
         Writer::new(out).object(|out| {
@@ -83,7 +82,10 @@ pub fn write_failure(out: &mut Vec<u8>, header: Header, failure: &Failure) {
             });
         });
     });
-    debug_assert!(written.is_ok(), "a short message is no long payload");
+    debug_assert!(
+        written.is_ok(),
+        "an error response cannot exceed the payload limit"
+    );
 }
 
 fn bounded(message: &str) -> &str {
@@ -96,7 +98,7 @@ fn bounded(message: &str) -> &str {
     }
 }
 
-/// Reads an answer; `None` when it is none.
+/// Parses a response; `None` if it is malformed.
 #[must_use]
 pub fn read(payload: &[u8]) -> Option<Answer<'_>> {
     let (mut ok, mut result, mut error) = (None, None, None);

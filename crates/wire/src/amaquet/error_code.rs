@@ -1,21 +1,21 @@
-//! The codes of errors (`Errors`).
+//! Error codes (`Errors`).
 
 use core::fmt;
 
-/// One table: variant, name on the wire.
+/// Defines the error codes: variant and wire name.
 macro_rules! error_codes {
     ($( $(#[$meta:meta])* $variant:ident = $name:literal; )*) => {
-        /// What went wrong, as clients tell errors apart.
+        /// A machine-readable error code.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum ErrorCode {
             $( $(#[$meta])* $variant, )*
         }
 
         impl ErrorCode {
-            /// All of them, in the order of the specification.
+            /// All codes, in the order of the specification.
             pub const ALL: &'static [Self] = &[$( Self::$variant, )*];
 
-            /// Its name on the wire.
+            /// The name on the wire.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -23,7 +23,7 @@ macro_rules! error_codes {
                 }
             }
 
-            /// The code of this name.
+            /// Parses a wire name.
             #[must_use]
             pub fn from_name(name: &str) -> Option<Self> {
                 Some(match name {
@@ -36,37 +36,37 @@ macro_rules! error_codes {
 }
 
 error_codes! {
-    /// The request makes no sense.
+    /// The request is malformed.
     BadRequest = "BAD_REQUEST";
     /// No command has this name.
     UnknownCommand = "UNKNOWN_COMMAND";
     /// No operation has this number.
     UnknownOpcode = "UNKNOWN_OPCODE";
-    /// The frame is of another version of the protocol.
+    /// The frame has an unsupported protocol version.
     UnsupportedVersion = "UNSUPPORTED_VERSION";
-    /// The frame makes no sense, or was cut off.
+    /// The frame is malformed or truncated.
     BadFrame = "BAD_FRAME";
-    /// The payload, or what it asks for, is over a limit of bytes.
+    /// The request or its result exceeds a size limit.
     PayloadTooLarge = "PAYLOAD_TOO_LARGE";
-    /// Nobody has logged in on this connection.
+    /// The connection is not authenticated.
     Unauthenticated = "UNAUTHENTICATED";
-    /// The caller may not do this.
+    /// The caller lacks the permission.
     Forbidden = "FORBIDDEN";
-    /// It is not there.
+    /// The resource does not exist.
     NotFound = "NOT_FOUND";
     /// The key is of another kind.
     WrongType = "WRONG_TYPE";
-    /// It is there already.
+    /// The resource already exists.
     Exists = "EXISTS";
-    /// It is not in the state that the request wants.
+    /// The resource is not in the required state.
     Conflict = "CONFLICT";
     /// The request id is in use.
     DuplicateRequest = "DUPLICATE_REQUEST";
-    /// There is no room now.
+    /// The server is temporarily out of capacity.
     Overloaded = "OVERLOADED";
     /// The request was cancelled.
     Cancelled = "CANCELLED";
-    /// What was waited for did not come in time.
+    /// A wait timed out.
     Timeout = "TIMEOUT";
     /// The broker failed.
     Internal = "INTERNAL";

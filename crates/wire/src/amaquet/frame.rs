@@ -1,48 +1,45 @@
-//! Frames in a byte stream (`Binary framing`).
+//! Splitting, validating and writing frames (`Binary framing`).
 //!
 //! ```text
 //! "AMQT" | u8 version | u8 kind | u16 flags | u16 opcode | u16 0 | u64 id | u32 len | payload
 //! '-------------------------------- 24 bytes --------------------------------'
 //! ```
 //!
-//! Owns: finding frames, refusing those that cannot be trusted, and writing them.
-//! Refuses to know: payloads, connections and their state.
-//!
-//! A header is checked as soon as it is whole, before anyone waits for the payload or makes room
-//! for it; only the magic is checked at its first wrong byte.
+//! A header is validated as soon as it is complete, before the payload is awaited or allocated. The
+//! magic is rejected at its first wrong byte.
 
 use core::fmt;
 
 use super::opcode::Opcode;
 use super::{ErrorCode, PROTOCOL_VERSION};
 
-/// What every frame starts with.
+/// The first bytes of every frame.
 pub const MAGIC: [u8; 4] = *b"AMQT";
 /// Bytes of a header.
 pub const HEADER_BYTES: usize = 24;
 /// The largest payload that can be configured, in bytes.
 pub const PAYLOAD_BYTES_HARD_MAX: u32 = 64 << 20;
-/// The largest payload when nothing else is said, in bytes.
+/// The default payload limit, in bytes.
 pub const PAYLOAD_BYTES_DEFAULT: u32 = 16 << 20;
 
 const _: () = assert!(PAYLOAD_BYTES_DEFAULT <= PAYLOAD_BYTES_HARD_MAX);
 
-/// What a frame is.
+/// The kind of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Kind {
-    /// A client asks.
+    /// A request from a client.
     Request,
-    /// The server answers.
+    /// A response from the server.
     Response,
-    /// The server tells of something.
+    /// A subscription event from the server.
     Event,
 }
 
 impl Kind {
-    /// All of them.
+    /// All kinds.
     pub const ALL: [Self; 3] = [Self::Request, Self::Response, Self::Event];
 
-    /// The kind of a number.
+    /// Parses a wire value.
     #[must_use]
     pub const fn from_wire(number: u8) -> Option<Self> {
         Some(match number {
@@ -53,7 +50,7 @@ impl Kind {
         })
     }
 
-    /// Its number.
+    /// The wire value.
     #[must_use]
     pub const fn to_wire(self) -> u8 {
         match self {
@@ -63,7 +60,7 @@ impl Kind {
         }
     }
 
-    /// Its name.
+    /// The name, for error messages.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -74,7 +71,7 @@ impl Kind {
     }
 }
 
-/// Who sends the frames that are read.
+/// The peer whose frames are being read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sender {
     /// Requests only.
@@ -96,34 +93,33 @@ impl Sender {
     }
 }
 
-/// What is known of a frame before its payload is there. Flags are ignored, as the specification
-/// says.
+/// A frame header. Flags are ignored, as the specification requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Header {
-    /// What it is.
+    /// The frame kind.
     pub kind: Kind,
-    /// What it asks for.
+    /// The operation.
     pub opcode: Opcode,
-    /// What its answer is told apart by.
+    /// The id that matches a response to its request.
     pub request_id: u64,
     /// Bytes of the payload that follows.
     pub payload_bytes: u32,
 }
 
 impl Header {
-    /// A request.
+    /// Creates a request header.
     #[must_use]
     pub const fn request(opcode: Opcode, request_id: u64) -> Self {
         Self::new(Kind::Request, opcode, request_id)
     }
 
-    /// The answer to a request of this opcode and id.
+    /// Creates the header of the response to this opcode and id.
     #[must_use]
     pub const fn response(opcode: Opcode, request_id: u64) -> Self {
         Self::new(Kind::Response, opcode, request_id)
     }
 
-    /// An event of the subscription made by this request.
+    /// Creates an event header for the subscription opened by `request_id`.
     #[must_use]
     pub const fn event(request_id: u64) -> Self {
         Self::new(Kind::Event, Opcode::Subscribe, request_id)
@@ -138,7 +134,7 @@ impl Header {
         }
     }
 
-    /// Its bytes.
+    /// Encodes the header.
     #[must_use]
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
@@ -158,7 +154,7 @@ impl Header {
         bytes
     }
 
-    /// What to answer when the peer ends, or pauses for too long, within this frame's payload.
+    /// The error to send if the peer closes or stalls within this frame's payload.
     #[must_use]
     pub const fn cut_off(&self, have_bytes: usize) -> FrameError {
         FrameError {
@@ -175,55 +171,54 @@ impl Header {
 /// One frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame<'a> {
-    /// What it says of itself.
+    /// The header.
     pub header: Header,
-    /// Its payload.
+    /// The payload.
     pub payload: &'a [u8],
 }
 
 impl Frame<'_> {
-    /// Bytes of the buffer it takes.
+    /// The frame's total size in bytes.
     #[must_use]
     pub const fn consumed(&self) -> usize {
         HEADER_BYTES + self.payload.len()
     }
 }
 
-/// The front of a buffer.
+/// The result of parsing the front of a buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Split<'a> {
-    /// A whole frame.
+    /// A complete frame.
     Frame(Frame<'a>),
-    /// A part of one.
+    /// A partial frame.
     Incomplete {
-        /// What the frame says of itself, once that is there: its payload is then a declared one.
+        /// The header, if it is complete.
         header: Option<Header>,
-        /// How many bytes the buffer must hold in all before it is worth another look: more than
-        /// it has, and never more than the frame takes.
+        /// The total buffer length to reach before trying again; never more than the frame's size.
         need_bytes: usize,
     },
 }
 
-/// A frame that is refused. The connection closes after it, as where the next frame starts, or
-/// whether the peer speaks this protocol, cannot be trusted.
+/// An invalid frame. The connection must close, because neither the next frame boundary nor the
+/// peer's protocol can be trusted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub struct FrameError {
-    /// The opcode that the answer echoes.
+    /// The opcode to echo in the response.
     pub opcode: Opcode,
-    /// The request id that the answer carries.
+    /// The request id for the response.
     pub request_id: u64,
-    /// What is wrong.
+    /// The problem.
     pub fault: FrameFault,
 }
 
-/// What is wrong with a frame.
+/// The reason a frame is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameFault {
-    /// It does not start with [`MAGIC`]: nothing in it can be believed, and nothing is answered.
+    /// The frame does not start with [`MAGIC`]. No response is sent.
     Magic {
-        /// What it starts with; fewer than 4 bytes when they already differ.
+        /// The first bytes; fewer than 4 if a mismatch was found earlier.
         found: [u8; 4],
-        /// How many bytes of `found` there were.
+        /// The number of valid bytes in `found`.
         found_bytes: usize,
     },
     /// Another version of the protocol.
@@ -231,36 +226,36 @@ pub enum FrameFault {
         /// The version.
         found: u8,
     },
-    /// Not a kind that its sender may send.
+    /// A kind that the sender may not send.
     Kind {
-        /// The number of the kind.
+        /// The wire value of the kind.
         found: u8,
-        /// Who sent it.
+        /// The sender.
         sender: Sender,
     },
     /// The reserved field is not zero.
     Reserved {
-        /// What it holds.
+        /// The field's value.
         found: u16,
     },
-    /// A longer payload than is taken.
+    /// The payload exceeds the limit.
     TooLarge {
-        /// Its declared length.
+        /// The declared length.
         payload_bytes: u32,
         /// The limit.
         payload_bytes_max: u32,
     },
-    /// The peer ended, or paused for too long, within the payload.
+    /// The peer closed or stalled within the payload.
     CutOff {
-        /// Its declared length.
+        /// The declared length.
         payload_bytes: u32,
-        /// What there is of it.
+        /// The bytes received.
         have_bytes: usize,
     },
 }
 
 impl FrameError {
-    /// The code to answer with before closing; `None` when nothing is answered.
+    /// The code to send before closing; `None` if no response is sent.
     #[must_use]
     pub const fn code(&self) -> Option<ErrorCode> {
         match self.fault {
@@ -282,7 +277,7 @@ impl fmt::Display for FrameError {
                 let found = found.escape_ascii();
                 write!(
                     f,
-                    "a frame starts with \"{found}\" in place of \"AMQT\": this is no Amaquet"
+                    "a frame starts with \"{found}\" in place of \"AMQT\": this is not Amaquet"
                 )
             }
             FrameFault::Version { found } => {
@@ -306,16 +301,17 @@ impl fmt::Display for FrameError {
                 have_bytes,
             } => write!(
                 f,
-                "the frame was cut off: {have_bytes} of {payload_bytes} bytes of its payload came"
+                "the frame was cut off: {have_bytes} of {payload_bytes} bytes of its payload \
+                 arrived"
             ),
         }
     }
 }
 
-/// Takes the frame at the front of a stream.
+/// Parses the frame at the front of `buffer`.
 ///
 /// # Errors
-/// When the frame is refused: answer with [`FrameError::code`], if it has one, and close.
+/// Fails if the frame is invalid. Respond with [`FrameError::code`], if any, and close.
 #[inline]
 pub fn split_frame(
     buffer: &[u8],
@@ -407,20 +403,20 @@ const fn split_tail(tail: [u8; 12]) -> (u64, u32) {
     (id, u32::from_be_bytes(len))
 }
 
-/// A payload that is longer than its peer takes; nothing of its frame is left in the output.
+/// The error for a payload that exceeds the peer's limit. Nothing is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("an answer of {payload_bytes} bytes is over the limit of {payload_bytes_max}")]
 pub struct PayloadTooLarge {
-    /// Its length.
+    /// The payload length.
     pub payload_bytes: usize,
     /// The limit.
     pub payload_bytes_max: u32,
 }
 
-/// Appends a frame whose payload is what `write` appends.
+/// Appends a frame whose payload is written by `write`.
 ///
 /// # Errors
-/// When the payload is over the limit: `out` is then as it was before.
+/// Fails if the payload exceeds the limit; `out` is left unchanged.
 pub fn write_frame(
     out: &mut Vec<u8>,
     header: Header,

@@ -1,8 +1,5 @@
-//! The Amaquet protocol, version 1, as bytes.
-//!
-//! Owns: frames, the code tables, JSON as far as the protocol needs it, payloads, the envelope of
-//! answers, and the table of commands. Refuses to know: connections and their state, permissions of
-//! callers, and what a command does.
+//! The codec for the Amaquet protocol, version 1: frames, code tables, JSON, payloads, the response
+//! envelope and the command table. It holds no connection state and does not execute commands.
 //!
 //! ```text
 //!  bytes ──► frame ──► json ──► command::Command ──► session
@@ -11,14 +8,13 @@
 //!
 //! Where the specification is silent:
 //!
-//! - Header fields are looked at in their order, so a frame with two faults is refused for the
-//!   first one; an unknown opcode is no fault of the frame.
-//! - JSON: at most [`json::INCOMING_DEPTH_MAX`] arrays and objects inside each other; of a field
-//!   that is there twice the last counts; half of a surrogate pair is no text. A number without
-//!   fraction and exponent is a 64-bit integer or refused, any other must be in the range of a
-//!   double.
-//! - What a `json` payload holds stays the text that came.
-//! - Base64 is the standard alphabet with padding, and its unused bits are zero.
+//! - Header fields are validated in order, and the first error is reported. An unknown opcode is
+//!   not a framing error.
+//! - JSON may nest [`json::INCOMING_DEPTH_MAX`] levels deep. The last of duplicate fields wins.
+//!   Unpaired surrogates are rejected. A number without a fraction or exponent must fit 64 bits;
+//!   any other must be in the range of a double.
+//! - A `json` payload is preserved verbatim.
+//! - Base64 uses the standard alphabet with padding, and its unused bits must be zero.
 
 pub mod command;
 pub mod envelope;
@@ -34,5 +30,5 @@ pub use json::{Json, JsonError};
 pub use opcode::Opcode;
 pub use payload::Payload;
 
-/// The only protocol version there is.
+/// The only protocol version.
 pub const PROTOCOL_VERSION: u8 = 1;

@@ -2,15 +2,14 @@
 
 use core::fmt;
 
-/// One table: variant, number, name, purpose. A number listed twice makes an arm unreachable, which
-/// fails the build.
+/// Defines the opcodes. A duplicate number makes a match arm unreachable, which fails the build.
 macro_rules! opcodes {
     ($( $(#[$meta:meta])* $variant:ident = $number:literal, $name:literal; )*) => {
-        /// What a frame asks for, or answers.
+        /// The operation of a frame.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Opcode {
             $( $(#[$meta])* $variant, )*
-            /// A number this version does not know, kept as it came.
+            /// A number this version does not know.
             Unknown(u16),
         }
 
@@ -18,7 +17,7 @@ macro_rules! opcodes {
             /// Every opcode this version knows, in the order of the table.
             pub const ALL: &'static [Self] = &[$( Self::$variant, )*];
 
-            /// The opcode of a number.
+            /// Parses a wire value.
             #[must_use]
             pub const fn from_wire(number: u16) -> Self {
                 match number {
@@ -27,7 +26,7 @@ macro_rules! opcodes {
                 }
             }
 
-            /// Its number.
+            /// The wire value.
             #[must_use]
             pub const fn to_wire(self) -> u16 {
                 match self {
@@ -36,7 +35,7 @@ macro_rules! opcodes {
                 }
             }
 
-            /// Its name in the specification; `unknown` for a number that has none.
+            /// The name in the specification, or `unknown`.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -51,11 +50,11 @@ macro_rules! opcodes {
 opcodes! {
     /// Runs a command.
     Command = 1, "COMMAND";
-    /// Tells of the server, and signs a nonce.
+    /// Returns server information and signs a nonce.
     Hello = 2, "HELLO";
     /// Authenticates an API key.
     Auth = 3, "AUTH";
-    /// Subscribes to a channel; events carry it too.
+    /// Subscribes to a channel. Events also carry this opcode.
     Subscribe = 4, "SUBSCRIBE";
     /// Ends a subscription.
     Unsubscribe = 5, "UNSUBSCRIBE";

@@ -5,43 +5,43 @@ use std::borrow::Cow;
 use super::json::{Json, JsonKind, Writer};
 use crate::base64::{self, Base64Error};
 
-/// A payload. What is JSON stays the text that came.
+/// A payload. JSON is preserved verbatim.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload<'a> {
-    /// The text of one JSON value, checked.
+    /// The validated text of one JSON value.
     Json(Cow<'a, str>),
-    /// A text.
+    /// UTF-8 text.
     Text(Cow<'a, str>),
     /// Bytes.
     Bytes(Cow<'a, [u8]>),
 }
 
-/// Why an object with `type` and `data` is no payload.
+/// The reason an object with `type` and `data` is not a valid payload.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
-    /// `type` is none of the three.
+    /// `type` is not `json`, `text` or `bytes`.
     #[error(
         "type is {found}, not \"json\", \"text\" or \"bytes\" \
          (an object with type and data is a payload)"
     )]
     Type {
-        /// What it is, shortened.
+        /// The value, truncated.
         found: String,
     },
-    /// `data` is no string, as `type` wants.
+    /// `data` is not a string, which `type` requires.
     #[error("data of type \"{payload_type}\" is {}, not a string", .found.described())]
     Data {
         /// The type.
         payload_type: &'static str,
-        /// What it is.
+        /// The actual JSON type.
         found: JsonKind,
     },
-    /// `data` is no base64.
+    /// `data` is not valid base64.
     #[error("data of type \"bytes\": {error}", error = .0)]
     Base64(Base64Error),
 }
 
-/// The beginning of a value, for messages.
+/// Truncates a value for error messages.
 fn shortened(value: Json<'_>) -> String {
     const CHARACTERS: usize = 32;
     let text = value.text();
@@ -52,11 +52,11 @@ fn shortened(value: Json<'_>) -> String {
 }
 
 impl<'a> Payload<'a> {
-    /// The payload that a value stands for: an object with `type` and `data` says so itself, any
-    /// other value is its own data.
+    /// Parses a payload. An object with `type` and `data` is an explicit payload; any other value
+    /// is a JSON payload.
     ///
     /// # Errors
-    /// `PayloadError` when `type` and `data` do not fit each other.
+    /// Fails if `type` is unknown or `data` does not match it.
     pub fn of(value: Json<'a>) -> Result<Self, PayloadError> {
         let (mut payload_type, mut data) = (None, None);
         for (key, field) in value.as_object().into_iter().flatten() {
@@ -89,7 +89,7 @@ impl<'a> Payload<'a> {
         }
     }
 
-    /// Its type on the wire.
+    /// The type name on the wire.
     #[must_use]
     pub const fn type_name(&self) -> &'static str {
         match self {
@@ -99,7 +99,7 @@ impl<'a> Payload<'a> {
         }
     }
 
-    /// Bytes of what it holds.
+    /// The content length in bytes.
     #[must_use]
     pub fn len(&self) -> usize {
         match self {
@@ -108,13 +108,13 @@ impl<'a> Payload<'a> {
         }
     }
 
-    /// Whether it holds nothing.
+    /// Whether the content is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Appends it, with its type.
+    /// Writes the payload as an object with `type` and `data`.
     pub fn write(&self, out: &mut Writer<'_>) {
         out.object(|out| {
             out.key("type").str(self.type_name());

@@ -1,4 +1,5 @@
-//! Class `access` of AMQP 0-8: tickets, which old clients still ask for and servers give away.
+//! Class `access` of AMQP 0-8: tickets, which old clients still request and servers grant
+//! unconditionally.
 
 use super::methods::methods;
 use super::strings::ShortStr;
@@ -7,22 +8,22 @@ methods! {
     /// A method of the class `access`.
     class Access<'a> = 30, "access";
 
-    /// From the client: asks for a ticket.
+    /// From the client: requests a ticket.
     Request<'a> = 10, "request" {
         fields {
-            /// The realm to enter.
+            /// The realm to access.
             realm: ShortStr<'a>,
         }
         bits {
-            /// Wants it for itself.
+            /// Request exclusive access.
             exclusive,
-            /// Accepts what others have.
+            /// Request passive access.
             passive,
-            /// Wants to create and delete.
+            /// Request permission to create and delete.
             active,
-            /// Wants to publish.
+            /// Request permission to publish.
             write,
-            /// Wants to consume.
+            /// Request permission to consume.
             read,
         }
     }

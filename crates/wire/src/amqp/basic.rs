@@ -8,16 +8,16 @@ methods! {
     /// A method of the class `basic`.
     class Basic<'a> = 60, "basic";
 
-    /// From the client: limits what is unacknowledged.
+    /// From the client: limits unacknowledged deliveries.
     Qos = 10, "qos" {
         fields {
-            /// Bytes; RabbitMQ refuses other than 0, which is no limit.
+            /// The limit in bytes. RabbitMQ accepts only 0, which means no limit.
             prefetch_size: u32,
-            /// Messages; 0 is no limit.
+            /// The limit in messages; 0 means no limit.
             prefetch_count: u16,
         }
         bits {
-            /// RabbitMQ: of the channel as a whole, not of each later consumer.
+            /// In RabbitMQ: apply the limit to the channel instead of each new consumer.
             global,
         }
     }
@@ -31,17 +31,17 @@ methods! {
         fields {
             /// The queue; empty: the last declared on this channel.
             queue: ShortStr<'a>,
-            /// The consumer's name on the channel; empty: the server makes one.
+            /// The consumer tag; empty: the server generates one.
             consumer_tag: ShortStr<'a>,
         }
         bits {
-            /// Without messages of this connection; RabbitMQ ignores it.
+            /// Exclude messages published on this connection. RabbitMQ ignores it.
             no_local,
             /// Messages count as acknowledged when they are sent.
             no_ack,
             /// No other consumer may use the queue.
             exclusive,
-            /// No answer is wanted.
+            /// Do not send a reply.
             no_wait,
         }
         then {
@@ -58,19 +58,19 @@ methods! {
         }
     }
 
-    /// From both: ends a consumer; from the server when its queue is gone.
+    /// From either peer: cancels a consumer. The server sends it when the queue is deleted.
     Cancel<'a> = 30, "cancel" {
         fields {
             /// The consumer.
             consumer_tag: ShortStr<'a>,
         }
         bits {
-            /// No answer is wanted.
+            /// Do not send a reply.
             no_wait,
         }
     }
 
-    /// From both: answers `cancel`.
+    /// From either peer: answers `cancel`.
     CancelOk<'a> = 31, "cancel-ok" {
         fields {
             /// The consumer.
@@ -84,27 +84,27 @@ methods! {
         fields {
             /// The exchange; empty: the default exchange.
             exchange: ShortStr<'a>,
-            /// The key it is routed by.
+            /// The routing key.
             routing_key: ShortStr<'a>,
         }
         bits {
-            /// Comes back when it reaches no queue.
+            /// Return the message if it reaches no queue.
             mandatory,
-            /// Comes back when it reaches no consumer; RabbitMQ refuses it.
+            /// Return the message if it reaches no consumer. RabbitMQ rejects this flag.
             immediate,
         }
     }
 
-    /// From the server: a message comes back; its content follows.
+    /// From the server: returns a message; its content follows.
     Return<'a> = 50, "return", content {
         fields {
-            /// Why, as a [`super::ReplyCode`].
+            /// The reason, as a [`super::ReplyCode`].
             reply_code: u16,
-            /// Why, for people.
+            /// A human-readable reason.
             reply_text: ShortStr<'a>,
             /// The exchange it was published to.
             exchange: ShortStr<'a>,
-            /// The key it was published with.
+            /// The routing key.
             routing_key: ShortStr<'a>,
         }
     }
@@ -114,7 +114,7 @@ methods! {
         fields {
             /// The consumer.
             consumer_tag: ShortStr<'a>,
-            /// What the message is settled by.
+            /// The tag used to acknowledge the delivery.
             delivery_tag: u64,
         }
         bits {
@@ -124,12 +124,12 @@ methods! {
         then {
             /// The exchange it was published to.
             exchange: ShortStr<'a>,
-            /// The key it was published with.
+            /// The routing key.
             routing_key: ShortStr<'a>,
         }
     }
 
-    /// From the client: asks for one message.
+    /// From the client: fetches one message.
     Get<'a> = 70, "get" {
         reserved { u16 }
         fields {
@@ -145,7 +145,7 @@ methods! {
     /// From the server: answers `get` with a message; its content follows.
     GetOk<'a> = 71, "get-ok", content {
         fields {
-            /// What the message is settled by.
+            /// The tag used to acknowledge the delivery.
             delivery_tag: u64,
         }
         bits {
@@ -155,9 +155,9 @@ methods! {
         then {
             /// The exchange it was published to.
             exchange: ShortStr<'a>,
-            /// The key it was published with.
+            /// The routing key.
             routing_key: ShortStr<'a>,
-            /// Messages that are left, ready.
+            /// The number of ready messages remaining.
             message_count: u32,
         }
     }
@@ -167,42 +167,42 @@ methods! {
         rest { ShortStr<'_> }
     }
 
-    /// From the client: messages are done. From the server: publishes are confirmed.
+    /// From the client: acknowledges deliveries. From the server: confirms publishes.
     Ack = 80, "ack" {
         fields {
             /// The message; 0 with `multiple`: all of them.
             delivery_tag: u64,
         }
         bits {
-            /// All up to this one.
+            /// Include all earlier tags.
             multiple,
         }
     }
 
-    /// From the client: does not want a message.
+    /// From the client: rejects a delivery.
     Reject = 90, "reject" {
         fields {
             /// The message.
             delivery_tag: u64,
         }
         bits {
-            /// It goes back to the queue.
+            /// Requeue the message.
             requeue,
         }
     }
 
-    /// From the client: gives back all it has; not answered.
+    /// From the client: requests redelivery of all unacknowledged messages, without a reply.
     RecoverAsync = 100, "recover-async" {
         bits {
-            /// They may go to others.
+            /// Allow redelivery to other consumers.
             requeue,
         }
     }
 
-    /// From the client: gives back all it has.
+    /// From the client: requests redelivery of all unacknowledged messages.
     Recover = 110, "recover" {
         bits {
-            /// They may go to others.
+            /// Allow redelivery to other consumers.
             requeue,
         }
     }
@@ -210,16 +210,16 @@ methods! {
     /// From the server: answers `recover`.
     RecoverOk = 111, "recover-ok" {}
 
-    /// From the client: does not want messages. From the server: publishes are not confirmed.
+    /// From the client: rejects deliveries. From the server: rejects publishes.
     Nack = 120, "nack" {
         fields {
             /// The message; 0 with `multiple`: all of them.
             delivery_tag: u64,
         }
         bits {
-            /// All up to this one.
+            /// Include all earlier tags.
             multiple,
-            /// They go back to the queue.
+            /// Requeue the messages.
             requeue,
         }
     }

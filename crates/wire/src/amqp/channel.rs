@@ -17,36 +17,36 @@ methods! {
         rest { LongStr<'_> }
     }
 
-    /// From both: asks the peer to send messages, or not to.
+    /// From either peer: pauses or resumes the flow of messages.
     Flow = 20, "flow" {
         bits {
-            /// Whether to send.
+            /// `true` to resume, `false` to pause.
             active,
         }
     }
 
-    /// From both: answers `flow`.
+    /// From either peer: answers `flow`.
     FlowOk = 21, "flow-ok" {
         bits {
-            /// Whether it sends.
+            /// Whether the flow is active.
             active,
         }
     }
 
-    /// From both: ends the channel.
+    /// From either peer: closes the channel.
     Close<'a> = 40, "close" {
         fields {
-            /// Why, as a [`super::ReplyCode`].
+            /// The reason, as a [`super::ReplyCode`].
             reply_code: u16,
-            /// Why, for people.
+            /// A human-readable reason.
             reply_text: ShortStr<'a>,
-            /// The class of the method to blame; 0: none.
+            /// The class of the failing method; 0 if none.
             class_id: u16,
-            /// The method to blame; 0: none.
+            /// The failing method; 0 if none.
             method_id: u16,
         }
     }
 
-    /// From both: answers `close`.
+    /// From either peer: answers `close`.
     CloseOk = 41, "close-ok" {}
 }

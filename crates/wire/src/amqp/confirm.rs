@@ -6,10 +6,10 @@ methods! {
     /// A method of the class `confirm`.
     class Confirm = 85, "confirm";
 
-    /// From the client: wants publishes confirmed from now on.
+    /// From the client: enables publisher confirms.
     Select = 10, "select" {
         bits {
-            /// No answer is wanted.
+            /// Do not send a reply.
             no_wait,
         }
     }

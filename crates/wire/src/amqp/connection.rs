@@ -1,6 +1,6 @@
-//! Class `connection`: from the greeting to the end (§1.4), on channel 0.
+//! Class `connection`: negotiation and closing (§1.4), on channel 0.
 //!
-//! `blocked`, `unblocked` and `update-secret` are RabbitMQ's.
+//! `blocked`, `unblocked` and `update-secret` are RabbitMQ extensions.
 
 use super::methods::methods;
 use super::strings::{LongStr, ShortStr};
@@ -10,7 +10,7 @@ methods! {
     /// A method of the class `connection`.
     class Connection<'a> = 10, "connection";
 
-    /// From the server: greets, and says what it speaks.
+    /// From the server: starts negotiation.
     Start<'a> = 10, "start" {
         fields {
             /// 0 in AMQP 0-9-1.
@@ -19,7 +19,7 @@ methods! {
             version_minor: u8,
             /// Product, version, capabilities.
             server_properties: Table<'a>,
-            /// Names of mechanisms of authentication, separated by spaces.
+            /// Authentication mechanisms, separated by spaces.
             mechanisms: LongStr<'a>,
             /// Names of locales, separated by spaces.
             locales: LongStr<'a>,
@@ -33,17 +33,17 @@ methods! {
             client_properties: Table<'a>,
             /// The mechanism picked.
             mechanism: ShortStr<'a>,
-            /// What the mechanism asks for; for AMQPLAIN a table without its length.
+            /// The SASL response; for AMQPLAIN, a table without its length.
             response: LongStr<'a>,
             /// The locale picked.
             locale: ShortStr<'a>,
         }
     }
 
-    /// From the server: asks for more.
+    /// From the server: sends a SASL challenge.
     Secure<'a> = 20, "secure" {
         fields {
-            /// What the mechanism asks.
+            /// The challenge data.
             challenge: LongStr<'a>,
         }
     }
@@ -51,7 +51,7 @@ methods! {
     /// From the client: answers `secure`.
     SecureOk<'a> = 21, "secure-ok" {
         fields {
-            /// What the mechanism answers.
+            /// The SASL response.
             response: LongStr<'a>,
         }
     }
@@ -63,19 +63,19 @@ methods! {
             channel_max: u16,
             /// The largest frame in bytes; 0: no limit.
             frame_max: u32,
-            /// The interval of heartbeats in seconds; 0: none.
+            /// The heartbeat interval in seconds; 0: disabled.
             heartbeat: u16,
         }
     }
 
-    /// From the client: settles the limits.
+    /// From the client: sets the negotiated limits.
     TuneOk = 31, "tune-ok" {
         fields {
             /// The highest channel number; 0: no limit.
             channel_max: u16,
             /// The largest frame in bytes; 0: no limit.
             frame_max: u32,
-            /// The interval of heartbeats in seconds; 0: none.
+            /// The heartbeat interval in seconds; 0: disabled.
             heartbeat: u16,
         }
     }
@@ -83,7 +83,7 @@ methods! {
     /// From the client: picks the virtual host.
     Open<'a> = 40, "open" {
         fields {
-            /// Its name.
+            /// The virtual host.
             virtual_host: ShortStr<'a>,
         }
         rest { ShortStr<'_>, u8 }
@@ -94,32 +94,32 @@ methods! {
         rest { ShortStr<'_> }
     }
 
-    /// From both: ends the connection.
+    /// From either peer: closes the connection.
     Close<'a> = 50, "close" {
         fields {
-            /// Why, as a [`super::ReplyCode`].
+            /// The reason, as a [`super::ReplyCode`].
             reply_code: u16,
-            /// Why, for people.
+            /// A human-readable reason.
             reply_text: ShortStr<'a>,
-            /// The class of the method to blame; 0: none.
+            /// The class of the failing method; 0 if none.
             class_id: u16,
-            /// The method to blame; 0: none.
+            /// The failing method; 0 if none.
             method_id: u16,
         }
     }
 
-    /// From both: answers `close`.
+    /// From either peer: answers `close`.
     CloseOk = 51, "close-ok" {}
 
-    /// From the server: it takes no messages now.
+    /// From the server: publishing is blocked.
     Blocked<'a> = 60, "blocked" {
         fields {
-            /// Why, for people.
+            /// A human-readable reason.
             reason: ShortStr<'a>,
         }
     }
 
-    /// From the server: it takes messages again.
+    /// From the server: publishing is unblocked.
     Unblocked = 61, "unblocked" {}
 
     /// From the client: replaces the secret it logged in with.
@@ -127,7 +127,7 @@ methods! {
         fields {
             /// The new secret.
             new_secret: LongStr<'a>,
-            /// Why, for people.
+            /// A human-readable reason.
             reason: ShortStr<'a>,
         }
     }

@@ -1,8 +1,5 @@
-//! Whole frames, appended to a buffer.
-//!
-//! Owns: the bytes around payloads, and cutting bodies into frames. Refuses to know: the order in
-//! which a channel may send them. Every size is known before the first byte is written, so nothing
-//! is patched and one reservation is enough.
+//! Encoding of complete frames, including splitting bodies. Sizes are computed before writing, so
+//! each call reserves once and never patches the buffer.
 
 use super::frame::{FRAME_END, FRAME_HEADER_BYTES, FRAME_OVERHEAD_BYTES, FrameType};
 use super::frame::{HEARTBEAT_FRAME, effective_frame_max};
@@ -10,9 +7,9 @@ use super::header::{CONTENT_HEADER_BYTES, content_header_prefix};
 use super::method::{Arguments, Method};
 use super::properties::Properties;
 
-/// The bytes before a payload of this size, which [`FRAME_END`] follows.
+/// The frame header for a payload of this size.
 ///
-/// For bodies that are sent from where they lie: prefix, body, [`FRAME_END`].
+/// To send a body without copying it, write the prefix, the body and [`FRAME_END`].
 #[inline]
 #[must_use]
 pub const fn frame_prefix(
@@ -25,7 +22,7 @@ pub const fn frame_prefix(
     [frame_type.to_wire(), c0, c1, s0, s1, s2, s3]
 }
 
-/// Appends the frame of a method whose type is known.
+/// Appends the frame of a statically known method.
 #[inline]
 pub fn write_method<'a>(out: &mut Vec<u8>, channel: u16, method: &impl Arguments<'a>) {
     let size = method.arguments_size();
@@ -62,10 +59,10 @@ pub fn write_any_method(out: &mut Vec<u8>, channel: u16, method: &Method<'_>) {
     out.push(FRAME_END);
 }
 
-/// Appends the frame of a content header of class `basic`.
+/// Appends a content header frame of class `basic`.
 ///
-/// A content header cannot be split, so the frame may be larger than the peer's limit; compare
-/// [`content_header_frame_bytes`].
+/// A content header cannot be split, so the frame may exceed the peer's limit; check
+/// [`content_header_frame_bytes`] first.
 #[inline]
 pub fn write_content_header(
     out: &mut Vec<u8>,
@@ -93,21 +90,21 @@ fn write_content_header_reserved(
     out.push(FRAME_END);
 }
 
-/// The bytes of the frame of a content header with these properties.
+/// The size of a content header frame with these properties.
 #[inline]
 #[must_use]
 pub const fn content_header_frame_bytes(properties: Properties<'_>) -> usize {
     FRAME_OVERHEAD_BYTES + CONTENT_HEADER_BYTES + properties.raw().len()
 }
 
-/// One frame of a body that is sent from where it lies.
+/// One frame of a body that is sent without copying.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BodyFrame {
-    /// Comes before the bytes; [`FRAME_END`] comes after them.
+    /// The frame header. The chunk and [`FRAME_END`] follow it.
     pub prefix: [u8; FRAME_HEADER_BYTES],
-    /// Offset in the body of the first of the bytes.
+    /// The chunk's offset in the body.
     pub at: usize,
-    /// How many bytes.
+    /// The chunk's length.
     pub len: usize,
 }
 
@@ -121,7 +118,7 @@ pub struct BodyFrames {
 }
 
 impl BodyFrames {
-    /// Cuts a body into frames of at most `frame_max` bytes (0: no limit).
+    /// Splits a body into frames of at most `frame_max` bytes (0: no limit).
     #[must_use]
     pub const fn new(channel: u16, body_len: usize, frame_max: u32) -> Self {
         Self {
@@ -165,7 +162,7 @@ fn write_body_reserved(out: &mut Vec<u8>, channel: u16, body: &[u8], frame_max: 
     }
 }
 
-/// The bytes that the frames of a body of `body_len` bytes take.
+/// The total size of the frames for a body of `body_len` bytes.
 #[inline]
 #[must_use]
 pub const fn body_frames_bytes(body_len: usize, frame_max: u32) -> usize {
@@ -173,7 +170,7 @@ pub const fn body_frames_bytes(body_len: usize, frame_max: u32) -> usize {
     body_len.saturating_add(frames.saturating_mul(FRAME_OVERHEAD_BYTES))
 }
 
-/// Appends a method, the content header and the body that belong to it.
+/// Appends a method with its content header and body.
 #[inline]
 pub fn write_content<'a, M: Arguments<'a>>(
     out: &mut Vec<u8>,
@@ -197,7 +194,7 @@ pub fn write_heartbeat(out: &mut Vec<u8>) {
     out.extend_from_slice(&HEARTBEAT_FRAME);
 }
 
-/// The most bytes of body in one frame; at least one, whatever `frame_max` says.
+/// The maximum body bytes per frame; at least 1 for any `frame_max`.
 const fn chunk_max(frame_max: u32) -> usize {
     let frame_max = effective_frame_max(frame_max) as usize;
     if frame_max > FRAME_OVERHEAD_BYTES {
@@ -207,7 +204,6 @@ const fn chunk_max(frame_max: u32) -> usize {
     }
 }
 
-/// The size of a payload as a frame says it.
 #[inline]
 fn payload_prefix(payload_bytes: usize) -> u32 {
     let prefix = u32::try_from(payload_bytes);

@@ -12,25 +12,25 @@ methods! {
     Declare<'a> = 10, "declare" {
         reserved { u16 }
         fields {
-            /// Its name.
+            /// The exchange name.
             exchange: ShortStr<'a>,
-            /// Its type, such as `direct`.
+            /// The exchange type, such as `direct`.
             exchange_type: ShortStr<'a>,
         }
         bits {
-            /// Only checks that it exists.
+            /// Only check that the exchange exists.
             passive,
-            /// It outlives a restart.
+            /// The exchange survives a restart.
             durable,
-            /// It goes with its last binding.
+            /// Delete the exchange when its last binding is removed.
             auto_delete,
-            /// Clients may not publish to it.
+            /// Clients may not publish to the exchange.
             internal,
-            /// No answer is wanted.
+            /// Do not send a reply.
             no_wait,
         }
         then {
-            /// Its arguments.
+            /// Optional arguments.
             arguments: Table<'a>,
         }
     }
@@ -42,13 +42,13 @@ methods! {
     Delete<'a> = 20, "delete" {
         reserved { u16 }
         fields {
-            /// Its name.
+            /// The exchange name.
             exchange: ShortStr<'a>,
         }
         bits {
-            /// Only when it has no bindings.
+            /// Delete only if the exchange has no bindings.
             if_unused,
-            /// No answer is wanted.
+            /// Do not send a reply.
             no_wait,
         }
     }
@@ -56,19 +56,19 @@ methods! {
     /// From the server: answers `delete`.
     DeleteOk = 21, "delete-ok" {}
 
-    /// From the client: routes from one exchange to another.
+    /// From the client: binds an exchange to another.
     Bind<'a> = 30, "bind" {
         reserved { u16 }
         fields {
-            /// The exchange that receives.
+            /// The destination exchange.
             destination: ShortStr<'a>,
-            /// The exchange that routes.
+            /// The source exchange.
             source: ShortStr<'a>,
             /// The key of the binding.
             routing_key: ShortStr<'a>,
         }
         bits {
-            /// No answer is wanted.
+            /// Do not send a reply.
             no_wait,
         }
         then {
@@ -84,15 +84,15 @@ methods! {
     Unbind<'a> = 40, "unbind" {
         reserved { u16 }
         fields {
-            /// The exchange that receives.
+            /// The destination exchange.
             destination: ShortStr<'a>,
-            /// The exchange that routes.
+            /// The source exchange.
             source: ShortStr<'a>,
             /// The key of the binding.
             routing_key: ShortStr<'a>,
         }
         bits {
-            /// No answer is wanted.
+            /// Do not send a reply.
             no_wait,
         }
         then {

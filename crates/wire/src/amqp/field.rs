@@ -1,18 +1,16 @@
-//! The elementary domains that method arguments and properties are made of (§4.2.5).
-//!
-//! Owns: integers, short and long strings and tables in both directions, and packed bits.
-//! Refuses to know: which method holds which field.
+//! The codec for the elementary domains of method arguments and properties (§4.2.5): integers,
+//! strings, tables and packed bits.
 
 use super::strings::{LongStr, ShortStr, TooLong, long_prefix};
 use super::table::Table;
 use crate::cursor::{DecodeError, DecodeErrorKind, Reader};
 
-/// A value with one layout. Writing cannot fail: what fits the layout is part of the type.
+/// A value with a fixed encoding. Writing cannot fail, because the type enforces the length limits.
 pub trait Field<'a>: Sized {
     /// Reads one value from the front of `r`.
     ///
     /// # Errors
-    /// When the bytes end before the value does.
+    /// Fails if the input is truncated.
     fn read(r: &mut Reader<'a>) -> Result<Self, DecodeError>;
 
     /// Appends the value.
@@ -107,7 +105,7 @@ impl<'a> Field<'a> for Table<'a> {
     }
 }
 
-/// Bytes behind a four-byte length.
+/// Reads bytes prefixed by a four-byte length.
 #[inline]
 pub(super) fn read_long<'a>(
     r: &mut Reader<'a>,
@@ -124,8 +122,8 @@ pub(super) fn write_long(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// A long field as the type that bounds it. Over the limit is only what a payload of a gibibyte
-/// holds, which counts as running past the end.
+/// Reads a long field into its length-checked type. Only a payload of a gibibyte can exceed the
+/// limit; that is reported as truncation.
 #[inline]
 pub(super) fn checked_long<'a, T>(
     r: &mut Reader<'a>,
@@ -143,7 +141,7 @@ pub(super) fn checked_long<'a, T>(
     })
 }
 
-/// Bits as an octet, the first in its lowest bit (§4.2.5.2).
+/// Packs bits into an octet, least significant first (§4.2.5.2).
 #[inline]
 pub(super) fn pack_bits<const N: usize>(bits: [bool; N]) -> u8 {
     const { assert!(N <= 8, "an octet holds 8 bits") };
@@ -152,7 +150,7 @@ pub(super) fn pack_bits<const N: usize>(bits: [bool; N]) -> u8 {
         .fold(0, |octet, bit| octet << 1 | u8::from(*bit))
 }
 
-/// The bits of an octet; those that name nothing are ignored, as RabbitMQ ignores them.
+/// Unpacks an octet. Unused bits are ignored, as in RabbitMQ.
 #[inline]
 pub(super) fn unpack_bits<const N: usize>(octet: u8) -> [bool; N] {
     const { assert!(N <= 8, "an octet holds 8 bits") };

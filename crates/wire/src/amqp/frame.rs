@@ -1,13 +1,12 @@
-//! Frames in a byte stream (§2.3, §4.2.3) and the header before the first of them (§4.2.2).
+//! Splitting a byte stream into frames (§2.3, §4.2.3), and the protocol header that precedes them
+//! (§4.2.2). [`super::encode`] writes frames.
 //!
 //! ```text
 //! u8 type | u16 channel | u32 size | payload of `size` bytes | u8 end = 0xCE
 //! ```
-//!
-//! Owns: finding frames at the front of a buffer. Refuses to know: payloads, and whether a channel
-//! expects this frame. What writes frames is [`super::encode`].
 
-/// What a client sends first, and what a server answers to anything else before it closes.
+/// The first bytes a client sends. A server replies with them, then closes, if it receives any
+/// other header.
 pub const PROTOCOL_HEADER: [u8; 8] = *b"AMQP\x00\x00\x09\x01";
 /// The last byte of every frame.
 pub const FRAME_END: u8 = 0xCE;
@@ -15,23 +14,23 @@ pub const FRAME_END: u8 = 0xCE;
 pub const FRAME_HEADER_BYTES: usize = 7;
 /// Bytes a frame adds to its payload.
 pub const FRAME_OVERHEAD_BYTES: usize = FRAME_HEADER_BYTES + 1;
-/// The same as `frame_max` counts.
+/// `FRAME_OVERHEAD_BYTES` in the type of `frame_max`.
 const FRAME_OVERHEAD: u32 = 8;
 const _: () = assert!(FRAME_OVERHEAD as usize == FRAME_OVERHEAD_BYTES);
-/// The least `frame_max` a peer may agree on; no frame before that agreement is larger (§4.2.3).
+/// The smallest `frame_max` a peer may negotiate, and the frame limit before negotiation (§4.2.3).
 pub const FRAME_MIN_SIZE: u32 = 4096;
-/// A heartbeat, whole.
+/// A complete heartbeat frame.
 pub const HEARTBEAT_FRAME: [u8; FRAME_OVERHEAD_BYTES] =
     [FrameType::Heartbeat.to_wire(), 0, 0, 0, 0, 0, 0, FRAME_END];
 
-/// What the first bytes of a connection are.
+/// The result of checking the first bytes of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProtocolHeader {
     /// [`PROTOCOL_HEADER`]; frames follow.
     Accepted,
-    /// Its beginning so far.
+    /// A prefix of the header; more bytes are needed.
     Incomplete,
-    /// Something else: another version, or another protocol.
+    /// Another version or protocol.
     Refused,
 }
 
@@ -47,7 +46,7 @@ pub fn protocol_header(buffer: &[u8]) -> ProtocolHeader {
     }
 }
 
-/// What a frame carries.
+/// The type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum FrameType {
@@ -57,7 +56,7 @@ pub enum FrameType {
     Header = 2,
     /// A part of a content body.
     Body = 3,
-    /// Nothing: the peer lives.
+    /// A heartbeat, with no payload.
     Heartbeat = 8,
 }
 
@@ -65,7 +64,7 @@ impl FrameType {
     /// Every type.
     pub const ALL: &'static [Self] = &[Self::Method, Self::Header, Self::Body, Self::Heartbeat];
 
-    /// The type of a number on the wire.
+    /// Parses a wire value.
     #[inline]
     #[must_use]
     pub const fn from_wire(number: u8) -> Option<Self> {
@@ -78,7 +77,7 @@ impl FrameType {
         }
     }
 
-    /// Its number on the wire.
+    /// The wire value.
     #[inline]
     #[must_use]
     pub const fn to_wire(self) -> u8 {
@@ -89,16 +88,16 @@ impl FrameType {
 /// One frame at the front of a buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame<'a> {
-    /// What it carries.
+    /// The frame type.
     pub frame_type: FrameType,
-    /// The channel it belongs to; 0 is the connection.
+    /// The channel; 0 is the connection.
     pub channel: u16,
-    /// What stands between its header and its end.
+    /// The payload.
     pub payload: &'a [u8],
 }
 
 impl Frame<'_> {
-    /// Bytes of the buffer it takes.
+    /// The frame's total size in bytes.
     #[inline]
     #[must_use]
     pub const fn consumed(&self) -> usize {
@@ -106,24 +105,24 @@ impl Frame<'_> {
     }
 }
 
-/// The front of a buffer.
+/// The result of parsing the front of a buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Split<'a> {
-    /// A whole frame; the next begins [`Frame::consumed`] bytes on.
+    /// A complete frame; the next one starts after [`Frame::consumed`] bytes.
     Frame(Frame<'a>),
-    /// A frame's beginning. Nothing can be said before the buffer holds `need_bytes` in all, which
-    /// is the whole frame as soon as its size is there, and never over the limit.
+    /// A partial frame. Try again once the buffer holds `need_bytes`, which is the frame's size if
+    /// known, and never exceeds the limit.
     Incomplete {
         /// Bytes from the start of the buffer.
         need_bytes: usize,
     },
 }
 
-/// Bytes that are no frame. Where the next begins cannot be known: the answer is connection.close
-/// with [`super::ReplyCode::FrameError`].
+/// An invalid frame. The next frame boundary is unknown, so the response is connection.close with
+/// [`super::ReplyCode::FrameError`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// A type that does not exist.
+    /// An unknown frame type.
     #[error("there is no frame of type {number}")]
     UnknownType {
         /// The number found.
@@ -135,41 +134,41 @@ pub enum FrameError {
          {payload_bytes_max} at most"
     )]
     TooLarge {
-        /// What it would carry.
+        /// The frame type.
         frame_type: FrameType,
-        /// The channel it names.
+        /// The channel.
         channel: u16,
-        /// The size found, in bytes of payload.
+        /// The declared payload size, in bytes.
         payload_bytes: u32,
-        /// The limit on payloads: 8 less than that on frames.
+        /// The payload limit: the frame limit minus 8.
         payload_bytes_max: u32,
     },
-    /// Another byte where [`FRAME_END`] must be.
+    /// The frame does not end with [`FRAME_END`].
     #[error("a frame ends with 0x{found:02X} instead of 0x{FRAME_END:02X}")]
     BadEnd {
-        /// What it would carry.
+        /// The frame type.
         frame_type: FrameType,
-        /// The channel it names.
+        /// The channel.
         channel: u16,
         /// The byte found.
         found: u8,
     },
 }
 
-/// The limit that a `frame_max` of the tuning stands for: 0 is no limit (§1.4.2.5).
+/// Converts a negotiated `frame_max` to a limit; 0 means no limit (§1.4.2.5).
 #[must_use]
 pub const fn effective_frame_max(frame_max: u32) -> u32 {
     if frame_max == 0 { u32::MAX } else { frame_max }
 }
 
-/// Takes the frame at the front of `buffer`.
+/// Parses the frame at the front of `buffer`.
 ///
-/// Its type is checked as soon as it is there, and its size before anyone waits for, or makes room
-/// for, the payload. `frame_max` is the agreed limit on whole frames, in bytes
-/// (see [`effective_frame_max`]).
+/// The type and size are validated as soon as they arrive, before the payload is awaited or
+/// allocated. `frame_max` is the negotiated frame size limit in bytes (see
+/// [`effective_frame_max`]).
 ///
 /// # Errors
-/// When these are not the bytes of a frame within the limit.
+/// Fails if the frame is malformed or exceeds the limit.
 #[inline]
 pub fn split_frame(buffer: &[u8], frame_max: u32) -> Result<Split<'_>, FrameError> {
     let Some((header, rest)) = buffer.split_first_chunk::<FRAME_HEADER_BYTES>() else {
@@ -208,7 +207,7 @@ pub fn split_frame(buffer: &[u8], frame_max: u32) -> Result<Split<'_>, FrameErro
     }
 }
 
-/// The front of a buffer without the seven bytes that say how large the frame is.
+/// Handles a buffer shorter than the seven-byte frame header.
 #[cold]
 fn split_short(buffer: &[u8]) -> Result<Split<'_>, FrameError> {
     match buffer.first() {

@@ -14,23 +14,22 @@ pub const CONTENT_HEADER_BYTES: usize = 12;
 /// The payload of a header frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ContentHeader<'a> {
-    /// The class of the method before it. The properties were read as those of class 60, the only
-    /// one with content; a session refuses others.
+    /// The class of the preceding method. Properties are always decoded as class 60, the only class
+    /// with content; sessions reject others.
     pub class_id: u16,
-    /// Must be 0; RabbitMQ answers others as an unexpected frame.
+    /// Must be 0; RabbitMQ reports other values as an unexpected frame.
     pub weight: u16,
-    /// The bytes of body that follow, in all frames.
+    /// The total body size in bytes.
     pub body_size: u64,
     /// The properties.
     pub properties: Properties<'a>,
 }
 
 impl<'a> ContentHeader<'a> {
-    /// Reads the payload of a header frame. Bytes behind the last property are refused, as
-    /// RabbitMQ refuses them.
+    /// Decodes the payload of a header frame. Trailing bytes are rejected, as in RabbitMQ.
     ///
     /// # Errors
-    /// When it does not follow the layout; offsets count from the start of the payload.
+    /// Fails if the payload is malformed. Offsets are relative to the payload.
     #[inline]
     pub fn decode(payload: &'a [u8]) -> Result<Self, DecodeError> {
         let mut r = Reader::new(payload);

@@ -1,17 +1,15 @@
-//! Methods of all classes (§2.3.5.1): their numbers, and the payload of a method frame.
+//! Method ids and method frame payloads, for all classes (§2.3.5.1).
 //!
 //! ```text
 //! u16 class | u16 method | arguments
 //! ```
-//!
-//! Owns: finding the method of two numbers. Refuses to know: who may send it, and when.
 
 use core::fmt;
 
 use super::{access, basic, channel, confirm, connection, exchange, queue, tx};
 use crate::cursor::{DecodeError, DecodeErrorKind, Reader};
 
-/// The two numbers of a method.
+/// A class id and a method id.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MethodId {
     /// The class.
@@ -21,19 +19,19 @@ pub struct MethodId {
 }
 
 impl MethodId {
-    /// No method: what connection.close and channel.close name when no method is to blame.
+    /// The id that connection.close and channel.close carry when no method caused the close.
     pub const NONE: Self = Self::new(0, 0);
 
-    /// These two numbers.
+    /// Creates a method id.
     #[must_use]
     pub const fn new(class: u16, method: u16) -> Self {
         Self { class, method }
     }
 
-    /// Reads the numbers at the front of a method frame's payload.
+    /// Reads the id at the front of a method frame's payload.
     ///
     /// # Errors
-    /// Fewer than four bytes.
+    /// Fails if fewer than four bytes remain.
     #[inline]
     pub fn read(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let [c0, c1, m0, m1] = r.array("method id")?;
@@ -43,7 +41,7 @@ impl MethodId {
         })
     }
 
-    /// The numbers as they begin a payload.
+    /// Encodes the id.
     #[inline]
     #[must_use]
     pub const fn to_bytes(self) -> [u8; 4] {
@@ -52,7 +50,7 @@ impl MethodId {
         [c0, c1, m0, m1]
     }
 
-    /// Its name, such as `basic.publish`; `None` when there is no such method.
+    /// The method's name, such as `basic.publish`; `None` if it is unknown.
     #[must_use]
     pub fn name(self) -> Option<&'static str> {
         let methods = CLASSES
@@ -65,7 +63,7 @@ impl MethodId {
             .map(|(_, name)| *name)
     }
 
-    /// Every method there is.
+    /// All known methods.
     pub fn all() -> impl Iterator<Item = Self> {
         CLASSES.iter().flat_map(|(class, methods)| {
             methods.iter().map(|(method, _)| Self::new(*class, *method))
@@ -95,20 +93,20 @@ const CLASSES: &[(u16, &[(u16, &str)])] = &[
     (tx::CLASS, tx::METHODS),
 ];
 
-/// The arguments of one method: a struct of a class module.
+/// The arguments of one method, implemented by the structs of the class modules.
 pub trait Arguments<'a>: Sized {
-    /// The method's numbers.
+    /// The method id.
     const ID: MethodId;
     /// Whether a content header and body follow the method.
     const HAS_CONTENT: bool;
 
-    /// Reads the arguments from the front of `r`, behind the numbers.
+    /// Reads the arguments that follow the method id.
     ///
     /// # Errors
-    /// When they do not follow the layout.
+    /// Fails if they are malformed.
     fn read_arguments(r: &mut Reader<'a>) -> Result<Self, DecodeError>;
 
-    /// Appends the arguments, without the numbers.
+    /// Appends the arguments, without the method id.
     fn write_arguments(&self, out: &mut Vec<u8>);
 
     /// The bytes `write_arguments` appends.
@@ -136,33 +134,33 @@ pub enum Method<'a> {
     Tx(tx::Method),
 }
 
-/// Why the payload of a method frame was not understood.
+/// An error from decoding a method frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MethodError {
-    /// It is too short for the two numbers.
+    /// The payload is too short for a method id.
     #[error("a method frame of {len} bytes names no method")]
     NoId {
-        /// Its length in bytes.
+        /// The payload length in bytes.
         len: usize,
     },
-    /// There is no such method.
+    /// The method is unknown.
     #[error("there is no method {id}")]
     Unknown {
-        /// The numbers found.
+        /// The id found.
         id: MethodId,
     },
-    /// The arguments do not follow the layout; offsets count from the start of the payload.
+    /// The arguments are malformed. Offsets are relative to the payload.
     #[error("{id}: {error}")]
     Malformed {
         /// The method.
         id: MethodId,
-        /// What is wrong with them.
+        /// The decode error.
         error: DecodeError,
     },
 }
 
 impl MethodError {
-    /// The method that connection.close blames.
+    /// The method id to report in connection.close.
     #[must_use]
     pub const fn id(&self) -> MethodId {
         match self {
@@ -173,14 +171,14 @@ impl MethodError {
 }
 
 impl<'a> Method<'a> {
-    /// Reads the payload of a method frame.
+    /// Decodes the payload of a method frame.
     ///
-    /// Bytes behind the last argument are refused, as RabbitMQ refuses them (it matches whole
-    /// payloads). Short strings may hold any bytes; RabbitMQ closes the connection with
-    /// `FRAME_ERROR` when one of a method without content is not UTF-8, which is left to sessions.
+    /// Trailing bytes are rejected, as in RabbitMQ. Short strings may hold any bytes: RabbitMQ
+    /// closes the connection with `FRAME_ERROR` if a method without content has one that is not
+    /// UTF-8, but that check is left to sessions.
     ///
     /// # Errors
-    /// When there is no such method, or its arguments do not follow the layout.
+    /// Fails if the method is unknown or its arguments are malformed.
     #[inline]
     pub fn decode(payload: &'a [u8]) -> Result<Self, MethodError> {
         let mut r = Reader::new(payload);
@@ -211,7 +209,7 @@ impl<'a> Method<'a> {
         }
     }
 
-    /// Its numbers.
+    /// The method id.
     #[must_use]
     pub const fn id(&self) -> MethodId {
         match self {
@@ -240,7 +238,7 @@ impl<'a> Method<'a> {
         )
     }
 
-    /// Appends the payload of its frame.
+    /// Appends the method as a frame payload.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.id().to_bytes());
         match self {

@@ -1,10 +1,10 @@
-//! The macro that turns the list of one class's methods into its structs, enum and codec.
+//! The macro that generates a class's structs, enum and codec from its method list.
 
 /// Declares the methods of a class.
 ///
-/// Arguments stand on the wire in the order written: `reserved` (written as zero or empty, read and
-/// dropped), `fields`, `bits` (packed into one octet), `then` more fields, and the `rest`, reserved
-/// again. No method has more parts than these, or needs another order.
+/// Arguments are encoded in this order: `reserved` (written as zero or empty, ignored on read),
+/// `fields`, `bits` (packed into one octet), `then` (more fields) and `rest` (reserved). Every
+/// method fits this pattern.
 macro_rules! methods {
     (
         $(#[$cmeta:meta])*
@@ -20,10 +20,10 @@ macro_rules! methods {
             }
         )*
     ) => {
-        /// The number of the class.
+        /// The class id.
         pub const CLASS: u16 = $class;
 
-        /// Its methods: number, and name as the specification writes it.
+        /// The id and specification name of each method.
         pub const METHODS: &[(u16, &str)] = &[$( ($number, concat!($class_name, ".", $name)), )*];
 
         $(#[$cmeta])*
@@ -33,7 +33,7 @@ macro_rules! methods {
         }
 
         impl $(<$clt>)? Method $(<$clt>)? {
-            /// Its numbers.
+            /// The method id.
             #[must_use]
             pub const fn id(&self) -> $crate::amqp::MethodId {
                 match self {
@@ -58,7 +58,7 @@ macro_rules! methods {
             }
         }
 
-        /// Reads the arguments of a method of this class; `None` when it has no such number.
+        /// Reads the arguments of a method of this class; `None` for an unknown method id.
         #[inline]
         pub(in crate::amqp) fn read<'a>(
             method: u16,

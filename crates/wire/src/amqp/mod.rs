@@ -1,19 +1,15 @@
-//! AMQP 0-9-1 with RabbitMQ's extensions, as bytes.
+//! The codec for AMQP 0-9-1 with RabbitMQ's extensions: frames, all methods in both directions,
+//! content headers, field tables and reply codes. It holds no connection or channel state.
 //!
-//! Owns: frames, every method in both directions, content headers, field tables, reply codes.
-//! Refuses to know: connections and channels and their state, who may send what, and what a method
-//! does.
+//! Sections (§) refer to the 0-9-1 specification, and the methods follow its XML. Where RabbitMQ
+//! differs, the codec follows RabbitMQ:
 //!
-//! Sections (§) are those of the specification's document, version 0-9-1; the methods follow its
-//! XML. Where RabbitMQ differs, it is followed:
+//! - Field values use its tags: `s` is 16 bits, and `l` and `L` are the same ([`value`]).
+//! - Bytes after the last argument or property are rejected; unknown packed bits are ignored.
+//! - Short strings may hold any bytes. [`ShortStr::to_str`] checks for UTF-8.
 //!
-//! - Field values have its tags: `s` is 16 bits, `l` and `L` are the same ([`value`]).
-//! - Bytes behind the last argument or property are refused; unknown bits in an octet of bits are
-//!   ignored.
-//! - Short strings hold any bytes. What is not UTF-8 is found by [`ShortStr::to_str`].
-//!
-//! Tables and properties are views of the bytes they came in, so that they can be passed on
-//! unchanged. Writing a method cannot fail: the types of fields hold only what fits them.
+//! Tables and properties are views of the received bytes, so they can be forwarded unchanged.
+//! Writing a method cannot fail, because the field types enforce the length limits.
 //!
 //! ```text
 //! bytes ─ split_frame ─► Frame ─┬─ Method::decode ───────► Method ─ write_method ──────┐
@@ -21,21 +17,21 @@
 //!                               └─ payload ──────────────► body ─ write_body ──────────┘
 //! ```
 //!
-//! Nothing is allocated when reading. Counted by callgrind in November 2026, a message of 16 bytes
-//! in its three frames: 340 instructions to split and decode it without properties, 430 with two
-//! of them, 530 with six; 230 to write it as a delivery.
+//! Decoding does not allocate. Measured with callgrind, splitting and decoding the three frames of
+//! a 16-byte message takes 340 instructions without properties, 430 with two and 530 with six;
+//! writing it as a delivery takes 230.
 //!
-//! | module | what is in it |
+//! | module | contents |
 //! |---|---|
-//! | [`frame`] | finding frames, the protocol header |
-//! | [`encode`] | whole frames, appended to a buffer |
+//! | [`frame`] | frame splitting and the protocol header |
+//! | [`encode`] | writing complete frames |
 //! | [`method`] | all methods: [`Method`], [`MethodId`] |
-//! | [`connection`], [`channel`], [`access`], [`exchange`], [`queue`], [`basic`], [`confirm`],
-//! [`tx`] | the methods of one class: a struct for each, and `Method` of all |
-//! | [`header`], [`properties`], [`property`] | content headers and the properties in them |
+//! | [`connection`], [`channel`], [`access`], [`exchange`] | one class each: a struct per method |
+//! | [`queue`], [`basic`], [`confirm`], [`tx`] | one class each: a struct per method |
+//! | [`header`], [`properties`], [`property`] | content headers and properties |
 //! | [`table`], [`value`], [`table_writer`] | field tables and arrays |
-//! | [`strings`], [`field`] | what arguments are made of |
-//! | [`reply_code`] | why a channel or connection ends |
+//! | [`strings`], [`field`] | argument types |
+//! | [`reply_code`] | reply codes |
 
 mod methods;
 

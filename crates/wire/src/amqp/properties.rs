@@ -1,12 +1,11 @@
-//! The properties of a message as bytes: flags, then the values of the flags that are set.
+//! Encoded message properties: the flags, then a value for each flag that is set.
 //!
 //! ```text
 //! u16 flags, highest bit first; bit 0: another flag word follows | values in the order of flags
 //! ```
 //!
-//! Owns: checking the layout once, finding one value, and changing some without touching others.
-//! The entries of the headers table are not read before someone asks. What names properties is
-//! [`super::property`].
+//! The layout is validated once; individual values can then be read or edited without touching the
+//! others. The headers table is parsed on demand. [`super::property`] defines the properties.
 
 use core::fmt;
 
@@ -17,10 +16,10 @@ use crate::cursor::{DecodeError, DecodeErrorKind, Reader};
 /// Flag bit 0: another word of flags follows (§4.2.6.1).
 const FLAG_MORE: u16 = 1;
 
-/// Checked properties, borrowed.
+/// A validated view of encoded properties.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Properties<'a> {
-    /// Flags and values as they came.
+    /// The encoded flags and values.
     raw: &'a [u8],
     /// The first word of flags.
     flags: u16,
@@ -42,13 +41,13 @@ impl<'a> Properties<'a> {
         values_at: 2,
     };
 
-    /// Checks flags and values that fill all of `raw`.
+    /// Validates flags and values that fill all of `raw`.
     ///
-    /// Bit 1 names no property and is ignored, as RabbitMQ ignores it; so are further words of
-    /// flags that are empty. A flag set in one of them names a value nobody knows the length of.
+    /// The unused bit 1 and empty continuation flag words are ignored, as in RabbitMQ. A flag set
+    /// in a continuation word is an error, because the length of its value is unknown.
     ///
     /// # Errors
-    /// When the values do not follow the layout or do not fill `raw`, or a further flag is set.
+    /// Fails if a value is malformed, bytes are left over, or an unknown flag is set.
     #[inline]
     pub fn decode(raw: &'a [u8]) -> Result<Self, DecodeError> {
         let mut r = Reader::new(raw);
@@ -75,28 +74,28 @@ impl<'a> Properties<'a> {
         })
     }
 
-    /// Flags and values, exactly as they came.
+    /// The encoded flags and values, unchanged.
     #[inline]
     #[must_use]
     pub const fn raw(&self) -> &'a [u8] {
         self.raw
     }
 
-    /// Whether there are none.
+    /// Whether no property is set.
     #[inline]
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.flags & KNOWN_FLAGS == 0
     }
 
-    /// Whether there is one of this kind.
+    /// Whether this property is set.
     #[inline]
     #[must_use]
     pub const fn has(&self, kind: PropertyKind) -> bool {
         self.flags & kind.flag() != 0
     }
 
-    /// The value of a property as it came, with its length where it has one.
+    /// The encoded value of a property, including any length prefix.
     #[inline]
     #[must_use]
     pub fn raw_value(&self, kind: PropertyKind) -> Option<&'a [u8]> {
@@ -104,7 +103,7 @@ impl<'a> Properties<'a> {
             return None;
         }
         let mut r = Reader::new(self.raw.get(self.values_at..)?);
-        // Values of higher bits stand before it. They were checked, so skipping them never fails.
+        // Values of higher bits come first. They are validated, so skipping cannot fail.
         let mut before = self.flags & !(kind.flag() | (kind.flag() - 1));
         while before != 0 {
             let bit = 15 - before.leading_zeros();
@@ -123,18 +122,18 @@ impl<'a> Properties<'a> {
         T::read(&mut Reader::new(raw)).ok()
     }
 
-    /// Appends these properties with one set: replaced, or added.
+    /// Appends a copy with one property added or replaced.
     pub fn with(&self, out: &mut Vec<u8>, property: Property<'_>) {
         self.edited(out, &[property], &[]);
     }
 
-    /// Appends these properties without one.
+    /// Appends a copy with one property removed.
     pub fn without(&self, out: &mut Vec<u8>, kind: PropertyKind) {
         self.edited(out, &[], &[kind]);
     }
 
-    /// Appends these properties without those of `remove`, and then with those of `set`, the last
-    /// of a kind. All others are copied as they came.
+    /// Appends a copy with `remove` removed and then `set` applied; the last value of a kind wins.
+    /// Other properties are copied verbatim.
     pub fn edited(&self, out: &mut Vec<u8>, set: &[Property<'_>], remove: &[PropertyKind]) {
         let mut flags = self.flags & KNOWN_FLAGS;
         for kind in remove {
@@ -186,7 +185,7 @@ fn skip_value(r: &mut Reader<'_>, bit: u32) -> Result<(), DecodeError> {
     r.slice(len, what).map(|_| ())
 }
 
-/// The values, tables by their length only.
+/// Shows the values, but only the length of tables.
 impl fmt::Debug for Properties<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.values().fmt(f)

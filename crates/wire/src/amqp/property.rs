@@ -1,13 +1,12 @@
-//! The properties of class `basic` (§1.8, `field` elements of the class): kinds and values.
-//!
-//! Owns: the one table of properties, which also makes the accessors of [`Properties`].
+//! The properties of class `basic` (§1.8, the class's `field` elements). This table also generates
+//! the accessors of [`Properties`].
 
 use super::field::Field;
 use super::properties::Properties;
 use super::strings::ShortStr;
 use super::table::Table;
 
-/// How the value of a property looks on the wire.
+/// The wire encoding of a property value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Layout {
     Short,
@@ -18,7 +17,7 @@ pub(super) enum Layout {
 
 macro_rules! properties {
     ($( $(#[$meta:meta])* $name:ident, $Kind:ident: $ty:ty as $Layout:ident = $bit:literal; )*) => {
-        /// Which property.
+        /// Identifies a property.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum PropertyKind {
             $( $(#[$meta])* $Kind, )*
@@ -28,7 +27,7 @@ macro_rules! properties {
             /// Every property, in the order of their values on the wire.
             pub const ALL: &'static [Self] = &[$( Self::$Kind, )*];
 
-            /// Its bit in the property flags.
+            /// The property's bit in the flags.
             #[inline]
             #[must_use]
             pub const fn flag(self) -> u16 {
@@ -37,7 +36,7 @@ macro_rules! properties {
                 }
             }
 
-            /// Its name.
+            /// The property name.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -46,7 +45,7 @@ macro_rules! properties {
             }
         }
 
-        /// The layout of the value of a flag, by the number of its bit; 0 and 1 name no property.
+        /// Value layouts by flag bit. Bits 0 and 1 are not properties.
         pub(super) const LAYOUTS: [Layout; 16] = {
             let mut layouts = [Layout::Octet; 16];
             $( layouts[$bit] = Layout::$Layout; )*
@@ -63,7 +62,7 @@ macro_rules! properties {
         }
 
         impl Property<'_> {
-            /// Which it is.
+            /// The property's kind.
             #[must_use]
             pub const fn kind(&self) -> PropertyKind {
                 match self {
@@ -79,14 +78,14 @@ macro_rules! properties {
             }
         }
 
-        /// Properties by name: what a writer has at hand.
+        /// Decoded properties, as named fields.
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
         pub struct PropertyValues<'a> {
             $( $(#[$meta])* pub $name: Option<$ty>, )*
         }
 
         impl PropertyValues<'_> {
-            /// Appends flags and values: what [`Properties::decode`] reads.
+            /// Appends flags and values in the format that [`Properties::decode`] reads.
             pub fn encode(&self, out: &mut Vec<u8>) {
                 let flags = 0_u16 $( | u16::from(self.$name.is_some()) << $bit )*;
                 out.extend_from_slice(&flags.to_be_bytes());
@@ -109,7 +108,7 @@ macro_rules! properties {
                 }
             )*
 
-            /// All of them.
+            /// Decodes all properties.
             #[must_use]
             pub fn values(&self) -> PropertyValues<'a> {
                 PropertyValues { $( $name: self.$name(), )* }
@@ -123,23 +122,23 @@ properties! {
     content_type, ContentType: ShortStr<'a> as Short = 15;
     /// The MIME encoding of the body.
     content_encoding, ContentEncoding: ShortStr<'a> as Short = 14;
-    /// Headers, whose entries are not checked: see [`Table::validate`].
+    /// The headers. Their entries are not validated: see [`Table::validate`].
     headers, Headers: Table<'a> as Table = 13;
-    /// 2 for messages that outlive a restart.
+    /// 2 for persistent messages.
     delivery_mode, DeliveryMode: u8 as Octet = 12;
     /// The priority.
     priority, Priority: u8 as Octet = 11;
-    /// What an answer refers to.
+    /// The id that correlates a reply with its request.
     correlation_id, CorrelationId: ShortStr<'a> as Short = 10;
-    /// Where an answer goes.
+    /// The reply address.
     reply_to, ReplyTo: ShortStr<'a> as Short = 9;
-    /// How long it may wait, in milliseconds, as decimal text.
+    /// The message TTL in milliseconds, as decimal text.
     expiration, Expiration: ShortStr<'a> as Short = 8;
-    /// The publisher's name of the message.
+    /// The application's message id.
     message_id, MessageId: ShortStr<'a> as Short = 7;
-    /// The publisher's time; by convention seconds since 1970.
+    /// The message timestamp; by convention in Unix seconds.
     timestamp, Timestamp: u64 as Timestamp = 6;
-    /// The publisher's name of the type.
+    /// The application's message type.
     message_type, MessageType: ShortStr<'a> as Short = 5;
     /// The user that published it.
     user_id, UserId: ShortStr<'a> as Short = 4;

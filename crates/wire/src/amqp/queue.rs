@@ -12,23 +12,23 @@ methods! {
     Declare<'a> = 10, "declare" {
         reserved { u16 }
         fields {
-            /// Its name; empty: the server makes one.
+            /// The queue name; empty: the server generates one.
             queue: ShortStr<'a>,
         }
         bits {
-            /// Only checks that it exists.
+            /// Only check that the queue exists.
             passive,
-            /// It outlives a restart.
+            /// The queue survives a restart.
             durable,
-            /// Only this connection may use it, and it goes with the connection.
+            /// Restrict the queue to this connection, and delete it when the connection closes.
             exclusive,
-            /// It goes with its last consumer.
+            /// Delete the queue when its last consumer is cancelled.
             auto_delete,
-            /// No answer is wanted.
+            /// Do not send a reply.
             no_wait,
         }
         then {
-            /// Its arguments.
+            /// Optional arguments.
             arguments: Table<'a>,
         }
     }
@@ -38,14 +38,14 @@ methods! {
         fields {
             /// The queue's name.
             queue: ShortStr<'a>,
-            /// Messages ready in it.
+            /// The number of ready messages.
             message_count: u32,
-            /// Its active consumers.
+            /// The number of active consumers.
             consumer_count: u32,
         }
     }
 
-    /// From the client: routes from an exchange to a queue.
+    /// From the client: binds a queue to an exchange.
     Bind<'a> = 20, "bind" {
         reserved { u16 }
         fields {
@@ -57,7 +57,7 @@ methods! {
             routing_key: ShortStr<'a>,
         }
         bits {
-            /// No answer is wanted.
+            /// Do not send a reply.
             no_wait,
         }
         then {
@@ -77,7 +77,7 @@ methods! {
             queue: ShortStr<'a>,
         }
         bits {
-            /// No answer is wanted.
+            /// Do not send a reply.
             no_wait,
         }
     }
@@ -98,11 +98,11 @@ methods! {
             queue: ShortStr<'a>,
         }
         bits {
-            /// Only when it has no consumers.
+            /// Delete only if the queue has no consumers.
             if_unused,
-            /// Only when it has no messages.
+            /// Delete only if the queue has no messages.
             if_empty,
-            /// No answer is wanted.
+            /// Do not send a reply.
             no_wait,
         }
     }
@@ -110,7 +110,7 @@ methods! {
     /// From the server: answers `delete`.
     DeleteOk = 41, "delete-ok" {
         fields {
-            /// Messages that went with it.
+            /// The number of messages deleted.
             message_count: u32,
         }
     }

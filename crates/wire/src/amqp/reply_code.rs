@@ -2,10 +2,10 @@
 
 use core::fmt;
 
-/// What a reply code ends.
+/// What a reply code closes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// Nothing: it reports.
+    /// Nothing; the code is informational.
     None,
     /// The channel (the specification's soft errors).
     Channel,
@@ -15,7 +15,7 @@ pub enum Scope {
 
 macro_rules! reply_codes {
     ($( $(#[$meta:meta])* $Variant:ident = $number:literal, $name:literal, $Scope:ident; )*) => {
-        /// Why a message came back, or a channel or connection is closed.
+        /// The reason a message was returned, or a channel or connection closed.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(u16)]
         pub enum ReplyCode {
@@ -23,10 +23,10 @@ macro_rules! reply_codes {
         }
 
         impl ReplyCode {
-            /// Every code, in the order of their numbers.
+            /// All codes, in numeric order.
             pub const ALL: &'static [Self] = &[$( Self::$Variant, )*];
 
-            /// The code of a number on the wire.
+            /// Parses a wire value.
             #[must_use]
             pub const fn from_wire(number: u16) -> Option<Self> {
                 match number {
@@ -35,7 +35,7 @@ macro_rules! reply_codes {
                 }
             }
 
-            /// Its name as reply texts begin with it, such as `NOT_FOUND`.
+            /// The name that prefixes reply texts, such as `NOT_FOUND`.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -43,7 +43,7 @@ macro_rules! reply_codes {
                 }
             }
 
-            /// What it ends.
+            /// What the code closes.
             #[must_use]
             pub const fn scope(self) -> Scope {
                 match self {
@@ -57,48 +57,48 @@ macro_rules! reply_codes {
 // `constant` elements of the specification; 312 is defined by RabbitMQ, from AMQP 0-8 (its errata,
 // section 9).
 reply_codes! {
-    /// The client is done.
+    /// A normal close.
     ReplySuccess = 200, "REPLY_SUCCESS", None;
-    /// The message is larger than the server takes.
+    /// The message exceeds the server's size limit.
     ContentTooLarge = 311, "CONTENT_TOO_LARGE", Channel;
     /// A mandatory message reached no queue; in basic.return, which closes nothing.
     NoRoute = 312, "NO_ROUTE", None;
     /// An immediate message reached no consumer.
     NoConsumers = 313, "NO_CONSUMERS", Channel;
-    /// An operator closed the connection, or the server stops.
+    /// An operator closed the connection, or the server is shutting down.
     ConnectionForced = 320, "CONNECTION_FORCED", Connection;
     /// The virtual host is unknown; RabbitMQ answers 530 instead.
     InvalidPath = 402, "INVALID_PATH", Connection;
-    /// The user may not do this.
+    /// The user lacks permission.
     AccessRefused = 403, "ACCESS_REFUSED", Channel;
     /// There is no such queue or exchange.
     NotFound = 404, "NOT_FOUND", Channel;
-    /// Another connection has the queue for itself.
+    /// The queue is exclusive to another connection.
     ResourceLocked = 405, "RESOURCE_LOCKED", Channel;
-    /// What the method relies on is not so.
+    /// A precondition of the method failed.
     PreconditionFailed = 406, "PRECONDITION_FAILED", Channel;
-    /// Bytes are no frame, or a frame does not follow its layout.
+    /// A frame is malformed.
     FrameError = 501, "FRAME_ERROR", Connection;
-    /// A field has an impossible value.
+    /// A field has an illegal value.
     SyntaxError = 502, "SYNTAX_ERROR", Connection;
-    /// A method may not come now.
+    /// The method is invalid in the current state.
     CommandInvalid = 503, "COMMAND_INVALID", Connection;
     /// The channel is not open, or is open already.
     ChannelError = 504, "CHANNEL_ERROR", Connection;
-    /// A frame may not come now.
+    /// The frame is invalid in the current state.
     UnexpectedFrame = 505, "UNEXPECTED_FRAME", Connection;
-    /// The server lacks the means.
+    /// The server lacks resources.
     ResourceError = 506, "RESOURCE_ERROR", Connection;
-    /// The server does not allow this to anyone, such as an unknown virtual host.
+    /// The operation is prohibited, such as opening an unknown virtual host.
     NotAllowed = 530, "NOT_ALLOWED", Connection;
-    /// The server does not have this.
+    /// The feature is not implemented.
     NotImplemented = 540, "NOT_IMPLEMENTED", Connection;
     /// The server failed.
     InternalError = 541, "INTERNAL_ERROR", Connection;
 }
 
 impl ReplyCode {
-    /// Its number on the wire.
+    /// The wire value.
     #[inline]
     #[must_use]
     pub const fn to_wire(self) -> u16 {

@@ -1,32 +1,31 @@
-//! Short and long strings: bytes with a length prefix of one byte or four.
+//! Short and long strings: bytes with a one-byte or four-byte length prefix.
 //!
-//! Neither is text for sure: the specification asks for UTF-8 in short strings (§4.2.5.3), and
-//! clients send other bytes in both. Whether such a name is refused is the reader's decision, so
-//! both types hold bytes and check text only when asked. What fits the prefix is part of the type,
-//! so that writing one cannot fail.
+//! The specification requires UTF-8 in short strings (§4.2.5.3), but clients send arbitrary bytes
+//! in both. Both types therefore hold bytes, and the caller decides whether to check for UTF-8. The
+//! types enforce their length limits, so writing cannot fail.
 
 use core::{fmt, str};
 
-/// The most bytes of a short string (§4.2.5.3).
+/// The maximum length of a short string (§4.2.5.3).
 pub const SHORT_STRING_BYTES_MAX: usize = u8::MAX as usize;
 
-/// The most bytes of one long string or table.
+/// The maximum length of a long string or table.
 ///
-/// The prefix allows 4 GiB less one byte. A quarter of it is more than any frame carries, and
-/// three such fields, the most a method has, still fit the 32-bit size of a frame.
+/// The prefix allows just under 4 GiB. A quarter of that exceeds any real frame, and three such
+/// fields, the most a method has, still fit a frame's 32-bit size.
 pub const LONG_FIELD_BYTES_MAX: usize = 1 << 30;
 
 const _: () = assert!(3 * LONG_FIELD_BYTES_MAX < u32::MAX as usize);
 
-/// Bytes that do not fit the field they were meant for.
+/// The error for bytes that exceed a field's length limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a {what} of {len} bytes is too long: {len_max} at most")]
 pub struct TooLong {
     /// The type of the field.
     pub what: &'static str,
-    /// Their number.
+    /// The actual length.
     pub len: usize,
-    /// The most that fit.
+    /// The maximum length.
     pub len_max: usize,
 }
 
@@ -38,13 +37,13 @@ pub struct ShortStr<'a> {
 }
 
 impl<'a> ShortStr<'a> {
-    /// No bytes.
+    /// The empty string.
     pub const EMPTY: Self = Self { bytes: &[] };
 
-    /// All of `bytes`.
+    /// Wraps `bytes`.
     ///
     /// # Errors
-    /// More than [`SHORT_STRING_BYTES_MAX`].
+    /// Fails if longer than [`SHORT_STRING_BYTES_MAX`].
     pub const fn new(bytes: &'a [u8]) -> Result<Self, TooLong> {
         if bytes.len() > SHORT_STRING_BYTES_MAX {
             return Err(TooLong {
@@ -56,8 +55,7 @@ impl<'a> ShortStr<'a> {
         Ok(Self { bytes })
     }
 
-    /// As much of `text` as fits, in whole characters: for literals, and for texts to be read by
-    /// people, which may lose their end.
+    /// Truncates `text` to fit, at a character boundary. For literals and human-readable text.
     #[must_use]
     pub const fn clip(text: &'a str) -> Self {
         let end = text.floor_char_boundary(SHORT_STRING_BYTES_MAX);
@@ -65,7 +63,7 @@ impl<'a> ShortStr<'a> {
         Self { bytes }
     }
 
-    /// What [`super::field`] has read behind a one-byte length.
+    /// Wraps bytes that [`super::field`] read after a one-byte length.
     #[inline]
     pub(super) const fn of_field(bytes: &'a [u8]) -> Self {
         debug_assert!(bytes.len() <= SHORT_STRING_BYTES_MAX);
@@ -82,13 +80,13 @@ impl<'a> ShortStr<'a> {
     /// The bytes as text.
     ///
     /// # Errors
-    /// When they are not UTF-8.
+    /// Fails if they are not UTF-8.
     #[inline]
     pub const fn to_str(self) -> Result<&'a str, str::Utf8Error> {
         str::from_utf8(self.bytes)
     }
 
-    /// How many bytes.
+    /// The length in bytes.
     #[inline]
     #[must_use]
     pub const fn len(self) -> usize {
@@ -105,7 +103,7 @@ impl<'a> ShortStr<'a> {
         self.bytes.len() as u8
     }
 
-    /// Whether there are none.
+    /// Whether the string is empty.
     #[inline]
     #[must_use]
     pub const fn is_empty(self) -> bool {
@@ -113,7 +111,7 @@ impl<'a> ShortStr<'a> {
     }
 }
 
-/// Shows what is not printable ASCII as escapes.
+/// Escapes bytes that are not printable ASCII.
 impl fmt::Display for ShortStr<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.bytes.escape_ascii().fmt(f)
@@ -142,10 +140,10 @@ pub struct LongStr<'a> {
 }
 
 impl<'a> LongStr<'a> {
-    /// All of `bytes`.
+    /// Wraps `bytes`.
     ///
     /// # Errors
-    /// More than [`LONG_FIELD_BYTES_MAX`].
+    /// Fails if longer than [`LONG_FIELD_BYTES_MAX`].
     pub const fn new(bytes: &'a [u8]) -> Result<Self, TooLong> {
         match long_field(bytes, "long string") {
             Ok(bytes) => Ok(Self { bytes }),
@@ -153,7 +151,7 @@ impl<'a> LongStr<'a> {
         }
     }
 
-    /// As much of `text` as fits, in whole characters; a literal always does.
+    /// Truncates `text` to fit, at a character boundary. A literal always fits.
     #[must_use]
     pub const fn clip(text: &'a str) -> Self {
         let end = text.floor_char_boundary(LONG_FIELD_BYTES_MAX);
@@ -171,20 +169,20 @@ impl<'a> LongStr<'a> {
     /// The bytes as text.
     ///
     /// # Errors
-    /// When they are not UTF-8.
+    /// Fails if they are not UTF-8.
     #[inline]
     pub const fn to_str(self) -> Result<&'a str, str::Utf8Error> {
         str::from_utf8(self.bytes)
     }
 
-    /// How many bytes.
+    /// The length in bytes.
     #[inline]
     #[must_use]
     pub const fn len(self) -> usize {
         self.bytes.len()
     }
 
-    /// Whether there are none.
+    /// Whether the string is empty.
     #[inline]
     #[must_use]
     pub const fn is_empty(self) -> bool {
@@ -192,7 +190,7 @@ impl<'a> LongStr<'a> {
     }
 }
 
-/// Only the length: long strings carry passwords.
+/// Shows only the length, because long strings carry passwords.
 impl fmt::Debug for LongStr<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "LongStr({} bytes)", self.len())
@@ -207,7 +205,7 @@ impl<'a> TryFrom<&'a str> for LongStr<'a> {
     }
 }
 
-/// Bytes that fit a field with a four-byte length.
+/// Checks the length limit of a long field.
 pub(super) const fn long_field<'a>(
     bytes: &'a [u8],
     what: &'static str,

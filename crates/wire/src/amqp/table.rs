@@ -1,13 +1,12 @@
-//! Field tables and arrays (§4.2.5.5, §4.2.5.4): kept as bytes, read one entry at a time.
+//! Field tables and arrays (§4.2.5.5, §4.2.5.4), kept as bytes and parsed one entry at a time.
 //!
 //! ```text
 //! table: u32 length in bytes | entries: shortstr key | u8 tag | value
 //! array: u32 length in bytes | items:                  u8 tag | value
 //! ```
 //!
-//! Owns: walking over entries, and saying where one breaks the layout. Refuses to know: what a key
-//! means. Keys may repeat; the first one counts, as it does for RabbitMQ. Every entry and item
-//! comes with the bytes it was read from, so that it can be copied as it came.
+//! Keys may repeat; the first one wins, as in RabbitMQ. Each entry and item exposes its raw bytes,
+//! so it can be copied verbatim.
 
 use core::fmt;
 
@@ -16,46 +15,46 @@ use super::strings::{LONG_FIELD_BYTES_MAX, ShortStr, TooLong, long_field};
 use super::value::Value;
 use crate::cursor::{DecodeError, DecodeErrorKind, Reader};
 
-/// How many tables and arrays may stand in each other, the outermost included.
+/// The maximum nesting depth of tables and arrays, including the outermost.
 pub const DEPTH_MAX: u8 = 64;
 
-/// The entries of a table, unread.
+/// An unparsed field table.
 #[derive(Clone, Copy, Default)]
 pub struct Table<'a> {
     /// Without the length; at most [`LONG_FIELD_BYTES_MAX`].
     entries: &'a [u8],
-    /// How many tables and arrays it stands in; less than [`DEPTH_MAX`].
+    /// The number of enclosing tables and arrays; less than [`DEPTH_MAX`].
     depth: u8,
 }
 
-/// The items of an array, unread.
+/// An unparsed field array.
 #[derive(Clone, Copy, Default)]
 pub struct Array<'a> {
     /// Without the length; at most [`LONG_FIELD_BYTES_MAX`].
     items: &'a [u8],
-    /// How many tables and arrays it stands in; less than [`DEPTH_MAX`].
+    /// The number of enclosing tables and arrays; less than [`DEPTH_MAX`].
     depth: u8,
 }
 
 /// One entry of a table.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Entry<'a> {
-    /// Its key.
+    /// The key.
     pub key: ShortStr<'a>,
-    /// Its value.
+    /// The value.
     pub value: Value<'a>,
-    /// Tag and value as they came.
+    /// The encoded tag and value.
     pub raw_value: &'a [u8],
-    /// Key, tag and value as they came.
+    /// The encoded key, tag and value.
     pub raw: &'a [u8],
 }
 
 /// One item of an array.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Item<'a> {
-    /// Its value.
+    /// The value.
     pub value: Value<'a>,
-    /// Tag and value as they came.
+    /// The encoded tag and value.
     pub raw: &'a [u8],
 }
 
@@ -66,10 +65,10 @@ impl<'a> Table<'a> {
         depth: 0,
     };
 
-    /// A table of these entries, which are not checked: see [`Table::validate`].
+    /// Wraps encoded entries without validating them; see [`Table::validate`].
     ///
     /// # Errors
-    /// More bytes than [`LONG_FIELD_BYTES_MAX`].
+    /// Fails if longer than [`LONG_FIELD_BYTES_MAX`].
     pub const fn new(entries: &'a [u8]) -> Result<Self, TooLong> {
         match long_field(entries, "table") {
             Ok(entries) => Ok(Self { entries, depth: 0 }),
@@ -87,21 +86,21 @@ impl<'a> Table<'a> {
         Ok(Self { entries, depth })
     }
 
-    /// The entries on the wire, without the length before them.
+    /// The encoded entries, without the length prefix.
     #[inline]
     #[must_use]
     pub const fn as_bytes(&self) -> &'a [u8] {
         self.entries
     }
 
-    /// Whether there are none.
+    /// Whether the table is empty.
     #[inline]
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// The entries in order. After an error there are no more.
+    /// Iterates over the entries in order, stopping after the first error.
     #[must_use]
     pub const fn iter(&self) -> Entries<'a> {
         Entries {
@@ -110,10 +109,10 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// The value of the first entry of this key.
+    /// Returns the value of the first entry with this key.
     ///
     /// # Errors
-    /// When an entry before it breaks the layout.
+    /// Fails if an earlier entry is malformed.
     pub fn find(&self, key: &[u8]) -> Result<Option<Value<'a>>, DecodeError> {
         for entry in *self {
             let entry = entry?;
@@ -124,10 +123,10 @@ impl<'a> Table<'a> {
         Ok(None)
     }
 
-    /// Reads all entries, and those of the tables and arrays in them.
+    /// Validates all entries recursively.
     ///
     /// # Errors
-    /// The first place that breaks the layout, counted from the first byte of this table's entries.
+    /// Returns the first error, with its offset relative to this table's entries.
     pub fn validate(&self) -> Result<(), DecodeError> {
         let mut entries = self.iter();
         loop {
@@ -150,10 +149,10 @@ impl<'a> Array<'a> {
         depth: 0,
     };
 
-    /// An array of these items, which are not checked: see [`Array::validate`].
+    /// Wraps encoded items without validating them; see [`Array::validate`].
     ///
     /// # Errors
-    /// More bytes than [`LONG_FIELD_BYTES_MAX`].
+    /// Fails if longer than [`LONG_FIELD_BYTES_MAX`].
     pub const fn new(items: &'a [u8]) -> Result<Self, TooLong> {
         match long_field(items, "array") {
             Ok(items) => Ok(Self { items, depth: 0 }),
@@ -167,21 +166,21 @@ impl<'a> Array<'a> {
         Ok(Self { items, depth })
     }
 
-    /// The items on the wire, without the length before them.
+    /// The encoded items, without the length prefix.
     #[inline]
     #[must_use]
     pub const fn as_bytes(&self) -> &'a [u8] {
         self.items
     }
 
-    /// Whether there are none.
+    /// Whether the array is empty.
     #[inline]
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
-    /// The items in order. After an error there are no more.
+    /// Iterates over the items in order, stopping after the first error.
     #[must_use]
     pub const fn iter(&self) -> Items<'a> {
         Items {
@@ -190,10 +189,10 @@ impl<'a> Array<'a> {
         }
     }
 
-    /// Reads all items, and those of the tables and arrays in them.
+    /// Validates all items recursively.
     ///
     /// # Errors
-    /// The first place that breaks the layout, counted from the first byte of this array's items.
+    /// Returns the first error, with its offset relative to this array's items.
     pub fn validate(&self) -> Result<(), DecodeError> {
         let mut items = self.iter();
         loop {
@@ -209,7 +208,7 @@ impl<'a> Array<'a> {
     }
 }
 
-/// Validates what stands in a value that ends at `end`; the recursion ends at [`DEPTH_MAX`].
+/// Validates the contents of a value that ends at `end`. [`DEPTH_MAX`] bounds the recursion.
 fn validate_nested(value: &Value<'_>, end: usize) -> Result<(), DecodeError> {
     let (inner, len) = if let Value::Table(table) = value {
         (table.validate(), table.entries.len())
@@ -232,7 +231,7 @@ fn deeper(bytes: &[u8], at: &Reader<'_>, depth: u8) -> Result<u8, DecodeError> {
             depth_max: DEPTH_MAX,
         }));
     }
-    // What is in a table or array is not larger than it.
+    // A nested value is never larger than its container.
     debug_assert!(bytes.len() <= LONG_FIELD_BYTES_MAX);
     Ok(depth)
 }
@@ -296,7 +295,7 @@ impl<'a> Iterator for Items<'a> {
     }
 }
 
-/// Equal when their bytes are, wherever they stand.
+/// Compares the bytes, ignoring nesting depth.
 impl PartialEq for Table<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.entries == other.entries
@@ -305,7 +304,7 @@ impl PartialEq for Table<'_> {
 
 impl Eq for Table<'_> {}
 
-/// Equal when their bytes are, wherever they stand.
+/// Compares the bytes, ignoring nesting depth.
 impl PartialEq for Array<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.items == other.items
@@ -332,14 +331,14 @@ impl<'a> IntoIterator for Array<'a> {
     }
 }
 
-/// Only the length: headers are the business of those who send them.
+/// Shows only the length, because headers may be confidential.
 impl fmt::Debug for Table<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Table({} bytes)", self.entries.len())
     }
 }
 
-/// Only the length: headers are the business of those who send them.
+/// Shows only the length, because headers may be confidential.
 impl fmt::Debug for Array<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Array({} bytes)", self.items.len())

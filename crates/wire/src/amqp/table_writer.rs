@@ -1,4 +1,4 @@
-//! Writing field tables and arrays, also from parts of others as they came.
+//! Writing field tables and arrays, including verbatim copies of existing entries.
 //!
 //! ```no_run
 //! # use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
@@ -16,18 +16,18 @@ use super::table::{Entry, Table};
 use super::value::Value;
 use crate::cursor::DecodeError;
 
-/// What becomes of an entry that is copied.
+/// The action for an entry being copied.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Edit<'v> {
-    /// It is copied as it came.
+    /// Copy it verbatim.
     Keep,
-    /// It is left out.
+    /// Omit it.
     Remove,
-    /// It keeps key and place, and has this value.
+    /// Replace its value, keeping its key and position.
     Replace(Value<'v>),
 }
 
-/// Appends entries of a table, without the length before them: what [`Table::new`] takes.
+/// Appends table entries without a length prefix, as [`Table::new`] expects.
 #[derive(Debug)]
 pub struct TableWriter<'o> {
     out: &'o mut Vec<u8>,
@@ -83,10 +83,10 @@ impl<'o> TableWriter<'o> {
         self
     }
 
-    /// Appends the entries of `table` whose keys are not in `keys`, as they came.
+    /// Copies the entries of `table` whose keys are not in `keys`.
     ///
     /// # Errors
-    /// When an entry of `table` breaks the layout; those before it are then written.
+    /// Fails at a malformed entry; earlier entries remain written.
     pub fn copy_without(&mut self, table: Table<'_>, keys: &[&[u8]]) -> Result<(), DecodeError> {
         self.copy_edited(table, |entry| {
             if keys.contains(&entry.key.as_bytes()) {
@@ -97,10 +97,10 @@ impl<'o> TableWriter<'o> {
         })
     }
 
-    /// Appends the entries of `table` as `edit` decides for each.
+    /// Copies the entries of `table`, applying `edit` to each.
     ///
     /// # Errors
-    /// When an entry of `table` breaks the layout; those before it are then written.
+    /// Fails at a malformed entry; earlier entries remain written.
     pub fn copy_edited<'t, 'v>(
         &mut self,
         table: Table<'t>,
@@ -120,7 +120,7 @@ impl<'o> TableWriter<'o> {
     }
 }
 
-/// Appends items of an array, without the length before them: what [`Array::new`] takes.
+/// Appends array items without a length prefix, as [`Array::new`] expects.
 ///
 /// [`Array::new`]: super::table::Array::new
 #[derive(Debug)]
@@ -177,7 +177,7 @@ fn write_nested(out: &mut Vec<u8>, tag: u8, inner: impl FnOnce(&mut Vec<u8>)) {
     out.extend_from_slice(&[0; 4]);
     inner(out);
     let len = out.len().saturating_sub(length_at + 4);
-    // A length that does not fit stands in a table that `Table::new` refuses.
+    // If this saturates, `Table::new` rejects the enclosing table anyway.
     let len = u32::try_from(len).unwrap_or(u32::MAX);
     let place = out.get_mut(length_at..length_at + 4);
     if let Some(place) = place {

@@ -1,18 +1,17 @@
-//! One value of a field table or field array: a tag, and what the tag says follows.
+//! The tagged values of field tables and arrays.
 //!
-//! The tags are those that RabbitMQ reads (its errata, section 3), which differ from the
-//! specification's (§4.2.1): `s` is a 16-bit number, `l` and `L` are both signed. Not read are `U`,
-//! and all other letters.
+//! The tags follow RabbitMQ (its errata, section 3) and differ from the specification (§4.2.1): `s`
+//! is a 16-bit integer, and `l` and `L` are both signed. `U` and all other letters are rejected.
 
 use super::field::{checked_long, read_long, write_long};
 use super::strings::LongStr;
 use super::table::{Array, Table};
 use crate::cursor::{DecodeError, DecodeErrorKind, Reader};
 
-/// A value, borrowed.
+/// A borrowed field value.
 ///
-/// Numbers keep their width and sign, so that a value read and written is the same; only `L` is
-/// written as `l`. Text is not checked, and neither are timestamps.
+/// Numbers keep their width and sign, so values round-trip, except that `L` is written as `l`. Text
+/// and timestamps are not validated.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Value<'a> {
     /// `t`: any octet but 0 is true.
@@ -37,9 +36,9 @@ pub enum Value<'a> {
     F64(f64),
     /// `D`: `value` divided by ten to the power of `scale`.
     Decimal {
-        /// Digits behind the point.
+        /// The number of decimal places.
         scale: u8,
-        /// All digits.
+        /// The unscaled value.
         value: i32,
     },
     /// `S`: usually text.
@@ -52,18 +51,18 @@ pub enum Value<'a> {
     Timestamp(u64),
     /// `F`.
     Table(Table<'a>),
-    /// `V`: nothing.
+    /// `V`: no value.
     Void,
 }
 
 impl<'a> Value<'a> {
-    /// Text as a value; what does not fit is cut off.
+    /// Creates a long string value, truncating `text` if it is too long.
     #[must_use]
     pub const fn text(text: &'a str) -> Self {
         Self::LongString(LongStr::clip(text))
     }
 
-    /// Its tag.
+    /// The type tag.
     #[must_use]
     pub const fn tag(&self) -> u8 {
         match self {
@@ -87,7 +86,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// RabbitMQ's name of the type, as in its answers about arguments that differ.
+    /// RabbitMQ's name for the type, as used in its inequivalent-argument errors.
     #[must_use]
     pub const fn type_name(&self) -> &'static str {
         match self {
@@ -111,7 +110,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Its number, when it is an integer of any width.
+    /// Returns the value if it is an integer of any width.
     #[must_use]
     pub fn as_i64(&self) -> Option<i64> {
         Some(match self {
@@ -135,7 +134,7 @@ impl<'a> Value<'a> {
         })
     }
 
-    /// Its bytes, when it is a long string.
+    /// Returns the bytes if the value is a long string.
     #[must_use]
     pub const fn as_long_string(&self) -> Option<&'a [u8]> {
         if let Self::LongString(bytes) = self {
@@ -145,12 +144,10 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Reads tag and value from the front of `r`. `depth` is that of the table or array they stand
-    /// in.
+    /// Reads a tag and value. `depth` is that of the enclosing table or array.
     ///
     /// # Errors
-    /// When the bytes end before the value does, the tag names no type, or a table or array stands
-    /// too deep.
+    /// Fails if the input is truncated, the tag is unknown, or nesting is too deep.
     pub(super) fn read(r: &mut Reader<'a>, depth: u8) -> Result<Self, DecodeError> {
         let before = *r;
         let tag = r.u8()?;

@@ -1,7 +1,5 @@
-//! Batches: a `u32` count, then that many items, read and written one item at a time.
-//!
-//! Owns: the count, checked against the bytes that came, and patched when writing.
-//! Refuses to know: the layout of an item.
+//! Batches: a `u32` count followed by the items, read and written one at a time. The count is
+//! checked against the input size on read, and patched on write.
 
 use core::marker::PhantomData;
 
@@ -9,7 +7,7 @@ use super::field::{EncodeError, Field};
 use super::frame::write_at;
 use crate::cursor::{DecodeError, DecodeErrorKind, Reader};
 
-/// An offset within a body. `Batch::decode_header` refused bodies whose offsets do not fit.
+/// Narrows an offset within a body. `Batch::decode_header` has checked that it fits.
 #[inline]
 #[expect(
     clippy::cast_possible_truncation,
@@ -19,9 +17,8 @@ pub(super) const fn offset_u32(offset: usize) -> u32 {
     offset as u32
 }
 
-/// Reads the items of one batch in order, checking each as it comes, without allocating.
-///
-/// After an error it yields nothing more.
+/// An iterator that decodes the items of a batch without allocating. It stops after the first
+/// error.
 #[derive(Debug, Clone)]
 pub struct Batch<'a, T> {
     reader: Reader<'a>,
@@ -31,10 +28,10 @@ pub struct Batch<'a, T> {
 }
 
 impl<'a, T: Field<'a>> Batch<'a, T> {
-    /// Reads the count of a body and makes sure that so many items can be in it.
+    /// Reads the count and checks that the body can hold that many items.
     ///
     /// # Errors
-    /// When the count promises more than the bytes left can hold, or the body is 4 GiB or more.
+    /// Fails if it cannot, or if the body is 4 GiB or larger.
     #[inline]
     pub fn decode_header(body: &'a [u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(body);
@@ -51,7 +48,7 @@ impl<'a, T: Field<'a>> Batch<'a, T> {
         })
     }
 
-    /// How many items the batch has in all.
+    /// The total number of items.
     #[inline]
     #[must_use]
     pub const fn item_count(&self) -> u32 {
@@ -84,7 +81,7 @@ impl<'a, T: Field<'a>> Iterator for Batch<'a, T> {
     }
 }
 
-/// Appends a batch to `out`: room for the count now, items one by one, the count in `finish`.
+/// Appends a batch to `out`. It reserves the count, which `finish` fills in.
 #[derive(Debug)]
 #[must_use = "without finish the count stays 0"]
 pub struct BatchWriter<'o> {
@@ -120,7 +117,7 @@ impl<'o> BatchWriter<'o> {
         self.out.len() - self.count_at
     }
 
-    /// Appends one item; nothing of it is left when `write` fails.
+    /// Appends one item, rolling it back if `write` fails.
     #[inline]
     pub(super) fn item(
         &mut self,
@@ -148,7 +145,7 @@ impl<'o> BatchWriter<'o> {
         self.count
     }
 
-    /// Writes the count and hands the output back, for what follows the batch.
+    /// Writes the count and returns the buffer, for fields that follow the batch.
     #[inline]
     pub(super) fn finish_into(self) -> &'o mut Vec<u8> {
         write_at(self.out, self.count_at, &self.count.to_be_bytes());

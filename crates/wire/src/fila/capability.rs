@@ -5,7 +5,7 @@ use core::ops::BitAnd;
 use super::field::{EncodeError, Field};
 use crate::cursor::{DecodeError, Reader};
 
-/// A set of optional features. Bits without a name are kept, so that the peer's set survives.
+/// A set of optional features. Unknown bits are preserved.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Capabilities(u32);
 
@@ -14,7 +14,7 @@ macro_rules! capabilities {
         impl Capabilities {
             $( $(#[$meta])* pub const $NAME: Self = Self(1 << $bit); )*
 
-            /// Every capability with a name, and that name.
+            /// All known capabilities and their names.
             pub const ALL: &'static [(Self, &'static str)] =
                 &[$( (Self::$NAME, stringify!($NAME)), )*];
         }

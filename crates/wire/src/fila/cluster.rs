@@ -1,67 +1,67 @@
-//! Where queues live and which node does what.
+//! Queue placement and cluster administration.
 
 use super::error_code::ErrorCode;
 use super::table::named_values;
 use super::wire_struct::wire_struct;
 
 named_values! {
-    /// Whether leaders are moved to balance the nodes.
+    /// Whether queue leadership is rebalanced across nodes.
     pub enum RebalancingMode {
-        /// They are.
+        /// Rebalancing is enabled.
         Enabled = 0,
-        /// Not for a while.
+        /// Rebalancing is paused temporarily.
         Paused = 1,
-        /// Not until enabled again.
+        /// Rebalancing is disabled.
         Disabled = 2,
     }
 }
 
 named_values! {
-    /// What a node is doing.
+    /// The state of a node.
     pub enum NodeState {
         /// Serving.
         Up = 0,
-        /// Not heard of.
+        /// Not responding.
         Unreachable = 1,
-        /// Giving its leaderships away.
+        /// Transferring its leaderships to other nodes.
         Draining = 2,
     }
 }
 
 wire_struct! {
-    /// Asks which node leads which queue.
+    /// Requests the leader of each queue.
     pub struct GetRoutes<'a>: GetRoutes {
-        /// The queues of interest; none = every queue.
+        /// The queues to look up; empty = all queues.
         queues: Vec<&'a str>,
     }
 
     /// Answers `GetRoutes`; may be slightly stale.
     pub struct GetRoutesResult<'a>: GetRoutesResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
         /// One entry per queue found.
         routes: Vec<QueueRoute<'a>>,
     }
 
-    /// Where one queue lives.
+    /// The location of a queue.
     pub struct QueueRoute<'a> {
         /// The queue.
         queue: &'a str,
-        /// 0 when not known.
+        /// The leader node; 0 if unknown.
         leader_node_id: u64,
-        /// `host:port`; empty when not known.
+        /// The leader's `host:port`; empty if unknown.
         leader_addr: &'a str,
         /// Empty when the queue is not sharded.
         shards: Vec<ShardRoute<'a>>,
     }
 
-    /// Where one shard of a queue lives.
+    /// The location of a queue shard.
     pub struct ShardRoute<'a> {
-        /// Its number.
+        /// The shard index.
         shard_index: u32,
-        /// 0 when not known.
+        /// The leader node; 0 if unknown.
         leader_node_id: u64,
-        /// `host:port`; empty when not known.
+        /// The leader's `host:port`; empty if unknown.
         leader_addr: &'a str,
     }
 
@@ -75,7 +75,7 @@ wire_struct! {
 
     /// Answers `DrainNode`.
     pub struct DrainNodeResult: DrainNodeResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
     }
 
@@ -89,7 +89,7 @@ wire_struct! {
 
     /// Answers `MoveQueueLeader`.
     pub struct MoveQueueLeaderResult: MoveQueueLeaderResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
     }
 
@@ -97,22 +97,22 @@ wire_struct! {
     pub struct SetRebalancing: SetRebalancing {
         /// A [`RebalancingMode`].
         mode: u8,
-        /// Length of a pause; counts only in mode 1.
+        /// The pause duration; used only in mode 1.
         pause_ms: u64,
     }
 
     /// Answers `SetRebalancing`.
     pub struct SetRebalancingResult: SetRebalancingResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
     }
 
-    /// Asks for the state of the cluster.
+    /// Requests the state of the cluster.
     pub struct GetClusterStatus: GetClusterStatus {}
 
     /// Answers `GetClusterStatus`.
     pub struct GetClusterStatusResult<'a>: GetClusterStatusResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
         /// The node that leads the meta group.
         meta_leader_node_id: u64,
@@ -126,13 +126,13 @@ wire_struct! {
 
     /// One node of the cluster.
     pub struct NodeInfo<'a> {
-        /// Its ID.
+        /// The node ID.
         node_id: u64,
         /// `host:port` for clients.
         addr: &'a str,
         /// A [`NodeState`].
         state: u8,
-        /// Queues it leads.
+        /// Number of queues the node leads.
         queue_leaderships: u32,
     }
 }

@@ -8,13 +8,13 @@ wire_struct! {
     pub struct SetConfig<'a>: SetConfig {
         /// The key.
         key: &'a str,
-        /// Its new value.
+        /// The new value.
         value: &'a str,
     }
 
     /// Answers `SetConfig`.
     pub struct SetConfigResult: SetConfigResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
     }
 
@@ -40,7 +40,7 @@ wire_struct! {
 
     /// Answers `ListConfig`.
     pub struct ListConfigResult<'a>: ListConfigResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
         /// The keys found.
         entries: Vec<ConfigEntry<'a>>,
@@ -50,7 +50,7 @@ wire_struct! {
     pub struct ConfigEntry<'a> {
         /// The key.
         key: &'a str,
-        /// Its value.
+        /// The value.
         value: &'a str,
     }
 }

@@ -1,6 +1,7 @@
-//! Subscriptions: opening, credit, ending (`Consume`, `ConsumeOk`, `Credit`, `CancelConsume`).
+//! Subscriptions: `Consume`, `ConsumeOk`, `Credit` and `CancelConsume`.
 //!
-//! The request ID of the `Consume` names the subscription in the other three and in deliveries.
+//! The request ID of the `Consume` identifies the subscription in the other three and in
+//! deliveries.
 
 use super::property_key::PropertyKey;
 use super::table::named_values;
@@ -17,11 +18,11 @@ named_values! {
 }
 
 wire_struct! {
-    /// Asks for the messages of a queue.
+    /// Subscribes to a queue.
     pub struct Consume<'a>: Consume {
         /// The queue to read.
         queue: &'a str,
-        /// Messages the server may send before more credit comes; 0 = unlimited.
+        /// The initial credit, in messages; 0 = unlimited.
         credit: u32,
         /// The throttles this subscriber declares.
         throttles: Vec<ThrottleDeclaration<'a>> as list_u16,
@@ -31,15 +32,15 @@ wire_struct! {
     pub struct ThrottleDeclaration<'a> {
         /// The name under which subscribers share buckets.
         name: &'a str,
-        /// At least one; all of them hold.
+        /// At least one; all of them apply.
         limits: Vec<ThrottleLimit> as list_u16,
-        /// No parts: one bucket for all messages.
+        /// The bucket key; empty for a single bucket.
         key: PropertyKey<'a>,
         /// A [`WhenThrottleKeyMissing`].
         when_key_missing: u8,
     }
 
-    /// At most so many deliveries in any window of this length.
+    /// A limit on deliveries per sliding window.
     pub struct ThrottleLimit {
         /// Deliveries in one window.
         max_deliveries: u64,
@@ -47,18 +48,18 @@ wire_struct! {
         window_ms: u64,
     }
 
-    /// The subscription stands; sent before its first delivery.
+    /// Confirms a subscription; sent before its first delivery.
     pub struct ConsumeOk<'a>: ConsumeOk {
         /// The server's name for the consumer.
         consumer_id: &'a str,
     }
 
-    /// Grants more deliveries to the subscription of its request ID. Has no answer.
+    /// Grants credit to the subscription with this request ID. Has no response.
     pub struct Credit: Credit {
-        /// Added to the balance, which stops at `u32::MAX`.
+        /// Added to the balance, which saturates at `u32::MAX`.
         additional_credit: u32,
     }
 
-    /// Ends the subscription of its request ID. Has no answer.
+    /// Cancels the subscription with this request ID. Has no response.
     pub struct CancelConsume: CancelConsume {}
 }

@@ -1,7 +1,5 @@
-//! Bodies larger than a frame (`Continuation Frames`).
-//!
-//! Owns: cutting a body into frames, and joining the parts per request ID under limits.
-//! Refuses to know: what is in a body; cuts fall anywhere.
+//! Splitting and reassembly of bodies larger than a frame (`Continuation Frames`). A body may be
+//! split at any byte, and is reassembled per request ID within limits.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,16 +10,16 @@ use super::frame::{
 };
 use super::opcode::Opcode;
 
-/// Body bytes one frame can carry. A limit without room for a body byte counts as one byte of
-/// room, because a sender must make progress; the peer refuses such frames itself.
+/// The body bytes one frame can carry. At least 1, so that the sender always makes progress; the
+/// peer enforces its own limit.
 const fn chunk_bytes(max_frame_size: u32) -> usize {
     let room = (effective_max_frame(max_frame_size) as usize).saturating_sub(HEADER_BYTES);
     if room == 0 { 1 } else { room }
 }
 
-/// Turns the one oversized frame that `out` ends with into continuation frames.
+/// Splits the oversized frame at the end of `out` into continuation frames.
 ///
-/// The parts move back to front, so that each byte is copied once and no second buffer is needed.
+/// The parts are moved back to front, so each byte is copied once and no second buffer is needed.
 pub(super) fn split_in_place(out: &mut Vec<u8>, start: &FrameStart, max_frame_size: u32) {
     let chunk = chunk_bytes(max_frame_size);
     let body_at = start.body_at();
@@ -73,12 +71,12 @@ pub fn write_split(out: &mut Vec<u8>, header: FrameHeader, max_frame_size: u32, 
     }
 }
 
-/// How much one connection may leave unfinished.
+/// Limits on a connection's partially received bodies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReassemblyLimits {
-    /// Bytes of one body, and of all unfinished bodies together.
+    /// The size limit for one body, and for all partial bodies together.
     pub total_bytes_max: usize,
-    /// Bodies begun and not ended.
+    /// The maximum number of partial bodies.
     pub unfinished_max: usize,
 }
 
@@ -91,10 +89,10 @@ impl Default for ReassemblyLimits {
     }
 }
 
-/// Why a part does not fit the parts before it.
+/// An error from reassembling a body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReassemblyError {
-    /// The opcode is not the one the body began with. What had arrived is dropped.
+    /// The opcode differs from the first part's. The earlier parts are dropped.
     #[error("request {request_id} began as {began_as} and continues as {found}")]
     OpcodeChanged {
         /// The request.
@@ -104,15 +102,15 @@ pub enum ReassemblyError {
         /// The opcode of this part.
         found: Opcode,
     },
-    /// The unfinished bodies would hold too many bytes.
+    /// The partial bodies would exceed the size limit.
     #[error(
         "with request {request_id} the unfinished bodies hold {bytes} bytes: \
          {bytes_max} at most"
     )]
     TooLarge {
-        /// The request of the part that is too much.
+        /// The request whose part exceeded the limit.
         request_id: u32,
-        /// Bytes with that part.
+        /// The total size, including that part.
         bytes: usize,
         /// The limit.
         bytes_max: usize,
@@ -120,7 +118,7 @@ pub enum ReassemblyError {
     /// Too many bodies are unfinished.
     #[error("request {request_id} begins one more unfinished body: {unfinished_max} at most")]
     TooManyUnfinished {
-        /// The request that began one more.
+        /// The request that exceeded the limit.
         request_id: u32,
         /// The limit.
         unfinished_max: usize,
@@ -128,7 +126,7 @@ pub enum ReassemblyError {
 }
 
 impl ReassemblyError {
-    /// The request whose part was refused.
+    /// The request whose part was rejected.
     #[must_use]
     pub const fn request_id(&self) -> u32 {
         match self {
@@ -138,7 +136,7 @@ impl ReassemblyError {
         }
     }
 
-    /// Whether the connection must close, because a limit was passed.
+    /// Whether a limit was exceeded, so that the connection must close.
     #[must_use]
     pub const fn is_over_limit(&self) -> bool {
         match self {
@@ -154,7 +152,7 @@ struct Partial {
     bytes: Vec<u8>,
 }
 
-/// Joins the parts of bodies, per request ID.
+/// Reassembles bodies from continuation frames, per request ID.
 #[derive(Debug, Default)]
 pub struct Reassembler {
     limits: ReassemblyLimits,
@@ -163,7 +161,7 @@ pub struct Reassembler {
 }
 
 impl Reassembler {
-    /// Without any part yet.
+    /// Creates an empty reassembler.
     #[must_use]
     pub const fn new(limits: ReassemblyLimits) -> Self {
         Self {
@@ -173,7 +171,7 @@ impl Reassembler {
         }
     }
 
-    /// Bodies begun and not ended.
+    /// The number of partial bodies.
     #[must_use]
     pub fn unfinished(&self) -> usize {
         self.partials.len()
@@ -198,11 +196,11 @@ impl Reassembler {
         }
     }
 
-    /// Takes one frame and returns the body it completes, if any. A body that came in one frame
-    /// is returned as it is, without a copy.
+    /// Adds one frame and returns the body it completes, if any. A single-frame body is returned
+    /// without copying.
     ///
     /// # Errors
-    /// A changed opcode or a passed limit. The request's parts are then dropped.
+    /// Fails if the opcode changes or a limit is exceeded. The request's parts are then dropped.
     #[inline]
     pub fn push<'a>(
         &mut self,

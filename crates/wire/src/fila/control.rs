@@ -1,4 +1,4 @@
-//! Opening, keeping and closing a connection (`Connection Lifecycle`).
+//! Handshake, keepalive and disconnect (`Connection Lifecycle`).
 
 use super::capability::Capabilities;
 use super::wire_struct::wire_struct;
@@ -20,18 +20,18 @@ wire_struct! {
         negotiated_version: u16,
         /// 0 on a single node.
         node_id: u64,
-        /// The largest frame body the server takes, in bytes; 0 = 16 MiB.
+        /// The server's frame size limit, in bytes; 0 = 16 MiB.
         max_frame_size: u32,
         /// What the server offers.
         server_capabilities: Capabilities,
     }
 
-    /// Asks the peer to show that it is alive.
+    /// Checks that the peer is alive.
     pub struct Ping: Ping {}
 
     /// Answers a ping with its request ID.
     pub struct Pong: Pong {}
 
-    /// Announces a close after the answers in flight.
+    /// Announces a close after the pending responses.
     pub struct Disconnect: Disconnect {}
 }

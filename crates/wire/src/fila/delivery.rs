@@ -1,4 +1,4 @@
-//! Messages on their way to a consumer: `Delivery`.
+//! `Delivery`: messages sent to a consumer.
 //!
 //! ```text
 //! u32 count | items: uuid id | string queue | map headers | bytes payload
@@ -20,33 +20,33 @@ impl DeliveryBatch<'_> {
     pub const OPCODE: Opcode = Opcode::Delivery;
 }
 
-/// What a delivery says about a message besides its texts and content.
+/// The fixed-size fields of a delivered message.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DeliveryMeta {
     /// The message's ID.
     pub message_id: MessageId,
-    /// Its fairness weight.
+    /// The fairness weight.
     pub weight: u32,
-    /// 1 on the first delivery; a redrive starts again.
+    /// The delivery attempt, starting at 1. A redrive resets it.
     pub attempt_count: u32,
-    /// How often it came back from the dead-letter queue.
+    /// How many times the message was redriven from the dead-letter queue.
     pub redrive_count: u32,
     /// Unix time in milliseconds.
     pub enqueued_at_ms: u64,
     /// Unix time in milliseconds.
     pub leased_at_ms: u64,
-    /// Unix time in milliseconds; the lease ends then or later.
+    /// The earliest time the lease can expire, in Unix milliseconds.
     pub lease_expires_at_ms: u64,
 }
 
 /// One message of a delivery, to be written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeliveryItem<'a> {
-    /// Numbers and times.
+    /// The ID, counters and timestamps.
     pub meta: DeliveryMeta,
     /// The queue it comes from.
     pub queue: &'a str,
-    /// Empty when it has none.
+    /// The fairness key; empty if there is none.
     pub fairness_key: &'a str,
     /// Headers map, payload length and payload as on the wire: see
     /// [`EnqueueMessage::content`](super::enqueue::EnqueueMessage::content).
@@ -54,7 +54,7 @@ pub struct DeliveryItem<'a> {
 }
 
 impl DeliveryItem<'_> {
-    /// The bytes it takes in a body.
+    /// The encoded size in bytes.
     #[inline]
     #[must_use]
     pub const fn encoded_size(&self) -> usize {
@@ -131,18 +131,18 @@ fn write_numbers(out: &mut Vec<u8>, meta: &DeliveryMeta) {
     out.extend_from_slice(&meta.lease_expires_at_ms.to_be_bytes());
 }
 
-/// One message of a delivery, checked, borrowed from the body.
+/// A validated message, borrowed from a `Delivery` body.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeliveryMessage<'a> {
-    /// Numbers and times.
+    /// The ID, counters and timestamps.
     pub meta: DeliveryMeta,
     /// The queue it comes from.
     pub queue: &'a str,
-    /// Its headers.
+    /// The headers.
     pub headers: Headers<'a>,
-    /// Its payload.
+    /// The payload.
     pub payload: &'a [u8],
-    /// Empty when it has none.
+    /// The fairness key; empty if there is none.
     pub fairness_key: &'a str,
     /// Headers map, payload length and payload as on the wire.
     pub content: &'a [u8],
@@ -151,7 +151,7 @@ pub struct DeliveryMessage<'a> {
 }
 
 impl<'a> DeliveryMessage<'a> {
-    /// The message as a writer takes it.
+    /// Converts the message for use with a writer.
     #[must_use]
     pub const fn as_item(&self) -> DeliveryItem<'a> {
         DeliveryItem {

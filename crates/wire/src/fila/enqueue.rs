@@ -27,18 +27,17 @@ impl EnqueueBatch<'_> {
 /// The four absent optional fields of a plain message.
 const NO_OPTIONS: [u8; 4] = [0; 4];
 
-/// One message of an `Enqueue`, checked, borrowed from the body.
+/// A validated message, borrowed from an `Enqueue` body.
 ///
-/// The `_start` fields are offsets in bytes from the start of the body to the first byte of the
-/// text or content (after its length prefix), so that a consumer that owns the body can keep
-/// slices of it.
+/// The `_start` fields are byte offsets from the start of the body to the data after each length
+/// prefix, so that the owner of the body can keep slices of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnqueueMessage<'a> {
     /// The queue to store it in.
     pub queue: &'a str,
-    /// Its headers.
+    /// The headers.
     pub headers: Headers<'a>,
-    /// Its payload.
+    /// The payload.
     pub payload: &'a [u8],
     /// Absent: the queue's default.
     pub fairness_key: Option<&'a str>,
@@ -48,7 +47,7 @@ pub struct EnqueueMessage<'a> {
     pub delay_ms: Option<u64>,
     /// The producer's deduplication key.
     pub idempotency_key: Option<&'a str>,
-    /// Headers map, payload length and payload as they stand on the wire, in one piece.
+    /// The encoded headers map, payload length and payload, as one slice.
     pub content: &'a [u8],
     /// Bytes of the headers map at the front of `content`.
     pub headers_len: u32,
@@ -142,7 +141,7 @@ impl<'a> Field<'a> for EnqueueMessage<'a> {
 pub struct EnqueueItem<'a> {
     /// The queue to store it in.
     pub queue: &'a str,
-    /// Its payload.
+    /// The payload.
     pub payload: &'a [u8],
     /// Absent: the queue's default.
     pub fairness_key: Option<&'a str>,
@@ -181,10 +180,10 @@ impl<'o> EnqueueWriter<'o> {
         self.batch.body_bytes()
     }
 
-    /// Appends one message; [`NO_HEADERS`](super::headers::NO_HEADERS) stands for none.
+    /// Appends one message. Pass [`NO_HEADERS`](super::headers::NO_HEADERS) for no headers.
     ///
     /// # Errors
-    /// When a text or the payload does not fit its prefix; the message is then left out.
+    /// Fails if a string or the payload is too long; the message is then omitted.
     pub fn push<K: AsRef<str>, V: AsRef<str>>(
         &mut self,
         item: &EnqueueItem<'_>,
@@ -200,10 +199,10 @@ impl<'o> EnqueueWriter<'o> {
         })
     }
 
-    /// Appends a message that was read before, as it was.
+    /// Appends a decoded message unchanged.
     ///
     /// # Errors
-    /// When a text or the payload does not fit its prefix; the message is then left out.
+    /// Fails if a string or the payload is too long; the message is then omitted.
     pub fn push_message(&mut self, message: &EnqueueMessage<'_>) -> Result<(), EncodeError> {
         self.batch.item(|out| message.write(out))
     }
@@ -214,11 +213,11 @@ impl<'o> EnqueueWriter<'o> {
     }
 }
 
-/// Appends what messages carry as their content: the headers map, then the payload with its
-/// length. A [`DeliveryWriter`](super::delivery::DeliveryWriter) takes it as it is.
+/// Appends a message's content: the headers map, then the length-prefixed payload. A
+/// [`DeliveryWriter`](super::delivery::DeliveryWriter) accepts this format.
 ///
 /// # Errors
-/// When a header or the payload does not fit its prefix.
+/// Fails if a header or the payload is too long.
 pub fn encode_content<K: AsRef<str>, V: AsRef<str>>(
     out: &mut Vec<u8>,
     headers: impl IntoIterator<Item = (K, V)>,
@@ -237,17 +236,17 @@ wire_struct! {
         route_hints: Vec<RouteHint<'a>> as list_u16,
     }
 
-    /// What became of one message.
+    /// The result for one message.
     pub struct EnqueueItemResult {
-        /// `Ok`, or why it was refused.
+        /// `Ok`, or the reason for the rejection.
         error_code: ErrorCode,
         /// The new ID, or the original's for a duplicate; all zero on an error.
         message_id: MessageId,
-        /// Whether a message with its deduplication key was there already.
+        /// Whether the message was a duplicate.
         duplicate: bool,
     }
 
-    /// Where later messages for a queue had better go.
+    /// The node that should receive later messages for a queue.
     pub struct RouteHint<'a> {
         /// The queue.
         queue: &'a str,
@@ -308,7 +307,7 @@ impl<'o> EnqueueResultWriter<'o> {
     /// Writes the count and these route hints.
     ///
     /// # Errors
-    /// When there are too many, or a text does not fit its prefix.
+    /// Fails if there are too many hints or a string is too long.
     pub fn finish_with_hints(self, hints: &[RouteHint<'_>]) -> Result<(), EncodeError> {
         super::layout::list_u16::write(hints, self.batch.finish_into())
     }

@@ -1,4 +1,4 @@
-//! The error frame (`Error Frame`), which refuses a request as a whole.
+//! The error frame (`Error Frame`), which rejects an entire request.
 
 use super::error_code::ErrorCode;
 use super::wire_struct::wire_struct;
@@ -7,19 +7,19 @@ use super::wire_struct::wire_struct;
 pub const META_LEADER_ADDR: &str = "leader_addr";
 /// Metadata key of `ChannelFull`: milliseconds to wait, in decimal.
 pub const META_RETRY_AFTER_MS: &str = "retry_after_ms";
-/// Metadata key of `UnsupportedVersion`: the highest version there is, in decimal.
+/// Metadata key of `UnsupportedVersion`: the highest supported version, in decimal.
 pub const META_MAX_VERSION: &str = "max_version";
 /// Metadata key of `CreditExhausted`: the server's balance, in decimal.
 pub const META_SERVER_CREDIT: &str = "server_credit";
 
 wire_struct! {
-    /// A refusal, with the request ID of what it refuses.
+    /// An error. The frame carries the ID of the rejected request.
     pub struct ErrorFrame<'a>: Error {
-        /// Why, for programs.
+        /// The error code.
         error_code: ErrorCode,
-        /// Why, for people; cut at 65,535 bytes when encoded.
+        /// A human-readable description, truncated to 65,535 bytes when encoded.
         message: &'a str as clipped,
-        /// More for programs; keys without a known meaning are kept.
+        /// Machine-readable details. Unknown keys are preserved.
         metadata: Vec<(&'a str, &'a str)> as list_u16,
     }
 }

@@ -5,10 +5,10 @@ use super::table::code_table;
 use crate::cursor::{DecodeError, Reader};
 
 code_table! {
-    /// Why a request or one item of a batch was refused; `Ok` when it was not.
+    /// Why a request or batch item was rejected, or `Ok`.
     #[derive(Default)]
     pub enum ErrorCode {
-        /// Done; only per item, never in an error frame.
+        /// Success; never used in an error frame.
         #[default]
         Ok = 0x00,
         /// There is no queue of this name.
@@ -19,11 +19,11 @@ code_table! {
         QueueAlreadyExists = 0x03,
         /// The script does not compile, or fails while it loads.
         LuaCompilationError = 0x04,
-        /// The storage could not do its work.
+        /// A storage operation failed.
         StorageError = 0x05,
         /// The queue is not a dead-letter queue.
         NotADLQ = 0x06,
-        /// The queue that the dead letters came from is gone.
+        /// The dead-letter queue's parent no longer exists.
         ParentQueueNotFound = 0x07,
         /// A setting has a value that is not allowed.
         InvalidConfigValue = 0x08,
@@ -31,27 +31,27 @@ code_table! {
         ChannelFull = 0x09,
         /// The credential is missing, unknown, expired or revoked.
         Unauthorized = 0x0A,
-        /// The credential is good but its permissions do not cover this.
+        /// The credential is valid but lacks the permission.
         Forbidden = 0x0B,
         /// Another node leads the queue: see `leader_addr`.
         NotLeader = 0x0C,
         /// No protocol version in common: see `max_version`.
         UnsupportedVersion = 0x0D,
-        /// The frame breaks the protocol.
+        /// The frame violates the protocol.
         InvalidFrame = 0x0E,
         /// There is no API key of this ID.
         ApiKeyNotFound = 0x0F,
         /// No leader is elected yet.
         NodeNotReady = 0x10,
-        /// The client's account of its credit differs from the server's: see `server_credit`.
+        /// The client's credit balance differs from the server's: see `server_credit`.
         CreditExhausted = 0x11,
         /// Other subscribers declare this throttle with a different key.
         ThrottleConflict = 0x12,
-        /// The `on_enqueue` script fails on this message, and will again.
+        /// The `on_enqueue` script failed on this message; a retry will also fail.
         ScriptError = 0x13,
-        /// The `on_enqueue` script ran out of time on this message; another try may pass.
+        /// The `on_enqueue` script timed out on this message; a retry may succeed.
         ScriptTimeout = 0x14,
-        /// The queue is ordered and takes no message without its ordering key.
+        /// The ordered queue requires an ordering key.
         OrderingKeyMissing = 0x15,
         /// Names ending in `.dlq` belong to dead-letter queues.
         ReservedQueueName = 0x16,
@@ -59,19 +59,19 @@ code_table! {
         InvalidThrottle = 0x17,
         /// No subscriber declares this throttle now.
         ThrottleNotFound = 0x18,
-        /// The node cannot be sure that its keys and permissions are current: ask another.
+        /// The node's API keys and permissions may be stale; try another node.
         AuthStateStale = 0x19,
-        /// The setting is fixed when the queue is made.
+        /// The setting cannot change after the queue is created.
         ImmutableSetting = 0x1A,
-        /// No node has this ID, or it holds no copy of the queue.
+        /// No node has this ID, or it has no replica of the queue.
         NodeNotFound = 0x1B,
-        /// The server failed in a way it did not expect.
+        /// An unexpected server error.
         InternalError = 0xFF,
     }
 }
 
 impl ErrorCode {
-    /// Whether this stands for success.
+    /// Whether the code means success.
     #[inline]
     #[must_use]
     pub const fn is_ok(self) -> bool {

@@ -1,42 +1,39 @@
-//! The primitives of `Encoding Primitives`, in both directions.
-//!
-//! Owns: how a string, an optional or a list looks on the wire, in both directions.
-//! Refuses to know: which frame holds which field.
+//! The codec for `Encoding Primitives`: integers, strings, optionals and lists.
 
 use crate::cursor::{DecodeError, Reader};
 
 /// The most bytes a `string` can hold.
 pub const STRING_BYTES_MAX: usize = u16::MAX as usize;
 
-/// A value that does not fit the length or count prefix the layout gives it.
+/// The error for a value that exceeds its length or count prefix.
 ///
-/// The output then holds a part of the value; callers that append frames cut it off again.
+/// The output may hold part of the value; the frame writers roll it back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{what} of length {len} is too long for the protocol: {len_max} at most")]
 pub struct EncodeError {
     /// The layout type, such as `string`.
     pub what: &'static str,
-    /// Its length in bytes or items.
+    /// The actual length, in bytes or items.
     pub len: usize,
-    /// The most the prefix can say.
+    /// The maximum length.
     pub len_max: usize,
 }
 
 /// A value with one fixed layout.
 pub trait Field<'a>: Sized {
-    /// The least bytes any value of this type takes.
+    /// The minimum encoded size.
     const SIZE_MIN: usize;
 
     /// Reads one value from the front of `r`.
     ///
     /// # Errors
-    /// When the bytes do not follow the layout.
+    /// Fails if the input is malformed.
     fn read(r: &mut Reader<'a>) -> Result<Self, DecodeError>;
 
     /// Appends the value.
     ///
     /// # Errors
-    /// When a part of it does not fit its prefix.
+    /// Fails if a part of it exceeds its length prefix.
     fn write(&self, out: &mut Vec<u8>) -> Result<(), EncodeError>;
 
     /// The bytes `write` appends.
@@ -209,7 +206,7 @@ pub(crate) fn read_items<'a, T: Field<'a>>(
     r: &mut Reader<'a>,
     count: usize,
 ) -> Result<Vec<T>, DecodeError> {
-    // The count is the sender's claim. Only after this check may it size an allocation.
+    // The count is untrusted; check it before allocating.
     r.check_count(count, T::SIZE_MIN, "items")?;
     let mut items = Vec::with_capacity(count);
     for _ in 0..count {

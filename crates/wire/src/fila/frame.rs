@@ -1,12 +1,10 @@
-//! Frames in a byte stream (`Frame Format`, `Frame Header`, `Request ID Space`).
+//! Splitting a byte stream into frames, and writing frames (`Frame Format`, `Frame Header`,
+//! `Request ID Space`). [`super::continuation`] reassembles continuation frames.
 //!
 //! ```text
 //! u32 length | u8 opcode | u8 flags | u32 request ID | body part
 //!            '------------ length counts these -------------'
 //! ```
-//!
-//! Owns: finding frames, and putting length and header around a body.
-//! Refuses to know: bodies, and joining continuation frames (that is [`super::continuation`]).
 
 use super::field::{EncodeError, prefix_u32};
 use super::opcode::Opcode;
@@ -18,12 +16,12 @@ pub const LENGTH_BYTES: usize = 4;
 pub const HEADER_BYTES: usize = 6;
 /// Bytes a frame adds to its body.
 pub const FRAME_OVERHEAD_BYTES: usize = LENGTH_BYTES + HEADER_BYTES;
-/// The largest frame when nothing else is agreed, counted as the length prefix counts.
+/// The default limit on a frame's length prefix.
 pub const MAX_FRAME_DEFAULT: u32 = 16 * 1024 * 1024;
 /// Flag bit 0: more frames of this body follow.
 pub const FLAG_CONTINUATION: u8 = 0x01;
 
-/// The limit that a `max_frame_size` of the handshake stands for: 0 is the default.
+/// Converts the handshake's `max_frame_size` to a limit; 0 selects the default.
 #[must_use]
 pub const fn effective_max_frame(max_frame_size: u32) -> u32 {
     if max_frame_size == 0 {
@@ -33,20 +31,20 @@ pub const fn effective_max_frame(max_frame_size: u32) -> u32 {
     }
 }
 
-/// Who made a request ID.
+/// The range that a request ID belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequestIdClass {
-    /// ID 0: the handshake's.
+    /// ID 0, used by the handshake.
     Handshake,
-    /// Bit 31 clear: a client's.
+    /// Bit 31 clear: assigned by a client.
     Client,
-    /// Bit 31 set, and not alone: a server's.
+    /// Bit 31 and at least one other bit set: assigned by a server.
     Server,
     /// `0x80000000`: in neither range.
     Invalid,
 }
 
-/// Who made this request ID.
+/// Classifies a request ID.
 #[must_use]
 pub const fn request_id_class(request_id: u32) -> RequestIdClass {
     match request_id {
@@ -60,11 +58,11 @@ pub const fn request_id_class(request_id: u32) -> RequestIdClass {
 /// The six bytes after the length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FrameHeader {
-    /// What the frame is.
+    /// The opcode.
     pub opcode: Opcode,
-    /// The flags as they came, reserved bits included.
+    /// The raw flags, including reserved bits.
     pub flags: u8,
-    /// What the frame belongs to.
+    /// The request ID.
     pub request_id: u32,
 }
 
@@ -109,7 +107,7 @@ impl FrameHeader {
         self.flags & FLAG_CONTINUATION != 0
     }
 
-    /// Whether a flag is set that must be 0.
+    /// Whether a reserved flag is set.
     #[inline]
     #[must_use]
     pub const fn has_reserved_flags(self) -> bool {
@@ -120,15 +118,15 @@ impl FrameHeader {
 /// One frame at the front of a buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame<'a> {
-    /// Its header.
+    /// The header.
     pub header: FrameHeader,
-    /// What follows the header: a body, or a part of one.
+    /// The body, or one part of it.
     pub body: &'a [u8],
-    /// Bytes of the buffer it takes, length prefix included.
+    /// The frame's total size, including the length prefix.
     pub consumed: usize,
 }
 
-/// A length prefix that no frame can have. Where the next frame starts cannot be trusted after it.
+/// An invalid length prefix. The next frame boundary is unknown after this error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// Larger than the limit.
@@ -138,11 +136,11 @@ pub enum FrameError {
         length: u32,
         /// The limit.
         length_max: u32,
-        /// The header, if it arrived: an error answer echoes its request ID.
+        /// The header, if received, so that the error response can echo its request ID.
         header: Option<FrameHeader>,
     },
     /// Too small for a header.
-    #[error("a frame of {length} bytes has no room for its {HEADER_BYTES}-byte header")]
+    #[error("a frame of {length} bytes is too short for its {HEADER_BYTES}-byte header")]
     TooSmall {
         /// The length found.
         length: u32,
@@ -150,7 +148,7 @@ pub enum FrameError {
 }
 
 impl FrameError {
-    /// The request ID an error answer should carry: 0 when the frame's is not known.
+    /// The request ID for the error response; 0 if unknown.
     #[must_use]
     pub const fn request_id(&self) -> u32 {
         match self {
@@ -163,14 +161,13 @@ impl FrameError {
     }
 }
 
-/// Takes the frame at the front of `buffer`; `None` when it is not complete yet.
+/// Parses the frame at the front of `buffer`; `None` if it is incomplete.
 ///
-/// The length is checked as soon as its four bytes are there, before anyone waits for, or makes
-/// room for, the rest. `length_max` is the limit from the handshake, never 0
-/// (see [`effective_max_frame`]).
+/// The length is validated as soon as it arrives, before the rest is awaited or allocated.
+/// `length_max` is the negotiated limit and must not be 0 (see [`effective_max_frame`]).
 ///
 /// # Errors
-/// When the length is over the limit or too small for a header.
+/// Fails if the length exceeds the limit or is too small for a header.
 #[inline]
 pub fn split_frame(buffer: &[u8], length_max: u32) -> Result<Option<Frame<'_>>, FrameError> {
     let Some((prefix, rest)) = buffer.split_first_chunk::<LENGTH_BYTES>() else {
@@ -201,17 +198,17 @@ pub fn split_frame(buffer: &[u8], length_max: u32) -> Result<Option<Frame<'_>>, 
     }))
 }
 
-/// How many bytes the frame at the front of `buffer` takes in all, length prefix included; `None`
-/// until its length is there. The length is the sender's claim: bound it before allocating.
+/// The total size of the frame at the front of `buffer`, including its length prefix; `None` until
+/// the prefix arrives. The value is untrusted: bound it before allocating.
 #[must_use]
 pub fn frame_size(buffer: &[u8]) -> Option<usize> {
     let prefix = buffer.first_chunk::<LENGTH_BYTES>()?;
     Some(LENGTH_BYTES.saturating_add(u32::from_be_bytes(*prefix) as usize))
 }
 
-/// Where a frame being written began. Hand it back to [`end_frame`] or [`end_frame_split`].
+/// The start of a frame being written. Pass it to [`end_frame`] or [`end_frame_split`].
 #[derive(Debug)]
-#[must_use = "a frame without its end has a length of 0"]
+#[must_use = "the frame's length stays 0 until it is ended"]
 pub struct FrameStart {
     /// Offset in the output of the length prefix.
     pub(super) at: usize,
@@ -226,13 +223,13 @@ impl FrameStart {
         self.at + FRAME_OVERHEAD_BYTES
     }
 
-    /// Takes the frame back: `out` is again as before it began.
+    /// Removes the frame from `out`.
     pub fn cancel(self, out: &mut Vec<u8>) {
         out.truncate(self.at);
     }
 }
 
-/// Begins a frame: room for the length, then the header. The body is appended next.
+/// Starts a frame with a placeholder length and the header. Append the body next.
 #[inline]
 pub fn begin_frame(out: &mut Vec<u8>, opcode: Opcode, request_id: u32) -> FrameStart {
     let start = FrameStart {
@@ -244,10 +241,10 @@ pub fn begin_frame(out: &mut Vec<u8>, opcode: Opcode, request_id: u32) -> FrameS
     start
 }
 
-/// Ends a frame: writes its length. All of `out` since the start is its body, in one frame.
+/// Ends a frame by writing its length. Everything appended since the start is its body.
 ///
 /// # Errors
-/// When it is longer than a `u32` can say; the frame is then taken back.
+/// Fails if the length exceeds `u32::MAX`; the frame is then removed.
 #[inline]
 pub fn end_frame(out: &mut Vec<u8>, start: FrameStart) -> Result<(), EncodeError> {
     let length = out.len().saturating_sub(start.at + LENGTH_BYTES);
@@ -263,11 +260,10 @@ pub fn end_frame(out: &mut Vec<u8>, start: FrameStart) -> Result<(), EncodeError
     }
 }
 
-/// Ends a frame like [`end_frame`], but cuts the body into continuation frames when it is larger
-/// than the peer's limit.
+/// Like [`end_frame`], but splits a body that exceeds the peer's limit into continuation frames.
 ///
 /// # Errors
-/// None today; the result leaves room for a limit on bodies.
+/// Currently never fails; the `Result` allows for a future body limit.
 #[inline]
 pub fn end_frame_split(
     out: &mut Vec<u8>,
@@ -282,11 +278,10 @@ pub fn end_frame_split(
     Ok(())
 }
 
-/// Appends a whole frame; `body` appends what follows the header. When it fails, nothing of the
-/// frame is left in `out`.
+/// Appends one frame whose body is written by `body`. On failure, `out` is left unchanged.
 ///
 /// # Errors
-/// The error of `body`, or a frame too long for its length prefix.
+/// Fails if `body` fails or the frame is too long for its length prefix.
 #[inline]
 pub fn write_frame(
     out: &mut Vec<u8>,
@@ -304,11 +299,10 @@ pub fn write_frame(
     }
 }
 
-/// Appends a body as one frame, or as several when it is larger than `max_frame_size`
-/// (0 = default). When `body` fails, nothing of it is left in `out`.
+/// Appends a body, split into several frames if it exceeds `max_frame_size` (0 = default).
 ///
 /// # Errors
-/// The error of `body`.
+/// Returns the error of `body`; `out` is left unchanged.
 #[inline]
 pub fn write_frame_split(
     out: &mut Vec<u8>,
@@ -326,10 +320,10 @@ pub fn write_frame_split(
     }
 }
 
-/// Appends the frame or frames of a body struct, whose opcode its type knows.
+/// Appends a body struct as one or more frames, with the opcode of its type.
 ///
 /// # Errors
-/// When a field does not fit its prefix; nothing of the frame is then left in `out`.
+/// Fails if a field is too long; `out` is left unchanged.
 pub fn write_body<'a, B: Body<'a>>(
     out: &mut Vec<u8>,
     request_id: u32,

@@ -1,4 +1,4 @@
-//! The headers map of a message (`map<string,string>`), kept as bytes until someone asks.
+//! The headers map of a message (`map<string,string>`), parsed on demand.
 
 use super::field::{EncodeError, Field, prefix_u16, write_string};
 use super::frame::write_at;
@@ -10,12 +10,12 @@ pub const NO_HEADERS: [(&str, &str); 0] = [];
 /// An empty map on the wire.
 const EMPTY: &[u8] = &[0, 0];
 
-/// A checked headers map, borrowed: the `u16` count and the entries.
+/// A validated view of an encoded headers map: the `u16` count and the entries.
 ///
-/// Names may repeat; order is kept.
+/// Names may repeat, and order is preserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Headers<'a> {
-    /// Count and entries, known to follow the layout.
+    /// The validated count and entries.
     raw: &'a [u8],
 }
 
@@ -26,10 +26,10 @@ impl Default for Headers<'_> {
 }
 
 impl<'a> Headers<'a> {
-    /// Checks a map that fills all of `bytes` or stands at their front.
+    /// Validates the map at the front of `bytes`.
     ///
     /// # Errors
-    /// When it does not follow the layout.
+    /// Fails if it is malformed.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         Self::read(&mut Reader::new(bytes))
     }
@@ -40,7 +40,7 @@ impl<'a> Headers<'a> {
         self.raw
     }
 
-    /// How many entries there are.
+    /// The number of entries.
     #[must_use]
     pub fn len(&self) -> usize {
         self.raw
@@ -48,7 +48,7 @@ impl<'a> Headers<'a> {
             .map_or(0, |count| usize::from(u16::from_be_bytes(*count)))
     }
 
-    /// Whether there are none.
+    /// Whether the map is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -151,7 +151,7 @@ impl<'a> Iterator for HeadersIter<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         self.left = self.left.checked_sub(1)?;
-        // The map was checked when it was made, so this never fails.
+        // Cannot fail: the map was validated on construction.
         Field::read(&mut self.reader).ok()
     }
 

@@ -11,29 +11,29 @@ pub const PERMISSION_CONSUME: &str = "consume";
 pub const PERMISSION_ADMIN: &str = "admin";
 
 wire_struct! {
-    /// Makes an API key.
+    /// Creates an API key.
     pub struct CreateApiKey<'a>: CreateApiKey {
-        /// A name for people.
+        /// A display name.
         name: &'a str,
         /// Unix time in milliseconds; 0 = never.
         expires_at_ms: u64,
-        /// Whether the key may do everything.
+        /// Whether the key has all permissions.
         is_superadmin: bool,
     }
 
     /// Answers `CreateApiKey`.
     pub struct CreateApiKeyResult<'a>: CreateApiKeyResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
         /// The key's ID.
         key_id: &'a str,
-        /// The secret, shown this once.
+        /// The secret, returned only once.
         key: &'a str,
-        /// Whether the key may do everything.
+        /// Whether the key has all permissions.
         is_superadmin: bool,
     }
 
-    /// Ends an API key.
+    /// Revokes an API key.
     pub struct RevokeApiKey<'a>: RevokeApiKey {
         /// The key's ID.
         key_id: &'a str,
@@ -41,16 +41,16 @@ wire_struct! {
 
     /// Answers `RevokeApiKey`.
     pub struct RevokeApiKeyResult: RevokeApiKeyResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
     }
 
-    /// Asks for all API keys.
+    /// Lists all API keys.
     pub struct ListApiKeys: ListApiKeys {}
 
     /// Answers `ListApiKeys`.
     pub struct ListApiKeysResult<'a>: ListApiKeysResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
         /// The keys, without their secrets.
         keys: Vec<ApiKeyInfo<'a>>,
@@ -58,15 +58,15 @@ wire_struct! {
 
     /// One API key of a listing.
     pub struct ApiKeyInfo<'a> {
-        /// Its ID.
+        /// The key's ID.
         key_id: &'a str,
-        /// Its name for people.
+        /// The display name.
         name: &'a str,
         /// Unix time in milliseconds.
         created_at_ms: u64,
         /// Unix time in milliseconds; 0 = never.
         expires_at_ms: u64,
-        /// Whether it may do everything.
+        /// Whether the key has all permissions.
         is_superadmin: bool,
     }
 
@@ -78,7 +78,7 @@ wire_struct! {
         permissions: Vec<Permission<'a>>,
     }
 
-    /// One grant.
+    /// A permission on a set of queues.
     pub struct Permission<'a> {
         /// [`PERMISSION_PRODUCE`], [`PERMISSION_CONSUME`] or [`PERMISSION_ADMIN`].
         kind: &'a str,
@@ -92,7 +92,7 @@ wire_struct! {
         error_code: ErrorCode,
     }
 
-    /// Asks for the permissions of a key.
+    /// Requests the permissions of a key.
     pub struct GetAcl<'a>: GetAcl {
         /// The key's ID.
         key_id: &'a str,
@@ -100,13 +100,13 @@ wire_struct! {
 
     /// Answers `GetAcl`.
     pub struct GetAclResult<'a>: GetAclResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
         /// The key's ID.
         key_id: &'a str,
-        /// Whether the key may do everything.
+        /// Whether the key has all permissions.
         is_superadmin: bool,
-        /// Its permissions.
+        /// The granted permissions.
         permissions: Vec<Permission<'a>>,
     }
 }

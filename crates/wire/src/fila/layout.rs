@@ -1,7 +1,5 @@
-//! Layouts that share their Rust type with another one; a struct names them with `as`.
-//!
-//! Owns: `text`, optional `text`, lists with a `u16` count, and strings that are cut to fit.
-//! Refuses to know: which field uses which.
+//! Alternative encodings, which a struct field selects with `as`: `text`, optional `text`, lists
+//! with a `u16` count, and truncated strings.
 
 /// `text`: `u32` length, then UTF-8.
 pub(crate) mod text {
@@ -50,8 +48,8 @@ pub(crate) mod optional_text {
     }
 }
 
-/// A `string` for people, cut at [`STRING_BYTES_MAX`](crate::fila::STRING_BYTES_MAX) when longer:
-/// an error must reach its reader even when its text is too long.
+/// A human-readable `string`, truncated to [`STRING_BYTES_MAX`](crate::fila::STRING_BYTES_MAX) so
+/// that an error is delivered even if its text is too long.
 pub(crate) mod clipped {
     use crate::cursor::{DecodeError, Reader};
     use crate::fila::field::{EncodeError, Field, STRING_BYTES_MAX, write_string};

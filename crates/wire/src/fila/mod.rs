@@ -1,37 +1,30 @@
-//! The Fila Binary Protocol, version 1, as bytes.
-//!
-//! Owns: the layout of every frame in both directions, the code tables, splitting a byte stream
-//! into frames and bodies into continuation frames. Refuses to know: connections and their state,
-//! whether a value is allowed, and what a request does.
+//! The codec for the Fila Binary Protocol, version 1: every frame in both directions, the code
+//! tables, framing and continuation frames. It holds no connection state and does not check whether
+//! values are allowed.
 //!
 //! A body struct borrows from the bytes it was decoded from. `decode` ignores trailing bytes, as
-//! schema evolution demands. Fields with a fixed set of values stay `u8` beside an enum that names
-//! them, because an unknown value is the server's to answer, not a malformed frame.
+//! schema evolution requires. Enumerated fields stay `u8`, with a separate enum for their values,
+//! because an unknown value is a request error and not a malformed frame.
 //!
-//! | module | opcodes and their structs |
+//! | module | opcodes |
 //! |---|---|
 //! | [`control`] | `Handshake`, `HandshakeOk`, `Ping`, `Pong`, `Disconnect` |
-//! | [`enqueue`] | `Enqueue`: [`enqueue::EnqueueBatch`] reads, [`enqueue::EnqueueWriter`] writes;
-//! `EnqueueResult`: [`enqueue::EnqueueResult`], [`enqueue::EnqueueResultWriter`] |
+//! | [`enqueue`] | `Enqueue` ([`enqueue::EnqueueBatch`], [`enqueue::EnqueueWriter`]) |
 //! | [`consume`] | `Consume`, `ConsumeOk`, `Credit`, `CancelConsume` |
-//! | [`delivery`] | `Delivery`: [`delivery::DeliveryBatch`] reads, [`delivery::DeliveryWriter`]
-//! writes |
-//! | [`settle`] | `Ack`, `Nack`, `ExtendLease`: `AckBatch`, `AckWriter` and so on; `AckResult`,
-//! `NackResult`, `ExtendLeaseResult` with `CodesWriter`, `ExtendResultWriter` |
-//! | [`queue_admin`] | `CreateQueue`, `UpdateQueue`, `DeleteQueue`, `ListQueues` and their results
-//! |
-//! | [`stats`] | `GetStats`, `GetStatsResult`, and `ThrottleSummary` |
-//! | [`config`] | `SetConfig`, `GetConfig`, `ListConfig` and their results |
-//! | [`redrive`] | `Redrive`, `RedriveResult` |
-//! | [`keys`] | `CreateApiKey`, `RevokeApiKey`, `ListApiKeys`, `SetAcl`, `GetAcl` and their results
-//! |
-//! | [`throttle`] | `GetThrottleStats`, `GetThrottleBucket` and their results |
-//! | [`cluster`] | `GetRoutes`, `DrainNode`, `MoveQueueLeader`, `SetRebalancing`,
-//! `GetClusterStatus` and their results |
-//! | [`error`] | `Error`: [`error::ErrorFrame`] |
+//! | [`delivery`] | `Delivery` ([`delivery::DeliveryBatch`], [`delivery::DeliveryWriter`]) |
+//! | [`settle`] | `Ack`, `Nack`, `ExtendLease` (`AckBatch`, `AckWriter` and so on) |
+//! | [`queue_admin`] | `CreateQueue`, `UpdateQueue`, `DeleteQueue`, `ListQueues` |
+//! | [`stats`] | `GetStats` |
+//! | [`config`] | `SetConfig`, `GetConfig`, `ListConfig` |
+//! | [`redrive`] | `Redrive` |
+//! | [`keys`] | `CreateApiKey`, `RevokeApiKey`, `ListApiKeys`, `SetAcl`, `GetAcl` |
+//! | [`throttle`] | `GetThrottleStats`, `GetThrottleBucket` |
+//! | [`cluster`] | `GetRoutes`, `DrainNode`, `MoveQueueLeader` and other cluster requests |
+//! | [`error`] | `Error` ([`error::ErrorFrame`]) |
 //!
-//! Struct names equal opcode names where nothing else is said. Shared parts: [`headers`] (the
-//! headers map of a message), [`property_key`] (the `key` primitive).
+//! Each module also holds the results of its requests. Structs are named after their opcodes,
+//! except where shown. [`headers`] (a message's headers map) and [`property_key`] (the `key`
+//! primitive) are shared.
 
 mod layout;
 mod table;
@@ -66,7 +59,7 @@ pub use field::{EncodeError, STRING_BYTES_MAX};
 pub use headers::Headers;
 pub use opcode::{Direction, Opcode};
 
-/// The only protocol version there is.
+/// The only protocol version.
 pub const PROTOCOL_VERSION: u16 = 1;
 
 /// The TCP port of the protocol.
@@ -75,13 +68,13 @@ pub const DEFAULT_PORT: u16 = 5555;
 /// A message ID: a UUIDv7 in network byte order.
 pub type MessageId = [u8; 16];
 
-/// A struct that is the whole body of one opcode.
+/// A struct that is the complete body of one opcode.
 pub trait Body<'a>: field::Field<'a> {
     /// The opcode of its frame.
     const OPCODE: Opcode;
 }
 
-/// A one-byte field holds a number outside its table.
+/// The error for an unknown value in a one-byte enumerated field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{} has no value {}", .field, .value)]
 pub struct UnknownValue {

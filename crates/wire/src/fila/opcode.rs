@@ -3,11 +3,11 @@
 use super::table::code_table;
 
 code_table! {
-    /// What a frame is. A response has its own opcode beside its request's.
+    /// The type of a frame. Each response has its own opcode.
     pub enum Opcode {
-        /// To the server: opens a connection: version, credential, capabilities.
+        /// To the server: opens a connection with a version, credential and capabilities.
         Handshake = 0x01,
-        /// To the client: accepts it.
+        /// To the client: accepts the connection.
         HandshakeOk = 0x02,
         /// Either way: asks whether the peer is alive.
         Ping = 0x03,
@@ -17,33 +17,33 @@ code_table! {
         Disconnect = 0x05,
         /// To the server: stores a batch of messages.
         Enqueue = 0x10,
-        /// To the client: what became of each message.
+        /// To the client: the result for each message.
         EnqueueResult = 0x11,
         /// To the server: subscribes to a queue.
         Consume = 0x12,
-        /// To the client: the subscription stands.
+        /// To the client: confirms the subscription.
         ConsumeOk = 0x13,
         /// To the client: messages for a subscription.
         Delivery = 0x14,
-        /// To the server: lets a subscription receive more.
+        /// To the server: grants credit to a subscription.
         Credit = 0x15,
         /// To the server: ends a subscription.
         CancelConsume = 0x16,
-        /// To the server: settles messages as done.
+        /// To the server: acknowledges messages.
         Ack = 0x17,
-        /// To the client: what became of each ack.
+        /// To the client: the result of each ack.
         AckResult = 0x18,
         /// To the server: settles messages as failed.
         Nack = 0x19,
-        /// To the client: what became of each nack.
+        /// To the client: the result of each nack.
         NackResult = 0x1A,
-        /// To the server: asks for more time on leased messages.
+        /// To the server: extends leases.
         ExtendLease = 0x1B,
-        /// To the client: the new end of each lease.
+        /// To the client: the new expiry of each lease.
         ExtendLeaseResult = 0x1C,
-        /// To the client: refuses a request as a whole.
+        /// To the client: rejects an entire request.
         Error = 0xFE,
-        /// To the server: makes a queue and its dead-letter queue.
+        /// To the server: creates a queue and its dead-letter queue.
         CreateQueue = 0xFD,
         /// To the client: answers `CreateQueue`.
         CreateQueueResult = 0xFC,
@@ -51,7 +51,7 @@ code_table! {
         DeleteQueue = 0xFB,
         /// To the client: answers `DeleteQueue`.
         DeleteQueueResult = 0xFA,
-        /// To the server: reads the counters of a queue.
+        /// To the server: reads the statistics of a queue.
         GetStats = 0xF9,
         /// To the client: answers `GetStats`.
         GetStatsResult = 0xF8,
@@ -75,11 +75,11 @@ code_table! {
         Redrive = 0xEF,
         /// To the client: answers `Redrive`.
         RedriveResult = 0xEE,
-        /// To the server: makes an API key.
+        /// To the server: creates an API key.
         CreateApiKey = 0xED,
         /// To the client: answers `CreateApiKey`.
         CreateApiKeyResult = 0xEC,
-        /// To the server: ends an API key.
+        /// To the server: revokes an API key.
         RevokeApiKey = 0xEB,
         /// To the client: answers `RevokeApiKey`.
         RevokeApiKeyResult = 0xEA,
@@ -103,7 +103,7 @@ code_table! {
         GetThrottleBucket = 0xE1,
         /// To the client: answers `GetThrottleBucket`.
         GetThrottleBucketResult = 0xE0,
-        /// To the server: changes the settings of a queue that may change.
+        /// To the server: changes the mutable settings of a queue.
         UpdateQueue = 0xDF,
         /// To the client: answers `UpdateQueue`.
         UpdateQueueResult = 0xDE,
@@ -130,21 +130,21 @@ code_table! {
     }
 }
 
-/// Who may send a frame.
+/// Which peer may send a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
-    /// Clients only: a request, or a signal without an answer.
+    /// Clients only: a request or a one-way signal.
     ToServer,
-    /// Servers only: an answer, or a delivery.
+    /// Servers only: a response or a delivery.
     ToClient,
     /// Both sides.
     Either,
-    /// Not known, because the opcode is not.
+    /// The opcode is unknown.
     Unknown,
 }
 
 impl Opcode {
-    /// Who may send this frame.
+    /// Which peer may send this frame.
     #[must_use]
     pub const fn direction(self) -> Direction {
         match self {
@@ -211,7 +211,7 @@ impl Opcode {
         }
     }
 
-    /// The opcode that answers this one; `None` for an answer, a signal and an unknown opcode.
+    /// The opcode of the response; `None` for responses, signals and unknown opcodes.
     #[must_use]
     pub const fn answer(self) -> Option<Self> {
         Some(match self {

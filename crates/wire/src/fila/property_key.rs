@@ -4,7 +4,7 @@ use super::table::named_values;
 use super::wire_struct::wire_struct;
 
 named_values! {
-    /// What one part of a key looks at.
+    /// The message property that a key part selects.
     pub enum KeyPartKind {
         /// The header of the part's name.
         Header = 0,
@@ -22,7 +22,7 @@ named_values! {
 }
 
 wire_struct! {
-    /// An ordering, throttle or deduplication key. No parts: no key.
+    /// An ordering, throttle or deduplication key. An empty list means no key.
     pub struct PropertyKey<'a> {
         /// The parts, all of which together identify the group.
         parts: Vec<KeyPart<'a>> as list_u16,
@@ -30,7 +30,7 @@ wire_struct! {
 
     /// One part of a key.
     pub struct KeyPart<'a> {
-        /// A [`KeyPartKind`], or a number that has no meaning.
+        /// A [`KeyPartKind`], or an unknown value.
         kind: u8,
         /// The header or attribute name; empty for the other kinds.
         name: &'a str,

@@ -8,7 +8,7 @@ use super::wire_struct::wire_struct;
 named_values! {
     /// How a queue orders deliveries.
     pub enum QueueOrdering {
-        /// It does not.
+        /// No ordering guarantee.
         None = 0,
         /// One message of the queue at a time.
         WholeQueue = 1,
@@ -20,9 +20,9 @@ named_values! {
 named_values! {
     /// What an ordered queue does with a message that lacks a part of the ordering key.
     pub enum WhenOrderingKeyMissing {
-        /// Refuses it.
+        /// Reject the message.
         Reject = 0,
-        /// Takes it outside every group.
+        /// Accept the message without an ordering group.
         Unordered = 1,
     }
 }
@@ -30,9 +30,9 @@ named_values! {
 named_values! {
     /// What a queue does with a message on which its `on_enqueue` script fails.
     pub enum ScriptFailure {
-        /// Refuses it.
+        /// Reject the message.
         Reject = 0,
-        /// Keeps it, undelivered, until the script works.
+        /// Park the message, undelivered, until the script succeeds.
         Park = 1,
     }
 }
@@ -40,7 +40,7 @@ named_values! {
 named_values! {
     /// How the delay before retries grows.
     pub enum Backoff {
-        /// As the server is configured.
+        /// The server's configured default.
         ServerDefault = 0,
         /// No delay.
         None = 1,
@@ -52,11 +52,11 @@ named_values! {
 }
 
 named_values! {
-    /// Whether a lease is on disk before its message leaves.
+    /// Whether a lease is persisted before its message is delivered.
     pub enum DeliveryDurability {
-        /// It is.
+        /// The lease is on disk before delivery.
         Committed = 0,
-        /// It is not; a crash may deliver again.
+        /// Delivery does not wait for the disk; a crash may cause a redelivery.
         Fast = 1,
     }
 }
@@ -64,23 +64,23 @@ named_values! {
 named_values! {
     /// What an update does to a script.
     pub enum ScriptChange {
-        /// Leaves it.
+        /// Keep the script.
         Unchanged = 0,
-        /// Sets it.
+        /// Replace the script.
         Set = 1,
-        /// Removes it.
+        /// Remove the script.
         Remove = 2,
     }
 }
 
 wire_struct! {
-    /// Makes a queue and its dead-letter queue. Zeros mean the server's defaults.
+    /// Creates a queue and its dead-letter queue. Zeros select the server's defaults.
     pub struct CreateQueue<'a>: CreateQueue {
         /// The name; must not end in `.dlq`.
         name: &'a str,
         /// Lua source of the hook that classifies new messages.
         on_enqueue_script: Option<&'a str> as optional_text,
-        /// Lua source of the hook that decides about failed deliveries.
+        /// Lua source of the hook that handles failed deliveries.
         on_failure_script: Option<&'a str> as optional_text,
         /// Length of a lease; 0 = server default.
         visibility_timeout_ms: u64,
@@ -88,11 +88,11 @@ wire_struct! {
         ordering: u8,
         /// Empty unless `ordering` is 2.
         ordering_key: PropertyKey<'a>,
-        /// A [`WhenOrderingKeyMissing`]; counts only when `ordering` is 2.
+        /// A [`WhenOrderingKeyMissing`]; used only when `ordering` is 2.
         when_ordering_key_missing: u8,
-        /// No parts: the queue itself defines no deduplication.
+        /// The deduplication key; empty if the queue defines none.
         dedup_key: PropertyKey<'a>,
-        /// How long a key is remembered after its message left; 0 = server default.
+        /// How long a key is kept after its message leaves the queue; 0 = server default.
         dedup_window_ms: u64,
         /// A [`ScriptFailure`].
         script_failure: u8,
@@ -108,19 +108,19 @@ wire_struct! {
         backoff_max_ms: u64,
         /// A [`DeliveryDurability`].
         delivery_durability: u8,
-        /// How long leases of before a crash are honoured, fast queues only; 0 = server default.
+        /// How long a fast queue honours leases granted before a crash; 0 = server default.
         reclaim_grace_ms: u64,
     }
 
     /// Answers `CreateQueue`.
     pub struct CreateQueueResult<'a>: CreateQueueResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
         /// The new queue's ID; empty on an error.
         queue_id: &'a str,
     }
 
-    /// Changes settings of a queue; what is absent stays as it is.
+    /// Changes settings of a queue. Absent fields are left unchanged.
     pub struct UpdateQueue<'a>: UpdateQueue {
         /// The queue to change.
         queue: &'a str,
@@ -166,16 +166,16 @@ wire_struct! {
 
     /// Answers `DeleteQueue`.
     pub struct DeleteQueueResult: DeleteQueueResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
     }
 
-    /// Asks for the queues the caller may touch.
+    /// Lists the queues the caller can access.
     pub struct ListQueues: ListQueues {}
 
     /// Answers `ListQueues`.
     pub struct ListQueuesResult<'a>: ListQueuesResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
         /// 0 on a single node.
         cluster_node_count: u32,
@@ -185,13 +185,13 @@ wire_struct! {
 
     /// One queue of a listing.
     pub struct QueueInfo<'a> {
-        /// Its name.
+        /// The queue name.
         name: &'a str,
-        /// Messages waiting, leased ones not counted.
+        /// Waiting messages, excluding leased ones.
         depth: u64,
-        /// Messages leased.
+        /// Leased messages.
         in_flight: u64,
-        /// Subscriptions.
+        /// Number of subscriptions.
         active_consumers: u32,
         /// 0 on a single node.
         leader_node_id: u64,

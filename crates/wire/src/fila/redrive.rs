@@ -5,13 +5,13 @@ use super::table::named_values;
 use super::wire_struct::wire_struct;
 
 named_values! {
-    /// Which dead letters meet the parent's `on_enqueue` script again.
+    /// Which dead letters run through the parent's `on_enqueue` script again.
     pub enum Reclassify {
-        /// All.
+        /// All messages.
         All = 0,
-        /// Those it never classified.
+        /// Only messages that were never classified.
         UnclassifiedOnly = 1,
-        /// None; unclassified ones stay.
+        /// None; unclassified messages are not moved.
         None = 2,
     }
 }
@@ -21,7 +21,7 @@ wire_struct! {
     pub struct Redrive<'a>: Redrive {
         /// The dead-letter queue.
         dlq_queue: &'a str,
-        /// At most so many; 0 = all.
+        /// The maximum number of messages; 0 = all.
         count: u64,
         /// A [`Reclassify`].
         reclassify: u8,
@@ -33,9 +33,9 @@ wire_struct! {
         error_code: ErrorCode,
         /// Messages moved.
         redriven: u64,
-        /// Messages that stayed because they are unclassified and no script was to run.
+        /// Messages not moved because they are unclassified and no script was run.
         left_unclassified: u64,
-        /// Messages that stayed because the script failed on them.
+        /// Messages not moved because the script failed on them.
         rejected_by_script: u64,
     }
 }

@@ -36,7 +36,7 @@ impl ExtendBatch<'_> {
     pub const OPCODE: Opcode = Opcode::ExtendLease;
 }
 
-/// A message that is done.
+/// A message to acknowledge.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct AckItem<'a> {
     /// The queue it came from.
@@ -47,14 +47,14 @@ pub struct AckItem<'a> {
     pub queue_start: u32,
 }
 
-/// A message that failed.
+/// A message to mark as failed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct NackItem<'a> {
     /// The queue it came from.
     pub queue: &'a str,
     /// The message.
     pub message_id: MessageId,
-    /// Why, for the `on_failure` script.
+    /// The reason, passed to the `on_failure` script.
     pub error: &'a str,
     /// The delay before the retry; absent: the queue decides.
     pub retry_after_ms: Option<u64>,
@@ -64,14 +64,14 @@ pub struct NackItem<'a> {
     pub error_start: u32,
 }
 
-/// A message whose consumer needs more time.
+/// A lease to extend.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ExtendItem<'a> {
     /// The queue it came from.
     pub queue: &'a str,
     /// The message.
     pub message_id: MessageId,
-    /// The new length of the lease, from receipt on.
+    /// The new lease duration, counted from receipt of the request.
     pub extend_by_ms: u64,
     /// Offset in the body of the first byte of `queue`; ignored when writing.
     pub queue_start: u32,
@@ -234,11 +234,11 @@ wire_struct! {
         results: Vec<ExtendItemResult>,
     }
 
-    /// What became of one extension.
+    /// The result of one extension.
     pub struct ExtendItemResult {
-        /// `Ok`, or why not.
+        /// `Ok`, or the reason for the failure.
         error_code: ErrorCode,
-        /// The new end in Unix milliseconds; 0 on an error.
+        /// The new expiry time in Unix milliseconds; 0 on an error.
         lease_expires_at_ms: u64,
     }
 }

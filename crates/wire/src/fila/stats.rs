@@ -1,4 +1,4 @@
-//! The counters of one queue (`GetStats`), and the throttle summary they share.
+//! Queue statistics (`GetStats`) and the throttle summary.
 
 use super::consume::ThrottleLimit;
 use super::error_code::ErrorCode;
@@ -6,7 +6,7 @@ use super::property_key::PropertyKey;
 use super::wire_struct::wire_struct;
 
 wire_struct! {
-    /// Asks for the counters of one queue.
+    /// Requests the statistics of a queue.
     pub struct GetStats<'a>: GetStats {
         /// The queue.
         queue: &'a str,
@@ -14,25 +14,25 @@ wire_struct! {
 
     /// Answers `GetStats`.
     pub struct GetStatsResult<'a>: GetStatsResult {
-        /// `Ok`, or why all else is zero.
+        /// `Ok`, or an error, in which case all other fields are zero.
         error_code: ErrorCode,
-        /// Messages waiting, for whatever reason; leased ones not counted.
+        /// Waiting messages, excluding leased ones.
         depth: u64,
-        /// Messages leased.
+        /// Leased messages.
         in_flight: u64,
-        /// Of `depth`: waiting for their time.
+        /// Delayed messages; included in `depth`.
         delayed: u64,
-        /// Of `depth`: parked after a script failure.
+        /// Messages parked after a script failure; included in `depth`.
         unclassified: u64,
         /// Unix time in milliseconds of the oldest parked message; 0 = none.
         oldest_unclassified_at_ms: u64,
-        /// Of `depth`: waiting for room in a throttle bucket.
+        /// Messages held by a throttle; included in `depth`.
         throttled: u64,
         /// Fairness keys with waiting messages.
         active_fairness_keys: u64,
-        /// Subscriptions.
+        /// Number of subscriptions.
         active_consumers: u32,
-        /// Messages one unit of weight is worth per turn.
+        /// Messages per turn for each unit of weight.
         quantum: u32,
         /// 0 on a single node.
         leader_node_id: u64,
@@ -44,29 +44,29 @@ wire_struct! {
         active_throttles: Vec<ThrottleSummary<'a>>,
     }
 
-    /// The counters of one fairness key.
+    /// Statistics of a fairness key.
     pub struct FairnessKeyStats<'a> {
         /// The key; empty for messages without one.
         key: &'a str,
-        /// Its messages waiting.
+        /// Waiting messages.
         pending_count: u64,
-        /// What it is owed, in messages; negative when it is ahead.
+        /// The round-robin deficit, in messages; negative if the key is ahead.
         current_deficit: i64,
-        /// Its share relative to other keys.
+        /// The key's share relative to other keys.
         weight: u32,
     }
 
-    /// A throttle as it applies now.
+    /// The effective settings of a throttle.
     pub struct ThrottleSummary<'a> {
-        /// Its name.
+        /// The throttle name.
         name: &'a str,
         /// All limits that apply, from every declaration.
         limits: Vec<ThrottleLimit> as list_u16,
-        /// No parts: one bucket for all messages.
+        /// The bucket key; empty for a single bucket.
         key: PropertyKey<'a>,
         /// A [`WhenThrottleKeyMissing`](super::consume::WhenThrottleKeyMissing).
         when_key_missing: u8,
-        /// Subscribers that declare it.
+        /// Number of subscribers that declare the throttle.
         declaring_subscribers: u32,
     }
 }

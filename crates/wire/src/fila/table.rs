@@ -2,7 +2,7 @@
 //!
 //! A number listed twice makes the second arm of `from_wire` unreachable, which fails the build.
 
-/// A number space whose unknown values must survive decoding: variant, number, meaning.
+/// Defines a code table that preserves unknown values.
 macro_rules! code_table {
     (
         $(#[$meta:meta])*
@@ -14,7 +14,7 @@ macro_rules! code_table {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum $Name {
             $( $(#[$vmeta])* $variant, )*
-            /// A number this version does not know, kept as it came.
+            /// A number this version does not know.
             Unknown(u8),
         }
 
@@ -22,7 +22,7 @@ macro_rules! code_table {
             /// Every value this version knows, in the order of the table.
             pub const ALL: &'static [Self] = &[$( Self::$variant, )*];
 
-            /// The value for a number on the wire.
+            /// Parses a wire value.
             #[inline]
             #[must_use]
             pub const fn from_wire(number: u8) -> Self {
@@ -32,7 +32,7 @@ macro_rules! code_table {
                 }
             }
 
-            /// Its number on the wire.
+            /// The wire value.
             #[inline]
             #[must_use]
             pub const fn to_wire(self) -> u8 {
@@ -42,7 +42,7 @@ macro_rules! code_table {
                 }
             }
 
-            /// Its name in the specification; `Unknown` for a number that has none.
+            /// The name in the specification, or `Unknown`.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -60,8 +60,8 @@ macro_rules! code_table {
     };
 }
 
-/// The named values of a one-byte field. The field itself stays `u8` in its frame, because a
-/// server answers an unknown value with a result of its own instead of refusing the frame.
+/// Defines the values of a one-byte field. The field itself stays `u8`, because the server responds
+/// to an unknown value with an error result instead of rejecting the frame.
 macro_rules! named_values {
     (
         $(#[$meta:meta])*
@@ -80,7 +80,7 @@ macro_rules! named_values {
             /// Every value, in the order of the table.
             pub const ALL: &'static [Self] = &[$( Self::$variant, )*];
 
-            /// The value for a number on the wire, if it is one of the table.
+            /// Parses a wire value; `None` if it is unknown.
             #[inline]
             #[must_use]
             pub const fn from_wire(number: u8) -> Option<Self> {
@@ -90,14 +90,14 @@ macro_rules! named_values {
                 }
             }
 
-            /// Its number on the wire.
+            /// The wire value.
             #[inline]
             #[must_use]
             pub const fn to_wire(self) -> u8 {
                 self as u8
             }
 
-            /// Its name.
+            /// The variant name.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {

@@ -1,4 +1,4 @@
-//! The state of throttles and of their buckets.
+//! Throttle and bucket statistics.
 
 use super::error_code::ErrorCode;
 use super::stats::ThrottleSummary;
@@ -6,7 +6,7 @@ use super::table::named_values;
 use super::wire_struct::wire_struct;
 
 named_values! {
-    /// Which bucket of a throttle is meant.
+    /// The kind of a throttle bucket.
     pub enum BucketKind {
         /// The bucket of these key values, or the only bucket of an unkeyed throttle.
         Keyed = 0,
@@ -16,17 +16,17 @@ named_values! {
 }
 
 wire_struct! {
-    /// Asks for the state of one throttle.
+    /// Requests the state of one throttle.
     pub struct GetThrottleStats<'a>: GetThrottleStats {
         /// The throttle's name.
         name: &'a str,
-        /// How many of the buckets with most waiting messages to report.
+        /// How many of the buckets with the most waiting messages to report.
         top_buckets: u32,
     }
 
     /// Answers `GetThrottleStats`.
     pub struct GetThrottleStatsResult<'a>: GetThrottleStatsResult {
-        /// `Ok`, or why all else is empty.
+        /// `Ok`, or an error, in which case all other fields are empty.
         error_code: ErrorCode,
         /// The throttle; its subscribers are counted over all queues.
         summary: ThrottleSummary<'a>,
@@ -34,11 +34,11 @@ wire_struct! {
         queues: Vec<&'a str>,
         /// Buckets with deliveries inside the window.
         active_buckets: u64,
-        /// Buckets without room now.
+        /// Buckets currently at their limit.
         buckets_at_limit: u64,
-        /// Messages it holds, over all queues.
+        /// Throttled messages across all queues.
         waiting: u64,
-        /// The buckets with most waiting messages, most first.
+        /// The buckets with the most waiting messages, in descending order.
         buckets: Vec<BucketStats<'a>>,
     }
 
@@ -52,7 +52,7 @@ wire_struct! {
         limits: Vec<BucketLimit> as list_u16,
         /// Messages waiting for this bucket.
         waiting: u64,
-        /// Unix time in milliseconds when a delivery next fits all limits; 0 = now.
+        /// When all limits next allow a delivery, in Unix milliseconds; 0 = now.
         next_room_at_ms: u64,
     }
 
@@ -62,7 +62,7 @@ wire_struct! {
         counted: u64,
     }
 
-    /// Asks for the state of one bucket.
+    /// Requests the state of one bucket.
     pub struct GetThrottleBucket<'a>: GetThrottleBucket {
         /// The throttle's name.
         name: &'a str,
@@ -74,7 +74,7 @@ wire_struct! {
 
     /// Answers `GetThrottleBucket`.
     pub struct GetThrottleBucketResult<'a>: GetThrottleBucketResult {
-        /// `Ok`, or why all else is empty.
+        /// `Ok`, or an error, in which case all other fields are empty.
         error_code: ErrorCode,
         /// The bucket.
         bucket: BucketStats<'a>,

@@ -1,10 +1,10 @@
-//! The macro that turns one declaration of a body into its struct and both directions of its codec.
+//! The macro that generates a body's struct, encoder and decoder from one declaration.
 
-/// Declares structs whose fields stand on the wire in the order written.
+/// Declares structs whose fields are encoded in declaration order.
 ///
-/// `struct Name<'a>: Opcode { .. }` is the body of a frame and gets `decode`, `encode`,
-/// `encoded_size` and `OPCODE`; without the opcode it is a part of one. `field: Type as layout`
-/// picks a layout of `layout` where the type alone does not say it.
+/// `struct Name<'a>: Opcode { .. }` is a frame body and gets `decode`, `encode`, `encoded_size` and
+/// `OPCODE`; without the opcode it is a nested part. `field: Type as layout` selects an alternative
+/// encoding from `layout`.
 macro_rules! wire_struct {
     ($(
         $(#[$meta:meta])*
@@ -96,10 +96,10 @@ macro_rules! wire_struct {
     };
 
     (@inherent $lt:lifetime) => {
-        /// Reads the body of a frame; bytes after the last known field are ignored.
+        /// Decodes a frame body, ignoring bytes after the last known field.
         ///
         /// # Errors
-        /// When the body does not follow the layout.
+        /// Fails if the body is malformed.
         pub fn decode(body: &$lt [u8]) -> Result<Self, $crate::cursor::DecodeError> {
             $crate::fila::field::Field::read(&mut $crate::cursor::Reader::new(body))
         }
@@ -107,8 +107,7 @@ macro_rules! wire_struct {
         /// Appends the body, without the frame's length and header.
         ///
         /// # Errors
-        /// When a field is longer than its length prefix can say; `out` then ends in a part of
-        /// the body.
+        /// Fails if a field exceeds its length prefix; `out` then holds a partial body.
         pub fn encode(&self, out: &mut Vec<u8>) -> Result<(), $crate::fila::EncodeError> {
             $crate::fila::field::Field::write(self, out)
         }

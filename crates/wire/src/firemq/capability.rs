@@ -4,7 +4,7 @@
 pub const CONFIRMS: &str = "confirms";
 /// The server sends no more than the credit it was given.
 pub const CREDIT: &str = "credit";
-/// A mandatory message that no queue received comes back.
+/// An unroutable mandatory message is returned.
 pub const MANDATORY: &str = "mandatory";
 /// Exchanges can be bound to exchanges.
 pub const EXCHANGE_BINDINGS: &str = "exchange-bindings";
@@ -23,6 +23,6 @@ pub const VERSION_1: [&str; 6] = [
     TTL,
 ];
 
-/// Names kept for later versions; no side of version 1 sends them.
-/// Source: `Reserved for later versions`.
+/// Names reserved for later versions; version 1 never sends them. Source: `Reserved for later
+/// versions`.
 pub const RESERVED: [&str; 3] = ["streams", "zstd", "scram"];

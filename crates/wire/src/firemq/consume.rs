@@ -9,41 +9,41 @@ header_struct! {
     /// Starts a subscription; answered by `ok`.
     #[derive(Debug, Copy)]
     pub struct Subscribe<'a>: Subscribe {
-        /// The request.
+        /// The request id.
         rid: u64,
         /// The client's id of the subscription, unique on the connection.
         sub: u64,
         /// The queue.
         queue: &'a str,
-        /// How many messages the server may send at first.
+        /// The initial credit, in messages.
         credit: u64,
         /// Whether a message counts as acknowledged once sent.
         no_ack: bool,
         /// Whether to be the queue's only consumer.
         exclusive: bool,
-        /// The consumer tag; empty stands for `fire-<sub>`.
+        /// The consumer tag; empty means `fire-<sub>`.
         tag: &'a str,
-        /// More settings.
+        /// Optional arguments.
         args: RawMap<'a>,
-        /// Kept for streams of a later version: where to start. Version 1 refuses it.
+        /// The start offset, reserved for streams in a later version. Version 1 rejects it.
         offset: Option<Value<'a>>,
     }
 
     /// Ends a subscription; answered by `ok`.
     #[derive(Debug, Copy, Eq)]
     pub struct Unsubscribe: Unsubscribe {
-        /// The request.
+        /// The request id.
         rid: u64,
         /// The subscription.
         sub: u64,
     }
 
-    /// Lets a subscription receive more; no answer.
+    /// Grants credit to a subscription; has no reply.
     #[derive(Debug, Copy, Eq)]
     pub struct Credit: Credit {
         /// The subscription.
         sub: u64,
-        /// How many messages more.
+        /// The additional credit, in messages.
         credit: u64,
     }
 
@@ -60,7 +60,7 @@ header_struct! {
         exchange: &'a str,
         /// The routing key it was published with.
         key: &'a str,
-        /// Its properties.
+        /// The message properties.
         props: Props<'a>,
         /// The application's headers.
         headers: RawMap<'a>,
@@ -71,36 +71,36 @@ header_struct! {
     pub struct Cancelled<'a>: Cancelled {
         /// The subscription.
         sub: u64,
-        /// Why, for programs.
+        /// The reply code.
         code: ReplyCode,
-        /// Why, for people.
+        /// A human-readable reason.
         msg: &'a str,
     }
 
-    /// Settles deliveries as done; no answer.
+    /// Acknowledges deliveries; has no reply.
     #[derive(Debug, Copy, Eq)]
     pub struct Ack: Ack {
         /// The delivery.
         tag: u64,
-        /// Whether all earlier unsettled deliveries are meant too.
+        /// Whether to include all earlier unsettled deliveries.
         multiple: bool,
     }
 
-    /// Gives deliveries back; no answer.
+    /// Negatively acknowledges deliveries; has no reply.
     #[derive(Debug, Copy, Eq)]
     pub struct Nack: Nack {
         /// The delivery.
         tag: u64,
-        /// Whether all earlier unsettled deliveries are meant too.
+        /// Whether to include all earlier unsettled deliveries.
         multiple: bool,
-        /// Whether they go back to the queue instead of being dead-lettered.
+        /// Whether to requeue the messages instead of dead-lettering them.
         requeue: bool,
     }
 
-    /// Asks for one message; answered by `get_ok`, or `ok` with `empty`.
+    /// Fetches one message; answered by `get_ok`, or `ok` with `empty`.
     #[derive(Debug, Copy, Eq)]
     pub struct Get<'a>: Get {
-        /// The request.
+        /// The request id.
         rid: u64,
         /// The queue.
         queue: &'a str,
@@ -108,10 +108,10 @@ header_struct! {
         no_ack: bool,
     }
 
-    /// A message that was asked for; the payload is its body.
+    /// The reply to `get`; the payload is the message body.
     #[derive(Debug, Copy, Eq)]
     pub struct GetOk<'a>: GetOk {
-        /// The request.
+        /// The request id.
         rid: u64,
         /// The delivery tag.
         tag: u64,
@@ -123,7 +123,7 @@ header_struct! {
         key: &'a str,
         /// Messages still ready in the queue.
         remaining: u64,
-        /// Its properties.
+        /// The message properties.
         props: Props<'a>,
         /// The application's headers.
         headers: RawMap<'a>,

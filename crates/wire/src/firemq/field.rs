@@ -1,7 +1,5 @@
-//! The types of header fields, strictly read and shortly written.
-//!
-//! Owns: which MessagePack values a field of each type takes, and its zero value, which is left
-//! out when written. Refuses to know: which header has which field.
+//! Header field types: the MessagePack values each accepts, and its zero value, which is omitted
+//! when writing.
 
 use super::ReplyCode;
 use super::syntax::{SyntaxError, SyntaxErrorKind};
@@ -14,10 +12,9 @@ pub(super) trait Field<'a>: Sized + Default {
     /// Reads one value that is not nil.
     fn read(r: &mut Reader<'a>) -> Result<Self, SyntaxError>;
 
-    /// Whether it is the value that an omitted field has.
+    /// Whether this is the default of an omitted field.
     fn is_zero(&self) -> bool;
 
-    /// Appends it.
     fn write(&self, out: &mut Vec<u8>);
 }
 
@@ -30,7 +27,7 @@ pub(super) trait Fields<'a>: Sized {
     fn write_map(&self, out: &mut Vec<u8>);
 }
 
-/// Reads a whole header: its map, and nothing after it. No bytes are an empty map.
+/// Reads a complete header, rejecting trailing bytes. Empty input is an empty map.
 #[inline]
 pub(super) fn read_header<'a, H: Fields<'a> + Default>(header: &'a [u8]) -> Result<H, SyntaxError> {
     if header.is_empty() {
@@ -84,18 +81,17 @@ pub(super) fn read_field<'a, F: Field<'a>>(
     F::read(r).map_err(|error| error.in_field(name))
 }
 
-/// Passes over a field that nobody knows, its key already read.
+/// Skips the value of an unknown field whose key was just read.
 #[cold]
 pub(super) fn skip_unknown(r: &mut Reader<'_>, key: &[u8]) -> Result<(), SyntaxError> {
     text(r, key)?;
     skip(r, 1, 0)
 }
 
-/// The byte of nil.
 const NIL: u8 = 0xc0;
 
-/// The value of one uint field of a header that need not decode as a whole, for the `rid` or `seq`
-/// of an error answer. `None` when it is absent, no uint, or behind bytes that are no MessagePack.
+/// Extracts one uint field from a header that may not decode, to get the `rid` or `seq` for an
+/// error reply. Returns `None` if the field is absent, not a uint, or follows malformed bytes.
 #[must_use]
 pub fn peek_uint(header: &[u8], name: &str) -> Option<u64> {
     let mut r = Reader::new(header);
@@ -217,7 +213,8 @@ impl<'a> Field<'a> for &'a str {
     }
 }
 
-/// An array of texts; only in the handshake, so it may allocate: 16 bytes for each byte at most.
+/// An array of strings. It appears only in the handshake, so it may allocate, up to 16 bytes per
+/// input byte.
 impl<'a> Field<'a> for Vec<&'a str> {
     fn read(r: &mut Reader<'a>) -> Result<Self, SyntaxError> {
         let before = *r;
@@ -257,7 +254,7 @@ impl<'a> Field<'a> for RawMap<'a> {
     }
 }
 
-/// A field of a later version, kept so that its presence can be answered.
+/// A field of a later version, kept so that its presence can be rejected.
 impl<'a> Field<'a> for Option<Value<'a>> {
     fn read(r: &mut Reader<'a>) -> Result<Self, SyntaxError> {
         Value::read(r, 0).map(Some)

@@ -1,4 +1,5 @@
-//! Frames in a byte stream and in WebSocket messages (`Transports`, `Frame format`).
+//! Splitting and writing frames, in byte streams and WebSocket messages (`Transports`, `Frame
+//! format`).
 //!
 //! ```text
 //! TCP, TLS    "FMQ1" once, by the client
@@ -7,11 +8,8 @@
 //! WebSocket           u8 op | u32 hlen | header | payload      one binary message each
 //! ```
 //!
-//! Owns: finding frames, and putting lengths around a header and its payload.
-//! Refuses to know: headers, sockets and WebSocket's own framing.
-//!
-//! Limits count what `len` counts, on both transports: the specification gives one number for both,
-//! and only one of them has a `len`.
+//! On both transports, limits apply to the bytes that `len` counts, because the specification gives
+//! a single limit for both.
 
 use core::fmt;
 
@@ -26,46 +24,45 @@ pub const LENGTH_BYTES: usize = 4;
 pub const HEAD_BYTES: usize = 5;
 /// The largest frame before `welcome`, in bytes.
 pub const MAX_FRAME_BEFORE_WELCOME: u32 = 65_536;
-/// The largest frame after `welcome` when nothing else is said, in bytes.
+/// The default frame size limit after `welcome`, in bytes.
 pub const MAX_FRAME_DEFAULT: u32 = 16 * 1024 * 1024;
 
 /// One frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame<'a> {
-    /// What it is.
+    /// The op.
     pub op: Op,
-    /// Its header: a MessagePack map, or no bytes.
+    /// The header: a MessagePack map, or empty.
     pub header: &'a [u8],
-    /// What follows the header.
+    /// The payload.
     pub payload: &'a [u8],
     /// Bytes from the start of the buffer to the payload.
     pub payload_at: usize,
-    /// Bytes of the buffer it takes.
+    /// The frame's total size in bytes.
     pub consumed: usize,
 }
 
-/// The front of a buffer.
+/// The result of parsing the front of a buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Split<'a> {
-    /// A whole frame.
+    /// A complete frame.
     Frame(Frame<'a>),
-    /// A part of one.
+    /// A partial frame.
     Incomplete {
-        /// How many bytes the buffer must hold in all before it is worth another look: more than
-        /// it has, and never more than the frame takes.
+        /// The total buffer length to reach before trying again; never more than the frame's size.
         need_bytes: usize,
     },
 }
 
-/// Bytes that are no frame. Where the next one starts cannot be trusted after it, so it is
-/// answered by a fatal error of [`FrameError::CODE`].
+/// An invalid frame. The next frame boundary is unknown, so the reply is a fatal error with
+/// [`FrameError::CODE`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The stream does not start with [`PREAMBLE`].
     NotFireMq {
-        /// What it starts with; fewer than 4 bytes when they already differ.
+        /// The first bytes; fewer than 4 if a mismatch was found earlier.
         found: [u8; 4],
-        /// How many bytes of `found` there were.
+        /// The number of valid bytes in `found`.
         found_bytes: usize,
     },
     /// Larger than the limit.
@@ -84,13 +81,13 @@ pub enum FrameError {
     HeaderTooLong {
         /// The length of the header.
         hlen: u32,
-        /// The bytes the frame has for it.
+        /// The bytes available for it.
         hlen_max: usize,
     },
 }
 
 impl FrameError {
-    /// The reply code that answers it.
+    /// The reply code for this error.
     pub const CODE: ReplyCode = ReplyCode::FrameError;
 }
 
@@ -110,21 +107,22 @@ impl fmt::Display for FrameError {
             }
             Self::TooSmall { len } => write!(
                 f,
-                "a frame of {len} bytes has no room for op and header length, {HEAD_BYTES} bytes"
+                "a frame of {len} bytes is too short for its op and header length \
+                 ({HEAD_BYTES} bytes)"
             ),
             Self::HeaderTooLong { hlen, hlen_max } => write!(
                 f,
-                "a header of {hlen} bytes ends after its frame, which has {hlen_max} bytes for it"
+                "a header of {hlen} bytes exceeds the {hlen_max} bytes left in its frame"
             ),
         }
     }
 }
 
-/// Checks the start of a client's stream: `Ok(true)` when the preamble is there, to be taken off,
-/// `Ok(false)` when so far only a part of it is.
+/// Checks the start of a client's stream. Returns `true` if the preamble is complete (the caller
+/// must remove it), or `false` if more bytes are needed.
 ///
 /// # Errors
-/// At the first byte that differs.
+/// Fails at the first byte that differs.
 pub fn check_preamble(buffer: &[u8]) -> Result<bool, FrameError> {
     let start = buffer.get(..PREAMBLE.len()).unwrap_or(buffer);
     if PREAMBLE.starts_with(start) {
@@ -140,13 +138,13 @@ pub fn check_preamble(buffer: &[u8]) -> Result<bool, FrameError> {
     })
 }
 
-/// Takes the frame at the front of a stream.
+/// Parses the frame at the front of a stream.
 ///
-/// Lengths are checked as soon as they are there, before anyone waits for, or makes room for, the
-/// rest. `len_max` is [`MAX_FRAME_BEFORE_WELCOME`], then what `welcome` says.
+/// Lengths are validated as soon as they arrive, before the rest is awaited or allocated. `len_max`
+/// is [`MAX_FRAME_BEFORE_WELCOME`] at first, then the limit from `welcome`.
 ///
 /// # Errors
-/// When the frame is too large, too small, or its header does not fit in it.
+/// Fails if the frame is too large, too small, or shorter than its header.
 #[inline]
 pub fn split_frame(buffer: &[u8], len_max: u32) -> Result<Split<'_>, FrameError> {
     let Some((len, rest)) = buffer.split_first_chunk::<LENGTH_BYTES>() else {
@@ -171,10 +169,10 @@ pub fn split_frame(buffer: &[u8], len_max: u32) -> Result<Split<'_>, FrameError>
     Ok(Split::Frame(head.frame(frame, hlen, LENGTH_BYTES)))
 }
 
-/// Takes the frame that is a WebSocket message.
+/// Parses a WebSocket message as a frame.
 ///
 /// # Errors
-/// When the frame is too large, too small, or its header does not fit in it.
+/// Fails if the frame is too large, too small, or shorter than its header.
 #[inline]
 pub fn split_message(message: &[u8], len_max: u32) -> Result<Frame<'_>, FrameError> {
     check_len(message.len() as u64, len_max)?;
@@ -225,7 +223,8 @@ impl Head {
         Ok(self.hlen as usize)
     }
 
-    /// The frame in `bytes`, which start at its op, `at` bytes into the buffer. The header fits.
+    /// Builds the frame from `bytes`, which start at its op, `at` bytes into the buffer. `hlen` is
+    /// already validated.
     fn frame(self, bytes: &[u8], hlen: usize, at: usize) -> Frame<'_> {
         let rest = bytes.get(HEAD_BYTES..).unwrap_or_default();
         let (header, payload) = rest.split_at_checked(hlen).unwrap_or_default();
@@ -242,39 +241,39 @@ impl Head {
 /// Whether frames carry their length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Framing {
-    /// In a stream: with `len`.
+    /// A byte stream: frames have a `len` prefix.
     Stream,
-    /// In a WebSocket message each: without.
+    /// One WebSocket message per frame, with no prefix.
     Message,
 }
 
-/// A frame that is larger than its peer takes; nothing of it is left in the output.
+/// The error for a frame that exceeds the peer's limit. Nothing is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a frame of {len} bytes is larger than the peer's limit of {len_max}")]
 pub struct FrameTooLarge {
-    /// Its length, counted as `len` counts.
+    /// The frame's `len`.
     pub len: usize,
     /// The limit.
     pub len_max: u32,
 }
 
-/// Where a frame being written began. Hand it back to [`end_frame`].
+/// The start of a frame being written. Pass it to [`end_frame`].
 #[derive(Debug)]
-#[must_use = "a frame without its end has no length"]
+#[must_use = "the frame has no length until it is ended"]
 pub struct FrameStart {
     at: usize,
     framing: Framing,
 }
 
 impl FrameStart {
-    /// Takes the frame back: `out` is again as before it began.
+    /// Removes the frame from `out`.
     pub fn cancel(self, out: &mut Vec<u8>) {
         out.truncate(self.at);
     }
 }
 
-/// Begins a frame: room for the lengths, and the op. The header is appended next, and nothing else
-/// before [`end_frame`].
+/// Starts a frame with the op and placeholder lengths. Append only the header before calling
+/// [`end_frame`].
 #[inline]
 pub fn begin_frame(out: &mut Vec<u8>, framing: Framing, op: Op) -> FrameStart {
     let at = out.len();
@@ -285,11 +284,11 @@ pub fn begin_frame(out: &mut Vec<u8>, framing: Framing, op: Op) -> FrameStart {
     FrameStart { at, framing }
 }
 
-/// Ends a frame whose header is now all of `out` since the start: writes its lengths. A payload of
-/// `payload_bytes` follows it, appended to `out` or sent from where it is.
+/// Ends a frame by writing its lengths. Everything appended since the start is its header. The
+/// caller then appends or sends a payload of `payload_bytes`.
 ///
 /// # Errors
-/// When it is larger than `len_max`; the frame is then taken back.
+/// Fails if the frame exceeds `len_max`; it is then removed.
 #[inline]
 pub fn end_frame(
     out: &mut Vec<u8>,
@@ -326,10 +325,10 @@ fn write_at(out: &mut [u8], at: usize, value: u32) {
     }
 }
 
-/// Appends a frame up to its payload of `payload_bytes`, which the caller sends after it.
+/// Appends a frame without its payload of `payload_bytes`, which the caller sends next.
 ///
 /// # Errors
-/// When it is larger than `len_max`; nothing of it is then left in `out`.
+/// Fails if the frame exceeds `len_max`; `out` is left unchanged.
 #[inline]
 pub fn write_head<'a, H: Header<'a>>(
     out: &mut Vec<u8>,
@@ -343,10 +342,10 @@ pub fn write_head<'a, H: Header<'a>>(
     end_frame(out, start, payload_bytes, len_max)
 }
 
-/// Appends a frame without a payload.
+/// Appends a frame that has no payload.
 ///
 /// # Errors
-/// When it is larger than `len_max`; nothing of it is then left in `out`.
+/// Fails if the frame exceeds `len_max`; `out` is left unchanged.
 #[inline]
 pub fn write_frame<'a, H: Header<'a>>(
     out: &mut Vec<u8>,

@@ -1,5 +1,4 @@
-//! The macro that turns one declaration of a header into its struct and both directions of its
-//! codec.
+//! The macro that generates a header's struct, encoder and decoder from one declaration.
 
 /// Declares structs whose fields are the entries of a map with text keys.
 ///
@@ -111,10 +110,10 @@ macro_rules! header_struct {
     };
 
     (@inherent $lt:lifetime) => {
-        /// Reads a header; fields it does not know are ignored.
+        /// Decodes a header, ignoring unknown fields.
         ///
         /// # Errors
-        /// When it is no map with text keys, or a field has the wrong type.
+        /// Fails if it is not a map with string keys, or a field has the wrong type.
         #[inline]
         pub fn decode(header: &$lt [u8]) -> Result<Self, $crate::firemq::SyntaxError> {
             $crate::firemq::field::read_header(header)

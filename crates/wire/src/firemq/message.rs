@@ -25,10 +25,10 @@ macro_rules! direction {
         }
 
         impl<'a> $Name<'a> {
-            /// Decodes the header of a frame; `None` when this direction has no such op.
+            /// Decodes a frame header; `None` if the op is not valid in this direction.
             ///
             /// # Errors
-            /// When it is no map with text keys, or a field has the wrong type.
+            /// Fails if it is not a map with string keys, or a field has the wrong type.
             #[inline]
             pub fn decode(op: Op, header: &'a [u8]) -> Result<Option<Self>, SyntaxError> {
                 Ok(Some(match op {

@@ -1,38 +1,36 @@
-//! The FireMQ protocol, version 1, as bytes.
+//! The codec for the FireMQ protocol, version 1: stream and WebSocket framing, the header of every
+//! op in both directions, the code tables and connection URLs. It holds no connection state and
+//! does not check whether values are allowed.
 //!
-//! Owns: frames in a stream and in WebSocket messages, the header of every op in both directions,
-//! the code tables, and connection URLs. Refuses to know: connections and their state, whether a
-//! value is allowed, and what a request does.
+//! A header struct borrows from the bytes it was decoded from. These rules come from the
+//! specification, or fill its gaps:
 //!
-//! A header struct borrows from the bytes it was decoded from. The rules of the specification, and
-//! where it is silent ours:
+//! - An omitted or nil field has its zero value, and zero fields are not written. Unknown keys are
+//!   ignored but must be well-formed. The last of duplicate keys wins.
+//! - Integers may use any encoding, including a signed one if they are not negative. There is no
+//!   coercion from float to integer, bin to str, or 1 to bool.
+//! - Keys of the header, `props`, `auth` and `server` are strings. `headers`, `args` and `client`
+//!   may have keys of any type and are kept as raw bytes. They must be well-formed, nest at most
+//!   [`DEPTH_MAX`] levels, and hold only UTF-8 strings, because they are forwarded to clients that
+//!   could not decode anything else.
+//! - Nothing is allocated for a count until the bytes for it have arrived.
 //!
-//! - A field that is left out, and one that is nil, has its zero value; one that is zero is not
-//!   written. Unknown keys are ignored, but must be well-formed. Of a repeated key the last counts.
-//! - Integers come in any encoding, signed ones too when they are not negative. Floats are no
-//!   integers, bin is no str, and 1 is no bool.
-//! - Keys of the header, of `props`, `auth` and `server` are text. `headers`, `args` and `client`
-//!   may have keys of any type, stay the bytes they came in, and are checked: well-formed, all text
-//!   UTF-8 (a client that cannot read it would get it), at most [`DEPTH_MAX`] arrays and maps
-//!   inside each other.
-//! - Nothing is allocated for a count before the bytes for it are there.
-//!
-//! | module | ops and their structs |
+//! | module | ops |
 //! |---|---|
 //! | [`session`] | `hello`, `welcome`, `ping`, `pong`, `close`, `flow` |
 //! | [`reply`] | `ok`: [`reply::OkReply`], `error`: [`reply::ErrorReply`] |
 //! | [`topology`] | `declare_exchange` to `unbind` |
 //! | [`publish`] | `publish`, `confirm`, `return`: [`publish::Returned`] |
 //! | [`consume`] | `subscribe` to `get_ok` |
-//! | [`message`] | all of them, as [`message::ToServer`] and [`message::ToClient`] |
+//! | [`message`] | all ops, as [`message::ToServer`] and [`message::ToClient`] |
 //!
-//! Cost, November 2026, one core of two under load, release build with thin LTO, best of 200 runs:
-//! a `publish` of a persistent message without props or headers is split off and decoded in 54 ns,
-//! with two props and three headers in 207 ns; an `ack` in 34 ns. The head of a `deliver` of these
-//! is written in 29 ns and 66 ns, a `confirm` in 13 ns.
+//! Structs are named after their ops, except where shown. [`props`] (message properties), [`value`]
+//! (raw maps and arrays) and [`writer`] (building them) are shared.
 //!
-//! Struct names equal op names where nothing else is said. Shared parts: [`props`] (the properties
-//! of a message), [`value`] (raw maps and arrays), [`writer`] (making them).
+//! Splitting and decoding a persistent `publish` takes 54 ns without props or headers, and 207 ns
+//! with two props and three headers; an `ack` takes 34 ns. Writing the head of the matching
+//! `deliver` takes 29 ns and 66 ns, and a `confirm` 13 ns (release build with thin LTO, one core of
+//! two under load, best of 200 runs).
 
 mod field;
 mod header_struct;
@@ -64,10 +62,10 @@ pub use token::DEPTH_MAX;
 pub use url::{Scheme, Url, UrlError};
 pub use value::{RawArray, RawMap, Value};
 
-/// The only protocol version there is.
+/// The only protocol version.
 pub const PROTOCOL_VERSION: u64 = 1;
 
-/// A struct that is the whole header of one op.
+/// A struct that is the complete header of one op.
 #[expect(private_bounds, reason = "only this module has headers")]
 pub trait Header<'a>: field::Fields<'a> {
     /// The op of its frame.

@@ -5,11 +5,11 @@ use core::fmt;
 use super::table::code_table;
 
 code_table! {
-    /// What a frame is.
+    /// The type of a frame.
     pub enum Op: u8 {
         /// Opens a session: version, virtual host, credentials.
         Hello = 0x01, "hello", "hello";
-        /// Accepts it.
+        /// Accepts the session.
         Welcome = 0x02, "welcome", "welcome";
         /// Asks whether the peer is alive.
         Ping = 0x03, "ping", "Heartbeats";
@@ -19,15 +19,15 @@ code_table! {
         Close = 0x05, "close", "close";
         /// A request succeeded.
         Ok = 0x06, "ok", "ok";
-        /// A request failed, or something that was no request.
+        /// A request failed, or an error occurred outside a request.
         Error = 0x07, "error", "error";
-        /// Asks publishers to pause or to go on.
+        /// Pauses or resumes publishers.
         Flow = 0x08, "flow", "flow";
-        /// Makes an exchange.
+        /// Declares an exchange.
         DeclareExchange = 0x10, "declare_exchange", "declare_exchange";
         /// Removes an exchange.
         DeleteExchange = 0x11, "delete_exchange", "delete_exchange";
-        /// Makes a queue.
+        /// Declares a queue.
         DeclareQueue = 0x12, "declare_queue", "declare_queue";
         /// Removes a queue.
         DeleteQueue = 0x13, "delete_queue", "delete_queue";
@@ -39,7 +39,7 @@ code_table! {
         Unbind = 0x16, "unbind", "bind and unbind";
         /// A message to an exchange.
         Publish = 0x20, "publish", "publish";
-        /// What became of publishes.
+        /// Confirms or rejects publishes.
         Confirm = 0x21, "confirm", "confirm";
         /// A mandatory message that no queue received.
         Return = 0x22, "return", "return";
@@ -47,24 +47,24 @@ code_table! {
         Subscribe = 0x30, "subscribe", "Consuming";
         /// Ends a subscription.
         Unsubscribe = 0x31, "unsubscribe", "unsubscribe";
-        /// Lets a subscription receive more.
+        /// Grants credit to a subscription.
         Credit = 0x32, "credit", "credit";
         /// A message for a subscription.
         Deliver = 0x33, "deliver", "deliver";
         /// The server ended a subscription.
         Cancelled = 0x34, "cancelled", "cancelled";
-        /// Settles deliveries as done.
+        /// Acknowledges deliveries.
         Ack = 0x35, "ack", "ack and nack";
-        /// Gives deliveries back.
+        /// Negatively acknowledges deliveries.
         Nack = 0x36, "nack", "ack and nack";
-        /// Asks for one message.
+        /// Fetches one message.
         Get = 0x37, "get", "get and get_ok";
-        /// That message.
+        /// The message fetched by `get`.
         GetOk = 0x38, "get_ok", "get and get_ok";
     }
 }
 
-/// The number kept for `commit_offset` of streams; version 1 answers it like any unknown op.
+/// The number reserved for `commit_offset` of streams. Version 1 treats it as an unknown op.
 /// Source: `Reserved for later versions`.
 pub const COMMIT_OFFSET_RESERVED: u8 = 0x39;
 
@@ -74,7 +74,7 @@ impl fmt::Display for Op {
     }
 }
 
-/// Who may send a frame.
+/// Which peer may send a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
     /// Clients only.
@@ -83,12 +83,12 @@ pub enum Direction {
     ToClient,
     /// Both sides.
     Either,
-    /// Not known, because the op is not.
+    /// The op is unknown.
     Unknown,
 }
 
 impl Op {
-    /// Who may send this frame.
+    /// Which peer may send this frame.
     #[must_use]
     pub const fn direction(self) -> Direction {
         match self {

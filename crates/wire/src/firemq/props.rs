@@ -1,4 +1,5 @@
-//! The `props` map of a message: checked bytes that pass through, and their fields on demand.
+//! The `props` map of a message: validated bytes that are forwarded unchanged and decoded on
+//! demand.
 
 use super::field::{Field, Fields, read_header};
 use super::header_struct::header_struct;
@@ -10,56 +11,56 @@ header_struct! {
     /// The fields of a message's properties; an absent one is empty or 0.
     #[derive(Debug, Copy, Eq)]
     pub struct Properties<'a> {
-        /// What the body is.
+        /// The MIME type of the body.
         content_type: &'a str,
-        /// How the body is packed.
+        /// The encoding of the body.
         content_encoding: &'a str,
-        /// Which request it answers.
+        /// The id that correlates a reply with its request.
         correlation_id: &'a str,
-        /// Where answers go.
+        /// The reply address.
         reply_to: &'a str,
-        /// How long it may wait, in milliseconds; 0 is forever.
+        /// The message TTL in milliseconds; 0 means none.
         expiration_ms: u64 = "expiration",
-        /// The application's own id.
+        /// The application's message id.
         message_id: &'a str,
-        /// When it was made, in seconds since 1970; 0 says nothing.
+        /// The timestamp in Unix seconds; 0 means none.
         timestamp_s: u64 = "timestamp",
-        /// What kind of message it is.
+        /// The application's message type.
         kind: &'a str = "type",
-        /// Who published it; the server checks it when set.
+        /// The publishing user; the server verifies it if set.
         user_id: &'a str,
-        /// Which application published it.
+        /// The publishing application.
         app_id: &'a str,
-        /// 0 to 255.
+        /// The priority, from 0 to 255.
         priority: u8,
     }
 }
 
 impl<'a> Properties<'a> {
-    /// Appends them as a map, without those that are zero: the bytes of a [`Props`].
+    /// Appends the non-zero properties as a map: the bytes of a [`Props`].
     pub fn encode(&self, out: &mut Vec<u8>) {
         self.write_map(out);
     }
 }
 
-/// A checked `props` map, borrowed: known keys have their types, unknown keys are kept.
+/// A validated view of a `props` map. Known keys are type-checked; unknown keys are preserved.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Props<'a> {
     map: RawMap<'a>,
 }
 
 impl<'a> Props<'a> {
-    /// Checks a map that fills all of `bytes`; no bytes are an empty map.
+    /// Validates a map that fills all of `bytes`. Empty input is an empty map.
     ///
     /// # Errors
-    /// When it is no map with text keys, or a property has the wrong type.
+    /// Fails if it is not a map with string keys, or a property has the wrong type.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, SyntaxError> {
         read_header::<Properties<'_>>(bytes)?;
         Ok(Self::from_checked(bytes))
     }
 
-    /// Takes bytes that were the [`Props::as_bytes`] of a checked map before, such as stored
-    /// properties. Others would be written into a frame as they are.
+    /// Wraps bytes that came from [`Props::as_bytes`], such as stored properties. They are not
+    /// validated, and are written into frames verbatim.
     #[must_use]
     pub const fn from_checked(bytes: &'a [u8]) -> Self {
         Self {
@@ -79,10 +80,10 @@ impl<'a> Props<'a> {
         self.map.is_empty()
     }
 
-    /// Its fields.
+    /// Decodes the fields.
     #[must_use]
     pub fn fields(&self) -> Properties<'a> {
-        // The map was checked when it was made, so this only fails for `from_checked` misused.
+        // Fails only if `from_checked` was given invalid bytes.
         read_header(self.map.as_bytes()).unwrap_or_default()
     }
 }

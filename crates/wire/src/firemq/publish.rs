@@ -1,4 +1,4 @@
-//! `publish`, `confirm`, `return`: messages to the server and what became of them.
+//! `publish`, `confirm` and `return`: published messages and their outcomes.
 
 use super::ReplyCode;
 use super::header_struct::header_struct;
@@ -9,7 +9,7 @@ header_struct! {
     /// A message to an exchange; the payload is its body.
     #[derive(Debug, Copy, Eq)]
     pub struct Publish<'a>: Publish {
-        /// The client's count of publishes from 1; 0 asks for no confirm.
+        /// The sequence number, starting at 1; 0 requests no confirm.
         seq: u64,
         /// The exchange; empty routes to the queue named by `key`.
         exchange: &'a str,
@@ -19,24 +19,24 @@ header_struct! {
         mandatory: bool,
         /// Whether to write it to disk.
         persistent: bool,
-        /// Its properties.
+        /// The message properties.
         props: Props<'a>,
         /// The application's headers; values of any type.
         headers: RawMap<'a>,
     }
 
-    /// What became of publishes: [`Confirm::upto`] or [`Confirm::rejected`].
+    /// The outcome of publishes: [`Confirm::upto`] or [`Confirm::rejected`].
     #[derive(Debug, Copy, Eq)]
     pub struct Confirm<'a>: Confirm {
-        /// Every outstanding publish up to this one is taken; 0 in a rejection.
+        /// Confirms all outstanding publishes up to this one; 0 in a rejection.
         upto: u64,
         /// The rejected publish.
         seq: u64,
         /// Whether this is a rejection.
         nack: bool,
-        /// Why it was rejected, for programs.
+        /// The reply code of a rejection.
         code: ReplyCode,
-        /// Why it was rejected, for people.
+        /// A human-readable reason for a rejection.
         msg: &'a str,
     }
 
@@ -45,15 +45,15 @@ header_struct! {
     pub struct Returned<'a>: Return {
         /// The publish.
         seq: u64,
-        /// Why; 312.
+        /// The reply code: 312.
         code: ReplyCode,
-        /// Why, for people.
+        /// A human-readable reason.
         msg: &'a str,
         /// The exchange it was published to.
         exchange: &'a str,
         /// The routing key.
         key: &'a str,
-        /// Its properties.
+        /// The message properties.
         props: Props<'a>,
         /// The application's headers.
         headers: RawMap<'a>,
@@ -61,7 +61,7 @@ header_struct! {
 }
 
 impl<'a> Confirm<'a> {
-    /// Takes every outstanding publish up to `seq`.
+    /// Confirms all outstanding publishes up to `seq`.
     #[must_use]
     pub const fn upto(seq: u64) -> Self {
         Self {

@@ -7,7 +7,7 @@ header_struct! {
     /// A request succeeded (`ok`).
     #[derive(Debug, Copy, Eq)]
     pub struct OkReply<'a>: Ok {
-        /// The request.
+        /// The request id.
         rid: u64,
         /// The queue's name; for `declare_queue`.
         name: &'a str,
@@ -19,14 +19,14 @@ header_struct! {
         empty: bool,
     }
 
-    /// A request failed, or something that was no request (`error`).
+    /// A request failed, or an error occurred outside a request (`error`).
     #[derive(Debug, Copy, Eq)]
     pub struct ErrorReply<'a>: Error {
-        /// The request; 0, which is not written, when the error belongs to none.
+        /// The request; 0 (omitted) if the error is not tied to one.
         rid: u64,
-        /// Why, for programs.
+        /// The reply code.
         code: ReplyCode,
-        /// Why, for people.
+        /// A human-readable description.
         msg: &'a str,
         /// Whether the server closes the connection after this frame.
         fatal: bool,

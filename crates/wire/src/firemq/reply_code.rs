@@ -5,13 +5,13 @@ use core::fmt;
 use super::table::code_table;
 
 code_table! {
-    /// Why a request was refused, a message returned, or a session closed.
+    /// The reason a request was rejected, a message returned, or a session closed.
     pub enum ReplyCode: u16 {
         /// A normal shutdown; only in `close`.
         Success = 200, "reply-success", "close";
         /// No queue received a mandatory message; only in `return`.
         NoRoute = 312, "no-route", "return";
-        /// The server shuts down, or an operator closed the connection.
+        /// The server is shutting down, or an operator closed the connection.
         ConnectionForced = 320, "connection-forced", "error";
         /// Bad credentials, or no permission for the resource.
         AccessRefused = 403, "access-refused", "error";
@@ -39,7 +39,7 @@ code_table! {
 }
 
 impl ReplyCode {
-    /// What a frame without a code holds: the number 0.
+    /// The value of an omitted code: 0.
     pub const ABSENT: Self = Self::Unknown(0);
 }
 

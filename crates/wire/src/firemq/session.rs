@@ -1,4 +1,4 @@
-//! `hello`, `welcome`, `ping`, `pong`, `close`, `flow`: the life of a session.
+//! Session control: `hello`, `welcome`, `ping`, `pong`, `close` and `flow`.
 
 use core::fmt;
 
@@ -9,7 +9,7 @@ use super::syntax::SyntaxError;
 use super::value::RawMap;
 use crate::cursor::Reader;
 
-/// The one authentication mechanism there is.
+/// The only authentication mechanism.
 pub const MECHANISM_PLAIN: &str = "plain";
 
 header_struct! {
@@ -20,11 +20,11 @@ header_struct! {
         ver: u64,
         /// The virtual host; empty means `/`.
         vhost: &'a str,
-        /// Who the client is.
+        /// The credentials.
         auth: Auth<'a>,
-        /// Wanted interval in seconds; 0 means no heartbeats.
+        /// The requested heartbeat interval in seconds; 0 disables heartbeats.
         heartbeat: u64,
-        /// What the client says of itself, for people.
+        /// Client properties, for display.
         client: RawMap<'a>,
         /// What the client supports.
         caps: Vec<&'a str>,
@@ -33,11 +33,11 @@ header_struct! {
     /// Credentials in `hello`.
     #[derive(Copy, Eq)]
     pub struct Auth<'a> {
-        /// How they are to be read; [`MECHANISM_PLAIN`].
+        /// The mechanism: [`MECHANISM_PLAIN`].
         mech: &'a str,
         /// The user's name.
         user: &'a str,
-        /// Its password; not shown by `Debug`.
+        /// The password; not shown by `Debug`.
         pass: &'a str,
     }
 
@@ -46,13 +46,13 @@ header_struct! {
     pub struct Welcome<'a>: Welcome {
         /// The protocol version in use.
         ver: u64,
-        /// What the server is.
+        /// The server's name and version.
         server: ServerInfo<'a>,
         /// The connection's name in the management API.
         conn_id: &'a str,
-        /// The interval in seconds that both sides keep; 0 means no heartbeats.
+        /// The negotiated heartbeat interval in seconds; 0 disables heartbeats.
         heartbeat: u64,
-        /// The largest frame the server takes, counted as [`super::frame`] says.
+        /// The server's frame size limit, counted as described in [`super::frame`].
         max_frame: u64,
         /// What the server supports.
         caps: Vec<&'a str>,
@@ -61,9 +61,9 @@ header_struct! {
     /// The server in `welcome`.
     #[derive(Debug, Copy, Eq)]
     pub struct ServerInfo<'a> {
-        /// Its name.
+        /// The server name.
         name: &'a str,
-        /// Its version.
+        /// The server version.
         version: &'a str,
     }
 
@@ -78,13 +78,13 @@ header_struct! {
     /// Announces an orderly close, or answers one.
     #[derive(Debug, Copy, Eq)]
     pub struct Close<'a>: Close {
-        /// Why, for programs; 200 is a normal shutdown.
+        /// The reply code; 200 is a normal shutdown.
         code: ReplyCode,
-        /// Why, for people.
+        /// A human-readable reason.
         msg: &'a str,
     }
 
-    /// Asks publishers to pause or to go on.
+    /// Pauses or resumes publishers.
     #[derive(Debug, Copy, Eq)]
     pub struct Flow: Flow {
         /// Whether to pause.

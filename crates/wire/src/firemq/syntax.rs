@@ -1,42 +1,42 @@
-//! Why a header was refused: always a syntax error (502), never fatal by itself.
+//! Header syntax errors. They use reply code 502 and are not fatal by themselves.
 
 use core::fmt;
 
 use super::ReplyCode;
 use crate::cursor::DecodeError;
 
-/// What is wrong with a header, and where.
+/// An error in a header, and its position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub struct SyntaxError {
-    /// Bytes from the start of the header to the value at fault.
+    /// The byte offset of the invalid value in the header.
     pub offset: usize,
     /// The map inside the header that holds `field`, such as `props`; `None` for the header itself.
     pub within: Option<&'static str>,
-    /// The field at fault; `None` when it is the header itself or a field nobody knows.
+    /// The invalid field; `None` for the header itself or an unknown field.
     pub field: Option<&'static str>,
-    /// What is wrong with it.
+    /// The problem.
     pub kind: SyntaxErrorKind,
 }
 
-/// What is wrong with a value.
+/// The kind of a syntax error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyntaxErrorKind {
-    /// Bytes that are no MessagePack.
+    /// Invalid MessagePack.
     Malformed(DecodeError),
     /// The one byte that MessagePack never uses, `0xc1`.
     ReservedByte,
-    /// A value of another type than the field has.
+    /// A value has the wrong type for its field.
     WrongType {
         /// The type of the field.
         expected: &'static str,
         /// The type that was found.
         found: &'static str,
     },
-    /// A number the field has no room for.
+    /// A number is too large for its field.
     OutOfRange {
         /// The number found.
         value: u64,
-        /// The largest the field takes.
+        /// The field's maximum.
         value_max: u64,
     },
     /// A key of the header, of `props`, `auth` or `server` that is not text.
@@ -44,20 +44,20 @@ pub enum SyntaxErrorKind {
         /// The type that was found.
         found: &'static str,
     },
-    /// Arrays and maps inside each other beyond the limit.
+    /// Arrays and maps are nested too deeply.
     TooDeep {
         /// The limit.
         depth_max: usize,
     },
     /// Bytes after the end of the header's map.
     TrailingBytes {
-        /// How many.
+        /// The number of trailing bytes.
         count: usize,
     },
 }
 
 impl SyntaxError {
-    /// The reply code that answers it.
+    /// The reply code for this error.
     pub const CODE: ReplyCode = ReplyCode::SyntaxError;
 
     pub(super) const fn new(offset: usize, kind: SyntaxErrorKind) -> Self {
@@ -69,7 +69,7 @@ impl SyntaxError {
         }
     }
 
-    /// The same error, known to be in this field: the field itself, or the map around it.
+    /// Attributes the error to a field, or to the enclosing map if it already has one.
     #[cold]
     pub(super) const fn in_field(mut self, name: &'static str) -> Self {
         if self.field.is_none() {
@@ -115,7 +115,7 @@ impl fmt::Display for SyntaxError {
             }
             SyntaxErrorKind::TooDeep { depth_max } => write!(
                 f,
-                "more than {depth_max} arrays and maps inside each other at offset {at}"
+                "more than {depth_max} nested arrays and maps at offset {at}"
             ),
             SyntaxErrorKind::TrailingBytes { count } => {
                 write!(f, "{count} bytes after the end of its map at offset {at}")

@@ -2,8 +2,8 @@
 //!
 //! A number listed twice makes the second arm of `from_wire` unreachable, which fails the build.
 
-/// A number space whose unknown values survive decoding: variant, number, name on paper, section
-/// of `The FireMQ protocol`.
+/// Defines a code table that preserves unknown values: variant, number, name, and section of `The
+/// FireMQ protocol`.
 macro_rules! code_table {
     (
         $(#[$meta:meta])*
@@ -18,7 +18,7 @@ macro_rules! code_table {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum $Name {
             $( $(#[$vmeta])* $variant, )*
-            /// A number this version does not know, kept as it came.
+            /// A number this version does not know.
             Unknown($number_type),
         }
 
@@ -26,7 +26,7 @@ macro_rules! code_table {
             /// Every value this version knows, in the order of the table.
             pub const ALL: &'static [Self] = &[$( Self::$variant, )*];
 
-            /// The value for a number on the wire.
+            /// Parses a wire value.
             #[inline]
             #[must_use]
             pub const fn from_wire(number: $number_type) -> Self {
@@ -36,7 +36,7 @@ macro_rules! code_table {
                 }
             }
 
-            /// Its number on the wire.
+            /// The wire value.
             #[inline]
             #[must_use]
             pub const fn to_wire(self) -> $number_type {
@@ -46,7 +46,7 @@ macro_rules! code_table {
                 }
             }
 
-            /// Its name in the specification; `unknown` for a number that has none.
+            /// The name in the specification, or `unknown`.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {

@@ -1,18 +1,14 @@
-//! MessagePack one token at a time: a scalar as it is, an array or map as its count.
-//!
-//! Owns: reading and writing tokens on this crate's cursor, with the marker table and the encoders
-//! of `rmp`. Refuses to know: headers and their fields.
+//! A MessagePack tokenizer on this crate's cursor, using the markers and encoders of `rmp`. A
+//! scalar token holds its value; an array or map token holds its count.
 
 use rmp::{Marker, encode};
 
 use super::syntax::{SyntaxError, SyntaxErrorKind};
 use crate::cursor::{DecodeError, DecodeErrorKind, Reader};
 
-/// How many arrays and maps may stand inside each other in the value of a field, the outermost
-/// included.
+/// The maximum nesting depth of arrays and maps in a field value, including the outermost.
 pub const DEPTH_MAX: usize = 64;
 
-/// One token.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Token<'a> {
     Nil,
@@ -27,9 +23,9 @@ pub(super) enum Token<'a> {
     Str(&'a [u8]),
     Bin(&'a [u8]),
     Ext(i8, &'a [u8]),
-    /// That many values follow, and there are bytes for them.
+    /// An item count, checked against the remaining bytes.
     Array(u32),
-    /// That many pairs follow, and there are bytes for them.
+    /// An entry count, checked against the remaining bytes.
     Map(u32),
 }
 
@@ -137,7 +133,7 @@ fn bytes32<'a>(r: &mut Reader<'a>, what: &'static str) -> Result<&'a [u8], Decod
     r.slice(len as usize, what)
 }
 
-/// The text of a [`Token::Str`] that `r` has just passed.
+/// Validates the UTF-8 of a [`Token::Str`] that `r` has just read.
 #[inline]
 pub(super) fn text<'a>(r: &Reader<'a>, bytes: &'a [u8]) -> Result<&'a str, SyntaxError> {
     match core::str::from_utf8(bytes) {
@@ -153,10 +149,8 @@ pub(super) fn text<'a>(r: &Reader<'a>, bytes: &'a [u8]) -> Result<&'a str, Synta
     }
 }
 
-/// Passes over `count` values and all in them, checking each. Work is bounded by the bytes, since
-/// every value takes at least one.
-///
-/// `depth` is how many arrays and maps stand around these values.
+/// Validates and skips `count` values, nested `depth` levels deep. The input size bounds the work,
+/// since every value takes at least one byte.
 pub(super) fn skip(r: &mut Reader<'_>, count: u64, depth: usize) -> Result<(), SyntaxError> {
     if depth > DEPTH_MAX {
         let kind = SyntaxErrorKind::TooDeep {
@@ -182,7 +176,7 @@ pub(super) fn skip(r: &mut Reader<'_>, count: u64, depth: usize) -> Result<(), S
     Ok(())
 }
 
-/// Passes over one checked value, and says whether all keys of the maps in it are strings.
+/// Skips one validated value and returns whether all its map keys are strings.
 pub(super) fn has_string_keys(r: &mut Reader<'_>, depth: usize) -> bool {
     let is_string = |r: &mut Reader<'_>| matches!(Token::read(r), Ok(Token::Str(_)));
     match Token::read(r) {
@@ -199,7 +193,7 @@ pub(super) fn has_string_keys(r: &mut Reader<'_>, depth: usize) -> bool {
 /// Writing to a `Vec` cannot fail; `rmp` reports errors for writers that can.
 #[inline]
 fn written<T, E>(result: Result<T, E>) {
-    debug_assert!(result.is_ok(), "a Vec takes all bytes");
+    debug_assert!(result.is_ok(), "writing to a Vec cannot fail");
 }
 
 pub(super) fn write_nil(out: &mut Vec<u8>) {
@@ -227,7 +221,7 @@ pub(super) fn write_f64(out: &mut Vec<u8>, value: f64) {
     written(encode::write_f64(out, value));
 }
 
-/// Text of 4 GiB or more cannot be written right; the frame around it is refused for its length.
+/// A string of 4 GiB or more is encoded incorrectly, but its frame is then rejected for its length.
 #[inline]
 pub(super) fn write_str(out: &mut Vec<u8>, value: &str) {
     written(encode::write_str(out, value));
@@ -237,7 +231,7 @@ pub(super) fn write_bin(out: &mut Vec<u8>, value: &[u8]) {
     written(encode::write_bin(out, value));
 }
 
-/// An ext of 4 GiB or more cannot be written right, like text.
+/// Has the same 4 GiB caveat as `write_str`.
 pub(super) fn write_ext(out: &mut Vec<u8>, kind: i8, data: &[u8]) {
     let len = u32::try_from(data.len()).unwrap_or(u32::MAX);
     written(encode::write_ext_meta(out, len, kind));

@@ -1,17 +1,17 @@
-//! `declare_exchange` to `unbind`: making and removing exchanges, queues and bindings.
+//! `declare_exchange` to `unbind`: creating and deleting exchanges, queues and bindings.
 
 use super::header_struct::header_struct;
 use super::value::RawMap;
 
 header_struct! {
-    /// Makes an exchange; answered by `ok`.
+    /// Declares an exchange; answered by `ok`.
     #[derive(Debug, Copy, Eq)]
     pub struct DeclareExchange<'a>: DeclareExchange {
-        /// The request.
+        /// The request id.
         rid: u64,
-        /// Its name; those starting with `amq.` are reserved.
+        /// The exchange name. Names starting with `amq.` are reserved.
         name: &'a str,
-        /// `direct`, `fanout`, `topic` or `headers`; empty stands for `direct`.
+        /// `direct`, `fanout`, `topic` or `headers`; empty means `direct`.
         kind: &'a str = "type",
         /// Whether it survives a restart.
         durable: bool,
@@ -21,46 +21,46 @@ header_struct! {
         internal: bool,
         /// Only check that it exists.
         passive: bool,
-        /// More settings, such as `alternate-exchange`.
+        /// Optional arguments, such as `alternate-exchange`.
         args: RawMap<'a>,
     }
 
     /// Removes an exchange; answered by `ok`.
     #[derive(Debug, Copy, Eq)]
     pub struct DeleteExchange<'a>: DeleteExchange {
-        /// The request.
+        /// The request id.
         rid: u64,
-        /// Its name.
+        /// The exchange name.
         name: &'a str,
         /// Fail when it has bindings.
         if_unused: bool,
     }
 
-    /// Makes a queue; answered by `ok` with `name`, `messages` and `consumers`.
+    /// Declares a queue; answered by `ok` with `name`, `messages` and `consumers`.
     #[derive(Debug, Copy, Eq)]
     pub struct DeclareQueue<'a>: DeclareQueue {
-        /// The request.
+        /// The request id.
         rid: u64,
-        /// Its name; empty lets the server pick one.
+        /// The queue name; if empty, the server generates one.
         name: &'a str,
         /// Whether it survives a restart.
         durable: bool,
-        /// Whether only this connection uses it, and it goes with it.
+        /// Whether the queue is restricted to this connection and deleted when it closes.
         exclusive: bool,
         /// Whether it is deleted with its last subscription.
         auto_delete: bool,
         /// Only check that it exists.
         passive: bool,
-        /// More settings, such as `x-message-ttl`.
+        /// Optional arguments, such as `x-message-ttl`.
         args: RawMap<'a>,
     }
 
     /// Removes a queue; answered by `ok` with `messages`.
     #[derive(Debug, Copy, Eq)]
     pub struct DeleteQueue<'a>: DeleteQueue {
-        /// The request.
+        /// The request id.
         rid: u64,
-        /// Its name.
+        /// The queue name.
         name: &'a str,
         /// Fail when it has consumers.
         if_unused: bool,
@@ -71,43 +71,43 @@ header_struct! {
     /// Removes the ready messages of a queue; answered by `ok` with `messages`.
     #[derive(Debug, Copy, Eq)]
     pub struct PurgeQueue<'a>: PurgeQueue {
-        /// The request.
+        /// The request id.
         rid: u64,
-        /// Its name.
+        /// The queue name.
         name: &'a str,
     }
 
     /// Adds a binding; answered by `ok`. One of `queue` and `to_exchange` is set.
     #[derive(Debug, Copy, Eq)]
     pub struct Bind<'a>: Bind {
-        /// The request.
+        /// The request id.
         rid: u64,
-        /// The exchange messages come from.
+        /// The source exchange.
         exchange: &'a str,
-        /// The queue they go to.
+        /// The destination queue.
         queue: &'a str,
-        /// The exchange they go to.
+        /// The destination exchange.
         to_exchange: &'a str,
         /// The binding key.
         key: &'a str,
-        /// More settings, such as `x-match`.
+        /// Optional arguments, such as `x-match`.
         args: RawMap<'a>,
     }
 
     /// Removes a binding; answered by `ok`. One of `queue` and `to_exchange` is set.
     #[derive(Debug, Copy, Eq)]
     pub struct Unbind<'a>: Unbind {
-        /// The request.
+        /// The request id.
         rid: u64,
-        /// The exchange messages come from.
+        /// The source exchange.
         exchange: &'a str,
-        /// The queue they go to.
+        /// The destination queue.
         queue: &'a str,
-        /// The exchange they go to.
+        /// The destination exchange.
         to_exchange: &'a str,
         /// The binding key.
         key: &'a str,
-        /// The arguments it was made with.
+        /// The arguments of the binding.
         args: RawMap<'a>,
     }
 }

@@ -1,18 +1,15 @@
-//! Connection URLs (`Transports`): `fire://user:password@host:5673/vhost`.
-//!
-//! Owns: which parts a URL has, their defaults, and percent decoding.
-//! Refuses to know: how a name is resolved, and what is sent.
+//! Parsing of connection URLs (`Transports`): `fire://user:password@host:5673/vhost`.
 
 use core::fmt;
 use core::str::FromStr;
 
-/// The longest URL that is read, in bytes.
+/// The maximum URL length, in bytes.
 pub const URL_BYTES_MAX: usize = 4096;
 /// The endpoint of a WebSocket URL without a path.
 pub const WEBSOCKET_PATH: &str = "/fire";
-/// The virtual host when none is named.
+/// The default virtual host.
 pub const VHOST_DEFAULT: &str = "/";
-/// The user when none is named, and its password.
+/// The default user and password.
 pub const USER_DEFAULT: &str = "guest";
 
 /// How a client reaches the server.
@@ -29,10 +26,10 @@ pub enum Scheme {
 }
 
 impl Scheme {
-    /// All of them.
+    /// All schemes.
     pub const ALL: &'static [Self] = &[Self::Fire, Self::Fires, Self::Ws, Self::Wss];
 
-    /// Its name in a URL.
+    /// The name used in URLs.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -43,7 +40,7 @@ impl Scheme {
         }
     }
 
-    /// The port when none is named.
+    /// The default port.
     #[must_use]
     pub const fn default_port(self) -> u16 {
         match self {
@@ -84,8 +81,8 @@ pub struct Url {
     pub port: u16,
     /// The virtual host; never empty.
     pub vhost: String,
-    /// What a WebSocket handshake asks for: path and query as written, [`WEBSOCKET_PATH`] when
-    /// there is no path. Empty for the other schemes.
+    /// The WebSocket request target: the path and query as written, with [`WEBSOCKET_PATH`] as the
+    /// default path. Empty for other schemes.
     pub target: String,
 }
 
@@ -102,54 +99,55 @@ impl fmt::Debug for Url {
     }
 }
 
-/// What is wrong with a URL. None of it repeats a part that may hold the password.
+/// An error from parsing a URL. It never includes a part that may hold the password.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UrlError {
     /// Longer than [`URL_BYTES_MAX`].
-    #[error("the URL has {len} bytes: {URL_BYTES_MAX} are the most that are read")]
+    #[error("the URL has {len} bytes; the limit is {URL_BYTES_MAX}")]
     TooLong {
-        /// Its length in bytes.
+        /// The length in bytes.
         len: usize,
     },
-    /// A character no URL has: a space, a control character, or one that is not ASCII.
+    /// A space, control character or non-ASCII character.
     #[error("the URL has a character at byte {offset} that must be written as %XX")]
     Character {
-        /// Bytes from its start to the character.
+        /// The byte offset of the character.
         offset: usize,
     },
-    /// No `scheme://` in front.
+    /// The URL does not start with `scheme://`.
     #[error("the URL must start with fire://, fires://, ws:// or wss://")]
     NoScheme,
-    /// Another scheme than those of [`Scheme`].
+    /// An unsupported scheme.
     #[error("the URL's scheme is {found:?}: it must be fire, fires, ws or wss")]
     Scheme {
-        /// The one found.
+        /// The scheme found.
         found: String,
     },
     /// No host after the scheme and the user.
     #[error("the URL names no host")]
     NoHost,
-    /// An IPv6 address whose brackets are not closed, or that is followed by no port.
+    /// An IPv6 address has missing or unclosed brackets, or is followed by something other than a
+    /// port.
     #[error("the URL's IPv6 address must be in brackets, as in [::1]:5673")]
     Brackets,
-    /// A port that is no number from 1 to 65,535. It is not repeated: with a `/` in the password
-    /// that is not written as `%2F`, it is the password.
+    /// The port is not a number from 1 to 65,535. The value is omitted because an unescaped `/` in
+    /// the password would make it part of the password.
     #[error(
         "the URL's port must be a number from 1 to 65535; \
          a / in user or password is written as %2F"
     )]
     Port,
-    /// A `%` without two hexadecimal digits, or bytes that are no UTF-8.
+    /// Invalid percent-encoding or UTF-8.
     #[error("the URL's {part} is not percent-encoded UTF-8: write % itself as %25")]
     Percent {
-        /// Where: `user`, `password`, `host` or `vhost`.
+        /// The affected part: `user`, `password`, `host` or `vhost`.
         part: &'static str,
     },
-    /// A query after `fire://` or `fires://`, which have none.
+    /// A `fire://` or `fires://` URL has a query.
     #[error("a fire:// URL has no query: the virtual host is its path, as in fire://host/vhost")]
     Query,
-    /// A fragment (`#`), which means nothing here.
-    #[error("the URL has a #: write it as %23 if it is meant")]
+    /// The URL has a fragment (`#`).
+    #[error("the URL has a #: write a literal # as %23")]
     Fragment,
     /// More than one `vhost` in the query.
     #[error("the URL names vhost more than once")]
@@ -297,7 +295,7 @@ fn websocket_target(path: &str, query: Option<&str>) -> String {
     }
 }
 
-/// Decodes `%XX`; a `+` stays one.
+/// Decodes `%XX`. A `+` is left unchanged.
 fn decode(text: &str, part: &'static str) -> Result<String, UrlError> {
     // The library passes a malformed escape through; a URL that has one is rejected.
     let is_valid = text.split('%').skip(1).all(|rest| {

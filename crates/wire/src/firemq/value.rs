@@ -1,6 +1,4 @@
-//! Any MessagePack value, borrowed; arrays and maps stay the bytes they came in.
-//!
-//! Owns: walking such bytes. Refuses to know: what a key or a value means.
+//! Borrowed MessagePack values. Arrays and maps are kept as raw bytes and iterated on demand.
 
 use super::syntax::{SyntaxError, SyntaxErrorKind};
 use super::token::{self, Token, skip, text};
@@ -17,7 +15,7 @@ const EMPTY_ARRAY: &[u8] = &[0x90];
 /// One value. An integer is `Int` only when it is negative, whatever its encoding.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Value<'a> {
-    /// Nothing; as a header field the same as being absent.
+    /// Nil. In a header field it is the same as an absent field.
     Nil,
     /// True or false.
     Bool(bool),
@@ -25,9 +23,9 @@ pub enum Value<'a> {
     Uint(u64),
     /// A negative integer.
     Int(i64),
-    /// A short float.
+    /// A 32-bit float.
     F32(f32),
-    /// A long float.
+    /// A 64-bit float.
     F64(f64),
     /// Text.
     Str(&'a str),
@@ -37,11 +35,11 @@ pub enum Value<'a> {
     Array(RawArray<'a>),
     /// A map.
     Map(RawMap<'a>),
-    /// An application's own type, or a timestamp.
+    /// An extension type: application-defined, or a timestamp.
     Ext {
-        /// Its type: negative ones belong to MessagePack.
+        /// The type code. Negative codes are reserved by MessagePack.
         kind: i8,
-        /// Its bytes.
+        /// The data.
         data: &'a [u8],
     },
 }
@@ -73,7 +71,7 @@ from! {
 }
 
 impl<'a> Value<'a> {
-    /// Reads one whole value from the front of `r`, all inside it checked.
+    /// Reads one value from the front of `r`, validating it recursively.
     pub(super) fn read(r: &mut Reader<'a>, depth: usize) -> Result<Self, SyntaxError> {
         let before = *r;
         Ok(match Token::read(r)? {
@@ -101,7 +99,7 @@ impl<'a> Value<'a> {
         })
     }
 
-    /// Appends it, scalars in their shortest encoding.
+    /// Appends the value, using the shortest encoding for scalars.
     pub fn encode(&self, out: &mut Vec<u8>) {
         match *self {
             Self::Nil => token::write_nil(out),
@@ -118,9 +116,8 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The whole seconds since 1970 of a timestamp, which is an ext of its own type and of three
-    /// layouts; `None` for all other values.
-    /// Source: MessagePack specification, `Timestamp extension type`.
+    /// Returns a timestamp's Unix time in whole seconds, from any of its three layouts; `None` for
+    /// other values. Source: MessagePack specification, `Timestamp extension type`.
     #[must_use]
     pub fn timestamp_s(&self) -> Option<i64> {
         let Self::Ext {
@@ -163,9 +160,9 @@ impl<'a> Value<'a> {
     }
 }
 
-/// A checked map, borrowed: all its bytes, the marker included.
+/// A validated view of an encoded map, including its marker.
 ///
-/// Keys may be of any type, may repeat (the last counts), and keep their order.
+/// Keys may have any type and may repeat (the last wins). Order is preserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RawMap<'a> {
     raw: &'a [u8],
@@ -178,11 +175,11 @@ impl Default for RawMap<'_> {
 }
 
 impl<'a> RawMap<'a> {
-    /// Checks a map that fills all of `bytes`; no bytes are an empty map.
+    /// Validates a map that fills all of `bytes`. Empty input is an empty map.
     ///
     /// # Errors
-    /// When it is no map, not well-formed, nested too deep, holds text that is not UTF-8, or does
-    /// not fill the bytes.
+    /// Fails if it is not a well-formed map, nests too deeply, holds a string that is not UTF-8, or
+    /// has trailing bytes.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, SyntaxError> {
         if bytes.is_empty() {
             return Ok(Self::default());
@@ -198,9 +195,8 @@ impl<'a> RawMap<'a> {
         }
     }
 
-    /// Takes bytes that were the [`RawMap::as_bytes`] of a checked map before, such as stored
-    /// headers. Others do no harm here (entries end where they stop making sense), but would be
-    /// written into a frame as they are.
+    /// Wraps bytes that came from [`RawMap::as_bytes`], such as stored headers. Invalid bytes are
+    /// safe to read (iteration stops at the first error), but are written into frames verbatim.
     #[must_use]
     pub const fn from_checked(bytes: &'a [u8]) -> Self {
         if bytes.is_empty() {
@@ -229,13 +225,13 @@ impl<'a> RawMap<'a> {
         self.raw
     }
 
-    /// How many entries there are, repeated keys included.
+    /// The number of entries, including duplicate keys.
     #[must_use]
     pub fn len(&self) -> usize {
         self.iter().left
     }
 
-    /// Whether there are none.
+    /// Whether the map is empty.
     #[inline]
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -291,7 +287,7 @@ impl<'a> Iterator for MapIter<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         self.left = self.left.checked_sub(1)?;
-        // The map was checked when it was made, so this only fails for `from_checked` misused.
+        // Fails only if `from_checked` was given invalid bytes.
         let key = Value::read(&mut self.reader, 1).ok();
         let value = Value::read(&mut self.reader, 1).ok();
         let entry = key.zip(value);
@@ -306,7 +302,7 @@ impl<'a> Iterator for MapIter<'a> {
     }
 }
 
-/// A checked array, borrowed: all its bytes, the marker included.
+/// A validated view of an encoded array, including its marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RawArray<'a> {
     raw: &'a [u8],
@@ -325,13 +321,13 @@ impl<'a> RawArray<'a> {
         self.raw
     }
 
-    /// How many items there are.
+    /// The number of items.
     #[must_use]
     pub fn len(&self) -> usize {
         self.iter().left
     }
 
-    /// Whether there are none.
+    /// Whether the array is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -382,7 +378,7 @@ impl<'a> Iterator for ArrayIter<'a> {
     }
 }
 
-/// The error of a value that is not of its field's type; `before` stands at the value.
+/// The error for a value of the wrong type. `before` is positioned at the value.
 #[cold]
 pub(super) fn wrong_type(
     before: &Reader<'_>,

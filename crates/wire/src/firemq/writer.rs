@@ -1,9 +1,9 @@
-//! Making maps and arrays one entry at a time, when their number is not known before.
+//! Writers for maps and arrays whose length is not known in advance.
 
 use super::token;
 use super::value::Value;
 
-/// Bytes kept for the marker and count while entries are added.
+/// Bytes reserved for the marker and count.
 const HEAD_BYTES: usize = 5;
 
 /// A map or array being written at the end of `out`.
@@ -21,7 +21,7 @@ impl<'o> Open<'o> {
         Self { out, at, count: 0 }
     }
 
-    /// Puts the real marker and count in front, and closes the gap.
+    /// Replaces the reserved bytes with the shortest marker and count.
     fn finish(self, write_len: fn(&mut Vec<u8>, u32)) {
         let mut head = Vec::with_capacity(HEAD_BYTES);
         write_len(&mut head, self.count);
@@ -29,9 +29,9 @@ impl<'o> Open<'o> {
     }
 }
 
-/// Appends a map entry by entry. Without [`MapWriter::finish`] it is no map.
+/// Appends a map entry by entry. The output is invalid until [`MapWriter::finish`] is called.
 #[derive(Debug)]
-#[must_use = "a map without its end has no count"]
+#[must_use = "call finish() to write the count"]
 pub struct MapWriter<'o> {
     open: Open<'o>,
 }
@@ -69,9 +69,9 @@ impl<'o> MapWriter<'o> {
     }
 }
 
-/// Appends an array item by item. Without [`ArrayWriter::finish`] it is no array.
+/// Appends an array item by item. The output is invalid until [`ArrayWriter::finish`] is called.
 #[derive(Debug)]
-#[must_use = "an array without its end has no count"]
+#[must_use = "call finish() to write the count"]
 pub struct ArrayWriter<'o> {
     open: Open<'o>,
 }

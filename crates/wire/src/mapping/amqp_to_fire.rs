@@ -1,4 +1,4 @@
-//! Tables of AMQP as maps of FireMQ.
+//! Converts AMQP tables to FireMQ maps.
 
 use super::entries::amqp_entries;
 use super::scalar::{Scalar, Shape, amqp_shape, decimal_float};
@@ -7,12 +7,12 @@ use crate::amqp::{self, Table};
 use crate::firemq::Value;
 use crate::firemq::writer::{ArrayWriter, MapWriter};
 
-/// Appends the map that a table becomes: the bytes of a [`crate::firemq::RawMap`].
+/// Appends a table as a map: the bytes of a [`crate::firemq::RawMap`].
 ///
-/// `bytes_max` bounds the table and the map.
+/// `bytes_max` limits both the input and the output.
 ///
 /// # Errors
-/// `Table` when the table breaks its layout, or `TooLarge`.
+/// `Table` if the table is malformed, or `TooLarge`.
 pub fn write_fire_map(
     out: &mut Vec<u8>,
     table: Table<'_>,

@@ -1,4 +1,4 @@
-//! The entries of maps and tables, keys as text, repeated keys once.
+//! Iterates over maps and tables with string keys and without duplicates.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use super::scalar::{Shape, bytes_text, fire_shape};
 use crate::cursor::DecodeError;
 use crate::{amqp, firemq};
 
-/// The entries of a map of FireMQ: of a repeated key only the last.
+/// The entries of a FireMQ map; the last of duplicate keys wins.
 pub(super) fn fire_entries(
     map: firemq::RawMap<'_>,
 ) -> impl Iterator<Item = (Cow<'_, str>, firemq::Value<'_>)> {
@@ -24,7 +24,7 @@ pub(super) fn fire_entries(
         })
 }
 
-/// The entries of a table of AMQP: of a repeated key only the first.
+/// The entries of an AMQP table; the first of duplicate keys wins.
 pub(super) fn amqp_entries(
     table: amqp::Table<'_>,
 ) -> impl Iterator<Item = Result<(Cow<'_, str>, amqp::Value<'_>), DecodeError>> {
@@ -37,8 +37,8 @@ pub(super) fn amqp_entries(
     })
 }
 
-/// A key as text: a map's may be of any type. None for an array or map with such keys within:
-/// each level of them would double the escapes of its text.
+/// Converts a map key of any type to text. Returns `None` for a key that itself contains array or
+/// map keys, because each such level would double the escaping.
 fn key_text<'a>(key: &firemq::Value<'a>) -> Option<Cow<'a, str>> {
     match fire_shape(key) {
         Shape::Scalar(scalar) => Some(scalar.text()),

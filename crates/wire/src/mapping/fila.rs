@@ -1,4 +1,4 @@
-//! Messages enqueued by Fila, whose headers are texts, for AMQP and FireMQ.
+//! Converts Fila messages, whose headers are strings, for AMQP and FireMQ.
 
 use std::collections::BTreeSet;
 
@@ -11,23 +11,23 @@ use crate::fila::{Headers, MessageId};
 use crate::firemq::writer::MapWriter;
 use crate::firemq::{self, Value};
 
-/// What a message enqueued by Fila says of itself, for consumers of AMQP and FireMQ.
+/// The metadata of a Fila message, for delivery to AMQP and FireMQ consumers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FilaMessage<'a> {
-    /// Its ID, which becomes the message-id: the UUID as text.
+    /// The ID. Its UUID text becomes the message-id.
     pub message_id: MessageId,
-    /// When it was stored, in milliseconds since 1970.
+    /// The enqueue time, in Unix milliseconds.
     pub enqueued_at_ms: u64,
-    /// Its headers, which stay texts.
+    /// The headers, which remain strings.
     pub headers: Headers<'a>,
 }
 
 impl FilaMessage<'_> {
-    /// Appends its properties for AMQP: what [`amqp::Properties::decode`] reads. It is persistent.
-    /// Headers with names longer than 255 bytes are left out, see [`super`].
+    /// Appends AMQP properties in the format that [`amqp::Properties::decode`] reads. The message
+    /// is marked persistent. Headers with names over 255 bytes are omitted; see [`super`].
     ///
     /// # Errors
-    /// `TooLarge`, when headers or properties are larger than `bytes_max`.
+    /// `TooLarge` if the headers or properties exceed `bytes_max`.
     pub fn write_amqp_properties(
         &self,
         out: &mut Vec<u8>,
@@ -55,7 +55,7 @@ impl FilaMessage<'_> {
         limit.or_take_back(out, Ok(()))
     }
 
-    /// Appends its `props` for FireMQ: the bytes of a [`firemq::Props`].
+    /// Appends the FireMQ `props`: the bytes of a [`firemq::Props`].
     pub fn write_fire_props(&self, out: &mut Vec<u8>) {
         let message_id = Uuid::from_bytes(self.message_id).to_string();
         let props = firemq::Properties {
@@ -66,10 +66,10 @@ impl FilaMessage<'_> {
         props.encode(out);
     }
 
-    /// Appends its `headers` for FireMQ: the bytes of a [`firemq::RawMap`].
+    /// Appends the FireMQ `headers`: the bytes of a [`firemq::RawMap`].
     ///
     /// # Errors
-    /// `TooLarge`, when the headers are larger than `bytes_max` in either protocol.
+    /// `TooLarge` if the headers exceed `bytes_max` in either encoding.
     pub fn write_fire_headers(&self, out: &mut Vec<u8>, bytes_max: usize) -> Result<(), MapError> {
         let limit = Limit::new(out.len(), bytes_max);
         limit.check_input(self.headers.as_bytes())?;
@@ -81,7 +81,7 @@ impl FilaMessage<'_> {
         limit.or_take_back(out, Ok(()))
     }
 
-    /// The headers without those whose name came before.
+    /// The headers, keeping only the first of each name.
     fn first_headers(&self) -> impl Iterator<Item = (&str, &str)> {
         let mut seen = BTreeSet::new();
         self.headers

@@ -1,4 +1,4 @@
-//! Maps of FireMQ as tables of AMQP.
+//! Converts FireMQ maps to AMQP tables.
 
 use super::entries::fire_entries;
 use super::scalar::{Scalar, Shape, decimal_float, fire_shape};
@@ -6,13 +6,13 @@ use super::{Limit, MapError};
 use crate::amqp::{LongStr, ShortStr, TableWriter, Value};
 use crate::firemq::{self, RawMap};
 
-/// Appends the entries of the table that a map becomes: what [`crate::amqp::Table::new`] takes.
-/// Entries whose key is longer than 255 bytes are left out, see [`super`].
+/// Appends a map as table entries, as [`crate::amqp::Table::new`] expects. Entries with keys over
+/// 255 bytes are omitted; see [`super`].
 ///
-/// `bytes_max` bounds the map and the table.
+/// `bytes_max` limits both the input and the output.
 ///
 /// # Errors
-/// `TooLarge`, or `TooLong`.
+/// `TooLarge` or `TooLong`.
 pub fn write_amqp_table(
     out: &mut Vec<u8>,
     map: RawMap<'_>,

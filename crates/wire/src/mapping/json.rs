@@ -1,14 +1,14 @@
-//! Arrays and maps as JSON text.
+//! Renders arrays and maps as JSON text.
 //!
-//! What is no number in JSON (infinities, NaN) is null. Numbers keep all their digits, also beyond
-//! the 53 bits that some readers of JSON stop at.
+//! Infinities and NaN become null. Numbers keep all their digits, even beyond the 53 bits that some
+//! JSON readers support.
 
 use super::entries::{amqp_entries, fire_entries};
 use super::scalar::{Scalar, Shape, amqp_shape, bytes_text, fire_shape};
 use super::{Limit, MapError};
 use crate::{amqp, firemq};
 
-/// A key of FireMQ that is an array or a map. Its text is at most six times as long as its bytes,
+/// Renders a FireMQ key that is an array or map. The text is at most six times the input size,
 /// which the caller has bounded.
 pub(super) fn fire_text(value: &firemq::Value<'_>) -> String {
     let mut out = String::new();
@@ -19,7 +19,7 @@ pub(super) fn fire_text(value: &firemq::Value<'_>) -> String {
     }
 }
 
-/// Appends a value of FireMQ.
+/// Appends a FireMQ value.
 pub(super) fn write_fire(
     out: &mut String,
     value: &firemq::Value<'_>,
@@ -49,7 +49,7 @@ pub(super) fn write_fire(
     Ok(())
 }
 
-/// Appends a value of AMQP.
+/// Appends an AMQP value.
 pub(super) fn write_amqp(
     out: &mut String,
     value: &amqp::Value<'_>,
@@ -107,7 +107,7 @@ fn write_scalar(out: &mut String, scalar: &Scalar<'_>) {
     }
 }
 
-/// A text in quotes (RFC 8259, section 7).
+/// Appends a JSON string (RFC 8259, section 7).
 fn write_text(out: &mut String, text: &str) {
     out.push('"');
     for character in text.chars() {

@@ -1,41 +1,38 @@
-//! What a message of one protocol is in another.
-//!
-//! Owns: values, headers and properties across AMQP, FireMQ and Fila. Refuses to know: which
-//! message goes where, routing keys and bodies.
+//! Converts values, headers and properties between AMQP, FireMQ and Fila. Routing keys and bodies
+//! are not handled here.
 //!
 //! | FireMQ | AMQP | Fila, as text |
 //! |---|---|---|
 //! | nil | `V` | `null` |
 //! | bool | `t` | `true`, `false` |
-//! | int | `l`; above 2^63-1 `S`, its digits | digits |
-//! | float | `d` | shortest decimal that reads back: `1.5`, `2.0`, `1e300`, `NaN` |
-//! | str | `S` | as it is |
-//! | bin | `x` | as it is when UTF-8, else base64 |
-//! | array, map | `A`, `F` | JSON, with bytes as above and what is no number as null |
-//! | timestamp | `T`, its whole seconds; before 1970 `l` | whole seconds |
-//! | other ext | `x`, its data | like bin |
+//! | int | `l`; above 2^63-1, `S` with its digits | digits |
+//! | float | `d` | shortest decimal that round-trips: `1.5`, `2.0`, `1e300`, `NaN` |
+//! | str | `S` | unchanged |
+//! | bin | `x` | unchanged if UTF-8, otherwise base64 |
+//! | array, map | `A`, `F` | JSON, with bytes as above and non-finite floats as null |
+//! | timestamp | `T` in whole seconds; `l` before 1970 | whole seconds |
+//! | other ext | `x` with its data | like bin |
 //! | int | `b`, `B`, `s`, `u`, `I`, `i`, `l`, `T` | digits |
 //! | float, of the same width | `f`, `d` | as above |
 //! | float | `D` | exact decimal: `12.34` |
 //! | bin | `S` that is not UTF-8 | base64 |
 //!
-//! A key that is not text becomes the text of the last column; nested ones too. A key of a table
-//! that is not UTF-8 becomes base64. A key longer than 255 bytes has no place in a table, and a cut
-//! one would be another key: the entry is left out. The same holds for a property longer than 255
-//! bytes. Of a repeated key the one that counts is kept: the last of a map, the first of a table.
-//! Left out, too: a key within which an array or a map is a key, and for Fila a header whose name
-//! or value has more than 65,535 bytes.
+//! Non-string keys, at any depth, are converted as in the last column, and table keys that are not
+//! UTF-8 become base64. Of duplicate keys, the last is kept from a map and the first from a table.
+//! These entries are omitted:
 //!
-//! An expiration of 0 or a timestamp of 0 is what FireMQ has for none, so AMQP's is lost; so are
-//! an expiration that is no number, `cluster-id`, and delivery modes other than 2, persistent.
+//! - for AMQP, a key or property over 255 bytes, since truncation would change it;
+//! - for Fila, a header whose name or value exceeds 65,535 bytes;
+//! - a key that itself contains an array or map as a key.
 //!
-//! Fila's headers from the others: the properties, named `amqp.content_type` and so on, before the
-//! application's headers, so that those cannot pretend to be properties (the first of a name
-//! counts).
+//! FireMQ uses 0 for an absent expiration or timestamp, so an AMQP value of 0 is lost. So are a
+//! non-numeric expiration, `cluster-id`, and delivery modes other than 2 (persistent).
 //!
-//! Every function takes the most bytes its result may have, and refuses inputs that are larger than
-//! that, too: so no message can make a door of another protocol use memory out of proportion.
-//! When it fails, `out` is as it was.
+//! For Fila, properties become headers named `amqp.content_type` and so on. They precede the
+//! application's headers, which therefore cannot spoof them (the first of a name wins).
+//!
+//! Every function takes a size limit that applies to both its input and its output, so a conversion
+//! cannot use disproportionate memory. On failure, `out` is left unchanged.
 
 use crate::amqp::TooLong;
 use crate::cursor::DecodeError;
@@ -61,22 +58,23 @@ pub use texts::{
     write_fila_headers_of_fire,
 };
 
-/// Why a message has no form in another protocol: its consumers there are not offered it.
+/// The reason a message cannot be converted. It is not delivered to consumers of the target
+/// protocol.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MapError {
-    /// A table breaks its layout.
+    /// A table is malformed.
     #[error("a table of the headers is malformed: {error}", error = .0)]
     Table(DecodeError),
-    /// Headers, or what would become of them, are larger than the limit.
-    #[error("the headers are larger than the {bytes_max} bytes they may have here")]
+    /// The headers exceed the limit, before or after conversion.
+    #[error("the headers exceed the limit of {bytes_max} bytes")]
     TooLarge {
         /// The limit in bytes.
         bytes_max: usize,
     },
-    /// A text or array is longer than a field of AMQP.
+    /// A string or array exceeds an AMQP field's limit.
     #[error("a header does not fit AMQP: {error}", error = .0)]
     TooLong(TooLong),
-    /// A name or value is longer than a string of Fila, or there are too many.
+    /// A name or value exceeds Fila's string limit, or there are too many headers.
     #[error("a header does not fit Fila: {error}", error = .0)]
     Fila(EncodeError),
 }
@@ -99,10 +97,10 @@ impl From<EncodeError> for MapError {
     }
 }
 
-/// A limit on how far an output may grow.
+/// The size limit of one conversion.
 #[derive(Debug, Clone, Copy)]
 struct Limit {
-    /// Where the output of this function begins.
+    /// The offset at which this conversion's output starts.
     start: usize,
     bytes_max: usize,
 }
@@ -112,12 +110,11 @@ impl Limit {
         Self { start, bytes_max }
     }
 
-    /// Whether an input may be looked at.
     const fn check_input(&self, bytes: &[u8]) -> Result<(), MapError> {
         self.check(bytes.len())
     }
 
-    /// Whether what was written so far, up to the length `out_len`, still fits.
+    /// Checks the output written up to `out_len`.
     const fn check_output(&self, out_len: usize) -> Result<(), MapError> {
         self.check(out_len.saturating_sub(self.start))
     }
@@ -131,7 +128,7 @@ impl Limit {
         Ok(())
     }
 
-    /// Takes back what was written when it came to nothing.
+    /// Checks the output size, and truncates the output on any error.
     fn or_take_back(
         &self,
         out: &mut Vec<u8>,

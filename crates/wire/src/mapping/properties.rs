@@ -1,4 +1,4 @@
-//! Properties of FireMQ and AMQP as each other.
+//! Converts properties between FireMQ and AMQP.
 
 use super::fire_to_amqp::write_amqp_table;
 use super::scalar::bytes_text;
@@ -7,26 +7,25 @@ use crate::amqp::{self, PropertyValues, ShortStr, Table};
 use crate::firemq::writer::MapWriter;
 use crate::firemq::{Props, RawMap, Value};
 
-/// The delivery mode of messages that outlive a restart.
 pub(super) const DELIVERY_MODE_PERSISTENT: u8 = 2;
 
-/// What a FireMQ message says of itself, beside its exchange and key.
+/// The metadata of a FireMQ message, excluding its exchange and routing key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct FireMessage<'a> {
-    /// Its `persistent`.
+    /// Whether the message is persistent.
     pub persistent: bool,
-    /// Its `props`.
+    /// The properties.
     pub props: Props<'a>,
-    /// Its `headers`.
+    /// The application's headers.
     pub headers: RawMap<'a>,
 }
 
-/// The bit of [`FireMessage::head`] that says persistent.
+/// The persistent flag in [`FireMessage::head`].
 const PERSISTENT: u32 = 1 << 31;
 
 impl<'a> FireMessage<'a> {
-    /// The four bytes before the `props` of a message that is kept: their length, and whether it is
-    /// persistent in the highest bit.
+    /// The four-byte prefix of the stored form: the length of `props`, with the persistent flag in
+    /// the highest bit.
     #[must_use]
     pub fn head(persistent: bool, props_bytes: usize) -> [u8; 4] {
         let len = u32::try_from(props_bytes).map_or(PERSISTENT - 1, |len| len & !PERSISTENT);
@@ -34,7 +33,7 @@ impl<'a> FireMessage<'a> {
         (len | if persistent { PERSISTENT } else { 0 }).to_be_bytes()
     }
 
-    /// Appends what is kept of it: [`FireMessage::head`], then `props`, then `headers`.
+    /// Appends the stored form: [`FireMessage::head`], `props`, then `headers`.
     #[inline]
     pub fn encode(&self, out: &mut Vec<u8>) {
         let props = self.props.as_bytes();
@@ -43,8 +42,8 @@ impl<'a> FireMessage<'a> {
         out.extend_from_slice(self.headers.as_bytes());
     }
 
-    /// Reads what [`FireMessage::encode`] wrote, without a look into the maps; a transient message
-    /// without properties when the bytes are cut short.
+    /// Reads the output of [`FireMessage::encode`] without validating the maps. Truncated input
+    /// yields a transient message without properties.
     #[inline]
     #[must_use]
     pub fn decode(kept: &'a [u8]) -> Self {
@@ -62,11 +61,11 @@ impl<'a> FireMessage<'a> {
     }
 }
 
-/// Appends the properties that a FireMQ message has in AMQP: what [`amqp::Properties::decode`]
-/// reads. Properties longer than 255 bytes are left out, see [`super`].
+/// Appends a FireMQ message's AMQP properties in the format that [`amqp::Properties::decode`]
+/// reads. Properties over 255 bytes are omitted; see [`super`].
 ///
 /// # Errors
-/// Those of [`write_amqp_table`].
+/// Same as [`write_amqp_table`].
 pub fn write_amqp_properties(
     out: &mut Vec<u8>,
     message: &FireMessage<'_>,
@@ -100,14 +99,14 @@ pub fn write_amqp_properties(
     limit.or_take_back(out, Ok(()))
 }
 
-/// A property, if there is one and it fits.
+/// `None` if the property is empty or too long.
 fn short(text: &str) -> Option<ShortStr<'_>> {
     let text = ShortStr::try_from(text).ok()?;
     (!text.is_empty()).then_some(text)
 }
 
-/// Appends the `props` that AMQP properties become: the bytes of a [`Props`]. Their headers are
-/// for [`super::write_fire_map`].
+/// Appends AMQP properties as FireMQ `props`: the bytes of a [`Props`]. Convert the headers with
+/// [`super::write_fire_map`].
 pub fn write_fire_props(out: &mut Vec<u8>, properties: &amqp::Properties<'_>) {
     let values = properties.values();
     let texts = [
@@ -139,7 +138,7 @@ pub fn write_fire_props(out: &mut Vec<u8>, properties: &amqp::Properties<'_>) {
     map.finish();
 }
 
-/// The milliseconds of an expiration; `None` when it is no number.
+/// Parses an expiration in milliseconds; `None` if it is not a number.
 fn expiration_ms(text: ShortStr<'_>) -> Option<u64> {
     let digits = text.as_bytes().iter().all(u8::is_ascii_digit);
     text.to_str().ok().filter(|_| digits)?.parse().ok()

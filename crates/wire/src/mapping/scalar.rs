@@ -1,10 +1,9 @@
-//! What both protocols have in common: values that are no arrays and no maps.
+//! A common representation of AMQP and FireMQ scalars.
 
 use std::borrow::Cow;
 
 use crate::{amqp, firemq};
 
-/// A value without values in it.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Scalar<'a> {
     Nil,
@@ -18,14 +17,14 @@ pub(super) enum Scalar<'a> {
         scale: u8,
         value: i32,
     },
-    /// Meant as text; of AMQP it may be any bytes.
+    /// Nominally text, but from AMQP it may be any bytes.
     Text(&'a [u8]),
     Bin(&'a [u8]),
     /// Seconds since 1970.
     Timestamp(u64),
 }
 
-/// A value, told apart by what is in it.
+/// A value classified as a scalar, array or map.
 pub(super) enum Shape<'a, Array, Map> {
     Scalar(Scalar<'a>),
     Array(Array),
@@ -35,7 +34,6 @@ pub(super) enum Shape<'a, Array, Map> {
 pub(super) type FireShape<'a> = Shape<'a, firemq::RawArray<'a>, firemq::RawMap<'a>>;
 pub(super) type AmqpShape<'a> = Shape<'a, amqp::Array<'a>, amqp::Table<'a>>;
 
-/// The shape of a value of FireMQ.
 pub(super) fn fire_shape<'a>(value: &firemq::Value<'a>) -> FireShape<'a> {
     Shape::Scalar(match *value {
         firemq::Value::Nil => Scalar::Nil,
@@ -55,7 +53,6 @@ pub(super) fn fire_shape<'a>(value: &firemq::Value<'a>) -> FireShape<'a> {
     })
 }
 
-/// The shape of a value of AMQP.
 pub(super) fn amqp_shape<'a>(value: &amqp::Value<'a>) -> AmqpShape<'a> {
     Shape::Scalar(match *value {
         amqp::Value::Void => Scalar::Nil,
@@ -83,7 +80,6 @@ fn integer(value: i64) -> Scalar<'static> {
 }
 
 impl<'a> Scalar<'a> {
-    /// Its text.
     pub(super) fn text(&self) -> Cow<'a, str> {
         Cow::Owned(match *self {
             Self::Nil => return Cow::Borrowed("null"),
@@ -98,8 +94,8 @@ impl<'a> Scalar<'a> {
     }
 }
 
-/// Bytes as they are when they are text, else as base64. Two different ones stay different, which
-/// matters for names and correlation ids.
+/// Returns UTF-8 bytes unchanged and anything else as base64. Unlike lossy conversion, this keeps
+/// distinct binary names and correlation ids distinct.
 pub(super) fn bytes_text(bytes: &[u8]) -> Cow<'_, str> {
     match core::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),
@@ -109,11 +105,11 @@ pub(super) fn bytes_text(bytes: &[u8]) -> Cow<'_, str> {
 
 /// The nearest float of a decimal.
 pub(super) fn decimal_float(scale: u8, value: i32) -> f64 {
-    // The decimal point is exact in text, and the float nearest to text is what `parse` gives.
+    // The text form is exact, and `parse` returns the nearest float.
     decimal_text(scale, value).parse().unwrap_or_default()
 }
 
-/// All digits of a decimal, with `scale` of them behind the point.
+/// Formats a decimal exactly, with `scale` decimal places.
 fn decimal_text(scale: u8, value: i32) -> String {
     let digits = value.unsigned_abs().to_string();
     let sign = if value < 0 { "-" } else { "" };

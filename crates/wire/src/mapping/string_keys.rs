@@ -1,14 +1,15 @@
-//! Maps of FireMQ with strings as keys. Some clients cannot decode any other key.
+//! Rewrites FireMQ maps to have only string keys, because some clients cannot decode any others.
 
 use super::entries::fire_entries;
 use super::{Limit, MapError};
 use crate::firemq::writer::{ArrayWriter, MapWriter};
 use crate::firemq::{RawMap, Value};
 
-/// The map with every key as a string, at any depth, as [`super`] spells it. That is `map` itself
-/// when it has no other keys; otherwise the result replaces the contents of `scratch`.
+/// Returns the map with all keys, at any depth, converted to strings as described in [`super`]. If
+/// they already are strings, returns `map`; otherwise the result replaces the contents of
+/// `scratch`.
 ///
-/// `bytes_max` bounds a map that is rewritten, before and after.
+/// `bytes_max` limits a rewritten map, before and after.
 ///
 /// # Errors
 /// `TooLarge`.

@@ -1,4 +1,4 @@
-//! What messages of AMQP and FireMQ say of themselves as texts: the headers of Fila.
+//! Converts AMQP and FireMQ properties and headers to Fila's string headers.
 
 use std::borrow::Cow;
 
@@ -13,9 +13,9 @@ use crate::firemq;
 /// A name and a value.
 pub type TextPair<'a> = (Cow<'a, str>, Cow<'a, str>);
 
-/// The headers that a FireMQ message has for Fila, as names and values; its properties first.
+/// Returns a FireMQ message's Fila headers, properties first.
 ///
-/// `bytes_max` bounds the message's headers, and all names and values together.
+/// `bytes_max` limits the input headers and the total size of the names and values.
 ///
 /// # Errors
 /// `TooLarge`.
@@ -50,12 +50,12 @@ pub fn fire_texts<'a>(
     Ok(pairs.pairs)
 }
 
-/// The headers that an AMQP message has for Fila, as names and values; its properties first.
+/// Returns an AMQP message's Fila headers, properties first.
 ///
-/// `bytes_max` bounds the properties, and all names and values together.
+/// `bytes_max` limits the input properties and the total size of the names and values.
 ///
 /// # Errors
-/// `Table` when the headers break their layout, or `TooLarge`.
+/// `Table` if the headers are malformed, or `TooLarge`.
 pub fn amqp_texts<'a>(
     properties: &amqp::Properties<'a>,
     bytes_max: usize,
@@ -76,10 +76,10 @@ pub fn amqp_texts<'a>(
     Ok(pairs.pairs)
 }
 
-/// A value of FireMQ as the value of a header of Fila.
+/// Converts a FireMQ value to a Fila header value.
 ///
 /// # Errors
-/// `TooLarge`, when the text of an array or map is larger than `bytes_max`.
+/// `TooLarge` if the text of an array or map exceeds `bytes_max`.
 pub fn fire_text<'a>(
     value: &firemq::Value<'a>,
     bytes_max: usize,
@@ -94,11 +94,10 @@ pub fn fire_text<'a>(
     }
 }
 
-/// A value of AMQP as the value of a header of Fila.
+/// Converts an AMQP value to a Fila header value.
 ///
 /// # Errors
-/// `Table` when a table or array in it breaks its layout, or `TooLarge` when its text is larger
-/// than `bytes_max`.
+/// `Table` if a nested table or array is malformed, or `TooLarge` if the text exceeds `bytes_max`.
 pub fn amqp_text<'a>(value: &amqp::Value<'a>, bytes_max: usize) -> Result<Cow<'a, str>, MapError> {
     match amqp_shape(value) {
         Shape::Scalar(scalar) => Ok(scalar.text()),
@@ -110,11 +109,10 @@ pub fn amqp_text<'a>(value: &amqp::Value<'a>, bytes_max: usize) -> Result<Cow<'a
     }
 }
 
-/// Appends the headers that a FireMQ message has for Fila's consumers: the bytes of a
-/// [`Headers`].
+/// Appends a FireMQ message's Fila headers: the bytes of a [`Headers`].
 ///
 /// # Errors
-/// Those of [`fire_texts`].
+/// Same as [`fire_texts`].
 pub fn write_fila_headers_of_fire(
     out: &mut Vec<u8>,
     message: &FireMessage<'_>,
@@ -123,10 +121,10 @@ pub fn write_fila_headers_of_fire(
     write_pairs(out, &fire_texts(message, bytes_max)?)
 }
 
-/// Appends the headers that an AMQP message has for Fila's consumers: the bytes of a [`Headers`].
+/// Appends an AMQP message's Fila headers: the bytes of a [`Headers`].
 ///
 /// # Errors
-/// Those of [`amqp_texts`].
+/// Same as [`amqp_texts`].
 pub fn write_fila_headers_of_amqp(
     out: &mut Vec<u8>,
     properties: &amqp::Properties<'_>,
@@ -137,7 +135,7 @@ pub fn write_fila_headers_of_amqp(
 
 fn write_pairs(out: &mut Vec<u8>, pairs: &[TextPair<'_>]) -> Result<(), MapError> {
     let start = out.len();
-    // One header that Fila has no place for must not cost a message all the others.
+    // Skip oversized headers instead of losing all of them.
     let max = usize::from(u16::MAX);
     let pairs = pairs.iter().map(|(name, value)| (name, value));
     let fitting = pairs.filter(|(name, value)| name.len().max(value.len()) <= max);
@@ -149,10 +147,10 @@ fn write_pairs(out: &mut Vec<u8>, pairs: &[TextPair<'_>]) -> Result<(), MapError
     Ok(written?)
 }
 
-/// Headers of Fila in the making.
+/// Collects Fila headers within a size limit.
 struct Pairs<'a> {
     pairs: Vec<TextPair<'a>>,
-    /// Of all names and values.
+    /// The total size of all names and values.
     bytes: usize,
     limit: Limit,
 }
@@ -190,7 +188,7 @@ impl<'a> Pairs<'a> {
     }
 }
 
-/// The properties as texts, headers aside. What is there but empty or 0 stays there.
+/// The properties other than headers, as strings. Empty and zero values are kept.
 fn property_texts<'a>(values: &PropertyValues<'a>) -> [(&'static str, Option<Cow<'a, str>>); 13] {
     let text = |value: Option<ShortStr<'a>>| value.map(|value| bytes_text(value.as_bytes()));
     let number = |value: Option<u64>| value.map(|value| value.to_string().into());

@@ -1,10 +1,10 @@
-//! The table of commands beside that of the specification.
+//! Compares the command table with the specification.
 
 use serde_json::{Value, json};
 use tanda_wire::amaquet::command::{COMMANDS, Spec, ValueType, write_commands};
 use tanda_wire::amaquet::json::Writer;
 
-/// Command, its arguments (`?` = may be left out), fields of its result, permission and on what.
+/// Command, arguments (`?` = optional), result fields, and the permission with its targets.
 const TABLE: &[(&str, &str, &str, &str)] = &[
     ("server.ping", "", "pong", "-"),
     (

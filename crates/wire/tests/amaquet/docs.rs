@@ -1,4 +1,4 @@
-//! The page of the documentation is what the table says.
+//! The generated documentation page matches the command table.
 
 use tanda_wire::amaquet::command::document;
 

@@ -1,4 +1,4 @@
-//! Frames cut, changed and made at random.
+//! Truncated, corrupted and random frames.
 
 use proptest::prelude::*;
 use tanda_wire::amaquet::envelope::{Answer, Failure, read, write_failure, write_result};
@@ -38,7 +38,7 @@ fn a_frame_cut_at_every_byte_asks_for_what_it_lacks() {
             let error = header.cut_off(end - HEADER_BYTES);
             assert_eq!(error.code(), Some(ErrorCode::BadFrame));
             let text = format!(
-                "the frame was cut off: {} of 25 bytes of its payload came",
+                "the frame was cut off: {} of 25 bytes of its payload arrived",
                 end - HEADER_BYTES
             );
             assert_eq!(error.to_string(), text);
@@ -95,7 +95,7 @@ fn messages_of_refused_frames() {
     let error = split_frame(b"GET / HTTP", Sender::Client, MAX).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "a frame starts with \"GET \" in place of \"AMQT\": this is no Amaquet"
+        "a frame starts with \"GET \" in place of \"AMQT\": this is not Amaquet"
     );
     assert!(matches!(
         error.fault,

@@ -1,4 +1,4 @@
-//! JSON beside a library that builds values.
+//! Compares the JSON codec with `serde_json`.
 
 use proptest::prelude::*;
 use serde_json::Value;
@@ -8,7 +8,7 @@ fn problem(text: &str) -> String {
     Json::parse(text.as_bytes()).unwrap_err().to_string()
 }
 
-/// The same value, by walking over the text.
+/// Rebuilds the value by iterating over the text.
 fn walked(json: Json<'_>) -> Value {
     match json.kind() {
         JsonKind::Null => Value::Null,
@@ -58,7 +58,7 @@ fn any_json() -> impl Strategy<Value = Value> {
         any::<bool>().prop_map(Value::from),
         any::<u64>().prop_map(Value::from),
         any::<i64>().prop_map(Value::from),
-        // The other reader is not exact in the last digit of long fractions.
+        // `serde_json` is inexact in the last digit of long fractions.
         any::<i32>().prop_map(|it| Value::from(f64::from(it) / 8.0)),
         any::<String>().prop_map(Value::from),
         "[\"\\\\/\u{0}-\u{20}a\u{e9}\u{1F600}]{0,8}".prop_map(Value::from),
@@ -101,7 +101,7 @@ proptest! {
         match (ours, theirs) {
             (Ok(ours), Ok(theirs)) => prop_assert_eq!(ours, theirs),
             (Err(_), Err(_)) => {}
-            // It rounds numbers that do not fit, here they are refused.
+            // `serde_json` rounds out-of-range numbers; this codec rejects them.
             (Err(error), Ok(_)) => prop_assert!(error.to_string().contains("does not fit")),
             (Ok(ours), Err(error)) => prop_assert!(false, "{ours} {error}"),
         }
@@ -116,24 +116,21 @@ fn refused_texts_are_told() {
         ("", "the JSON ends too early, at byte 0"),
         ("  ", "the JSON ends too early, at byte 2"),
         ("{\"a\"", "the JSON ends too early, at byte 4"),
-        ("[1 2]", "\"2\" at byte 3 is not what JSON has there"),
-        ("[1,]", "\"]\" at byte 3 is not what JSON has there"),
-        ("{\"a\":1,}", "\"}\" at byte 7 is not what JSON has there"),
-        ("{a:1}", "\"a\" at byte 1 is not what JSON has there"),
-        ("[1}", "\"}\" at byte 2 is not what JSON has there"),
+        ("[1 2]", "\"2\" at byte 3 is unexpected"),
+        ("[1,]", "\"]\" at byte 3 is unexpected"),
+        ("{\"a\":1,}", "\"}\" at byte 7 is unexpected"),
+        ("{a:1}", "\"a\" at byte 1 is unexpected"),
+        ("[1}", "\"}\" at byte 2 is unexpected"),
         ("nul", "the JSON ends too early, at byte 3"),
-        ("1 1", "\"1\" at byte 2 is not what JSON has there"),
-        ("+1", "\"+\" at byte 0 is not what JSON has there"),
-        ("00", "\"0\" at byte 1 is not what JSON has there"),
+        ("1 1", "\"1\" at byte 2 is unexpected"),
+        ("+1", "\"+\" at byte 0 is unexpected"),
+        ("00", "\"0\" at byte 1 is unexpected"),
         ("1.", "the JSON ends too early, at byte 2"),
-        (
-            "\"\u{1}\"",
-            "\"\\x01\" at byte 1 is not what JSON has there",
-        ),
-        ("\"\\x\"", "an escape that JSON does not have at byte 1"),
-        ("\"\\ud800\"", "half of a surrogate pair at byte 1"),
-        ("\"\\ud800\\u0041\"", "half of a surrogate pair at byte 1"),
-        ("\"\\udc00\"", "half of a surrogate pair at byte 1"),
+        ("\"\u{1}\"", "\"\\x01\" at byte 1 is unexpected"),
+        ("\"\\x\"", "an invalid escape at byte 1"),
+        ("\"\\ud800\"", "an unpaired surrogate at byte 1"),
+        ("\"\\ud800\\u0041\"", "an unpaired surrogate at byte 1"),
+        ("\"\\udc00\"", "an unpaired surrogate at byte 1"),
         (
             "18446744073709551616",
             "the number at byte 0 does not fit (integers have 64 bits, others are doubles)",
@@ -142,10 +139,7 @@ fn refused_texts_are_told() {
             "[1e999]",
             "the number at byte 1 does not fit (integers have 64 bits, others are doubles)",
         ),
-        (
-            &deep,
-            "more than 128 arrays and objects inside each other at byte 128",
-        ),
+        (&deep, "more than 128 nested arrays and objects at byte 128"),
         (&long, "the number at byte 0 is longer than 512 bytes"),
     ] {
         assert_eq!(problem(text), told, "{text}");

@@ -1,4 +1,4 @@
-//! Payloads: what stands for one, and what is given back.
+//! Parsing and writing payloads.
 
 use proptest::prelude::*;
 use tanda_wire::amaquet::json::{Json, Writer};
@@ -69,8 +69,8 @@ fn types_that_do_not_fit_are_told() {
         ),
         (
             r#"{"type":"bytes","data":"AP8"}"#,
-            "data of type \"bytes\": 3 characters of base64 are no multiple of 4 \
-             (padding is wanted)",
+            "data of type \"bytes\": 3 characters of base64 are not a multiple of 4 (padding \
+             is required)",
         ),
     ] {
         assert_eq!(parsed(text).unwrap_err().to_string(), told, "{text}");

@@ -1,4 +1,4 @@
-//! Requests: what is read, and what is said of those that make no sense.
+//! Parsing requests, and the errors for invalid ones.
 
 use std::borrow::Cow;
 
@@ -15,7 +15,7 @@ fn refused(request: &str) -> String {
     error.to_string()
 }
 
-/// A value of a type.
+/// A valid value of this type.
 fn good(name: &str, of: ValueType) -> Value {
     match (name, of) {
         ("side", _) => json!("front"),
@@ -32,7 +32,7 @@ fn good(name: &str, of: ValueType) -> Value {
     }
 }
 
-/// A value of another type, and what is said of it; any value is a payload.
+/// A value of the wrong type, and the expected error. Every value is a valid payload.
 fn bad(of: ValueType) -> Option<(Value, &'static str)> {
     Some(match of {
         ValueType::Payload => return None,
@@ -44,7 +44,7 @@ fn bad(of: ValueType) -> Option<(Value, &'static str)> {
         ),
         ValueType::U64 => (
             json!(-1),
-            "is a number, -1; it must be an integer of 64 bits that is not below zero",
+            "is a number, -1; it must be an unsigned 64-bit integer",
         ),
         ValueType::Number => (
             json!("1"),
@@ -57,7 +57,7 @@ fn bad(of: ValueType) -> Option<(Value, &'static str)> {
     })
 }
 
-/// A request with all arguments that must be there.
+/// A request with all required arguments.
 fn request(name: &str) -> Map<String, Value> {
     let spec = COMMANDS.iter().find(|it| it.name == name).unwrap();
     let required = spec.arguments.iter().filter(|it| it.required);
@@ -128,11 +128,11 @@ fn unknown_fields_do_not_change_a_command() {
     }
 }
 
-/// Requests that make no sense, and what is said of them.
+/// Invalid requests and their error messages.
 const REFUSED: &[(&str, &str)] = &[
     (
         "",
-        "the payload is no JSON: the JSON ends too early, at byte 0",
+        "the payload is not valid JSON: the JSON ends too early, at byte 0",
     ),
     ("[]", "the payload is an array, not an object"),
     ("{}", "command is missing; it must be a string"),
@@ -174,8 +174,8 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         r#"{"command":"counter.set","key":"k","value":18446744073709551616}"#,
-        "the payload is no JSON: the number at byte 43 does not fit \
-         (integers have 64 bits, others are doubles)",
+        "the payload is not valid JSON: the number at byte 43 does not fit (integers have 64 \
+         bits, others are doubles)",
     ),
     (
         r#"{"command":"ranking.add","key":"k","member":"m","score":9007199254740993}"#,
@@ -184,12 +184,12 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         r#"{"command":"value.set","key":"k","value":{"type":"text","data":1}}"#,
-        "value is no payload: data of type \"text\" is a number, not a string",
+        "value is not a valid payload: data of type \"text\" is a number, not a string",
     ),
     (
         r#"{"command":"list.push","key":"k","values":[1,{"type":"bytes","data":"?"}]}"#,
-        "values[1] is no payload: data of type \"bytes\": \
-         1 characters of base64 are no multiple of 4 (padding is wanted)",
+        "values[1] is not a valid payload: data of type \"bytes\": 1 characters of base64 are \
+         not a multiple of 4 (padding is required)",
     ),
     (
         r#"{"command":"value.get_many","keys":["a",1]}"#,
@@ -213,23 +213,22 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         r#"{"command":"ranking.range","key":"k"}"#,
-        "start is missing, and so are min and max; \
-         it must be there with stop, or min with max, and not both",
+        "start is missing, and so are min and max; it must be given with stop, or replaced by \
+         min and max",
     ),
     (
         r#"{"command":"ranking.range","key":"k","start":0}"#,
-        "start is only half of start and stop; \
-         it must be there with stop, or min with max, and not both",
+        "start is missing or has no stop; it must be given with stop, or replaced by min and max",
     ),
     (
         r#"{"command":"ranking.range","key":"k","max":0}"#,
-        "start is missing, with half of min and max; \
-         it must be there with stop, or min with max, and not both",
+        "start is missing, and only one of min and max is given; it must be given with stop, \
+         or replaced by min and max",
     ),
     (
         r#"{"command":"ranking.range","key":"k","start":0,"stop":1,"min":0}"#,
-        "start is together with min and max; \
-         it must be there with stop, or min with max, and not both",
+        "start is combined with min or max; it must be given with stop, or replaced by min and \
+         max",
     ),
 ];
 

@@ -98,7 +98,7 @@ fn frames_are_written_as_they_are() {
     }
 }
 
-/// What a server does about bytes after which nothing comes.
+/// The frame error for this input followed by end of stream.
 fn refusal(bytes: &[u8], sender: Sender) -> Option<FrameError> {
     match split_frame(bytes, sender, PAYLOAD_BYTES_DEFAULT) {
         Err(error) => Some(error),

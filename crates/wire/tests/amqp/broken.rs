@@ -1,4 +1,4 @@
-//! Payloads that break the layout: refused, with the place at fault, and never a panic.
+//! Malformed payloads are rejected at the right offset, without panicking.
 
 use tanda_wire::amqp::{Array, ContentHeader, Method, MethodError, MethodId, Properties, Table};
 use tanda_wire::cursor::DecodeErrorKind;
@@ -142,7 +142,7 @@ fn a_table_cut_anywhere_is_refused_unless_an_entry_ends_there() {
     }
 }
 
-/// Entries of tables in tables, `levels` in all, the innermost holding nothing.
+/// Nested tables, `levels` deep, with the innermost empty.
 fn nested(levels: usize, tag: u8) -> Vec<u8> {
     let mut inner = Vec::new();
     for _ in 1..levels {
@@ -220,12 +220,12 @@ fn errors_say_what_and_where() {
     };
     assert_eq!(
         table("01615500"),
-        "tag of a field value at offset 2 is 0x55: no layout has this tag"
+        "tag of a field value at offset 2 is 0x55: unknown tag"
     );
     let error = Properties::decode(&[0x10, 1, 0x40, 0, 2]).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "property flags at offset 2 are 0x4000: some name no value"
+        "property flags at offset 2 are 0x4000: unknown flags are set"
     );
     assert_eq!(MethodId::NONE.to_string(), "(0,0)");
     assert_eq!(MethodId::new(60, 40).to_string(), "basic.publish (60,40)");

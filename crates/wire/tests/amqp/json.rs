@@ -1,4 +1,4 @@
-//! Between the values of the codec and the JSON of the published frames.
+//! Converts between codec values and the JSON of the test vectors.
 
 use serde_json::{Map, Value as J, json};
 use tanda_wire::amqp::{
@@ -131,7 +131,7 @@ fn write_items(writer: &mut ArrayWriter<'_>, items: &J) {
     }
 }
 
-/// The other spelling of a 64-bit number, which a writer can only copy.
+/// The alternative tag `L` for 64-bit integers, which a writer can only copy.
 fn spelled_l(value: &J) -> Vec<u8> {
     let mut raw = vec![b'L'];
     raw.extend_from_slice(&value.as_i64().unwrap().to_be_bytes());

@@ -1,4 +1,4 @@
-//! Every method by name: its arguments as JSON, and a method made from JSON.
+//! Converts every method to and from JSON.
 
 use serde_json::{Map, Value as J};
 use tanda_wire::amqp::encode::write_method;
@@ -20,8 +20,7 @@ macro_rules! registry {
             J::Object(object)
         }
 
-        /// The method of these numbers with these arguments, and the frame that
-        /// `write_method` makes of its struct.
+        /// Builds the method with this id and arguments, and its frame from `write_method`.
         pub(crate) fn method_from_json(
             id: MethodId,
             channel: u16,
@@ -40,7 +39,7 @@ macro_rules! registry {
     };
 }
 
-/// What `make` makes, when these are its numbers.
+/// Calls `make` if `id` is the id of `M`.
 fn make_if<'v, M: Arguments<'v> + Into<Method<'v>>>(
     id: MethodId,
     channel: u16,

@@ -1,4 +1,4 @@
-//! Properties: every combination of flags, and edits that leave the others as they came.
+//! Properties: every combination of flags, and edits that preserve other properties.
 
 use proptest::collection::vec;
 use proptest::prelude::*;

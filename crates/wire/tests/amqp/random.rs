@@ -131,7 +131,7 @@ proptest! {
     }
 }
 
-/// Whatever one byte becomes, decoding ends, and what it accepts it can encode and read again.
+/// After any single-byte change, decoding terminates, and accepted input round-trips.
 #[test]
 fn any_one_byte_may_change() {
     let mut accepted = 0;

@@ -1,4 +1,4 @@
-//! The reply codes of the specification's XML, with what they end.
+//! The reply codes of the specification's XML, with their scopes.
 
 use tanda_wire::amqp::{ReplyCode, Scope};
 

@@ -1,4 +1,4 @@
-//! Field tables: what is written reads back, what is copied is the same bytes.
+//! Field tables round-trip, and copies are byte-identical.
 
 use proptest::prelude::*;
 use tanda_wire::amqp::{Edit, LongStr, ShortStr, Table, TableWriter, Value};

@@ -1,4 +1,4 @@
-//! Frames that break the layout: refused, with the place at fault, and never a panic.
+//! Malformed frames are rejected at the right offset, without panicking.
 
 use tanda_wire::cursor::DecodeErrorKind;
 use tanda_wire::fila::control::Handshake;
@@ -47,7 +47,7 @@ fn bytes_after_the_last_field_are_ignored() {
     }
 }
 
-/// Whatever one byte becomes, decoding ends, and what it accepts it can encode and read again.
+/// After any single-byte change, decoding terminates, and accepted input round-trips.
 #[test]
 fn any_one_byte_may_change() {
     for vector in vectors() {

@@ -1,4 +1,4 @@
-//! Cutting bodies into frames and joining them again.
+//! Splitting bodies into frames and reassembling them.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! Between the structs of the codec and the JSON of the published frames.
+//! Converts between codec structs and the JSON of the test vectors.
 
 use serde_json::{Map, Value, json};
 use tanda_wire::fila::Headers;

@@ -1,4 +1,4 @@
-//! Arbitrary values there and back, and values that do not fit their prefix.
+//! Round trips of arbitrary values, and values too long for their prefix.
 
 use proptest::collection::vec;
 use proptest::option;
@@ -232,7 +232,7 @@ fn a_value_that_does_not_fit_leaves_no_trace() {
     writer.finish();
     assert_eq!(EnqueueBatch::decode_header(&out[3..]).unwrap().count(), 1);
     assert_eq!(out.len(), 3 + 4 + 3 + 2 + 4 + 4);
-    // One byte less is the longest there is.
+    // One byte less is the maximum length.
     let longest = &long[1..];
     let mut body = Vec::new();
     DeleteQueue { queue: longest }.encode(&mut body).unwrap();

@@ -38,12 +38,12 @@ fn check(op: Op, header: &[u8]) {
         props.fields().encode(&mut again);
         assert_eq!(Props::decode(&again).unwrap().fields(), props.fields());
     }
-    // Bytes that nobody checked: entries end, nothing else happens.
+    // With unvalidated bytes, iteration ends without panicking.
     let unchecked = RawMap::from_checked(header);
     assert!(unchecked.iter().count() <= header.len());
     let fields = Props::from_checked(header).fields();
     assert!(fields.kind.len() <= header.len());
-    // What a whole decode finds, a peek finds too.
+    // `peek_uint` agrees with a full decode.
     if let Ok(reply) = OkReply::decode(header) {
         assert_eq!(peek_uint(header, "rid").unwrap_or(0), reply.rid);
     }

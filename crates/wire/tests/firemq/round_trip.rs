@@ -1,4 +1,4 @@
-//! Headers of every op with any values: what is written reads back the same, and shortly.
+//! Headers of every op round-trip with arbitrary values and are encoded compactly.
 
 use proptest::prelude::*;
 use tanda_wire::firemq::consume::{
@@ -366,7 +366,7 @@ proptest! {
         for header in to_server(&d, &props) {
             let mut out = Vec::new();
             header.encode(&mut out);
-            // No bytes at all are an empty map; some bytes of a map never are one.
+            // Empty input is an empty map; a truncated map is never valid.
             for cut in 1..out.len().min(400) {
                 prop_assert!(ToServer::decode(header.op(), &out[..cut]).is_err());
             }

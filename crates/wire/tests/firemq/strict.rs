@@ -63,7 +63,7 @@ fn nil_is_absent_and_the_last_counts() {
     twice[0] = 0x82;
     twice.extend_from_slice(&[0xa3, b't', b'a', b'g', 0xc0]);
     assert_eq!(Ack::decode(&twice).unwrap(), Ack::default());
-    // props of nil are no properties, and nil in them is an absent one.
+    // Nil `props` means no properties, and a nil property is absent.
     let publish = Publish::decode(&[0x81, 0xa5, b'p', b'r', b'o', b'p', b's', 0xc0]).unwrap();
     assert!(publish.props.is_empty());
     let props = Props::decode(&[0x81, 0xa4, b't', b'y', b'p', b'e', 0xc0]).unwrap();
@@ -88,7 +88,7 @@ fn depth_is_bounded() {
     let error = RawMap::decode(&arrays_in_a_map(DEPTH_MAX)).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "header: more than 64 arrays and maps inside each other at offset 67"
+        "header: more than 64 nested arrays and maps at offset 67"
     );
     // In a header the same map is as deep; the header itself does not count.
     let mut publish = vec![0x81, 0xa7];
@@ -99,7 +99,7 @@ fn depth_is_bounded() {
     publish.truncate(at);
     publish.extend_from_slice(&arrays_in_a_map(DEPTH_MAX));
     assert!(Publish::decode(&publish).is_err());
-    // Bounded also where nobody looks.
+    // The limit also applies inside unknown fields.
     let mut unknown = vec![0x81, 0xa1, b'x'];
     unknown.extend(std::iter::repeat_n(0x91, 100_000));
     unknown.push(0xc0);

@@ -1,4 +1,4 @@
-//! Any headers: what has a place on both sides comes back, and nothing panics or passes its limit.
+//! Arbitrary headers: shared types round-trip, and no conversion panics or exceeds its limit.
 
 use proptest::prelude::*;
 use tanda_wire::amqp::{self, Table};
@@ -139,7 +139,7 @@ proptest! {
         out.clear();
         if write_fila_headers_of_fire(&mut out, &message, bytes_max).is_ok() {
             let headers = Headers::decode(&out).unwrap();
-            // Two lengths of each header, and their count, come on top.
+            // The encoding adds a count, and two length prefixes per header.
             prop_assert!(out.len() <= bytes_max + 2 + 4 * headers.len());
         }
     }

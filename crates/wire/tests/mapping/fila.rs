@@ -1,4 +1,4 @@
-//! Headers of Fila from and to the others.
+//! Conversions to and from Fila headers.
 
 use serde_json::json;
 use tanda_wire::amqp::{
@@ -86,7 +86,7 @@ fn properties_come_first_under_their_names() {
         Some("guest")
     );
 
-    // The same message of AMQP has the same headers.
+    // The equivalent AMQP message has the same headers.
     let short = ShortStr::clip;
     let mut entries = Vec::new();
     TableWriter::new(&mut entries).value(short("amqp.user_id"), &Amqp::text("root"));
@@ -254,7 +254,7 @@ fn what_does_not_fit_is_refused() {
     assert_eq!(refused, Err(MapError::TooLarge { bytes_max: 1000 }));
     assert_eq!(out, b"before");
 
-    // 40 numbers of one byte here are more than 100 letters of JSON.
+    // 40 one-byte numbers become more than 100 characters of JSON.
     let mut headers = Vec::new();
     let mut map = MapWriter::begin(&mut headers);
     let mut items = ArrayWriter::begin(map.key("h"));

@@ -1,4 +1,4 @@
-//! What values, headers and properties become at the doors of other protocols.
+//! Conversion of values, headers and properties between protocols.
 
 #[cfg(test)]
 mod any;
@@ -9,6 +9,6 @@ mod properties;
 #[cfg(test)]
 mod values;
 
-/// More than any result here.
+/// A limit that no result in these tests reaches.
 #[cfg(test)]
 const PLENTY: usize = 1 << 20;

@@ -1,4 +1,4 @@
-//! Properties of FireMQ and AMQP as each other.
+//! Conversion of properties between FireMQ and AMQP.
 
 use proptest::prelude::*;
 use tanda_wire::amqp::{self, PropertyValues, ShortStr};
@@ -103,7 +103,7 @@ fn what_has_no_place() {
         };
         assert_eq!(to_fire(&values), [0x80], "{expiration}");
     }
-    // Two binary ids stay two ids.
+    // Distinct binary ids stay distinct.
     let id = |bytes| {
         let values = PropertyValues {
             correlation_id: Some(ShortStr::new(bytes).unwrap()),
@@ -116,7 +116,7 @@ fn what_has_no_place() {
     assert_eq!(first, "/wA=");
     assert_ne!(id(b"\xff\x01"), id(b"\xff\x00"));
 
-    // A name that does not fit is left out, not cut.
+    // An oversized value is omitted, not truncated.
     let (long, longest) = ("r".repeat(256), "m".repeat(255));
     let props = fire_bytes(&Properties {
         reply_to: &long,

@@ -183,7 +183,7 @@ fn keys() {
     ];
     assert_eq!(keys, expected);
 
-    // A key that does not fit is left out, and of a repeated one the last is kept.
+    // An oversized key is omitted, and the last duplicate wins.
     let (long, longest) = ("k".repeat(256), "k".repeat(255));
     let mut map = Vec::new();
     let mut writer = MapWriter::begin(&mut map);
@@ -198,7 +198,7 @@ fn keys() {
         .value(ShortStr::clip("twice"), &Amqp::I64(2));
     assert_eq!(to_amqp(&map), expected);
 
-    // Of a table the first is kept; a key that is no text becomes base64.
+    // In a table the first duplicate wins, and a key that is not UTF-8 becomes base64.
     let mut entries = Vec::new();
     TableWriter::new(&mut entries)
         .value(ShortStr::clip("twice"), &Amqp::I64(1))
@@ -214,7 +214,7 @@ fn keys() {
 
 #[test]
 fn limits_hold_and_leave_nothing() {
-    // An array of 100 small numbers takes 102 bytes here and 900 there.
+    // An array of 100 small numbers takes 102 bytes in FireMQ and 900 in AMQP.
     let mut map = Vec::new();
     let mut writer = MapWriter::begin(&mut map);
     let mut items = ArrayWriter::begin(writer.key("v"));
@@ -240,7 +240,7 @@ fn limits_hold_and_leave_nothing() {
         let refused = write_fire_map(&mut out, table, bytes_max);
         assert_eq!(refused, Err(MapError::TooLarge { bytes_max }));
     }
-    // A table that breaks off inside, and one whose second entry has no such type.
+    // A truncated table, and one whose second entry has an unknown type.
     for cut in [entries.len() - 1, 3] {
         let broken = Table::new(&entries[..cut]).unwrap();
         let refused = write_fire_map(&mut out, broken, PLENTY);
@@ -249,7 +249,7 @@ fn limits_hold_and_leave_nothing() {
     assert_eq!(out, b"before");
 }
 
-/// The deepest that either side reads is carried by the other.
+/// The maximum nesting depth of either protocol converts to the other.
 #[test]
 fn depth() {
     let mut map = vec![0x81, 0xa1, b'a'];

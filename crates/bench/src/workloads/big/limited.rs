@@ -1,4 +1,4 @@
-//! A backlog of many times the memory limit: stored, there after a kill, drained in order.
+//! Stores a backlog many times the memory limit, kills the server and drains it in order.
 
 use super::{BATCH, READING, drain, store};
 use crate::error::BenchError;
@@ -9,7 +9,7 @@ use crate::peers::consumer::{Payloads, Reading};
 use crate::process::Process;
 use crate::report::CaseResult;
 
-/// Times the backlog of the scale.
+/// Multiple of the scale's backlog.
 const FACTOR: u64 = 20;
 const PAYLOAD_BYTES: usize = 1024;
 const LIMIT: &str = "512MiB";

@@ -1,4 +1,4 @@
-//! A few messages that stay, among very many that come and go: what they keep of the disk.
+//! The disk space pinned by a few old messages among many that are consumed.
 
 use std::thread;
 use std::time::Duration;
@@ -15,14 +15,14 @@ use crate::report::CaseResult;
 use crate::server::Server;
 use crate::tally::Limits;
 
-/// Times the backlog of the scale that come and go.
+/// Consumed messages, as a multiple of the scale's backlog.
 const FACTOR: u64 = 4;
 const PAYLOAD_BYTES: usize = 1024;
-/// Old messages: one before each part of those that come and go.
+/// Old messages, each stored before one part of the consumed ones.
 const OLD: u64 = 40;
 /// Messages sent and not yet acked.
 const LAG_MAX: u64 = 20_000;
-/// For what the broker does when it has nothing else to do.
+/// Time for the broker's idle maintenance.
 const REST: Duration = Duration::from_secs(5);
 
 pub(super) fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
@@ -57,7 +57,7 @@ pub(super) fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> 
     Ok(vec![result])
 }
 
-/// Messages come and go.
+/// Publishes and consumes `count` messages.
 fn pass(lab: &Lab, server: &Server, shape: &Shape<'_>, count: u64) -> Result<(), BenchError> {
     let limits = Limits {
         sent_max: count,

@@ -1,4 +1,4 @@
-//! A start after a kill with a large backlog: when it is ready, and when messages come.
+//! Restart after a kill with a large backlog: time until ready and until the first delivery.
 
 use std::time::Instant;
 
@@ -14,7 +14,7 @@ use crate::report::CaseResult;
 use crate::server::Server;
 use crate::tally::Limits;
 
-/// Times the backlog of the scale.
+/// Multiple of the scale's backlog.
 const FACTOR: u64 = 10;
 const PAYLOAD_BYTES: usize = 100;
 /// Messages of the other queue.

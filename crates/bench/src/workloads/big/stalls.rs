@@ -1,5 +1,4 @@
-//! Latency at a fixed rate while snapshots and copying of old messages go on, against the same
-//! load without them.
+//! Fixed-rate latency with and without concurrent snapshots and copying of old messages.
 
 use std::time::{Duration, Instant};
 
@@ -14,20 +13,20 @@ use crate::report::{CaseResult, median};
 use crate::server::Server;
 use crate::tally::{Latencies, Limits};
 
-/// A snapshot each time the log grew by this much, against never.
+/// Snapshot intervals: frequent, and effectively never.
 const OFTEN: &str = "16MiB";
 const NEVER: &str = "1TiB";
-/// Messages that stay: each has a key of its own, so none of them is paged out and every snapshot
-/// holds them all. They come while others pass, so every segment has some.
+/// Rate of unconsumed messages. Each has its own key, so none is paged out and every snapshot holds
+/// them all. They are interleaved with consumed ones, so every segment has some.
 const STAYING_PER_SECOND: u32 = 20_000;
 /// Messages whose latency is measured, per second.
 const RATE: u32 = 5_000;
 const PAYLOAD_BYTES: usize = 100;
 const PASSING_BYTES: usize = 8 << 10;
 const PASSING_PER_SECOND: u32 = 4_000;
-/// Messages that wait before it begins, each with its own key.
+/// Messages stored beforehand, each with its own key.
 const KEYS: u64 = 200_000;
-/// Before the first message is due.
+/// Delay before the first message is due.
 const HEAD_START: Duration = Duration::from_millis(20);
 
 pub(super) fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {

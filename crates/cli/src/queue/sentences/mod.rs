@@ -1,4 +1,5 @@
-//! The explanation of the HTTP door in sentences: what waits, for what, and what to do.
+//! Turns the HTTP API's explanation of a queue into sentences: what is waiting, why, and what to
+//! do.
 
 use tanda_api::explain::{Explanation, Location};
 use tanda_client::{MessageId, admin::ThrottleStats};
@@ -12,8 +13,8 @@ use crate::{
 mod places;
 mod waiting;
 
-/// The sentences about a queue, or about one message of it. `throttles` are those of the queue, as
-/// far as they may be known.
+/// Describes a queue or one of its messages. `throttles` holds the queue's throttles that the
+/// caller may read.
 pub(super) fn of(
     answer: &Explanation,
     throttles: &[ThrottleStats],
@@ -74,7 +75,7 @@ impl View<'_> {
         sentences
     }
 
-    /// Dead letters that wait for their target queues, or never reached them.
+    /// Describes dead letters that are waiting for their target queues or were dropped.
     fn dead_letters(&self) -> Vec<String> {
         let mut sentences = Vec::new();
         let waiting = self.answer.counts.dead_letters_waiting;
@@ -89,7 +90,8 @@ impl View<'_> {
         let dropped = self.answer.counts.dead_letters_dropped;
         if dropped > 0 {
             sentences.push(format!(
-                "The queue has dropped {} since the broker started; the broker's log says why.",
+                "The queue has dropped {} since the broker started; see the broker's log for \
+                 the reason.",
                 counted(dropped, "dead letter")
             ));
         }
@@ -121,7 +123,7 @@ impl View<'_> {
         )
     }
 
-    /// How many messages wait for what, without what none waits for.
+    /// The message count for each waiting state, omitting empty ones.
     fn kinds(&self, ready: u64) -> String {
         let mut kinds = vec![format!("{} ready", grouped(ready))];
         let counts = &self.answer.counts;
@@ -131,7 +133,7 @@ impl View<'_> {
             (counts.behind, "behind others of their ordering group"),
             (counts.unclassified, "parked"),
             (counts.stopped, "behind a parked one"),
-            (counts.dead_lettering, "on their way to another queue"),
+            (counts.dead_lettering, "being dead-lettered"),
         ];
         for (number, words) in others {
             if number > 0 {
@@ -141,7 +143,7 @@ impl View<'_> {
         kinds.join(", ")
     }
 
-    /// Why ready messages go or do not.
+    /// Explains whether ready messages are being delivered, and if not, why.
     fn delivery(&self) -> Vec<String> {
         let consumers = u64::from(self.answer.counts.active_consumers);
         let ready = u64::from(self.answer.consumers_ready);
@@ -149,7 +151,7 @@ impl View<'_> {
         let full = u64::from(self.answer.consumers_with_full_buffer);
         if consumers == 0 {
             return vec![format!(
-                "Nothing moves because no consumer is connected: start one, for example \
+                "Nothing is delivered because no consumer is connected: start one, for example \
                  `tanda consume {} --ack`.",
                 self.name()
             )];
@@ -157,7 +159,7 @@ impl View<'_> {
         let who = counted(consumers, "consumer");
         if ready > 0 {
             return vec![format!(
-                "It is being delivered: {who}, {} with room for more.",
+                "It is being delivered: {who}, {} able to accept more.",
                 grouped(ready)
             )];
         }
@@ -169,14 +171,14 @@ impl View<'_> {
                 format!("{} without credit", grouped(without_credit))
             };
             sentences.push(format!(
-                "{who}, {how_many}: they hold as many messages as they asked for. They must settle \
-                 some, or ask for more (a larger prefetch); or start more consumers."
+                "{who}, {how_many}: they have reached their prefetch limit. Settle some \
+                 messages, raise the prefetch, or start more consumers."
             ));
         }
         if full > 0 {
             sentences.push(format!(
-                "{who}, {} too slow in reading: their connection's buffer is full. \
-                 Deliveries go on when they read.",
+                "{who}, {} reading too slowly: their connection's buffer is full. Deliveries \
+                 resume when they catch up.",
                 grouped(full)
             ));
         }

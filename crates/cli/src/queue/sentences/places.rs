@@ -1,4 +1,4 @@
-//! Where one message is, in sentences.
+//! Describes the state of one message.
 
 use tanda_api::explain::{Leased, Location, Parked, Ready};
 
@@ -9,11 +9,12 @@ use crate::{
 };
 
 impl View<'_> {
-    /// The sentences about a message at a place; `who` names it.
+    /// Describes a message's state. `subject` is how the sentences refer to the message.
     pub(super) fn message(&self, who: &str, place: &Location) -> Vec<String> {
         let sentence = match place {
             Location::Unknown => format!(
-                "{who} is not in queue {}: it was acknowledged or purged, or never was here.",
+                "{who} is not in queue {}: it was acknowledged or purged, or was never in this \
+                 queue.",
                 self.name()
             ),
             Location::Ready(fields) => ready(who, fields),
@@ -33,26 +34,25 @@ impl View<'_> {
             Location::Leased(fields) => self.leased(who, fields),
             Location::Parked(fields) => self.parked(who, fields),
             Location::Deciding { attempts } => format!(
-                "{who} failed {}, and the on_failure script of the queue is deciding what becomes \
-                 of it.",
+                "{who} failed {}, and the queue's on_failure script is deciding how to handle it.",
                 counted(u64::from(*attempts), "time")
             ),
             Location::Redriving => format!(
-                "{who} is on its way back to its queue: the on_enqueue script is classifying it."
+                "{who} is being redriven to its queue: the on_enqueue script is classifying it."
             ),
             Location::DeadLettering { reason } => format!(
-                "{who} is a dead letter ({reason}) on its way to the exchange for dead letters of \
-                 the queue: it waits until it can be read and its target queues accept it.",
+                "{who} is being dead-lettered ({reason}) to the queue's dead-letter exchange: \
+                 it waits until it can be read and its target queues accept it.",
                 reason = printable(reason.as_bytes())
             ),
             Location::DeadLettered { queue } => format!(
-                "{who} failed as often as the queue allows and is in {queue}: `tanda redrive \
-                 {queue}` moves dead letters back.",
+                "{who} used all its attempts and is in {queue}: `tanda redrive {queue}` moves \
+                 dead letters back.",
                 queue = printable(queue.as_bytes())
             ),
             Location::Other { name } => {
                 let other = printable(name.as_bytes());
-                format!("{who} is at a place that this version does not know: {other}.")
+                format!("{who} is in a state that this version does not know: {other}.")
             }
         };
         vec![sentence]
@@ -61,8 +61,8 @@ impl View<'_> {
     fn behind(&self, who: &str, head: &str, place: &Location) -> Vec<String> {
         let head = printable(head.as_bytes());
         let sentence = format!(
-            "{who} waits behind message {head} of its ordering group: it goes after that one is \
-             acknowledged or dead-lettered."
+            "{who} waits behind message {head} of its ordering group: it is delivered after \
+             that one is acknowledged or dead-lettered."
         );
         self.and_then(sentence, &head, place)
     }
@@ -70,13 +70,13 @@ impl View<'_> {
     fn stopped(&self, who: &str, first: &str, place: &Location) -> Vec<String> {
         let first = printable(first.as_bytes());
         let sentence = format!(
-            "{who} waits behind message {first}, which the on_enqueue script has not classified: \
-             its place in the order is not known, so nothing after it may go."
+            "{who} waits behind message {first}, which the on_enqueue script has not \
+             classified: its ordering group is unknown, so no later message can be delivered."
         );
         self.and_then(sentence, &first, place)
     }
 
-    /// A sentence, and those about the message that it names.
+    /// Returns `sentence` followed by the description of the message it refers to.
     fn and_then(&self, sentence: String, id: &str, place: &Location) -> Vec<String> {
         let mut sentences = vec![sentence];
         sentences.extend(self.message(&format!("Message {id}"), place));
@@ -96,7 +96,10 @@ impl View<'_> {
 
     fn leased(&self, who: &str, place: &Leased) -> String {
         let holder = place.consumer.map_or_else(
-            || "a consumer that is gone, or was there before the broker restarted".to_owned(),
+            || {
+                "a consumer that has disconnected, or that held it before the broker restarted"
+                    .to_owned()
+            },
             |consumer| format!("consumer {consumer}"),
         );
         let end = place.expires_at_ms.map_or_else(
@@ -142,7 +145,8 @@ fn ready(who: &str, place: &Ready) -> String {
     };
     let unfit = match place.oversized {
         true => {
-            " It fits no frame of any consumer of the queue: it waits for one with larger ones."
+            " It exceeds the frame size of every consumer of the queue, and waits for a \
+             consumer with larger frames."
         }
         false => "",
     };

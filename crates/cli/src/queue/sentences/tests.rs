@@ -1,4 +1,4 @@
-//! What is said about queues and messages.
+//! Tests of the sentences that describe queues and messages.
 
 use serde_json::{Value, json};
 
@@ -43,8 +43,8 @@ fn dead_letters_that_wait_or_were_dropped_are_named() {
         queue(counts, problem)[1..],
         [
             "The queue holds 2 dead letters that it cannot send: bind a queue.",
-            "The queue has dropped 1 dead letter since the broker started; the broker's log says \
-             why."
+            "The queue has dropped 1 dead letter since the broker started; see the broker's \
+             log for the reason."
         ]
     );
 }
@@ -102,8 +102,8 @@ fn a_message_behind_another_tells_where_that_one_is() {
         of(&answer, &[], Some(id), 1_000),
         [
             "Message 0190163d-8694-739b-aea5-966c26f8ad91 waits behind message \
-             0190163d-8694-739b-aea5-000000000001 of its ordering group: it goes after that \
-             one is acknowledged or dead-lettered.",
+             0190163d-8694-739b-aea5-000000000001 of its ordering group: it is delivered after \
+             that one is acknowledged or dead-lettered.",
             "Message 0190163d-8694-739b-aea5-000000000001 is leased to consumer 7 (delivery \
              2); the lease ends in 30.0 s (at 1970-01-01 00:00:31.000 UTC), unless it is \
              settled or extended.",
@@ -148,16 +148,17 @@ fn a_throttle_is_named_with_its_buckets() {
         of(&answer, &[stats.clone()], None, 1_000),
         [
             "4 messages wait in queue q: 0 ready, 4 throttled.",
-            "4 messages wait for throttle crm, at most 5 in 1m for each header:customer: acme has \
-             3 waiting and room in 41.2 s (at 1970-01-01 00:00:42.200 UTC); (messages without the \
-             key) has 1 waiting and room in 2.0 s (at 1970-01-01 00:00:03.000 UTC).",
+            "4 messages wait for throttle crm, at most 5 in 1m for each header:customer: acme \
+             has 3 waiting and capacity in 41.2 s (at 1970-01-01 00:00:42.200 UTC); (messages \
+             without the key) has 1 waiting and capacity in 2.0 s (at 1970-01-01 00:00:03.000 \
+             UTC).",
         ]
     );
     stats.summary.key = PropertyKey::default();
     stats.buckets = vec![bucket(BucketId::Values(Vec::new()), 4, 0)];
     let sentences = of(&answer, &[stats], None, 1_000);
     assert!(
-        sentences[1].ends_with("crm, at most 5 in 1m: there is room now."),
+        sentences[1].ends_with("crm, at most 5 in 1m: capacity is available now."),
         "{sentences:?}"
     );
     let unknown = of(&answer, &[], None, 1_000);
@@ -185,8 +186,8 @@ fn a_message_that_a_door_cannot_carry_is_named() {
     let counts = json!({"depth": 1, "ready": 0, "delayed": 1});
     let unfit = json!({"unfit_messages": 2, "first_unfit_message": "0190a1b2"});
     let sentences = queue(counts, unfit);
-    let told = "2 messages fit no frame of any consumer of this queue: a consumer with larger \
-        frames, or of Fila, takes them. The first of them that is ready is 0190a1b2.";
+    let told = "2 messages fit in no consumer's frame size: a consumer with larger frames, or \
+         a Fila consumer, can receive them. The first of them that is ready is 0190a1b2.";
     assert!(sentences.iter().any(|it| it == told), "{sentences:?}");
 }
 
@@ -200,12 +201,13 @@ fn every_place_of_a_message_is_told() {
         (
             json!({"place": "throttled", "throttle": "crm", "values": ["acme"],
                 "next_room_at_ms": 2_000}),
-            "waits for throttle crm in its bucket acme: there is room in 1.0 s",
+            "waits for throttle crm in its bucket acme: capacity is available in 1.0 s",
         ),
         (
             json!({"place": "throttled", "throttle": "crm", "shared": true, "values": [],
                 "next_room_at_ms": 0}),
-            "waits for throttle crm in the bucket of messages without its key: there is room now",
+            "waits for throttle crm in the bucket of messages without its key: capacity is \
+             available now",
         ),
         (
             parked.clone(),
@@ -218,12 +220,12 @@ fn every_place_of_a_message_is_told() {
         ),
         (
             json!({"place": "deciding", "attempts": 2}),
-            "failed 2 times, and the on_failure script",
+            "failed 2 times, and the queue's on_failure script",
         ),
-        (json!({"place": "redriving"}), "is on its way back"),
+        (json!({"place": "redriving"}), "is being redriven"),
         (
             json!({"place": "ready", "unfit": true}),
-            "takes turns with it. It fits no frame of any consumer of the queue",
+            "takes turns with it. It exceeds the frame size of every consumer of the queue",
         ),
         (json!({"place": "elsewhere"}), "does not know: elsewhere"),
     ];

@@ -1,4 +1,4 @@
-//! What the messages of a queue wait for that are not ready, in sentences.
+//! Describes what a queue's non-ready messages are waiting for.
 
 use tanda_api::explain::Throttled;
 use tanda_client::admin::{BucketStats, ThrottleStats};
@@ -11,11 +11,11 @@ use crate::{
     throttle,
 };
 
-/// Buckets named for each throttle.
+/// Maximum number of buckets shown per throttle.
 const BUCKETS_NAMED: usize = 3;
 
 impl View<'_> {
-    /// One or more sentences for each reason that there is.
+    /// One or more sentences for each reason that applies.
     pub(super) fn waiting(&self) -> Vec<String> {
         let reasons = [
             self.delays(),
@@ -67,8 +67,8 @@ impl View<'_> {
         if full.is_empty() {
             let verb = if throttled == 1 { "waits" } else { "wait" };
             return vec![format!(
-                "{} {verb} for room in a throttle; `tanda queue inspect {}` names those that \
-                 consumers declare.",
+                "{} {verb} for throttle capacity; `tanda queue inspect {}` lists the throttles \
+                 that consumers declare.",
                 counted(throttled, "message"),
                 self.name()
             )];
@@ -111,16 +111,16 @@ impl View<'_> {
     fn bucket(&self, bucket: &BucketStats, stats: &ThrottleStats) -> String {
         let room = self.ahead(bucket.next_room_at_ms);
         if stats.summary.key.parts.is_empty() {
-            return format!("there is room {room}");
+            return format!("capacity is available {room}");
         }
         format!(
-            "{} has {} waiting and room {room}",
+            "{} has {} waiting and capacity {room}",
             throttle::bucket_name(&bucket.id),
             grouped(bucket.waiting)
         )
     }
 
-    /// The sentences about one message that a throttle holds.
+    /// Describes one throttled message.
     pub(super) fn throttled(&self, who: &str, place: &Throttled) -> Vec<String> {
         let values = place.values.iter();
         let values: Vec<String> = values.map(|value| printable(value.as_bytes())).collect();
@@ -133,7 +133,7 @@ impl View<'_> {
         };
         let room = self.ahead(place.next_capacity_at_ms);
         vec![format!(
-            "{who} waits for throttle {}{bucket}: there is room {room}.",
+            "{who} waits for throttle {}{bucket}: capacity is available {room}.",
             printable(place.throttle.as_bytes())
         )]
     }
@@ -151,8 +151,9 @@ impl View<'_> {
             ("have", "their")
         };
         vec![format!(
-            "{} {verb} for order: {} {have} {their} first message leased or delayed, and the next \
-             goes only after it. `tanda queue explain {} MESSAGE_ID` names it.",
+            "{} {verb} for order: {} {have} {their} first message leased or delayed, and the \
+             next is delivered only after it. `tanda queue explain {} MESSAGE_ID` shows that \
+             message.",
             counted(behind, "message"),
             counted(groups, "ordering group"),
             self.name(),
@@ -174,8 +175,8 @@ impl View<'_> {
             ("fit", "them")
         };
         Some(format!(
-            "{} {verb} no frame of any consumer of this queue: a consumer with larger frames, or \
-             of Fila, takes {them}.{first}",
+            "{} {verb} in no consumer's frame size: a consumer with larger frames, or a Fila \
+             consumer, can receive {them}.{first}",
             counted(count, "message"),
         ))
     }
@@ -201,9 +202,9 @@ impl View<'_> {
             )
         });
         let mut sentences = vec![format!(
-            "{} {verb} parked because the on_enqueue script failed on them{oldest}.{error} They \
-             are tried again when the script changes (`tanda queue update {} --on-enqueue FILE`), \
-             and those on which it took too long from time to time.",
+            "{} {verb} parked because the on_enqueue script failed on them{oldest}.{error} \
+             They are tried again when the script changes (`tanda queue update {} --on-enqueue \
+             FILE`); those on which it took too long are also retried periodically.",
             counted(parked, "message"),
             self.name(),
         )];
@@ -211,7 +212,7 @@ impl View<'_> {
         if stopped > 0 {
             let verb = if stopped == 1 { "waits" } else { "wait" };
             sentences.push(format!(
-                "{} {verb} behind the first parked one, because the queue keeps an order.",
+                "{} {verb} behind the first parked one, because the queue is ordered.",
                 counted(stopped, "message")
             ));
         }

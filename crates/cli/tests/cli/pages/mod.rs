@@ -1,4 +1,4 @@
-//! Pages of the book whose commands are run as they stand, so that page and program agree.
+//! Runs the commands in documentation pages verbatim, so that the docs match the program.
 
 mod page;
 mod run;

@@ -1,8 +1,8 @@
-//! What of a page is run.
+//! Extracts the runnable steps of a page.
 //!
-//! A `console` block holds commands after `$ `, continued after `> `, each with what it shows. In a
-//! `console worker` block they go on in the background until the end of the page. A block with a
-//! file name after its language is that file. Other blocks are for the reader alone.
+//! A `console` block holds commands after `$ `, continued after `> `, each followed by its output.
+//! Commands in a `console worker` block run in the background until the end of the page. A block
+//! with a file name after its language is written to that file. Other blocks are ignored.
 
 /// A page's steps, in order.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub(super) struct Page {
 pub(super) enum Step {
     /// Write a file.
     File { name: String, text: String },
-    /// Run a command to its end and compare what it shows.
+    /// Run a command to completion and compare its output.
     Run(Command),
     /// Start a command and leave it running.
     Start(Command),

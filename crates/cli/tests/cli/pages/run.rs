@@ -17,10 +17,10 @@ use super::{
 };
 use crate::cli::broker::{Broker, TANDA};
 
-/// How long a command that only looks may be repeated until it shows what the page shows: workers
-/// in the background need their time.
+/// How long a read-only command is retried until its output matches the page, since background
+/// workers take time.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Commands that change nothing.
+/// Read-only commands.
 const LOOKS: [&str; 6] = [
     "tanda queue explain",
     "tanda queue inspect",
@@ -48,7 +48,7 @@ pub(super) fn run(page: &Page) {
     shell.stop(&page.path);
 }
 
-/// An empty folder, with the binary in one beside it.
+/// An empty folder, with the binary in a sibling folder.
 fn folder(data_dir: &Path) -> PathBuf {
     let bin = data_dir.join("page-bin");
     fs::create_dir_all(&bin).unwrap();
@@ -60,7 +60,7 @@ fn folder(data_dir: &Path) -> PathBuf {
 
 /// Where the commands of a page run.
 struct Shell {
-    /// Ended before the broker, which they would look for.
+    /// Dropped before the broker, so that they do not try to reconnect.
     workers: Vec<Worker>,
     broker: Broker,
     folder: PathBuf,
@@ -122,7 +122,7 @@ impl Shell {
     fn start(&mut self, command: &Command) {
         let name = format!("page-worker-{}", self.workers.len());
         let output = self.broker.data_dir().join(name);
-        // A group of its own, so that all that the line starts can be ended.
+        // A separate process group, so that everything the line starts can be killed.
         let child = self
             .process(&command.line, &output)
             .process_group(0)
@@ -136,7 +136,7 @@ impl Shell {
         });
     }
 
-    /// Ends the workers once they have shown what the page shows.
+    /// Stops the workers once their output matches the page.
     fn stop(mut self, page: &str) {
         for worker in &mut self.workers {
             let begun = Instant::now();
@@ -161,8 +161,8 @@ impl Drop for Worker {
     fn drop(&mut self) {
         let id = i32::try_from(self.child.id()).unwrap();
         let group = Pid::from_raw(id).unwrap();
-        // The first signal asks `tanda consume` to finish what runs, the second to stop it. The
-        // shell that started it may be gone before it.
+        // The first signal makes `tanda consume` finish running commands, the second kills them.
+        // Its parent shell may exit first.
         while kill_process_group(group, Signal::TERM).is_ok() {
             drop(self.child.try_wait());
             std::thread::yield_now();

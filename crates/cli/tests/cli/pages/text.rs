@@ -1,6 +1,6 @@
-//! Whether what a command shows is what the page shows, where IDs, times and spans may differ.
+//! Compares a command's output with the page, ignoring IDs, timestamps and durations.
 
-/// Compares, with `...` on the page for anything.
+/// `...` on the page matches anything.
 pub(super) fn matches(page: &str, shown: &str) -> bool {
     let (page, shown) = (plain(page), plain(shown));
     let parts: Vec<&str> = page.split("...").collect();
@@ -22,7 +22,7 @@ pub(super) fn matches(page: &str, shown: &str) -> bool {
     rest.ends_with(last)
 }
 
-/// IDs, moments and spans of time by names, and one space where there are several.
+/// Replaces IDs, timestamps and durations with placeholders, and collapses spaces.
 fn plain(text: &str) -> String {
     let lines = text.lines().map(|line| {
         let words: Vec<String> = line.split_whitespace().map(word).collect();
@@ -56,7 +56,7 @@ fn is_shape(text: &str, shape: &str) -> bool {
     text.len() == shape.len() && text.chars().zip(shape.chars()).all(fits)
 }
 
-/// `12.3 s` and `1 min 5 s` become one word.
+/// Collapses `12.3 s` and `1 min 5 s` into one word.
 fn spans(words: &[String]) -> Vec<String> {
     let mut plain: Vec<String> = Vec::new();
     let mut words = words.iter().peekable();

@@ -1,5 +1,5 @@
-//! A list that one client pushes to and two wait on: nothing confirmed is popped twice or lost,
-//! but for what was on its way to somebody who waited when the server died.
+//! A list with one pusher and two blocking poppers. No confirmed item is popped twice or lost,
+//! except one in flight to a popper when the server died.
 
 use std::{cell::RefCell, collections::BTreeSet};
 
@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::peer::{Outcome, Peer};
 
-/// What its clients know of it.
+/// The list's expected state.
 #[derive(Debug, Default)]
 pub(super) struct Items(RefCell<Known>);
 
@@ -16,9 +16,9 @@ struct Known {
     next: u64,
     confirmed: BTreeSet<u64>,
     popped: BTreeSet<u64>,
-    /// Pops that are not answered yet.
+    /// Pops awaiting a response.
     open: usize,
-    /// Pops that never were.
+    /// Pops that never got a response.
     unknown: usize,
 }
 
@@ -49,7 +49,7 @@ impl Items {
         while self.pop_one(&mut peer, 60_000).await {}
     }
 
-    /// False when there was none, or the connection ended.
+    /// Returns false if the list was empty or the connection closed.
     async fn pop_one(&self, peer: &mut Peer, wait_ms: u64) -> bool {
         self.0.borrow_mut().open += 1;
         let popped = peer

@@ -1,4 +1,4 @@
-//! One lock, taken and released again and again.
+//! One lock, acquired and released repeatedly.
 
 use serde_json::{Value, json};
 
@@ -7,15 +7,15 @@ use super::{
     peer::{Outcome, Peer},
 };
 
-/// What its only client knows of it.
+/// The lock's expected state.
 #[derive(Debug, Default)]
 pub(super) struct Lock {
-    /// Locks that were given up, as a token was lost on its way.
+    /// Locks abandoned because the response with the token was lost.
     lost: u64,
     /// The greatest token seen.
     newest: u64,
     held: bool,
-    /// A change has no answer.
+    /// Whether a change is awaiting its response.
     open: bool,
 }
 
@@ -24,7 +24,7 @@ impl Lock {
         json!({"key": format!("lock {}", self.lost), "ttl_ms": LONG_MS, "token": self.newest})
     }
 
-    /// Finds out, after a crash, who holds it.
+    /// Determines who holds the lock after a crash.
     pub(super) async fn check(&mut self, peer: &mut Peer) {
         let renewed = match peer.run("lock.renew", self.arguments()).await {
             Outcome::Done(_) => true,

@@ -1,4 +1,4 @@
-//! One connection that speaks Amaquet, one command at a time.
+//! An Amaquet connection that runs one command at a time.
 
 use serde_json::{Value, json};
 use tokio::{
@@ -6,20 +6,17 @@ use tokio::{
     net::TcpStream,
 };
 
-/// See the module.
 pub(crate) struct Peer {
     stream: TcpStream,
     last_id: u64,
 }
 
-/// What became of a command.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// It was done; its result.
     Done(Value),
-    /// It was refused with this code.
+    /// Rejected with this code.
     Refused(String),
-    /// The connection ended before the answer: nobody knows.
+    /// The connection closed before the response.
     Unknown,
 }
 

@@ -1,4 +1,4 @@
-//! A queue: what was pushed is popped, what was acked is never popped again.
+//! A queue: every pushed message is popped, and no acked message is popped again.
 
 use std::{cell::RefCell, collections::BTreeSet, time::Instant};
 
@@ -8,21 +8,21 @@ use super::peer::{Outcome, Peer};
 
 const LEASE_MS: u64 = 2_000;
 
-/// What its clients know of it.
+/// The queue's expected state.
 #[derive(Debug, Default)]
 pub(super) struct Queue(RefCell<Known>);
 
 #[derive(Debug, Default)]
 struct Known {
     next: u64,
-    /// By id.
+    /// Message IDs.
     confirmed: BTreeSet<String>,
     popped: BTreeSet<String>,
     acked: BTreeSet<String>,
 }
 
 impl Queue {
-    /// Makes it; once it is made, it stays.
+    /// Creates the queue, which must then survive every crash.
     pub(super) async fn make(&self, peer: &mut Peer) {
         let settings = json!({"queue": "work", "max_attempts": 1_000_000, "backoff": "none"});
         let is_first = self.0.borrow().next == 0;
@@ -56,7 +56,7 @@ impl Queue {
         while self.pop_some(&mut peer, 60_000).await.is_some() {}
     }
 
-    /// Pops and acks; how many there were. `None` when the connection ended.
+    /// Pops and acks messages, and returns their number. `None` if the connection closed.
     async fn pop_some(&self, peer: &mut Peer, wait_ms: u64) -> Option<usize> {
         let pop = json!({"queue": "work", "max": 7, "wait_ms": wait_ms, "lease_ms": LEASE_MS});
         let Outcome::Done(result) = peer.run("queue.pop", pop).await else {

@@ -1,11 +1,11 @@
-//! Keys that one client changes step by step, and what each must be after any crash: as the last
-//! answer left it, or as the one change without an answer would have left it.
+//! Keys that one client changes step by step. After a crash, each must reflect the last
+//! acknowledged change, or the one change that was in flight.
 
 use serde_json::{Value, json};
 
 use super::peer::{Outcome, Peer};
 
-/// Kinds of keys that are read whole, with the command that does it.
+/// Key types that can be read in full, with their read command.
 const KINDS: [(&str, &str); 6] = [
     ("value", "value.get"),
     ("counter", "counter.get"),
@@ -15,25 +15,24 @@ const KINDS: [(&str, &str); 6] = [
     ("ranking", "ranking.range"),
 ];
 
-/// One key.
+/// One key and its expected state.
 #[derive(Debug)]
 pub(crate) struct Thing {
     kind: &'static str,
     read: &'static str,
     key: String,
-    /// What reading it returns; `None` = there is no such key.
+    /// The expected result of reading the key; `None` if it does not exist.
     state: Option<Value>,
-    /// What it returns if a change that was not answered was made.
+    /// The expected result if the unacknowledged change was applied.
     maybe: Option<Option<Value>>,
     steps: u64,
     pub(crate) confirmed: u64,
 }
 
-/// A change: command, arguments, and what reading returns after it.
+/// A command, its arguments, and the expected result of a read afterwards.
 type Change = (&'static str, Value, Option<Value>);
 
 impl Thing {
-    /// One of each kind.
     pub(crate) fn one_of_each(owner: u64) -> Vec<Self> {
         let thing = |(kind, read)| Self {
             kind,
@@ -47,7 +46,7 @@ impl Thing {
         KINDS.map(thing).into()
     }
 
-    /// Reads it after a crash.
+    /// Verifies the key after a crash.
     pub(crate) async fn check(&mut self, peer: &mut Peer) {
         let read = json!({"key": self.key, "start": 0, "stop": -1});
         let found = match peer.run(self.read, read).await {
@@ -67,7 +66,7 @@ impl Thing {
         self.maybe = None;
     }
 
-    /// Changes it once; false when the connection is gone.
+    /// Applies one change. Returns false if the connection closed.
     pub(crate) async fn step(&mut self, peer: &mut Peer) -> bool {
         self.steps += 1;
         let (command, mut arguments, after) = self.change();
@@ -87,7 +86,7 @@ impl Thing {
 
     fn change(&self) -> Change {
         let n = self.steps;
-        // Members come, are changed, and one in three goes again.
+        // Members are added and updated; every third step removes one.
         let name = format!("m{}", n * 7 % 20);
         let goes = n.is_multiple_of(3);
         match self.kind {
@@ -180,7 +179,7 @@ impl Thing {
             members.push(json!(member));
             members.sort_by_key(|it| it.as_str().unwrap().to_owned());
         } else {
-            // Whole numbers of one length, so that their texts are in their order.
+            // Integers of equal length, so that they sort the same as text.
             let score = u32::try_from(100_000 + self.steps * 7919 % 100_000).unwrap();
             let score = f64::from(score);
             arguments["score"] = json!(score);

@@ -1,4 +1,4 @@
-//! One connection.
+//! The state machine of an Amaquet connection.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -18,14 +18,14 @@ use crate::outbox::Outbox;
 const HELLO_ID: u64 = 1;
 /// The request id of AUTH.
 const AUTH_ID: u64 = 2;
-/// The lowest request id that others may use.
+/// The first request id after the handshake.
 pub(crate) const FIRST_REQUEST_ID: u64 = 3;
 
-/// What connections are opened with.
+/// Connection settings.
 #[derive(Clone, Default)]
 pub(crate) struct ConnectionConfig {
     pub(crate) api_key: Option<String>,
-    /// The public key that the node must have.
+    /// The pinned public key of the node.
     pub(crate) server_key: Option<[u8; 32]>,
 }
 
@@ -38,31 +38,31 @@ impl std::fmt::Debug for ConnectionConfig {
     }
 }
 
-/// What a connection is made of.
+/// Arguments for a new connection.
 pub(crate) struct NewConnection {
     pub(crate) config: ConnectionConfig,
-    /// Random, and not used before.
+    /// Random and never reused.
     pub(crate) nonce: [u8; NONCE_BYTES],
 }
 
 #[derive(Debug)]
 enum State {
-    /// HELLO is sent.
+    /// Waiting for the response to HELLO.
     Greeting {
         nonce: [u8; NONCE_BYTES],
         config: ConnectionConfig,
     },
-    /// AUTH is sent.
+    /// Waiting for the response to AUTH.
     Login(Hello),
     Open {
         hello: Hello,
         login: Option<Login>,
     },
-    /// The server, or this client, wants no connection.
+    /// The server or the client rejected the handshake.
     Refused,
 }
 
-/// A connection; `C` is what is kept for each request until it is answered.
+/// A connection. `C` is the context kept for each pending request.
 #[derive(Debug)]
 pub(crate) struct Connection<C> {
     state: State,
@@ -75,7 +75,7 @@ pub(crate) struct Connection<C> {
 }
 
 impl<C> Connection<C> {
-    /// One whose greeting waits to be sent.
+    /// Creates a connection with HELLO queued for sending.
     pub(crate) fn new(new: NewConnection) -> Self {
         let mut connection = Self {
             state: State::Greeting {
@@ -96,7 +96,7 @@ impl<C> Connection<C> {
         connection
     }
 
-    /// Whether requests may be made; the error is why there never will be any.
+    /// Whether the handshake is complete, or the error if it failed.
     pub(crate) fn is_accepted(&mut self) -> Result<bool, ConnectError> {
         match self.refused.take() {
             Some(error) => Err(error),
@@ -104,7 +104,7 @@ impl<C> Connection<C> {
         }
     }
 
-    /// What the server said of itself, and of this client.
+    /// The server information and the authenticated identity.
     pub(crate) const fn greeting(&self) -> Option<(&Hello, Option<&Login>)> {
         match &self.state {
             State::Open { hello, login } => Some((hello, login.as_ref())),
@@ -112,35 +112,31 @@ impl<C> Connection<C> {
         }
     }
 
-    /// The bytes to send.
     pub(crate) fn output(&self) -> &[u8] {
         self.output.unsent()
     }
 
-    /// So many of them were sent.
     pub(crate) fn on_sent(&mut self, bytes: usize) {
         self.output.on_sent(bytes);
     }
 
-    /// Nothing is under way.
     pub(crate) fn is_idle(&self) -> bool {
         self.waiting.is_empty()
     }
 
-    /// No more requests will be made.
+    /// Marks that no more requests will be sent.
     pub(crate) const fn close(&mut self) {
         self.is_closed = true;
     }
 
-    /// Everything is sent and no more will be.
     pub(crate) fn is_finished(&self) -> bool {
         self.is_closed && self.output().is_empty()
     }
 
-    /// Makes a request.
+    /// Queues a request.
     ///
     /// # Errors
-    /// When it is larger than the server takes; the context comes back.
+    /// Returns the context if the payload exceeds the server's limit.
     pub(crate) fn request(
         &mut self,
         opcode: Opcode,
@@ -167,24 +163,22 @@ impl<C> Connection<C> {
         write_frame(self.output.buffer(), header, self.payload_bytes_max, write)
     }
 
-    /// The next thing that came.
     pub(crate) fn next_event(&mut self) -> Option<Event<C>> {
         self.events.pop_front()
     }
 
-    /// Whether this request is sent and not answered.
     pub(crate) fn is_waiting(&self, request_id: u64) -> bool {
         self.waiting.contains_key(&request_id)
     }
 
-    /// What was kept for requests without an answer, in the order they were made.
+    /// The contexts of pending requests, in request order.
     pub(crate) fn into_unanswered(self) -> Vec<C> {
         let mut waiting: Vec<_> = self.waiting.into_iter().collect();
         waiting.sort_unstable_by_key(|(id, _)| *id);
         waiting.into_iter().map(|(_, (_, it))| it).collect()
     }
 
-    /// Bytes to make room for, so that the frame at the front of `input` is read in one piece.
+    /// The bytes to reserve so that the first frame of `input` can be read at once.
     pub(crate) fn missing_bytes(input: &[u8]) -> usize {
         match split_frame(input, Sender::Server, PAYLOAD_BYTES_HARD_MAX) {
             Ok(Split::Incomplete { need_bytes, .. }) => need_bytes.saturating_sub(input.len()),
@@ -192,10 +186,10 @@ impl<C> Connection<C> {
         }
     }
 
-    /// Takes all whole frames out of `input`.
+    /// Consumes all complete frames in `input`.
     ///
     /// # Errors
-    /// When the connection cannot go on.
+    /// Any error is fatal to the connection.
     pub(crate) fn receive(&mut self, input: &mut BytesMut) -> Result<(), ProtocolError> {
         loop {
             let split = split_frame(input, Sender::Server, PAYLOAD_BYTES_HARD_MAX);

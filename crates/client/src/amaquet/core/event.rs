@@ -1,59 +1,49 @@
-//! What a connection has to say.
+//! Connection events and protocol errors.
 
 use bytes::Bytes;
 use tanda_wire::amaquet::{FrameError, Kind, Opcode};
 
 use crate::amaquet::error::Refusal;
 
-/// Something that came from the server.
+/// An event received from the server.
 #[derive(Debug)]
 pub(crate) enum Event<C> {
-    /// A request was answered: its result as JSON, or the refusal.
+    /// The response to a request: a JSON result or a rejection.
     Answered {
-        /// What was kept for it.
         context: C,
-        /// The answer.
         answer: Result<Bytes, Refusal>,
     },
     /// An event of a subscription.
     Told {
-        /// The request that made the subscription.
+        /// The id of the subscribe request.
         subscription: u64,
-        /// What it says.
         payload: Bytes,
     },
     /// The server ended a subscription.
     Ended {
-        /// The request that made the subscription.
+        /// The id of the subscribe request.
         subscription: u64,
-        /// Why.
         refusal: Refusal,
     },
 }
 
-/// Why a connection cannot go on.
+/// A fatal connection error.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ProtocolError {
-    /// A frame that cannot be trusted.
+    /// A malformed frame.
     #[error("{0}")]
     Frame(FrameError),
-    /// An answer without the envelope of answers.
-    #[error("the answer to request {request_id} cannot be read")]
-    Envelope {
-        /// The request it answers.
-        request_id: u64,
-    },
-    /// An answer to nothing that was asked.
-    #[error("a frame ({}, {opcode}) for request {request_id}, which was never made", kind.name())]
+    /// A response without a valid envelope.
+    #[error("the response to request {request_id} cannot be read")]
+    Envelope { request_id: u64 },
+    /// A response to an unknown request.
+    #[error("received a frame ({}, {opcode}) for unknown request {request_id}", kind.name())]
     Unasked {
-        /// What it is.
         kind: Kind,
-        /// What it answers.
         opcode: Opcode,
-        /// The request it names.
         request_id: u64,
     },
-    /// A failure of the connection as a whole.
+    /// A connection-level error from the server.
     #[error("{0}")]
     Refused(Refusal),
 }

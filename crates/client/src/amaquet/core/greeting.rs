@@ -1,4 +1,4 @@
-//! What the server says of itself and of the caller, and the proof that it is who it says.
+//! The handshake: server information, its signature, and the login result.
 
 use std::fmt;
 
@@ -7,73 +7,72 @@ use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
 use tanda_wire::amaquet::json::{Json, Writer};
 use tanda_wire::base64;
 
-/// What stands before the nonce in what the server signs.
+/// The prefix of the nonce in the data the server signs.
 const SIGNED_PREFIX: &[u8] = b"amaquet-hello-v1";
-/// Bytes of a nonce of this client.
 pub(crate) const NONCE_BYTES: usize = 32;
 
-/// What the server says of itself.
+/// Server information from the handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Hello {
-    /// The program that answers.
+    /// The server's product name.
     pub server: String,
-    /// Its version.
+    /// The server version.
     pub version: String,
     /// The name of the node.
     pub node_id: String,
-    /// Whether it wants an API key.
+    /// Whether an API key is required.
     pub auth_required: bool,
-    /// The largest payload it takes, in bytes.
+    /// The maximum payload size, in bytes.
     pub payload_bytes_max: u32,
-    /// What it can do beyond the protocol.
+    /// Supported protocol extensions.
     pub features: Vec<String>,
-    /// The node's public key (Ed25519). It has signed a nonce of this client with it.
+    /// The node's Ed25519 public key, verified by its signature over the client's nonce.
     pub public_key: [u8; 32],
 }
 
-/// Who the server takes this client for.
+/// The authenticated identity of the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Login {
-    /// The id of the API key; `None` where no key is asked for.
+    /// The id of the API key; `None` if authentication is disabled.
     pub key_id: Option<String>,
     /// The name of the API key.
     pub name: String,
-    /// Whether it may do everything.
+    /// Whether the key has all permissions.
     pub is_superadmin: bool,
 }
 
-/// What is wrong with a greeting.
+/// The reason a greeting is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum GreetingProblem {
-    /// A field is missing or of another type.
+    /// A field is missing or has the wrong type.
     Field(&'static str),
-    /// The signature is not of this nonce by this key.
+    /// The signature does not match the nonce and key.
     Signature,
-    /// The node has another key than the caller expects.
+    /// The node's key differs from the pinned key.
     OtherKey,
 }
 
 impl fmt::Display for GreetingProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Field(name) => write!(f, "its greeting has no usable {name:?}"),
-            Self::Signature => f.write_str("its signature of the greeting is wrong"),
+            Self::Field(name) => write!(f, "its greeting has no valid {name:?}"),
+            Self::Signature => f.write_str("the signature in its greeting is invalid"),
             Self::OtherKey => f.write_str("its public key is not the expected one"),
         }
     }
 }
 
 impl Hello {
-    /// The public key in base64, as [`server_key_of`] reads it.
+    /// Returns the public key in base64, the format [`server_key_of`] parses.
     #[must_use]
     pub fn public_key_text(&self) -> String {
         encoded(&self.public_key)
     }
 }
 
-/// Reads a public key in base64; `None` when it is none.
+/// Parses a base64 public key; `None` if it is invalid.
 #[must_use]
 pub fn server_key_of(text: &str) -> Option<[u8; 32]> {
     base64::decode(text).ok()?.try_into().ok()
@@ -97,7 +96,7 @@ pub(super) fn write_auth(out: &mut Vec<u8>, api_key: &str) {
 }
 
 impl Hello {
-    /// Reads a greeting and checks its signature.
+    /// Parses a greeting and verifies its signature.
     pub(super) fn read(
         result: &[u8],
         nonce: &[u8; NONCE_BYTES],

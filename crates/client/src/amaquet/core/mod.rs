@@ -1,8 +1,7 @@
-//! The Amaquet connection as a state machine: bytes in, events out, without sockets, tasks and
-//! clocks.
+//! The Amaquet connection as a sans-I/O state machine.
 //!
-//! Owns: the greeting, the login, frames, and which answer belongs to which request.
-//! Refuses to know: what a request asks for, and what happens after a loss.
+//! Handles the greeting, login and framing, and matches responses to requests. Command semantics
+//! and reconnection belong to the shell.
 
 mod connection;
 mod event;

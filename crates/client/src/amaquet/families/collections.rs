@@ -10,19 +10,19 @@ use crate::amaquet::payload::Payload;
 use crate::amaquet::reply::Reply;
 
 family! {
-    /// Fields of keys.
+    /// Commands on maps.
     Maps makes keys
 }
 family! {
-    /// Members without order.
+    /// Commands on unordered sets.
     Sets makes keys
 }
 
 impl Maps<'_> {
-    /// Sets a field; `true` when it was not there.
+    /// Sets a field. Returns `true` if the field is new.
     ///
     /// # Errors
-    /// `WRONG_TYPE` when the key is of another kind; so with all of these.
+    /// `WRONG_TYPE` if the key is not a map.
     pub async fn set(
         self,
         key: &str,
@@ -34,29 +34,29 @@ impl Maps<'_> {
         self.run(command).await?.bool("created")
     }
 
-    /// A field; `None` when it, or the key, is not there.
+    /// Returns a field, or `None` if the field or key does not exist.
     ///
     /// # Errors
-    /// As [`set`](Self::set).
+    /// Same as [`set`](Self::set).
     pub async fn get(self, key: &str, field: &str) -> Result<Option<Payload>, RequestError> {
         let command = on("map.get", key).arg("field", field);
         let reply = if_present(self.run(command).await)?;
         reply.map(|reply| reply.payload("value")).transpose()
     }
 
-    /// Removes a field; `false` when it was not there.
+    /// Removes a field. Returns `false` if it did not exist.
     ///
     /// # Errors
-    /// As [`set`](Self::set), and `NOT_FOUND` when the key is not there.
+    /// Same as [`set`](Self::set), plus `NOT_FOUND` if the key does not exist.
     pub async fn remove(self, key: &str, field: &str) -> Result<bool, RequestError> {
         let command = on("map.remove", key).arg("field", field);
         self.run(command).await?.bool("removed")
     }
 
-    /// All fields; none when the key is not there.
+    /// Returns all fields; empty if the key does not exist.
     ///
     /// # Errors
-    /// As [`set`](Self::set).
+    /// Same as [`set`](Self::set).
     pub async fn all(self, key: &str) -> Result<BTreeMap<String, Payload>, RequestError> {
         let Some(reply) = if_present(self.run(on("map.all", key)).await)? else {
             return Ok(BTreeMap::new());
@@ -69,19 +69,19 @@ impl Maps<'_> {
         })
     }
 
-    /// How many fields there are; 0 when the key is not there.
+    /// Returns the number of fields; 0 if the key does not exist.
     ///
     /// # Errors
-    /// As [`set`](Self::set).
+    /// Same as [`set`](Self::set).
     pub async fn length(self, key: &str) -> Result<u64, RequestError> {
         let reply = if_present(self.run(on("map.length", key)).await)?;
         reply.map_or(Ok(0), |reply| reply.u64("length"))
     }
 
-    /// Adds to a field that is an integer, and returns what it is then.
+    /// Adds to an integer field and returns the new value.
     ///
     /// # Errors
-    /// `WRONG_TYPE` when the field holds something else, `CONFLICT` when it would overflow.
+    /// `WRONG_TYPE` if the field is not an integer, `CONFLICT` on overflow.
     pub async fn add(self, key: &str, field: &str, by: i64) -> Result<i64, RequestError> {
         let command = self.making("map.add", key).arg("field", field);
         self.run(command.arg("by", by)).await?.i64("value")
@@ -89,47 +89,47 @@ impl Maps<'_> {
 }
 
 impl Sets<'_> {
-    /// Adds members, and returns how many were not there.
+    /// Adds members and returns how many were new.
     ///
     /// # Errors
-    /// `WRONG_TYPE` when the key is of another kind; so with all of these.
+    /// `WRONG_TYPE` if the key is not a set.
     pub async fn add(self, key: &str, members: &[&str]) -> Result<u64, RequestError> {
         let command = self.making("set.add", key).arg("members", members);
         self.run(command).await?.u64("added")
     }
 
-    /// Removes members, and returns how many were there.
+    /// Removes members and returns how many were removed.
     ///
     /// # Errors
-    /// As [`add`](Self::add), and `NOT_FOUND` when the key is not there.
+    /// Same as [`add`](Self::add), plus `NOT_FOUND` if the key does not exist.
     pub async fn remove(self, key: &str, members: &[&str]) -> Result<u64, RequestError> {
         let command = on("set.remove", key).arg("members", members);
         self.run(command).await?.u64("removed")
     }
 
-    /// Whether a member is there; `false` when the key is not.
+    /// Whether the set contains `member`; `false` if the key does not exist.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn contains(self, key: &str, member: &str) -> Result<bool, RequestError> {
         let command = on("set.contains", key).arg("member", member);
         let reply = if_present(self.run(command).await)?;
         reply.map_or(Ok(false), |reply| reply.bool("contains"))
     }
 
-    /// All members, sorted; none when the key is not there.
+    /// Returns all members, sorted; empty if the key does not exist.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn members(self, key: &str) -> Result<Vec<String>, RequestError> {
         let reply = if_present(self.run(on("set.members", key)).await)?;
         reply.map_or(Ok(Vec::new()), |reply| reply.strings("members"))
     }
 
-    /// How many members there are; 0 when the key is not there.
+    /// Returns the number of members; 0 if the key does not exist.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn length(self, key: &str) -> Result<u64, RequestError> {
         let reply = if_present(self.run(on("set.length", key)).await)?;
         reply.map_or(Ok(0), |reply| reply.u64("length"))

@@ -12,59 +12,59 @@ use crate::amaquet::reply::Reply;
 use crate::message::whole_ms;
 
 family! {
-    /// Keys of any kind.
+    /// Commands on keys of any kind.
     Keys
 }
 
-/// A part of all keys.
+/// One page of a key scan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scanned {
     /// The keys.
     pub keys: Vec<String>,
-    /// Where the next part begins; `None` when there is none.
+    /// The cursor for the next page; `None` on the last page.
     pub cursor: Option<String>,
 }
 
 impl Keys<'_> {
-    /// Whether a key is there.
+    /// Whether a key exists.
     ///
     /// # Errors
-    /// `FORBIDDEN` without the permission for it; so with all of these.
+    /// `FORBIDDEN` without permission for the key.
     pub async fn exists(self, key: &str) -> Result<bool, RequestError> {
         self.run(on("key.exists", key)).await?.bool("exists")
     }
 
-    /// The kind of a key: `value`, `counter`, `map`, `list`, `set`, `ranking` or `lock`; `None`
-    /// when it is not there.
+    /// Returns the kind of a key (`value`, `counter`, `map`, `list`, `set`, `ranking` or `lock`),
+    /// or `None` if it does not exist.
     ///
     /// # Errors
-    /// As [`exists`](Self::exists).
+    /// Same as [`exists`](Self::exists).
     pub async fn kind(self, key: &str) -> Result<Option<String>, RequestError> {
         let reply = if_present(self.run(on("key.kind", key)).await)?;
         reply.map(|reply| reply.string("kind")).transpose()
     }
 
-    /// Removes a key; `false` when it was not there.
+    /// Deletes a key. Returns `false` if it did not exist.
     ///
     /// # Errors
-    /// As [`exists`](Self::exists).
+    /// Same as [`exists`](Self::exists).
     pub async fn delete(self, key: &str) -> Result<bool, RequestError> {
         self.run(on("key.delete", key)).await?.bool("deleted")
     }
 
-    /// Lets a key expire after so long; returns when, in Unix milliseconds.
+    /// Sets a key's TTL and returns its expiry time, in Unix milliseconds.
     ///
     /// # Errors
-    /// `NOT_FOUND` when it is not there.
+    /// `NOT_FOUND` if the key does not exist.
     pub async fn expire(self, key: &str, ttl: Duration) -> Result<u64, RequestError> {
         let command = on("key.expire", key).arg("ttl_ms", whole_ms(ttl));
         self.run(command).await?.u64("expires_at")
     }
 
-    /// How long a key stays; `None` when it never expires.
+    /// Returns a key's remaining TTL, or `None` if it never expires.
     ///
     /// # Errors
-    /// `NOT_FOUND` when it is not there.
+    /// `NOT_FOUND` if the key does not exist.
     pub async fn ttl(self, key: &str) -> Result<Option<Duration>, RequestError> {
         let reply = self.run(on("key.ttl", key)).await?;
         match reply.field("ttl_ms").map(Json::text) {
@@ -73,29 +73,29 @@ impl Keys<'_> {
         }
     }
 
-    /// Lets a key stay; `false` when it had no end.
+    /// Removes a key's TTL. Returns `false` if it had none.
     ///
     /// # Errors
-    /// `NOT_FOUND` when it is not there.
+    /// `NOT_FOUND` if the key does not exist.
     pub async fn persist(self, key: &str) -> Result<bool, RequestError> {
         self.run(on("key.persist", key)).await?.bool("persisted")
     }
 
-    /// Gives a key another name.
+    /// Renames a key.
     ///
     /// # Errors
-    /// `NOT_FOUND` when it is not there, `EXISTS` when the other name is taken.
+    /// `NOT_FOUND` if the key does not exist, `EXISTS` if the new name is taken.
     pub async fn rename(self, key: &str, to: &str) -> Result<(), RequestError> {
         self.run(on("key.rename", key).arg("to", to))
             .await
             .map(drop)
     }
 
-    /// A part of the keys that fit a glob (`*` any characters, `?` one); the first one without a
-    /// cursor. Every key that is there throughout is in a part at least once.
+    /// Returns a page of the keys that match a glob (`*` any characters, `?` one). Pass no cursor
+    /// for the first page. A key that exists throughout the scan is returned at least once.
     ///
     /// # Errors
-    /// `BAD_REQUEST` when the cursor is of no scan.
+    /// `BAD_REQUEST` if the cursor is invalid.
     pub async fn scan(self, glob: &str, cursor: Option<&str>) -> Result<Scanned, RequestError> {
         let command = Command::new("key.scan").arg("glob", glob);
         let reply = self.run(command.maybe("cursor", cursor)).await?;

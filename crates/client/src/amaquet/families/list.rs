@@ -11,16 +11,16 @@ use crate::amaquet::reply::Reply;
 use crate::message::whole_ms;
 
 family! {
-    /// Items in order.
+    /// Commands on lists.
     Lists makes keys
 }
 
 /// An end of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
-    /// Where the first item is.
+    /// The head of the list.
     Front,
-    /// Where the last item is.
+    /// The tail of the list.
     Back,
 }
 
@@ -34,18 +34,18 @@ impl Side {
 }
 
 impl Lists<'_> {
-    /// Adds items at the back, and returns how many the list has then.
+    /// Appends items and returns the new length.
     ///
     /// # Errors
-    /// `WRONG_TYPE` when the key is of another kind; so with all of these.
+    /// `WRONG_TYPE` if the key is not a list.
     pub async fn push(self, key: &str, values: Vec<Payload>) -> Result<u64, RequestError> {
         self.push_at(Side::Back, key, values).await
     }
 
-    /// Adds items at an end.
+    /// Adds items at the given end.
     ///
     /// # Errors
-    /// As [`push`](Self::push).
+    /// Same as [`push`](Self::push).
     pub async fn push_at(
         self,
         side: Side,
@@ -57,19 +57,19 @@ impl Lists<'_> {
         self.run(command).await?.u64("length")
     }
 
-    /// Takes the first item; `None` when there is none.
+    /// Removes and returns the first item, if any.
     ///
     /// # Errors
-    /// As [`push`](Self::push).
+    /// Same as [`push`](Self::push).
     pub async fn pop(self, key: &str) -> Result<Option<Payload>, RequestError> {
         self.pop_at(Side::Front, key, Duration::ZERO).await
     }
 
-    /// Takes the first item, and waits for one for so long; `None` when none came. Dropping the
-    /// future ends the wait; an item that is on its way then goes back.
+    /// Removes and returns the first item, waiting up to `wait` for one. Dropping the future
+    /// cancels the wait; an item already in flight is put back.
     ///
     /// # Errors
-    /// As [`push`](Self::push).
+    /// Same as [`push`](Self::push).
     pub async fn pop_wait(
         self,
         key: &str,
@@ -78,10 +78,10 @@ impl Lists<'_> {
         self.pop_at(Side::Front, key, wait).await
     }
 
-    /// Takes an item at an end, and waits for one for so long.
+    /// Removes and returns an item from the given end, waiting up to `wait` for one.
     ///
     /// # Errors
-    /// As [`push`](Self::push).
+    /// Same as [`push`](Self::push).
     pub async fn pop_at(
         self,
         side: Side,
@@ -94,11 +94,11 @@ impl Lists<'_> {
         reply.map(|reply| reply.payload("value")).transpose()
     }
 
-    /// The items from `start` to `stop`, which is included; both count from 0, negative ones from
-    /// the end. None when the key is not there.
+    /// Returns the items from `start` to `stop` inclusive; empty if the key does not exist. Indexes
+    /// are zero-based; negative ones count from the end.
     ///
     /// # Errors
-    /// As [`push`](Self::push).
+    /// Same as [`push`](Self::push).
     pub async fn range(
         self,
         key: &str,
@@ -110,19 +110,19 @@ impl Lists<'_> {
         reply.map_or(Ok(Vec::new()), |reply| reply.payloads("values"))
     }
 
-    /// How many items there are; 0 when the key is not there.
+    /// Returns the number of items; 0 if the key does not exist.
     ///
     /// # Errors
-    /// As [`push`](Self::push).
+    /// Same as [`push`](Self::push).
     pub async fn length(self, key: &str) -> Result<u64, RequestError> {
         let reply = if_present(self.run(on("list.length", key)).await)?;
         reply.map_or(Ok(0), |reply| reply.u64("length"))
     }
 
-    /// Removes all items but those from `start` to `stop`, and returns how many are left.
+    /// Keeps only the items from `start` to `stop` and returns the new length.
     ///
     /// # Errors
-    /// As [`push`](Self::push), and `NOT_FOUND` when the key is not there.
+    /// Same as [`push`](Self::push), plus `NOT_FOUND` if the key does not exist.
     pub async fn trim(self, key: &str, start: i64, stop: i64) -> Result<u64, RequestError> {
         let command = on("list.trim", key).arg("start", start).arg("stop", stop);
         self.run(command).await?.u64("length")

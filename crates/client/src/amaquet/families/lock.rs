@@ -10,34 +10,34 @@ use crate::amaquet::reply::Reply;
 use crate::message::whole_ms;
 
 family! {
-    /// Who may: one holder at a time, until a time.
+    /// Commands on locks. A lock has one holder at a time and expires after its TTL.
     Locks
 }
 
-/// A lock that is held.
+/// An acquired lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Locked {
-    /// Larger than the tokens of all who held it before. Whatever the lock protects can refuse
-    /// those who come with a smaller one.
+    /// A fencing token, larger than that of every previous holder. The protected resource can
+    /// reject requests that carry a smaller one.
     pub token: u64,
-    /// When it ends, in Unix milliseconds.
+    /// The expiry time, in Unix milliseconds.
     pub expires_at_ms: u64,
 }
 
 impl Locks<'_> {
-    /// Takes a lock for so long.
+    /// Acquires a lock for `ttl`.
     ///
     /// # Errors
-    /// `CONFLICT` when it is held.
+    /// `CONFLICT` if the lock is held.
     pub async fn acquire(self, key: &str, ttl: Duration) -> Result<Locked, RequestError> {
         self.acquire_by(on("lock.acquire", key).arg("ttl_ms", whole_ms(ttl)))
             .await
     }
 
-    /// Takes a lock for so long, and waits for it while it is held.
+    /// Acquires a lock for `ttl`, waiting up to `wait` for it.
     ///
     /// # Errors
-    /// `TIMEOUT` when it is still held then.
+    /// `TIMEOUT` if the lock is still held after `wait`.
     pub async fn acquire_wait(
         self,
         key: &str,
@@ -57,20 +57,20 @@ impl Locks<'_> {
         })
     }
 
-    /// Holds a lock for so long from now on; returns when it ends, in Unix milliseconds.
+    /// Extends a lock to `ttl` from now and returns its expiry time, in Unix milliseconds.
     ///
     /// # Errors
-    /// `CONFLICT` when another has it, `NOT_FOUND` when nobody has.
+    /// `CONFLICT` if the lock has another holder, `NOT_FOUND` if it is not held.
     pub async fn renew(self, key: &str, token: u64, ttl: Duration) -> Result<u64, RequestError> {
         let command = on("lock.renew", key).arg("token", token);
         let command = command.arg("ttl_ms", whole_ms(ttl));
         self.run(command).await?.u64("expires_at")
     }
 
-    /// Gives a lock back. The end of the connection does not.
+    /// Releases a lock. Disconnecting does not release it.
     ///
     /// # Errors
-    /// As [`renew`](Self::renew).
+    /// Same as [`renew`](Self::renew).
     pub async fn release(self, key: &str, token: u64) -> Result<(), RequestError> {
         let command = on("lock.release", key).arg("token", token);
         self.run(command).await.map(drop)

@@ -1,6 +1,4 @@
-//! The commands by family, with their arguments and results as types.
-//!
-//! Owns: names of commands and fields. Refuses to know: how requests travel.
+//! Typed wrappers for each command family.
 
 mod collections;
 mod key;
@@ -26,7 +24,7 @@ pub use queue::{Popped, PushMessage, Pushed, QueueCounts, QueueOptions, Queues, 
 pub use ranking::{Ranked, Rankings};
 pub use value::{Counters, SetCondition, Values, Versioned};
 
-/// A handle of one family; with `makes keys`, one whose commands make keys.
+/// Defines a family's handle. `makes keys` adds a TTL for the keys its commands create.
 macro_rules! family {
     ($(#[$meta:meta])* $Name:ident) => {
         $(#[$meta])*
@@ -58,7 +56,7 @@ macro_rules! family {
                 Self { client, ttl: None }
             }
 
-            /// The same handle; keys that its commands make expire after this time.
+            /// Sets the TTL of keys created through this handle.
             #[must_use]
             pub const fn expiring_after(mut self, ttl: std::time::Duration) -> Self {
                 self.ttl = Some(ttl);
@@ -69,7 +67,7 @@ macro_rules! family {
                 self.client.run(command).await
             }
 
-            /// A command that makes the key if it is not there.
+            /// Builds a command that creates the key if it does not exist.
             fn making(self, name: &str, key: &str) -> Command {
                 on(name, key).ms("ttl_ms", self.ttl)
             }
@@ -79,12 +77,11 @@ macro_rules! family {
 
 use family;
 
-/// A command on a key.
 fn on(name: &str, key: &str) -> Command {
     Command::new(name).arg("key", key)
 }
 
-/// `None` where the key, or what is asked of it, is not there.
+/// Maps `NOT_FOUND` to `None`.
 fn if_present(result: Result<Reply, RequestError>) -> Result<Option<Reply>, RequestError> {
     match result {
         Ok(reply) => Ok(Some(reply)),
@@ -93,7 +90,7 @@ fn if_present(result: Result<Reply, RequestError>) -> Result<Option<Reply>, Requ
     }
 }
 
-/// `None` also where a wait ended without anything.
+/// Maps `NOT_FOUND` and `TIMEOUT` to `None`.
 fn if_any(result: Result<Reply, RequestError>) -> Result<Option<Reply>, RequestError> {
     match result {
         Err(error) if error.code() == Some(ErrorCode::Timeout) => Ok(None),
@@ -102,7 +99,7 @@ fn if_any(result: Result<Reply, RequestError>) -> Result<Option<Reply>, RequestE
 }
 
 impl AmaquetClient {
-    /// `value.*`: single values with versions.
+    /// `value.*`: versioned values.
     #[must_use]
     pub const fn values(&self) -> Values<'_> {
         Values::new(self)
@@ -114,31 +111,31 @@ impl AmaquetClient {
         Counters::new(self)
     }
 
-    /// `map.*`: fields of keys.
+    /// `map.*`: maps of fields to values.
     #[must_use]
     pub const fn maps(&self) -> Maps<'_> {
         Maps::new(self)
     }
 
-    /// `list.*`: items in order.
+    /// `list.*`: ordered lists.
     #[must_use]
     pub const fn lists(&self) -> Lists<'_> {
         Lists::new(self)
     }
 
-    /// `set.*`: members without order.
+    /// `set.*`: unordered sets.
     #[must_use]
     pub const fn sets(&self) -> Sets<'_> {
         Sets::new(self)
     }
 
-    /// `ranking.*`: members by score.
+    /// `ranking.*`: sets sorted by score.
     #[must_use]
     pub const fn rankings(&self) -> Rankings<'_> {
         Rankings::new(self)
     }
 
-    /// `lock.*`: who may.
+    /// `lock.*`: locks with fencing tokens.
     #[must_use]
     pub const fn locks(&self) -> Locks<'_> {
         Locks::new(self)
@@ -156,12 +153,11 @@ impl AmaquetClient {
         Queues::new(self)
     }
 
-    /// Publishes to a channel of a key: to who subscribes now, and to the queues that are bound to
-    /// the topic exchange of that name. Makes it when it is not there. Returns how many receivers
-    /// there were.
+    /// Publishes to a channel of a key and returns the number of receivers: current subscribers,
+    /// and queues bound to the topic exchange of that name. Creates the key if it does not exist.
     ///
     /// # Errors
-    /// `WRONG_TYPE` when the key is an exchange that is no topic exchange.
+    /// `WRONG_TYPE` if the key is an exchange other than a topic exchange.
     pub async fn publish(
         &self,
         key: &str,
@@ -174,20 +170,20 @@ impl AmaquetClient {
         self.run(command).await?.u64("receivers")
     }
 
-    /// The channels and patterns of a key that are subscribed now, sorted.
+    /// Lists a key's currently subscribed channels and patterns, sorted.
     ///
     /// # Errors
-    /// `NOT_FOUND` when the key is not there.
+    /// `NOT_FOUND` if the key does not exist.
     pub async fn channels(&self, key: &str) -> Result<Vec<String>, RequestError> {
         self.run(on("pubsub.channels", key))
             .await?
             .strings("channels")
     }
 
-    /// Asks for nothing but an answer.
+    /// Checks that the server responds.
     ///
     /// # Errors
-    /// When there is no connection.
+    /// Fails if there is no connection.
     pub async fn ping(&self) -> Result<(), RequestError> {
         self.run(Command::new("server.ping")).await.map(drop)
     }

@@ -14,26 +14,27 @@ use crate::amaquet::reply::{Reply, field, text};
 use crate::message::whole_ms;
 
 family! {
-    /// The broker's queues.
+    /// Commands on the broker's queues.
     Queues
 }
 
-/// What a queue is made with; what is left out has the broker's default.
+/// Options for a new queue. Unset options use the broker's defaults.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct QueueOptions {
     /// How long a popped message is leased.
     pub visibility_timeout: Option<Duration>,
-    /// Attempts before a message becomes a dead letter; 0 = without end.
+    /// Attempts before a message is dead-lettered; 0 = unlimited.
     pub attempts_max: Option<u32>,
-    /// Parts of the key that keeps order: `header:NAME`, `fairness_key`, `attribute:NAME`.
+    /// Parts of the ordering key: `header:NAME`, `fairness_key`, `attribute:NAME`.
     pub ordering_key: Vec<String>,
-    /// Parts of the key that finds duplicates: those, `idempotency_key`, `payload`, `headers`.
+    /// Parts of the deduplication key: any ordering key part, `idempotency_key`, `payload`,
+    /// `headers`.
     pub dedup_key: Vec<String>,
-    /// For how long duplicates are found.
+    /// The deduplication window.
     pub dedup_window: Option<Duration>,
 }
 
-/// A message to be added to a queue.
+/// A message to push to a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PushMessage {
     payload: Payload,
@@ -44,63 +45,63 @@ pub struct PushMessage {
     idempotency_key: Option<String>,
 }
 
-/// What became of a message.
+/// The result of pushing one message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Pushed {
-    /// It is in the queue.
+    /// The message was enqueued.
     Added {
-        /// Its id.
+        /// The message id.
         id: String,
     },
-    /// It was there already.
+    /// The message is a duplicate.
     Duplicate {
-        /// The id of the one that is there.
+        /// The id of the original message.
         id: String,
     },
-    /// It was refused, for this reason.
+    /// The message was rejected for this reason.
     Refused(String),
 }
 
-/// A message that was taken, or looked at.
+/// A message returned by a pop or peek.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Popped {
-    /// Its id.
+    /// The message id.
     pub id: String,
-    /// What it holds.
+    /// The payload.
     pub payload: Payload,
-    /// Its headers.
+    /// The headers.
     pub headers: BTreeMap<String, String>,
-    /// How often it was delivered, this time included.
+    /// The delivery count, including this delivery.
     pub attempts: u64,
-    /// Among whom delivery is shared.
+    /// The fairness key.
     pub fairness_key: String,
 }
 
-/// What became of the settlement of one message.
+/// The result of settling one message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settled {
-    /// The message.
+    /// The message id.
     pub id: String,
-    /// Why it failed, if it did.
+    /// The error, if settling failed.
     pub error: Option<String>,
 }
 
-/// How much is in a queue.
+/// The message counts of a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueueCounts {
-    /// Messages that are not leased: those that can be delivered, and those that wait.
+    /// Messages that are not leased, whether ready or waiting.
     pub depth: u64,
     /// Leased messages.
     pub in_flight: u64,
-    /// Messages that wait for a time.
+    /// Delayed messages.
     pub delayed: u64,
-    /// Who takes messages.
+    /// Number of consumers.
     pub consumers: u64,
 }
 
 impl PushMessage {
-    /// A message that holds this.
+    /// Creates a message with this payload.
     pub fn new(payload: impl Into<Payload>) -> Self {
         Self {
             payload: payload.into(),
@@ -119,28 +120,28 @@ impl PushMessage {
         self
     }
 
-    /// Among whom delivery is shared.
+    /// Sets the fairness key. Deliveries are shared fairly among keys.
     #[must_use]
     pub fn fairness_key(mut self, key: impl Into<String>) -> Self {
         self.fairness_key = Some(key.into());
         self
     }
 
-    /// The weight of its fairness key.
+    /// Sets the weight of the fairness key.
     #[must_use]
     pub const fn weight(mut self, weight: u32) -> Self {
         self.weight = Some(weight);
         self
     }
 
-    /// How long it waits before it is delivered.
+    /// Delays delivery by this duration.
     #[must_use]
     pub const fn delay(mut self, delay: Duration) -> Self {
         self.delay = Some(delay);
         self
     }
 
-    /// What duplicates are found by.
+    /// Sets the key used to detect duplicates.
     #[must_use]
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         self.idempotency_key = Some(key.into());
@@ -217,7 +218,7 @@ impl Settled {
     }
 }
 
-/// An error as one line, whether it is a text or an object with code and message.
+/// Formats an error that is either a string or an object with `code` and `message`.
 fn error_text(error: Json<'_>) -> String {
     match (error.as_str(), text(error, "code"), text(error, "message")) {
         (Some(text), _, _) => text.into_owned(),
@@ -226,16 +227,15 @@ fn error_text(error: Json<'_>) -> String {
     }
 }
 
-/// A command on a queue.
 fn on(name: &str, queue: &str) -> Command {
     Command::new(name).arg("queue", queue)
 }
 
 impl Queues<'_> {
-    /// Makes a queue and its dead-letter queue.
+    /// Creates a queue and its dead-letter queue.
     ///
     /// # Errors
-    /// `EXISTS` when it is there.
+    /// `EXISTS` if the queue exists.
     pub async fn create(self, queue: &str, options: &QueueOptions) -> Result<(), RequestError> {
         let parts = |parts: &Vec<String>| (!parts.is_empty()).then(|| parts.clone());
         let command = on("queue.create", queue)
@@ -247,10 +247,10 @@ impl Queues<'_> {
         self.run(command).await.map(drop)
     }
 
-    /// Adds messages; the results are in their order.
+    /// Enqueues messages and returns one result per message, in order.
     ///
     /// # Errors
-    /// `NOT_FOUND` when there is no such queue.
+    /// `NOT_FOUND` if the queue does not exist.
     pub async fn push(
         self,
         queue: &str,
@@ -261,11 +261,11 @@ impl Queues<'_> {
         reply.read("messages", |it| it.as_array()?.map(Pushed::of).collect())
     }
 
-    /// Leases up to `max` messages (1..=1000), and waits for the first one for so long. None when
-    /// there is none.
+    /// Leases up to `max` messages (1..=1000), waiting up to `wait` for the first. The result is
+    /// empty if none arrives.
     ///
     /// # Errors
-    /// `NOT_FOUND` when there is no such queue.
+    /// `NOT_FOUND` if the queue does not exist.
     pub async fn pop(
         self,
         queue: &str,
@@ -276,10 +276,10 @@ impl Queues<'_> {
         self.messages(command.arg("wait_ms", whole_ms(wait))).await
     }
 
-    /// Looks at up to `max` messages without leasing them.
+    /// Returns up to `max` messages without leasing them.
     ///
     /// # Errors
-    /// As [`pop`](Self::pop).
+    /// Same as [`pop`](Self::pop).
     pub async fn peek(self, queue: &str, max: u32) -> Result<Vec<Popped>, RequestError> {
         self.messages(on("queue.peek", queue).arg("max", max)).await
     }
@@ -289,18 +289,18 @@ impl Queues<'_> {
         reply.read("messages", |it| it.as_array()?.map(Popped::of).collect())
     }
 
-    /// Settles messages as done.
+    /// Acknowledges messages.
     ///
     /// # Errors
-    /// As [`pop`](Self::pop); what became of each message is in the results.
+    /// Same as [`pop`](Self::pop). Per-message errors are in the results.
     pub async fn ack(self, queue: &str, ids: &[&str]) -> Result<Vec<Settled>, RequestError> {
         self.settle(on("queue.ack", queue).arg("ids", ids)).await
     }
 
-    /// Settles messages as failed, for this reason.
+    /// Marks deliveries as failed, with `error` as the reason.
     ///
     /// # Errors
-    /// As [`ack`](Self::ack).
+    /// Same as [`ack`](Self::ack).
     pub async fn nack(
         self,
         queue: &str,
@@ -311,10 +311,10 @@ impl Queues<'_> {
         self.settle(command.arg("error", error)).await
     }
 
-    /// Leases messages for so long from now on.
+    /// Extends leases to `by` from now.
     ///
     /// # Errors
-    /// As [`ack`](Self::ack).
+    /// Same as [`ack`](Self::ack).
     pub async fn extend(
         self,
         queue: &str,
@@ -330,10 +330,10 @@ impl Queues<'_> {
         reply.read("results", |it| it.as_array()?.map(Settled::of).collect())
     }
 
-    /// Counts what is in a queue.
+    /// Returns a queue's message counts.
     ///
     /// # Errors
-    /// As [`pop`](Self::pop).
+    /// Same as [`pop`](Self::pop).
     pub async fn counts(self, queue: &str) -> Result<QueueCounts, RequestError> {
         let reply = self.run(on("queue.stats", queue)).await?;
         Ok(QueueCounts {
@@ -344,20 +344,20 @@ impl Queues<'_> {
         })
     }
 
-    /// Sends up to `count` dead letters, 0 = all, of a dead-letter queue back to its queue; returns
-    /// how many went.
+    /// Moves up to `count` messages (0 = all) from a dead-letter queue back to its parent, and
+    /// returns how many moved.
     ///
     /// # Errors
-    /// As [`pop`](Self::pop).
+    /// Same as [`pop`](Self::pop).
     pub async fn redrive(self, queue: &str, count: u64) -> Result<u64, RequestError> {
         let command = on("queue.redrive", queue).arg("count", count);
         self.run(command).await?.u64("redriven")
     }
 
-    /// Removes a queue with its messages; `false` when it was not there.
+    /// Deletes a queue and its messages. Returns `false` if it did not exist.
     ///
     /// # Errors
-    /// `FORBIDDEN` without the permission for it.
+    /// `FORBIDDEN` without permission for the queue.
     pub async fn delete(self, queue: &str) -> Result<bool, RequestError> {
         self.run(on("queue.delete", queue)).await?.bool("deleted")
     }

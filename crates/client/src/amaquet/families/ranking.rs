@@ -9,7 +9,7 @@ use crate::amaquet::error::RequestError;
 use crate::amaquet::reply::{Reply, field, text};
 
 family! {
-    /// Members by score.
+    /// Commands on rankings: sets sorted by score.
     Rankings makes keys
 }
 
@@ -18,52 +18,52 @@ family! {
 pub struct Ranked {
     /// The member.
     pub member: String,
-    /// Its score.
+    /// The score.
     pub score: f64,
 }
 
 impl Rankings<'_> {
-    /// Gives a member a score; `true` when it was not there.
+    /// Sets a member's score. Returns `true` if the member is new.
     ///
     /// # Errors
-    /// `WRONG_TYPE` when the key is of another kind; so with all of these.
+    /// `WRONG_TYPE` if the key is not a ranking.
     pub async fn add(self, key: &str, member: &str, score: f64) -> Result<bool, RequestError> {
         let command = self.making("ranking.add", key).arg("member", member);
         self.run(command.arg("score", score)).await?.bool("created")
     }
 
-    /// Removes a member; `false` when it was not there.
+    /// Removes a member. Returns `false` if it did not exist.
     ///
     /// # Errors
-    /// As [`add`](Self::add), and `NOT_FOUND` when the key is not there.
+    /// Same as [`add`](Self::add), plus `NOT_FOUND` if the key does not exist.
     pub async fn remove(self, key: &str, member: &str) -> Result<bool, RequestError> {
         let command = on("ranking.remove", key).arg("member", member);
         self.run(command).await?.bool("removed")
     }
 
-    /// The score of a member; `None` when it is not there.
+    /// Returns a member's score, or `None` if it does not exist.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn score(self, key: &str, member: &str) -> Result<Option<f64>, RequestError> {
         let command = on("ranking.score", key).arg("member", member);
         let reply = if_present(self.run(command).await)?;
         reply.map(|reply| reply.f64("score")).transpose()
     }
 
-    /// The place of a member, from 0 for the lowest score; `None` when it is not there.
+    /// Returns a member's rank (0 = lowest score), or `None` if it does not exist.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn rank(self, key: &str, member: &str) -> Result<Option<u64>, RequestError> {
         self.rank_of(on("ranking.rank", key).arg("member", member))
             .await
     }
 
-    /// The place of a member, from 0 for the highest score; `None` when it is not there.
+    /// Returns a member's rank (0 = highest score), or `None` if it does not exist.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn rank_from_top(self, key: &str, member: &str) -> Result<Option<u64>, RequestError> {
         let command = on("ranking.rank", key).arg("member", member);
         self.rank_of(command.arg("reverse", true)).await
@@ -74,10 +74,10 @@ impl Rankings<'_> {
         reply.map(|reply| reply.u64("rank")).transpose()
     }
 
-    /// The `count` members with the highest scores, the highest first.
+    /// Returns the `count` highest-scoring members, highest first.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn top(self, key: &str, count: u32) -> Result<Vec<Ranked>, RequestError> {
         if count == 0 {
             return Ok(Vec::new());
@@ -89,11 +89,11 @@ impl Rankings<'_> {
         self.members(command.arg("reverse", true)).await
     }
 
-    /// The members at these places, lowest score first; `stop` is included, negative places count
-    /// from the end.
+    /// Returns the members ranked `start` to `stop` inclusive, lowest score first. Negative ranks
+    /// count from the end.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn range(
         self,
         key: &str,
@@ -105,10 +105,10 @@ impl Rankings<'_> {
             .await
     }
 
-    /// The members with scores from `min` to `max`, both included, lowest score first.
+    /// Returns the members with scores from `min` to `max` inclusive, lowest first.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn by_score(
         self,
         key: &str,
@@ -134,10 +134,10 @@ impl Rankings<'_> {
         })
     }
 
-    /// How many members there are; 0 when the key is not there.
+    /// Returns the number of members; 0 if the key does not exist.
     ///
     /// # Errors
-    /// As [`add`](Self::add).
+    /// Same as [`add`](Self::add).
     pub async fn length(self, key: &str) -> Result<u64, RequestError> {
         let reply = if_present(self.run(on("ranking.length", key)).await)?;
         reply.map_or(Ok(0), |reply| reply.u64("length"))

@@ -9,32 +9,32 @@ use crate::amaquet::reply::{Reply, field};
 use tanda_wire::amaquet::json::Json;
 
 family! {
-    /// Single values with versions.
+    /// Commands on versioned values.
     Values makes keys
 }
 family! {
-    /// Integers.
+    /// Commands on integer counters.
     Counters makes keys
 }
 
 /// A value and its version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Versioned {
-    /// What the key holds.
+    /// The value.
     pub value: Payload,
-    /// Which of its values that is.
+    /// The version.
     pub version: u64,
 }
 
-/// When a value is set.
+/// The condition for setting a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum SetCondition {
-    /// In any case.
+    /// Unconditionally.
     #[default]
     Always,
-    /// When the key is not there; otherwise `EXISTS`.
+    /// Only if the key does not exist; fails with `EXISTS` otherwise.
     IfAbsent,
-    /// When the key has this version; otherwise `CONFLICT`.
+    /// Only if the key has this version; fails with `CONFLICT` otherwise.
     IfVersion(u64),
 }
 
@@ -55,19 +55,19 @@ impl Versioned {
 }
 
 impl Values<'_> {
-    /// The value of a key; `None` when it is not there.
+    /// Returns a key's value, or `None` if it does not exist.
     ///
     /// # Errors
-    /// `WRONG_TYPE` when the key is of another kind; so with all of these.
+    /// `WRONG_TYPE` if the key is of another kind.
     pub async fn get(self, key: &str) -> Result<Option<Versioned>, RequestError> {
         let reply = if_present(self.run(on("value.get", key)).await)?;
         reply.as_ref().map(Versioned::read).transpose()
     }
 
-    /// The values of many keys, in their order.
+    /// Returns the values of several keys, in order.
     ///
     /// # Errors
-    /// As [`get`](Self::get).
+    /// Same as [`get`](Self::get).
     pub async fn get_many(self, keys: &[&str]) -> Result<Vec<Option<Versioned>>, RequestError> {
         let command = Command::new("value.get_many").arg("keys", keys);
         self.run(command).await?.read("values", |values| {
@@ -80,19 +80,19 @@ impl Values<'_> {
         })
     }
 
-    /// Sets a value and returns its version. The key never expires, unless
-    /// [`expiring_after`](Self::expiring_after) says when.
+    /// Sets a value and returns its version. The key does not expire unless
+    /// [`expiring_after`](Self::expiring_after) was called.
     ///
     /// # Errors
-    /// As [`get`](Self::get).
+    /// Same as [`get`](Self::get).
     pub async fn set(self, key: &str, value: impl Into<Payload>) -> Result<u64, RequestError> {
         self.set_if(key, value, SetCondition::Always).await
     }
 
-    /// Sets a value on a condition.
+    /// Sets a value if `condition` holds.
     ///
     /// # Errors
-    /// `EXISTS` or `CONFLICT` when the condition does not hold.
+    /// `EXISTS` or `CONFLICT` if it does not.
     pub async fn set_if(
         self,
         key: &str,
@@ -108,10 +108,10 @@ impl Values<'_> {
         self.run(command).await?.u64("version")
     }
 
-    /// Sets a value; returns the one before, if there was one, and the version.
+    /// Sets a value and returns the previous value, if any, and the new version.
     ///
     /// # Errors
-    /// As [`get`](Self::get).
+    /// Same as [`get`](Self::get).
     pub async fn swap(
         self,
         key: &str,
@@ -126,18 +126,18 @@ impl Values<'_> {
         Ok((previous, reply.u64("version")?))
     }
 
-    /// Removes a value; `false` when there was none.
+    /// Deletes a value. Returns `false` if it did not exist.
     ///
     /// # Errors
-    /// As [`get`](Self::get).
+    /// Same as [`get`](Self::get).
     pub async fn delete(self, key: &str) -> Result<bool, RequestError> {
         self.run(on("value.delete", key)).await?.bool("deleted")
     }
 
-    /// Removes a value of this version.
+    /// Deletes a value if it has this version.
     ///
     /// # Errors
-    /// `CONFLICT` when it has another one.
+    /// `CONFLICT` if the version differs.
     pub async fn delete_version(self, key: &str, version: u64) -> Result<bool, RequestError> {
         let command = on("value.delete", key).arg("if_version", version);
         self.run(command).await?.bool("deleted")
@@ -145,19 +145,19 @@ impl Values<'_> {
 }
 
 impl Counters<'_> {
-    /// Adds to a counter, which is 0 when it is not there, and returns what it is then.
+    /// Adds to a counter and returns the new value. A missing counter starts at 0.
     ///
     /// # Errors
-    /// `CONFLICT` when it would overflow: it stays as it is.
+    /// `CONFLICT` on overflow; the counter is unchanged.
     pub async fn add(self, key: &str, by: i64) -> Result<i64, RequestError> {
         let command = self.making("counter.add", key).arg("by", by);
         self.run(command).await?.i64("value")
     }
 
-    /// The value of a counter; `None` when it is not there.
+    /// Returns a counter's value, or `None` if it does not exist.
     ///
     /// # Errors
-    /// `WRONG_TYPE` when the key is of another kind.
+    /// `WRONG_TYPE` if the key is not a counter.
     pub async fn get(self, key: &str) -> Result<Option<i64>, RequestError> {
         let reply = if_present(self.run(on("counter.get", key)).await)?;
         reply.map(|reply| reply.i64("value")).transpose()
@@ -166,7 +166,7 @@ impl Counters<'_> {
     /// Sets a counter.
     ///
     /// # Errors
-    /// `WRONG_TYPE` when the key is of another kind.
+    /// `WRONG_TYPE` if the key is not a counter.
     pub async fn set(self, key: &str, value: i64) -> Result<(), RequestError> {
         let command = self.making("counter.set", key).arg("value", value);
         self.run(command).await.map(drop)

@@ -1,4 +1,4 @@
-//! The Amaquet connection as the task sees it.
+//! Adapts the Amaquet connection to the shared connection task.
 
 use std::io;
 
@@ -19,7 +19,9 @@ impl Endpoint for Connection<Context> {
         let mut nonce = [0; 32];
         SystemRandom::new()
             .fill(&mut nonce)
-            .map_err(|_unspecified| io::Error::other("the system gives no random numbers"))?;
+            .map_err(|_unspecified| {
+                io::Error::other("the system random number generator failed")
+            })?;
         let config = config.clone();
         Ok(Self::new(NewConnection { config, nonce }))
     }

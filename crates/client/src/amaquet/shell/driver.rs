@@ -1,7 +1,5 @@
-//! What the task does with commands and events, without its sockets and timers.
-//!
-//! Owns: the order of requests, and what survives the loss of a connection.
-//! Refuses to know: sockets, and how a connection is opened.
+//! The I/O-free logic of the connection task: request order, and the state that survives a
+//! reconnect.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,19 +17,19 @@ use crate::amaquet::reply::Reply;
 use crate::shell::endpoint::Drive;
 use crate::shell::job::Loss;
 
-/// While so much output is not sent, no further requests are encoded.
+/// Encoding pauses while this much output is unsent.
 const OUTPUT_BYTES_HIGH: usize = 1024 * 1024;
 
-/// What is kept for a request until its answer.
+/// The context of a pending request.
 #[derive(Debug)]
 pub(crate) enum Context {
     Call(Box<Call>),
     Subscribe(u64),
-    /// Nobody waits for the answer of CANCEL and UNSUBSCRIBE.
+    /// CANCEL and UNSUBSCRIBE, whose responses are ignored.
     Unwatched,
 }
 
-/// Anything that waits for its turn on the connection.
+/// A request waiting to be sent.
 #[derive(Debug)]
 enum Job {
     Call(Box<Call>),
@@ -39,19 +37,19 @@ enum Job {
     Unsubscribe(Place),
 }
 
-/// All requests and subscriptions of a client, and its connection while there is one.
+/// A client's requests, subscriptions and current connection.
 #[derive(Debug)]
 pub(crate) struct Driver {
     connection: Option<Connection<Context>>,
-    /// What was asked, in that order, and is not encoded.
+    /// Requests not yet encoded, in submission order.
     ready: VecDeque<Job>,
     subscriptions: Subscriptions,
     ids: RequestIds,
     shared: Arc<Shared>,
-    /// Set while new requests are to fail at once.
+    /// While set, new requests fail immediately.
     refusing: Option<Loss>,
     is_closing: bool,
-    /// Dropped at the end, which is what its receivers wait for.
+    /// Dropped on exit to wake callers of `close`.
     closers: Vec<oneshot::Sender<()>>,
 }
 
@@ -74,7 +72,7 @@ impl Drive for Driver {
     type Endpoint = Connection<Context>;
     type Command = Command;
 
-    /// Takes a connection, and subscribes on it to what the last one was subscribed to.
+    /// Adopts a new connection and restores the subscriptions on it.
     fn attach(&mut self, connection: Connection<Context>) {
         if let Some((hello, login)) = connection.greeting() {
             self.shared.greet(hello.clone(), login.cloned());
@@ -120,7 +118,7 @@ impl Drive for Driver {
                     return;
                 }
                 let slot = self.subscriptions.add(*new);
-                // A connection that is yet to come asks for all of them.
+                // Otherwise `attach` subscribes on the next connection.
                 if self.connection.is_some() {
                     self.ready.push_back(Job::Subscribe(slot));
                 }
@@ -169,7 +167,7 @@ impl Drive for Driver {
                 Event::Answered { context, answer } => match context {
                     Context::Call(call) => {
                         let answer = answer.map(Reply::new).map_err(RequestError::Refused);
-                        // A caller that went away does not want the answer.
+                        // The caller may have dropped its future.
                         drop(call.reply.send(answer));
                     }
                     Context::Subscribe(slot) => match answer {
@@ -193,7 +191,7 @@ impl Drive for Driver {
         }
     }
 
-    /// What may be repeated waits for the next connection, the rest fails.
+    /// Requeues retryable calls for the next connection and fails the rest.
     fn on_lost(&mut self, loss: &Loss) -> Loss {
         let reason = Arc::clone(&loss.reason);
         self.shared.part(Link::Lost { reason });
@@ -206,7 +204,7 @@ impl Drive for Driver {
                     again.push_back(Job::Call(call));
                 }
                 Context::Call(call) => fail(*call, loss),
-                // The table of subscriptions asks for them again, and ended ones have ended.
+                // `attach` restores live subscriptions.
                 Context::Subscribe(_) | Context::Unwatched => {}
             }
         }
@@ -236,7 +234,7 @@ impl Drive for Driver {
 
 impl Driver {
     fn call(&mut self, mut call: Box<Call>) {
-        // Whoever asked may be gone: then nobody wants it done.
+        // Skip the call if the caller dropped its future.
         let Some(connection) = self.connection.as_mut().filter(|_| !call.reply.is_closed()) else {
             return;
         };
@@ -249,14 +247,14 @@ impl Driver {
             }
         });
         match asked {
-            // It is kept only for another connection.
+            // The payload is kept only for a retry after a reconnect.
             Ok(()) => {}
             Err((Context::Call(call), error)) => drop(call.reply.send(Err(error.into()))),
             Err(_) => {}
         }
     }
 
-    /// Asks for a command to be cancelled, or does not make it.
+    /// Sends CANCEL for a command, or drops the command if it is still unsent.
     fn cancel(&mut self, request_id: u64) {
         let is_it = |job: &Job| matches!(job, Job::Call(call) if call.request_id == request_id);
         if let Some(at) = self.ready.iter().position(is_it) {
@@ -272,7 +270,7 @@ impl Driver {
         }
         let connection = self.connection.as_ref();
         if connection.is_some_and(|it| it.is_waiting(request_id)) {
-            // A number is within every limit.
+            // Too small to exceed the payload limit.
             drop(self.ask(Opcode::Cancel, Context::Unwatched, |out| {
                 out.key("request_id").u64(request_id);
             }));
@@ -295,14 +293,14 @@ impl Driver {
     }
 
     fn unsubscribe(&mut self, place: &Place) {
-        // It is no larger than the request that subscribed.
+        // Cannot exceed the limit: no larger than the subscribe request.
         drop(self.ask(Opcode::Unsubscribe, Context::Unwatched, |out| {
             out.key("key").str(&place.key);
             out.key("channel").str(&place.channel);
         }));
     }
 
-    /// Makes a request of the client's own.
+    /// Sends a client-generated request.
     fn ask(
         &mut self,
         opcode: Opcode,
@@ -334,7 +332,7 @@ fn closed() -> Loss {
     Loss::new("the client is closed")
 }
 
-/// Tells whoever waits for it that it failed. One that went away does not want to know.
+/// Fails a call with the loss of the connection.
 fn fail(call: Call, loss: &Loss) {
     let error = RequestError::lost(call.was_sent, &loss.reason);
     drop(call.reply.send(Err(error)));

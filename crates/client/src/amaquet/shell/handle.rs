@@ -1,6 +1,4 @@
-//! What the public handles share: the way to the task, and the bounds on what is under way.
-//!
-//! Owns: the command channel, its bounds, and request ids. Refuses to know: what a request means.
+//! State shared by the public handles: the command channel, in-flight limits and request ids.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,47 +13,42 @@ use crate::amaquet::link::Link;
 use crate::amaquet::reply::Reply;
 use crate::shell::budget::Budget;
 
-/// The result of a request.
 pub(crate) type CallResult = Result<Reply, RequestError>;
 
-/// What handles ask of the task.
+/// A command from a handle to the task.
 #[derive(Debug)]
 pub(crate) enum Command {
-    /// Make a request.
     Call(Call),
-    /// Cancel a command.
     Cancel(u64),
-    /// Subscribe to a channel.
     Subscribe(Box<NewSubscription>),
-    /// End a subscription.
     Unsubscribe(u64),
-    /// End the client after what was asked before; the sender is dropped when it has ended.
+    /// Closes the client after earlier commands. The sender is dropped when it is closed.
     Close(oneshot::Sender<()>),
 }
 
-/// A request on its way.
+/// A pending request.
 #[derive(Debug)]
 pub(crate) struct Call {
-    /// Its request id, on whatever connection it is made.
+    /// Stays the same across reconnects.
     pub(crate) request_id: u64,
     pub(crate) opcode: Opcode,
     pub(crate) payload: Vec<u8>,
     pub(crate) reply: oneshot::Sender<CallResult>,
-    /// Making it twice does no harm.
+    /// Safe to retry.
     pub(crate) is_repeatable: bool,
     pub(crate) was_sent: bool,
-    /// Given back when it is answered.
+    /// Released on completion.
     pub(crate) _permits: Permits,
 }
 
-/// What a request holds until it is answered.
+/// The permits a request holds until it completes.
 #[derive(Debug)]
 pub(crate) struct Permits {
     _window: OwnedSemaphorePermit,
     _budget: OwnedSemaphorePermit,
 }
 
-/// What the task tells all handles.
+/// State that the task publishes to all handles.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     greeting: Mutex<Option<(Hello, Option<Login>)>>,
@@ -63,14 +56,13 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// A connection stands.
+    /// Records a completed handshake.
     pub(crate) fn greet(&self, hello: Hello, login: Option<Login>) {
-        // No code that holds it panics half way.
+        // A panic cannot leave the value inconsistent.
         *self.greeting.lock().unwrap_or_else(PoisonError::into_inner) = Some((hello, login));
         self.link.send_replace(Link::Up);
     }
 
-    /// There is no connection, or there will be none.
     pub(crate) fn part(&self, link: Link) {
         self.link.send_replace(link);
     }
@@ -85,7 +77,7 @@ impl Shared {
     }
 }
 
-/// The next request id of a client.
+/// Allocates request ids.
 #[derive(Debug, Clone)]
 pub(crate) struct RequestIds(Arc<AtomicU64>);
 
@@ -101,12 +93,12 @@ impl RequestIds {
     }
 }
 
-/// The way to the task. The task ends when the last one is dropped.
+/// A handle to the task. The task ends when the last handle is dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct Handle {
     commands: mpsc::UnboundedSender<Command>,
     budget: Budget,
-    /// One permit per command without its answer.
+    /// One permit per command in flight.
     window: Arc<Semaphore>,
     ids: RequestIds,
     shared: Arc<Shared>,
@@ -137,7 +129,7 @@ impl Handle {
         self.ids.next()
     }
 
-    /// Waits until a request of this size may be under way.
+    /// Waits for capacity for a request of this size.
     pub(crate) async fn permits(&self, bytes: usize) -> Result<Permits, RequestError> {
         let closed = || RequestError::closed(false);
         let window = Arc::clone(&self.window).acquire_owned().await;
@@ -147,13 +139,13 @@ impl Handle {
         })
     }
 
-    /// Hands a command to the task. When the task is gone the command is dropped, and with it the
-    /// sender of its reply, which the caller sees.
+    /// Sends a command to the task. If the task has ended, the caller sees its reply sender
+    /// dropped.
     pub(crate) fn send(&self, command: Command) {
         drop(self.commands.send(command));
     }
 
-    /// Hands over a request; one that comes after the end of the client is not made.
+    /// Sends a request to the task; fails if the client is closed.
     pub(crate) fn send_call(&self, call: Call) -> Result<(), RequestError> {
         let sent = self.commands.send(Command::Call(call));
         sent.map_err(|_closed| RequestError::closed(false))

@@ -1,8 +1,6 @@
-//! The tokio side of Amaquet: what one task does with the commands of handles and the events of its
-//! connection. The task itself and reconnecting are shared with Fila ([`crate::shell`]).
-//!
-//! Owns: the order of requests, which subscription an event is for, and subscribing again.
-//! Refuses to know: the protocol's states, which are [`super::core`]'s.
+//! The tokio side of the Amaquet client: request order, event routing and resubscription. The task
+//! loop and reconnection are shared with Fila ([`crate::shell`]); protocol state is in
+//! [`super::core`].
 
 mod connection;
 pub(super) mod driver;

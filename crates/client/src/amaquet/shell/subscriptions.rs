@@ -1,7 +1,4 @@
-//! The subscriptions of a client.
-//!
-//! Owns: which events are whose, and what is dropped when nobody reads.
-//! Refuses to know: connections; their request ids are only numbers here.
+//! A client's subscriptions: routes events to them and counts the events dropped on overflow.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,10 +8,10 @@ use tokio::sync::{mpsc, oneshot};
 use crate::amaquet::error::{RequestError, SubscriptionError};
 use crate::amaquet::subscription::Event;
 
-/// A subscription that is asked for.
+/// A request to subscribe.
 #[derive(Debug)]
 pub(crate) struct NewSubscription {
-    /// Numbers subscriptions of a client.
+    /// Identifies the subscription within the client.
     pub(crate) slot: u64,
     pub(crate) key: String,
     pub(crate) channel: String,
@@ -31,24 +28,24 @@ struct Subscription {
     buffer: u32,
     events: mpsc::Sender<Event>,
     end: oneshot::Sender<SubscriptionError>,
-    /// Who waits for it to be there, at first.
+    /// Set until the server first confirms the subscription.
     reply: Option<oneshot::Sender<Result<(), RequestError>>>,
-    /// The request that made it on this connection.
+    /// The subscribe request on the current connection.
     request_id: Option<u64>,
-    /// Events that found no room since the last one that did.
+    /// Events dropped since the last one buffered.
     dropped: u64,
     is_after_reconnect: bool,
 }
 
-/// All that were asked for and have not ended.
+/// All pending and active subscriptions.
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
     by_slot: BTreeMap<u64, Subscription>,
-    /// Slots by the request that made them on this connection.
+    /// Slots by subscribe request id on the current connection.
     by_request: BTreeMap<u64, u64>,
 }
 
-/// Names a channel or pattern of a key.
+/// A channel or pattern of a key.
 #[derive(Debug, Clone)]
 pub(crate) struct Place {
     pub(crate) key: Arc<str>,
@@ -57,7 +54,7 @@ pub(crate) struct Place {
 }
 
 impl Subscriptions {
-    /// Adds one, which is not asked of the server yet.
+    /// Registers a subscription without sending it to the server.
     pub(crate) fn add(&mut self, new: NewSubscription) -> u64 {
         let subscription = Subscription {
             key: new.key.into(),
@@ -74,12 +71,12 @@ impl Subscriptions {
         new.slot
     }
 
-    /// All slots, in the order they were made.
+    /// All slots, in creation order.
     pub(crate) fn slots(&self) -> Vec<u64> {
         self.by_slot.keys().copied().collect()
     }
 
-    /// What is to be asked for one; `None` when it has ended.
+    /// `None` if the subscription has ended.
     pub(crate) fn place(&self, slot: u64) -> Option<Place> {
         let found = self.by_slot.get(&slot)?;
         Some(Place {
@@ -89,7 +86,6 @@ impl Subscriptions {
         })
     }
 
-    /// It is asked of the server by this request.
     pub(crate) fn on_asked(&mut self, slot: u64, request_id: u64) {
         if let Some(found) = self.by_slot.get_mut(&slot) {
             found.request_id = Some(request_id);
@@ -97,7 +93,7 @@ impl Subscriptions {
         }
     }
 
-    /// The server has made it: another one of the same place has ended with that.
+    /// Confirms a subscription, which replaces older ones to the same key and channel.
     pub(crate) fn on_made(&mut self, slot: u64) {
         let Some(found) = self.by_slot.get_mut(&slot) else {
             return;
@@ -117,7 +113,6 @@ impl Subscriptions {
         }
     }
 
-    /// Ends one, and tells why.
     pub(crate) fn end(&mut self, slot: u64, error: SubscriptionError) {
         let Some(ended) = self.remove(slot) else {
             return;
@@ -125,7 +120,7 @@ impl Subscriptions {
         drop(ended.end.send(error));
     }
 
-    /// One could not be made.
+    /// Fails a subscription that could not be established.
     pub(crate) fn on_refused(&mut self, slot: u64, error: RequestError) {
         let Some(ended) = self.remove(slot) else {
             return;
@@ -142,8 +137,8 @@ impl Subscriptions {
         }
     }
 
-    /// Ends one whose reader is gone. The place that the server is to be told of, if it knows it
-    /// and no other subscription has it.
+    /// Removes a dropped subscription. Returns the topic to unsubscribe from, if it was sent to the
+    /// server and no other subscription uses it.
     pub(crate) fn leave(&mut self, slot: u64) -> Option<Place> {
         let place = self.place(slot)?;
         let left = self.remove(slot)?;
@@ -162,14 +157,13 @@ impl Subscriptions {
         Some(removed)
     }
 
-    /// The slot that this request made.
     pub(crate) fn of_request(&self, request_id: u64) -> Option<u64> {
         self.by_request.get(&request_id).copied()
     }
 
-    /// Hands an event to its reader, or drops it when there is no room.
+    /// Buffers an event for its subscriber, or drops it if the buffer is full.
     pub(crate) fn on_event(&mut self, request_id: u64, payload: &[u8]) {
-        // One that has ended here may still be told of.
+        // Events may still arrive for a subscription that ended locally.
         let Some(slot) = self.of_request(request_id) else {
             return;
         };
@@ -194,7 +188,7 @@ impl Subscriptions {
         }
     }
 
-    /// The connection is gone; all are to be asked for again.
+    /// Marks all subscriptions for resubscription after a disconnect.
     pub(crate) fn detach(&mut self) {
         self.by_request.clear();
         for found in self.by_slot.values_mut() {
@@ -203,14 +197,14 @@ impl Subscriptions {
         }
     }
 
-    /// Those that nobody is told of yet fail; all end.
+    /// Fails unconfirmed subscriptions and ends the rest.
     pub(crate) fn end_all(&mut self, reason: &Arc<str>) {
         for slot in self.slots() {
             self.on_refused(slot, RequestError::lost(false, reason));
         }
     }
 
-    /// Those that nobody is told of yet fail.
+    /// Fails unconfirmed subscriptions.
     pub(crate) fn refuse_new(&mut self, reason: &Arc<str>) {
         for slot in self.slots() {
             if self.by_slot.get(&slot).is_some_and(|it| it.reply.is_some()) {

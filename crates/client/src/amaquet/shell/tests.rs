@@ -133,7 +133,7 @@ impl Peer {
     }
 }
 
-/// A client and its peer; the network is for the next connection.
+/// A connected client and its peer, plus the network for reconnects.
 async fn connected() -> (AmaquetClient, Peer, Network) {
     connected_with(AmaquetClient::builder()).await
 }
@@ -145,7 +145,7 @@ async fn connected_with(builder: AmaquetClientBuilder) -> (AmaquetClient, Peer, 
     (client.unwrap(), peer, network)
 }
 
-/// A client that opens a lost connection at once.
+/// A client that reconnects without delay.
 fn eager() -> AmaquetClientBuilder {
     let policy = ReconnectPolicy::default().delays(Duration::ZERO, Duration::ZERO);
     AmaquetClient::builder().reconnect(policy)

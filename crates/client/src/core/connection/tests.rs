@@ -12,7 +12,7 @@ use super::*;
 
 type TestConnection = Connection<&'static str>;
 
-/// The answer to a handshake: version 1, node 0, default frame size, credit flow control.
+/// A handshake response: version 1, node 0, default frame size, credit flow control.
 const HANDSHAKE_OK: &[u8] = &[
     0, 0, 0, 24, 0x02, 0, 0, 0, 0, 0, // frame
     0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1,
@@ -83,7 +83,7 @@ fn error_frame(request_id: u32) -> Vec<u8> {
     body_frame(request_id, &error)
 }
 
-/// A subscription that stands.
+/// A connection with a live subscription.
 fn subscribed() -> (TestConnection, u32) {
     let mut connection = open();
     let id = request(&mut connection, Opcode::Consume, "consume");
@@ -97,7 +97,7 @@ fn subscribed() -> (TestConnection, u32) {
     (connection, id)
 }
 
-/// A `Delivery` body of no messages.
+/// A `Delivery` body with no messages.
 const NO_MESSAGES: &[u8] = &[0, 0, 0, 0];
 
 #[test]
@@ -234,7 +234,7 @@ fn what_cannot_answer_a_request_fails_it() {
             }
             other => panic!("{wrong:#04x}: {other:?}"),
         }
-        // The answer that comes after all answers nothing.
+        // A late response is ignored.
         feed(&mut connection, &frame(0x18, 0, id, NO_MESSAGES)).unwrap();
         assert!(events(&mut connection).is_empty());
     }
@@ -257,7 +257,7 @@ fn what_answers_nothing_is_ignored() {
         );
     }
     assert!(connection.output().is_empty());
-    // The subscription still stands.
+    // The subscription is still live.
     feed(&mut connection, &frame(0x14, 0, id, NO_MESSAGES)).unwrap();
     assert_eq!(events(&mut connection).len(), 1);
 }
@@ -387,7 +387,7 @@ fn silence_is_asked_about_and_then_ends_the_connection() {
     connection.on_timer(44_999).unwrap();
     assert!(connection.output().is_empty());
 
-    // Any byte is a sign of life.
+    // Any received byte resets the keepalive.
     let mut input = BytesMut::from(&[0_u8][..]);
     connection.receive(44_999, &mut input).unwrap();
     assert_eq!(connection.next_deadline_ms(), 59_999);
@@ -629,7 +629,7 @@ fn a_stream_with_a_wrong_byte_never_panics() {
                 input.extend_from_slice(&bytes[HANDSHAKE_OK.len()..]);
                 outcome = connection.receive(0, &mut input);
             }
-            // Either it goes on, with less than a frame left, or it says why not.
+            // Either all complete frames are consumed, or an error is returned.
             if outcome.is_ok() {
                 assert!(matches!(split_frame(&input, MAX_FRAME_DEFAULT), Ok(None)));
             }

@@ -1,28 +1,29 @@
-//! What a connection is opened with.
+//! Connection settings.
 
 use std::fmt;
 
 use tanda_wire::firemq::url::{USER_DEFAULT, VHOST_DEFAULT};
 
-/// Seconds between heartbeats when nothing else is said.
+/// Default heartbeat interval.
 const HEARTBEAT_S: u16 = 20;
-/// The largest frame that is taken, in bytes, when nothing else is said.
+/// Default limit on incoming frame size.
 const FRAME_BYTES_MAX: u32 = 256 * 1024 * 1024;
 
-/// What a connection is opened with.
+/// Connection settings.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ConnectionConfig {
     /// The virtual host.
     pub vhost: String,
     /// The user.
     pub user: String,
-    /// Its password.
+    /// The password.
     pub password: String,
-    /// What the client calls itself, shown by the server to people; may be empty.
+    /// The client name that the server displays; may be empty.
     pub name: String,
-    /// Wanted seconds between heartbeats; 0 asks for none. The server may choose a shorter time.
+    /// The requested heartbeat interval in seconds; 0 requests none. The server may choose a
+    /// shorter one.
     pub heartbeat_s: u16,
-    /// The largest frame that is taken, in bytes. A larger one ends the connection.
+    /// The maximum incoming frame size, in bytes. A larger frame closes the connection.
     pub frame_bytes_max: u32,
 }
 
@@ -41,7 +42,7 @@ impl Default for ConnectionConfig {
 
 impl fmt::Debug for ConnectionConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The password does not belong into logs.
+        // Keep the password out of logs.
         f.debug_struct("ConnectionConfig")
             .field("vhost", &self.vhost)
             .field("user", &self.user)

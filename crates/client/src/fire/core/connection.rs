@@ -1,7 +1,5 @@
-//! The state of one connection.
-//!
-//! Owns: what each request and publish waits for, and which frames are allowed when.
-//! Refuses to know: who made a request.
+//! The state of a FireMQ connection: pending requests and publishes, and which frames are valid in
+//! each phase.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -29,13 +27,13 @@ mod inbound;
 enum Phase {
     Handshaking,
     Open,
-    /// `close` was sent: what is under way still comes, nothing more is asked.
+    /// `close` was sent: replies still arrive, but no requests are sent.
     Closing,
-    /// The peer's `close` came, ours is in the output. Nothing comes any more.
+    /// The peer's `close` was received and ours is queued. Further input is ignored.
     Closed(Refusal),
 }
 
-/// What a connection owes when it ends, each in the order it was made.
+/// The contexts still pending when a connection ends, in submission order.
 #[derive(Debug)]
 pub struct Unanswered<C> {
     /// Requests without a reply.
@@ -44,11 +42,11 @@ pub struct Unanswered<C> {
     pub publishes: Vec<C>,
 }
 
-/// One connection, from its handshake on. `C` is what a request or a publish is made with, and its
-/// outcome comes back with.
+/// A connection, starting with its handshake. `C` is a caller-defined context, passed with each
+/// request or publish and returned with its outcome.
 ///
-/// After [`receive`](Self::receive) pull [`next_event`](Self::next_event) until `None`. After any
-/// call there may be [`output`](Self::output) to send.
+/// After [`receive`](Self::receive), call [`next_event`](Self::next_event) until it returns `None`.
+/// Any call may produce [`output`](Self::output) to send.
 #[derive(Debug)]
 pub struct Connection<C> {
     phase: Phase,
@@ -57,19 +55,19 @@ pub struct Connection<C> {
     newest_rid: u64,
     publishes: Outstanding<C>,
     is_paused: bool,
-    /// The largest frame the server takes.
+    /// The server's frame size limit.
     len_max: u32,
-    /// The largest frame that is taken now, and after `welcome`.
+    /// The incoming frame size limit: now, and after `welcome`.
     frame_bytes_max: (u32, u32),
     output: Outbox,
     events: VecDeque<Event<C>>,
 }
 
 impl<C> Connection<C> {
-    /// A connection whose `hello` is ready to be sent.
+    /// Creates a connection with `hello` queued for sending.
     ///
     /// # Errors
-    /// When credentials and names are too long for the protocol.
+    /// Fails if the credentials and names are too long for the protocol.
     pub fn new(config: &ConnectionConfig, now_ms: u64) -> Result<Self, FrameTooLarge> {
         let mut output = Outbox::default();
         output.buffer().extend_from_slice(&PREAMBLE);
@@ -106,14 +104,14 @@ impl<C> Connection<C> {
         })
     }
 
-    /// Whether requests may be made.
+    /// Whether requests can be sent.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.phase == Phase::Open
     }
 
-    /// Whether the server asked publishers to wait. A message that is published nevertheless makes
-    /// the server read nothing of this connection.
+    /// Whether the server has paused publishers. Publishing while paused makes the server stop
+    /// reading from this connection.
     #[must_use]
     pub const fn is_paused(&self) -> bool {
         self.is_paused
@@ -131,18 +129,21 @@ impl<C> Connection<C> {
         matches!(self.phase, Phase::Closed(_)) && self.output().is_empty()
     }
 
-    /// Makes a request. `write` writes it, looking at its subject, which becomes the context that
-    /// comes back with the reply. Call it only while [`is_open`](Self::is_open).
+    /// Queues a request. `write` encodes it from `subject`, and `context` converts `subject` into
+    /// the value returned with the reply. Call only while [`is_open`](Self::is_open).
     ///
     /// # Errors
-    /// When it is larger than the server takes; nothing is sent then, and the subject comes back.
+    /// Returns `subject` if the frame exceeds the server's limit; nothing is sent.
     pub fn request<T>(
         &mut self,
         subject: T,
         context: impl FnOnce(T) -> C,
         write: impl FnOnce(&T, RequestWriter<'_>) -> Result<(), FrameTooLarge>,
     ) -> Result<(), (T, FrameTooLarge)> {
-        debug_assert!(self.is_open(), "requests wait for the handshake");
+        debug_assert!(
+            self.is_open(),
+            "request sent while the connection is not open"
+        );
         let rid = self.newest_rid + 1;
         let writer = RequestWriter {
             rid,
@@ -159,12 +160,12 @@ impl<C> Connection<C> {
         }
     }
 
-    /// Publishes a message and asks for its confirm. `write` writes it, looking at its subject,
-    /// which becomes the context that comes back with the confirm. Call it only while
+    /// Queues a publish that requests a confirm. `write` encodes it from `subject`, and `context`
+    /// converts `subject` into the value returned with the confirm. Call only while
     /// [`is_open`](Self::is_open).
     ///
     /// # Errors
-    /// When it is larger than the server takes; nothing is sent then, and the subject comes back.
+    /// Returns `subject` if the frame exceeds the server's limit; nothing is sent.
     pub fn publish<T>(
         &mut self,
         subject: T,
@@ -181,16 +182,15 @@ impl<C> Connection<C> {
         }
     }
 
-    /// Publishes a message without asking what becomes of it. Call it only while
-    /// [`is_open`](Self::is_open).
+    /// Queues a publish without a confirm. Call only while [`is_open`](Self::is_open).
     ///
     /// # Errors
-    /// When it is larger than the server takes; nothing is sent then.
+    /// Fails if the frame exceeds the server's limit; nothing is sent.
     pub fn post(&mut self, publish: &Publish<'_>, body: &[u8]) -> Result<(), FrameTooLarge> {
         self.message(0).write(publish, body)
     }
 
-    /// Lets a subscription receive so many messages more.
+    /// Grants a subscription additional credit.
     pub fn credit(&mut self, sub: u64, credit: u32) {
         let credit = u64::from(credit);
         self.write_small(&Credit { sub, credit });
@@ -201,12 +201,12 @@ impl<C> Connection<C> {
         self.write_small(ack);
     }
 
-    /// Gives a delivery back, or all up to it.
+    /// Negatively acknowledges a delivery, or all up to it.
     pub fn nack(&mut self, nack: &Nack) {
         self.write_small(nack);
     }
 
-    /// Announces the end. The server answers, and closes.
+    /// Sends `close`. The server replies and closes the connection.
     pub fn close(&mut self) {
         if self.is_open() {
             self.write_close();
@@ -214,10 +214,10 @@ impl<C> Connection<C> {
         }
     }
 
-    /// Takes all whole frames out of `input` and leaves what is incomplete.
+    /// Consumes all complete frames in `input`.
     ///
     /// # Errors
-    /// The connection cannot go on; events of earlier frames are still to be pulled.
+    /// Any error is fatal to the connection. Events from earlier frames must still be drained.
     pub fn receive(&mut self, now_ms: u64, input: &mut BytesMut) -> Result<(), ProtocolError> {
         self.heartbeat.on_heard(now_ms);
         while let Split::Frame(frame) = split_frame(input, self.frame_bytes_max.0)? {
@@ -232,19 +232,19 @@ impl<C> Connection<C> {
         Ok(())
     }
 
-    /// The next thing that happened.
+    /// Returns the next event.
     #[must_use = "an event that is not handled is lost"]
     pub fn next_event(&mut self) -> Option<Event<C>> {
         self.events.pop_front()
     }
 
-    /// How many bytes to make room for, given what [`receive`](Self::receive) left in the input,
-    /// so that the frame at its front is read in one piece.
+    /// Returns the bytes to reserve so that the partial frame [`receive`](Self::receive) left in
+    /// `input` can be read at once.
     #[must_use]
     pub fn missing_bytes(&self, input: &[u8]) -> usize {
         match split_frame(input, self.frame_bytes_max.0) {
             Ok(Split::Incomplete { need_bytes }) => need_bytes.saturating_sub(input.len()),
-            // A whole frame is taken, and what is none is refused, by the next `receive`.
+            // The next `receive` handles complete and invalid frames.
             Ok(Split::Frame(_)) | Err(_) => 0,
         }
     }
@@ -255,14 +255,14 @@ impl<C> Connection<C> {
         self.output.unsent()
     }
 
-    /// Records that so many bytes of the output were sent.
+    /// Records that `bytes` bytes of the output were sent.
     pub fn on_sent(&mut self, bytes: usize, now_ms: u64) {
         self.output.on_sent(bytes);
         self.heartbeat.on_sent(now_ms);
     }
 
-    /// When [`on_timer`](Self::on_timer) is next to be called, in the caller's milliseconds;
-    /// `None`: never.
+    /// When to call [`on_timer`](Self::on_timer) next, if ever, in milliseconds on the caller's
+    /// clock.
     #[must_use]
     pub fn next_deadline_ms(&self) -> Option<u64> {
         if self.is_finished() {
@@ -271,11 +271,11 @@ impl<C> Connection<C> {
         self.heartbeat.deadline_ms()
     }
 
-    /// Pings when nothing else was sent, and looks whether the peer is alive.
+    /// Pings if the output has been idle, and checks that the peer is alive.
     ///
     /// # Errors
-    /// `Silent` when nothing came for two heartbeats, `Closed` when the server has closed and its
-    /// `close` is answered.
+    /// `Silent` if nothing was received for two heartbeats, `Closed` once the server's `close` has
+    /// been answered.
     pub fn on_timer(&mut self, now_ms: u64) -> Result<(), ProtocolError> {
         if let Phase::Closed(refusal) = &self.phase
             && self.output().is_empty()
@@ -290,7 +290,7 @@ impl<C> Connection<C> {
         Ok(())
     }
 
-    /// Ends the connection: the contexts of all that has no outcome.
+    /// Consumes the connection and returns the contexts of pending requests and publishes.
     #[must_use]
     pub fn into_unanswered(self) -> Unanswered<C> {
         Unanswered {
@@ -300,7 +300,10 @@ impl<C> Connection<C> {
     }
 
     fn message(&mut self, seq: u64) -> PublishWriter<'_> {
-        debug_assert!(self.is_open(), "publishes wait for the handshake");
+        debug_assert!(
+            self.is_open(),
+            "publish sent while the connection is not open"
+        );
         PublishWriter {
             seq,
             out: self.output.buffer(),
@@ -308,7 +311,7 @@ impl<C> Connection<C> {
         }
     }
 
-    /// Frames of a few bytes fit every limit.
+    /// Writes a frame that is too small to exceed any limit.
     fn write_small<'a, H: Header<'a>>(&mut self, header: &H) {
         if matches!(self.phase, Phase::Open | Phase::Closing) {
             let out = self.output.buffer();

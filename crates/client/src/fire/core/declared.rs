@@ -1,18 +1,16 @@
-//! What a program declared through a client, to be declared again on the next connection.
-//!
-//! Owns: exchanges, queues and bindings in the order they were made, the names that the server
-//! gave, and what goes together with what. Refuses to know: requests, and subscriptions.
+//! The topology a client has declared, recorded for recovery after a reconnect: exchanges, queues
+//! and bindings in declaration order, server-assigned names, and cascading deletes.
 
 use std::collections::BTreeMap;
 
 use crate::fire::topology::{Binding, Destination, Exchange, Queue};
 
-/// The most exchanges, queues and bindings that are remembered.
+/// The limit on recorded exchanges, queues and bindings together.
 pub(crate) const DECLARED_MAX: usize = 64 * 1024;
 
 #[derive(Debug)]
 struct Numbered<T> {
-    /// Later ones have higher numbers.
+    /// Increases in declaration order.
     number: u64,
     item: T,
 }
@@ -20,8 +18,8 @@ struct Numbered<T> {
 #[derive(Debug)]
 struct KnownQueue {
     queue: Queue,
-    /// The name the server knows it by; another than the program's only when the server chose it
-    /// anew after a reconnect.
+    /// The server's name for the queue. Differs from the application's only for a server-named
+    /// queue after a reconnect.
     current: String,
 }
 
@@ -29,7 +27,7 @@ struct KnownQueue {
 #[derive(Debug, Default)]
 pub(crate) struct Declared {
     exchanges: BTreeMap<String, Numbered<Exchange>>,
-    /// By the name the program uses.
+    /// Keyed by the application's name for the queue.
     queues: BTreeMap<String, Numbered<KnownQueue>>,
     bindings: BTreeMap<Binding, u64>,
     newest: u64,
@@ -37,12 +35,10 @@ pub(crate) struct Declared {
 }
 
 impl Declared {
-    /// Whether no more is remembered.
     pub(crate) fn is_full(&self) -> bool {
         self.exchanges.len() + self.queues.len() + self.bindings.len() >= DECLARED_MAX
     }
 
-    /// An exchange was declared.
     pub(crate) fn add_exchange(&mut self, exchange: Exchange) {
         let number = self.number();
         let name = exchange.name().to_owned();
@@ -50,7 +46,7 @@ impl Declared {
         self.exchanges.insert(name, Numbered { number, item });
     }
 
-    /// A queue was declared; the server calls it `name`.
+    /// Records a queue that the server calls `name`.
     pub(crate) fn add_queue(&mut self, queue: Queue, name: &str) {
         let number = self.number();
         let item = KnownQueue {
@@ -61,39 +57,38 @@ impl Declared {
             .insert(name.to_owned(), Numbered { number, item });
     }
 
-    /// A binding was made.
     pub(crate) fn add_binding(&mut self, binding: Binding) {
         let number = self.number();
         self.bindings.entry(binding).or_insert(number);
     }
 
-    /// A binding was removed, and with its last one an auto-delete exchange.
+    /// Removes a binding, and an auto-delete exchange with its last binding.
     pub(crate) fn remove_binding(&mut self, binding: &Binding) {
         if self.bindings.remove(binding).is_some() {
             self.drop_unbound(binding.source());
         }
     }
 
-    /// An exchange was deleted, and all bindings from and to it.
+    /// Removes an exchange and all bindings from and to it.
     pub(crate) fn remove_exchange(&mut self, name: &str) {
         self.exchanges.remove(name);
         let to = Destination::Exchange(name.to_owned());
         self.remove_bindings(|binding| binding.source() == name || *binding.destination() == to);
     }
 
-    /// An exchange is not declared any more; bindings from and to it are tried nevertheless.
+    /// Stops redeclaring an exchange, but keeps its bindings.
     pub(crate) fn forget_exchange(&mut self, name: &str) {
         self.exchanges.remove(name);
     }
 
-    /// A queue was deleted, by its program's name, and all bindings to it.
+    /// Removes a queue, by the application's name, and its bindings.
     pub(crate) fn remove_queue(&mut self, name: &str) {
         self.queues.remove(name);
         let to = Destination::Queue(name.to_owned());
         self.remove_bindings(|binding| *binding.destination() == to);
     }
 
-    /// The last subscription to a queue ended: the server deletes it if it is auto-delete.
+    /// Called when a queue's last subscription ends, which deletes an auto-delete queue.
     pub(crate) fn on_unused(&mut self, name: &str) {
         if let Some(known) = self.queues.get(name)
             && known.item.queue.is_auto_delete()
@@ -102,7 +97,7 @@ impl Declared {
         }
     }
 
-    /// The name that the server knows a queue by, given the one that the program uses.
+    /// Maps the application's name for a queue to the server's.
     pub(crate) fn current<'a>(&'a self, name: &'a str) -> &'a str {
         match self.queues.get(name) {
             Some(known) => &known.item.current,
@@ -110,7 +105,7 @@ impl Declared {
         }
     }
 
-    /// The server chose another name for a queue.
+    /// Records a new server-assigned name.
     pub(crate) fn rename(&mut self, name: &str, current: String) {
         if let Some(known) = self.queues.get_mut(name) {
             known.item.current = current;
@@ -118,7 +113,7 @@ impl Declared {
         }
     }
 
-    /// Whether the server chose a name anew for any queue, so that names need a look.
+    /// Whether any queue was renamed, so that names need mapping.
     pub(crate) const fn is_renamed(&self) -> bool {
         self.is_renamed
     }
@@ -127,7 +122,7 @@ impl Declared {
         self.exchanges.get(name).map(|known| &known.item)
     }
 
-    /// A queue by its program's name.
+    /// Looks up a queue by the application's name.
     pub(crate) fn queue(&self, name: &str) -> Option<&Queue> {
         self.queues.get(name).map(|known| &known.item.queue)
     }
@@ -137,7 +132,7 @@ impl Declared {
         by_age(self.exchanges.iter().map(|(name, it)| (it.number, name)))
     }
 
-    /// The program's names of all queues, oldest first.
+    /// The application's names of all queues, oldest first.
     pub(crate) fn queues_by_age(&self) -> Vec<String> {
         by_age(self.queues.iter().map(|(name, it)| (it.number, name)))
     }

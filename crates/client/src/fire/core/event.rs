@@ -1,4 +1,4 @@
-//! What a connection tells, and why it ends.
+//! Connection events and protocol errors.
 
 use tanda_wire::firemq::frame::FrameError;
 use tanda_wire::firemq::{Op, SyntaxError};
@@ -6,23 +6,23 @@ use tanda_wire::firemq::{Op, SyntaxError};
 use super::received::{Received, Returned};
 use crate::fire::error::Refusal;
 
-/// What the server said in `welcome`.
+/// The contents of the server's `welcome`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ready {
     /// The server's name and version.
     pub server: String,
-    /// The connection's name in the server's management.
+    /// The connection's name in the management API.
     pub connection: String,
-    /// Seconds between heartbeats; 0: there are none.
+    /// The heartbeat interval in seconds; 0 if disabled.
     pub heartbeat_s: u64,
-    /// The largest frame the server takes, in bytes.
+    /// The server's frame size limit, in bytes.
     pub frame_bytes_max: u32,
 }
 
 /// The reply to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// It was done.
+    /// The request succeeded.
     Done {
         /// The queue's name; for `declare_queue`, else empty.
         name: String,
@@ -33,7 +33,7 @@ pub enum Answer {
     },
     /// The queue has no message; for `get`.
     Empty,
-    /// A message that was asked for.
+    /// The message fetched by `get`.
     Got {
         /// Messages still ready in the queue.
         remaining: u64,
@@ -42,42 +42,42 @@ pub enum Answer {
     },
 }
 
-/// What happened, in the order it did.
+/// A connection event. Events are returned in order.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Event<C> {
-    /// The handshake was accepted; requests may be made.
+    /// The handshake succeeded; requests can be sent.
     Ready(Ready),
-    /// The handshake was refused; the server closes.
+    /// The handshake was rejected; the server closes the connection.
     Refused(Refusal),
     /// A request was answered.
     Answered {
-        /// What it was made with.
+        /// The request's context.
         context: C,
         /// The reply.
         answer: Answer,
     },
-    /// A request was refused.
+    /// A request was rejected.
     Failed {
-        /// What it was made with.
+        /// The request's context.
         context: C,
-        /// Why.
+        /// The reason.
         refusal: Refusal,
     },
-    /// The server has taken a message.
+    /// The server confirmed a message.
     Confirmed {
-        /// What it was published with.
+        /// The context of the publish.
         context: C,
-        /// The message, when it was mandatory and no queue received it.
+        /// The message, if it was mandatory and unroutable.
         returned: Option<Box<Returned>>,
     },
-    /// The server has refused a message.
+    /// The server rejected a message.
     Rejected {
-        /// What it was published with.
+        /// The context of the publish.
         context: C,
-        /// Why.
+        /// The reason.
         refusal: Refusal,
     },
-    /// A mandatory message came back that was published without asking for a confirm.
+    /// A mandatory message published without a confirm was returned.
     Returned(Box<Returned>),
     /// A message for a subscription.
     Delivery {
@@ -90,37 +90,37 @@ pub enum Event<C> {
     Cancelled {
         /// The subscription.
         sub: u64,
-        /// Why.
+        /// The reason.
         refusal: Refusal,
     },
-    /// Whether publishers are to pause.
+    /// The server paused or resumed publishers.
     Flow {
-        /// Whether they are.
+        /// `true` to pause, `false` to resume.
         pause: bool,
     },
-    /// A refusal that belongs to no request.
+    /// An error not tied to a request.
     Complaint(Refusal),
-    /// The server closes; what is not answered by now will not be.
+    /// The server is closing; pending requests will get no reply.
     Closing(Refusal),
 }
 
-/// Why a connection cannot go on. The caller closes the socket.
+/// A fatal connection error. The caller must close the socket.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProtocolError {
-    /// Bytes that are no frame.
+    /// A malformed frame.
     #[error("{0}")]
     Frame(FrameError),
-    /// A header that cannot be read.
+    /// A malformed header.
     #[error("{op} cannot be read: {error}")]
     Header {
         /// The frame's op.
         op: Op,
-        /// What is wrong with it.
+        /// The decode error.
         error: SyntaxError,
     },
-    /// A frame that may not come now, or never comes from a server.
-    #[error("{op} may not come here")]
+    /// A frame that is invalid in this state or from a server.
+    #[error("received an unexpected {op} frame")]
     Unexpected {
         /// The frame's op.
         op: Op,
@@ -134,16 +134,16 @@ pub enum ProtocolError {
     /// A confirm of a publish that was never sent.
     #[error("the server confirms publish {seq}, which was not sent")]
     UnknownConfirm {
-        /// The number it names.
+        /// The sequence number in the confirm.
         seq: u64,
     },
     /// The server ends the connection with this error.
     #[error("the server ended the connection: {0}")]
     Fatal(Refusal),
-    /// The server has closed the connection in order.
+    /// The server closed the connection gracefully.
     #[error("the server closed the connection: {0}")]
     Closed(Refusal),
-    /// Nothing came for two heartbeats.
+    /// Nothing was received for two heartbeats.
     #[error("the server was silent for two heartbeats")]
     Silent,
 }

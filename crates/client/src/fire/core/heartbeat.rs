@@ -1,29 +1,25 @@
-//! Noticing that the peer is gone, and not seeming gone oneself (`Heartbeats`).
-//!
-//! Owns: when to ping, and when silence means the end. Refuses to know: frames.
+//! Heartbeat timing (`Heartbeats`): when to ping and when to consider the peer dead.
 
-/// What time it is for.
+/// The action due when the timer fires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Due {
-    /// Nothing yet.
     Nothing,
     /// Nothing was sent for half the interval: send a ping.
     Ping,
-    /// Nothing came for two intervals: the peer is dead.
+    /// Nothing was received for two intervals.
     Dead,
 }
 
-/// The heartbeats of one connection.
 #[derive(Debug)]
 pub(super) struct Heartbeat {
-    /// 0: none.
+    /// 0 if disabled.
     interval_ms: u64,
     sent_at_ms: u64,
     heard_at_ms: u64,
 }
 
 impl Heartbeat {
-    /// None yet: the interval comes with `welcome`.
+    /// Starts disabled: `welcome` sets the interval.
     pub(super) const fn new(now_ms: u64) -> Self {
         Self {
             interval_ms: 0,
@@ -53,7 +49,7 @@ impl Heartbeat {
             .saturating_add(self.interval_ms.saturating_mul(2))
     }
 
-    /// `None`: never.
+    /// `None` if heartbeats are disabled.
     pub(super) fn deadline_ms(&self) -> Option<u64> {
         (self.interval_ms > 0).then(|| self.ping_at_ms().min(self.dead_at_ms()))
     }
@@ -68,7 +64,7 @@ impl Heartbeat {
         if now_ms < self.ping_at_ms() {
             return Due::Nothing;
         }
-        // Counted as sent, so that a peer that does not read is not sent one ping after another.
+        // Count the ping as sent, so that pings do not pile up for a peer that is not reading.
         self.sent_at_ms = now_ms;
         Due::Ping
     }

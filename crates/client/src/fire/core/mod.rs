@@ -1,9 +1,8 @@
-//! One FireMQ connection without sockets, clocks or tasks: bytes and the time come in, bytes and
-//! events go out.
+//! A sans-I/O FireMQ connection: it takes bytes and the time, and produces bytes and events.
 //!
-//! Owns: the handshake, request ids, sequence numbers of publishes and what becomes of each,
-//! heartbeats, and the close. Refuses to know: sockets, reconnecting, and what a program declared;
-//! a request and a publish come back with the context they were made with.
+//! It handles the handshake, request ids, publish sequence numbers and confirms, heartbeats and
+//! closing. It does not reconnect or recover topology. Each outcome is returned with the context of
+//! its request or publish.
 //!
 //! ```text
 //!   request(), publish(), ack(), credit() ──► output()     ──► socket
@@ -21,10 +20,10 @@
 //! assert!(connection.output().starts_with(b"FMQ1"));
 //! connection.on_sent(connection.output().len(), 0);
 //!
-//! let mut answer = Vec::new();
+//! let mut reply = Vec::new();
 //! let welcome = Welcome { ver: 1, max_frame: 1 << 20, ..Welcome::default() };
-//! write_frame(&mut answer, Framing::Stream, &welcome, u32::MAX)?;
-//! connection.receive(5, &mut BytesMut::from(&answer[..]))?;
+//! write_frame(&mut reply, Framing::Stream, &welcome, u32::MAX)?;
+//! connection.receive(5, &mut BytesMut::from(&reply[..]))?;
 //! assert!(matches!(connection.next_event(), Some(Event::Ready(_))));
 //! assert!(connection.is_open());
 //! # Ok(())

@@ -1,25 +1,22 @@
-//! Publishes that the server has not confirmed (`confirm`).
-//!
-//! Owns: sequence numbers, and what each of them waits with. Refuses to know: frames.
+//! Unconfirmed publishes, by sequence number (`confirm`).
 
 use std::collections::VecDeque;
 
 use super::received::Returned;
 
-/// A publish under way.
 #[derive(Debug)]
 struct Entry<C> {
-    /// `None`: rejected already, which a later `upto` covers once more.
+    /// `None` once rejected; a later `upto` may still cover it.
     context: Option<C>,
     returned: Option<Box<Returned>>,
 }
 
-/// All publishes of a connection from the oldest that is not confirmed on.
+/// A connection's publishes, starting at the oldest unconfirmed one.
 #[derive(Debug)]
 pub(super) struct Outstanding<C> {
-    /// In the order of their numbers, without a gap.
+    /// In sequence order, without gaps.
     entries: VecDeque<Entry<C>>,
-    /// The number of the first entry; the next number to give when there is none.
+    /// The sequence number of the first entry, or the next one to assign if there is none.
     first_seq: u64,
 }
 
@@ -35,7 +32,6 @@ impl<C> Outstanding<C> {
         self.entries.is_empty()
     }
 
-    /// The number of the next publish.
     pub(super) fn next_seq(&self) -> u64 {
         self.first_seq + self.entries.len() as u64
     }
@@ -48,7 +44,7 @@ impl<C> Outstanding<C> {
         });
     }
 
-    /// Keeps what came back until its confirm. `false`: no such publish is under way.
+    /// Stores a returned message until its confirm. Returns `false` for an unknown publish.
     pub(super) fn on_returned(&mut self, seq: u64, returned: Box<Returned>) -> bool {
         let Some(entry) = self.entry(seq) else {
             return false;
@@ -64,12 +60,12 @@ impl<C> Outstanding<C> {
         context
     }
 
-    /// Whether a number was given.
+    /// Whether `seq` has been assigned.
     pub(super) fn was_given(&self, seq: u64) -> bool {
         seq < self.next_seq()
     }
 
-    /// Takes the oldest publish if its number is at most `seq`; one that was rejected is passed.
+    /// Takes the oldest publish if its number is at most `seq`, skipping rejected ones.
     pub(super) fn confirm_next(&mut self, seq: u64) -> Option<(C, Option<Box<Returned>>)> {
         while self.first_seq <= seq {
             let entry = self.entries.pop_front()?;
@@ -81,7 +77,7 @@ impl<C> Outstanding<C> {
         None
     }
 
-    /// All that have no outcome, oldest first.
+    /// The contexts of pending publishes, oldest first.
     pub(super) fn into_contexts(self) -> impl Iterator<Item = C> {
         self.entries.into_iter().filter_map(|entry| entry.context)
     }
@@ -91,7 +87,7 @@ impl<C> Outstanding<C> {
         self.entries.get_mut(usize::try_from(at).ok()?)
     }
 
-    /// Forgets rejected publishes at the front, for which no `upto` need come.
+    /// Drops rejected publishes at the front, since no `upto` may ever cover them.
     fn drop_settled(&mut self) {
         while self
             .entries

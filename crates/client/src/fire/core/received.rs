@@ -1,7 +1,4 @@
-//! A message as it came: `deliver`, `get_ok`, `return`.
-//!
-//! Owns: where its parts stand in the frame, which stays as it was read.
-//! Refuses to know: what becomes of it.
+//! Zero-copy views of received messages: `deliver`, `get_ok` and `return`.
 
 use std::fmt;
 use std::ops::Range;
@@ -11,11 +8,11 @@ use tanda_wire::firemq::consume::{Deliver, GetOk};
 use tanda_wire::firemq::publish as wire;
 use tanda_wire::firemq::{Properties, Props, RawMap, ReplyCode, Value};
 
-/// Where a part stands in a frame; parts that are empty stand nowhere.
+/// A byte range in a frame; empty for an absent field.
 type Span = Range<usize>;
 
-/// Exchange, routing key, properties, headers and body of a message: slices of what was read from
-/// the connection, without a copy. Keeping one keeps up to 128 KiB of its neighbours in memory.
+/// The exchange, routing key, properties, headers and body of a message, as zero-copy slices of the
+/// read buffer. Holding a `Content` keeps up to 128 KiB of that buffer alive.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Content {
     /// Header and payload.
@@ -28,19 +25,19 @@ pub struct Content {
 }
 
 impl Content {
-    /// The exchange it was published to; empty is the default one.
+    /// The exchange the message was published to; empty for the default exchange.
     #[must_use]
     pub fn exchange(&self) -> &str {
         self.text(&self.exchange)
     }
 
-    /// The routing key it was published with.
+    /// The routing key.
     #[must_use]
     pub fn key(&self) -> &str {
         self.text(&self.key)
     }
 
-    /// Its properties; an absent one is empty or 0.
+    /// The properties. Absent ones are empty or 0.
     #[must_use]
     pub fn properties(&self) -> Properties<'_> {
         Props::from_checked(self.part(&self.props)).fields()
@@ -52,19 +49,19 @@ impl Content {
         RawMap::from_checked(self.part(&self.headers))
     }
 
-    /// The value of a header, if it is there.
+    /// Returns the value of a header, if present.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<Value<'_>> {
         self.headers().find(name)
     }
 
-    /// Its body.
+    /// The body.
     #[must_use]
     pub fn body(&self) -> &[u8] {
         self.frame.get(self.body_at..).unwrap_or_default()
     }
 
-    /// Its body, to be kept, without a copy.
+    /// Returns an owned handle to the body, without copying.
     #[must_use]
     pub fn body_bytes(&self) -> Bytes {
         self.frame.slice(self.body_at.min(self.frame.len())..)
@@ -75,7 +72,7 @@ impl Content {
     }
 
     fn text(&self, span: &Span) -> &str {
-        // It was checked when the frame was read.
+        // Validated when the frame was decoded.
         std::str::from_utf8(self.part(span)).unwrap_or_default()
     }
 }
@@ -90,14 +87,14 @@ impl fmt::Debug for Content {
     }
 }
 
-/// A frame with a message whose header was read, while its bytes are still in the input.
+/// A message frame whose header is decoded but whose bytes are still in the input buffer.
 #[derive(Debug)]
 pub(super) struct Arriving {
     content: Content,
     pub(super) of: ArrivingAs,
 }
 
-/// What a message comes as.
+/// The kind of frame that carries a message.
 #[derive(Debug)]
 pub(super) enum ArrivingAs {
     /// `return`.
@@ -122,7 +119,7 @@ pub(super) enum ArrivingAs {
 }
 
 impl Arriving {
-    /// Keeps what a `return` says; its header was read from these bytes.
+    /// `header` must be the bytes that `it` was decoded from.
     pub(super) fn returned(it: &wire::Returned<'_>, header: &[u8]) -> Self {
         Self {
             content: Content::in_header(it.exchange, it.key, it.props, it.headers, header),
@@ -134,7 +131,7 @@ impl Arriving {
         }
     }
 
-    /// Keeps what a `deliver` says; its header was read from these bytes.
+    /// `header` must be the bytes that `it` was decoded from.
     pub(super) fn delivery(it: &Deliver<'_>, header: &[u8]) -> Self {
         Self {
             content: Content::in_header(it.exchange, it.key, it.props, it.headers, header),
@@ -146,7 +143,7 @@ impl Arriving {
         }
     }
 
-    /// Keeps what a `get_ok` says; its header was read from these bytes.
+    /// `header` must be the bytes that `it` was decoded from.
     pub(super) fn got(it: &GetOk<'_>, header: &[u8]) -> Self {
         Self {
             content: Content::in_header(it.exchange, it.key, it.props, it.headers, header),
@@ -159,7 +156,7 @@ impl Arriving {
         }
     }
 
-    /// The message in its frame, now header and payload without what stands before them.
+    /// Attaches the frame's bytes: header and payload, without the prefix.
     pub(super) fn into_content(self, frame: Bytes) -> (Content, ArrivingAs) {
         let Self { mut content, of } = self;
         content.frame = frame;
@@ -168,7 +165,7 @@ impl Arriving {
 }
 
 impl Content {
-    /// Where these parts stand in the header that they were read from.
+    /// Records the offsets of these fields within `header`.
     fn in_header(
         exchange: &str,
         key: &str,
@@ -179,7 +176,7 @@ impl Content {
         let span = |part: &[u8]| {
             let start = part.as_ptr().addr().wrapping_sub(header.as_ptr().addr());
             let end = start.saturating_add(part.len());
-            // What the header leaves out is a constant, which stands elsewhere.
+            // An omitted field is a constant that points outside the header.
             if end <= header.len() {
                 start..end
             } else {
@@ -197,10 +194,10 @@ impl Content {
     }
 }
 
-/// A message for a subscription, or one that was asked for.
+/// A message from a subscription or a `get`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Received {
-    /// Its tag on this connection.
+    /// The delivery tag on this connection.
     pub tag: u64,
     /// Whether it was delivered before and not acknowledged.
     pub redelivered: bool,
@@ -208,12 +205,12 @@ pub struct Received {
     pub content: Content,
 }
 
-/// A mandatory message that no queue received.
+/// A mandatory message that could not be routed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Returned {
-    /// Why; 312.
+    /// The reply code: 312.
     pub code: ReplyCode,
-    /// Why, for people.
+    /// A human-readable reason.
     pub message: String,
     /// The message.
     pub content: Content,

@@ -1,6 +1,4 @@
-//! What is asked of a server: requests, which get a reply, and publishes.
-//!
-//! Owns: their frames. Refuses to know: who asks.
+//! Encoding of requests and publishes.
 
 use tanda_wire::firemq::consume::{Get, Subscribe, Unsubscribe};
 use tanda_wire::firemq::frame::{FrameTooLarge, Framing, write_frame, write_head};
@@ -11,7 +9,7 @@ use tanda_wire::firemq::topology::{
 
 macro_rules! requests {
     ($( $Variant:ident($($Header:tt)*) ),* $(,)?) => {
-        /// A request. Its `rid` is not looked at: the connection gives it one.
+        /// A request. Its `rid` is ignored: the connection assigns one.
         #[derive(Debug, Clone, Copy, PartialEq)]
         pub enum Request<'a> {
             $(
@@ -24,7 +22,7 @@ macro_rules! requests {
             /// Appends the request.
             ///
             /// # Errors
-            /// When it is larger than the server takes; nothing of it is left then.
+            /// Fails if the frame exceeds the server's limit; nothing is appended.
             pub fn write(self, request: &Request<'_>) -> Result<(), FrameTooLarge> {
                 match request {
                     $(
@@ -53,7 +51,7 @@ requests! {
     Get(Get<'a>),
 }
 
-/// Where one request is written.
+/// Writes one request to the output.
 #[derive(Debug)]
 #[must_use = "a request that is not written is never answered"]
 pub struct RequestWriter<'o> {
@@ -62,21 +60,21 @@ pub struct RequestWriter<'o> {
     pub(super) len_max: u32,
 }
 
-/// Where one message is written.
+/// Writes one message to the output.
 #[derive(Debug)]
 #[must_use = "a message that is not written is never confirmed"]
 pub struct PublishWriter<'o> {
-    /// 0: no confirm is wanted.
+    /// 0 if no confirm is requested.
     pub(super) seq: u64,
     pub(super) out: &'o mut Vec<u8>,
     pub(super) len_max: u32,
 }
 
 impl PublishWriter<'_> {
-    /// Appends the message. The `seq` of its header is not looked at: the connection counts.
+    /// Appends the message. The header's `seq` is ignored: the connection assigns one.
     ///
     /// # Errors
-    /// When it is larger than the server takes; nothing of it is left then.
+    /// Fails if the frame exceeds the server's limit; nothing is appended.
     pub fn write(self, publish: &Publish<'_>, body: &[u8]) -> Result<(), FrameTooLarge> {
         let header = Publish {
             seq: self.seq,

@@ -1,4 +1,4 @@
-//! The FireMQ connection as the task sees it.
+//! Adapts the FireMQ connection to the shared connection task.
 
 use bytes::BytesMut;
 

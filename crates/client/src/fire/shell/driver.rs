@@ -1,7 +1,5 @@
-//! What the task does with commands and events, without its sockets and timers.
-//!
-//! Owns: the order of requests, pauses of publishers, and what survives the loss of a connection.
-//! Refuses to know: sockets, and how a connection is opened.
+//! The I/O-free logic of the connection task: request order, publisher flow control, and the state
+//! that survives a reconnect.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -23,30 +21,30 @@ use crate::shell::job::Loss;
 mod events;
 mod restoring;
 
-/// While so much output is not sent, no further requests are encoded.
+/// Encoding pauses while this much output is unsent.
 const OUTPUT_BYTES_HIGH: usize = 1024 * 1024;
 
-/// All requests and subscriptions of a client, and its connection while there is one.
+/// A client's requests, subscriptions and current connection.
 #[derive(Debug)]
 pub(crate) struct Driver {
     connection: Option<Connection<Context>>,
-    /// Counts connections, so that a delivery tag of an earlier one is known as such.
+    /// Counts connections, to recognize stale delivery tags.
     generation: u64,
-    /// What was asked, in that order, and is not encoded.
+    /// Jobs not yet encoded, in submission order.
     ready: VecDeque<Job>,
-    /// Publishes before those in `ready`, which wait because the server asked for a pause.
+    /// Publishes held back by flow control. They precede those in `ready`.
     held: VecDeque<Box<PublishJob>>,
     declared: Declared,
     subscriptions: Subscriptions,
-    /// While a new connection does not have all that the last one had.
+    /// Set while topology recovery is in progress.
     restore: Option<Restore>,
     shared: Arc<Shared>,
-    /// Set while new requests are to fail at once.
+    /// While set, new requests fail immediately.
     refusing: Option<Loss>,
-    /// The newest refusal that belonged to no request.
+    /// The most recent error not tied to a request.
     complaint: Option<Refusal>,
     is_closing: bool,
-    /// Dropped at the end, which is what its receivers wait for.
+    /// Dropped on exit to wake callers of `close`.
     closers: Vec<oneshot::Sender<()>>,
 }
 
@@ -73,7 +71,7 @@ impl Drive for Driver {
     type Endpoint = Connection<Context>;
     type Command = Command;
 
-    /// Takes a connection, and begins to bring back all that was declared.
+    /// Adopts a new connection and starts topology recovery.
     fn attach(&mut self, connection: Connection<Context>) {
         self.connection = Some(connection);
         self.complaint = None;
@@ -163,7 +161,7 @@ impl Drive for Driver {
         }
     }
 
-    /// What may be repeated waits for the next connection, the rest fails.
+    /// Requeues retryable jobs for the next connection and fails the rest.
     fn on_lost(&mut self, loss: &Loss) -> Loss {
         let loss = match self.complaint.take() {
             Some(refusal) => Loss::new(format!("{refusal}; {}", loss.reason)),
@@ -188,15 +186,14 @@ impl Drive for Driver {
                 Context::Publish(job) if job.is_repeatable() => again.push_back(Job::Publish(job)),
                 Context::Call(job) => fail(Job::Call(job), &loss),
                 Context::Publish(job) => fail(Job::Publish(job), &loss),
-                // The table of what was declared brings it back; a subscription that was to end
-                // has ended.
+                // Recovery restarts from `declared`; a pending unsubscribe is complete.
                 Context::Restore(..) | Context::Unsubscribe(_) => {}
             }
         }
         let held = std::mem::take(&mut self.held).into_iter();
         again.extend(held.map(Job::Publish));
         let waiting = std::mem::take(&mut self.ready).into_iter();
-        // Deliveries and credit are gone with the connection.
+        // Settlements and credit apply only to the lost connection.
         again.extend(waiting.filter(|job| matches!(job, Job::Publish(_) | Job::Call(_))));
         self.ready = again;
         loss
@@ -282,7 +279,7 @@ impl Driver {
             multiple,
             kind,
         } = settling;
-        // The connection may have been lost since the handle looked.
+        // The connection may have been lost since the handle checked.
         if generation != self.generation {
             return;
         }
@@ -306,7 +303,7 @@ impl Driver {
         }
     }
 
-    /// Ends a subscription whose reader wants no more of it.
+    /// Cancels a subscription at its reader's request.
     fn unsubscribe(&mut self, slot: u64, waiting: Option<oneshot::Sender<()>>) {
         match self.subscriptions.begin_end(slot, waiting) {
             Begun::Ask => self.ask_to_end(slot),
@@ -327,11 +324,14 @@ impl Driver {
             let asked = connection.request(slot, Context::Unsubscribe, |_, writer| {
                 writer.write(&request)
             });
-            debug_assert!(asked.is_ok(), "two numbers fit every limit");
+            debug_assert!(
+                asked.is_ok(),
+                "an unsubscribe frame cannot exceed the size limit"
+            );
         }
     }
 
-    /// A subscription to a queue has ended.
+    /// Called when a subscription to `queue` ends.
     fn on_unused(&mut self, queue: &str) {
         if self.subscriptions.of_queue(queue).is_empty() {
             self.declared.on_unused(queue);
@@ -343,7 +343,7 @@ fn closed() -> Loss {
     Loss::new("the client is closed")
 }
 
-/// Tells whoever waits for it that it failed. One that went away does not want to know.
+/// Fails a job with the loss of the connection.
 fn fail(job: Job, loss: &Loss) {
     let error = |was_sent| RequestError::lost(was_sent, &loss.reason);
     match job {

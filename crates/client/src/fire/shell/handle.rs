@@ -1,7 +1,5 @@
-//! What the public handles share: the way to the task, and the bounds on what is under way.
-//!
-//! Owns: the command channel and its bounds, and which delivery tags are still good.
-//! Refuses to know: what a request means.
+//! State shared by the public handles: the command channel, in-flight limits and valid delivery
+//! tags.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,14 +10,13 @@ use super::job::{Call, CallJob, CallResult, Job, Permits, Settling};
 use crate::fire::error::{Refusal, RequestError};
 use crate::shell::budget::Budget;
 
-/// What handles ask of the task.
+/// A command from a handle to the task.
 #[derive(Debug)]
 pub(crate) enum Command {
-    /// Send something.
     Job(Job),
     /// End a subscription; the sender is dropped when it has ended.
     Cancel(u64, Option<oneshot::Sender<()>>),
-    /// End the client after what was asked before; the sender is dropped when it has ended.
+    /// Closes the client after earlier commands. The sender is dropped when it is closed.
     Close(oneshot::Sender<()>),
 }
 
@@ -32,22 +29,22 @@ struct Tags {
     settled_upto: u64,
 }
 
-/// What the task tells all handles.
+/// State that the task publishes to all handles.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     tags: Mutex<Tags>,
-    /// Names of queues that the server chose anew, by the first name.
+    /// Current names of renamed queues, by original name.
     names: Mutex<HashMap<String, String>>,
     complaint: Mutex<Option<Refusal>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No code that holds one of these panics half way.
+    // A panic cannot leave these values inconsistent.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Shared {
-    /// A connection begins.
+    /// Resets the tags for a new connection.
     pub(crate) fn begin(&self, generation: u64) {
         *lock(&self.tags) = Tags {
             generation,
@@ -97,12 +94,12 @@ impl Shared {
     }
 }
 
-/// The way to the task. The task ends when the last one is dropped.
+/// A handle to the task. The task ends when the last handle is dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct Handle {
     commands: mpsc::UnboundedSender<Command>,
     budget: Budget,
-    /// One permit per publish without its confirm.
+    /// One permit per unconfirmed publish.
     window: Arc<Semaphore>,
     shared: Arc<Shared>,
 }
@@ -126,7 +123,7 @@ impl Handle {
         &self.shared
     }
 
-    /// Waits until a message of this size may be under way.
+    /// Waits for capacity for a confirmed publish of this size.
     pub(crate) async fn publish_permits(&self, bytes: usize) -> Result<Permits, RequestError> {
         let window = Arc::clone(&self.window).acquire_owned().await;
         let window = window.map_err(|_closed| RequestError::closed(false))?;
@@ -137,7 +134,7 @@ impl Handle {
         })
     }
 
-    /// Waits until a message of this size that gets no confirm may be under way.
+    /// Waits for capacity for a publish of this size without a confirm.
     pub(crate) async fn post_permits(&self, bytes: usize) -> Result<Permits, RequestError> {
         let budget = self.permit(bytes).await?;
         Ok(Permits {
@@ -151,25 +148,25 @@ impl Handle {
         permit.ok_or_else(|| RequestError::closed(false))
     }
 
-    /// Hands a command to the task. When the task is gone the command is dropped, and with it the
-    /// sender of its reply, which the caller sees.
+    /// Sends a command to the task. If the task has ended, the caller sees its reply sender
+    /// dropped.
     pub(crate) fn send(&self, command: Command) {
         drop(self.commands.send(command));
     }
 
-    /// Hands over what is to be sent; one that comes after the end of the client is not.
+    /// Sends a job to the task; fails if the client is closed.
     pub(crate) fn send_job(&self, job: Job) -> Result<(), RequestError> {
         let sent = self.commands.send(Command::Job(job));
         sent.map_err(|_closed| RequestError::closed(false))
     }
 
-    /// Settles a delivery: the client's part of it is done at once, there is no answer.
+    /// Settles a delivery without waiting: the server sends no reply.
     pub(crate) fn settle(&self, settling: Settling) -> Result<(), RequestError> {
         self.shared.settle(&settling)?;
         self.send_job(Job::Settle(settling))
     }
 
-    /// Makes a request, and waits for its answer.
+    /// Sends a request and waits for the reply.
     pub(crate) async fn call(&self, call: Call) -> CallResult {
         let permit = self.permit(call.size()).await?;
         let (reply, answer) = oneshot::channel();

@@ -1,7 +1,4 @@
-//! Requests on their way: what is sent, who waits for it, and what may be done when it fails.
-//!
-//! Owns: the state of a request from the handle to its answer.
-//! Refuses to know: connections.
+//! Pending requests and publishes: their content, reply channel and retry rules.
 
 use std::sync::Arc;
 
@@ -21,27 +18,25 @@ use crate::fire::error::RequestError;
 use crate::fire::message::{Message, Published};
 use crate::fire::topology::{Binding, Exchange, Queue};
 
-/// The outcome of a message.
 pub(crate) type PublishResult = Result<Published, RequestError>;
-/// The outcome of a request.
 pub(crate) type CallResult = Result<Replied, RequestError>;
 
 /// The reply to a request.
 #[derive(Debug)]
 pub(crate) struct Replied {
     pub(crate) answer: Answer,
-    /// The connection it came on.
+    /// The connection it arrived on.
     pub(crate) generation: u64,
 }
 
-/// What a publish holds until it has an outcome.
+/// The permits a publish holds until it completes.
 #[derive(Debug)]
 pub(crate) struct Permits {
     pub(crate) _window: Option<OwnedSemaphorePermit>,
     pub(crate) _budget: OwnedSemaphorePermit,
 }
 
-/// A message as it is sent, but for its number.
+/// An encoded message, without its sequence number.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     exchange: Arc<str>,
@@ -68,12 +63,13 @@ impl Outgoing {
         }
     }
 
-    /// About as many bytes as it takes.
+    /// The approximate size in bytes.
     pub(crate) fn size(&self) -> usize {
         self.body.len() + self.headers.len() + self.props.len() + self.key.len()
     }
 
-    /// Its header. On the default exchange the key is the name of a queue.
+    /// Builds the frame header. On the default exchange the key is a queue name, which may have
+    /// changed.
     pub(crate) fn to_wire<'a>(&'a self, declared: &'a Declared) -> Publish<'a> {
         let key = if self.exchange.is_empty() && declared.is_renamed() {
             declared.current(&self.key)
@@ -92,25 +88,25 @@ impl Outgoing {
     }
 }
 
-/// A message under way.
+/// A pending publish.
 #[derive(Debug)]
 pub(crate) struct PublishJob {
     pub(crate) message: Outgoing,
-    /// `None`: nobody wants to know.
+    /// `None` if no confirm is requested.
     pub(crate) reply: Option<oneshot::Sender<PublishResult>>,
-    /// It was handed to a connection, now or earlier.
+    /// Whether it was ever handed to a connection.
     pub(crate) was_sent: bool,
-    /// Given back when the job is done.
+    /// Released on completion.
     pub(crate) _permits: Permits,
 }
 
 impl PublishJob {
-    /// Whether it may be sent again although it may have arrived.
+    /// Whether to resend it after a disconnect, at the risk of a duplicate.
     pub(crate) const fn is_repeatable(&self) -> bool {
         self.message.is_resent
     }
 
-    /// A caller that went away does not want the outcome.
+    /// Reports the outcome if the caller is still waiting.
     pub(crate) fn finish(self, result: PublishResult) {
         if let Some(reply) = self.reply {
             drop(reply.send(result));
@@ -118,18 +114,18 @@ impl PublishJob {
     }
 }
 
-/// A request, in the names the program uses.
+/// A request, using the application's queue names.
 #[derive(Debug)]
 pub(crate) enum Call {
     DeclareExchange(Exchange),
-    /// Only looks whether it is there.
+    /// A passive declare.
     CheckExchange(String),
     DeleteExchange {
         name: String,
         if_unused: bool,
     },
     DeclareQueue(Queue),
-    /// Only looks whether it is there.
+    /// A passive declare.
     CheckQueue(String),
     DeleteQueue {
         name: String,
@@ -147,12 +143,12 @@ pub(crate) enum Call {
 }
 
 impl Call {
-    /// What it counts as in the budget: names are short, and arguments are few.
+    /// The cost against the byte budget. Nominal, since requests are small.
     pub(crate) const fn size(&self) -> usize {
         1
     }
 
-    /// Whether one more thing is to be remembered when it succeeds.
+    /// Whether success adds an entry to the recorded topology.
     pub(crate) const fn declares(&self) -> bool {
         matches!(
             self,
@@ -160,17 +156,16 @@ impl Call {
         )
     }
 
-    /// Whether doing it twice comes to the same as doing it once.
+    /// Whether the request is idempotent.
     fn is_repeatable(&self) -> bool {
         match self {
             Self::DeclareExchange(_)
             | Self::CheckExchange(_)
             | Self::CheckQueue(_)
             | Self::Bind(_)
-            // A subscription ends with its connection, so nothing of the first try is left.
+            // A subscription ends with its connection, so the first attempt leaves nothing behind.
             | Self::Subscribe(_) => true,
-            // Nobody would know of the first queue the server named, unless it goes with its
-            // connection.
+            // Retrying would leak the first server-named queue, unless it is exclusive.
             Self::DeclareQueue(queue) => !queue.name().is_empty() || queue.is_exclusive(),
             Self::DeleteExchange { .. }
             | Self::DeleteQueue { .. }
@@ -180,7 +175,7 @@ impl Call {
         }
     }
 
-    /// Hands the request to `send`, with the names that queues have now.
+    /// Passes the request to `send`, using current queue names.
     pub(crate) fn with_request<R>(
         &self,
         declared: &Declared,
@@ -252,25 +247,23 @@ impl Call {
     }
 }
 
-/// A request under way.
+/// A pending request.
 #[derive(Debug)]
 pub(crate) struct CallJob {
     pub(crate) call: Call,
     pub(crate) reply: oneshot::Sender<CallResult>,
-    /// It was handed to a connection, now or earlier.
+    /// Whether it was ever handed to a connection.
     pub(crate) was_sent: bool,
-    /// Given back when the job is done.
+    /// Released on completion.
     pub(crate) _permit: OwnedSemaphorePermit,
 }
 
 impl CallJob {
-    /// Whether it may be sent again although it may have been done.
     pub(crate) fn is_repeatable(&self) -> bool {
         self.call.is_repeatable()
     }
 }
 
-/// What is done to a delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SettleKind {
     Ack,
@@ -287,23 +280,22 @@ pub(crate) struct Settling {
     pub(crate) kind: SettleKind,
 }
 
-/// Anything that waits for its turn on the connection.
+/// Work waiting to be sent.
 #[derive(Debug)]
 pub(crate) enum Job {
     Publish(Box<PublishJob>),
     Call(Box<CallJob>),
     Settle(Settling),
-    /// Grant what is due to a subscription; after the settlements that made it due.
+    /// Grants due credit to a subscription. Queued behind the settlements that freed it.
     Credit(u64),
 }
 
-/// What a request or publish was made with.
+/// The context of a pending request or publish.
 #[derive(Debug)]
 pub(crate) enum Context {
     Publish(Box<PublishJob>),
     Call(Box<CallJob>),
-    /// A subscription was ended.
     Unsubscribe(u64),
-    /// Something is declared again; the number counts earlier tries.
+    /// A recovery step and the number of earlier attempts.
     Restore(Step, u32),
 }

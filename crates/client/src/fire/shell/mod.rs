@@ -1,8 +1,6 @@
-//! The tokio side of FireMQ: what one task does with the commands of handles and the events of its
-//! connection. The task itself, streams and reconnecting are shared with Fila ([`crate::shell`]).
-//!
-//! Owns: the order of requests, pauses, settlement of deliveries by connection, and bringing back
-//! what was declared. Refuses to know: the protocol's states, which are [`super::core`]'s.
+//! The tokio side of the FireMQ client: request order, flow control, settlement and topology
+//! recovery. The task loop, streams and reconnection are shared with Fila ([`crate::shell`]);
+//! protocol state is in [`super::core`].
 
 mod connection;
 pub(super) mod driver;

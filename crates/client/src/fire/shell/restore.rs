@@ -1,11 +1,8 @@
-//! Declaring again on a new connection what was declared on the last one.
+//! Topology recovery after a reconnect: exchanges and queues, then bindings, then subscriptions.
+//! Steps blocked by resources that the old connection still holds are retried.
 //!
-//! Owns: the order (exchanges and queues, then bindings, then subscriptions), further tries of what
-//! the old connection still holds on the server, and what cannot be restored.
-//! Refuses to know: requests, and connections.
-//!
-//! A stage begins when all of the one before is answered: a binding needs the name that its queue
-//! got, a subscription must not miss what a binding brings.
+//! Each stage waits for all replies of the previous one: a binding needs its queue's new name, and
+//! a subscription needs its bindings.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -16,14 +13,14 @@ use crate::fire::error::{Refusal, SubscriptionError};
 use crate::fire::topology::Binding;
 use crate::policy::exponential_ms;
 
-/// Further tries of one step that may pass: 26 s, in which a server notices that the old connection
-/// is dead, with its exclusive queues.
+/// Retries of a step after a transient error. They span 26 s, enough for the server to detect the
+/// dead connection and release its exclusive queues.
 const TRIES_MAX: u32 = 10;
-/// The delays between them.
+/// Backoff between retries.
 const DELAY_MS: u64 = 100;
 const DELAY_MS_MAX: u64 = 5_000;
 
-/// One thing to declare again, by the names the program uses.
+/// One item to redeclare, using the application's names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Step {
     Exchange(String),
@@ -32,14 +29,13 @@ pub(crate) enum Step {
     Subscription(u64),
 }
 
-/// What restoring does next.
+/// The next recovery action.
 #[derive(Debug)]
 pub(super) enum Next {
-    /// Ask for this, which was tried so often before.
+    /// Send this step; the number counts earlier attempts.
     Ask(Step, u32),
-    /// Wait for an answer, or for the time.
+    /// Wait for a reply or a retry timer.
     Wait,
-    /// Everything is there.
     Done,
 }
 
@@ -50,7 +46,7 @@ enum Stage {
     Subscriptions,
 }
 
-/// What is on its way back.
+/// The progress of a recovery.
 #[derive(Debug)]
 pub(super) struct Restore {
     stage: Stage,
@@ -58,9 +54,9 @@ pub(super) struct Restore {
     /// By (time in ms, number).
     delayed: BTreeMap<(u64, u64), (Step, u32)>,
     delayed_count: u64,
-    /// Requests without an answer.
+    /// Requests awaiting a reply.
     waiting: usize,
-    /// Queues that would miss messages, by their program's names, and why.
+    /// Queues that would miss messages, by the application's name, with the error.
     broken: HashMap<String, SubscriptionError>,
 }
 
@@ -78,7 +74,7 @@ impl Restore {
         }
     }
 
-    /// What to do now. A stage that is done leads to the next one.
+    /// Returns the next action, advancing to the next stage when one completes.
     pub(super) fn next(
         &mut self,
         now_ms: u64,
@@ -113,12 +109,10 @@ impl Restore {
         }
     }
 
-    /// One was asked for.
     pub(super) const fn on_asked(&mut self) {
         self.waiting += 1;
     }
 
-    /// One was answered.
     pub(super) const fn on_answered(&mut self) {
         self.waiting = self.waiting.saturating_sub(1);
     }
@@ -128,7 +122,7 @@ impl Restore {
         self.delayed.keys().next().map(|(due_ms, _)| *due_ms)
     }
 
-    /// Puts a refused step off, if trying again may help.
+    /// Schedules a retry of a rejected step, or returns the step if it cannot be retried.
     pub(super) fn delay(
         &mut self,
         now_ms: u64,
@@ -146,7 +140,7 @@ impl Restore {
         None
     }
 
-    /// A queue would miss messages from now on.
+    /// Records that a queue would miss messages.
     pub(super) fn on_broken(&mut self, queue: &str, what: String, refusal: Refusal) {
         let error = SubscriptionError::NotRestored {
             what: Arc::from(what),

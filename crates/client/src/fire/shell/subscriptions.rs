@@ -1,7 +1,5 @@
-//! The subscriptions of a client, which outlive its connections.
-//!
-//! Owns: what is needed to open a subscription again, where its deliveries go, and how many came.
-//! Refuses to know: how deliveries are read, and when connections come and go.
+//! A client's subscriptions, which outlive its connections: their settings, delivery channels and
+//! delivery counts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,30 +12,29 @@ use crate::core::CreditWindow;
 use crate::fire::core::Received;
 use crate::fire::error::SubscriptionError;
 
-/// What the reader of a subscription gets. After the last one the channel ends.
+/// An item sent to a subscription's reader.
 #[derive(Debug)]
 pub(crate) enum Incoming {
-    /// A message.
     Message {
-        /// The connection it came on.
+        /// The connection it arrived on.
         generation: u64,
         received: Received,
     },
-    /// It ended, and why.
+    /// The error that ended the subscription; always the last item.
     End(SubscriptionError),
 }
 
-/// A subscription before it stands.
+/// The parameters of a subscription.
 #[derive(Debug)]
 pub(crate) struct NewSubscription {
-    /// Its number: unique in this client, also on the wire.
+    /// Unique within the client; also the subscription id on the wire.
     pub(crate) slot: u64,
-    /// The queue, by its program's name.
+    /// The application's name for the queue.
     pub(crate) queue: Arc<str>,
     pub(crate) no_ack: bool,
     pub(crate) is_exclusive: bool,
     pub(crate) tag: String,
-    /// As they are sent.
+    /// Encoded arguments.
     pub(crate) arguments: Vec<u8>,
     pub(crate) window: Arc<CreditWindow>,
     pub(crate) incoming: mpsc::UnboundedSender<Incoming>,
@@ -52,7 +49,7 @@ impl NewSubscription {
         self.window.prefetch()
     }
 
-    /// Its request, with the name of the queue that the program uses.
+    /// Builds the subscribe request, using the application's queue name.
     pub(crate) fn to_wire(&self, credit: u32) -> Subscribe<'_> {
         Subscribe {
             sub: self.slot,
@@ -67,14 +64,13 @@ impl NewSubscription {
     }
 }
 
-/// How far a subscription is.
 #[derive(Debug)]
 enum Standing {
-    /// There is no connection, or it is not open on it yet.
+    /// Not open on the current connection, or disconnected.
     Down,
-    /// The server sends.
+    /// Receiving deliveries.
     Up,
-    /// The server was asked to stop; whoever waits for that is told by the drop of the sender.
+    /// Unsubscribe was sent. Dropping the sender wakes the caller that waits for it.
     Ending(Option<oneshot::Sender<()>>),
 }
 
@@ -82,32 +78,29 @@ enum Standing {
 struct Slot {
     subscription: NewSubscription,
     standing: Standing,
-    /// Messages that came, over all connections.
+    /// Messages received across all connections.
     delivered: u64,
 }
 
-/// All subscriptions that stand or will stand again.
+/// All subscriptions that are open or will be reopened.
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
     slots: BTreeMap<u64, Slot>,
 }
 
-/// What becomes of a delivery.
+/// The result of routing a delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Delivered {
-    /// The reader will see it.
+    /// Buffered for the reader.
     Buffered,
-    /// Nobody reads it: it goes back to its queue, unless nothing is to be settled.
-    Unread {
-        /// Nothing is to be settled.
-        no_ack: bool,
-    },
-    /// There was no credit for it; the subscription ends.
+    /// There is no reader; the message must be requeued unless `no_ack` is set.
+    Unread { no_ack: bool },
+    /// The server exceeded its credit; the subscription ends.
     TooMany,
 }
 
 impl Subscriptions {
-    /// Records a subscription that stands.
+    /// Records an open subscription.
     pub(crate) fn insert(&mut self, subscription: NewSubscription) {
         let slot = subscription.slot;
         let entry = Slot {
@@ -118,7 +111,8 @@ impl Subscriptions {
         self.slots.insert(slot, entry);
     }
 
-    /// The connection is gone: none of them stands any more, and those that were to end have.
+    /// Marks all subscriptions down after a disconnect. Removes those being cancelled and returns
+    /// their queues.
     pub(crate) fn detach(&mut self) -> Vec<Arc<str>> {
         let ended = self
             .slots
@@ -130,12 +124,11 @@ impl Subscriptions {
         queues
     }
 
-    /// All of them, to be opened again.
     pub(crate) fn slots(&self) -> impl Iterator<Item = u64> {
         self.slots.keys().copied()
     }
 
-    /// Those of a queue, by its program's name.
+    /// The subscriptions to a queue, by the application's name.
     pub(crate) fn of_queue(&self, queue: &str) -> Vec<u64> {
         self.slots
             .iter()
@@ -144,14 +137,14 @@ impl Subscriptions {
             .collect()
     }
 
-    /// The queue of a subscription, by its program's name.
+    /// The application's name for a subscription's queue.
     pub(crate) fn queue(&self, slot: u64) -> Option<&str> {
         let entry = self.slots.get(&slot)?;
         Some(&entry.subscription.queue)
     }
 
-    /// One that is to be opened again, and the credit for that, which leaves out what the reader
-    /// still holds. `None`: it has ended.
+    /// Returns a subscription to reopen and its credit, less the deliveries the reader still holds.
+    /// `None` if it has ended.
     pub(crate) fn reopen(&self, slot: u64) -> Option<(&NewSubscription, u32)> {
         let Slot {
             subscription,
@@ -161,7 +154,7 @@ impl Subscriptions {
         Some((subscription, subscription.window.reopen(*delivered)))
     }
 
-    /// It stands again. `false`: it was cancelled meanwhile.
+    /// Marks a subscription open. Returns `false` if it was cancelled in the meantime.
     pub(crate) fn attach(&mut self, slot: u64) -> bool {
         let Some(entry) = self.slots.get_mut(&slot) else {
             return false;
@@ -173,7 +166,7 @@ impl Subscriptions {
     /// The credit to grant to a subscription now.
     pub(crate) fn take_grant(&self, slot: u64) -> Option<u32> {
         let entry = self.slots.get(&slot)?;
-        // While it does not stand, opening it again grants what is due.
+        // While it is down, reopening grants the due credit.
         if !matches!(entry.standing, Standing::Up) {
             return None;
         }
@@ -207,12 +200,11 @@ impl Subscriptions {
     /// Ends a subscription with an error for its reader; returns its queue.
     pub(crate) fn end(&mut self, slot: u64, error: SubscriptionError) -> Option<Arc<str>> {
         let entry = self.slots.remove(&slot)?;
-        // A reader that went away does not want to know.
+        // The reader may be gone.
         drop(entry.subscription.incoming.send(Incoming::End(error)));
         Some(entry.subscription.queue)
     }
 
-    /// Ends all of them with this error.
     pub(crate) fn end_all(&mut self, error: &SubscriptionError) {
         let slots: Vec<u64> = self.slots().collect();
         for slot in slots {
@@ -220,8 +212,8 @@ impl Subscriptions {
         }
     }
 
-    /// Its reader wants no more. `true`: ask the server to stop; until it has, deliveries on their
-    /// way go back.
+    /// Starts cancelling a subscription. Deliveries that arrive before the server confirms are
+    /// requeued.
     pub(crate) fn begin_end(&mut self, slot: u64, waiting: Option<oneshot::Sender<()>>) -> Begun {
         let Some(entry) = self.slots.get_mut(&slot) else {
             return Begun::Over(None);
@@ -232,7 +224,7 @@ impl Subscriptions {
                 Begun::Over(ended.map(|slot| slot.subscription.queue))
             }
             Standing::Up => {
-                // The reader sees the end after what is buffered.
+                // Close the channel, so the reader sees the end after the buffered deliveries.
                 let (closed, _) = mpsc::unbounded_channel();
                 entry.subscription.incoming = closed;
                 entry.standing = Standing::Ending(waiting);
@@ -253,13 +245,13 @@ impl Subscriptions {
     }
 }
 
-/// How ending a subscription begins.
+/// The next step in cancelling a subscription.
 #[derive(Debug)]
 pub(crate) enum Begun {
-    /// The server is to be asked to stop.
+    /// Send an unsubscribe request.
     Ask,
-    /// It was asked already.
+    /// The request was already sent.
     Ending,
-    /// The server knows nothing of it; its queue, if it was one.
+    /// The subscription is not open on the server. Holds its queue, if it existed.
     Over(Option<Arc<str>>),
 }

@@ -93,12 +93,12 @@ impl Peer {
         self.stream.write_all(&out).await.unwrap();
     }
 
-    /// Answers the next request, which must be this one, and returns it.
+    /// Expects a request with this op, replies `ok`, and returns it.
     async fn grant(&mut self, op: Op) -> Sent {
         self.grant_as(op, "").await
     }
 
-    /// Answers the next request, a queue's declaration, with this name.
+    /// Expects a queue declaration and replies with this name.
     async fn grant_as(&mut self, op: Op, name: &str) -> Sent {
         let sent = self.expect(op).await;
         let ok = OkReply {
@@ -110,7 +110,7 @@ impl Peer {
         sent
     }
 
-    /// Refuses the next request, which must be this one.
+    /// Expects a request with this op and rejects it.
     async fn refuse(&mut self, op: Op, code: ReplyCode) {
         let sent = self.expect(op).await;
         let error = ErrorReply {
@@ -173,7 +173,7 @@ impl Network {
         }
     }
 
-    /// The same, and its handshake.
+    /// Accepts the next connection and completes its handshake.
     async fn fire_accept(&self) -> Peer {
         let mut peer = self.fire_peer();
         peer.accept().await;

@@ -1,7 +1,5 @@
-//! FireMQ over WebSocket (`firemq.md`, Transports), as the stream of bytes that TCP would carry.
-//!
-//! Owns: taking preamble and lengths off what is written, and putting lengths before what is read.
-//! Refuses to know: what a frame says.
+//! Adapts FireMQ over WebSocket (`firemq.md`, Transports) to the TCP byte stream format: strips the
+//! preamble and length prefixes on write, and adds length prefixes on read.
 
 use std::io;
 use std::pin::Pin;
@@ -19,11 +17,11 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use crate::fire::core::ConnectionConfig;
 use crate::shell::dial::Dial;
 
-/// A WebSocket over the streams of another dial.
+/// Opens a WebSocket over another transport.
 #[derive(Debug)]
 pub(crate) struct WebDial<D> {
     pub(crate) below: D,
-    /// What the handshake asks for; without user and password.
+    /// The handshake URL, without credentials.
     pub(crate) url: String,
 }
 
@@ -47,20 +45,20 @@ impl<D: Dial> Dial for WebDial<D> {
     }
 }
 
-/// See the module.
+/// A WebSocket presented as a stream of length-prefixed frames.
 #[derive(Debug)]
 pub(crate) struct WebStream<S> {
     socket: Pin<Box<WebSocketStream<S>>>,
-    /// Bytes of the preamble that are still to be written, and dropped.
+    /// Preamble bytes still to be discarded.
     preamble_left: usize,
-    /// Frames with their lengths; the last may be a part of one.
+    /// Length-prefixed frames; the last may be incomplete.
     unsent: BytesMut,
-    /// The rest of the newest message, behind its length.
+    /// The unread part of the latest message, including its length prefix.
     unread: BytesMut,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> WebStream<S> {
-    /// Ready when the socket has every whole frame.
+    /// Ready once every complete frame has been handed to the socket.
     fn poll_send_frames(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
             ready!(self.socket.as_mut().poll_ready(cx)).map_err(io_error)?;
@@ -97,7 +95,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for WebStream<S> {
                     self.unread.put(frame);
                 }
                 Some(Message::Text(_)) => {
-                    let problem = "the peer sent text: FireMQ's messages are binary";
+                    let problem = "the peer sent a text message; FireMQ messages are binary";
                     return Poll::Ready(Err(io::Error::other(problem)));
                 }
                 Some(Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => {}
@@ -116,7 +114,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WebStream<S> {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        // Nothing more is taken while the peer does not take what was written before.
+        // Backpressure: accept nothing until the socket has taken the earlier frames.
         ready!(self.poll_send_frames(cx))?;
         let (preamble, frames) = bytes.split_at(self.preamble_left.min(bytes.len()));
         self.preamble_left -= preamble.len();
@@ -135,7 +133,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WebStream<S> {
     }
 }
 
-/// Errors of the stream below stay what they are: callers look for those of TLS in them.
+/// Passes I/O errors through unchanged, because callers inspect them for TLS errors.
 fn io_error(error: Error) -> io::Error {
     if let Error::Io(error) = error {
         return error;

@@ -1,4 +1,4 @@
-//! Administration: what is asked, and what comes of the answers.
+//! Administrative requests and their responses.
 
 use std::future::Future;
 use std::time::Duration;
@@ -33,7 +33,7 @@ use super::{Peer, connect};
 use crate::admin::{self, Admin, QueueChanges, QueueSettings};
 use crate::{KeyPart, PropertyKey, RequestError};
 
-/// Makes a request and answers it; returns the body that was sent and the result.
+/// Sends a request and responds to it; returns the sent body and the result.
 async fn exchange<'a, T, F, B>(
     admin: &Admin,
     peer: &mut Peer,

@@ -118,7 +118,7 @@ async fn a_reader_that_waits_with_all_credit_spent_gets_what_is_due() {
     for _ in 0..10 {
         held.push(subscription.next().await.unwrap().unwrap());
     }
-    // One of ten is no batch, but nothing more would ever come.
+    // One release is below the batch threshold, but without a grant the reader would stall.
     drop(held.pop());
     let reading = tokio::spawn(async move { subscription.next().await.unwrap().unwrap().id() });
     let sent = peer.expect(Opcode::Credit).await;
@@ -272,7 +272,7 @@ async fn a_cancelled_subscription_is_read_to_its_end() {
     let first = subscription.next().await.unwrap().unwrap();
     subscription.cancel();
     assert_eq!(peer.expect(Opcode::CancelConsume).await.id(), request_id);
-    // What the server sent before it knew is ignored.
+    // Deliveries sent before the server saw the cancel are ignored.
     peer.deliver(request_id, 3..4).await;
     assert_eq!(first.payload(), b"0");
     assert_eq!(subscription.next().await.unwrap().unwrap().payload(), b"1");

@@ -1,4 +1,4 @@
-//! What happens when the server says that it is overloaded.
+//! Retries when the server is overloaded.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ async fn a_refused_message_is_sent_again_after_the_time_asked() {
     refuse(&mut peer, Opcode::Enqueue, "1").await;
     assert_eq!(peer.confirm().await, [b"m"]);
     sending.await.unwrap().unwrap();
-    // 700 ms as asked, then the second delay of the policy, which is longer than what was asked.
+    // The requested 700 ms, then the policy's second delay, which exceeds the requested one.
     let waited = begun.elapsed();
     assert!(waited >= Duration::from_millis(800), "{waited:?}");
     assert!(waited < Duration::from_millis(900), "{waited:?}");

@@ -1,4 +1,4 @@
-//! Sends, and what of them shares frames.
+//! Sending and batching.
 
 use tanda_wire::fila::enqueue::{EnqueueBatch, EnqueueResultWriter};
 use tanda_wire::fila::frame::write_frame;
@@ -63,7 +63,7 @@ async fn messages_that_wait_together_share_a_frame() {
                 .unwrap(),
         );
     }
-    // On one thread the connection's task did not run yet.
+    // On a single-threaded runtime the connection task has not run yet.
     assert_eq!(peer.confirm().await, [b"0", b"1", b"2", b"3", b"4"]);
     for (number, confirm) in confirms.into_iter().enumerate() {
         assert_eq!(confirm.await.unwrap().id, MessageId::from_bytes(id(number)));

@@ -1,4 +1,4 @@
-//! What survives the loss of a connection, and what fails with it.
+//! Recovery after a lost connection.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ async fn a_message_whose_answer_was_lost_fails_and_the_next_one_goes() {
     ));
     assert!(error.outcome_unknown());
 
-    // Made while there is no connection: it waits.
+    // Submitted while disconnected, so it waits.
     let confirm = producer.submit(message("next")).await.unwrap();
     let mut peer = network.peer();
     peer.accept().await;
@@ -102,7 +102,7 @@ async fn a_subscription_is_opened_again_with_the_credit_that_is_left() {
     let request = Consume::decode(&sent.body).unwrap();
     // Three are unsettled.
     assert_eq!((request.queue, request.credit), ("q", 7));
-    // Released before the subscription stands: granted when it does.
+    // Credit released before the subscription reopens is granted afterwards.
     drop(held);
     peer.send(sent.id(), &ConsumeOk { consumer_id: "c" }).await;
     let credit = peer.expect(Opcode::Credit).await;
@@ -144,7 +144,7 @@ async fn requests_wait_for_a_connection_but_not_for_ever() {
     let (client, peer, network) = connect_with(Client::builder().reconnect(policy)).await;
     drop(peer);
     let producer = client.producer();
-    // The client notices the loss with this one.
+    // This request detects the disconnect.
     assert!(
         producer
             .send(message("lost"))
@@ -166,14 +166,14 @@ async fn requests_wait_for_a_connection_but_not_for_ever() {
         "{:?}",
         begun.elapsed()
     );
-    // From now on they fail at once, until there is a connection.
+    // Requests now fail immediately until the client reconnects.
     let begun = tokio::time::Instant::now();
     assert!(producer.send(message("refused")).await.is_err());
     assert_eq!(begun.elapsed(), Duration::ZERO);
 
     let mut peer = network.peer();
     peer.accept().await;
-    // The client must have seen the answer to its handshake before it takes requests again.
+    // The client accepts requests only after it has processed the handshake response.
     peer.send(0x8000_0001, &Ping {}).await;
     peer.expect(Opcode::Pong).await;
     let confirm = producer.submit(message("goes")).await.unwrap();
@@ -225,7 +225,7 @@ async fn a_revoked_key_ends_the_client_and_says_why() {
         matches!(error, RequestError::ConnectionLost { .. }),
         "{error}"
     );
-    // It does not come back.
+    // The client does not reconnect.
     client.close().await;
     assert!(peer.next().await.is_none());
 }

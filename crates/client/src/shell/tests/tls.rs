@@ -1,4 +1,4 @@
-//! Connections over TLS: whom the client believes, and what it shows of itself.
+//! TLS connections: server verification and client certificates.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use tokio_rustls::server::TlsStream;
 use super::{Peer, handshake_ok};
 use crate::{Client, ConnectError, Tls, TlsError, TlsProblem};
 
-/// A certificate authority, and what it has signed, as PEM.
+/// A test CA that issues PEM certificates.
 struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
@@ -40,8 +40,8 @@ impl Authority {
     }
 }
 
-/// A server with a certificate for `name`; with `clients`, one that asks for certificates of that
-/// authority.
+/// A server with a certificate for `name`. With `clients`, it requires a client certificate from
+/// that CA.
 struct Server {
     listener: TcpListener,
     acceptor: TlsAcceptor,
@@ -77,7 +77,7 @@ impl Server {
         self.listener.local_addr().unwrap().to_string()
     }
 
-    /// Accepts a connection and shakes hands; `None` when the client does not like it.
+    /// Accepts a connection and performs the TLS handshake; `None` if it fails.
     async fn accept(&self) -> Option<Peer<TlsStream<TcpStream>>> {
         let (stream, _) = self.listener.accept().await.unwrap();
         let stream = self.acceptor.accept(stream).await.ok()?;
@@ -87,7 +87,7 @@ impl Server {
         Some(peer)
     }
 
-    /// What becomes of a client with these settings.
+    /// Connects a client with these settings and returns the result.
     async fn meet(&self, tls: Tls) -> Result<(), ConnectError> {
         let builder = Client::builder().address(self.address()).tls(tls);
         let (client, peer) = tokio::join!(builder.connect(), self.accept());
@@ -156,7 +156,7 @@ async fn a_server_without_tls_is_told_apart() {
     let builder = Client::builder().address(address).tls(tls.unwrap());
     let answering = async {
         let (stream, _) = listener.accept().await.unwrap();
-        // What a Fila server says to bytes that are no handshake.
+        // A Fila server's plain-text response to bytes that are not a handshake.
         Peer::over(stream).send(0, &handshake_ok()).await;
     };
     let (client, ()) = tokio::join!(builder.connect(), answering);

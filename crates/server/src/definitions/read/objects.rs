@@ -16,9 +16,9 @@ use crate::{
     users::{Pattern, PatternOf, password, tag_warning},
 };
 
-/// The algorithm of documents that name none.
+/// The hashing algorithm of entries that specify none.
 const DEFAULT_ALGORITHM: &str = "rabbit_password_hashing_sha256";
-/// The prefix of names that only the broker gives.
+/// The name prefix reserved for the broker.
 const RESERVED: &str = "amq.";
 const PREDECLARED: [&str; 6] = [
     "",
@@ -57,7 +57,7 @@ fn clear_password(entry: &mut Entry) -> Result<String, String> {
     let text = text.ok_or("it has neither \"password_hash\" nor \"password\"")?;
     let max = password::PASSWORD_BYTES_MAX;
     if text.is_empty() || text.len() > max {
-        return Err(format!("a password has 1 to {max} bytes"));
+        return Err(format!("a password must be 1 to {max} bytes"));
     }
     Ok(text)
 }
@@ -168,7 +168,7 @@ fn whole_float_to_integer(value: &mut Value) {
     }
 }
 
-/// The field `type` stands for the argument `x-queue-type`.
+/// Maps the field `type` to the argument `x-queue-type`.
 fn apply_queue_type(entry: &mut Entry, args: &mut Object) -> Result<(), String> {
     let Some(field) = entry.optional_text("type")? else {
         return Ok(());

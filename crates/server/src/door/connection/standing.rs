@@ -1,4 +1,4 @@
-//! Whether a peer may stay: users, keys and virtual hosts change while it is connected.
+//! Re-checks a connection's authorization when users, API keys or virtual hosts change.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl<P: Protocol> Connection<P> {
-    /// Looks at everything that concerns all connections.
+    /// Applies the changes that are broadcast to all connections.
     pub(super) fn heed_news(&mut self, now: Millis) {
         self.heed_principals(now);
         if self.vhosts_gone.has_changed().unwrap_or(false) {
@@ -23,7 +23,7 @@ impl<P: Protocol> Connection<P> {
             let reason = self.alarms.borrow_and_update().reason();
             self.session.on_alarm(now, reason.as_deref());
         }
-        // An error means that the server is gone.
+        // An error means that the server was dropped.
         if !self.stopping && self.stop.has_changed().unwrap_or(true) {
             self.stopping = *self.stop.borrow_and_update();
             if self.stopping {
@@ -32,8 +32,8 @@ impl<P: Protocol> Connection<P> {
         }
     }
 
-    /// Before anything that a change of keys may forbid: what was waited for may not be the first
-    /// to have happened.
+    /// Call this before any action that a key change could forbid: the change may have happened
+    /// before the event that woke the task.
     pub(super) fn heed_principals(&mut self, now: Millis) {
         if self.principals.has_changed().unwrap_or(false) {
             self.on_principals(now);
@@ -57,18 +57,18 @@ impl<P: Protocol> Connection<P> {
         }
     }
 
-    /// Who logged in is gone.
+    /// Closes the session because its login is no longer valid.
     pub(super) fn dismiss(&mut self, now: Millis, why: &str) {
         self.admitted = None;
         self.session.on_dismissed(now, why);
     }
 
-    /// When who logged in is no good any more.
+    /// When the credentials expire.
     pub(super) fn admitted_until(&self) -> Option<Millis> {
         self.admitted.as_ref().and_then(Admitted::expires_at)
     }
 
-    /// Ends a connection whose virtual host was deleted.
+    /// Closes the connection if its virtual host was deleted.
     pub(super) fn heed_vhosts(&mut self, now: Millis) {
         if self.gone.is_empty() {
             return;

@@ -1,4 +1,4 @@
-//! What a connection waits for.
+//! Waits for a connection's next event.
 
 use std::{
     future::poll_fn,
@@ -13,28 +13,26 @@ use tokio::time::Sleep;
 use super::Connection;
 use crate::door::{login, protocol::Protocol};
 
-/// What woke the task; mostly one of these, together more.
+/// What woke the task. Several fields may be set.
 #[derive(Debug, Default)]
 pub(super) struct Woken {
-    /// The socket can be read or, if that is waited for, written.
+    /// The socket is readable, or writable while output is pending.
     pub(super) socket: bool,
-    /// Events came, or something has changed that concerns all.
+    /// Events or a broadcast arrived.
     pub(super) mail: bool,
-    /// It is known who the peer is.
+    /// The login check has finished.
     pub(super) login: Option<login::Answer>,
-    /// It is time for something.
     pub(super) timer: bool,
 }
 
 impl<P: Protocol> Connection<P> {
-    /// Waits for anything to do.
     pub(super) async fn wait(&mut self, mut timer: Pin<&mut Sleep>) -> io::Result<Woken> {
         let reads = self.session.wants_read() && !self.ended;
         let writes = !self.is_written();
         poll_fn(|cx| self.poll_woken(cx, reads, writes, timer.as_mut())).await
     }
 
-    /// Looks at everything: what is not ready wakes the task later.
+    /// Polls every source, so that each pending one registers the waker.
     fn poll_woken(
         &mut self,
         cx: &mut Context<'_>,

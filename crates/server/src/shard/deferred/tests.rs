@@ -1,10 +1,10 @@
-//! The order in which deferred requests reach the node, and their answers.
+//! Tests the order in which deferred requests reach the node, and their replies.
 
 use tanda_engine::{MessageId, PublishResult, ReplyTo, SettleBatch};
 
 use super::*;
 
-/// A node for which a message costs as many steps as its `weight` says.
+/// A node on which each message costs `weight` steps.
 #[derive(Default)]
 struct FakeNode {
     steps: u64,
@@ -54,7 +54,7 @@ impl Shard {
         std::mem::take(&mut self.node.handled)
     }
 
-    /// Runs all turns; the sizes of the batches handled in each.
+    /// Runs all turns and returns the batch sizes handled in each.
     fn turns(&mut self) -> Vec<Vec<usize>> {
         let mut turns = Vec::new();
         while !self.deferred.is_empty() {
@@ -91,7 +91,7 @@ fn publish(conn: u32, items: usize, steps_each: usize) -> Request {
     }
 }
 
-/// The node's answer to a piece; every message id consists of `mark`.
+/// The node's reply to a piece; every message ID is filled with `mark`.
 fn published(piece: &Request, mark: u8) -> (ConnId, Event) {
     let ReplyTo { conn, token } = piece.answer_to().unwrap();
     let id = MessageId::from_bytes([mark; 16]);
@@ -116,7 +116,7 @@ fn small_requests_of_others_pass_and_those_of_its_connection_wait_in_order() {
     assert!(shard.send(publish(2, 4, 0)));
     assert!(!shard.send(publish(3, PIECE_ITEMS + 5, 0)));
     assert_eq!(shard.deferred.requests().count(), 4);
-    // In turn with the other large batch.
+    // It alternates with the other large batch.
     let sizes = [PIECE_ITEMS, PIECE_ITEMS, PIECE_ITEMS, 5, 1, 2, 3];
     assert_eq!(shard.turns().concat(), sizes);
     assert!(shard.send(publish(1, 1, 0)));
@@ -163,7 +163,7 @@ fn a_costly_transaction_waits_for_a_turn_stays_whole_and_is_paid_for() {
 fn one_answer_in_order_though_pieces_are_answered_in_any() {
     let mut shard = Shard::default();
     shard.send(publish(1, 5, TURN_STEPS / 2));
-    // All pieces so far are answered, but the batch has more.
+    // Every piece so far has its reply, but the batch has more pieces.
     let mut released = vec![published(&shard.turn()[0], 1)];
     shard.deferred.join(&mut released);
     assert!(released.is_empty());

@@ -1,4 +1,4 @@
-//! Bounds of the inbox, and what wakes its thread.
+//! Tests the inbox's limits and wakeups.
 
 use std::task::{Context, Waker};
 
@@ -211,7 +211,7 @@ fn requests_do_not_wake_a_thread_that_waits_for_the_disk() {
     assert_eq!(thread.join().unwrap(), (0, vec![5]));
 }
 
-/// Whether a ring is owed now, and was not before.
+/// Whether a wakeup has been requested since the last call.
 fn is_ring_owed(inbox: &TestInbox) -> bool {
     let owed = std::pin::pin!(inbox.ring_is_owed());
     owed.poll(&mut Context::from_waker(Waker::noop()))
@@ -241,7 +241,7 @@ fn who_first_lets_the_thread_sleep_asks_for_a_ring() {
     assert_eq!(send(3), (true, 1, Sleep::Sound));
     inbox.ring();
     assert_eq!((inbox.gathered(), sleep()), (0, Sleep::Awake));
-    // A request that cannot wait takes the others along, also later ones.
+    // An urgent request wakes the thread for the quiet ones too, including later ones.
     take_and_sleep();
     assert_eq!(send(9), (true, 1, Sleep::Sound));
     assert_eq!(send(1), (false, 0, Sleep::Awake));

@@ -6,7 +6,7 @@ use tanda_session::login::{Password, Permission};
 use super::*;
 use crate::users::Renewal;
 
-/// What a test changes, and what it asks.
+/// An authenticator and the tables that a test can change.
 struct Office {
     authenticator: Arc<Authenticator>,
     publish: watch::Sender<Principals>,
@@ -96,7 +96,7 @@ async fn passwords_let_in_who_has_them() {
     let users = vec![user(1, "anna", &hash("pw")), user(2, "robot", "")];
     let office = office(false, users);
     for _ in 0..2 {
-        // The second time it is known.
+        // The second login is served from the cache.
         let anna = office.admit("anna", "pw", there()).await.unwrap();
         assert_eq!(anna.identity.name(), "anna");
         assert!(anna.identity.may(Permission::Read, "/", "q"));
@@ -165,7 +165,7 @@ async fn changes_reach_who_is_in() {
         anna.renew(&office.authenticator, &newest),
         Renewal::Same
     ));
-    // Other permissions.
+    // Changed permissions.
     let mut changed = user(1, "anna", &hash("pw"));
     changed.permissions.clear();
     office.users = vec![changed];
@@ -175,7 +175,7 @@ async fn changes_reach_who_is_in() {
         panic!("the permissions are the same")
     };
     assert!(!anna.identity.may_open("/"));
-    // Another password, another user of the name, and none.
+    // A new password, a new user with the same name, and a deleted user.
     let mut other = user(1, "anna", &hash("other"));
     other.password_version = 5;
     let gone = "user 'anna' was deleted";

@@ -1,4 +1,4 @@
-//! Commands beside each other: order, ids, limits, cancellation, and what goes back.
+//! Concurrent commands: ordering, ids, limits, cancellation, and returning unwritten results.
 
 use tanda_engine::{Datum, DatumForm, KeyAnswer, KeyError, Request, VhostId};
 use tanda_wire::amaquet::Opcode;
@@ -16,7 +16,7 @@ fn keys(token: u32, result: Result<KeyAnswer, KeyError>) -> Event {
     }
 }
 
-/// The tokens of the requests that are there, all about keys.
+/// The tokens of the pending requests, which must all be key-value requests.
 fn tokens(peer: &mut Peer) -> Vec<u32> {
     let requests = core::iter::from_fn(|| peer.session.next_request());
     let token = |request| {
@@ -36,7 +36,7 @@ fn failed(opcode: &str, id: u64, code: &str, message: &str) -> String {
     format!(r#"{opcode} {id} {{"ok":false,"error":{{"code":"{code}","message":"{message}"}}}}"#)
 }
 
-/// An item, as an engine gives it.
+/// A popped item, as the engine returns it.
 fn taken(text: &str) -> KeyAnswer {
     let item = Datum::new(DatumForm::Text, text.as_bytes());
     crate::test_keys::taken(item)
@@ -54,7 +54,7 @@ fn answers_come_as_the_engine_gives_them() {
     }
     let all = [counted(7, 1), counted(u64::MAX, 1), counted(0, 1)];
     assert_eq!(peer.read(), all);
-    // An answer that comes again is nobody's.
+    // A duplicate reply is ignored.
     peer.event(keys(tokens[0], Ok(KeyAnswer::Integer(1))));
     assert_eq!(peer.read(), [""; 0]);
 }
@@ -129,7 +129,7 @@ fn what_the_engine_has_no_room_for_is_told_to_come_again() {
     let busy = "COMMAND 7 {\"ok\":false,\"error\":{\"code\":\"OVERLOADED\",\"message\":\"the b\
         roker has no room for more now\",\"retry_after_ms\":100}}";
     assert_eq!(peer.read(), [busy]);
-    // What has no answer is offered again.
+    // A request without a reply is offered again.
     peer.ask(8, POP);
     let token = tokens(&mut peer)[0];
     peer.say(Opcode::Cancel, 9, r#"{"request_id":8}"#);
@@ -169,7 +169,7 @@ fn a_cancel_finds_what_is_not_answered_once() {
     peer.say(Opcode::Cancel, 8, r#"{"request_id":7}"#);
     let cancelled = failed("COMMAND", 7, "CANCELLED", "the command was cancelled");
     assert_eq!(peer.read(), [cancelled, found(7, false)]);
-    // What does not wait goes on.
+    // A non-blocking command completes normally.
     peer.ask(7, GET);
     let token = tokens(&mut peer)[0];
     peer.say(Opcode::Cancel, 8, r#"{"request_id":7}"#);
@@ -177,7 +177,7 @@ fn a_cancel_finds_what_is_not_answered_once() {
     peer.event(keys(token, Ok(KeyAnswer::Integer(1))));
     assert_eq!(peer.read(), [found(7, true), counted(7, 1)]);
     peer.say(Opcode::Cancel, 8, "{}");
-    let text = "request_id is missing; it must be an integer of 64 bits that is not below zero";
+    let text = "request_id is missing; it must be an unsigned 64-bit integer";
     assert_eq!(peer.read(), [failed("CANCEL", 8, "BAD_REQUEST", text)]);
 }
 
@@ -192,7 +192,6 @@ fn what_was_taken_and_not_written_goes_back_newest_first() {
     assert_eq!(peer.read().len(), 1);
     peer.event(keys(tokens[1], Ok(taken("b"))));
     peer.event(keys(tokens[2], Ok(taken("c"))));
-    // All of it but one byte.
     let half = peer.session.output().split_to(10);
     peer.session.on_written(half.len());
     peer.session.close();
@@ -218,7 +217,7 @@ fn a_taken_item_that_fits_no_frame_goes_back() {
     peer.event(keys(token, Ok(taken(&"\u{1}".repeat(12 << 20)))));
     let back = peer.requests();
     assert_eq!(back.len(), 2);
-    // The other one would never be answered.
+    // Otherwise the other command would never be answered.
     assert!(back[0].starts_with("CancelWait"), "{}", &back[0][..20]);
     assert!(back[1].starts_with("KeysUndelivered"), "{}", &back[1][..90]);
     let read = peer.read();
@@ -261,7 +260,7 @@ fn a_shutdown_cancels_what_waits_and_answers_the_rest() {
     assert!(peer.session.is_closing());
     let cancelled = failed("COMMAND", 7, "CANCELLED", "the connection is being closed");
     assert_eq!(peer.read(), [cancelled, counted(8, 1)]);
-    // And does not wait for ever.
+    // The shutdown has a timeout.
     let mut peer = Peer::open();
     peer.ask(8, GET);
     peer.session.begin_shutdown(START);
@@ -270,7 +269,7 @@ fn a_shutdown_cancels_what_waits_and_answers_the_rest() {
     assert!(peer.session.is_closing());
 }
 
-/// A connection that was closed looks the same, and what is taken for its peer would be lost.
+/// A closed connection looks the same, and anything taken for its peer would be lost.
 #[test]
 fn a_half_close_cancels_what_waits_and_answers_the_rest() {
     let mut peer = Peer::open();

@@ -1,4 +1,4 @@
-//! Frames, their faults and their time; HELLO, CANCEL and the limits.
+//! Framing errors and timeouts, HELLO, CANCEL and limits.
 
 use tanda_engine::{AdminReply, Redriven, Request};
 use tanda_wire::amaquet::Opcode;
@@ -97,7 +97,7 @@ fn bad_json_is_answered_and_the_connection_stays() {
     peer.ask(9, "[]");
     peer.ask(10, r#"{"command":"no.such"}"#);
     peer.ask(7, PING);
-    let text = "the payload is no JSON: the JSON ends too early, at byte 1";
+    let text = "the payload is not valid JSON: the JSON ends too early, at byte 1";
     let json = error("COMMAND", 8, "BAD_REQUEST", text);
     let array = error(
         "COMMAND",
@@ -143,8 +143,8 @@ fn a_nonce_must_be_base64_of_16_to_64_bytes() {
     peer.say(Opcode::Hello, 4, r#"{"nonce":"A"}"#);
     let few = "nonce is 3 bytes; it must be base64 of 16 to 64 bytes";
     let number = "nonce is a number, 7; it must be a string";
-    let bad = "nonce is (1 characters of base64 are no multiple of 4 (padding is wanted)); \
-               it must be base64 of 16 to 64 bytes";
+    let bad = "nonce is (1 characters of base64 are not a multiple of 4 (padding is \
+         required)); it must be base64 of 16 to 64 bytes";
     let expected = [(2, few), (3, number), (4, bad)];
     let expected = expected.map(|(id, text)| error("HELLO", id, "BAD_REQUEST", text));
     assert_eq!(peer.read(), expected);
@@ -175,13 +175,13 @@ fn nothing_but_hello_and_auth_before_a_key() {
     peer.ask(2, "{");
     peer.say(Opcode::Unknown(9), 3, "");
     peer.say(Opcode::Auth, 4, r#"{"api_key":"nobody's"}"#);
-    let text = "nobody has logged in on this connection: send AUTH with an API key";
+    let text = "this connection is not authenticated: send AUTH with an API key";
     let all = peer.read();
     assert_eq!(all[0], error("COMMAND", 2, "UNAUTHENTICATED", text));
     assert_eq!(all[1], error("unknown", 3, "UNAUTHENTICATED", text));
     assert!(all[2].starts_with(r#"AUTH 4 {"ok":false,"error":{"code":"UNAUTHENTICATED""#));
     assert_eq!(all.len(), 3);
-    // The engine does not know of the connection.
+    // The connection is not registered with the engine.
     assert_eq!(peer.requests(), [""; 0]);
 }
 
@@ -195,7 +195,7 @@ fn a_payload_that_does_not_come_is_told_of() {
     assert!(!peer.session.is_closing());
     peer.wait(1);
     assert!(peer.session.is_closing());
-    let text = "the frame was cut off: 24 of 25 bytes of its payload came";
+    let text = "the frame was cut off: 24 of 25 bytes of its payload arrived";
     assert_eq!(peer.read(), [error("COMMAND", 7, "BAD_FRAME", text)]);
 }
 
@@ -225,7 +225,7 @@ fn a_half_close_inside_a_frame_is_told_of() {
     let bytes = frame(Opcode::Hello, 7, b"{}");
     peer.send(&bytes[..25]);
     peer.session.on_end(START);
-    let text = "the frame was cut off: 1 of 2 bytes of its payload came";
+    let text = "the frame was cut off: 1 of 2 bytes of its payload arrived";
     assert_eq!(peer.read(), [error("HELLO", 7, "BAD_FRAME", text)]);
     assert!(peer.session.is_closing());
 
@@ -299,7 +299,7 @@ fn a_peer_that_reads_nothing_is_not_read() {
     peer.send(&bytes.repeat(3));
     assert!(!peer.session.wants_read());
     assert_eq!(peer.input.len(), bytes.len());
-    // Its time does not run.
+    // The frame timer is paused.
     peer.send(&bytes[..30]);
     assert_eq!(peer.session.next_deadline(), None);
     assert_eq!(peer.read(), [PONG, PONG]);

@@ -1,4 +1,4 @@
-//! Commands on keys: what the engine is asked, and what its answers become.
+//! Key-value commands: the engine requests and the encoding of their replies.
 
 use tanda_engine::{
     Datum, DatumForm, KeyAnswer, KeyError, KeyOp, KeyType, Request, VersionedDatum, VhostId,
@@ -6,7 +6,7 @@ use tanda_engine::{
 
 use super::*;
 
-/// A command of the request id 5, the operation it asks for, an answer, and what the peer reads.
+/// A command with request id 5, its engine operation, the engine's reply, and the expected output.
 type Case = (&'static str, &'static str, KeyAnswer, &'static str);
 
 fn text(text: &str) -> Datum {
@@ -32,7 +32,7 @@ fn check(cases: &[Case]) {
 }
 
 impl Peer {
-    /// The only request: one about keys.
+    /// Takes the only pending request, which must be a key-value request.
     fn key_request(&mut self) -> (u32, KeyOp) {
         let request = self.session.next_request();
         let Some(Request::Keys { reply, request }) = request else {
@@ -378,7 +378,7 @@ fn rankings_and_locks() {
     ]);
 }
 
-/// What the peer reads for an error.
+/// The output for an engine error.
 fn told(command: &str, error: KeyError) -> String {
     let mut peer = Peer::open();
     peer.ask(5, command);
@@ -421,12 +421,12 @@ fn what_is_not_there_or_of_another_kind_is_told() {
         (
             POP,
             KeyError::NotFound,
-            r#"NOT_FOUND","message":"the list has no item"}}"#,
+            r#"NOT_FOUND","message":"the list is empty"}}"#,
         ),
         (
             RENEW,
             KeyError::NotFound,
-            r#"NOT_FOUND","message":"nobody holds the lock"}}"#,
+            r#"NOT_FOUND","message":"the lock is not held"}}"#,
         ),
         (
             GET,
@@ -440,7 +440,7 @@ fn what_is_not_there_or_of_another_kind_is_told() {
             KeyError::WrongType {
                 found: KeyType::Map,
             },
-            r#"WRONG_TYPE","message":"the field holds no integer of 64 bits"}}"#,
+            r#"WRONG_TYPE","message":"the field is not a 64-bit integer"}}"#,
         ),
         (
             RENAME,
@@ -460,22 +460,22 @@ fn what_is_in_another_state_is_told() {
         (
             RENAME,
             KeyError::Exists,
-            r#"EXISTS","message":"a key with the name in to exists"}}"#,
+            r#"EXISTS","message":"the target key already exists"}}"#,
         ),
         (
             GET,
             KeyError::VersionConflict { found: 3 },
-            r#"CONFLICT","message":"if_version does not fit: the value has version 3"}}"#,
+            r#"CONFLICT","message":"if_version does not match: the value has version 3"}}"#,
         ),
         (
             GET,
             KeyError::VersionConflict { found: 0 },
-            r#"CONFLICT","message":"if_version does not fit: the key does not exist"}}"#,
+            r#"CONFLICT","message":"if_version does not match: the key does not exist"}}"#,
         ),
         (
             ADD,
             KeyError::Overflow { value: 5 },
-            r#"CONFLICT","message":"by would bring 5 beyond 64 bits"}}"#,
+            r#"CONFLICT","message":"adding to 5 would overflow 64 bits"}}"#,
         ),
         (
             ACQUIRE,
@@ -485,7 +485,7 @@ fn what_is_in_another_state_is_told() {
         (
             RENEW,
             KeyError::StaleToken,
-            r#"CONFLICT","message":"token is not that of who holds the lock"}}"#,
+            r#"CONFLICT","message":"token does not match the lock holder"}}"#,
         ),
         (
             ACQUIRE,
@@ -495,7 +495,7 @@ fn what_is_in_another_state_is_told() {
         (
             POP,
             KeyError::TimedOut,
-            r#"TIMEOUT","message":"no item came within wait_ms"}}"#,
+            r#"TIMEOUT","message":"no item arrived within wait_ms"}}"#,
         ),
     ] {
         assert_eq!(told(command, error), expected, "{command}");
@@ -508,13 +508,12 @@ fn what_does_not_fit_is_told() {
         (
             GET,
             KeyError::AnswerTooLarge { bytes_max: 9 },
-            r#"PAYLOAD_TOO_LARGE","message":"the answer would be over the limit of 9 bytes"}}"#,
+            r#"PAYLOAD_TOO_LARGE","message":"the reply would exceed the limit of 9 bytes"}}"#,
         ),
         (
             GET,
             KeyError::TooManyKeys { max: 9 },
-            "OVERLOADED\",\"message\":\"there is no room for more than 9 keys\",\"retry_after_\
-                ms\":100}}",
+            "OVERLOADED\",\"message\":\"the limit of 9 keys is reached\",\"retry_after_ms\":100}}",
         ),
         (
             GET,
@@ -524,12 +523,12 @@ fn what_does_not_fit_is_told() {
         (
             GET,
             KeyError::BadCursor,
-            r#"BAD_REQUEST","message":"cursor is none that key.scan gave"}}"#,
+            r#"BAD_REQUEST","message":"cursor was not returned by key.scan"}}"#,
         ),
         (
             GET,
             KeyError::VhostNotFound,
-            r#"NOT_FOUND","message":"the virtual host of this door is gone"}}"#,
+            r#"NOT_FOUND","message":"the virtual host was deleted"}}"#,
         ),
     ] {
         assert_eq!(told(command, error), expected, "{command}");

@@ -1,5 +1,5 @@
-//! A scripted peer and a scripted engine around one session. What the peer reads is shown as it
-//! stands on the wire: kind, opcode, id and the whole payload.
+//! Test harness: one session between a scripted peer and a scripted engine. Output frames are
+//! rendered as kind, opcode, id and payload.
 
 mod concurrency;
 mod frames;
@@ -22,7 +22,7 @@ use crate::login::Authentication;
 const CONN: ConnId = ConnId(9);
 const START: Millis = Millis(1_000_000);
 
-/// A node whose signature is what it signs, folded.
+/// A node identity with a fake signature derived from the signed bytes.
 #[derive(Debug)]
 struct Node;
 
@@ -76,14 +76,12 @@ fn config() -> AmaquetConfig {
     }
 }
 
-/// One session, its peer and its engine.
 struct Peer {
     session: AmaquetSession,
     input: BytesMut,
     now: Millis,
 }
 
-/// A frame.
 fn frame(opcode: Opcode, request_id: u64, payload: &[u8]) -> Vec<u8> {
     let header = Header {
         payload_bytes: u32::try_from(payload.len()).unwrap(),
@@ -92,7 +90,7 @@ fn frame(opcode: Opcode, request_id: u64, payload: &[u8]) -> Vec<u8> {
     [&header.encode()[..], payload].concat()
 }
 
-/// What the peer reads, one line per frame.
+/// Renders output, one line per frame.
 fn shown(bytes: &[u8]) -> Vec<String> {
     let mut lines = Vec::new();
     let mut rest = bytes;
@@ -119,7 +117,7 @@ impl Peer {
         }
     }
 
-    /// An open connection that the engine knows.
+    /// An open connection that is registered with the engine.
     fn open() -> Self {
         let mut peer = Self::with(config());
         peer.ask(1, r#"{"command":"server.ping"}"#);
@@ -131,24 +129,23 @@ impl Peer {
         peer
     }
 
-    /// Bytes come.
     fn send(&mut self, bytes: &[u8]) {
         self.input.extend_from_slice(bytes);
         self.session.on_bytes(self.now, &mut self.input);
         self.session.assert_invariants();
     }
 
-    /// A frame comes.
+    /// Sends a frame.
     fn say(&mut self, opcode: Opcode, request_id: u64, payload: &str) {
         self.send(&frame(opcode, request_id, payload.as_bytes()));
     }
 
-    /// A command comes.
+    /// Sends a command.
     fn ask(&mut self, request_id: u64, payload: &str) {
         self.say(Opcode::Command, request_id, payload);
     }
 
-    /// What the peer reads; all is written.
+    /// Drains and renders the output.
     fn read(&mut self) -> Vec<String> {
         let mut all = Vec::new();
         loop {
@@ -163,13 +160,13 @@ impl Peer {
         shown(&all)
     }
 
-    /// What the engine is asked, as texts.
+    /// Drains and renders the engine requests.
     fn requests(&mut self) -> Vec<String> {
         let requests = core::iter::from_fn(|| self.session.next_request());
         requests.map(|request| format!("{request:?}")).collect()
     }
 
-    /// Time passes.
+    /// Advances the clock.
     fn wait(&mut self, ms: u64) {
         self.now = self.now.after_ms(ms);
         self.session.on_timer(self.now);
@@ -181,7 +178,7 @@ impl Peer {
     }
 }
 
-/// What the engine is told first.
+/// The expected first engine request.
 fn connect() -> String {
     let limits = ConnLimits {
         outbound_bytes_max: 8 << 20,

@@ -1,4 +1,4 @@
-//! Who may do what, and what happens when a key or a permission goes.
+//! Authorization, and revocation of API keys and permissions.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ fn failed(opcode: &str, id: u64, code: &str, message: &str) -> String {
     format!(r#"{opcode} {id} {{"ok":false,"error":{{"code":"{code}","message":"{message}"}}}}"#)
 }
 
-/// A connection that has shown the key of this name.
+/// A connection authenticated with the named key.
 fn open_as(name: &str, table: &Arc<KeyTable>) -> Peer {
     let mut peer = Peer::with(closed());
     Session::on_keys(&mut peer.session, START, table);
@@ -64,14 +64,14 @@ fn a_key_says_who_it_is() {
         "{audit:?}"
     );
     assert_eq!(audit.len(), 1);
-    // A failure leaves the connection as it was.
+    // A failed AUTH leaves the connection unchanged.
     peer.say(Opcode::Auth, 1, r#"{"api_key":"nobody"}"#);
     peer.ask(3, r#"{"command":"server.ping"}"#);
     let told = peer.read();
     assert_eq!(told[1], r#"COMMAND 3 {"ok":true,"result":{"pong":true}}"#);
 }
 
-/// A connection that may do something with some names.
+/// A connection with permissions on some names only.
 fn some() -> Peer {
     let mut keys = Keys::new();
     let id = keys.create("some", None);
@@ -161,7 +161,7 @@ fn with_its_permission_a_command_is_run() {
     }
 }
 
-/// A connection that waits for an item and has a subscription; their tokens.
+/// A connection with a blocking pop and a subscription, and their tokens.
 fn waiting(table: &Arc<KeyTable>) -> (Peer, u32, u32) {
     let mut peer = open_as("some", table);
     peer.ask(5, r#"{"command":"list.pop","key":"l","wait_ms":500}"#);
@@ -204,15 +204,15 @@ fn who_loses_its_key_loses_waits_and_subscriptions() {
     );
     peer.event(cancelled(wait));
     peer.ask(7, r#"{"command":"server.ping"}"#);
-    let text = "the API key of this connection is no good any more";
-    let nobody = "nobody has logged in on this connection: send AUTH with an API key";
+    let text = "the API key of this connection was revoked or has expired";
+    let nobody = "this connection is not authenticated: send AUTH with an API key";
     let all = [
         failed("SUBSCRIBE", 6, "UNAUTHENTICATED", text),
         failed("COMMAND", 5, "UNAUTHENTICATED", text),
         failed("COMMAND", 7, "UNAUTHENTICATED", nobody),
     ];
     assert_eq!(peer.read(), all);
-    // It may log in again.
+    // The client can authenticate again.
     peer.say(Opcode::Auth, 8, r#"{"api_key":"root"}"#);
     peer.ask(9, r#"{"command":"server.ping"}"#);
     assert!(peer.read()[1].contains("pong"));
@@ -231,13 +231,13 @@ fn who_loses_a_permission_loses_what_it_was_for() {
         told[0].starts_with("Unwatch") && told.len() == 1,
         "{told:?}"
     );
-    let text = "the permission to consume this was taken away";
+    let text = "the consume permission for this subscription was revoked";
     assert_eq!(peer.read(), [failed("SUBSCRIBE", 6, "FORBIDDEN", text)]);
     keys.set_acl(&id, &[]);
     Session::on_keys(&mut peer.session, START, &keys.table());
     assert!(peer.requests()[0].starts_with("CancelWait"));
     peer.event(cancelled(wait));
-    let text = "the permission to wait for this was taken away";
+    let text = "the permission for this blocking command was revoked";
     assert_eq!(peer.read(), [failed("COMMAND", 5, "FORBIDDEN", text)]);
 }
 

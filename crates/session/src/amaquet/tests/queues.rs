@@ -1,4 +1,4 @@
-//! `queue.*` and `server.info`: what the engine is asked, and what its answers become.
+//! `queue.*` and `server.info`: the engine requests and the encoding of their replies.
 
 use bytes::Bytes;
 use tanda_engine::{
@@ -25,7 +25,7 @@ fn failed(code: &str, message: &str) -> String {
     format!(r#"COMMAND 5 {{"ok":false,"error":{{"code":"{code}","message":"{message}"}}}}"#)
 }
 
-/// A queue's message with this content.
+/// A delivery batch of one message with this content.
 fn popped(form: Form, content: Vec<u8>) -> DeliveryBatch {
     let len = u32::try_from(content.len()).unwrap();
     let item = DeliveryItem {
@@ -47,7 +47,7 @@ fn popped(form: Form, content: Vec<u8>) -> DeliveryBatch {
     }
 }
 
-/// The content of a message of this door.
+/// The stored content of an Amaquet message.
 fn content(payload: &Payload<'_>, headers: &[(&'static str, &'static str)]) -> Vec<u8> {
     let headers = headers.iter().map(|(a, b)| ((*a).into(), (*b).into()));
     let mut data = Vec::new();
@@ -60,7 +60,7 @@ fn content(payload: &Payload<'_>, headers: &[(&'static str, &'static str)]) -> V
 }
 
 impl Peer {
-    /// Asks for something rare, and checks what the engine is asked.
+    /// Sends a command and checks the resulting admin request.
     fn ask_rare(&mut self, command: &str, expected: &AdminRequest) -> u32 {
         self.ask(5, command);
         self.rare(expected)
@@ -81,7 +81,7 @@ impl Peer {
         self.read()
     }
 
-    /// The token of the only `Get`, and its request as a text.
+    /// The token and rendering of the only `Get` request.
     fn get_request(&mut self) -> (u32, String) {
         let request = self.session.next_request();
         let Some(Request::Get { reply, spec }) = request else {
@@ -179,7 +179,7 @@ fn queues_are_not_made() {
         (
             CreateQueueError::ReservedName,
             "BAD_REQUEST",
-            r#"queue is \"a\"; names that end in .dlq are those of dead-letter queues"#,
+            r#"queue is \"a\"; the .dlq suffix is reserved for dead-letter queues"#,
         ),
         (
             CreateQueueError::InvalidSetting {
@@ -344,7 +344,7 @@ fn popped_messages_of_this_door_are_as_they_were_pushed() {
                 \":9}}]}}"
         );
         assert_eq!(peer.got(token, Ok(Some(batch))), [ok(&told)]);
-        // The engine hears that they have left.
+        // The engine is notified that they were written.
         peer.wait(20);
         let drained = peer.requests();
         assert!(drained[0].starts_with("Drained"), "{drained:?}");
@@ -571,7 +571,7 @@ fn queues_are_deleted() {
         name,
     };
     let command = r#"{"command":"queue.delete","queue":"q"}"#;
-    let text = r#"queue is \"q\"; a dead-letter queue goes with its queue"#;
+    let text = r#"queue is \"q\"; a dead-letter queue is deleted with its queue"#;
     for (result, told) in [
         (Ok(()), ok(r#"{"deleted":true}"#)),
         (Err(DeleteQueueError::NotFound), ok(r#"{"deleted":false}"#)),
@@ -645,11 +645,14 @@ fn the_server_tells_of_itself() {
         peer.answer(token, AdminReply::VhostCounts(counts)),
         [ok(told)]
     );
-    // What the answer to another question would be.
+    // A reply of the wrong type.
     let token = peer.ask_rare(
         r#"{"command":"server.info"}"#,
         &AdminRequest::CountVhost { vhost },
     );
-    let told = failed("INTERNAL", "the broker answered another question");
+    let told = failed(
+        "INTERNAL",
+        "internal error: unexpected reply from the engine",
+    );
     assert_eq!(peer.answer(token, AdminReply::RebalancingSet), [told]);
 }

@@ -40,7 +40,7 @@ fn message(payload: &Payload<'_>, dropped: u64) -> WatchedMessage {
 }
 
 impl Peer {
-    /// The token of the watch that the engine is asked for, and what for.
+    /// The token and rendering of the pending watch request.
     fn watch_request(&mut self) -> (u32, String) {
         let request = self.session.next_request();
         let Some(Request::Watch { sub, spec }) = request else {
@@ -60,7 +60,7 @@ impl Peer {
         self.event(Event::Watched { token, message });
     }
 
-    /// Subscribes as the request 7 to the bus.
+    /// Subscribes to `bus` with request id 7.
     fn subscribed() -> (Self, u32) {
         let mut peer = Self::open();
         peer.say(Opcode::Subscribe, 7, BUS);
@@ -88,7 +88,7 @@ fn a_subscription_brings_events() {
         event(r#"{"type":"bytes","data":"eA=="}"#, 3),
     ];
     assert_eq!(peer.read(), all);
-    // A quarter of the buffer at a time.
+    // Written events are reported per quarter of the buffer.
     let told = peer.requests();
     assert!(
         told[1].starts_with("WatchDrained") && told[1].ends_with("events: 1 }"),
@@ -166,7 +166,7 @@ fn a_subscription_is_refused() {
         ),
         (
             r#"{"key":"a","channel":"b","buffer":"c"}"#,
-            "buffer is a string; it must be an integer of 64 bits that is not below zero",
+            "buffer is a string; it must be an unsigned 64-bit integer",
         ),
         (&long, "channel is 256 bytes; it must be at most 255 bytes"),
     ] {
@@ -194,7 +194,7 @@ fn a_connection_has_so_many_subscriptions() {
 #[test]
 fn the_id_of_a_subscription_is_in_use_until_it_ends() {
     let (mut peer, token) = Peer::subscribed();
-    let text = "the request ID 7 is that of a subscription";
+    let text = "the request ID 7 is in use by a subscription";
     for (opcode, name, payload) in [
         (Opcode::Command, "COMMAND", r#"{"command":"server.ping"}"#),
         (Opcode::Unsubscribe, "UNSUBSCRIBE", BUS),
@@ -208,7 +208,7 @@ fn the_id_of_a_subscription_is_in_use_until_it_ends() {
         peer.say(opcode, 7, payload);
         assert_eq!(peer.read(), [failed(name, 7, "DUPLICATE_REQUEST", text)]);
     }
-    // Subscriptions are not cancelled.
+    // CANCEL does not apply to subscriptions.
     peer.say(Opcode::Cancel, 8, r#"{"request_id":7}"#);
     let told = r#"CANCEL 8 {"ok":true,"result":{"request_id":7,"cancelled":false}}"#;
     assert_eq!(peer.read(), [told]);
@@ -222,7 +222,7 @@ fn the_id_of_a_subscription_is_in_use_until_it_ends() {
     assert_eq!(peer.read(), [ended(true), ended(false), pong]);
     let told = peer.requests();
     assert!(told[0].starts_with("Unwatch"), "{told:?}");
-    // What was under way comes to nobody, and weighs nothing.
+    // Events still in flight are discarded and their budget is released.
     peer.watched(token, message(&Payload::Text("t".into()), 0));
     assert_eq!(peer.read(), [""; 0]);
     peer.wait(20);

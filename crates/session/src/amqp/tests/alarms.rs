@@ -1,4 +1,4 @@
-//! `connection.blocked`: who publishes waits, everything else goes on.
+//! `connection.blocked`: an alarm blocks publishers and nothing else.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ fn pitfall_18_who_has_published_is_told_once_and_waits() {
     peer.session.on_alarm(peer.now, Some("disk"));
     assert_eq!(peer.bytes(), b"");
     peer.send(&[frame(1, basic::Qos::default()), plain(1, "q", b"waits")].concat());
-    // What came before the message was taken.
+    // Frames before the publish were processed.
     assert_eq!(peer.lines(), [line(1, basic::QosOk {})]);
     assert!(peer.requests().is_empty());
     assert!(!peer.session.wants_input());
@@ -54,7 +54,7 @@ fn pitfall_18_who_only_consumes_goes_on() {
         },
     );
     assert_eq!(peer.settled().1.items.len(), 1);
-    // It is told when it begins to publish.
+    // The notification comes with the first publish.
     peer.send(&plain(1, "q", b"x"));
     assert_eq!(peer.lines(), [blocked()]);
     assert!(peer.requests().is_empty());
@@ -106,7 +106,7 @@ fn what_waits_is_read_ahead_only_so_far() {
         peer.send(&plain(1, "q", &[0; 100_000]));
     }
     assert!(!peer.session.wants_read());
-    // Nobody listens, so silence says nothing.
+    // Heartbeats are not enforced while the socket is not read.
     peer.pass_ms(1_000_000);
     assert!(!peer.session.is_closing());
 }

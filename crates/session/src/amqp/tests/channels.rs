@@ -1,4 +1,4 @@
-//! Channels: opening, closing on both sides, and frames that may not come.
+//! Channel open and close, and unexpected frames.
 
 use tanda_engine::{AdminReply, AdminRequest, Event, Held, Request, Settlement, TopologyCode};
 use tanda_wire::amqp::{access, basic, channel, connection, queue};
@@ -27,7 +27,7 @@ fn pitfall_8_a_bad_end_and_a_frame_over_the_limit_are_501() {
     peer.send(&bad);
     let lines = peer.lines();
     assert!(lines[0].contains("reply_code: 501"), "{lines:?}");
-    // The rest cannot be understood, so no answer is waited for.
+    // The rest cannot be parsed, so the session does not wait for `close-ok`.
     assert!(peer.session.is_closing());
 
     let mut peer = Peer::open();
@@ -121,7 +121,7 @@ fn pitfall_15_after_a_channel_error_all_is_dropped_until_close_ok() {
     let text = "PRECONDITION_FAILED - unknown delivery tag 1";
     assert_eq!(peer.lines(), [channel_close(1, 406, text, (60, 80))]);
     assert!(peer.requests().is_empty());
-    // Half a message may be on its way too.
+    // Part of a message may still be in flight.
     peer.send(&raw_frame(3, 1, b"body"));
     peer.say(1, channel::CloseOk {});
     peer.open_channel(1);
@@ -137,7 +137,7 @@ fn pitfall_15_both_sides_may_close_at_once() {
     peer.say(1, channel::Close::default());
     assert_eq!(peer.lines(), [line(1, channel::CloseOk {})]);
     peer.open_channel(1);
-    // The answer to the server's close, which crossed.
+    // The reply to the server's crossing close.
     peer.say(2, channel::CloseOk {});
     assert_eq!(peer.bytes(), b"");
 }
@@ -153,7 +153,7 @@ fn pitfall_15_an_error_of_a_pipelined_method_drops_those_behind_it() {
     peer.send(&[frame(1, declare), frame(1, declare), plain(1, "q", b"x")].concat());
     let (token, request) = peer.asked();
     assert!(matches!(request, AdminRequest::DeclareQueue(ref it) if it.passive && it.name == "q"));
-    // Nothing behind it is taken before the answer, and nothing more is read.
+    // Nothing more is processed or read until the engine replies.
     assert!(!peer.session.wants_read() && !peer.session.wants_input());
     let error = topology_error(TopologyCode::NotFound, "no queue 'q' in vhost '/'");
     peer.admin(token, AdminReply::QueueDeclared(error));
@@ -272,7 +272,7 @@ fn a_channel_that_closes_gives_back_what_it_held() {
     else {
         panic!("{requests:?}")
     };
-    // The engine takes back the consumer's; the message of the get goes back by itself.
+    // Unsubscribing requeues the consumer's message; the get's is requeued separately.
     assert_eq!(*held, Held::Requeue);
     assert_eq!(batch.items.len(), 1);
     assert_eq!(batch.items[0].id, id(9));

@@ -35,7 +35,7 @@ fn confirming() -> Peer {
 #[test]
 fn pitfall_52_tags_start_at_1_and_go_on_after_a_second_select() {
     let mut peer = Peer::open();
-    // Not confirmed, and not counted.
+    // A publish before `confirm.select` gets no tag.
     peer.send(
         &[
             plain(1, "q", b"0"),
@@ -179,7 +179,7 @@ fn a_publisher_without_confirms_hears_of_messages_that_cannot_be_taken_now() {
         (PublishError::Storage, "storage is full or failed"),
         (
             PublishError::Overloaded,
-            "too much waits for the script of its queue",
+            "too many messages are waiting for its queue's script",
         ),
         (
             PublishError::ReservedQueueName,

@@ -1,4 +1,4 @@
-//! Consumers: their terms, their answers, their ends.
+//! Consumer options, replies and cancellation.
 
 use tanda_engine::{
     AdminReply, AdminRequest, Event, FrameLimit, Held, LeaseMode, MissingThrottleKey, Request,
@@ -21,7 +21,7 @@ fn consume(tag: &str) -> basic::Consume<'_> {
     }
 }
 
-/// The terms that a method asks for.
+/// The subscription that a `basic.consume` requests.
 fn spec(peer: &mut Peer, consume: basic::Consume<'_>) -> SubscribeSpec {
     peer.say(1, consume);
     let request = peer.request();
@@ -92,7 +92,7 @@ fn pitfall_44_a_prefetch_is_of_consumers_that_start_after_it() {
     peer.say(1, sized);
     let text = "NOT_IMPLEMENTED - prefetch_size!=0 (1)";
     peer.expect_connection_close(540, text, (60, 10));
-    // A consumer that acknowledges nothing has no limit.
+    // Prefetch does not apply to a no-ack consumer.
     let mut peer = Peer::open();
     peer.say(
         1,
@@ -120,7 +120,7 @@ fn pitfall_44_a_new_prefetch_leaves_consumers_and_gets_alone() {
     peer.bytes();
     let token = peer.consume_q();
     peer.deliver(token, 1);
-    // The one that is there keeps its own: nothing is asked of the engine.
+    // The existing consumer keeps its limit, so the engine gets no request.
     peer.say(1, prefetch(7));
     assert_eq!(peer.lines(), [line(1, basic::QosOk {})]);
     assert!(peer.requests().is_empty());
@@ -135,7 +135,7 @@ fn pitfall_44_a_new_prefetch_leaves_consumers_and_gets_alone() {
         let token = sub.token;
         peer.event(Event::Subscribed { token, consumer: 1 });
     }
-    // One message is all the first may hold, and a get takes another.
+    // The consumer is at its limit of one, but a get still succeeds.
     let get = basic::Get {
         queue: short("q"),
         no_ack: false,
@@ -253,7 +253,7 @@ fn pitfall_39_cancelling_keeps_what_is_held_and_answers_after_what_is_under_way(
     };
     assert!(matches!(request, AdminRequest::DeclareQueue(it) if it.passive && it.name == "q"));
     let reply = reply.token;
-    // One that was on its way is still delivered.
+    // An in-flight delivery is still sent.
     peer.event(Event::Delivery {
         token,
         batch: deliveries(2, 1),
@@ -265,7 +265,7 @@ fn pitfall_39_cancelling_keeps_what_is_held_and_answers_after_what_is_under_way(
         consumer_tag: short("c"),
     };
     assert_eq!(peer.lines(), [line(1, cancel_ok)]);
-    // None after that: it goes back.
+    // A delivery after `cancel-ok` is requeued.
     peer.event(Event::Delivery {
         token,
         batch: deliveries(3, 1),
@@ -322,7 +322,7 @@ fn pitfall_46_the_end_of_a_queue_is_told_to_clients_that_can_hear_it() {
         no_wait: true,
     };
     assert_eq!(peer.lines(), [line(1, cancel)]);
-    // Some clients answer.
+    // Some clients reply with `cancel-ok`.
     peer.say(
         1,
         basic::CancelOk {
@@ -358,7 +358,7 @@ fn pitfall_48_an_ack_that_is_too_late_ends_the_consumer_or_the_channel() {
         no_wait: true,
     };
     assert_eq!(peer.lines(), [line(1, cancel)]);
-    // Its ack changes nothing, and is no error.
+    // The late ack is ignored.
     peer.say(
         1,
         basic::Ack {
@@ -367,7 +367,7 @@ fn pitfall_48_an_ack_that_is_too_late_ends_the_consumer_or_the_channel() {
         },
     );
     assert_eq!(peer.bytes(), b"");
-    // Somebody else may have the message: nothing is said of it to the engine.
+    // Another consumer may hold the message, so the ack must not reach the engine.
     let requests = peer.requests();
     let settles = |it: &Request| matches!(it, Request::Settle { .. });
     assert!(!requests.iter().any(settles), "{requests:?}");
@@ -460,7 +460,7 @@ fn throttles_are_declared_in_an_argument() {
     };
     let mut peer = Peer::open();
     peer.say(1, wanted);
-    let text = "PRECONDITION_FAILED - invalid arg 'x-throttles': it is an array of tables";
+    let text = "PRECONDITION_FAILED - invalid arg 'x-throttles': it must be an array of tables";
     peer.expect_channel_close(1, 406, text, (60, 20));
 }
 
@@ -507,7 +507,7 @@ fn a_consumer_whose_channel_ends_before_it_started_is_no_more() {
             ..
         }
     ));
-    // The peer's answer to the close waits for that of the engine.
+    // The peer's `close-ok` waits for the engine's reply.
     peer.say(1, channel::CloseOk {});
     peer.event(Event::Delivery {
         token: sub,

@@ -1,4 +1,4 @@
-//! Messages on their way out.
+//! Deliveries and `basic.get`.
 
 use tanda_engine::{
     Event, Form, FrameLimit, GetError, Got, MessageId, Request, SettleBatch, SettleItem,
@@ -49,7 +49,7 @@ fn deliveries_are_method_header_and_bodies() {
         "1 header 5 \\x10\\x00\\x02".to_owned(),
         "1 body first".to_owned(),
         deliver(2, true, "", "q"),
-        // Pitfall 10: an empty body has no frame.
+        // An empty body has no body frame.
         "1 header 0 \\x00\\x00".to_owned(),
     ];
     assert_eq!(peer.lines(), expected);
@@ -148,9 +148,9 @@ fn pitfall_41_get_says_what_it_got_or_that_there_is_nothing() {
     assert_eq!(peer.lines(), expected);
     peer.say(1, get(false));
     got(&mut peer, Ok(Got::default()));
-    // The reserved short string is there, though it is empty.
+    // The reserved short string is present but empty.
     assert_eq!(peer.bytes(), b"\x01\0\x01\0\0\0\x05\0\x3C\0\x48\0\xCE");
-    // The message of a get is acknowledged like others, and has no credit.
+    // A get is acked like a delivery, but returns no credit.
     peer.say(
         1,
         basic::Ack {
@@ -289,7 +289,7 @@ fn a_message_of_firemq_keeps_exchange_key_and_what_has_a_place() {
     }
 }
 
-/// The numbers of the messages that a batch of settlements hands back as unfit for such frames.
+/// The ids that a settlement batch returns as oversized for `limit`.
 fn unfit(batch: &SettleBatch, limit: FrameLimit) -> Vec<MessageId> {
     let is_unfit = |item: &&SettleItem| {
         let settlement = item.settlement;
@@ -322,7 +322,7 @@ fn a_message_whose_headers_fit_no_frame_is_for_others() {
     assert_eq!(unfit(&batch, FrameLimit::Amqp(131_072)), [id(1)]);
 }
 
-/// Properties of a content type and these headers.
+/// Properties with a content type and these headers.
 fn with_headers(write: impl FnOnce(&mut TableWriter<'_>)) -> Vec<u8> {
     let mut headers = Vec::new();
     write(&mut TableWriter::new(&mut headers));
@@ -347,7 +347,7 @@ fn with_small_frames() -> Peer {
     peer
 }
 
-/// A content whose properties have this many bytes.
+/// A message whose properties have the given size.
 fn of_properties(bytes: usize) -> Vec<u8> {
     let of_text = |text: &str| {
         with_headers(|out| {
@@ -363,7 +363,7 @@ fn of_properties(bytes: usize) -> Vec<u8> {
 fn pitfall_9_headers_that_outgrew_the_frames_of_a_client_keep_the_message_from_it() {
     let mut peer = with_small_frames();
     let token = peer.consume_q();
-    // 8 bytes of the frame and 12 of the header.
+    // The frame adds 8 bytes and the content header 12.
     let contents = [4076, 4077, 200].map(of_properties);
     let batch = deliveries_of(1, Form::Amqp, &contents);
     peer.event(Event::Delivery { token, batch });

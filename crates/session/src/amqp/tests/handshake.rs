@@ -1,4 +1,4 @@
-//! From the header to `connection.open-ok`, and all that can go wrong in between.
+//! The handshake and its failures.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ fn a_connection_opens_step_by_step() {
         assert!(found, "{text}");
     }
     peer.send(&frame(0, start_ok(&client_properties(), b"\0anna\0pw")));
-    // Nothing is taken while nobody knows who it is.
+    // No input is read while the login is being checked.
     assert!(!peer.session.wants_read());
     let login = peer.session.take_login().unwrap();
     assert_eq!(login.mechanism, "PLAIN");
@@ -133,7 +133,7 @@ fn pitfall_3_the_mechanism_is_the_clients_choice_of_those_offered() {
     assert!(peer.session.is_closing() && peer.session.take_login().is_none());
 }
 
-/// Opens until `connection.tune` and answers it.
+/// Runs the handshake through `connection.tune-ok`.
 fn tuned(tune_ok: connection::TuneOk) -> Peer {
     let mut peer = Peer::logging_in(AmqpConfig::default(), &client_properties());
     let identity = Arc::new(Unrestricted::new("guest"));

@@ -1,4 +1,4 @@
-//! What properties and headers of a message say to the broker.
+//! How the broker interprets message properties and headers.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ fn send(peer: &mut Peer, properties: &PropertyValues<'_>) {
     peer.send(&message(1, basic::Publish::default(), properties, b"x"));
 }
 
-/// The message of these properties.
+/// Publishes with these properties and returns the resulting item.
 fn taken(properties: &PropertyValues<'_>) -> (PublishItem, PublishBatch) {
     let mut peer = Peer::open();
     send(&mut peer, properties);
@@ -106,7 +106,7 @@ fn pitfall_37_a_user_id_is_the_own_name() {
     assert_eq!(peer.published().1.items.len(), 1);
 }
 
-/// Headers with an array of texts under each key.
+/// Headers with a string array under each key.
 fn arrays(entries: &[(&str, &[&str])]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut writer = TableWriter::new(&mut out);
@@ -148,7 +148,7 @@ fn pitfall_37_cc_and_bcc_are_more_keys_and_bcc_is_not_passed_on() {
         assert_eq!(keys(&batch, &item), ["a"]);
         assert_eq!(header_names(&batch, &item), ["CC"]);
     }
-    // What is appended behind a message does not confuse what follows.
+    // Keys appended after a message do not corrupt the next one.
     let mut peer = Peer::open();
     peer.confirm_select(1);
     let bcc = arrays(&[("BCC", &["c"])]);
@@ -220,7 +220,7 @@ fn headers_ask_for_what_fila_has() {
     let headers = table(&[("x-fairness-key", Value::I32(42))]);
     let (item, batch) = taken(&with_headers(&headers));
     assert_eq!(item.fairness_key.text(&batch.data), "42");
-    // Together with what makes new properties, they are found again.
+    // The spans are recomputed when the properties are rewritten.
     let mut headers = arrays(&[("BCC", &["c"])]);
     headers.extend(table(&[("x-fairness-key", Value::text("tenant"))]));
     let (item, batch) = taken(&with_headers(&headers));

@@ -1,4 +1,4 @@
-//! No bytes make a session panic, and how bytes are cut makes no difference.
+//! No input panics a session, and fragmentation has no effect.
 
 use tanda_engine::{
     AdminReply, AdminRequest, DeclaredQueue, Event, Form, Got, PublishError, PublishResult,
@@ -143,7 +143,7 @@ fn conversation() -> Vec<Vec<u8>> {
     all
 }
 
-/// The conversation, and what may not come.
+/// The conversation's frames plus invalid ones.
 fn frames() -> Vec<Vec<u8>> {
     let mut frames = conversation();
     // Otherwise most sessions end early.
@@ -188,7 +188,7 @@ fn plain_reply(request: &AdminRequest) -> AdminReply {
     }
 }
 
-/// What an engine that has everything says at once.
+/// The immediate reply of an engine on which everything succeeds.
 fn plain_answer(request: &Request) -> Vec<Event> {
     match request {
         Request::Publish { reply, batch } => vec![Event::Published {
@@ -242,7 +242,7 @@ fn plain_answer(request: &Request) -> Vec<Event> {
     }
 }
 
-/// Everything a session says, with an engine that answers at once.
+/// A session's complete output when the engine replies immediately.
 fn transcript(chunks: &[&[u8]]) -> Vec<u8> {
     let mut peer = Peer::accepted(AmqpConfig::default());
     let mut said = Vec::new();
@@ -270,7 +270,7 @@ fn transcript(chunks: &[&[u8]]) -> Vec<u8> {
     said
 }
 
-/// Lines by channel, sorted: when confirms and deliveries come is the engine's affair.
+/// Sorted lines per channel, because the engine decides when confirms and deliveries arrive.
 fn by_channel(said: &[u8]) -> Vec<Vec<String>> {
     let mut lines = vec![Vec::new(); 3];
     for line in super::shown(said) {
@@ -308,7 +308,7 @@ fn any_results(random: &mut Random) -> Vec<PublishResult> {
     (0..count).map(|_| any(random)).collect()
 }
 
-/// An event of any kind for any token: the session must bear those that are not its own.
+/// A random event for any token. The session must tolerate unexpected ones.
 fn any_event(random: &mut Random, token: u32) -> Event {
     let error = || topology_error(TopologyCode::NotFound, "why");
     let reply = |reply| Event::Admin {
@@ -408,7 +408,7 @@ fn token_of(request: &Request) -> Option<u32> {
     }
 }
 
-/// What happens beside bytes and events.
+/// Applies a random input other than bytes or an event.
 fn befall(random: &mut Random, peer: &mut Peer) {
     match random.below(8) {
         0 => {
@@ -435,7 +435,7 @@ fn befall(random: &mut Random, peer: &mut Peer) {
     }
 }
 
-/// One session under random bytes, events, refusals and time.
+/// Runs a session with random bytes, events, rejections and clock changes.
 fn torment(seed: u64, frames: &[Vec<u8>]) {
     let mut random = Random::new(seed);
     let mut peer = Peer::accepted(LIMITS());

@@ -1,4 +1,4 @@
-//! Heartbeats, and all ways in which a connection ends.
+//! Heartbeats and connection shutdown.
 
 use std::sync::Arc;
 
@@ -21,12 +21,12 @@ fn close() -> connection::Close<'static> {
 fn pitfall_6_heartbeats_are_sent_and_missed() {
     let mut peer = Peer::open();
     peer.pass_ms(30_000);
-    // The handshake was said since; now nothing is.
+    // The handshake counted as output for the first interval.
     peer.lines();
     peer.pass_ms(30_000);
     assert_eq!(peer.lines(), ["0 heartbeat"]);
     peer.send(&raw_frame(8, 0, b""));
-    // What the peer sends does not save the server's own.
+    // Incoming traffic does not replace the server's heartbeats.
     for _ in 0..4 {
         peer.pass_ms(30_000);
         peer.send(&plain(1, "q", b"x"));
@@ -48,14 +48,14 @@ fn pitfall_6_the_client_has_the_last_word_on_the_interval() {
         heartbeat: 0,
         ..super::TUNE_OK
     });
-    // Neither side is asked for a sign of life.
+    // Heartbeats are disabled in both directions.
     assert_eq!(quiet.session.next_deadline(), None);
     let mut peer = Peer::tuned(connection::TuneOk {
         heartbeat: 600,
         ..super::TUNE_OK
     });
     peer.pass_ms(300_000);
-    // The handshake was said since; now nothing is.
+    // The handshake counted as output for the first interval.
     peer.lines();
     peer.pass_ms(299_999);
     assert_eq!(peer.bytes(), b"");
@@ -134,7 +134,7 @@ fn pitfall_17_a_secret_may_be_replaced() {
     };
     for number in 2..4 {
         peer.say(0, update);
-        // It may take a while; other channels go on.
+        // Channels continue while the secret is checked.
         assert_eq!(peer.lines(), Vec::<String>::new());
         let login = peer.session.take_login().unwrap();
         let Proof::Password { user, password } = login.proof else {
@@ -200,7 +200,7 @@ fn one_secret_is_checked_at_a_time() {
     peer.say(0, update);
     let text = "COMMAND_INVALID - a new secret is being checked already";
     assert_eq!(peer.lines(), [connection_close(503, text, (10, 70))]);
-    // The answer comes too late to matter.
+    // The late result is ignored.
     let identity = Arc::new(Unrestricted::new("guest"));
     peer.session.on_login(peer.now, Ok(identity));
     assert_eq!(peer.lines(), Vec::<String>::new());
@@ -220,7 +220,7 @@ fn the_server_stops_with_320() {
     peer.session.begin_shutdown(peer.now);
     let text = "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'";
     assert_eq!(peer.lines(), [connection_close(320, text, (0, 0))]);
-    // What still comes is thrown away, but for the answer.
+    // Everything but `close-ok` is discarded.
     peer.send(&[plain(1, "q", b"x"), frame(1, basic::Ack::default())].concat());
     assert!(peer.requests().is_empty());
     assert!(peer.session.wants_read() && !peer.session.is_closing());
@@ -231,7 +231,7 @@ fn the_server_stops_with_320() {
     peer.bytes();
     peer.pass_ms(10_000);
     assert!(peer.session.is_closing());
-    // Both sides at once.
+    // Both sides close at once.
     let mut peer = Peer::open();
     peer.session.begin_shutdown(peer.now);
     peer.bytes();

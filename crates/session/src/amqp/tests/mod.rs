@@ -1,4 +1,4 @@
-//! A scripted peer and a scripted engine around one session.
+//! Test harness: one session between a scripted peer and a scripted engine.
 
 mod alarms;
 mod channels;
@@ -38,21 +38,18 @@ const CONN: ConnId = ConnId(9);
 const START: Millis = Millis(1_000_000);
 const VHOST: VhostId = VhostId(3);
 
-/// One session, its peer and its engine.
 struct Peer {
     session: AmqpSession,
     input: BytesMut,
     now: Millis,
 }
 
-/// A frame of a method.
 fn frame<'a>(channel: u16, method: impl Into<Method<'a>>) -> Vec<u8> {
     let mut out = Vec::new();
     encode::write_any_method(&mut out, channel, &method.into());
     out
 }
 
-/// Any frame.
 fn raw_frame(frame_type: u8, channel: u16, payload: &[u8]) -> Vec<u8> {
     let mut out = vec![frame_type];
     out.extend_from_slice(&channel.to_be_bytes());
@@ -66,7 +63,7 @@ fn short(text: &str) -> ShortStr<'_> {
     ShortStr::new(text.as_bytes()).unwrap()
 }
 
-/// What the peer reads, one line per frame.
+/// Renders output, one line per frame.
 fn shown(bytes: &[u8]) -> Vec<String> {
     let mut lines = Vec::new();
     let mut rest = bytes;
@@ -119,7 +116,6 @@ fn connection_close(code: u16, text: &str, method: (u16, u16)) -> String {
     line(0, close)
 }
 
-/// Entries of a table.
 fn table(entries: &[(&str, Value<'_>)]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut writer = TableWriter::new(&mut out);
@@ -160,7 +156,6 @@ const TUNE_OK: connection::TuneOk = connection::TuneOk {
     heartbeat: 60,
 };
 
-/// Frames of a message.
 fn message(
     channel: u16,
     publish: basic::Publish<'_>,
@@ -192,7 +187,7 @@ fn topology_error<T>(code: TopologyCode, text: &str) -> Result<T, TopologyError>
 }
 
 impl Peer {
-    /// A connection of which nothing has come.
+    /// A newly accepted connection.
     fn accepted(config: AmqpConfig) -> Self {
         Self::with_certificate(config, None)
     }
@@ -207,7 +202,7 @@ impl Peer {
         }
     }
 
-    /// A connection that waits to hear who the peer is.
+    /// A connection whose login is being checked.
     fn logging_in(config: AmqpConfig, properties: &[u8]) -> Self {
         let mut peer = Self::accepted(config);
         peer.send(b"AMQP\0\0\x09\x01");
@@ -226,7 +221,7 @@ impl Peer {
         peer
     }
 
-    /// An open connection that agreed on this.
+    /// An open connection with these negotiated limits.
     fn tuned(tune_ok: connection::TuneOk) -> Self {
         let mut peer = Self::logging_in(AmqpConfig::default(), &client_properties());
         let identity = Arc::new(Unrestricted::new("guest"));
@@ -299,7 +294,7 @@ impl Peer {
         self.session.assert_invariants();
     }
 
-    /// All requests; that deliveries have left is not news here.
+    /// All requests except drain reports.
     fn requests(&mut self) -> Vec<Request> {
         let mut requests = self.all_requests();
         requests.retain(|request| !matches!(request, Request::Drained { .. }));
@@ -316,7 +311,7 @@ impl Peer {
         requests.remove(0)
     }
 
-    /// The only request is about the topology.
+    /// Takes the only request, which must be an admin request.
     fn asked(&mut self) -> (u32, AdminRequest) {
         let request = self.request();
         let Request::Admin { reply, request } = request else {
@@ -325,7 +320,7 @@ impl Peer {
         (reply.token, request)
     }
 
-    /// The only request is messages.
+    /// Takes the only request, which must be a publish.
     fn published(&mut self) -> (u32, PublishBatch) {
         let request = self.request();
         let Request::Publish { reply, batch } = request else {
@@ -334,10 +329,10 @@ impl Peer {
         (reply.token, batch)
     }
 
-    /// The only request is settlements.
+    /// Takes the only request, which must be a settlement.
     fn settled(&mut self) -> (u32, SettleBatch) {
         let mut requests = self.requests();
-        // Credit that comes back with it is another matter.
+        // Ignore the accompanying credit grants.
         requests.retain(|request| !matches!(request, Request::Grant { .. }));
         let [Request::Settle { reply, batch }] = &requests[..] else {
             panic!("{requests:?}")
@@ -345,7 +340,7 @@ impl Peer {
         (reply.token, batch.clone())
     }
 
-    /// Writes everything and returns it.
+    /// Drains the output.
     fn bytes(&mut self) -> Vec<u8> {
         let mut bytes = Vec::new();
         loop {
@@ -359,12 +354,12 @@ impl Peer {
         }
     }
 
-    /// Writes everything and returns a line per frame.
+    /// Drains the output as one line per frame.
     fn lines(&mut self) -> Vec<String> {
         shown(&self.bytes())
     }
 
-    /// The session answers with a `channel.close`, which the peer answers.
+    /// Expects `channel.close` and confirms it.
     fn expect_channel_close(&mut self, number: u16, code: u16, text: &str, method: (u16, u16)) {
         assert_eq!(self.lines(), [channel_close(number, code, text, method)]);
         assert!(!self.session.is_closing());
@@ -372,7 +367,7 @@ impl Peer {
         self.open_channel(number);
     }
 
-    /// The session answers with a `connection.close`, which the peer answers.
+    /// Expects `connection.close` and confirms it.
     fn expect_connection_close(&mut self, code: u16, text: &str, method: (u16, u16)) {
         assert_eq!(self.lines(), [connection_close(code, text, method)]);
         assert!(!self.session.is_closing());
@@ -407,7 +402,7 @@ impl Peer {
         self.consume(1, consume)
     }
 
-    /// Delivers messages with ids from 1 on, and drops what the peer reads.
+    /// Delivers messages with ids from 1 and discards the output.
     fn deliver(&mut self, token: u32, count: u64) {
         let batch = deliveries(1, count);
         self.event(Event::Delivery { token, batch });
@@ -421,12 +416,11 @@ impl Peer {
     }
 }
 
-/// A message ID.
 fn id(number: u64) -> MessageId {
     MessageId(1_500 << 80 | u128::from(number))
 }
 
-/// A message as it is kept.
+/// A message in its stored form.
 fn envelope(exchange: &str, key: &str, properties: &[u8], body: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     for name in [exchange, key] {

@@ -1,4 +1,4 @@
-//! What a peer may do is asked of who it is.
+//! Authorization of AMQP methods.
 
 use std::sync::{Arc, Mutex};
 
@@ -11,7 +11,7 @@ use super::{
 use crate::Session;
 use crate::login::{Identity, Permission, TopicAccess};
 
-/// Somebody who may do what is listed, and remembers what was asked.
+/// An identity with listed permissions that records each check.
 #[derive(Debug, Default)]
 struct Clerk {
     may: Vec<(Permission, &'static str)>,
@@ -52,7 +52,7 @@ fn peer_of(clerk: Clerk) -> Peer {
     peer
 }
 
-/// A method is refused without this permission, and asked for with all.
+/// Asserts that a method fails without any one of the permissions and succeeds with all.
 fn needs<'a>(method: impl Into<Method<'a>>, needed: &[(Permission, &'static str)], kind: &str) {
     let method = method.into();
     for missing in 0..needed.len() {
@@ -220,14 +220,14 @@ fn publishing_is_asked_for_once_for_many_messages() {
     peer.send(&one.repeat(5));
     assert_eq!(peer.published().1.items.len(), 5);
     assert_eq!(*clerk.asked.lock().unwrap(), ["write x"]);
-    // New permissions are asked again.
+    // A new identity is checked again.
     peer.session
         .on_identity(peer.now, Arc::new(Clerk::default()));
     peer.send(&one);
     let text =
         "ACCESS_REFUSED - write access to exchange 'x' in vhost '/' refused for user 'clerk'";
     peer.expect_channel_close(1, 403, text, (60, 40));
-    // The default exchange has a name here.
+    // Permissions name the default exchange `amq.default`.
     peer.send(&super::plain(1, "q", b"a"));
     let text = "ACCESS_REFUSED - write access to exchange 'amq.default' in vhost '/' refused for \
                 user 'clerk'";
@@ -318,7 +318,7 @@ fn keys_in_headers_are_asked_for_like_the_routing_key() {
     for list in ["CC", "BCC"] {
         peer.send(&to("topics", list, "a.c"));
         assert_eq!(peer.published().1.items.len(), 1);
-        // Where keys are not restricted, none is asked for.
+        // Keys are not checked on an exchange without topic permissions.
         peer.send(&to("x", list, "b"));
         assert_eq!(peer.published().1.items.len(), 1);
         peer.send(&to("topics", list, "b"));

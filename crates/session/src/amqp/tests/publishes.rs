@@ -1,4 +1,4 @@
-//! Messages on their way in: how frames become batches.
+//! Assembly of publish frames into batches.
 
 use tanda_engine::{Form, PublishTarget, Request};
 use tanda_wire::amqp::{PropertyValues, basic, channel, encode};
@@ -123,7 +123,7 @@ fn a_body_comes_in_any_number_of_frames_and_reads() {
     }
 }
 
-/// Frames of a message with a body of two halves, each in a frame.
+/// A message's frames, with the body split into two.
 fn halves(number: u16, body: &[u8]) -> Vec<Vec<u8>> {
     let mut header = Vec::new();
     let properties = tanda_wire::amqp::Properties::EMPTY;
@@ -144,7 +144,7 @@ fn channels_may_interrupt_each_other_anywhere() {
         halves(1, b"of channel one"),
         halves(2, b"of channel two, longer"),
     );
-    // All orders of two times four frames that keep each channel's own.
+    // All interleavings of two channels' four frames.
     for pattern in 0_u32..256 {
         if pattern.count_ones() != 4 {
             continue;
@@ -213,7 +213,7 @@ fn unfinished_messages_of_all_channels_are_bounded_together() {
         peer.open_channel(number);
         let whole = plain(number, "q", &[0; 900]);
         let (begun, _) = whole.split_at(whole.len() - 1);
-        // The body is a frame; its own bytes count once they come in two.
+        // Omit the last body frame, so that the message stays partial.
         let mut frames = halves(number, &[0; 900]);
         frames.pop();
         peer.send(&frames.concat());

@@ -1,5 +1,5 @@
-//! Messages like the one before are taken without a look, and must become what they would have
-//! become with one: when each frame comes alone, nothing is ever like what came before.
+//! The fast path for repeated publishes must match the regular path, which feeding one frame at a
+//! time forces.
 
 use tanda_engine::{PublishItem, Request, Span};
 use tanda_wire::amqp::{
@@ -9,10 +9,10 @@ use tanda_wire::amqp::{
 use super::{Peer, message, short, stored, table};
 use crate::test_random::Random;
 
-/// What became of one message, without where it stands in its request.
+/// A published message, independent of its offset in the request.
 type Taken = (Vec<u8>, String, String, Vec<String>);
 
-/// What the broker is asked for, and what the peer hears.
+/// The engine requests and the output.
 #[derive(Debug, Default, PartialEq)]
 struct Outcome {
     messages: Vec<Taken>,
@@ -45,7 +45,7 @@ fn drain(peer: &mut Peer, outcome: &mut Outcome) {
         }
         peer.event(stored(reply.token, batch.items.len()));
     }
-    // How confirms are grouped follows from how messages are; the last tag does not.
+    // Confirm grouping depends on batching, but the last tag does not.
     let lines = peer.lines();
     outcome
         .lines

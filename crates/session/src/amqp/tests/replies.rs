@@ -108,7 +108,7 @@ fn pitfall_50_replies_are_not_acknowledged_and_have_one_consumer() {
     );
     let text = "PRECONDITION_FAILED - reply consumer already set";
     peer.expect_channel_close(1, 406, text, (60, 20));
-    // The queue goes with the channel.
+    // The reply queue is deleted with the channel.
     let requests = peer.requests();
     let [Request::Unsubscribe { .. }, Request::Admin { request, .. }] = &requests[..] else {
         panic!("{requests:?}")
@@ -149,7 +149,7 @@ fn pitfall_50_a_passive_declare_says_whether_somebody_waits() {
     };
     peer.say(1, declare(REPLY_TO));
     assert_eq!(peer.lines(), [line(1, there(REPLY_TO))]);
-    // Its own, or that of another connection.
+    // The queue may belong to this connection or another.
     for reply in [
         declared(&address, 5, 1),
         AdminReply::QueueDeclared(topology_error(TopologyCode::ResourceLocked, "locked")),
@@ -160,7 +160,7 @@ fn pitfall_50_a_passive_declare_says_whether_somebody_waits() {
         peer.admin(token, reply);
         assert_eq!(peer.lines(), [line(1, there(&address))]);
     }
-    // Whatever is asked, nothing is declared.
+    // A non-passive declare creates nothing either.
     let gone = queue::Declare {
         queue: short("amq.rabbitmq.reply-to.x"),
         ..queue::Declare::default()

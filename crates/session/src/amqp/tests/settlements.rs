@@ -1,4 +1,4 @@
-//! Acknowledgements: which messages they speak of, and what the engine is told.
+//! Acknowledgements: tag ranges and the resulting engine requests.
 
 use tanda_engine::{Event, Got, PoolChange, QueueId, Request, SettleQueue, Settlement};
 use tanda_wire::amqp::basic;
@@ -195,7 +195,7 @@ fn a_channels_limit_comes_back_too_once_it_is_set() {
     else {
         panic!("{request:?}")
     };
-    // Three are held already.
+    // Three messages are already unacked.
     assert_eq!(change, PoolChange::Set(7));
     peer.say(1, ack(2, true));
     let requests = peer.requests();

@@ -9,7 +9,7 @@ use tanda_wire::amqp::{Method, Table, Value, basic, channel, exchange, queue};
 
 use super::{Peer, VHOST, declared, frame, line, short, table, topology_error};
 
-/// The request of a method, and what its answer is.
+/// Checks a method's engine request and its reply.
 fn asks<'a>(
     method: impl Into<Method<'a>>,
     reply: AdminReply,
@@ -303,7 +303,7 @@ fn pitfall_30_an_empty_name_is_the_queue_declared_last() {
     let AdminRequest::Bind(bound) = request else {
         panic!("{request:?}")
     };
-    // Without a queue and a key, both are the queue's name.
+    // With an empty queue and key, both default to the last declared queue's name.
     assert_eq!(
         bound.destination,
         Destination::Queue("amq.gen-1".to_owned())

@@ -1,4 +1,4 @@
-//! `tx`: all or nothing.
+//! AMQP transactions.
 
 use tanda_engine::{
     AdminReply, AdminRequest, Event, Millis, PublishError, PublishResult, Request, Settlement,
@@ -98,7 +98,7 @@ fn pitfall_55_publishes_and_acks_wait_for_the_commit() {
         matches!(request, Request::Grant { credit: 2, .. }),
         "{request:?}"
     );
-    // Nothing is left of it.
+    // The next transaction is empty.
     peer.say(1, tx::Commit {});
     assert_eq!(peer.lines(), [line(1, tx::CommitOk {})]);
     assert!(peer.requests().is_empty());
@@ -196,7 +196,7 @@ fn pitfall_55_a_missing_exchange_is_found_when_publishing() {
     assert!(matches!(request, AdminRequest::DeclareExchange(it) if it.passive && it.name == "ex"));
     peer.admin(token, AdminReply::ExchangeDeclared(Ok(())));
     assert_eq!(peer.bytes(), b"");
-    // It is asked for once.
+    // The exchange is looked up only once.
     peer.send(&one);
     assert!(peer.requests().is_empty());
     let publish = basic::Publish {
@@ -244,7 +244,7 @@ fn a_channel_that_ends_gives_back_what_waited_for_a_commit() {
     peer.deliver(token, 2);
     peer.send(&[plain(1, "q", b"a"), ack(1)].concat());
     peer.say(1, channel::Close::default());
-    // The consumer takes both back; nothing else is asked.
+    // Unsubscribing requeues both, so no other request is needed.
     let request = peer.request();
     assert!(
         matches!(request, Request::Unsubscribe { .. }),
@@ -270,6 +270,6 @@ fn a_transaction_is_bounded() {
     peer.send(&plain(1, "q", &[0; 600]));
     assert_eq!(peer.bytes(), b"");
     peer.send(&plain(1, "q", &[0; 600]));
-    let text = "PRECONDITION_FAILED - the transaction holds too much";
+    let text = "PRECONDITION_FAILED - the transaction exceeds its size limit";
     peer.expect_channel_close(1, 406, text, (60, 40));
 }

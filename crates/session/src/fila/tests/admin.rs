@@ -22,7 +22,7 @@ use tanda_wire::fila::{Body, ErrorCode};
 use super::{Peer, Seen, throttles};
 use crate::Session;
 
-/// Sends a request and returns what the engine is asked, with its token.
+/// Sends a request and returns the resulting engine request with its token.
 pub(super) fn asked<'a, B: Body<'a>>(peer: &mut Peer, body: &B) -> (u32, AdminRequest) {
     peer.call(6, body);
     let request = peer.request();
@@ -46,7 +46,7 @@ pub(super) fn answer<'a, B: Body<'a>>(body: &B, reply: AdminReply) -> Seen {
     frame
 }
 
-/// Sends a request that is answered without asking the engine.
+/// Sends a request that the session answers by itself.
 pub(super) fn at_once<'a, B: Body<'a>>(body: &B) -> Seen {
     let mut peer = Peer::open();
     peer.call(6, body);
@@ -65,7 +65,7 @@ fn key<'a>(parts: &[(u8, &'a str)]) -> PropertyKey<'a> {
     }
 }
 
-/// Every setting away from its default.
+/// A queue with no setting at its default.
 fn full_queue<'a>() -> CreateQueue<'a> {
     CreateQueue {
         name: "full",
@@ -647,10 +647,10 @@ fn a_failed_log_is_an_error_also_here() {
     let (token, _) = asked(&mut peer, &ListQueues {});
     peer.event(Event::StorageFailed { token });
     peer.refusal(6, ErrorCode::StorageError);
-    // An answer this protocol never asked for is not silence.
+    // An unexpected reply type produces an error.
     let seen = answer(&ListQueues {}, AdminReply::Purged(Ok(1)));
     assert_eq!(seen.error().error_code, ErrorCode::InternalError);
-    // One that does not fit the protocol neither.
+    // So does a reply that cannot be encoded.
     let seen = answer(
         &GetConfig { key: "k" },
         AdminReply::Config(Some("v".repeat(65_536))),

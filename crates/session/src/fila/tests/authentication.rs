@@ -1,4 +1,4 @@
-//! Who gets in, and what happens when a key goes (fila-semantics: Connection).
+//! Authentication and API key revocation.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -115,7 +115,7 @@ fn the_next_request_after_a_revocation_is_unauthorized_and_closes() {
         frame_of(5, &Ping {}),
         frame_of(5, &ListQueues {}),
         raw_frame(0x10, 0, 5, &[0; 4]),
-        // Also one that has no answer otherwise, is only begun, or is wrong.
+        // This includes requests that have no reply, are partial, or are invalid.
         raw_frame(0x15, 0, 5, &[0; 4]),
         raw_frame(0x10, 1, 5, &[0; 4]),
         raw_frame(0x77, 0, 5, &[]),
@@ -254,7 +254,7 @@ fn new_permissions_are_in_force_at_once() {
     peer.call(9, &consume("s"));
     assert!(matches!(peer.request(), Request::Subscribe { .. }));
 
-    // The one that is not answered yet ends too, and says so when it is.
+    // A pending subscription ends too, with the error as its reply.
     keys.set_acl(&id, &[]);
     peer.session.on_keys(peer.now, &keys.table());
     peer.refusal(8, ErrorCode::Forbidden);
@@ -277,7 +277,7 @@ fn only_whole_deliveries_that_have_not_begun_are_taken_back() {
         batch: deliveries(&[payload]),
     };
     let gone = Keys::new().table();
-    // How much of the first delivery has left.
+    // Bytes of the first delivery already written.
     for (written, kept) in [(0, false), (1, true), (9_000, true)] {
         let mut peer = open_as("worker", &table);
         let token = peer.subscribe(7);
@@ -303,13 +303,12 @@ fn only_whole_deliveries_that_have_not_begun_are_taken_back() {
                 _ => None,
             });
         let one = deliveries(&[&[0; 10_000]]).budget_bytes();
-        // One that has left is reported later.
+        // A written delivery is reported later.
         let all = drained.unwrap_or(0);
         assert!(all == 3 * one || all == 0, "{all} of 3 x {one}");
     }
 }
 
-/// The answers above are whole frames.
 #[test]
 fn an_unauthorized_answer_is_an_error_frame() {
     let mut peer = Peer::accepted(closed_config());

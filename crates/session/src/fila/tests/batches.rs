@@ -146,7 +146,7 @@ fn each_refusal_has_its_code() {
     assert_eq!(result.results.len(), codes.len());
 }
 
-/// A batch of which a part waits for an overloaded script is taken as a whole, or not at all.
+/// An overloaded script rejects the whole batch.
 #[test]
 fn too_much_waiting_for_a_script_is_channel_full_for_the_batch() {
     let mut peer = Peer::open();
@@ -395,7 +395,7 @@ fn a_request_id_may_be_used_again_before_its_answer() {
         peer.frame().header,
         FrameHeader::new(Opcode::EnqueueResult, 5)
     );
-    // An answer that came twice is nobody's.
+    // A duplicate reply is ignored.
     peer.event(Event::Published {
         token: token(&requests[0]),
         results: vec![],

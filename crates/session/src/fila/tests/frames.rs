@@ -1,4 +1,4 @@
-//! What is wrong with a frame whatever it asks for, and continuation frames.
+//! Frame-level errors and continuation frames.
 
 use tanda_engine::Request;
 use tanda_wire::fila::consume::{CancelConsume, Credit};
@@ -136,7 +136,7 @@ fn a_body_that_does_not_parse_is_invalid_for_its_request_only() {
     enqueue[at] = 2;
     peer.expect_invalid(&raw_frame(0x10, 0, 5, &enqueue), 5);
     peer.expect_invalid(&raw_frame(0xDB, 0, 5, &[0, 0, 0, 0, 0, 0, 0, 1, 2]), 5);
-    // These have no answer, except for this.
+    // These requests get a reply only on error.
     peer.expect_invalid(&raw_frame(0x15, 0, 3, &[0, 0]), 3);
     peer.call(
         3,
@@ -214,7 +214,7 @@ fn parts_are_joined_per_request() {
     peer.send(&raw_frame(0x10, 1, 7, &body[..3]));
     peer.send(&raw_frame(0xFB, 1, 8, &delete[10..12]));
     peer.send(&raw_frame(0x10, 1, 7, &[]));
-    // Whole requests pass in between.
+    // Complete requests may be interleaved.
     peer.call(9, &ListQueues {});
     assert!(matches!(peer.request(), Request::Admin { .. }));
     peer.send(&raw_frame(0x10, 1, 7, &body[3..10]));
@@ -236,7 +236,7 @@ fn a_part_that_changes_the_opcode_is_invalid_and_kept() {
     peer.send(&raw_frame(0x10, 1, 7, &body[..9]));
     let text = peer.expect_invalid(&raw_frame(0x17, 0, 7, &body[9..]), 7);
     assert!(text.contains("Enqueue"), "{text}");
-    // The parts are gone; the ID is free.
+    // The parts were discarded, so the ID is free.
     peer.send(&raw_frame(0x10, 0, 7, &body));
     assert!(matches!(peer.request(), Request::Publish { .. }));
 }

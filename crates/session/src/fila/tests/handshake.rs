@@ -12,7 +12,7 @@ use crate::fila::SessionConfig;
 fn a_handshake_opens_the_connection() {
     let mut peer = Peer::accepted(config());
     assert!(peer.requests().is_empty());
-    // A client of the future still gets version 1.
+    // A newer client still gets version 1.
     peer.send(&handshake(7, Capabilities::from_bits(0xFFFF_FFFF)));
     let frame = peer.frame();
     assert_eq!(frame.header.request_id, 0);
@@ -62,7 +62,7 @@ fn anything_else_first_is_invalid_and_closes() {
         (raw_frame(0x01, 0, 1, &[0, 1, 0, 0, 0, 0, 0]), 1),
         (raw_frame(0x01, 1, 0, &[0, 1, 0, 0, 0, 0, 0]), 0),
         (raw_frame(0x01, 0x80, 0, &[0, 1, 0, 0, 0, 0, 0]), 0),
-        // Cut short.
+        // Truncated.
         (raw_frame(0x01, 0, 0, &[0, 1, 0, 0, 0, 0]), 0),
     ];
     for (bytes, request_id) in bad {
@@ -70,7 +70,7 @@ fn anything_else_first_is_invalid_and_closes() {
         peer.send(&bytes);
         peer.refusal(request_id, ErrorCode::InvalidFrame);
         assert!(peer.session.is_closing());
-        // Nothing after it counts.
+        // Later input is ignored.
         peer.send(&handshake(1, Capabilities::NONE));
         assert!(peer.frames().is_empty());
         assert!(peer.input.is_empty());

@@ -1,4 +1,4 @@
-//! No bytes make a session panic, and how bytes are cut makes no difference.
+//! No input panics a session, and fragmentation has no effect.
 
 use bytes::BytesMut;
 use tanda_engine::{AdminReply, Event, PublishResult, QueueNotFound, Request, SubscribeError};
@@ -74,7 +74,7 @@ fn conversation() -> Vec<Vec<u8>> {
     ]
 }
 
-/// Everything a session asks and says, with an engine that answers at once.
+/// A session's requests and output when the engine replies immediately.
 fn transcript(chunks: &[&[u8]]) -> (Vec<String>, Vec<u8>) {
     let mut peer = Peer::accepted(config());
     let (mut asked, mut said) = (Vec::new(), Vec::new());
@@ -134,8 +134,7 @@ fn a_conversation_cut_anywhere_is_the_same_conversation() {
     let whole = conversation().concat();
     let bytes: Vec<&[u8]> = whole.chunks(1).collect();
     let (asked, said) = transcript(&bytes);
-    // Answers come when the engine gives them, so the order is that of byte-by-byte feeding
-    // only where nothing is asked in one go. The content is the same however it is cut.
+    // Fragmentation changes the order of the replies, but not their content.
     let frames = |said: &[u8]| {
         let mut frames: Vec<_> = super::parse(said)
             .iter()
@@ -158,7 +157,7 @@ fn a_conversation_cut_anywhere_is_the_same_conversation() {
     }
 }
 
-/// Which slot a request gets depends on which answers came before.
+/// Strips tokens, which depend on the order of earlier replies.
 fn without_tokens(asked: &[String]) -> Vec<String> {
     let strip = |text: &String| {
         let mut parts = text.split("token: ");
@@ -189,7 +188,7 @@ fn a_conversation_without_answers_is_the_same_to_the_byte() {
     }
 }
 
-/// An event of any kind for any token: the session must bear those that are not its own.
+/// A random event for any token. The session must tolerate unexpected ones.
 fn any_event(random: &mut Random, token: u32) -> Event {
     match random.below(9) {
         0 => Event::Published {
@@ -225,7 +224,7 @@ fn any_event(random: &mut Random, token: u32) -> Event {
     }
 }
 
-/// One session under random bytes, events, refusals and time.
+/// Runs a session with random bytes, events, rejections and clock changes.
 fn torment(seed: u64, frames: &[Vec<u8>]) {
     let mut random = Random::new(seed);
     let limits = SessionConfig {

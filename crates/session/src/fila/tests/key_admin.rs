@@ -1,4 +1,4 @@
-//! Keys and permissions over the protocol (fila: CreateApiKey to GetAcl).
+//! API key and permission requests, from `CreateApiKey` to `GetAcl`.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -51,7 +51,7 @@ fn ask<'a, B: Body<'a>>(peer: &mut Peer, body: &B) -> (u32, AdminRequest) {
     }
 }
 
-/// Asks, answers, and returns what the peer sees.
+/// Sends a request, supplies the engine's reply and returns the output frame.
 fn answer<'a, B: Body<'a>>(peer: &mut Peer, body: &B, reply: AdminReply) -> Seen {
     let (token, _) = ask(peer, body);
     let reply = Box::new(reply);

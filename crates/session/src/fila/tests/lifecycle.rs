@@ -1,4 +1,4 @@
-//! Keepalive, backpressure and the ways a connection ends.
+//! Keepalive, backpressure and connection shutdown.
 
 use tanda_engine::{Event, Request};
 use tanda_wire::fila::consume::Consume;
@@ -29,7 +29,7 @@ fn silence_is_pinged_and_no_pong_closes() {
         peer.now.until(peer.session.next_deadline().unwrap()),
         30_000
     );
-    // A pong to another ping, or another frame, is not the pong.
+    // Neither a mismatched pong nor another frame satisfies the ping.
     peer.send(&raw_frame(0x04, 0, 0x8000_0002, &[]));
     peer.send(&raw_frame(0x15, 0, 1, &[0; 4]));
     peer.pass_ms(29_999);
@@ -50,7 +50,7 @@ fn nothing_follows_the_part_of_a_frame_that_a_dead_peer_got() {
     peer.session.on_written(part);
     peer.pass_ms(30_000);
     assert!(peer.session.is_closing());
-    // Answers that were under way, and a delivery.
+    // In-flight replies and a delivery.
     peer.event(Event::StorageFailed { token: asked });
     peer.event(Event::Delivery {
         token: subscription,
@@ -260,7 +260,7 @@ fn the_end_of_the_input_is_like_a_disconnect() {
     let subscribed = peer.subscribe(1);
     peer.call(2, &ListQueues {});
     let asked = token(&peer.request());
-    // A frame that never ends, and then the end.
+    // A partial frame, then end of input.
     peer.send(&[0, 0, 0, 100, 0x10]);
     peer.session.on_end(peer.now);
     let request = peer.request();
@@ -309,7 +309,7 @@ fn a_server_that_stops_says_goodbye() {
     });
     assert_eq!(peer.frames().len(), 1);
     assert!(peer.session.is_closing());
-    // Before the handshake there is nobody to talk to.
+    // No `Disconnect` is sent before the handshake.
     let mut peer = Peer::accepted(config());
     peer.session.begin_shutdown(peer.now);
     assert!(peer.session.is_closing());

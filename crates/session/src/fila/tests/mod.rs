@@ -1,4 +1,4 @@
-//! A scripted peer and a scripted engine around one session.
+//! Test harness: one session between a scripted peer and a scripted engine.
 
 mod admin;
 mod authentication;
@@ -53,7 +53,6 @@ impl Seen {
     }
 }
 
-/// One session, its peer and its engine.
 struct Peer {
     session: FilaSession,
     input: BytesMut,
@@ -67,14 +66,12 @@ fn config() -> SessionConfig {
     }
 }
 
-/// A body as one frame.
 fn frame_of<'a, B: Body<'a>>(request_id: u32, body: &B) -> Vec<u8> {
     let mut out = Vec::new();
     write_body(&mut out, request_id, 0, body).unwrap();
     out
 }
 
-/// Any frame.
 fn raw_frame(opcode: u8, flags: u8, request_id: u32, body: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     write_frame(&mut out, Opcode::from_wire(opcode), request_id, |out| {
@@ -154,7 +151,7 @@ impl Peer {
         requests.remove(0)
     }
 
-    /// Writes everything and returns it.
+    /// Drains the output.
     fn bytes(&mut self) -> Vec<u8> {
         let mut bytes = Vec::new();
         loop {
@@ -168,7 +165,7 @@ impl Peer {
         }
     }
 
-    /// Writes everything and returns the frames.
+    /// Drains the output as frames.
     fn frames(&mut self) -> Vec<Seen> {
         parse(&self.bytes())
     }
@@ -179,7 +176,7 @@ impl Peer {
         frames.remove(0)
     }
 
-    /// The next frame is an error with this code for this request; its text.
+    /// Expects an error with this request ID and code, and returns its text.
     fn refusal(&mut self, request_id: u32, code: ErrorCode) -> String {
         let frame = self.frame();
         let error = frame.error();

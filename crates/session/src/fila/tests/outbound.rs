@@ -1,4 +1,4 @@
-//! What the engine hears of deliveries that left.
+//! Reporting written deliveries to the engine.
 
 use tanda_engine::{Event, Request};
 use tanda_wire::fila::queue_admin::ListQueues;

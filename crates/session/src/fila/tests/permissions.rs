@@ -1,4 +1,4 @@
-//! What each request needs (fila-semantics: Permissions).
+//! The permission that each request needs.
 
 use tanda_engine::{
     AdminReply, Event, MessageId, Millis, Permission, PublishError, PublishResult, PublishTarget,
@@ -32,7 +32,7 @@ use super::{Peer, frame_of, raw_frame};
 use crate::Session;
 use crate::audit::AuditOutcome;
 
-/// A peer that may do these things.
+/// A peer with these grants.
 fn peer_with(grants: &[(Permission, &str)]) -> Peer {
     let mut keys = Keys::new();
     let id = keys.create("worker", None);
@@ -46,14 +46,14 @@ fn superadmin() -> Peer {
     open_as("root", &keys.table())
 }
 
-/// Everything but what is asked for: `admin` on `?*` is not `admin` on `*`.
+/// Broad grants that still exclude broker-wide admin: `?*` is not `*`.
 const ALL_QUEUES: [(Permission, &str); 3] = [
     (Permission::Produce, "*"),
     (Permission::Consume, "*"),
     (Permission::Admin, "?*"),
 ];
 
-/// The request is refused, in its own result where it has one, and noted.
+/// Asserts that the request is rejected, in its own result frame if it has one, and audited.
 fn refused<'a, 'b, B: Body<'a>, R: Body<'b>>(peer: &mut Peer, body: &B, expected: &R) {
     peer.session.take_audit();
     peer.call(5, body);
@@ -66,7 +66,7 @@ fn refused<'a, 'b, B: Body<'a>, R: Body<'b>>(peer: &mut Peer, body: &B, expected
     assert_eq!(audit[0].by.as_ref().map(|key| &*key.name), Some("worker"));
 }
 
-/// The request goes to the engine, or is answered with anything but that.
+/// Asserts that the request reaches the engine or gets a reply other than `refusal`.
 fn passes<'a, 'b, B: Body<'a>, R: Body<'b>>(peer: &mut Peer, body: &B, refusal: &R) {
     peer.call(5, body);
     let answer = peer.bytes();
@@ -80,8 +80,8 @@ fn forbid(code: &mut ErrorCode) {
     *code = ErrorCode::Forbidden;
 }
 
-/// `$request` is refused to `$without`, with every field of `$result` that is not its code empty,
-/// and passes for `$with` and for a superadmin.
+/// Asserts that `$request` fails for `$without` with an otherwise empty `$result`, and passes for
+/// `$with` and for a superadmin.
 macro_rules! needs {
     ($without:expr, $with:expr, $request:expr, $result:ident) => {
         let mut refusal = $result::default();
@@ -223,7 +223,7 @@ fn consume_needs_consume_and_says_so_in_an_error() {
 fn a_body_that_cannot_be_read_is_still_invalid() {
     let mut peer = superadmin();
     peer.expect_invalid(&raw_frame(0xFD, 0, 5, &[0]), 5);
-    // One that begins with a name of no permission gets no further.
+    // The permission check precedes decoding.
     let mut peer = peer_with(&[]);
     peer.send(&raw_frame(0xFB, 0, 5, &[0]));
     assert_eq!(peer.frame().body, [ErrorCode::Forbidden.to_wire()]);
@@ -263,7 +263,7 @@ fn a_batch_is_refused_item_by_item() {
     let frame = peer.frame();
     let codes: Vec<u8> = frame.body[4..94].chunks(18).map(|item| item[0]).collect();
     assert_eq!(codes, [0, 0x0B, 0x0B, 0, 0x0B]);
-    // One line for the batch, with the first queue.
+    // One audit event per batch, naming the first queue.
     let audit = peer.session.take_audit();
     assert_eq!(audit.len(), 1);
     assert_eq!((&*audit[0].action, &*audit[0].object), ("Enqueue", "b"));

@@ -1,4 +1,4 @@
-//! The engine's channel is full.
+//! Behaviour when the engine's inbox is full.
 
 use tanda_engine::{Event, Request, SettleBatch};
 use tanda_wire::fila::ErrorCode;
@@ -35,7 +35,7 @@ fn what_the_peer_can_repeat_is_refused() {
         assert_eq!(error.error_code, ErrorCode::ChannelFull);
         assert_eq!(error.meta(META_RETRY_AFTER_MS), Some("100"));
         assert!(!peer.session.is_closing());
-        // It is over: the ID is free, and a late answer would be nobody's.
+        // The request is finished, so its ID is free.
         peer.call(5, &consume);
         assert!(matches!(peer.request(), Request::Subscribe { .. }));
         peer.event(Event::Published {

@@ -1,4 +1,4 @@
-//! What was on its way when a key or a permission goes (fila-semantics: Connection).
+//! In-flight deliveries when an API key or permission is revoked.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -20,7 +20,7 @@ fn a_revocation_ends_subscriptions_and_deliveries_at_once() {
     let (mut keys, id) = worker();
     let mut peer = open_as("worker", &keys.table());
     let live = peer.subscribe(7);
-    // A delivery that has not begun to leave, behind an answer.
+    // An unwritten delivery, queued behind a reply.
     peer.call(5, &Ping {});
     peer.event(Event::Delivery {
         token: live,
@@ -52,7 +52,7 @@ fn a_revocation_ends_subscriptions_and_deliveries_at_once() {
         expected.map(|(opcode, id)| FrameHeader::new(opcode, id))
     );
     assert_eq!(frames[2].error().error_code, ErrorCode::Unauthorized);
-    // What was on its way goes back, and what comes late is refused.
+    // In-flight deliveries are requeued, as are late ones.
     let late = deliveries(&[b"late"]);
     peer.event(Event::Delivery {
         token: live,
@@ -67,7 +67,7 @@ fn a_revocation_ends_subscriptions_and_deliveries_at_once() {
     peer.refusal(8, ErrorCode::Unauthorized);
 }
 
-/// Of what waits to leave, only what may not leave goes back, and what is around it stays whole.
+/// Only forbidden deliveries are withdrawn; the frames around them stay intact.
 #[test]
 fn a_permission_that_goes_takes_back_what_it_had_allowed() {
     let (mut keys, id) = worker();
@@ -78,7 +78,7 @@ fn a_permission_that_goes_takes_back_what_it_had_allowed() {
         consumer: 3,
         ..deliveries(&[payload])
     };
-    // A part of the first has left, so it has to come to its end.
+    // The first delivery is partly written, so it must be completed.
     let begun = of("q", b"begun");
     peer.event(Event::Delivery {
         token: lost,
@@ -118,7 +118,7 @@ fn a_permission_that_goes_takes_back_what_it_had_allowed() {
     assert_eq!(frames[3].error().error_code, ErrorCode::Forbidden);
 }
 
-/// Subscriptions that the engine is to end.
+/// The tokens of the unsubscribe requests.
 fn ended(requests: &[Request]) -> Vec<u32> {
     let ended = requests.iter().filter_map(|request| match request {
         Request::Unsubscribe { sub, .. } => Some(sub.token),
@@ -127,7 +127,7 @@ fn ended(requests: &[Request]) -> Vec<u32> {
     ended.collect()
 }
 
-/// What the engine hears to have left.
+/// Total bytes reported as drained.
 fn drained(requests: &[Request]) -> u64 {
     let drained = requests.iter().map(|request| match request {
         Request::Drained { bytes, .. } => *bytes,
@@ -136,7 +136,7 @@ fn drained(requests: &[Request]) -> u64 {
     drained.sum()
 }
 
-/// What the engine gets back.
+/// The settlements sent to the engine.
 fn returned(requests: &[Request]) -> Vec<(MessageId, Settlement)> {
     let settled = requests.iter().filter_map(|request| match request {
         Request::Settle { batch, .. } => Some(batch),
@@ -147,7 +147,7 @@ fn returned(requests: &[Request]) -> Vec<(MessageId, Settlement)> {
     items.collect()
 }
 
-/// How a delivery that did not leave goes back.
+/// The expected settlements for an unsent batch.
 fn unsent(batch: &DeliveryBatch) -> Vec<(MessageId, Settlement)> {
     let items = batch.items.iter().map(|item| {
         let settlement = Settlement::Unsent {

@@ -150,7 +150,7 @@ fn a_refused_throttle_fails_the_consume() {
 fn a_throttle_of_numbers_that_mean_nothing_is_invalid() {
     let throttle = declaration();
     let mut peer = Peer::open();
-    // Numbers that mean nothing do not get as far as the engine.
+    // Unknown enum values do not reach the engine.
     for kind in [3, 4, 5, 6] {
         let mut odd = throttle.clone();
         odd.key.parts[1].kind = kind;
@@ -290,7 +290,7 @@ fn messages_on_their_way_when_it_was_cancelled_go_back() {
         panic!("no Unsubscribe")
     };
     assert_eq!(sub.token, token);
-    // The same ID subscribes again before the engine heard of the end.
+    // The ID is reused before the engine processes the cancel.
     let again = peer.subscribe(CONSUME);
     assert_ne!(token, again);
     let mut batch = deliveries(&[b"late"]);

@@ -18,7 +18,7 @@ const GET: Get<'_> = Get {
     no_ack: false,
 };
 
-/// Asks for one message; the token of the request.
+/// Sends a `get` and returns its token.
 fn getting(peer: &mut Peer, get: &Get<'_>) -> u32 {
     peer.say(get);
     let request = peer.request();
@@ -43,7 +43,7 @@ fn got(token: u32, result: Result<Got, GetError>) -> Event {
     Event::Got { token, result }
 }
 
-/// Of the engine for a body that is larger than a frame.
+/// A delivery batch whose body exceeds the frame size.
 fn large(form: Form) -> tanda_engine::DeliveryBatch {
     let properties = match form {
         Form::Fire => kept(false, b"", b""),
@@ -209,7 +209,7 @@ fn what_is_got_and_held_is_bounded() {
     getting(&mut peer, &no_ack);
 }
 
-/// What the engine is told of frames of 1000 bytes.
+/// The engine's limit for frames of 1000 bytes.
 const LIMIT: FrameLimit = FrameLimit::Fire(960);
 
 fn is_unfit(item: &SettleItem, number: u64) -> bool {

@@ -1,4 +1,4 @@
-//! `close`, shutdown, overload, and connections that break.
+//! `close`, shutdown, overload and broken connections.
 
 use tanda_engine::{AdminReply, AdminRequest, Event, Request};
 use tanda_wire::firemq::ReplyCode;
@@ -155,7 +155,7 @@ fn a_server_that_shuts_down_sends_close_320_and_waits_for_the_answer() {
     let line = "close code=320 msg=the server shuts down";
     assert_eq!(peer.lines(), [line]);
     assert!(!peer.session.is_closing());
-    // Nothing is taken and nothing is said any more.
+    // No more input is processed and no more output is sent.
     peer.send(&message(1, "q", b"late"));
     let batch = deliveries(1, 1);
     peer.event(Event::Delivery { token, batch });

@@ -1,4 +1,4 @@
-//! `flow`: something runs short in the broker.
+//! `flow` during resource alarms.
 
 use std::sync::Arc;
 use tanda_engine::{Event, PublishError, PublishResult};
@@ -17,7 +17,7 @@ fn an_alarm_is_told_to_everybody_once_and_that_it_is_over() {
     peer.session.on_alarm(peer.now, Some("disk"));
     assert_eq!(peer.bytes(), b"");
     peer.session.on_alarm(peer.now, None);
-    // That there is no pause is the zero value, which is left out.
+    // `pause=false` is the zero value, so it is omitted.
     assert_eq!(peer.lines(), ["flow"]);
     peer.session.on_alarm(peer.now, None);
     assert_eq!(peer.bytes(), b"");
@@ -51,11 +51,11 @@ fn who_publishes_on_is_not_read_and_consumers_go_on() {
     peer.send(&message(1, "q", b"x"));
     assert_eq!(peer.requests().len(), 0);
     assert!(!peer.session.wants_input());
-    // A little is read ahead, to notice that the peer leaves.
+    // The session reads ahead a little, to detect that the peer closes.
     assert!(peer.session.wants_read());
     peer.send(&message(2, "q", &vec![b'x'; 300 << 10]));
     assert!(!peer.session.wants_read());
-    // Silence says nothing about a peer that is not read.
+    // Heartbeats are not enforced while the socket is not read.
     peer.pass_ms(1_000_000);
     assert!(!peer.session.is_closing());
     assert_eq!(peer.lines(), ["ping"]);

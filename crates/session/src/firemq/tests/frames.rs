@@ -19,7 +19,7 @@ fn small() -> Peer {
 
 #[test]
 fn before_welcome_a_frame_has_at_most_65_536_bytes() {
-    // What is around a client's own words, which fill the rest.
+    // The fixed overhead; padding fills the rest of the frame.
     let fixed = frame(&Hello { ..hello() }).len() + frame(&PurgeQueue::default()).len();
     for (extra, fits) in [(0, true), (1, false)] {
         let mut len = MAX_FRAME_BEFORE_WELCOME as usize - fixed;
@@ -46,7 +46,7 @@ fn after_welcome_the_limit_is_max_frame() {
     let mut peer = small();
     let room = 1_000 - (message(0, "q", b"").len() - 4);
     peer.send(&message(0, "q", &vec![b'x'; room]));
-    // The frame is read; the message in it is refused, as its delivery would be larger.
+    // The frame is read, but its message is rejected because the delivery would be larger.
     assert!(peer.lines()[0].starts_with("error code=406 msg=a delivery of this message"));
     assert!(!peer.session.is_closing());
     peer.send(&message(0, "q", &vec![b'x'; room + 1])[..4]);
@@ -78,7 +78,7 @@ fn framing_that_cannot_be_trusted_is_a_fatal_501() {
     for bytes in [&b"\0\0\0\x04\x35"[..], b"\0\0\0\x06\x35\0\0\0\x02\x80"] {
         let mut peer = Peer::open();
         peer.send(&[&message(1, "q", b"before")[..], bytes].concat());
-        // What came whole before counts.
+        // Earlier complete frames are still processed.
         peer.published();
         let lines = peer.lines();
         assert_eq!(lines.len(), 1);
@@ -169,7 +169,7 @@ fn an_unknown_op_is_540_and_the_connection_stays_open() {
     let mut peer = Peer::open();
     peer.send(&raw_frame(0x99, b"", b"payload"));
     assert_eq!(peer.lines(), ["error code=540 msg=unknown op 0x99"]);
-    // Its number is repeated when it has one, also when nothing else can be read.
+    // The error echoes a readable `rid`, even for an unknown op.
     peer.send(&raw_frame(0x40, &map(&[("rid", Value::Uint(8))]), b""));
     assert_eq!(peer.lines(), ["error rid=8 code=540 msg=unknown op 0x40"]);
     peer.send(&raw_frame(0, b"\xc1", b""));

@@ -1,4 +1,4 @@
-//! `hello`, `welcome`, and who is turned away.
+//! `hello`, `welcome`, and rejected handshakes.
 
 use tanda_engine::{AdminReply, AdminRequest, Event, Request, TopologyCode};
 use tanda_wire::firemq::session::{Auth, Hello};
@@ -12,7 +12,7 @@ use crate::Session;
 use crate::login::{LoginError, Permission, Proof, Unrestricted};
 use std::sync::Arc;
 
-/// The connection ends with this error.
+/// Expects this fatal error.
 fn expect_fatal(peer: &mut Peer, code: u16, msg: &str) {
     assert_eq!(
         peer.lines(),
@@ -105,7 +105,7 @@ fn ver_must_be_1() {
     for ver in [0, 2] {
         let hello = Hello { ver, ..hello() };
         let mut peer = Peer::greeted(FireConfig::default(), &hello);
-        let msg = format!("version {ver} of the protocol is not spoken here, only 1");
+        let msg = format!("protocol version {ver} is not supported: use 1");
         expect_fatal(&mut peer, 540, &msg);
     }
 }
@@ -232,7 +232,7 @@ fn asked_for_vhost(vhost: &str) -> (Peer, u32) {
     (peer, reply.token)
 }
 
-/// Somebody who may enter the default virtual host only.
+/// An identity that may open only the default virtual host.
 #[derive(Debug)]
 struct OnlyDefault;
 
@@ -317,7 +317,10 @@ fn a_hello_that_cannot_be_read_is_a_fatal_502() {
 fn a_second_hello_is_503_and_not_fatal() {
     let mut peer = Peer::open();
     peer.say(&hello());
-    assert_eq!(peer.lines(), ["error code=503 msg=hello was said before"]);
+    assert_eq!(
+        peer.lines(),
+        ["error code=503 msg=hello was already received"]
+    );
     assert!(!peer.session.is_closing());
 }
 

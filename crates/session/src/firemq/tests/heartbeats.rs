@@ -26,7 +26,7 @@ fn each_side_pings_after_half_the_interval_of_silence() {
     peer.pass_ms(5_000);
     peer.say(&Ping {});
     assert_eq!(peer.lines(), ["pong"]);
-    // That was said meanwhile.
+    // That output restarted the timer.
     peer.pass_ms(14_999);
     assert_eq!(peer.bytes(), b"");
     peer.pass_ms(1);

@@ -1,4 +1,4 @@
-//! No bytes make a session panic, and how bytes are cut makes no difference.
+//! No input panics a session, and fragmentation has no effect.
 
 use std::sync::Arc;
 
@@ -119,7 +119,7 @@ fn conversation() -> Vec<Vec<u8>> {
     all
 }
 
-/// The conversation, and what may not come.
+/// The conversation's frames plus invalid ones.
 fn frames() -> Vec<Vec<u8>> {
     let mut frames = conversation();
     // Otherwise most sessions end early.
@@ -162,7 +162,7 @@ fn plain_reply(request: &AdminRequest) -> AdminReply {
     }
 }
 
-/// What an engine that has everything says at once.
+/// The immediate reply of an engine on which everything succeeds.
 fn plain_answer(request: &Request) -> Vec<Event> {
     match request {
         Request::Publish { reply, batch } => vec![Event::Published {
@@ -216,7 +216,7 @@ fn guest() -> Arc<dyn Identity> {
     Arc::new(Unrestricted::new("guest"))
 }
 
-/// Everything a session says, with an engine that answers at once.
+/// A session's complete output when the engine replies immediately.
 fn transcript(chunks: &[&[u8]]) -> Vec<u8> {
     let mut peer = Peer::accepted(FireConfig::default());
     let mut said = Vec::new();
@@ -243,15 +243,15 @@ fn transcript(chunks: &[&[u8]]) -> Vec<u8> {
     said
 }
 
-/// Lines, sorted: when confirms and deliveries come is the engine's affair.
+/// Sorted lines, because the engine decides when confirms and deliveries arrive.
 fn lines(said: &[u8]) -> Vec<String> {
     let mut lines = super::shown(said);
-    // How many publishes one confirm covers is the engine's affair too, but for the last.
+    // Confirm grouping varies too, so only the last is compared.
     let is_upto = |line: &String| line.starts_with("confirm upto=");
     let last = lines.iter().rfind(|line| is_upto(line)).cloned();
     lines.retain(|line| !is_upto(line));
     lines.extend(last);
-    // Which tag a message has depends on what came before it; an ack of the second may come early.
+    // Tags depend on timing, so an ack may arrive before its delivery.
     lines.retain(|line| !line.starts_with("error code=406 msg=unknown delivery tag"));
     lines.sort();
     lines
@@ -259,7 +259,7 @@ fn lines(said: &[u8]) -> Vec<String> {
 
 #[test]
 fn a_conversation_cut_anywhere_is_the_same_conversation() {
-    // What is acknowledged must have come: only when it is sent frame by frame.
+    // Drop acks and nacks, which are valid only when frames are sent one at a time.
     let mut all = conversation();
     all.retain(|frame| !matches!(frame.get(4), Some(0x35 | 0x36)));
     let whole = all.concat();
@@ -294,7 +294,7 @@ fn any_results(random: &mut Random) -> Vec<PublishResult> {
     (0..count).map(|_| any(random)).collect()
 }
 
-/// An event of any kind for any token: the session must bear those that are not its own.
+/// A random event for any token. The session must tolerate unexpected ones.
 fn any_event(random: &mut Random, token: u32) -> Event {
     let error = || topology_error(TopologyCode::NotFound, "why");
     let reply = |reply| Event::Admin {
@@ -393,7 +393,7 @@ fn token_of(request: &Request) -> Option<u32> {
     }
 }
 
-/// What happens beside bytes and events.
+/// Applies a random input other than bytes or an event.
 fn befall(random: &mut Random, peer: &mut Peer) {
     match random.below(8) {
         0 => {
@@ -429,7 +429,7 @@ fn let_in(random: &mut Random, peer: &mut Peer) {
     }
 }
 
-/// One session under random bytes, events, refusals and time.
+/// Runs a session with random bytes, events, rejections and clock changes.
 fn torment(seed: u64, frames: &[Vec<u8>]) {
     let mut random = Random::new(seed);
     let mut peer = Peer::accepted(LIMITS());
@@ -523,7 +523,7 @@ fn every_op_bears_every_short_header() {
                 };
                 peer.send(&raw_frame(op, &header, b"payload"));
                 peer.requests();
-                // What it says can be read.
+                // The output must parse.
                 peer.lines();
                 peer.session.close();
             }

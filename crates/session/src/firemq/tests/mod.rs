@@ -1,7 +1,6 @@
-//! A scripted peer and a scripted engine around one session.
+//! Test harness: one session between a scripted peer and a scripted engine.
 //!
-//! What the peer reads is shown field by field as it stands on the wire, so that what is left out
-//! is seen to be left out.
+//! Output is rendered field by field as encoded, so that omitted fields are visible.
 
 mod deliveries;
 mod ends;
@@ -41,19 +40,17 @@ const CONN: ConnId = ConnId(9);
 const START: Millis = Millis(1_000_000);
 const VHOST: VhostId = VhostId(3);
 
-/// What every open connection is told first.
+/// The expected `welcome`.
 const WELCOME: &str = "welcome ver=1 server={name=firemq version=0.1.0} conn_id=9 heartbeat=30 \
                        max_frame=16777216 caps=[confirms credit mandatory exchange-bindings \
                        dead-letter ttl]";
 
-/// One session, its peer and its engine.
 struct Peer {
     session: FireSession,
     input: BytesMut,
     now: Millis,
 }
 
-/// A frame with a payload.
 fn frame_with<'a>(header: &impl Header<'a>, payload: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     write_head(&mut out, Framing::Stream, header, payload.len(), u32::MAX).unwrap();
@@ -61,12 +58,10 @@ fn frame_with<'a>(header: &impl Header<'a>, payload: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A frame.
 fn frame<'a>(header: &impl Header<'a>) -> Vec<u8> {
     frame_with(header, b"")
 }
 
-/// Any frame.
 fn raw_frame(op: u8, header: &[u8], payload: &[u8]) -> Vec<u8> {
     let len = u32::try_from(5 + header.len() + payload.len()).unwrap();
     let mut out = len.to_be_bytes().to_vec();
@@ -77,7 +72,6 @@ fn raw_frame(op: u8, header: &[u8], payload: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A map.
 fn map(entries: &[(&str, Value<'_>)]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut writer = MapWriter::begin(&mut out);
@@ -88,7 +82,7 @@ fn map(entries: &[(&str, Value<'_>)]) -> Vec<u8> {
     out
 }
 
-/// What the peer reads, one line per frame.
+/// Renders output, one line per frame.
 fn shown(bytes: &[u8]) -> Vec<String> {
     let mut lines = Vec::new();
     let mut rest = bytes;
@@ -160,7 +154,7 @@ fn message(seq: u64, key: &str, body: &[u8]) -> Vec<u8> {
     frame_with(&publish(seq, key), body)
 }
 
-/// Requests of the topology have nothing to compare them by.
+/// Compares by debug output, because admin requests are not `PartialEq`.
 fn assert_asked(request: &AdminRequest, expected: &AdminRequest) {
     assert_eq!(format!("{request:?}"), format!("{expected:?}"));
 }
@@ -173,7 +167,7 @@ fn topology_error<T>(code: TopologyCode, text: &str) -> Result<T, TopologyError>
 }
 
 impl Peer {
-    /// A connection of which nothing has come.
+    /// A newly accepted connection.
     fn accepted(config: FireConfig) -> Self {
         Self::of(FireSession::new(CONN, Arc::new(config), true, None, START))
     }
@@ -194,7 +188,7 @@ impl Peer {
         peer
     }
 
-    /// An open connection of somebody; the answer to `hello` is dropped.
+    /// An open connection with this identity; `welcome` is discarded.
     fn open_as(config: FireConfig, hello: &Hello<'_>, identity: Arc<dyn Identity>) -> Self {
         let mut peer = Self::greeted(config, hello);
         assert!(peer.session.take_login().is_some());
@@ -204,7 +198,7 @@ impl Peer {
         peer
     }
 
-    /// The engine finds the virtual host.
+    /// Completes the virtual host lookup.
     fn enter(&mut self) {
         let requests = self.requests();
         let [
@@ -254,7 +248,7 @@ impl Peer {
         self.session.assert_invariants();
     }
 
-    /// All requests; that deliveries have left is not news here.
+    /// All requests except drain reports.
     fn requests(&mut self) -> Vec<Request> {
         let requests = std::iter::from_fn(|| self.session.next_request());
         let is_news = |request: &Request| !matches!(request, Request::Drained { .. });
@@ -267,7 +261,7 @@ impl Peer {
         requests.remove(0)
     }
 
-    /// The only request is about the topology.
+    /// Takes the only request, which must be an admin request.
     fn asked(&mut self) -> (u32, AdminRequest) {
         let request = self.request();
         let Request::Admin { reply, request } = request else {
@@ -276,7 +270,7 @@ impl Peer {
         (reply.token, request)
     }
 
-    /// The only request is messages.
+    /// Takes the only request, which must be a publish.
     fn published(&mut self) -> (u32, PublishBatch) {
         let request = self.request();
         let Request::Publish { reply, batch } = request else {
@@ -285,7 +279,7 @@ impl Peer {
         (reply.token, batch)
     }
 
-    /// The only request is settlements, credit for which is another matter.
+    /// Takes the only settlement request, ignoring credit updates.
     fn settled(&mut self) -> (u32, SettleBatch) {
         let mut requests = self.requests();
         requests.retain(|request| !matches!(request, Request::Pool { .. }));
@@ -295,7 +289,7 @@ impl Peer {
         (reply.token, batch.clone())
     }
 
-    /// Writes everything and returns it.
+    /// Drains the output.
     fn bytes(&mut self) -> Vec<u8> {
         let mut bytes = Vec::new();
         loop {
@@ -309,7 +303,7 @@ impl Peer {
         }
     }
 
-    /// Writes everything and returns a line per frame.
+    /// Drains the output as one line per frame.
     fn lines(&mut self) -> Vec<String> {
         shown(&self.bytes())
     }
@@ -338,7 +332,7 @@ impl Peer {
         self.subscribe(&to_q(1))
     }
 
-    /// Delivers messages with ids from 1 on, and drops what the peer reads.
+    /// Delivers messages with ids from 1 and discards the output.
     fn deliver(&mut self, token: u32, count: u64) {
         let batch = deliveries(1, count);
         self.event(Event::Delivery { token, batch });
@@ -357,12 +351,11 @@ fn to_q(sub: u64) -> Subscribe<'static> {
     }
 }
 
-/// A message ID.
 fn id(number: u64) -> MessageId {
     MessageId(1_500 << 80 | u128::from(number))
 }
 
-/// A message as it is kept.
+/// A message in its stored form.
 fn envelope(exchange: &str, key: &str, properties: &[u8], body: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     for name in [exchange, key] {
@@ -376,7 +369,7 @@ fn envelope(exchange: &str, key: &str, properties: &[u8], body: &[u8]) -> Vec<u8
     out
 }
 
-/// The properties of a message as they are kept.
+/// Properties in their stored form.
 fn kept(persistent: bool, props: &[u8], headers: &[u8]) -> Vec<u8> {
     let message = FireMessage {
         persistent,
@@ -416,7 +409,7 @@ fn deliveries_of(first: u64, form: Form, contents: &[Vec<u8>]) -> DeliveryBatch 
     batch
 }
 
-/// Deliveries of messages of this protocol with ids from `first` on.
+/// Deliveries of FireMQ messages with ids from `first`.
 fn deliveries(first: u64, count: u64) -> DeliveryBatch {
     let content = envelope("ex", "key", &kept(true, b"", b""), b"body");
     let count = usize::try_from(count).unwrap();

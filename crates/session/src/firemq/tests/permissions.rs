@@ -1,4 +1,4 @@
-//! What a user may not do is 403.
+//! Forbidden operations fail with 403.
 
 use std::sync::Arc;
 
@@ -13,8 +13,7 @@ use super::{FireConfig, Peer, hello, map, message, publish, stored, to_q};
 use crate::Session;
 use crate::login::{Identity, Permission, TopicAccess};
 
-/// May configure what begins with `c`, write what begins with `w`, read what begins with `r`; in
-/// the exchange `w.topic` only keys that begin with `ok`.
+/// May configure `c*`, write `w*` and read `r*`; on the exchange `w.topic`, only keys `ok*`.
 #[derive(Debug)]
 struct Limited;
 
@@ -74,7 +73,7 @@ fn exchanges_are_configured() {
     };
     allowed(&declare("c.ex"));
     refused(&declare("ex"), "configure access to exchange 'ex'");
-    // To look for one asks for nothing.
+    // A passive declare needs no permission.
     allowed(&DeclareExchange {
         passive: true,
         ..declare("ex")

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::Session;
 
-/// Publishes one message and gives back what is asked of the engine.
+/// Publishes one message and returns the resulting item and data.
 fn published(publish: &Publish<'_>, body: &[u8]) -> (PublishItem, Vec<u8>) {
     let mut peer = Peer::open();
     peer.send(&frame_with(publish, body));
@@ -46,7 +46,7 @@ fn a_message_keeps_its_bytes_in_an_envelope() {
         content_type: "text/plain",
         ..Properties::default()
     });
-    // Headers in longer encodings than needed stay as they came.
+    // Non-minimal encodings are preserved.
     let headers = b"\xdf\0\0\0\x01\xa1h\xd3\0\0\0\0\0\0\0\x07";
     let publish = Publish {
         exchange: "ex",
@@ -231,7 +231,7 @@ fn seq_starts_at_1_and_increases_by_1() {
         }
         let taken = peer.requests().len();
         peer.send(&message(seq, "q", b"wrong"));
-        let msg = format!("publish with seq {seq} where {next} must follow");
+        let msg = format!("publish with seq {seq} is out of sequence: expected {next}");
         let line = format!("error code=503 msg={msg} fatal=true");
         assert_eq!(peer.lines(), [line]);
         assert!(peer.session.is_closing());
@@ -268,7 +268,7 @@ fn a_nack_says_which_publish_was_rejected_and_why() {
         (
             PublishError::OrderingKeyMissing,
             406,
-            "the queue asks for an ordering key that the message has not",
+            "the message lacks the ordering key that the queue requires",
         ),
         (
             PublishError::ReservedQueueName,
@@ -452,7 +452,7 @@ fn a_mandatory_message_that_no_queue_receives_comes_back_before_its_confirm() {
     ];
     peer.send(&all.concat());
     let (token, _) = peer.published();
-    // One that is not mandatory is dropped, and confirmed.
+    // An unroutable message that is not mandatory is dropped and confirmed.
     let results = vec![PublishResult::Unroutable; 3];
     peer.event(Event::Published { token, results });
     let returned = "return seq=2 code=312 msg=no route exchange=ex key=nowhere \
@@ -547,7 +547,7 @@ fn a_message_is_taken_exactly_when_its_largest_delivery_fits_a_frame() {
         app_id: "app",
         ..Properties::default()
     });
-    // Headers as published and as delivered, and the room for what the broker adds.
+    // Headers as published and as delivered, and the allowance for what the broker adds.
     for (headers, delivered, added) in [
         (&b""[..], &b""[..], 0),
         (b"\x81\xc2\x01", b"\x81\xa5false\x01", 0),

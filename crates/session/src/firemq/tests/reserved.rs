@@ -1,4 +1,4 @@
-//! Names that are kept for later versions are refused cleanly.
+//! Features reserved for later protocol versions are rejected cleanly.
 
 use tanda_engine::{AdminReply, AdminRequest, TopologyCode};
 use tanda_wire::firemq::consume::Subscribe;
@@ -18,7 +18,7 @@ fn a_queue_of_the_type_stream_is_540() {
         args: RawMap::decode(&args).unwrap(),
         ..DeclareQueue::default()
     });
-    // The engine knows the arguments.
+    // The engine validates the arguments.
     let (token, request) = peer.asked();
     assert!(matches!(&request, AdminRequest::DeclareQueue(spec) if !spec.args.is_empty()));
     let refused = topology_error(TopologyCode::NotImplemented, "no streams");
@@ -42,7 +42,7 @@ fn subscribe_with_an_offset_is_540() {
             offset: Some(offset),
             ..to_q(1)
         });
-        let msg = "offset is of streams, which are not spoken here";
+        let msg = "offset applies to streams, which are not supported";
         assert_eq!(peer.lines(), [format!("error rid=77 code=540 msg={msg}")]);
     }
     assert_eq!(peer.requests().len(), 0);

@@ -101,7 +101,7 @@ fn a_tag_is_settled_once() {
     peer.requests();
     peer.say(&ack(3, false));
     assert_eq!(peer.lines(), UNKNOWN);
-    // The one that is named must be unsettled: nothing below it is settled either.
+    // The named tag must be unsettled; otherwise nothing below it is settled either.
     peer.say(&ack(3, true));
     assert_eq!(peer.lines(), UNKNOWN);
     assert_eq!(peer.requests().len(), 0);

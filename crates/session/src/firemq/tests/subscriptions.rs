@@ -12,7 +12,7 @@ use super::{FireConfig, Peer, VHOST, declared, deliveries, frame, map, to_q};
 
 const UNSUBSCRIBE: Unsubscribe = Unsubscribe { rid: 5, sub: 1 };
 
-/// What the engine is asked for a subscription.
+/// The subscription that a `subscribe` requests from the engine.
 fn spec_of(subscribe: &Subscribe<'_>) -> SubscribeSpec {
     let mut peer = Peer::open();
     peer.say(subscribe);
@@ -98,7 +98,7 @@ fn credit_is_added() {
         };
         assert_eq!((sub.token, credit), (token, granted));
     }
-    // Acknowledgements give none.
+    // Acknowledgements grant no credit.
     peer.deliver(token, 1);
     peer.say(&Ack {
         tag: 1,
@@ -158,7 +158,7 @@ fn what_the_peer_holds_is_bounded_whatever_credit_it_grants() {
     else {
         panic!("{requests:?}")
     };
-    // The second subscription shares it.
+    // The second subscription shares the limit.
     peer.say(&to_q(2));
     assert!(matches!(peer.request(), Request::Subscribe { .. }));
 }
@@ -252,7 +252,7 @@ fn arguments_are_those_of_amqp() {
         ),
         (
             "x-throttles",
-            "invalid arg 'x-throttles': it is an array of tables",
+            "invalid arg 'x-throttles': it must be an array of tables",
         ),
     ] {
         let mut peer = Peer::open();
@@ -277,7 +277,7 @@ fn a_tag_that_amqp_cannot_say_is_406() {
     assert_eq!(peer.lines(), [line]);
 }
 
-/// Unsubscribes; the token of what is asked to learn that all deliveries have come.
+/// Unsubscribes and returns the token of the barrier request.
 fn unsubscribing(peer: &mut Peer, expected: u32) -> u32 {
     peer.say(&UNSUBSCRIBE);
     let requests = peer.requests();
@@ -342,7 +342,7 @@ fn an_id_can_be_used_again_when_its_subscription_has_ended() {
     let mut peer = Peer::open();
     let token = peer.subscribe_q();
     let wait = unsubscribing(&mut peer, token);
-    // Both come before the answer: they wait for it.
+    // Both frames wait for the pending unsubscribe.
     peer.send(&[frame(&UNSUBSCRIBE), frame(&to_q(1))].concat());
     assert_eq!(peer.bytes(), b"");
     assert_eq!(peer.requests().len(), 0);
@@ -390,7 +390,7 @@ fn a_subscription_that_the_server_ends_is_cancelled() {
     peer.event(Event::SubscriptionEnded { token, reason });
     let line = "cancelled sub=1 code=404 msg=the queue was deleted";
     assert_eq!(peer.lines(), [line]);
-    // Acknowledgements may cross it.
+    // An ack may cross `cancelled`.
     peer.say(&Ack {
         tag: 1,
         multiple: false,
@@ -414,7 +414,7 @@ fn a_subscription_that_holds_a_message_too_long_is_cancelled_and_holds_nothing()
         peer.lines(),
         [format!("cancelled sub=1 code=406 msg={msg}")]
     );
-    // They may be somebody else's by now.
+    // Other consumers may hold the messages by now.
     peer.say(&Ack {
         tag: 2,
         multiple: true,

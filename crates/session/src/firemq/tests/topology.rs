@@ -1,4 +1,4 @@
-//! `declare_exchange` to `unbind`, and how they are answered.
+//! Topology requests and their replies.
 
 use tanda_engine::{
     AdminReply, AdminRequest, BindingSpec, DeclareQueue as Declare, Destination, ExchangeSpec,
@@ -13,7 +13,7 @@ use tanda_wire::firemq::{Header, RawMap, Value};
 use super::{Peer, VHOST, assert_asked, declared, map, message, topology_error};
 use crate::Session;
 
-/// A request that is refused by the engine is answered with this.
+/// Asserts the reply to a request that the engine rejects.
 fn expect_refused<'a>(
     request: &impl Header<'a>,
     reply: fn(tanda_engine::TopologyError) -> AdminReply,
@@ -354,7 +354,7 @@ fn exactly_one_of_queue_and_to_exchange_is_set() {
             to_exchange,
             ..Unbind::default()
         });
-        let line = "error rid=13 code=406 msg=exactly one of queue and to_exchange is set";
+        let line = "error rid=13 code=406 msg=exactly one of queue and to_exchange must be set";
         assert_eq!(peer.lines(), [line, line]);
     }
     assert_eq!(peer.requests().len(), 0);

@@ -1,4 +1,4 @@
-//! What clients make of answers and events.
+//! Checks Amaquet responses and events against the history.
 
 use tanda_engine::Millis;
 
@@ -8,10 +8,10 @@ use crate::failure::Check;
 use crate::history::amaquet::{Amaquet, Granted, There};
 use crate::invariants::amaquet as promise;
 
-/// Codes that any command may be answered with when nothing was done. The last one is for a frame
-/// whose end did not come, or not in time.
+/// Error codes that any command may get and that mean it had no effect. `BAD_FRAME` is for an
+/// incomplete or timed-out frame.
 const NOT_DONE: [&str; 3] = ["OVERLOADED", "CANCELLED", "BAD_FRAME"];
-/// Nobody knows what was done.
+/// The error code for an unknown outcome.
 const UNKNOWN: &str = "INTERNAL";
 
 pub(super) fn on_answer(
@@ -37,7 +37,7 @@ pub(super) fn on_answer(
 
 fn on_result(line: &mut Line, asked: Asked, result: &str, cx: &mut Cx<'_>) -> Check {
     let amaquet = &mut cx.history.amaquet;
-    let missing = || promise::of(format!("{result} answers no {asked:?}"));
+    let missing = || promise::of(format!("{result} is not a valid response to {asked:?}"));
     match &asked {
         Asked::Set { key, number } => {
             let written = amaquet.written.entry(key.clone()).or_default();
@@ -106,7 +106,7 @@ fn on_result(line: &mut Line, asked: Asked, result: &str, cx: &mut Cx<'_>) -> Ch
     Ok(())
 }
 
-/// Some of the messages may have been refused.
+/// Records the accepted messages. Some may have been rejected.
 fn on_sent(amaquet: &mut Amaquet, texts: &[String], result: &str) {
     for (text_of, one) in texts.iter().zip(objects(result, "messages")) {
         let Some(id) = text(one, "id") else {
@@ -166,7 +166,7 @@ fn on_failure(asked: &Asked, code: &str, cx: &mut Cx<'_>) -> Check {
         (Asked::Release { lock, ends_at, .. }, "CONFLICT" | "NOT_FOUND") => {
             promise::released(lock, cx.now, *ends_at, code)
         }
-        _ => Err(promise::of(format!("{asked:?} is answered with {code}"))),
+        _ => Err(promise::of(format!("{asked:?} failed with {code}"))),
     }
 }
 
@@ -176,7 +176,7 @@ fn not_acked(amaquet: &mut Amaquet, texts: &[String]) {
     }
 }
 
-/// It may have been done, or not.
+/// Records a command whose outcome is unknown.
 pub(super) fn on_unknown(asked: &Asked, amaquet: &mut Amaquet) {
     amaquet.counts.unknown += 1;
     if let Asked::Pop { list, .. } = asked {
@@ -184,9 +184,9 @@ pub(super) fn on_unknown(asked: &Asked, amaquet: &mut Amaquet) {
     }
 }
 
-/// An event of the subscription.
+/// Checks a subscription event.
 pub(super) fn on_event(line: &mut Line, event: &str, cx: &mut Cx<'_>) -> Check {
-    let bad = || promise::of(format!("{event} is no event"));
+    let bad = || promise::of(format!("{event} is not a valid event"));
     let channel = text(event, "channel").ok_or_else(bad)?;
     let from = channel.strip_suffix(".x").ok_or_else(bad)?;
     let data = field(event, "payload").and_then(|it| number(it.text(), "data"));

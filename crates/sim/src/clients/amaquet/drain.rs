@@ -1,4 +1,4 @@
-//! The client that reads, empties and removes everything at the end, one command at a time.
+//! The client that reads, drains and deletes all data at the end of a run, one command at a time.
 
 use tanda_wire::amaquet::Json;
 
@@ -8,24 +8,24 @@ use crate::failure::Check;
 use crate::history::amaquet::{Amaquet, COUNTERS, LEASE_MS, LISTS, LOCKS, QUEUE};
 use crate::invariants::amaquet as promise;
 
-/// What is done next.
+/// A step of the drain.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
     Value(String),
     Counter(&'static str),
-    /// Pops one item, until there is none; with the newest one of each connection before.
+    /// Pops items until the list is empty. Carries the last item number seen from each connection.
     Pop(&'static str, Vec<(String, u64)>),
-    /// Takes messages, until there are none and none is leased.
+    /// Takes messages until none is left or leased.
     Take,
     Ack(Vec<(String, String)>),
     Stats,
     Remove,
     Delete(String),
-    /// No key is left.
+    /// Checks that no key is left.
     Scan,
 }
 
-/// What there is to do, the last one first.
+/// Returns the steps in reverse order.
 pub(super) fn steps(amaquet: &Amaquet) -> Vec<Step> {
     let mut steps = vec![Step::Scan];
     let keys = amaquet.written.keys().cloned();
@@ -62,7 +62,7 @@ pub(super) fn ask(line: &mut Line, step: &Step) {
     line.command(Asked::Drain(step.clone()), name, &arguments);
 }
 
-/// An answer to the last one of the steps.
+/// Handles the response to the current step, the last of `steps`.
 pub(super) fn on_answer(
     steps: &mut Vec<Step>,
     step: Step,
@@ -95,7 +95,7 @@ pub(super) fn on_answer(
             let item = text_in(found, "value").ok_or_else(bad)?;
             amaquet.on_popped(list, &item)?;
             let mut newest = newest.clone();
-            // What was taken from the back of a list that vanished goes behind the new one.
+            // An item popped from the back by a lost connection may be returned out of order.
             if amaquet.lists.get(list).is_some_and(|it| it.lost_pops == 0) {
                 in_order(&mut newest, &item)?;
             }
@@ -107,7 +107,7 @@ pub(super) fn on_answer(
             let keys = field(found, "keys").and_then(Json::as_array);
             let left: Vec<_> = keys.into_iter().flatten().map(Json::text).collect();
             crate::failure::ensure(left.is_empty(), promise::NAME, || {
-                format!("{left:?} are left when everything was removed")
+                format!("{left:?} remain after all keys were deleted")
             })
         }
         (Step::Pop(..) | Step::Take | Step::Ack(_) | Step::Stats | Step::Scan, None)
@@ -115,7 +115,7 @@ pub(super) fn on_answer(
     }
 }
 
-/// The queue is emptied: what is taken is acknowledged, until nothing is left.
+/// Takes and acknowledges messages until the queue is empty.
 fn on_queue(steps: &mut Vec<Step>, step: &Step, found: &str, cx: &mut Cx<'_>) -> Check {
     let amaquet = &mut cx.history.amaquet;
     let bad = || promise::of(format!("{step:?}: {found}"));
@@ -151,7 +151,7 @@ fn on_queue(steps: &mut Vec<Step>, step: &Step, found: &str, cx: &mut Cx<'_>) ->
         Step::Stats => {
             let left = ["depth", "in_flight", "delayed"].map(|name| number(found, name));
             if left != [Some(0); 3] {
-                // Leases of others end some time.
+                // Other clients' leases expire eventually.
                 steps.push(Step::Take);
             }
             Ok(())
@@ -165,10 +165,10 @@ fn on_queue(steps: &mut Vec<Step>, step: &Step, found: &str, cx: &mut Cx<'_>) ->
     }
 }
 
-/// Items of one connection come in the order in which it pushed them.
+/// Checks that the items of one connection arrive in push order.
 fn in_order(newest: &mut Vec<(String, u64)>, item: &str) -> Check {
     let Some((from, number)) = item.rsplit_once('.') else {
-        return Err(promise::of(format!("{item} is no item")));
+        return Err(promise::of(format!("{item} is not a valid item")));
     };
     let number = number.parse().unwrap_or(0);
     match newest.iter_mut().find(|(it, _)| it == from) {

@@ -1,4 +1,4 @@
-//! A connection of an Amaquet client: frames out, frames in.
+//! The connection of an Amaquet client: frame encoding and decoding.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,6 @@ use super::Asked;
 use crate::failure::Violation;
 use crate::invariants::amaquet as promise;
 
-/// See the module.
 pub(crate) struct Line {
     pub(crate) conn: u64,
     pub(crate) out: Vec<u8>,
@@ -20,20 +19,21 @@ pub(crate) struct Line {
     input: Vec<u8>,
     next_id: u64,
     pub(super) open: BTreeMap<u64, Asked>,
-    /// The subscription, and the newest number of each publisher that came with it.
+    /// The request ID of the subscription. `heard` has the last number received from each
+    /// publisher.
     pub(super) subscription: Option<u64>,
     pub(super) heard: BTreeMap<String, u64>,
-    /// What this connection calls itself in what it writes.
+    /// Identifies this connection in the values it writes.
     pub(super) name: String,
-    /// Numbers what it writes.
+    /// The number of the last value written.
     pub(super) written: u64,
-    /// Locks it holds, with their tokens.
+    /// Held locks and their tokens.
     pub(super) held: Vec<(&'static str, u64)>,
-    /// Messages it has taken.
+    /// Messages taken and not acknowledged.
     pub(super) taken: Vec<(String, String)>,
 }
 
-/// What came.
+/// A frame from the broker.
 #[derive(Debug)]
 pub(super) enum Came {
     Answer(u64, Result<String, String>),
@@ -70,7 +70,7 @@ impl Line {
         id
     }
 
-    /// Asks for a command with these arguments, as JSON between the braces.
+    /// Sends a command. `arguments` are JSON object members without the braces.
     pub(super) fn command(&mut self, asked: Asked, name: &str, arguments: &str) {
         let payload = format!(r#"{{"command":"{name}",{arguments}}}"#);
         self.ask(Opcode::Command, asked, &payload);
@@ -100,7 +100,7 @@ impl Line {
             })
         };
         let consumed = frame.consumed();
-        let bad = || promise::of("a payload that is no answer".to_owned());
+        let bad = || promise::of("a payload that is not a response".to_owned());
         let came = came.ok_or_else(bad)?;
         self.input.drain(..consumed);
         Ok(Some(came))

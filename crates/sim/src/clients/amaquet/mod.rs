@@ -1,9 +1,8 @@
-//! Amaquet clients: each has a connection and several commands on it at a time. They write values,
-//! add to counters, push to lists and pop from them, hold locks, send and take messages, publish
-//! and listen.
+//! Amaquet clients, each with one connection and several commands in flight. They use values,
+//! counters, lists, locks, a queue and pub/sub.
 //!
-//! What nobody else may write is written by one connection: what an older connection of the same
-//! client sent may still arrive.
+//! Single-writer keys belong to a connection rather than a client, because commands from the
+//! client's earlier connection may still arrive.
 
 mod answers;
 mod drain;
@@ -23,10 +22,10 @@ use drain::Step;
 use line::Came;
 pub(crate) use line::Line;
 
-/// Commands that one client has open at most.
+/// Maximum commands in flight per client.
 const OPEN_MAX: usize = 8;
 
-/// What was asked and is not answered, with what was known then.
+/// A pending command, with what was known when it was sent.
 #[derive(Debug)]
 enum Asked {
     Set {
@@ -63,21 +62,20 @@ enum Asked {
         ends_at: Millis,
     },
     Send(Vec<String>),
-    /// With how many acknowledgements had been answered.
+    /// Carries the number of acks confirmed at that time.
     Take(u64),
     Ack(Vec<String>),
     Publish,
     Subscribe,
-    /// Changes nothing that is remembered.
+    /// A command that the history does not track.
     Other,
-    /// Of the one who empties everything.
+    /// A step of the draining client.
     Drain(Step),
 }
 
-/// See the module.
 pub(crate) struct AmaquetClient {
     pub(crate) line: Option<Line>,
-    /// It empties everything, and what is left to do.
+    /// The remaining steps, if this is the draining client.
     drain: Option<Vec<Step>>,
 }
 
@@ -87,7 +85,7 @@ impl AmaquetClient {
         Self { line, drain }
     }
 
-    /// One that reads, empties and removes everything.
+    /// Creates the client that reads, drains and deletes all data.
     pub(crate) fn drainer(amaquet: &Amaquet) -> Self {
         Self {
             line: None,
@@ -99,7 +97,7 @@ impl AmaquetClient {
         self.line = Some(Line::new(conn));
     }
 
-    /// Nothing that it asked is unanswered.
+    /// Whether no command is pending.
     pub(crate) fn is_idle(&self) -> bool {
         self.line.as_ref().is_none_or(|line| {
             let mut open = line.open.values();
@@ -107,7 +105,7 @@ impl AmaquetClient {
         })
     }
 
-    /// There is nothing left to empty.
+    /// Whether the drain is complete.
     pub(crate) fn has_drained(&self) -> bool {
         self.drain.as_ref().is_some_and(Vec::is_empty) && self.is_idle()
     }
@@ -144,7 +142,7 @@ impl AmaquetClient {
         }
     }
 
-    /// Bytes came from the broker.
+    /// Handles bytes from the broker.
     pub(crate) fn on_bytes(&mut self, bytes: &[u8], cx: &mut Cx<'_>) -> Check {
         let Some(line) = &mut self.line else {
             return Ok(());
@@ -157,7 +155,7 @@ impl AmaquetClient {
                 Came::Event(event) => answers::on_event(line, &event, cx)?,
                 Came::Answer(id, answer) => {
                     let Some(asked) = line.open.remove(&id) else {
-                        let text = format!("an answer to {id}, which nobody asked: {answer:?}");
+                        let text = format!("a response to unknown request {id}: {answer:?}");
                         return Err(crate::invariants::amaquet::of(text));
                     };
                     cx.trace.note(cx.now, || format!("    to {asked:?}"));
@@ -173,7 +171,7 @@ impl AmaquetClient {
         Ok(())
     }
 
-    /// The connection is gone.
+    /// Marks pending commands as unknown after the connection is lost.
     pub(crate) fn on_lost(&mut self, cx: &mut Cx<'_>) {
         if let Some(line) = self.line.take() {
             for asked in line.open.into_values() {
@@ -199,7 +197,7 @@ fn get(line: &mut Line, amaquet: &Amaquet, random: &mut Random) {
         let asked = Asked::Count { key, floor };
         return line.command(asked, "counter.get", &format!(r#""key":"{key}""#));
     }
-    // Mostly one of the newest.
+    // Prefer recently created keys.
     let skip = random.length(amaquet.written.len().max(1)) - 1;
     if let Some((key, written)) = amaquet.written.iter().rev().nth(skip) {
         let (key, floor) = (key.clone(), written.floor);
@@ -217,7 +215,7 @@ fn add(line: &mut Line, amaquet: &mut Amaquet, random: &mut Random) {
     line.command(Asked::Add { key, floor }, "counter.add", &arguments);
 }
 
-/// A text that nobody else writes, and that is behind all others of this connection.
+/// Returns a unique text, numbered after the connection's earlier ones.
 fn fresh(line: &mut Line) -> String {
     line.written += 1;
     format!("{}.{}", line.name, line.written)

@@ -1,4 +1,4 @@
-//! What the broker says, and what it means for a client.
+//! Handles the broker's responses and deliveries for an AMQP or FireMQ client.
 
 use super::link::{Delivered, Done, Link, Said};
 use super::{AmqpClient, Call, Cx};
@@ -59,18 +59,18 @@ impl AmqpClient {
                 link.agree();
                 unexpected::on_close(code, &text)
             }
-            // Who has asked for it hears nothing more.
-            Said::Goodbye => Err(unexpected::of("a goodbye for nothing".to_owned())),
+            // A client that closed the connection does not reach this handler.
+            Said::Goodbye => Err(unexpected::of("an unsolicited close-ok".to_owned())),
         }
     }
 
-    /// The queue a message came from, and whether nobody has to settle it.
+    /// Returns the queue of a delivery and whether it is no-ack.
     fn whence(
         &mut self,
         delivered: &Delivered,
         cx: &mut Cx<'_>,
     ) -> Result<(String, bool), Violation> {
-        let stray = || unexpected::of(format!("nobody asked for {delivered:?}"));
+        let stray = || unexpected::of(format!("unsolicited delivery {delivered:?}"));
         let Some(tag) = &delivered.consumer else {
             let Some(Call::Get(queue)) = self.channel.call.take() else {
                 return Err(stray());
@@ -87,14 +87,14 @@ impl AmqpClient {
         Ok((queue.ok_or_else(stray)?, tag.starts_with('n')))
     }
 
-    /// A message came to a consumer, maybe on credit.
+    /// Charges a delivery to its consumer's credit, if it uses credit.
     fn spend(&mut self, delivered: &Delivered) -> Check {
         let tag = delivered.consumer.as_ref();
         let Some(credit) = tag.and_then(|tag| self.channel.credit.get_mut(tag)) else {
             return Ok(());
         };
         ensure(*credit > 0, credit::NAME, || {
-            format!("{delivered:?} came without credit")
+            format!("{delivered:?} arrived without credit")
         })?;
         *credit -= 1;
         Ok(())
@@ -157,7 +157,7 @@ impl AmqpClient {
         ensure(
             self.channel.open.contains_key(&number),
             unexpected::NAME,
-            || format!("{number} is confirmed as {outcome:?}, and does not wait for it"),
+            || format!("{number} is confirmed as {outcome:?}, but is not pending"),
         )?;
         let rest = self.channel.open.split_off(&(number + 1));
         let mut done = core::mem::replace(&mut self.channel.open, rest);
@@ -173,7 +173,7 @@ impl AmqpClient {
         Ok(())
     }
 
-    /// The queue of a consumer is gone, and what was held of it.
+    /// The broker cancelled a consumer, and may have taken back its unacknowledged messages.
     fn on_cancelled(&mut self, tag: &str, cx: &mut Cx<'_>) -> Check {
         self.channel.was_cancelled = true;
         self.channel.credit.remove(tag);
@@ -193,7 +193,8 @@ impl AmqpClient {
         Ok(())
     }
 
-    /// A settlement named what the client does not hold any more: nothing of it was done.
+    /// Handles the error for settling a delivery that the client no longer holds. The settlement
+    /// had no effect.
     fn on_complaint(&mut self, code: u16, text: &str) -> Check {
         if code == 406 && self.channel.was_cancelled && text.contains("unknown delivery tag") {
             self.channel.acked.clear();
@@ -205,7 +206,7 @@ impl AmqpClient {
         unexpected::on_close(code, text)
     }
 
-    /// A request was not done, or nobody knows.
+    /// Handles a failed request, whose outcome may be unknown.
     fn on_failed(&mut self, cx: &mut Cx<'_>) -> Check {
         match self.channel.call.take() {
             Some(Call::Change(change)) => {
@@ -214,13 +215,17 @@ impl AmqpClient {
             Some(Call::Consume(tag, _)) => drop(self.channel.credit.remove(&tag)),
             Some(Call::Name(_)) => cx.history.amqp.names_lost += 1,
             Some(_) => {}
-            None => return Err(unexpected::of("nothing was asked that failed".to_owned())),
+            None => {
+                return Err(unexpected::of(
+                    "a failure without a pending request".to_owned(),
+                ));
+            }
         }
         Ok(())
     }
 
     fn on_channel_closed(&mut self, cx: &mut Cx<'_>) {
-        // What a commit was to do was not done.
+        // A pending commit did not take effect.
         if let Some(Call::Commit(tx, acked)) = self.channel.call.take() {
             self.channel.call = Some(Call::Rollback(tx, acked));
         }
@@ -228,7 +233,7 @@ impl AmqpClient {
     }
 
     fn on_done(&mut self, done: &Done, cx: &mut Cx<'_>) -> Check {
-        let stray = || unexpected::of(format!("{done:?} answers nothing"));
+        let stray = || unexpected::of(format!("{done:?} matches no request"));
         if self.is_at_risk(cx) {
             self.on_risk(cx, false);
         }

@@ -1,4 +1,4 @@
-//! Consuming: subscriptions, single gets, and settlements after a consumer's manner.
+//! Consumer actions: subscriptions, gets and settlements.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,11 @@ use super::{AmqpClient, Call, Cx};
 use crate::history::amqp::{CopyId, Dead, Door, Settlement, There};
 use crate::random::Random;
 
-/// Messages on their way to the one who drains, at least.
+/// Minimum credit of the draining client.
 const DRAINER_CREDIT: u64 = 50;
 
-/// How a consumer treats what it gets: percents of its actions; the rest of 100 waits.
+/// A consumer's behaviour. `ack`, `requeue` and `reject` are percentages; otherwise it keeps the
+/// message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Taking {
     consumers_max: usize,
@@ -69,7 +70,7 @@ impl AmqpClient {
         }
     }
 
-    /// Lets a consumer have some more.
+    /// Grants more credit to a random consumer.
     pub(super) fn grant(&mut self, random: &mut Random, link: &mut Link, taking: Taking) {
         let tags: Vec<String> = self.channel.credit.keys().cloned().collect();
         let Some(tag) = random.pick(&tags) else {
@@ -82,7 +83,7 @@ impl AmqpClient {
         }
     }
 
-    /// Subscribes to everything, acknowledges everything.
+    /// Subscribes to every queue and acknowledges every delivery.
     pub(super) fn drain(&mut self, link: &mut Link, cx: &mut Cx<'_>) {
         let queues = cx.history.amqp.queues.iter();
         let now = cx.now;
@@ -115,11 +116,11 @@ impl AmqpClient {
         }
     }
 
-    /// A queue that is there for sure, to take from.
+    /// Picks a queue that is known to exist.
     pub(super) fn draw_queue(random: &mut Random, cx: &Cx<'_>) -> Option<(String, bool, bool)> {
         let queues = cx.history.amqp.queues.iter();
         let queues = queues.filter(|(_, it)| {
-            // What waits to come back is not for consumers.
+            // Skip retry queues, whose messages return to their origin.
             let comes_back = it.draw.ttl_ms.is_some() && it.draw.dead_key.is_some();
             let is_dead = it.draw.dead == Some(Dead::Stay);
             let is_there = it.known.there == There::Yes && !it.draw.comes_and_goes();
@@ -220,7 +221,7 @@ impl AmqpClient {
         } else {
             return;
         };
-        // By FireMQ nothing of many is settled when the last was taken back meanwhile.
+        // In FireMQ a multiple settlement fails entirely if its last delivery has timed out.
         let may_fail = self.door == Door::Fire && cx.history.amqp.has_ack_timeouts();
         let multiple = random.one_in(3) && !may_fail;
         let by_nack = settlement != Settlement::Ack && (multiple || random.one_in(2));

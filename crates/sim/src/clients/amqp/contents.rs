@@ -1,4 +1,4 @@
-//! Contents of messages: how they are drawn, and what is read back.
+//! Generates and parses message contents.
 
 use tanda_wire::amqp::{PropertyValues, Table, TableWriter, Value};
 use tanda_wire::firemq::writer::MapWriter;
@@ -13,27 +13,27 @@ use crate::history::amqp::{Death, Door, Plain, Told, headers_of};
 use crate::invariants::amqp::unexpected;
 use crate::random::Random;
 
-/// What a message says of itself.
+/// The properties of a message that affect the broker.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Says<'a> {
     pub(super) is_persistent: bool,
     pub(super) priority: u8,
     pub(super) ttl_ms: Option<u64>,
     pub(super) cc: &'a [&'static str],
-    /// It has the headers of its tag.
+    /// Whether to add the routing headers derived from the tag.
     pub(super) has_headers: bool,
 }
 
 impl Says<'_> {
-    /// What can be said by this door: an expiration of 0 is none in FireMQ.
+    /// Adapts the properties to a protocol: in FireMQ an expiration of 0 means none.
     pub(super) fn of(self, door: Door) -> Self {
         let ttl_ms = self.ttl_ms.filter(|ms| door == Door::Amqp || *ms > 0);
         Self { ttl_ms, ..self }
     }
 }
 
-/// The properties of a message, as they stand on the wire of a door. `more` draws what means
-/// nothing to the broker.
+/// Encodes the properties of a message for a protocol. `more` generates extra properties that the
+/// broker ignores.
 pub(super) fn properties(
     door: Door,
     tag: usize,
@@ -83,7 +83,7 @@ fn of_amqp(tag: usize, says: Says<'_>, more: Option<&mut Random>) -> Vec<u8> {
     raw
 }
 
-/// Whether it is persistent stands elsewhere in the frame.
+/// Persistence is a separate field of the FireMQ frame.
 fn of_fire(tag: usize, says: Says<'_>, more: Option<&mut Random>) -> Vec<u8> {
     let mut headers = Vec::new();
     let text = tag.to_string();
@@ -112,7 +112,7 @@ fn of_fire(tag: usize, says: Says<'_>, more: Option<&mut Random>) -> Vec<u8> {
     fire_raw(Props::from_checked(&props), RawMap::from_checked(&headers))
 }
 
-/// Both maps of a FireMQ message, as they stand on the wire.
+/// Encodes the properties and headers of a FireMQ message.
 pub(super) fn fire_raw(props: Props<'_>, headers: RawMap<'_>) -> Vec<u8> {
     let mut raw = Vec::new();
     let message = FireMessage {
@@ -124,7 +124,7 @@ pub(super) fn fire_raw(props: Props<'_>, headers: RawMap<'_>) -> Vec<u8> {
     raw
 }
 
-/// The body of a message.
+/// Generates a body that starts with the message's tag.
 pub(super) fn body(random: &mut Random, tag: usize, is_small: bool) -> Vec<u8> {
     let mut body = format!("amqp {tag} ").into_bytes();
     let filler = match random.below(100) {
@@ -137,7 +137,7 @@ pub(super) fn body(random: &mut Random, tag: usize, is_small: bool) -> Vec<u8> {
     body
 }
 
-/// A message's tag and deaths, as its properties tell them.
+/// Parses a message's tag and `x-death` entries from its properties.
 pub(super) fn read(door: Door, raw: &[u8]) -> Result<(usize, Vec<Death>), Violation> {
     let wrong = |what: &str| {
         let raw = raw.escape_ascii().to_string();
@@ -151,10 +151,13 @@ pub(super) fn read(door: Door, raw: &[u8]) -> Result<(usize, Vec<Death>), Violat
         return Ok((tag, Vec::new()));
     };
     let Plain::List(items) = found else {
-        return Err(wrong("an x-death that is no array"));
+        return Err(wrong("an x-death that is not an array"));
     };
     let deaths = items.iter().map(death).collect::<Option<Vec<Death>>>();
-    Ok((tag, deaths.ok_or_else(|| wrong("no death"))?))
+    Ok((
+        tag,
+        deaths.ok_or_else(|| wrong("an invalid x-death entry"))?,
+    ))
 }
 
 fn death(told: &Plain) -> Option<Death> {

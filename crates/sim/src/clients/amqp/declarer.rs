@@ -1,4 +1,4 @@
-//! Changes of the topology.
+//! Topology changes.
 
 use super::link::{Ask, Link};
 use super::{AmqpClient, Call, Cx};
@@ -6,7 +6,7 @@ use crate::history::amqp::{Change, Known, There, kind_of};
 use crate::random::Random;
 
 impl AmqpClient {
-    /// Changes something that comes and goes, or purges a queue nobody relies on.
+    /// Creates or deletes a scratch queue or binding, or purges a lossy queue.
     pub(super) fn declare(&mut self, random: &mut Random, link: &mut Link, cx: &mut Cx<'_>) {
         if random.one_in(3) {
             return self.purge(random, link, cx);

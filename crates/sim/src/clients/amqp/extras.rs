@@ -1,4 +1,4 @@
-//! Properties and headers that mean nothing to the broker, of every type that a protocol has.
+//! Properties and headers that the broker ignores, covering every value type of each protocol.
 
 use tanda_wire::amqp::{LongStr, TableWriter, Value};
 use tanda_wire::firemq;
@@ -7,7 +7,7 @@ use tanda_wire::firemq::writer::{ArrayWriter, MapWriter};
 use super::of_amqp::short;
 use crate::random::Random;
 
-/// Properties.
+/// Optional message properties.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Texts {
     pub(super) content_type: Option<&'static str>,
@@ -35,10 +35,9 @@ impl Texts {
     }
 }
 
-/// Names of headers.
 const NAMES: [&str; 4] = ["h0", "h1", "h2", "h\u{e4}"];
 
-/// A float that every way of writing it keeps.
+/// A float that is exact in every encoding.
 const REAL: f64 = 1_234.5;
 
 pub(super) fn amqp(random: &mut Random, writer: &mut TableWriter<'_>) {

@@ -1,5 +1,5 @@
-//! Clients of queues that go by themselves: they make them, use their own and those of others, and
-//! leave them behind.
+//! Clients of ephemeral queues (exclusive, auto-delete or expiring). They declare them, use their
+//! own and others', and abandon them.
 
 use super::link::{Ask, Link};
 use super::{AmqpClient, Call, Cx, Taking};
@@ -48,7 +48,7 @@ impl AmqpClient {
         }
     }
 
-    /// One that may be there and be used, mostly.
+    /// Picks an ephemeral queue, usually one that may exist and be accessible.
     fn pick_mortal(&self, random: &mut Random, cx: &Cx<'_>) -> Option<String> {
         let is_any = random.one_in(10);
         let names = cx.history.amqp.mortals(self.conn);
@@ -77,7 +77,7 @@ impl AmqpClient {
         }
     }
 
-    /// Makes or removes a binding to one of them.
+    /// Adds or removes a binding to an ephemeral queue.
     fn rebind(&mut self, random: &mut Random, link: &mut Link, cx: &mut Cx<'_>) {
         let Some(name) = self.pick_mortal(random, cx) else {
             return;
@@ -100,7 +100,7 @@ impl AmqpClient {
         }
     }
 
-    /// Settles, or takes more on credit.
+    /// Settles deliveries or grants more credit.
     fn consume_what_is_held(
         &mut self,
         random: &mut Random,

@@ -1,5 +1,4 @@
-//! The client's end of one connection: what a client asks and what the broker says, in terms that
-//! the protocols have in common, and the bytes in between.
+//! The client side of a connection: protocol-neutral requests and responses, and their encoding.
 
 use crate::failure::Violation;
 use crate::history::amqp::{BindingDraw, Death, Door, QueueDraw, Settlement};
@@ -7,10 +6,10 @@ use crate::history::amqp::{BindingDraw, Death, Door, QueueDraw, Settlement};
 use super::of_amqp::OfAmqp;
 use super::of_fire::OfFire;
 
-/// What a client asks for.
+/// A client request.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Ask<'a> {
-    /// Publishes are confirmed from now on.
+    /// Enables publisher confirms.
     Confirms,
     Transactions,
     Prefetch {
@@ -20,7 +19,7 @@ pub(super) enum Ask<'a> {
     /// Declares an exchange of this kind.
     Exchange(&'a str, &'a str),
     Queue(&'a str, &'a QueueDraw),
-    /// Whether a queue is there.
+    /// Declares a queue passively.
     Check(&'a str),
     Bind(&'a BindingDraw),
     Unbind(&'a BindingDraw),
@@ -30,11 +29,10 @@ pub(super) enum Ask<'a> {
         tag: &'a str,
         queue: &'a str,
         no_ack: bool,
-        /// Messages that may come before more is granted, where that is how consumers are held
-        /// back.
+        /// Initial credit, in protocols that use credit.
         credit: u64,
     },
-    /// A consumer may get so many messages more.
+    /// Grants more credit to a consumer.
     Credit(&'a str, u64),
     Cancel(&'a str),
     Get(&'a str),
@@ -42,7 +40,7 @@ pub(super) enum Ask<'a> {
         delivery_tag: u64,
         multiple: bool,
         settlement: Settlement,
-        /// By the newer of two methods, where there are two.
+        /// Use `basic.nack` rather than `basic.reject`.
         by_nack: bool,
     },
     Recover,
@@ -53,19 +51,19 @@ pub(super) enum Ask<'a> {
         key: &'a str,
         is_mandatory: bool,
         is_persistent: bool,
-        /// Its publisher waits for its confirm.
+        /// Whether the publisher expects a confirm.
         is_confirmed: bool,
         properties: &'a [u8],
         body: &'a [u8],
     },
-    /// Says goodbye.
+    /// Closes the connection.
     Close,
 }
 
-/// A request was done.
+/// The successful result of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Done {
-    /// A queue of this name is there.
+    /// The queue exists under this name.
     Declared(String),
     /// An exchange, a binding, or a queue was changed.
     Changed,
@@ -73,7 +71,7 @@ pub(super) enum Done {
     Prefetch,
     Consuming,
     Cancelled,
-    /// There is nothing to get.
+    /// A get found the queue empty.
     Empty,
     Purged,
     Recovered,
@@ -81,10 +79,10 @@ pub(super) enum Done {
     RolledBack,
 }
 
-/// A message that came.
+/// A delivered message.
 #[derive(Clone, Debug)]
 pub(super) struct Delivered {
-    /// The consumer it came to; `None` when it was got.
+    /// The consumer tag; `None` for a get.
     pub(super) consumer: Option<String>,
     pub(super) delivery_tag: u64,
     pub(super) is_redelivered: bool,
@@ -93,76 +91,74 @@ pub(super) struct Delivered {
     pub(super) content: Content,
 }
 
-/// Properties and body, and what the properties tell.
+/// A message's properties and body, with the fields parsed from them.
 #[derive(Clone, Debug)]
 pub(super) struct Content {
-    /// As they stand on the wire.
+    /// In wire encoding.
     pub(super) properties: Vec<u8>,
     pub(super) body: Vec<u8>,
-    /// The message's tag.
     pub(super) tag: usize,
     pub(super) deaths: Vec<Death>,
 }
 
-/// What the broker says.
+/// A protocol-neutral message from the broker.
 #[derive(Clone, Debug)]
 pub(super) enum Said {
     Delivered(Delivered),
-    /// This went nowhere.
+    /// An unroutable message was returned.
     Returned(Content),
-    /// The publish of this number was taken or not, maybe with all before it.
+    /// A confirm or nack for publish `number` and, with `multiple`, all earlier ones.
     Verdict {
         number: u64,
         multiple: bool,
         is_taken: bool,
     },
-    /// A consumer was ended.
+    /// The broker cancelled a consumer.
     Cancelled(String),
     Done(Done),
-    /// A request was not done.
+    /// A request failed.
     Failed(u16, String),
-    /// Something that has no answer was not done.
+    /// An operation that has no response failed.
     Complaint(u16, String),
-    /// Publishers are to wait, or not any more.
+    /// Publishers are blocked or unblocked.
     Pause(bool),
-    /// Everything on the channel is over, and a new one may be opened.
+    /// The broker closed the channel. A new one may be opened.
     ChannelClosed(u16, String),
-    /// The connection is over.
+    /// The broker closed the connection.
     Closed(u16, String),
-    /// .. as was asked for.
+    /// The broker confirmed the client's close.
     Goodbye,
 }
 
-/// What every connection has, whatever it speaks.
+/// Protocol-independent connection state.
 pub(crate) struct Line {
-    /// The connection's number.
     pub(crate) conn: u64,
-    /// Bytes for the broker; the network takes them.
+    /// Outgoing bytes, drained by the network.
     pub(crate) out: Vec<u8>,
-    /// It has ended its sending side: it reads only.
+    /// The client has shut down its sending side.
     pub(crate) has_ended: bool,
     /// Requests may be sent.
     pub(super) is_open: bool,
-    /// It has said goodbye, or was told to.
+    /// Either side has started closing the connection.
     pub(super) is_over: bool,
-    /// The broker wants no messages now.
+    /// The broker has blocked publishing.
     pub(super) is_paused: bool,
 }
 
-/// See the module.
+/// A connection and its codec.
 pub(crate) struct Link {
     pub(crate) line: Line,
     codec: Codec,
 }
 
-/// A protocol, and what it remembers.
+/// A protocol and its state.
 enum Codec {
     Amqp(OfAmqp),
     Fire(OfFire),
 }
 
 impl Link {
-    /// Connects and says hello.
+    /// Connects and starts the handshake.
     pub(super) fn new(conn: u64, door: Door) -> Self {
         let mut line = Line {
             conn,
@@ -179,7 +175,7 @@ impl Link {
         Self { line, codec }
     }
 
-    /// It may send something of its own accord.
+    /// Whether the client may send a request.
     pub(super) const fn is_free(&self) -> bool {
         self.line.is_open && !self.line.has_ended && !self.line.is_over
     }
@@ -192,7 +188,7 @@ impl Link {
         }
     }
 
-    /// The broker has closed the channel: opens another.
+    /// Opens a new channel after the broker closed the old one.
     pub(super) fn reopen(&mut self) {
         if self.line.has_ended {
             return;
@@ -203,7 +199,7 @@ impl Link {
         }
     }
 
-    /// The broker has closed the connection: agrees.
+    /// Confirms the broker's close of the connection.
     pub(super) fn agree(&mut self) {
         match &self.codec {
             Codec::Amqp(_) => OfAmqp::agree(&mut self.line),
@@ -212,7 +208,6 @@ impl Link {
         self.line.is_over = true;
     }
 
-    /// Bytes came.
     pub(super) fn receive(&mut self, bytes: &[u8]) {
         match &mut self.codec {
             Codec::Amqp(codec) => codec.receive(bytes),
@@ -220,7 +215,7 @@ impl Link {
         }
     }
 
-    /// The next thing the broker says.
+    /// Decodes the next message from the broker.
     pub(super) fn next(&mut self) -> Result<Option<Said>, Violation> {
         match &mut self.codec {
             Codec::Amqp(codec) => codec.next(&mut self.line),

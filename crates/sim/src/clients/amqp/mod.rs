@@ -1,6 +1,5 @@
-//! Clients of the model of AMQP, which FireMQ shares, as seeded state machines: one connection and
-//! one channel each, one synchronous request at a time. What they ask and hear is in terms of no
-//! protocol; [`link`] speaks the one they came by.
+//! Seeded clients for the AMQP model, which FireMQ shares. Each has one connection, one channel and
+//! one synchronous request at a time. They are protocol-neutral; [`link`] does the encoding.
 
 mod answers;
 mod consumer;
@@ -28,29 +27,29 @@ pub(crate) use consumer::Taking;
 use link::Ask;
 pub(crate) use link::Link;
 
-/// What an AMQP client does for a living.
+/// The role of an AMQP client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Job {
-    /// Publishes, so many messages unconfirmed at a time; 0: without confirms.
+    /// Publishes with this many unconfirmed messages at most; 0 disables confirms.
     Producer(usize),
     Consumer(Taking),
-    /// Takes and publishes in transactions.
+    /// Consumes and publishes in transactions.
     Worker,
-    /// Makes and removes what comes and goes.
+    /// Creates and deletes scratch queues and bindings.
     Declarer,
-    /// Makes and uses queues that go by themselves.
+    /// Declares and uses ephemeral queues.
     Guest(Taking),
-    /// Takes everything and acknowledges it.
+    /// Consumes and acknowledges all messages.
     Drainer,
 }
 
-/// A synchronous method that was not answered.
+/// A pending synchronous request.
 #[derive(Debug)]
 enum Call {
     Change(Change),
-    /// A queue that the broker is to name.
+    /// Declares a server-named queue.
     Name(Box<QueueDraw>),
-    /// Whether a queue is there that may have gone by itself.
+    /// Checks whether an ephemeral queue exists.
     Look(String),
     Select,
     Qos,
@@ -59,67 +58,65 @@ enum Call {
     Get(String),
     Recover,
     Purge,
-    /// Once it is answered, these acknowledgements have been taken.
+    /// The response proves that the broker has processed these acknowledgements.
     Barrier(Vec<CopyId>),
     Commit(usize, Vec<(u64, CopyId)>),
     Rollback(usize, Vec<(u64, CopyId)>),
 }
 
-/// What a channel knows; it goes with it.
+/// The client's state for one channel.
 #[derive(Default)]
 struct Channel {
     call: Option<Call>,
-    /// When that was asked.
+    /// When `call` was sent.
     asked: Asked,
-    /// When each consumer was asked for, by tag.
+    /// The tick at which each consumer was requested, by tag.
     began: BTreeMap<String, u64>,
-    /// Crashes of the broker before it was opened.
+    /// Broker crashes before the channel was opened.
     epoch: u64,
-    /// Its number as a publisher.
+    /// The channel's number as a publisher.
     stream: u64,
     /// Confirms or transactions are on.
     is_selected: bool,
     has_qos: bool,
-    /// Confirms asked for so far, and who waits for one.
+    /// Publishes that asked for a confirm. `open` has the unconfirmed ones.
     published: u64,
     open: BTreeMap<u64, usize>,
     /// Queues of consumers, by tag.
     consumers: BTreeMap<String, String>,
-    /// When it began to consume from each queue, and to get from it.
+    /// When the channel first consumed from each queue. `gets` has the same for gets.
     since: BTreeMap<String, Millis>,
     gets: BTreeMap<String, Millis>,
-    /// What consumers may still get, by tag, where they are held back by credit.
+    /// Remaining credit by consumer tag, in protocols that use credit.
     credit: BTreeMap<String, u64>,
-    /// A consumer has ended: what it held may be taken back, and where the client has ended it
-    /// itself nothing says so before the next settlement.
+    /// A consumer was cancelled, so its deliveries may have been taken back. After a cancel by the
+    /// client, only the next settlement reveals that.
     was_cancelled: bool,
     tags: u64,
     held: BTreeMap<u64, CopyId>,
-    /// Acknowledgements that nothing proves yet.
+    /// Acknowledgements that no barrier has confirmed yet.
     acked: Vec<CopyId>,
-    /// What comes now was given back before it came.
+    /// A recover is pending, so incoming deliveries are already requeued.
     is_stale: bool,
     tx: Option<usize>,
     /// Acknowledgements of the transaction.
     tx_acked: Vec<(u64, CopyId)>,
 }
 
-/// See the module.
 pub(crate) struct AmqpClient {
     job: Job,
     pub(crate) door: Door,
     pub(crate) link: Option<Link>,
-    /// The connection's number.
     conn: u64,
     channel: Channel,
-    /// When it has said goodbye.
+    /// When the client sent its close.
     left: Option<Asked>,
-    /// Draws what was not always drawn; `None`: the client does only what it always did.
+    /// A separate random stream for extra properties, so that existing seeds replay unchanged.
+    /// `None` disables them.
     more: Option<Random>,
 }
 
 impl AmqpClient {
-    /// An AMQP client.
     pub(crate) fn new(job: Job) -> Self {
         Self {
             job,
@@ -132,7 +129,7 @@ impl AmqpClient {
         }
     }
 
-    /// A client by this door, among clients of others.
+    /// Creates a client for a run that mixes protocols.
     pub(crate) fn by(job: Job, door: Door, more: Random) -> Self {
         Self {
             door,
@@ -141,16 +138,15 @@ impl AmqpClient {
         }
     }
 
-    /// It has a connection now.
     pub(crate) fn connect(&mut self, conn: u64) {
         self.conn = conn;
         self.link = Some(Link::new(conn, self.door));
     }
 
-    /// Nothing that it asked is unanswered, or it knows why.
+    /// Whether no request is pending, or the connection is blocked.
     pub(crate) fn is_idle(&self) -> bool {
         let is_answered = self.channel.call.is_none() && self.channel.open.is_empty();
-        // What was sent before the broker asked for a pause waits for its end.
+        // Requests sent before the connection was blocked wait until it is unblocked.
         is_answered || self.link.as_ref().is_some_and(|link| link.line.is_paused)
     }
 
@@ -196,7 +192,7 @@ impl AmqpClient {
         }
     }
 
-    /// Something is asked now.
+    /// Stamps a request that is sent now.
     const fn asked(&self, cx: &mut Cx<'_>) -> Asked {
         Asked {
             conn: self.conn,
@@ -205,14 +201,14 @@ impl AmqpClient {
         }
     }
 
-    /// Says goodbye.
+    /// Closes the connection.
     fn leave(&mut self, link: &mut Link, cx: &mut Cx<'_>) {
         self.forget(cx);
         self.left = Some(self.asked(cx));
         link.ask(Ask::Close);
     }
 
-    /// Asks for something that changes nothing: all that was sent before is done then.
+    /// Sends a passive declare, whose response proves that all earlier frames were processed.
     fn barrier(&mut self, link: &mut Link, cx: &mut Cx<'_>) {
         let queues = &cx.history.amqp.queues;
         let mut there = queues
@@ -226,7 +222,7 @@ impl AmqpClient {
         self.call(cx, Call::Barrier(acked));
     }
 
-    /// Its channel is over: what it held goes back, what it asked will not be answered.
+    /// Resets the channel: its deliveries are requeued and its pending requests get no response.
     fn forget(&mut self, cx: &mut Cx<'_>) {
         let channel = core::mem::take(&mut self.channel);
         let conn = self.conn;
@@ -254,14 +250,14 @@ impl AmqpClient {
         }
     }
 
-    /// The connection is gone.
+    /// Handles the loss of the connection.
     pub(crate) fn on_lost(&mut self, cx: &mut Cx<'_>) {
         self.forget(cx);
         self.left = None;
         self.link = None;
     }
 
-    /// Bytes came from the broker.
+    /// Handles bytes from the broker.
     pub(crate) fn on_bytes(&mut self, bytes: &[u8], cx: &mut Cx<'_>) -> Check {
         let Some(mut link) = self.link.take() else {
             return Ok(());

@@ -6,7 +6,7 @@ use super::{AmqpClient, Call, Cx};
 use crate::history::amqp::{Amqp, Door, Outcome, Published, ROUTING_KEYS};
 use crate::random::Random;
 
-/// Messages of one run, of all producers.
+/// Maximum messages per run, across all producers.
 const SENT_MAX: usize = 500;
 
 impl AmqpClient {
@@ -54,7 +54,7 @@ impl AmqpClient {
         }
         let (exchange, key) = draw_target(random, &cx.history.amqp);
         let tag = cx.history.amqp.sent.len();
-        // The header CC routes by AMQP only.
+        // Only AMQP routes by the `CC` header.
         let is_routed = exchange == "ex.direct" || exchange == "ex.topic";
         let is_routed = is_routed && self.door == Door::Amqp;
         let cc = is_routed && random.one_in(5);

@@ -1,4 +1,4 @@
-//! Requests about queues that go by themselves, and what a goodbye says of such a queue.
+//! Handles rejected requests on ephemeral queues, and what a clean close implies for them.
 
 use super::link::Said;
 use super::{AmqpClient, Call, Cx};
@@ -6,11 +6,11 @@ use crate::failure::Violation;
 use crate::history::amqp::{Change, Door};
 use crate::invariants::amqp::lives;
 
-/// The broker answers a goodbye after so long, whether it has done everything or not.
+/// After this time the broker confirms a close even if its cleanup is unfinished.
 const GOODBYE_MS_MAX: u64 = 10_000;
 
 impl Call {
-    /// The queue that it is about.
+    /// The queue that the request refers to.
     const fn queue(&self) -> Option<&String> {
         match self {
             Self::Change(Change::Queue(name) | Change::Delete(name))
@@ -33,7 +33,8 @@ impl Call {
 }
 
 impl AmqpClient {
-    /// What was asked ends the channel if it is refused, before the client knows.
+    /// Whether a rejection of the pending request would close the channel before the client
+    /// notices.
     pub(super) fn is_at_risk(&self, cx: &Cx<'_>) -> bool {
         let queues = &cx.history.amqp.queues;
         let name = self.channel.call.as_ref().and_then(Call::queue);
@@ -41,15 +42,15 @@ impl AmqpClient {
         self.door == Door::Amqp && queue.is_some_and(|queue| queue.draw.has_life())
     }
 
-    /// It is at risk, or not any more.
+    /// Marks the held deliveries as possibly requeued, or clears the mark.
     pub(super) fn on_risk(&self, cx: &mut Cx<'_>, is_unsure: bool) {
         for id in self.channel.held.values() {
             cx.history.amqp.on_unsure(id, self.conn, is_unsure);
         }
     }
 
-    /// What was asked was refused with this code, as the queue is gone or is another's. False when
-    /// it is about something else.
+    /// Handles a rejection because an ephemeral queue is gone or locked. Returns `false` for any
+    /// other error.
     pub(super) fn was_refused(&mut self, code: u16, cx: &mut Cx<'_>) -> Result<bool, Violation> {
         let is_of_life = code == lives::NOT_FOUND || code == lives::RESOURCE_LOCKED;
         let name = self.channel.call.as_ref().and_then(Call::queue);
@@ -75,12 +76,12 @@ impl AmqpClient {
         Ok(true)
     }
 
-    /// What is said after the client's goodbye.
+    /// Handles a message that arrives after the client's close.
     pub(super) fn on_last_words(&mut self, said: &Said, cx: &mut Cx<'_>) {
         if !matches!(said, Said::Goodbye | Said::Closed(..)) {
             return;
         }
-        // Who is closed for another reason gets no answer of its own.
+        // A close by the broker does not confirm the client's close.
         let left = self.left.take().filter(|_| matches!(said, Said::Goodbye));
         if let Some(asked) = left
             && cx.now < asked.at.after_ms(GOODBYE_MS_MAX)

@@ -1,4 +1,4 @@
-//! Work in transactions: takes messages, publishes others, and commits both.
+//! A transactional client that consumes and publishes messages and commits both.
 
 use super::link::{Ask, Link};
 use super::{AmqpClient, Call, Cx};

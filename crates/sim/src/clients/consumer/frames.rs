@@ -1,4 +1,4 @@
-//! What comes to a consumer: deliveries, answers, errors, and the end of its key.
+//! Handles the frames that a Fila consumer receives, and changes to its API key.
 
 use tanda_engine::Millis;
 use tanda_wire::fila::batch::Batch;
@@ -136,7 +136,7 @@ impl Consumer {
             .ok_or_else(|| protocol::stray(frame.opcode, frame.request_id))
     }
 
-    /// A queue that must be there is found.
+    /// Handles an error frame. A queue that is known to exist must be found.
     pub(crate) fn on_error(
         &mut self,
         request_id: u32,
@@ -166,7 +166,8 @@ impl Consumer {
         Ok(())
     }
 
-    /// A change of the key of this connection was answered, when so many bytes had been sent.
+    /// Handles a confirmed change to this connection's API key. `from` is the number of bytes sent
+    /// to it by then.
     pub(crate) fn on_key_changed(&mut self, from: u64, holder: Holder, cx: &mut Cx<'_>) {
         for sub in self.subscriptions.values_mut() {
             let right = right(cx, holder, &sub.queue);
@@ -183,7 +184,7 @@ impl Consumer {
     }
 }
 
-/// Whether a settlement was forbidden, and a key decided that right.
+/// Checks the authorization decision and returns whether the settlement was forbidden.
 fn is_forbidden(cx: &Cx<'_>, right: &Right, code: ErrorCode) -> Result<bool, Violation> {
     if code == ErrorCode::Forbidden {
         authority::on_forbidden(&cx.history.keys, right, cx.now)?;

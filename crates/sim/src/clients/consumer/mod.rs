@@ -1,4 +1,4 @@
-//! A consumer: subscriptions, credit, and settlements after its manner.
+//! A Fila consumer: subscriptions, credit and settlements.
 
 mod frames;
 
@@ -16,16 +16,16 @@ use crate::history::{Held, Holder, Need, Right, ThrottleDraw, main_of};
 use crate::invariants::authority::Deaf;
 use crate::random::Random;
 
-/// How a consumer treats what it gets; percents of its actions.
+/// A consumer's behaviour, as percentages of its actions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Manner {
     pub(crate) subscriptions_max: usize,
     pub(crate) ack: u64,
     pub(crate) nack: u64,
     pub(crate) extend: u64,
-    /// Drops what it holds; the rest of 100 leaves it to other consumers.
+    /// Drops held messages. The remaining percentage hands them to other consumers.
     pub(crate) forget: u64,
-    /// Takes everything, dead letters too, and acks it.
+    /// Consumes and acks all messages, including dead letters.
     pub(crate) is_drainer: bool,
 }
 
@@ -61,7 +61,6 @@ impl Manner {
     };
 }
 
-/// See the module.
 pub(crate) struct Consumer {
     manner: Manner,
     subscriptions: BTreeMap<u32, Subscription>,
@@ -75,11 +74,11 @@ struct Subscription {
     granted: Option<u64>,
     received: u64,
     is_live: bool,
-    /// The queue was surely there when it was sent.
+    /// The queue was known to exist when the request was sent.
     must_find: bool,
-    /// To consume.
+    /// The right to consume.
     right: Right,
-    /// It gets nothing any more.
+    /// Set once the subscription must receive no more deliveries.
     deaf: Option<Deaf>,
 }
 
@@ -97,7 +96,7 @@ impl Consumer {
         self.manner.is_drainer
     }
 
-    /// Every settlement was answered.
+    /// Whether no settlement is pending.
     pub(crate) fn is_answered(&self) -> bool {
         self.open.is_empty()
     }
@@ -120,7 +119,7 @@ impl Consumer {
         }
     }
 
-    /// Subscribes to everything and acks everything.
+    /// Subscribes to every queue and acks every delivery.
     fn drain(&mut self, random: &mut Random, peer: &mut Peer, cx: &mut Cx<'_>) {
         let names: Vec<String> = cx.history.queues.keys().cloned().collect();
         for name in names {
@@ -293,7 +292,7 @@ impl Consumer {
     pub(crate) fn on_lost(&mut self, random: &mut Random, cx: &mut Cx<'_>) {
         self.subscriptions.clear();
         self.open.clear();
-        // Leases outlive connections: what is held can be settled from another one.
+        // Leases outlive connections, so another connection can settle the held messages.
         match random.below(3) {
             0 => self.held.clear(),
             1 => cx.history.pool.append(&mut self.held),
@@ -302,7 +301,7 @@ impl Consumer {
     }
 }
 
-/// To consume from this queue, or to settle what came from it.
+/// The right to consume from a queue and settle its deliveries.
 fn right(cx: &Cx<'_>, holder: Holder, queue: &str) -> Right {
     let need = Need::Queue(Permission::Consume, queue);
     cx.history.keys.right(holder, cx.now, need)

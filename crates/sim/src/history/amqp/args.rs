@@ -1,4 +1,4 @@
-//! Arguments of declarations and bindings, as tables of AMQP.
+//! Encodes the arguments of declarations and bindings as AMQP tables.
 
 use tanda_wire::amqp::{ShortStr, TableWriter, Value};
 
@@ -17,7 +17,7 @@ pub(crate) fn args_of_exchange(name: &str) -> Vec<u8> {
 }
 
 impl QueueDraw {
-    /// The arguments of its declaration.
+    /// The arguments of the queue's declaration.
     pub(crate) fn args(&self) -> Vec<u8> {
         let mut out = Vec::new();
         let mut writer = TableWriter::new(&mut out);
@@ -66,12 +66,12 @@ impl QueueDraw {
 }
 
 impl BindingDraw {
-    /// Its arguments.
+    /// The binding's arguments.
     pub(crate) fn args(&self) -> Vec<u8> {
         let mut out = Vec::new();
         if let Some(asks) = &self.asks {
             let mut writer = TableWriter::new(&mut out);
-            // By name, as the broker shows them.
+            // Sorted by name, as the broker reports them.
             for (name, value) in asks.pairs {
                 let value = value.map_or(Value::Void, Value::text);
                 writer.value(ShortStr::clip(name), &value);

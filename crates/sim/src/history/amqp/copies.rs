@@ -6,18 +6,18 @@ use tanda_engine::Millis;
 
 use super::Door;
 
-/// What became of a publish.
+/// The outcome of a publish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// Nothing was heard yet.
+    /// No response yet.
     Open,
-    /// It was confirmed, or its transaction was committed.
+    /// Confirmed, or committed in a transaction.
     Confirmed(Millis),
-    /// It was not confirmed, in so many words.
+    /// Explicitly nacked.
     Refused,
-    /// Nothing will be heard.
+    /// No response will arrive.
     Unknown,
-    /// Its transaction was rolled back.
+    /// Rolled back with its transaction.
     RolledBack,
 }
 
@@ -27,68 +27,68 @@ pub(crate) struct Published {
     pub(crate) door: Door,
     pub(crate) exchange: &'static str,
     pub(crate) key: String,
-    /// Further keys of the header `CC`.
+    /// Additional routing keys from the `CC` header.
     pub(crate) cc: Vec<&'static str>,
-    /// The properties as they stand on the wire.
+    /// The properties in wire encoding.
     pub(crate) properties: Vec<u8>,
     pub(crate) body: Vec<u8>,
     pub(crate) is_persistent: bool,
     pub(crate) is_mandatory: bool,
     pub(crate) ttl_ms: Option<u64>,
     pub(crate) priority: u8,
-    /// The channel it was published on; tags of one channel grow.
+    /// The publishing channel. Tags increase within a channel.
     pub(crate) stream: u64,
     pub(crate) sent_at: Millis,
-    /// Starts of the broker before it was sent.
+    /// Broker restarts before the message was sent.
     pub(crate) epoch: u64,
     pub(crate) tx: Option<usize>,
     pub(crate) outcome: Outcome,
-    /// It came back as going nowhere.
+    /// The message was returned as unroutable.
     pub(crate) is_returned: bool,
-    /// Queues that it surely goes to, if it was taken.
+    /// Queues that must receive the message if it was accepted.
     pub(crate) must: BTreeSet<String>,
-    /// Queues that it may have gone to.
+    /// Queues that may have received it.
     pub(crate) may: BTreeSet<String>,
 }
 
 /// A copy of a message: its tag, and the queue it was routed to.
 pub(crate) type CopyId = (usize, String);
 
-/// Who has received a copy and not settled it.
+/// The client that has received a copy and not settled it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Holder {
     pub(crate) conn: u64,
     pub(crate) delivery_tag: u64,
-    /// When its channel began to take from this queue.
+    /// When the channel first consumed from this queue.
     pub(crate) since: Millis,
-    /// The broker may end its channel, and it may not know yet.
+    /// The broker may have closed the channel without the client knowing yet.
     pub(crate) is_unsure: bool,
 }
 
 /// What is known of a copy.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Copy {
-    /// Something that takes it away was sent.
+    /// A request that removes the copy was sent.
     pub(crate) may_be_gone: bool,
-    /// The broker has surely taken an acknowledgement, and no crash has undone it.
+    /// The broker has processed an acknowledgement, and no crash has undone it.
     pub(crate) is_gone: bool,
-    /// .. and no crash can.
+    /// The acknowledgement is also durable.
     pub(crate) is_gone_for_good: bool,
     pub(crate) holder: Option<Holder>,
-    /// The queue it was last delivered from.
+    /// The queue that last delivered the copy.
     pub(crate) place: String,
-    /// Where it was delivered, and after how many deaths, with the tag of the next message that was
+    /// The queue and dead-letter count of each delivery, with the tag of the next message
     /// published.
     pub(crate) delivered: BTreeMap<(String, u64), usize>,
-    /// Times it was rejected.
+    /// The number of rejections.
     pub(crate) rejects: u64,
-    /// The most deaths that were seen since the last crash.
+    /// The highest dead-letter count seen since the last crash.
     pub(crate) deaths: u64,
-    /// A transaction with an acknowledgement of it.
+    /// The transaction that acknowledges the copy.
     pub(crate) tx: Option<usize>,
-    /// It went with its queue, before this moment.
+    /// The copy was deleted with its queue before this tick.
     pub(crate) went: Option<u64>,
-    /// It came while the queues were drained, from this queue.
+    /// The queue that delivered the copy during the final drain.
     pub(crate) drained: Option<String>,
 }
 
@@ -98,28 +98,27 @@ pub(crate) struct Tx {
     pub(crate) tags: Vec<usize>,
     pub(crate) acked: Vec<CopyId>,
     pub(crate) outcome: Outcome,
-    /// Something that it published was there after the newest start.
+    /// One of its publishes was delivered after the last restart.
     pub(crate) is_seen: bool,
-    /// Something that it acknowledged was there after the newest start.
+    /// One of its acknowledged messages was delivered after the last restart.
     pub(crate) is_undone: bool,
 }
 
-/// A death as the header `x-death` tells it.
+/// An entry of the `x-death` header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Death {
     pub(crate) queue: String,
     pub(crate) reason: String,
     pub(crate) count: u64,
-    /// Seconds since 1970.
+    /// Unix time in seconds.
     pub(crate) time_s: u64,
 }
 
-/// A message that came to an AMQP client.
+/// A message delivered to an AMQP client.
 #[derive(Clone, Debug)]
 pub(crate) struct Arrived {
-    /// By which it came.
+    /// The protocol of the delivery.
     pub(crate) door: Door,
-    /// The queue it came from.
     pub(crate) queue: String,
     pub(crate) tag: usize,
     pub(crate) is_redelivered: bool,
@@ -128,17 +127,16 @@ pub(crate) struct Arrived {
     pub(crate) properties: Vec<u8>,
     pub(crate) body: Vec<u8>,
     pub(crate) deaths: Vec<Death>,
-    /// When its consumer, or it, was asked for.
+    /// The tick at which the consume or get was sent.
     pub(crate) asked: u64,
-    /// `None`: nobody has to settle it.
+    /// `None` for a no-ack delivery.
     pub(crate) holder: Option<Holder>,
-    /// It was on its way when the client gave back all it had: it says nothing about where the
-    /// message is.
+    /// The delivery was in flight during a recover, so it does not show where the message is.
     pub(crate) is_stale: bool,
 }
 
 impl Arrived {
-    /// Deaths in this queue.
+    /// The number of times the message was dead-lettered from `queue`.
     pub(crate) fn deaths_in(&self, queue: &str) -> u64 {
         let all = self.deaths.iter().filter(|death| death.queue == queue);
         all.map(|death| death.count).sum()
@@ -149,7 +147,7 @@ impl Arrived {
     }
 }
 
-/// The queue whose dead letters a queue holds; itself for others.
+/// Returns the source queue of a dead-letter queue, or `queue` itself.
 pub(crate) fn origin_of(queue: &str) -> &str {
     queue.strip_suffix(".dead").unwrap_or(queue)
 }

@@ -1,4 +1,4 @@
-//! What a run's AMQP clients declare, drawn from its seed.
+//! The AMQP topology of a run, generated from its seed.
 
 use crate::random::Random;
 
@@ -9,7 +9,7 @@ pub(crate) const EXCHANGES: [(&str, &str); 3] = [
     ("ex.topic", "topic"),
 ];
 
-/// Exchanges of some of these runs: those that look at headers, and those that lead on.
+/// Additional exchanges in some runs: a headers exchange and its chain of alternates.
 const MORE_EXCHANGES: [(&str, &str); 3] = [
     ("ex.headers", "headers"),
     ("ex.entry", "direct"),
@@ -29,7 +29,7 @@ pub(crate) fn kind_of(exchange: &str) -> &'static str {
     found.map_or("", |(_, kind)| kind)
 }
 
-/// Where messages go that an exchange gives to nobody.
+/// The alternate exchange of `exchange`.
 pub(crate) fn alternate_of(exchange: &str) -> Option<&'static str> {
     match exchange {
         "ex.headers" => Some("ex.entry"),
@@ -38,58 +38,56 @@ pub(crate) fn alternate_of(exchange: &str) -> Option<&'static str> {
     }
 }
 
-/// What happens to messages over a queue's limit.
+/// The overflow behaviour of a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Overflow {
     DropHead,
     Reject,
-    /// Refused, and dead-lettered.
+    /// Rejected and dead-lettered.
     RejectDead,
 }
 
-/// Where dead letters of a queue go: to a queue of their own.
+/// What happens to messages in a queue's dead-letter queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dead {
-    /// They stay there.
+    /// They stay in the dead-letter queue.
     Stay,
-    /// After so many milliseconds they come back.
+    /// They return to the source queue after this many milliseconds.
     Return(u64),
 }
 
 impl Dead {
-    /// Their queue holds only one, so that most have to wait where they died.
+    /// In this mode the dead-letter queue holds one message, so most must wait in the source queue.
     pub(crate) const fn is_at_least_once(self) -> bool {
         matches!(self, Self::Return(ms) if ms % 2 == 0)
     }
 }
 
-/// What a queue is declared with.
+/// The settings of a queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct QueueDraw {
     pub(crate) durable: bool,
     pub(crate) ttl_ms: Option<u64>,
     pub(crate) max_length: Option<(u64, Overflow)>,
-    /// With the same overflow, where both are there.
+    /// Has the same overflow behaviour as `max_length` if both are set.
     pub(crate) max_bytes: Option<(u64, Overflow)>,
     pub(crate) dead: Option<Dead>,
-    /// Where its dead letters go, as routing key of the default exchange.
+    /// The dead-letter routing key on the default exchange.
     pub(crate) dead_key: Option<String>,
     pub(crate) delivery_limit: Option<u32>,
     pub(crate) max_priority: Option<u8>,
     pub(crate) single_active: bool,
-    /// A consumer that holds a message for so long loses it, and its subscription.
+    /// A consumer that holds a message this long loses it and is cancelled.
     pub(crate) ack_timeout_ms: Option<u64>,
-    /// Its messages may go at any moment: it is purged, or its consumers do not acknowledge.
+    /// Messages may vanish at any time, through a purge or a no-ack consumer.
     pub(crate) is_lossy: bool,
-    /// It comes and goes.
+    /// Clients repeatedly create and delete the queue.
     pub(crate) is_scratch: bool,
-    /// It is its connection's.
     pub(crate) exclusive: bool,
-    /// It goes with its last consumer.
     pub(crate) auto_delete: bool,
-    /// It goes when it was not used for so long.
+    /// The queue is deleted after being unused for this long.
     pub(crate) expires_ms: Option<u64>,
-    /// The queue of its dead letters goes by itself, and they are lost without it.
+    /// The dead-letter queue is ephemeral, so dead letters may be lost.
     pub(crate) dead_may_go: bool,
 }
 
@@ -100,7 +98,7 @@ impl QueueDraw {
             2 => Some(Dead::Return(random.between(20, 500))),
             _ => None,
         };
-        // Whoever goes round in circles without a rejection is dropped.
+        // The broker drops messages in a dead-letter cycle that has no rejection.
         let is_circle = matches!(dead, Some(Dead::Return(_)));
         let ttl_ms = random.one_in(6).then(|| random.between(50, 5_000));
         let max_length = random.one_in(5).then(|| {
@@ -124,7 +122,7 @@ impl QueueDraw {
         }
     }
 
-    /// Policies of some of these runs.
+    /// Adds the policies that only some runs use.
     fn draw_more(&mut self, random: &mut Random) {
         let is_circle = matches!(self.dead, Some(Dead::Return(_)));
         if random.one_in(3) && !is_circle {
@@ -144,7 +142,7 @@ impl QueueDraw {
         self.ack_timeout_ms = random.one_in(4).then(|| random.between(300, 5_000));
     }
 
-    /// The queue of its dead letters.
+    /// The settings of the dead-letter queue of `name`.
     pub(super) fn of_dead(name: &str, durable: bool, dead: Dead) -> Self {
         let mut draw = Self {
             durable,
@@ -160,7 +158,7 @@ impl QueueDraw {
         draw
     }
 
-    /// What happens over one of its limits, if it has one.
+    /// The overflow behaviour, if the queue has a limit.
     pub(crate) fn overflow(&self) -> Option<Overflow> {
         let limits = [self.max_length, self.max_bytes];
         limits
@@ -170,55 +168,55 @@ impl QueueDraw {
             .next()
     }
 
-    /// Its dead letters have a place that stays.
+    /// Whether the queue has a permanent dead-letter queue.
     pub(crate) const fn keeps_dead(&self) -> bool {
         self.dead_key.is_some() && !self.dead_may_go
     }
 
-    /// A message may leave without an acknowledgement, and nowhere to go.
+    /// Whether a message may be dropped without an acknowledgement or dead-lettering.
     pub(crate) fn drops(&self) -> bool {
         let drops_head = self.overflow() == Some(Overflow::DropHead);
         self.is_lossy || !self.keeps_dead() && (self.ttl_ms.is_some() || drops_head)
     }
 
-    /// It goes by itself.
+    /// Whether the queue is exclusive, auto-delete or expiring.
     pub(crate) const fn has_life(&self) -> bool {
         self.exclusive || self.auto_delete || self.expires_ms.is_some()
     }
 
-    /// It may be gone at any time, and come back.
+    /// Whether the queue may be deleted and recreated at any time.
     pub(crate) const fn comes_and_goes(&self) -> bool {
         self.is_scratch || self.has_life()
     }
 }
 
-/// A binding that is, or comes and goes.
+/// A binding, either permanent or repeatedly added and removed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct BindingDraw {
     pub(crate) exchange: &'static str,
     pub(crate) key: &'static str,
-    /// Where it leads: the name of a queue, or of an exchange.
+    /// The destination queue or exchange.
     pub(crate) queue: String,
     pub(crate) to_exchange: bool,
-    /// What it asks of headers.
+    /// The header match, for a headers exchange.
     pub(crate) asks: Option<HeaderAsk>,
     pub(crate) comes_and_goes: bool,
 }
 
 impl BindingDraw {
-    /// The broker knows both as one.
+    /// Whether the broker treats both as the same binding.
     fn is_as(&self, other: &Self) -> bool {
         let of = |it: &Self| (it.exchange, it.key, it.queue.clone(), it.asks);
         of(self) == of(other)
     }
 }
 
-/// What a binding of a headers exchange asks for.
+/// The match arguments of a headers binding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct HeaderAsk {
     /// `x-match`.
     pub(crate) mode: &'static str,
-    /// Names with their values; without one the name is enough.
+    /// Header names and values. Without a value, the header only has to be present.
     pub(crate) pairs: &'static [(&'static str, Option<&'static str>)],
 }
 
@@ -252,11 +250,11 @@ pub(crate) fn headers_of(tag: usize) -> impl Iterator<Item = (&'static str, &'st
         .filter_map(|(name, value)| Some((name, value??)))
 }
 
-/// Keys that messages are published with.
+/// The routing keys of published messages.
 pub(crate) const ROUTING_KEYS: [&str; 7] = ["k0", "k1", "a", "a.b", "a.b.c", "b", ""];
 const TOPIC_PATTERNS: [&str; 6] = ["a.*", "a.#", "#", "*.b", "a.b", "#.b.*"];
 
-/// All queues: their name and what they are declared with.
+/// Generates the names and settings of all queues.
 pub(crate) fn queues(random: &mut Random) -> Vec<(String, QueueDraw)> {
     let mut queues = Vec::new();
     for number in 0..random.between(1, 4) {
@@ -281,7 +279,7 @@ pub(crate) fn queues(random: &mut Random) -> Vec<(String, QueueDraw)> {
     queues
 }
 
-/// Bindings to queues that are not for dead letters and do not come and go.
+/// Generates bindings to all queues except dead-letter and scratch queues.
 pub(crate) fn bindings(random: &mut Random, queues: &[(String, QueueDraw)]) -> Vec<BindingDraw> {
     let mut bindings = Vec::new();
     for (name, draw) in queues {
@@ -310,8 +308,7 @@ pub(crate) fn bindings(random: &mut Random, queues: &[(String, QueueDraw)]) -> V
     bindings
 }
 
-/// Gives queues of some runs more policies, and their exchanges more bindings: by headers, and from
-/// exchange to exchange, also in circles.
+/// Adds more queue policies, header bindings and exchange-to-exchange bindings, including cycles.
 pub(crate) fn more(
     random: &mut Random,
     queues: &mut [(String, QueueDraw)],

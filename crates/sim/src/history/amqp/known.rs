@@ -1,6 +1,5 @@
-//! Whether something is there that clients make and remove: yes, no, or nobody knows.
+//! Tracks whether an object that clients create and delete exists: yes, no or unknown.
 
-/// See the module.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum There {
     #[default]
@@ -9,23 +8,22 @@ pub(crate) enum There {
     Yes,
 }
 
-/// Changes of one direction.
+/// Counts of pending creations or deletions.
 #[derive(Clone, Copy, Debug, Default)]
 struct Changes {
-    /// Under way.
+    /// In flight.
     open: u32,
-    /// Their answer will not come; they may still be done.
+    /// No response will arrive, but they may still take effect.
     lost: u32,
 }
 
-/// What is known of one such thing.
+/// What is known about one object.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Known {
     pub(crate) there: There,
     makes: Changes,
     removes: Changes,
-    /// Changes to the contrary of each other were under way together: the answers say nothing about
-    /// their order.
+    /// A creation and a deletion were in flight together, so the responses do not show their order.
     is_contested: bool,
 }
 
@@ -48,7 +46,8 @@ impl Known {
         }
     }
 
-    /// A change was answered. It is so, unless a change to the contrary may have come after it.
+    /// A change was confirmed. It determines the state unless an opposite change may have followed
+    /// it.
     pub(crate) const fn on_answered(&mut self, makes: bool) {
         let changes = self.changes(makes);
         changes.open = changes.open.saturating_sub(1);
@@ -62,21 +61,21 @@ impl Known {
         self.is_contested &= self.makes.open + self.removes.open > 0;
     }
 
-    /// A change was refused: nothing was done.
+    /// A change was rejected and had no effect.
     pub(crate) const fn on_refused(&mut self, makes: bool) {
         let changes = self.changes(makes);
         changes.open = changes.open.saturating_sub(1);
         self.is_contested &= self.makes.open + self.removes.open > 0;
     }
 
-    /// Changes of this direction may still be done.
+    /// Whether a change in this direction may still take effect.
     pub(crate) const fn has_open(&self, makes: bool) -> bool {
         let changes = if makes { &self.makes } else { &self.removes };
         changes.open + changes.lost > 0
     }
 
-    /// Something else than a change has taken it away, or may have: so much is there at most,
-    /// unless a change may still make it.
+    /// Limits the state to `most` after an implicit deletion, unless a pending creation may
+    /// recreate the object.
     pub(crate) fn cap(&mut self, most: There) {
         let most = if self.has_open(true) {
             most.max(There::Maybe)
@@ -86,20 +85,20 @@ impl Known {
         self.there = self.there.min(most);
     }
 
-    /// Nothing is under way, and it was looked for.
+    /// Sets the state from an observation made with no change in flight.
     pub(crate) fn observe(&mut self, is_there: bool) {
         *self = Self::default();
         self.there = if is_there { There::Yes } else { There::No };
     }
 
-    /// The answer will not come. `may_come` says whether the change itself may still.
+    /// A change will get no response. `may_come` is whether it can still take effect.
     pub(crate) fn on_lost(&mut self, makes: bool, may_come: bool) {
         let changes = self.changes(makes);
         changes.open = changes.open.saturating_sub(1);
         changes.lost += u32::from(may_come);
     }
 
-    /// The broker has started again: nothing that was sent before is still on its way.
+    /// The broker restarted, so no earlier change is still in flight.
     pub(crate) const fn on_crash(&mut self, is_durable: bool) {
         self.makes.lost = 0;
         self.removes.lost = 0;

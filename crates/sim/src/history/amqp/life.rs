@@ -1,8 +1,9 @@
-//! Queues that go by themselves: with their connection, with their last consumer, or unused for a
-//! while. Knows when one is surely there, and when it is surely gone; what goes with it goes.
+//! Tracks when an ephemeral queue (exclusive, auto-delete or expiring) is known to exist or to be
+//! deleted, along with its bindings and messages.
 //!
-//! A connection may end before its client knows. So a queue that depends on one counts as surely
-//! there for its own client only, and what others hear of it is held against what that one hears.
+//! A connection may end before its client knows. A queue that depends on a connection is therefore
+//! known to exist only for that client, and other clients' observations are checked against that
+//! client's.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +13,10 @@ use super::{Amqp, AmqpQueue, Change, Outcome, There};
 use crate::failure::Check;
 use crate::invariants::amqp::lives;
 
-/// Time in which somebody begins to consume.
+/// Time allowed for a consumer to start.
 const A_WHILE_MS: u64 = 2_000;
 
-/// A request: whose it is, how many things had happened when it was sent, and when that was.
+/// The connection, logical tick and time at which a request was sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Asked {
     pub(crate) conn: u64,
@@ -26,44 +27,44 @@ pub(crate) struct Asked {
 /// A connection that declared an exclusive queue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Owner {
-    /// When it did so last.
+    /// The tick of its last declaration.
     pub(crate) asked: u64,
-    /// When it was answered last.
+    /// The tick of its last confirmed declaration.
     pub(crate) proven: Option<u64>,
 }
 
-/// A consumer.
+/// The ticks at which a consumer was requested and confirmed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Taker {
     pub(crate) asked: u64,
     pub(crate) started: Option<u64>,
 }
 
-/// See the module. Moments are counts of things that had happened.
+/// The lifetime of an ephemeral queue. Plain `u64` times are logical ticks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Life {
-    /// When a declaration was last sent or answered.
+    /// When a declaration was last sent or confirmed.
     pub(crate) made: u64,
-    /// When its removal was last sent or answered.
+    /// When a deletion was last sent or confirmed.
     pub(crate) removed: u64,
-    /// Connections that it may belong to.
+    /// Connections that may own the queue.
     pub(crate) owners: BTreeMap<u64, Owner>,
-    /// Consumers that it may have, by connection and tag.
+    /// Consumers that may exist, by connection and tag.
     pub(crate) takers: BTreeMap<(u64, String), Taker>,
-    /// When a client last heard that one of them has ended.
+    /// When a client last learned that a consumer had ended.
     pub(crate) taker_left: u64,
-    /// It does not expire before; `None` while nothing runs that could let it expire.
+    /// The earliest possible expiry; `None` while no expiry timer can be running.
     pub(crate) sure_until: Option<Millis>,
-    /// Since when it is surely there, if it is.
+    /// Since when the queue is known to exist, if it is.
     pub(crate) sure_since: u64,
-    /// When it last ceased to be a connection's, as far as clients know.
+    /// When the queue last lost its owner, as far as clients know.
     pub(crate) freed: u64,
-    /// Since when it is surely gone.
+    /// Since when the queue is known to be deleted.
     pub(crate) gone: Option<u64>,
 }
 
 impl AmqpQueue {
-    /// Nothing that was sent before can make it any more.
+    /// Whether no request sent so far can still create the queue.
     fn is_unmade_since(&self, asked: Asked) -> bool {
         let pending = |owner: &Owner| owner.proven.is_none_or(|proven| proven < owner.asked);
         self.life.made < asked.tick
@@ -71,13 +72,13 @@ impl AmqpQueue {
             && !self.life.owners.values().any(pending)
     }
 
-    /// It does not expire at once.
+    /// Whether the queue will not expire soon.
     pub(crate) fn stays_a_while(&self, now: Millis) -> bool {
         let until = self.life.sure_until;
         self.draw.expires_ms.is_none() || until > Some(now.after_ms(A_WHILE_MS))
     }
 
-    /// It was used after this.
+    /// Records that the queue was used at or after `at`.
     fn use_since(&mut self, at: Millis) {
         if let Some(ms) = self.draw.expires_ms {
             self.life.sure_until = self.life.sure_until.max(Some(at.after_ms(ms)));
@@ -86,7 +87,7 @@ impl AmqpQueue {
 }
 
 impl Amqp {
-    /// Something happens now.
+    /// Advances the logical clock.
     pub(crate) const fn tick(&mut self) -> u64 {
         self.ticks += 1;
         self.ticks
@@ -97,7 +98,7 @@ impl Amqp {
         queue.filter(|queue| queue.draw.has_life())
     }
 
-    /// Time has passed: queues that nobody may have used for so long may be gone.
+    /// Marks queues that may have expired by `now` as possibly deleted.
     pub(crate) fn on_time(&mut self, now: Millis) {
         self.now = now;
         let is_due = |it: &AmqpQueue| {
@@ -111,7 +112,7 @@ impl Amqp {
         }
     }
 
-    /// The broker has started: queues count from now on as unused.
+    /// Restarts the expiry timers after the broker has started.
     pub(crate) fn on_up(&mut self, now: Millis) {
         self.now = now;
         for queue in self.queues.values_mut() {
@@ -119,7 +120,7 @@ impl Amqp {
         }
     }
 
-    /// The process has ended: with it connections, consumers and whatever is not durable.
+    /// The process ended, and with it all connections, consumers and transient queues.
     pub(super) fn end_lives(&mut self) {
         let tick = self.tick();
         for queue in self.queues.values_mut().filter(|it| it.draw.has_life()) {
@@ -132,7 +133,7 @@ impl Amqp {
         }
     }
 
-    /// It is so much there at most; what depends on it as well.
+    /// Limits the known state of a queue and its dependents to `most`.
     fn cap(&mut self, name: &str, most: There) {
         let Some(queue) = self.queues.get_mut(name) else {
             return;
@@ -142,7 +143,7 @@ impl Amqp {
         self.follow(name, before);
     }
 
-    /// A queue was so much there before. Its bindings go with it, and what it held may.
+    /// Propagates a change of the queue's state from `before` to its bindings and messages.
     pub(super) fn follow(&mut self, name: &str, before: There) {
         let tick = self.tick();
         let Some(queue) = self.mortal(name) else {
@@ -170,7 +171,7 @@ impl Amqp {
         self.route_again();
     }
 
-    /// It was gone at some moment after this was asked, with all that it held by then.
+    /// Records that the queue and its messages were deleted at some time after `asked`.
     fn gone_since(&mut self, name: &str, asked: Asked) {
         let tick = self.tick();
         self.cap(name, There::No);
@@ -185,10 +186,10 @@ impl Amqp {
         self.bury(name, asked);
     }
 
-    /// Messages that were confirmed before this was asked went with their queue. Dead letters had
-    /// left it.
+    /// Marks the messages confirmed before `asked` as deleted with their queue, except dead
+    /// letters.
     fn bury(&mut self, name: &str, asked: Asked) {
-        // Not when it was asked: what others ask later may be done before.
+        // Not `asked.tick`: later requests of other clients may have run first.
         let went = self.ticks;
         for (tag, message) in self.sent.iter().enumerate() {
             let is_old = matches!(message.outcome, Outcome::Confirmed(at) if at < asked.at);
@@ -199,7 +200,7 @@ impl Amqp {
         }
     }
 
-    /// A change of such a queue, or of its bindings, was sent.
+    /// Records that a change to an ephemeral queue was sent.
     pub(super) fn note_sent(&mut self, change: &Change, asked: Asked) {
         let (Change::Queue(name) | Change::Delete(name)) = change else {
             return;
@@ -224,7 +225,7 @@ impl Amqp {
         }
     }
 
-    /// A change was answered.
+    /// Records that a change was confirmed.
     pub(super) fn note_changed(&mut self, change: &Change, asked: Asked) {
         match change {
             Change::Queue(name) => self.note_declared(name, asked),
@@ -250,8 +251,8 @@ impl Amqp {
         queue.life.made = tick;
         queue.use_since(asked.at);
         let is_over = queue.life.sure_until.is_some_and(|until| until <= now);
-        // Answers on different connections overtake each other: a consumer whose end was heard of
-        // while this was under way may have ended after it, and taken the queue along.
+        // Responses on different connections are unordered: a consumer that was seen to end during
+        // this request may have ended after it and auto-deleted the queue.
         let had_taker = !queue.life.takers.is_empty() || queue.life.taker_left > asked.tick;
         let may_go = queue.draw.auto_delete && had_taker;
         let mut is_new = false;
@@ -263,7 +264,7 @@ impl Amqp {
             self.cap(name, There::Maybe);
         }
         if is_new {
-            // Another connection's is gone, and whatever led there.
+            // A previous owner's queue is gone, along with its bindings.
             self.bury(name, asked);
             for (binding, known) in &mut self.bindings {
                 if !binding.to_exchange && binding.queue == name {
@@ -287,7 +288,7 @@ impl Amqp {
         }
     }
 
-    /// A queue without a name was made, and got this one.
+    /// Records a new server-named queue.
     pub(crate) fn on_named(&mut self, name: &str, queue: AmqpQueue, asked: Asked) -> Check {
         lives::named(self, name)?;
         self.queues.insert(name.to_owned(), queue);
@@ -298,8 +299,7 @@ impl Amqp {
         Ok(())
     }
 
-    /// A request that only a queue that is there can answer was answered, and keeps it from
-    /// expiring.
+    /// Records a successful request that proves that the queue exists and resets its expiry.
     pub(crate) fn on_used(&mut self, name: &str, asked: Asked) -> Check {
         if let Some(queue) = self.mortal(name) {
             queue.use_since(asked.at);
@@ -307,7 +307,7 @@ impl Amqp {
         self.on_seen(name, asked)
     }
 
-    /// .. and maybe does not.
+    /// Like `on_used`, for a request that may not reset the expiry.
     pub(crate) fn on_seen(&mut self, name: &str, asked: Asked) -> Check {
         match self.mortal(name) {
             Some(queue) => lives::used(name, queue, asked),
@@ -315,7 +315,8 @@ impl Amqp {
         }
     }
 
-    /// A request was refused, with this code, to a client that has a consumer there or not.
+    /// Records a request that was rejected with `code`. `has_consumer` is whether the client
+    /// consumes from the queue.
     pub(crate) fn on_refused(
         &mut self,
         name: &str,
@@ -346,7 +347,7 @@ impl Amqp {
         Ok(())
     }
 
-    /// A consumer is asked for.
+    /// Records that a consume request was sent.
     pub(crate) fn on_consume_sent(&mut self, name: &str, tag: &str, asked: Asked) {
         let Some(queue) = self.mortal(name) else {
             return;
@@ -364,7 +365,7 @@ impl Amqp {
         }
     }
 
-    /// .. and is there.
+    /// Records that a consumer was confirmed.
     pub(crate) fn on_consuming(&mut self, name: &str, tag: &str, asked: Asked) -> Check {
         let tick = self.tick();
         if let Some(queue) = self.mortal(name)
@@ -375,14 +376,14 @@ impl Amqp {
         self.on_used(name, asked)
     }
 
-    /// It is not, and never was.
+    /// Records that a consume request was rejected.
     pub(crate) fn on_not_consuming(&mut self, name: &str, tag: &str, conn: u64) {
         if let Some(queue) = self.mortal(name) {
             queue.life.takers.remove(&(conn, tag.to_owned()));
         }
     }
 
-    /// A consumer has ended as its client wished.
+    /// Records that a client cancelled its consumer.
     pub(crate) fn on_consumed(&mut self, name: &str, tag: &str, asked: Asked) {
         let tick = self.tick();
         let Some(queue) = self.mortal(name) else {
@@ -397,7 +398,7 @@ impl Amqp {
         }
     }
 
-    /// The broker has ended a consumer.
+    /// Records that the broker cancelled a consumer.
     pub(crate) fn on_consumer_ended(&mut self, name: &str, tag: &str, conn: u64) -> Check {
         let Some(queue) = self.mortal(name) else {
             return Ok(());
@@ -408,7 +409,7 @@ impl Amqp {
         }
     }
 
-    /// A connection was closed in good order: its own queues are gone.
+    /// Records a clean close, which deletes the connection's exclusive queues.
     pub(crate) fn on_goodbye(&mut self, asked: Asked) {
         let tick = self.tick();
         let queues = self.queues.iter_mut().filter(|(_, it)| it.draw.exclusive);
@@ -423,7 +424,7 @@ impl Amqp {
         }
     }
 
-    /// Nobody is connected, and these queues are there.
+    /// Records the queues that exist while no client is connected.
     pub(crate) fn on_found_at_rest(&mut self, found: &[String]) -> Check {
         lives::at_rest(self, found)?;
         let (tick, now) = (self.tick(), self.now);

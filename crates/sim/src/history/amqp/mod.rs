@@ -1,8 +1,8 @@
-//! What clients of the model of AMQP, which FireMQ shares, sent and saw, by whichever door.
+//! The history of what AMQP and FireMQ clients sent and received.
 //!
-//! A copy of a message belongs to the queue it was routed to; that queue's dead letters are its
-//! copies too. Where a message goes is told by the bindings that were there when it was sent, and
-//! by those that changed until it was confirmed.
+//! A copy of a message belongs to the queue it was routed to, even after it is dead-lettered.
+//! Routing is derived from the bindings at the time of the publish and from those that changed
+//! before its confirm.
 
 mod args;
 mod copies;
@@ -44,7 +44,7 @@ pub(crate) use topology::Change;
 pub(crate) struct AmqpQueue {
     pub(crate) draw: QueueDraw,
     pub(crate) known: Known,
-    /// Some message to it has a time to live of its own.
+    /// Some message routed to the queue has its own TTL.
     pub(crate) has_ttl: bool,
     pub(crate) life: Life,
 }
@@ -60,75 +60,75 @@ impl AmqpQueue {
     }
 }
 
-/// Everything known so far. Without queues there are no AMQP clients.
+/// The AMQP history of a run. A run without queues has no AMQP clients.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Amqp {
     pub(crate) queues: BTreeMap<String, AmqpQueue>,
     pub(crate) exchanges: BTreeMap<&'static str, Known>,
     pub(crate) bindings: BTreeMap<BindingDraw, Known>,
-    /// It has the exchanges and policies that only some of these runs have.
+    /// Whether the run has the additional exchanges and policies.
     pub(crate) has_more: bool,
-    /// Memory or disk may have no room.
+    /// Whether memory or the disk may be full.
     pub(crate) may_be_full: bool,
     pub(crate) sent: Vec<Published>,
     pub(crate) copies: BTreeMap<CopyId, Copy>,
     pub(crate) txs: Vec<Tx>,
-    /// The newest message that is surely on disk, of those confirmed since the last crash.
+    /// The newest message confirmed since the last crash that is known to be on disk.
     pub(crate) proven: Option<usize>,
     /// Crashes so far.
     pub(crate) epoch: u64,
-    /// No faults any more; every delivery counts as drained.
+    /// Faults have stopped, and every delivery is part of the final drain.
     pub(crate) is_draining: bool,
-    /// What came out of each queue while it was drained, in order.
+    /// The tags delivered from each queue during the drain, in order.
     pub(crate) drained: BTreeMap<String, Vec<usize>>,
     /// Channels that published so far.
     pub(crate) streams: u64,
-    /// Clients come by several doors.
+    /// Whether clients use several protocols.
     pub(crate) is_mixed: bool,
-    /// Some queues go by themselves.
+    /// Whether the run has ephemeral queues.
     pub(crate) has_lives: bool,
-    /// Queues whose names the broker gave, and that may be there without anybody knowing.
+    /// Server-named queues that may exist although no client learned their name.
     pub(crate) names_lost: u64,
-    /// Names that the broker was asked for.
+    /// Server-named queues requested so far.
     pub(crate) names_asked: u64,
-    /// Things that happened so far.
+    /// The logical clock.
     pub(crate) ticks: u64,
     pub(crate) now: Millis,
     pub(crate) counts: AmqpCounts,
 }
 
-/// Counters of a run's AMQP clients, to see that they did something.
+/// AMQP counters of a run, used to check that it exercised the broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AmqpCounts {
     /// Messages confirmed.
     pub confirmed: u64,
-    /// Messages not confirmed, in so many words.
+    /// Messages nacked.
     pub refused: u64,
-    /// Messages that came back as going nowhere.
+    /// Messages returned as unroutable.
     pub returned: u64,
-    /// Messages delivered, repetitions included.
+    /// Deliveries, including redeliveries.
     pub delivered: u64,
-    /// .. of them marked as delivered before.
+    /// Deliveries marked as redelivered.
     pub redelivered: u64,
-    /// .. of them from queues of dead letters, or back from there.
+    /// Deliveries of messages that were dead-lettered.
     pub dead_lettered: u64,
-    /// Acknowledgements that the broker has surely taken.
+    /// Acknowledgements that the broker is known to have processed.
     pub acked: u64,
-    /// Messages given back.
+    /// Messages requeued.
     pub requeued: u64,
-    /// Messages that came by another door than that by which they went in.
+    /// Messages delivered over a different protocol than they were published with.
     pub crossed: u64,
-    /// Times that FireMQ's publishers were asked to wait.
+    /// Times that FireMQ publishers were blocked.
     pub paused: u64,
     /// Messages of FireMQ's clients that were confirmed.
     pub confirmed_by_fire: u64,
-    /// Times that a queue that goes by itself was surely gone.
+    /// Times that an ephemeral queue was known to be deleted.
     pub vanished: u64,
-    /// Requests about an exclusive queue of another connection.
+    /// Requests for another connection's exclusive queue.
     pub locked: u64,
     /// Transactions committed.
     pub committed: u64,
-    /// Transactions whose commit was not answered.
+    /// Commits without a response.
     pub unknown_commits: u64,
 }
 
@@ -170,7 +170,7 @@ impl Amqp {
         }
     }
 
-    /// There are AMQP clients in this run.
+    /// Whether the run has AMQP clients.
     pub(crate) fn is_there(&self) -> bool {
         !self.queues.is_empty()
     }
@@ -185,7 +185,7 @@ impl Amqp {
         found.ok_or_else(|| was_published::never(tag))
     }
 
-    /// A message is sent now. Returns its tag.
+    /// Records a publish and returns its tag.
     pub(crate) fn on_publish(&mut self, message: Published) -> usize {
         let tag = self.sent.len();
         let (must, may) = self.routes(tag, &message);
@@ -204,7 +204,7 @@ impl Amqp {
         tag
     }
 
-    /// A publish came to its end.
+    /// Records the outcome of a publish.
     pub(crate) fn on_verdict(&mut self, tag: usize, outcome: Outcome) -> Check {
         let message = self
             .sent
@@ -234,7 +234,7 @@ impl Amqp {
         Ok(())
     }
 
-    /// A message came back: it went nowhere.
+    /// Records that a message was returned as unroutable.
     pub(crate) fn on_returned(&mut self, tag: usize) -> Check {
         let message = self
             .sent
@@ -245,7 +245,7 @@ impl Amqp {
         was_published::when_returned(tag, message)
     }
 
-    /// The broker's memory is gone.
+    /// Records a broker crash.
     pub(crate) fn on_crash(&mut self, death: host::Death) {
         self.epoch += 1;
         let proven = self.proven.take();
@@ -256,7 +256,7 @@ impl Amqp {
             copy.is_gone = false;
             copy.deaths = 0;
             if death == host::Death::PowerLoss {
-                // What was delivered before something was published that is on disk is so, too.
+                // A delivery is durable if a message published after it is.
                 copy.delivered.retain(|_, next| Some(*next) <= proven);
             }
         }
@@ -265,7 +265,7 @@ impl Amqp {
         }
     }
 
-    /// It was confirmed, and nothing known has taken it away.
+    /// Whether the message was confirmed and nothing known may have removed it.
     pub(crate) fn must_be_there(&self, tag: usize, queue: &str) -> Result<bool, Violation> {
         let message = self.published(tag)?;
         let facts = self.queue(queue)?;
@@ -281,24 +281,25 @@ impl Amqp {
             message.ttl_ms.is_some() && (!keeps_dead || facts.draw.dead != Some(Dead::Stay));
         let may_go = facts.draw.drops() || expires;
         let copy = self.copies.get(&(tag, queue.to_owned()));
-        // Whoever comes back too often dies, and maybe has nowhere to go.
+        // A message over its delivery limit is dead-lettered, and lost if the dead-letter queue is
+        // gone.
         let is_spent = |copy: &Copy| {
             let has_limit = facts.draw.delivery_limit.is_some() && facts.draw.dead_may_go;
-            // `delivered` forgets what a crash may have undone; it may as well have stayed.
+            // Not `delivered`, which omits deliveries that a crash may or may not have undone.
             has_limit && !copy.place.is_empty()
         };
         let is_gone = copy.is_some_and(|copy| copy.may_be_gone || is_spent(copy));
         Ok(message.must.contains(queue) && is_taken && is_kept && !may_go && !is_gone)
     }
 
-    /// Messages of this queue, or its dead letters, may leave when their time is over.
+    /// Whether messages may expire from this queue or its dead-letter queue.
     pub(crate) fn leaves_by_time(&self, queue: &str) -> bool {
         let family = [queue.to_owned(), format!("{queue}.dead")];
         let mut family = family.iter().filter_map(|name| self.queues.get(name));
         family.any(|it| it.has_ttl || it.draw.ttl_ms.is_some() || it.draw.expires_ms.is_some())
     }
 
-    /// When a confirmed message of this age has surely expired in a queue it never left.
+    /// The time by which a confirmed message must have expired if it never left `queue`.
     pub(crate) fn expires_by(&self, tag: usize, queue: &str) -> Option<Millis> {
         let message = self.sent.get(tag)?;
         let of_queue = self.queues.get(queue)?.draw.ttl_ms;

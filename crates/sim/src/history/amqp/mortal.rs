@@ -1,14 +1,14 @@
-//! The queues of some runs that go by themselves, drawn from the seed.
+//! Generates the ephemeral queues of a run.
 
 use super::{BindingDraw, Dead, QueueDraw, There};
 use crate::history::amqp::{Amqp, Known};
 use crate::random::Random;
 
-/// Names that the broker gives in one run.
+/// Maximum server-named queues per run.
 const NAMES_MAX: u64 = 8;
 
-/// Adds queues that go by themselves, some with a queue of dead letters that stays, and lets some
-/// queues of dead letters go by themselves.
+/// Adds ephemeral queues, some with a permanent dead-letter queue, and makes some dead-letter
+/// queues ephemeral.
 pub(super) fn draw(
     random: &mut Random,
     queues: &mut Vec<(String, QueueDraw)>,
@@ -55,7 +55,7 @@ fn expiry(random: &mut Random) -> u64 {
     }
 }
 
-/// Some dead letters find no queue any more.
+/// Makes some dead-letter queues ephemeral.
 fn lose_dead(random: &mut Random, queues: &mut [(String, QueueDraw)]) {
     let mortal: Vec<String> = queues
         .iter()
@@ -77,7 +77,7 @@ fn lose_dead(random: &mut Random, queues: &mut [(String, QueueDraw)]) {
     }
 }
 
-/// Exchanges and keys that lead to such queues.
+/// The exchanges and keys that ephemeral queues are bound with.
 const WAYS: [(&str, &str); 4] = [
     ("ex.fanout", ""),
     ("ex.topic", "a.#"),
@@ -97,7 +97,7 @@ fn way(exchange: &'static str, key: &'static str, queue: &str) -> BindingDraw {
 }
 
 impl Amqp {
-    /// A queue that the broker is to name: its connection's, or one that expires.
+    /// Generates a server-named queue that is exclusive or expiring.
     pub(crate) fn draw_unnamed(&mut self, random: &mut Random) -> Option<QueueDraw> {
         if self.names_asked >= NAMES_MAX {
             return None;
@@ -112,7 +112,7 @@ impl Amqp {
         })
     }
 
-    /// The bindings that its client may make.
+    /// Registers the bindings that clients may add to `queue`.
     pub(super) fn add_ways(&mut self, queue: &str) {
         for (exchange, key) in WAYS {
             let binding = way(exchange, key, queue);
@@ -120,7 +120,7 @@ impl Amqp {
         }
     }
 
-    /// Names of the queues that go by themselves, and whether each may be there for a connection.
+    /// The names of the ephemeral queues, and whether each may be accessible to `conn`.
     pub(crate) fn mortals(&self, conn: u64) -> Vec<(&String, bool)> {
         let mortal = self.queues.iter().filter(|(_, it)| it.draw.has_life());
         let mortal = mortal.map(|(name, it)| {
@@ -130,7 +130,8 @@ impl Amqp {
         mortal.collect()
     }
 
-    /// Bindings to queues that stay: those of others are made by who made their queue.
+    /// Whether the binding leads to an ephemeral queue. Only the clients of such queues add those
+    /// bindings.
     pub(crate) fn is_mortal(&self, binding: &BindingDraw) -> bool {
         let queue = self.queues.get(&binding.queue);
         !binding.to_exchange && queue.is_some_and(|it| it.draw.has_life())

@@ -1,8 +1,8 @@
-//! Where a message goes, by the plainest reading of the rules.
+//! A naive reference implementation of routing.
 
 use super::HeaderAsk;
 
-/// Whether a binding of an exchange of this kind takes this routing key.
+/// Whether a binding on an exchange of this kind matches the routing key.
 pub(crate) fn takes(kind: &str, pattern: &str, key: &str) -> bool {
     match kind {
         "direct" => pattern == key,
@@ -11,7 +11,7 @@ pub(crate) fn takes(kind: &str, pattern: &str, key: &str) -> bool {
     }
 }
 
-/// Whether a binding of a headers exchange takes these headers.
+/// Whether a headers binding matches these headers.
 pub(crate) fn takes_headers(asks: HeaderAsk, headers: &[(&'static str, &'static str)]) -> bool {
     let counts_x = asks.mode.ends_with("-with-x");
     let pairs = asks.pairs.iter();

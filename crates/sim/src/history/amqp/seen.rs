@@ -1,4 +1,4 @@
-//! Deliveries: what each proves.
+//! Checks deliveries and records what they prove.
 
 use tanda_engine::Millis;
 
@@ -10,7 +10,7 @@ use crate::invariants::amqp::{
 use super::{Amqp, Arrived, Outcome, origin_of};
 
 impl Amqp {
-    /// A message came to a client.
+    /// Checks and records a delivery.
     pub(crate) fn on_delivery(&mut self, now: Millis, message: &Arrived) -> Check {
         was_published::on_delivery(self, message)?;
         self.counts.delivered += 1;
@@ -58,14 +58,14 @@ impl Amqp {
         Ok(())
     }
 
-    /// It may have been taken back for want of an acknowledgement while it was on its way: it says
-    /// nothing about where the message is.
+    /// Whether the delivery may have timed out in flight, in which case it does not show where the
+    /// message is.
     fn may_be_late(&self, now: Millis, message: &Arrived) -> bool {
         let holder = message.holder.filter(|_| !self.is_draining);
         holder.is_some_and(|it| self.may_have_timed_out(now, &message.queue, it))
     }
 
-    /// What a transaction of unknown outcome has done.
+    /// Records what a delivery reveals about a transaction with an unknown outcome.
     fn note_tx(&mut self, message: &Arrived, acked_by: Option<usize>) {
         let Some(published) = self.sent.get(message.tag) else {
             return;
@@ -79,7 +79,7 @@ impl Amqp {
             tx.is_seen |= is_durable;
         }
         if let Some(tx) = acked_by.and_then(|tx| self.txs.get_mut(tx)) {
-            // An acknowledgement that comes too late is none.
+            // A late acknowledgement has no effect.
             tx.is_undone |= is_durable && !is_late && tx.outcome == Outcome::Unknown;
         }
     }

@@ -1,4 +1,4 @@
-//! What clients do with what they hold, and what is known of it.
+//! Records settlements and transactions.
 
 use tanda_engine::Millis;
 
@@ -16,13 +16,13 @@ pub(crate) enum Settlement {
 }
 
 impl Amqp {
-    /// A settlement was sent of what a client got as this.
+    /// Records a settlement. `held` is the connection and delivery tag.
     pub(crate) fn on_settle_sent(&mut self, id: &CopyId, held: (u64, u64), settlement: Settlement) {
         let queues = &self.queues;
         let Some(copy) = self.copies.get_mut(id) else {
             return;
         };
-        // It may have been taken away for want of an acknowledgement, and be with another one.
+        // The delivery may have timed out and gone to another consumer.
         let is_holder = |it: Holder| (it.conn, it.delivery_tag) == held;
         copy.holder = copy.holder.filter(|it| !is_holder(*it));
         match settlement {
@@ -37,15 +37,14 @@ impl Amqp {
         }
     }
 
-    /// Whoever holds a message of this queue may have lost it, as some acknowledgement did not come
-    /// in time.
+    /// Whether the holder may have lost the message to the queue's acknowledgement timeout.
     pub(crate) fn may_have_timed_out(&self, now: Millis, queue: &str, holder: Holder) -> bool {
         let queue = self.queues.get(queue);
         let timeout_ms = queue.and_then(|it| it.draw.ack_timeout_ms);
         timeout_ms.is_some_and(|ms| holder.since.after_ms(ms) <= now)
     }
 
-    /// A queue was purged: what it held, or its queue of dead letters, may be gone.
+    /// Records a purge, which may remove the messages of the queue or its dead-letter queue.
     pub(crate) fn on_purged(&mut self, queue: &str) {
         let origin = origin_of(queue);
         for (tag, message) in self.sent.iter().enumerate() {
@@ -56,7 +55,7 @@ impl Amqp {
         }
     }
 
-    /// It goes back to its queue: its channel or connection is over.
+    /// Records that a copy is requeued because its channel or connection closed.
     pub(crate) fn on_gone(&mut self, id: &CopyId, conn: u64) {
         if let Some(copy) = self.copies.get_mut(id)
             && copy.holder.is_some_and(|holder| holder.conn == conn)
@@ -65,7 +64,7 @@ impl Amqp {
         }
     }
 
-    /// Nothing will be heard of a publish.
+    /// Records that a publish will get no response.
     pub(crate) fn on_unknown(&mut self, tag: usize) {
         if let Some(message) = self.sent.get_mut(tag)
             && message.outcome == Outcome::Open
@@ -74,7 +73,7 @@ impl Amqp {
         }
     }
 
-    /// The channel of a transaction is gone.
+    /// Records that a transaction's channel closed.
     pub(crate) fn on_tx_gone(&mut self, number: usize, outcome: Outcome) {
         let Some(tx) = self.txs.get_mut(number) else {
             return;
@@ -88,7 +87,7 @@ impl Amqp {
         }
     }
 
-    /// The broker may end the channel of what is held, before its client knows.
+    /// Sets whether the broker may close the holder's channel before the client knows.
     pub(crate) fn on_unsure(&mut self, id: &CopyId, conn: u64, is_unsure: bool) {
         if let Some(copy) = self.copies.get_mut(id)
             && let Some(holder) = copy.holder.as_mut().filter(|it| it.conn == conn)
@@ -97,7 +96,7 @@ impl Amqp {
         }
     }
 
-    /// The broker has surely taken an acknowledgement that was sent in this epoch.
+    /// Records that the broker processed an acknowledgement sent in `epoch`.
     pub(crate) fn on_ack_taken(&mut self, id: &CopyId, epoch: u64) {
         if epoch != self.epoch || self.has_ack_timeout(id) {
             return;
@@ -108,19 +107,19 @@ impl Amqp {
         }
     }
 
-    /// Some queue takes back what is not acknowledged in time.
+    /// Whether any queue has an acknowledgement timeout.
     pub(crate) fn has_ack_timeouts(&self) -> bool {
         let mut queues = self.queues.values();
         queues.any(|it| it.draw.ack_timeout_ms.is_some())
     }
 
-    /// An acknowledgement of it may have come too late, from whomever.
+    /// Whether an acknowledgement of this copy may have been too late.
     pub(super) fn has_ack_timeout(&self, (_, queue): &CopyId) -> bool {
         let queue = self.queues.get(queue);
         queue.is_some_and(|it| it.draw.ack_timeout_ms.is_some())
     }
 
-    /// A transaction begins. Returns its number.
+    /// Begins a transaction and returns its number.
     pub(crate) fn on_tx_begun(&mut self) -> usize {
         self.txs.push(Tx {
             tags: Vec::new(),
@@ -132,14 +131,14 @@ impl Amqp {
         self.txs.len() - 1
     }
 
-    /// A message belongs to a transaction.
+    /// Adds a message to a transaction.
     pub(crate) fn on_tx_publish(&mut self, tx: usize, tag: usize) {
         if let Some(tx) = self.txs.get_mut(tx) {
             tx.tags.push(tag);
         }
     }
 
-    /// The commit of a transaction is sent, with these acknowledgements.
+    /// Records that a commit was sent, with its acknowledgements.
     pub(crate) fn on_commit_sent(&mut self, number: usize, conn: u64, acked: Vec<CopyId>) {
         for id in &acked {
             self.on_unsure(id, conn, true);
@@ -153,7 +152,7 @@ impl Amqp {
         }
     }
 
-    /// A transaction came to its end.
+    /// Records the outcome of a transaction.
     pub(crate) fn on_tx_ended(&mut self, number: usize, outcome: Outcome) -> Check {
         let Some(tx) = self.txs.get_mut(number) else {
             return Ok(());
@@ -181,7 +180,7 @@ impl Amqp {
         Ok(())
     }
 
-    /// A crash does not take it.
+    /// Whether the copy survives a crash.
     pub(crate) fn outlives(&self, (tag, queue): &CopyId) -> bool {
         let is_persistent = self.sent.get(*tag).is_some_and(|it| it.is_persistent);
         is_persistent && self.queues.get(queue).is_some_and(|it| it.draw.durable)

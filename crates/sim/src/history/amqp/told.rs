@@ -1,7 +1,6 @@
-//! What the properties of a message say, whichever protocol they stand in, and what of it another
-//! protocol can say.
+//! Protocol-neutral message properties, and how they convert between protocols.
 //!
-//! Source: `firemq.md`, "Interoperability with AMQP 0-9-1"; `broker-model`, "Across the doors".
+//! Source: `firemq.md`, "Interoperability with AMQP 0-9-1".
 
 use std::collections::BTreeMap;
 
@@ -9,19 +8,19 @@ use tanda_wire::amqp::{self, Properties, Table};
 use tanda_wire::firemq::{self, RawMap};
 use tanda_wire::mapping::FireMessage;
 
-/// The protocol by which a message came or went.
+/// The protocol of a publish or delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Door {
     Amqp,
     Fire,
 }
 
-/// A value in terms of no protocol.
+/// A protocol-neutral value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Plain {
     Nil,
     Bool(bool),
-    /// Whole numbers and moments in seconds.
+    /// Integers, and timestamps in seconds.
     Whole(i128),
     /// The bits of a 64 bit float.
     Real(u64),
@@ -31,19 +30,19 @@ pub(crate) enum Plain {
     Map(Vec<(String, Self)>),
 }
 
-/// See the module.
+/// The decoded properties and headers of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Told {
-    /// `None`: the protocol does not say it to consumers.
+    /// `None` if the protocol does not report it to consumers.
     pub(crate) is_persistent: Option<bool>,
-    /// By AMQP's names. What is empty or 0 is absent.
+    /// Keyed by AMQP name. Empty and zero values are omitted.
     pub(crate) props: BTreeMap<&'static str, Plain>,
     pub(crate) headers: Vec<(String, Plain)>,
 }
 
 impl Told {
-    /// Reads properties as they stand on the wire of a protocol; those of FireMQ are `props` and
-    /// `headers` behind each other, as [`FireMessage`] keeps them.
+    /// Decodes wire properties. For FireMQ these are `props` followed by `headers`, as in
+    /// [`FireMessage`].
     pub(crate) fn read(door: Door, raw: &[u8]) -> Option<Self> {
         match door {
             Door::Amqp => of_amqp(raw),
@@ -56,7 +55,7 @@ impl Told {
         found.next().map(|(_, value)| value)
     }
 
-    /// What a consumer of this protocol hears of it.
+    /// Converts to what a consumer of this protocol receives.
     pub(crate) fn at(mut self, door: Door, is_persistent: bool) -> Self {
         match door {
             Door::Amqp => {
@@ -70,7 +69,7 @@ impl Told {
         self
     }
 
-    /// Without what the broker adds or removes when a message came back, or died.
+    /// Strips the fields that the broker changes on redelivery or dead-lettering.
     pub(crate) fn without_history(mut self, has_died: bool) -> Self {
         let is_history = |name: &str| {
             name == "x-delivery-count"
@@ -89,7 +88,7 @@ impl Told {
 }
 
 impl Plain {
-    /// AMQP's whole numbers are signed: larger ones are texts there.
+    /// AMQP integers are signed, so larger values become strings.
     fn clip(&mut self) {
         match self {
             Self::Whole(value) if *value > i128::from(i64::MAX) => {

@@ -1,4 +1,4 @@
-//! Queues, exchanges and bindings: changes of them, and so where messages go.
+//! Tracks topology changes and derives where messages are routed.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use super::{
     kind_of, routes,
 };
 
-/// A change of the topology, or a declaration of what may be there already.
+/// A topology change, or a redeclaration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     Exchange(&'static str),
@@ -41,28 +41,29 @@ impl Amqp {
         self.route_again();
     }
 
-    /// A change was answered.
+    /// A change was confirmed.
     pub(crate) fn on_changed(&mut self, change: &Change, asked: Asked) {
         self.know(change, |known| known.on_answered(change.makes()));
         self.note_changed(change, asked);
         self.route_again();
     }
 
-    /// A change was refused.
+    /// A change was rejected.
     pub(crate) fn on_change_refused(&mut self, change: &Change) {
         self.know(change, |known| known.on_refused(change.makes()));
     }
 
-    /// The answer to a change that was sent in this epoch will not come.
+    /// A change sent in `epoch` will get no response.
     pub(crate) fn on_change_lost(&mut self, change: &Change, epoch: u64) {
-        // Who may have made an exclusive queue is known, and it goes with its connection.
+        // Possible owners of an exclusive queue are tracked separately, and the queue ends with its
+        // connection.
         let is_owned = |name: &String| self.queues.get(name).is_some_and(|it| it.draw.exclusive);
         let is_owned = matches!(change, Change::Queue(name) if is_owned(name));
         let may_come = epoch == self.epoch && !is_owned;
         self.know(change, |known| known.on_lost(change.makes(), may_come));
     }
 
-    /// Something is known of what a change is about; what depends on it follows.
+    /// Updates the known state of the changed object and its dependents.
     fn know(&mut self, change: &Change, change_known: impl FnOnce(&mut Known)) {
         let Some(known) = self.known(change) else {
             return;
@@ -74,7 +75,7 @@ impl Amqp {
         }
     }
 
-    /// The broker has started again.
+    /// Records a broker restart.
     pub(super) fn on_start(&mut self) {
         let Self {
             queues,
@@ -95,7 +96,7 @@ impl Amqp {
         }
     }
 
-    /// The next thing that is to be declared before anybody publishes.
+    /// The next object to declare before clients publish.
     pub(crate) fn missing(&self) -> Option<Change> {
         let is_missing = |known: &Known| known.there != There::Yes;
         let exchange = self.exchanges.iter().find(|(_, known)| is_missing(known));
@@ -117,7 +118,7 @@ impl Amqp {
         binding.map(|(binding, _)| Change::Bind(binding.clone()))
     }
 
-    /// Where a message goes for sure, and where it may go, as things are now.
+    /// Returns the queues that a message must reach and those it may reach.
     pub(super) fn routes(
         &self,
         tag: usize,
@@ -143,8 +144,8 @@ impl Amqp {
         (sure, maybe)
     }
 
-    /// The queues that a message comes to, if bindings count that are `least` there. An alternate
-    /// exchange is surely asked when none can take the message, and maybe when none surely does.
+    /// Returns the queues reached through bindings whose state is at least `least`. An alternate
+    /// exchange must be used if no binding can match, and may be used if none is certain to.
     fn reached(
         &self,
         first: &'static str,
@@ -198,7 +199,8 @@ impl Amqp {
         queues
     }
 
-    /// Something has changed: what is on its way may meet it as it was or as it is.
+    /// Reroutes in-flight messages after a change, because they may see either the old or the new
+    /// topology.
     pub(super) fn route_again(&mut self) {
         let open = self.sent.iter().enumerate().filter(|(_, message)| {
             use super::Outcome::{Open, Unknown};

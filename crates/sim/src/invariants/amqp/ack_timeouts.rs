@@ -1,9 +1,8 @@
-//! A consumer that does not acknowledge in time loses what it holds: at rest, nothing of a queue
-//! with such a time is held for longer.
+//! The acknowledgement timeout requeues a consumer's messages and cancels it, so an idle broker
+//! holds no such message for longer.
 //!
-//! Source: `broker-model`, in flight: "AMQP's acknowledgement timeout returns the messages and
-//! cancels that consumer"; RabbitMQ, "Delivery Acknowledgement Timeout". That nobody loses a
-//! message before its time is checked with `one_place`.
+//! Source: RabbitMQ, "Delivery Acknowledgement Timeout". `one_place` checks that no message is
+//! taken back early.
 
 use tanda_engine::Millis;
 
@@ -11,10 +10,10 @@ use crate::failure::{Check, ensure};
 
 pub(crate) const NAME: &str = "AMQP acknowledgements that do not come end";
 
-/// Consumers that can lose what they hold, one after another.
+/// Maximum consumers that can time out one after another.
 const CONSUMERS_MAX: u64 = 50;
 
-/// Nobody has settled anything since, and so many messages are still held.
+/// `held` messages are unacknowledged, and none was settled after `since`.
 pub(crate) fn at_rest(since: Millis, now: Millis, timeout_ms: u64, held: u64) -> Check {
     let until = since.after_ms(timeout_ms * CONSUMERS_MAX);
     ensure(held == 0 || now <= until, NAME, || {

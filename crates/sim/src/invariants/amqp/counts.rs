@@ -1,6 +1,6 @@
-//! Counters of AMQP's queues are exact, and a queue never holds more than its maximum.
+//! The counters of AMQP queues are exact, and a queue never exceeds its maximum length.
 //!
-//! Source: `broker-model`, limits; RabbitMQ, "Queue length limit", which counts ready messages.
+//! Source: RabbitMQ, "Queue length limit", which counts ready messages.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use crate::history::amqp::{Amqp, Overflow, origin_of};
 
 pub(crate) const NAME: &str = "counters of AMQP queues are exact";
 
-/// What the broker says of each queue, at rest and with nobody there: ready, and in flight.
+/// Checks each queue's ready and in-flight counts while no client is connected.
 pub(crate) fn before_drain(history: &Amqp, counted: &BTreeMap<String, (u64, u64)>) -> Check {
     for (queue, (ready, in_flight)) in counted {
         let draw = &history.queue(queue)?.draw;
         ensure(*in_flight == 0, NAME, || {
-            format!("{in_flight} messages of {queue:?} are held, and nobody is there")
+            format!("{in_flight} messages of {queue:?} are in flight, but no client is connected")
         })?;
         if let Some((most, Overflow::DropHead)) = draw.max_length {
             ensure(*ready <= most, NAME, || {
@@ -25,7 +25,7 @@ pub(crate) fn before_drain(history: &Amqp, counted: &BTreeMap<String, (u64, u64)
     Ok(())
 }
 
-/// What came out is what was counted, where nothing leaves by itself.
+/// The drain yields the counted messages, unless messages can expire.
 pub(crate) fn after_drain(history: &Amqp, counted: &BTreeMap<String, (u64, u64)>) -> Check {
     for (queue, (ready, _)) in counted {
         let drops = history.queue(queue)?.draw.max_bytes;
@@ -43,7 +43,7 @@ pub(crate) fn after_drain(history: &Amqp, counted: &BTreeMap<String, (u64, u64)>
         }
         let drained = history.drained.get(queue).map_or(0, Vec::len) as u64;
         ensure(drained == *ready, NAME, || {
-            format!("{queue:?} had {ready} messages, and {drained} came out")
+            format!("{queue:?} had {ready} messages, but {drained} were drained")
         })?;
     }
     Ok(())

@@ -1,7 +1,7 @@
-//! `x-death` tells of every death once, and of none that cannot have been.
+//! `x-death` records every dead-lettering once, with one entry per queue and reason, and none that
+//! is impossible. FireMQ's headers do the same.
 //!
-//! Source: RabbitMQ, "Dead letter exchanges"; `broker-model`, "`x-death`: newest first, one entry
-//! per queue and reason"; FireMQ's headers tell the same.
+//! Source: RabbitMQ, "Dead letter exchanges".
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ pub(crate) fn on_delivery(history: &Amqp, now: Millis, message: &Arrived) -> Che
             message.tag, message.queue, message.deaths
         )
     };
-    // It dies in one queue, then in the other, and so on.
+    // A message is dead-lettered alternately from the two queues.
     ensure(of_origin == of_dead + u64::from(is_dead), NAME, what)?;
     ensure(of_origin + of_dead == message.deaths(), NAME, what)?;
     let kinds: BTreeSet<_> = message
@@ -42,7 +42,7 @@ pub(crate) fn on_delivery(history: &Amqp, now: Millis, message: &Arrived) -> Che
     })
 }
 
-/// Something can have brought this death about.
+/// Checks that the entry has a possible cause.
 fn may_be(history: &Amqp, message: &Arrived, death: &Death) -> Check {
     let draw = &history.queue(&death.queue)?.draw;
     let sent = history.published(message.tag)?;
@@ -64,7 +64,7 @@ fn may_be(history: &Amqp, message: &Arrived, death: &Death) -> Check {
     };
     ensure(death.count <= most, NAME, || {
         format!(
-            "message {} has {death:?}, and {most} of these at most can have been",
+            "message {} has {death:?}, but at most {most} are possible",
             message.tag
         )
     })?;

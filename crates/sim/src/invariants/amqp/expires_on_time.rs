@@ -1,8 +1,7 @@
 //! A message is never delivered long after it has expired.
 //!
-//! Source: `broker-model`: "expired messages leave by index, wherever they are"; `docs/amqp.md`.
-//! While everything is at rest, a delivery is made and received at once: only those are judged. The
-//! deaths that `x-death` tells of are judged with that header.
+//! Source: `docs/amqp.md`. Only deliveries of the final drain are checked, because they are
+//! received without delay. Dead-lettered messages are checked through `x-death`.
 
 use tanda_engine::Millis;
 
@@ -11,7 +10,7 @@ use crate::history::amqp::{Amqp, Arrived};
 
 pub(crate) const NAME: &str = "expired messages are not delivered";
 
-/// A pass of the node has a budget, and the clock goes on between them.
+/// Tolerance: each pass of the node has a budget, and time advances between passes.
 const STEP_MS: u64 = 1_000;
 
 pub(crate) fn on_delivery(history: &Amqp, now: Millis, message: &Arrived) -> Check {

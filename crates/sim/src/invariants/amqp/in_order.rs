@@ -1,8 +1,7 @@
-//! Messages of one channel come out of a queue in the order in which they went in, also those that
-//! were given back, and also after a restart; with priorities, those of one priority do.
+//! A queue delivers the messages of one channel and priority in publish order, even after requeues
+//! and restarts.
 //!
-//! Source: AMQP 0-9-1, section 4.7; `broker-model`: "FIFO, or `x-max-priority`; a requeued message
-//! returns to its old place".
+//! Source: AMQP 0-9-1, section 4.7. A requeued message returns to its original position.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +10,12 @@ use crate::history::amqp::{Amqp, Dead};
 
 pub(crate) const NAME: &str = "AMQP queues keep their order";
 
-/// A message came while its queue was drained by one consumer, all of it ready before.
+/// Checks the order of the drain, in which one consumer receives messages that were all ready.
 pub(crate) fn when_drained(history: &Amqp) -> Check {
     for (queue, tags) in &history.drained {
         let draw = &history.queue(queue)?.draw;
         if queue.ends_with(".dead") || matches!(draw.dead, Some(Dead::Return(_))) {
-            // Who has died comes later, or comes again.
+            // Dead-lettering changes the order.
             continue;
         }
         let mut last: BTreeMap<(u64, u8), usize> = BTreeMap::new();

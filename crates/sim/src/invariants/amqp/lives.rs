@@ -1,10 +1,9 @@
-//! Queues live as long as they were declared to: an exclusive one as long as its connection, which
-//! alone may use it; one that is deleted with its last consumer until then, and not before its
-//! first; one that expires as long as somebody uses it. What they held goes with them, and bindings
-//! that lead to them.
+//! Ephemeral queues live as long as declared. An exclusive queue lasts as long as its connection,
+//! which alone may use it. An auto-delete queue lasts until it has had consumers and the last one
+//! ends. An expiring queue lasts while it is used. Their messages and bindings are deleted with
+//! them.
 //!
-//! Source: `broker-model`, life; AMQP 0-9-1, `queue.declare`; RabbitMQ, "Queue and Message TTL";
-//! `firemq.md`, topology.
+//! Source: AMQP 0-9-1, `queue.declare`; RabbitMQ, "Queue and Message TTL"; `firemq.md`, topology.
 
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Amqp, AmqpQueue, Arrived, Asked, Copy, Taker, There};
@@ -14,24 +13,24 @@ pub(crate) const NAME: &str = "AMQP queues live as long as declared";
 pub(crate) const NOT_FOUND: u16 = 404;
 pub(crate) const RESOURCE_LOCKED: u16 = 405;
 
-/// What the broker's own names begin with, and their length.
+/// The prefix and length of server-generated queue names.
 const GIVEN: (&str, usize) = ("amq.gen-", 30);
 
-/// A queue without a name got this one.
+/// Checks a server-generated name.
 pub(crate) fn named(history: &Amqp, name: &str) -> Check {
     let (prefix, len) = GIVEN;
     let is_given = name.starts_with(prefix) && name.len() == len;
     ensure(is_given && !history.queues.contains_key(name), NAME, || {
-        format!("a queue without a name got {name:?}")
+        format!("a server-named queue got the name {name:?}")
     })
 }
 
-/// Somebody could use it.
+/// Checks a successful use of the queue.
 pub(crate) fn used(name: &str, queue: &AmqpQueue, asked: Asked) -> Check {
     let life = &queue.life;
     let was_gone = life.gone.is_some_and(|gone| gone < asked.tick);
     ensure(!was_gone, NAME, || {
-        format!("{name:?} was gone, and was used at {asked:?}: {queue:?}")
+        format!("{name:?} was used at {asked:?} after its deletion: {queue:?}")
     })?;
     if !queue.draw.exclusive {
         return Ok(());
@@ -49,11 +48,11 @@ pub(crate) fn used(name: &str, queue: &AmqpQueue, asked: Asked) -> Check {
         is_later && proven.is_some_and(|proven| proven < asked.tick)
     });
     ensure(!is_lost, NAME, || {
-        format!("{name:?} has become another's, and was used at {asked:?}: {queue:?}")
+        format!("{name:?} was used at {asked:?}, although another connection owns it: {queue:?}")
     })
 }
 
-/// It was not there, or is another's.
+/// Checks a rejection because the queue is missing or locked.
 pub(crate) fn refused(
     name: &str,
     code: u16,
@@ -81,7 +80,7 @@ pub(crate) fn refused(
     })
 }
 
-/// The broker has ended a consumer: only a removal can.
+/// The broker may cancel a consumer only because its queue was deleted.
 pub(crate) fn ended(name: &str, queue: &AmqpQueue, taker: Taker) -> Check {
     let was_removed = queue.known.has_open(false) || queue.life.removed > taker.asked;
     ensure(was_removed, NAME, || {
@@ -89,7 +88,7 @@ pub(crate) fn ended(name: &str, queue: &AmqpQueue, taker: Taker) -> Check {
     })
 }
 
-/// A message came from the queue it had gone with, to a consumer who began later.
+/// A message deleted with its queue is not delivered to a later consumer.
 pub(crate) fn on_delivery(message: &Arrived, copy: &Copy) -> Check {
     let went = copy.went.filter(|went| *went < message.asked);
     ensure(
@@ -97,18 +96,18 @@ pub(crate) fn on_delivery(message: &Arrived, copy: &Copy) -> Check {
         NAME,
         || {
             format!(
-                "message {} came from {:?}, and had gone with it: {copy:?}",
+                "message {} came from {:?}, although it was deleted with that queue: {copy:?}",
                 message.tag, message.queue
             )
         },
     )
 }
 
-/// Nobody is connected any more, and these queues are there.
+/// Checks the queues that exist while no client is connected.
 pub(crate) fn at_rest(history: &Amqp, found: &[String]) -> Check {
     for (name, queue) in &history.queues {
         let (draw, life) = (&queue.draw, &queue.life);
-        // Who began after the newest declaration has ended after it.
+        // A consumer that started after the last declaration also ended after it.
         let mut takers = life.takers.values();
         let had_last = takers.any(|it| it.started > Some(life.made));
         let is_left = draw.auto_delete && had_last && !queue.known.has_open(true);
@@ -128,14 +127,14 @@ pub(crate) fn at_rest(history: &Amqp, found: &[String]) -> Check {
         })?;
     }
     let mut strangers = found.iter().filter(|it| !history.queues.contains_key(*it));
-    // Its name did not reach who asked for it; it expires.
+    // A server-named queue whose name never reached its client stays until it expires.
     let stranger = strangers.find(|it| history.names_lost == 0 || !it.starts_with(GIVEN.0));
     ensure(stranger.is_none(), NAME, || {
-        format!("nobody made {stranger:?}")
+        format!("{stranger:?} was never declared")
     })
 }
 
-/// Nobody has been connected for longer than any queue may be unused, and these are there.
+/// Checks the queues that remain after no client has been connected for longer than any expiry.
 pub(crate) fn at_the_end(history: &Amqp, found: &[String]) -> Check {
     let mut mortal = found.iter().filter(|name| {
         let queue = history.queues.get(*name);
@@ -146,6 +145,6 @@ pub(crate) fn at_the_end(history: &Amqp, found: &[String]) -> Check {
     });
     let outlived = mortal.next();
     ensure(outlived.is_none(), NAME, || {
-        format!("{outlived:?} is there, and nobody uses it")
+        format!("{outlived:?} still exists, although it is unused")
     })
 }

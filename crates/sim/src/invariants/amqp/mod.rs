@@ -1,5 +1,4 @@
-//! The promises to clients of the model of AMQP, by AMQP's door or FireMQ's, one file each, with
-//! their source.
+//! The invariants for AMQP and FireMQ clients, one per file.
 
 pub(crate) mod ack_timeouts;
 pub(crate) mod all_or_nothing;

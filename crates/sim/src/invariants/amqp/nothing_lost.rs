@@ -1,15 +1,14 @@
-//! A persistent message that was confirmed, or whose transaction was committed, is in every durable
-//! queue it was routed to, or among the dead letters of that queue, until somebody acknowledges it.
+//! A persistent message that was confirmed or committed stays in every durable queue it was routed
+//! to, or in that queue's dead-letter queue, until it is acknowledged.
 //!
-//! Source: `broker-model`, publisher confirms: "the message is in every queue it was routed to, and
-//! on disk when it is persistent and the queue durable. Never before." `firemq.md`, `confirm`.
+//! A confirm is sent only once such a message is on disk. Source: `firemq.md`, `confirm`.
 
 use crate::failure::{Check, ensure};
 use crate::history::amqp::Amqp;
 
 pub(crate) const NAME: &str = "nothing that AMQP confirmed is lost";
 
-/// Everything that was there has come out.
+/// Checks after the drain.
 pub(crate) fn when_drained(history: &Amqp) -> Check {
     for (tag, sent) in history.sent.iter().enumerate() {
         for queue in &sent.must {

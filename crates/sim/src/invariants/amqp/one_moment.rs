@@ -1,8 +1,7 @@
-//! What a copy of the disk holds of AMQP's queues is what was confirmed at one moment: at a crash,
-//! or between the request for a backup and when it could be read.
+//! The AMQP queues on a copy of the disk hold what was confirmed at one point in time: the crash,
+//! or a time between a backup's request and its readiness.
 //!
-//! Source: `broker-model`, publisher confirms and life; `docs/recovery.md`, backups: "everything
-//! that was confirmed when it was asked for, and whatever came until its snapshot began".
+//! Source: `docs/recovery.md`, backups.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +13,8 @@ use super::topology;
 
 pub(crate) const NAME: &str = "a copy of AMQP queues is one moment";
 
-/// What was there at `asked` and is there now is in the copy; what is in it may be there.
+/// The copy must hold every message that existed both at `asked` and `now`, and only messages that
+/// may have existed.
 pub(crate) fn when_opened(asked: &Amqp, now: &Amqp, emptied: &Emptied) -> Check {
     topology::when_restored(asked, now, &emptied.found)?;
     let mut taken: BTreeSet<CopyId> = BTreeSet::new();
@@ -22,12 +22,12 @@ pub(crate) fn when_opened(asked: &Amqp, now: &Amqp, emptied: &Emptied) -> Check 
         for message in messages {
             let tag = tag_of(&message.body).ok_or_else(|| Violation {
                 invariant: NAME,
-                what: format!("{queue:?} held a message that nobody published"),
+                what: format!("{queue:?} held a message that was never published"),
             })?;
             let id = (tag, origin_of(queue).to_owned());
             may_be_there(asked, now, &id, &message.body)?;
             ensure(!taken.contains(&id), NAME, || {
-                format!("message {tag} was in {queue:?}, and somewhere else too")
+                format!("message {tag} was in {queue:?} and in another queue")
             })?;
             taken.insert(id);
         }
@@ -60,7 +60,7 @@ fn may_be_there(asked: &Amqp, now: &Amqp, id: &CopyId, body: &[u8]) -> Check {
     })?;
     let is_nowhere = sent.is_returned || sent.outcome == Outcome::RolledBack;
     ensure(sent.may.contains(queue) && !is_nowhere, NAME, || {
-        format!("message {tag} was in {queue:?}, where it never went: {sent:?}")
+        format!("message {tag} was in {queue:?}, to which it was never routed: {sent:?}")
     })?;
     ensure(now.outlives(id), NAME, || {
         format!("message {tag} in {queue:?} is transient, and was on disk")

@@ -1,7 +1,5 @@
-//! A message is with one consumer at a time.
-//!
-//! Source: `broker-model`, in flight: "until settled or the channel or connection closes"; a single
-//! active consumer hands over "only when the old holder's messages are settled or requeued".
+//! A message is held by one consumer at a time, until it is settled or the channel closes. A single
+//! active consumer is replaced only after its messages are settled or requeued.
 
 use tanda_engine::Millis;
 
@@ -29,7 +27,7 @@ pub(crate) fn on_delivery(history: &Amqp, now: Millis, message: &Arrived, copy: 
     for ((tag, queue), other) in &history.copies {
         let holder = other.holder.filter(|holder| is_sure(other, holder));
         let is_other = holder.is_some_and(|holder| Some(holder.conn) != conn);
-        // Dead letters are in another queue, and held by whom they please.
+        // Dead letters are in another queue, which any consumer may use.
         let may_be_here = queue == origin_of(&message.queue) && !facts_of_dead(history, queue);
         ensure(!(is_other && may_be_here && conn.is_some()), NAME, || {
             format!(
@@ -42,7 +40,7 @@ pub(crate) fn on_delivery(history: &Amqp, now: Millis, message: &Arrived, copy: 
     Ok(())
 }
 
-/// Copies of this queue may be held from its queue of dead letters.
+/// Whether copies of this queue may be held through its dead-letter queue.
 fn facts_of_dead(history: &Amqp, queue: &str) -> bool {
     let queue = history.queues.get(queue);
     queue.is_some_and(|it| it.draw.dead_key.is_some())

@@ -1,10 +1,8 @@
-//! `redelivered` is set on whatever was delivered from this queue before, as long as the process
-//! lives and after it was killed, and after a power loss where a confirm of later shows that the
-//! delivery was on disk.
+//! `redelivered` is set on every message that this queue delivered before, even after a kill. After
+//! a power loss it is required only if a later confirm proves that the delivery was on disk,
+//! because deliveries are not synced.
 //!
-//! Source: `firemq.md`, `deliver`; `broker-model`, durability: leases are "fast", "what was
-//! delivered is remembered in unsynced ranges, so `redelivered` is right after all but a power
-//! loss".
+//! Source: `firemq.md`, `deliver`.
 
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Arrived, Copy};
@@ -14,12 +12,12 @@ pub(crate) const NAME: &str = "redelivered is never missing";
 pub(crate) fn on_delivery(message: &Arrived, copy: &Copy) -> Check {
     let visit = (message.queue.clone(), message.deaths());
     let was_here = copy.delivered.contains_key(&visit);
-    // Its channel may have been closed after this had left, and the message given to another, whose
-    // delivery came sooner.
+    // The channel may have closed after this delivery was sent, and the redelivery to another
+    // consumer may have arrived first.
     let is_late = message.holder.is_some_and(|holder| holder.is_unsure);
     ensure(!was_here || message.is_redelivered || is_late, NAME, || {
         format!(
-            "message {} came from {:?} before, and now as if it were new",
+            "message {} from {:?} was delivered before, but is not marked as redelivered",
             message.tag, message.queue
         )
     })

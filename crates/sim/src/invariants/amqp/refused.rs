@@ -1,9 +1,8 @@
-//! A message that was refused is nowhere; a queue with `reject-publish-dlx` has dead-lettered it,
-//! once.
+//! A nacked message is in no queue, except that a `reject-publish-dlx` queue dead-letters it once.
 //!
-//! Source: RabbitMQ, "Queue length limit", overflow behaviour; `amqp-pitfalls`: "reject-publish
-//! overflow: basic.nack; if routed to several queues one refusal nacks the message although others
-//! got it". So only messages with one place to go are judged.
+//! Source: RabbitMQ, "Queue length limit", overflow behaviour. A message routed to several queues
+//! is nacked if one rejects it, even though the others keep it, so only messages with one target
+//! are checked.
 
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Amqp, Arrived, Dead, Outcome, Overflow, Published};
@@ -25,9 +24,9 @@ pub(crate) fn on_delivery(history: &Amqp, message: &Arrived) -> Check {
     })
 }
 
-/// Everything that was there has come out.
+/// Checks after the drain.
 pub(crate) fn when_drained(history: &Amqp) -> Check {
-    // Without room there is no place for dead letters either.
+    // A full broker cannot store dead letters either.
     if history.may_be_full {
         return Ok(());
     }

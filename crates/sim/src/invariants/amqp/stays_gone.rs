@@ -1,8 +1,5 @@
-//! What was acknowledged does not come back: not while the process lives, once the broker has
-//! surely taken the acknowledgement; never, once a transaction with it was committed.
-//!
-//! Source: `broker-model`, durability of acks: "fast", so a crash may undo one; transactions,
-//! "all or nothing also after a crash".
+//! An acknowledged message is not redelivered. A plain ack holds until the process ends, because it
+//! is not synced and a crash may undo it. An ack in a committed transaction holds forever.
 
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Arrived, Copy};

@@ -1,7 +1,6 @@
-//! Durable exchanges, queues and bindings are there after a restart as they were declared;
-//! transient queues are gone.
+//! Durable exchanges, queues and bindings survive a restart unchanged, and transient queues do not.
 //!
-//! Source: `broker-model`, life; AMQP 0-9-1, `queue.declare.durable`, `exclusive`.
+//! Source: AMQP 0-9-1, `queue.declare.durable`, `exclusive`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +12,7 @@ use crate::history::amqp::{Amqp, BindingDraw, There, args_of_exchange};
 
 pub(crate) const NAME: &str = "AMQP topology outlives a restart";
 
-/// A copy of the disk has what was there both before it was made and after.
+/// A copy of the disk has every object that existed both before and after it was taken.
 pub(crate) fn when_restored(before: &Amqp, after: &Amqp, found: &Found) -> Check {
     let check = |what: &str, there: [There; 2], is_found: bool| {
         let is_right = match there {
@@ -66,10 +65,10 @@ pub(crate) fn when_restored(before: &Amqp, after: &Amqp, found: &Found) -> Check
     Ok(())
 }
 
-/// What a broker that has just started has.
+/// The topology of a broker that has just started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
-    /// Names of queues, with what they were declared with: durable, arguments.
+    /// The name, durability and arguments of each queue.
     pub(crate) queues: Vec<(String, bool, Vec<u8>)>,
     pub(crate) exchanges: Vec<ExchangeInfo>,
     pub(crate) bindings: Vec<BindingInfo>,
@@ -126,11 +125,11 @@ pub(crate) fn when_started(history: &Amqp, found: &Found) -> Check {
     let mut strangers = found.queues.iter();
     let stranger = strangers.find(|(name, ..)| !known.contains(name.as_str()));
     ensure(stranger.is_none(), NAME, || {
-        format!("{stranger:?} was transient, or never there")
+        format!("{stranger:?} was transient or never declared")
     })
 }
 
-/// Arguments by name: the doors write one number in different types.
+/// Normalizes arguments, because the protocols encode the same number with different types.
 fn plain(args: &[u8]) -> BTreeMap<String, String> {
     let entries = Table::new(args).unwrap_or_default().iter().flatten();
     let entries = entries.map(|entry| {

@@ -1,5 +1,5 @@
-//! The broker speaks AMQP and FireMQ: frames parse, answers belong to requests, each confirm comes
-//! once, and channels and connections end for reasons that a correct client may meet.
+//! The broker follows AMQP and FireMQ: frames parse, responses match requests, each confirm arrives
+//! once, and channels and connections close only for reasons that a correct client may meet.
 //!
 //! Source: the AMQP 0-9-1 specification, `amqp0-9-1.pdf`; `docs/amqp.md`, "Errors"; `firemq.md`,
 //! "Replies" and "Publishing".
@@ -15,7 +15,7 @@ pub(crate) fn of(what: String) -> Violation {
     }
 }
 
-/// The broker has ended a channel or connection.
+/// Checks the reason for which the broker closed a channel or connection.
 pub(crate) fn on_close(code: u16, text: &str) -> Check {
     let is_allowed = match code {
         // The log has failed, or memory or disk are full.

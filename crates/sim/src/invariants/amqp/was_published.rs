@@ -1,10 +1,9 @@
-//! What is delivered was published, unchanged, and routed to the queue it came from.
+//! A delivered message was published, is unchanged and was routed to its queue, one copy per queue.
 //!
-//! Source: `broker-model`: "one copy per queue"; `docs/amqp.md`, exchanges. A message that came
-//! back as unroutable is nowhere, and one whose transaction was rolled back neither; what is
-//! transient does not outlive the broker's process. By another door than the one it went in by, a
-//! message says the same as far as that door can say it: `firemq.md`, "Interoperability with AMQP
-//! 0-9-1".
+//! A returned or rolled-back message is in no queue, and a transient one does not survive a
+//! restart. Across protocols a message keeps everything that the other protocol can express.
+//!
+//! Source: `docs/amqp.md`, exchanges; `firemq.md`, "Interoperability with AMQP 0-9-1".
 
 use crate::failure::{Check, Violation, ensure};
 use crate::history::amqp::{Amqp, Arrived, Outcome, Published, Told, origin_of};
@@ -18,7 +17,6 @@ pub(crate) fn never(tag: usize) -> Violation {
     }
 }
 
-/// A message came to a client.
 pub(crate) fn on_delivery(history: &Amqp, message: &Arrived) -> Check {
     let tag = message.tag;
     let sent = history.published(tag)?;
@@ -49,7 +47,8 @@ pub(crate) fn on_delivery(history: &Amqp, message: &Arrived) -> Check {
     is_same(message, sent)
 }
 
-/// It never died: nothing about it has changed; else it goes on under the name of its queue.
+/// Checks the exchange, routing key and properties. A dead-lettered message has its queue's name as
+/// routing key.
 fn is_same(message: &Arrived, sent: &Published) -> Check {
     let tag = message.tag;
     let (exchange, key) = if message.deaths.is_empty() {
@@ -64,7 +63,7 @@ fn is_same(message: &Arrived, sent: &Published) -> Check {
             message.exchange, message.key
         )
     })?;
-    // Who has come back says so in a header, `x-delivery-count`.
+    // A redelivery adds the `x-delivery-count` header.
     let may_differ = !message.deaths.is_empty() || message.is_redelivered;
     if message.door == sent.door && !may_differ {
         return ensure(message.properties == sent.properties, NAME, || {
@@ -81,29 +80,29 @@ fn is_same(message: &Arrived, sent: &Published) -> Check {
     });
     ensure(told == expected, NAME, || {
         format!(
-            "message {tag} went in by {:?} and came by {:?}, and says {told:?} instead of \
-             {expected:?}",
+            "message {tag} was published over {:?} and delivered over {:?} with {told:?} \
+             instead of {expected:?}",
             sent.door, message.door
         )
     })
 }
 
-/// Mandatory messages are confirmed when they went somewhere, or came back before.
+/// A mandatory message is confirmed only if it was routed or already returned.
 pub(crate) fn when_confirmed(tag: usize, message: &Published) -> Check {
     let is_told = !message.is_mandatory || message.is_returned || !message.may.is_empty();
     ensure(is_told, NAME, || {
-        format!("message {tag} went nowhere, is mandatory, and did not come back")
+        format!("message {tag} is mandatory and unroutable, but was not returned")
     })
 }
 
-/// It came back: no binding leads anywhere.
+/// A returned message is mandatory and unroutable.
 pub(crate) fn when_returned(tag: usize, message: &Published) -> Check {
     ensure(
         message.is_mandatory && message.must.is_empty(),
         NAME,
         || {
             format!(
-                "message {tag} came back, although it goes to {:?}",
+                "message {tag} was returned, although it routes to {:?}",
                 message.must
             )
         },

@@ -1,4 +1,4 @@
-//! Types of arguments, each with the one place where it is read and limited.
+//! Argument types, with their parsing and limits.
 
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
@@ -17,7 +17,7 @@ pub const MEMBER_BYTES_MAX: usize = 65_535;
 /// Most items of an array of arguments.
 pub const ITEMS_MAX: usize = 100_000;
 
-/// Limits that the configuration sets.
+/// Configurable argument limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ArgumentLimits {
     /// Longest wait, in milliseconds.
@@ -32,18 +32,17 @@ impl Default for ArgumentLimits {
     }
 }
 
-/// A type of arguments.
+/// A type that can be parsed from a command argument.
 pub(super) trait Argument<'a>: Sized {
-    /// As the table names it.
+    /// The type shown in the command table.
     const TYPE: ValueType;
-    /// What of that type is allowed; empty = all of it.
+    /// A description of the allowed values; empty if unrestricted.
     const LIMITS: &'static str = "";
 
-    /// Reads one.
     fn read(value: Json<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError>;
 }
 
-/// A value of another type than `T`.
+/// The error for a value that is not a `T`.
 fn mistyped<'a, T: Argument<'a>>(value: Json<'a>) -> RequestError {
     let found = value.kind();
     let text = value.text();
@@ -91,7 +90,7 @@ impl<'a> Argument<'a> for Name<'a> {
     }
 }
 
-/// The name of a queue, which may be one of dead letters: `.dlq` may follow a [`Name`].
+/// A queue name: a [`Name`], optionally followed by `.dlq`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueName<'a>(pub Cow<'a, str>);
 
@@ -104,7 +103,7 @@ impl<'a> Argument<'a> for QueueName<'a> {
     }
 }
 
-/// A text of so many bytes, as `T` allows.
+/// Parses a string whose byte length must be in `bytes`.
 fn text_within<'a, T: Argument<'a>>(
     value: Json<'a>,
     bytes: RangeInclusive<usize>,
@@ -156,7 +155,7 @@ impl<'a> Argument<'a> for u64 {
     }
 }
 
-/// A number that a double holds exactly as it is written, if it is an integer.
+/// A score. An integer must be exactly representable as a double.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Score(pub f64);
 
@@ -166,7 +165,7 @@ impl<'a> Argument<'a> for Score {
 
     fn read(value: Json<'a>, _limits: &ArgumentLimits) -> Result<Self, RequestError> {
         let double = value.as_number().and_then(|number| number.double());
-        // There is one zero.
+        // Adding 0.0 normalizes -0.0.
         double
             .map(|it| Self(it + 0.0))
             .ok_or_else(|| mistyped::<Self>(value))
@@ -179,13 +178,13 @@ pub struct Bounded<const MIN: u64, const MAX: u64>(pub u64);
 
 /// A time to live, above zero, in milliseconds.
 pub type TtlMs = Bounded<1, { u64::MAX }>;
-/// How many to take at once.
+/// The maximum number of messages to return.
 pub type Max = Bounded<1, 1_000>;
-/// How many keys a scan looks for.
+/// The maximum number of keys a scan returns.
 pub type ScanLimit = Bounded<1, 10_000>;
-/// A weight among fairness keys.
+/// The weight of a fairness key.
 pub type Weight = Bounded<1, { u32::MAX as u64 }>;
-/// A number of 32 bits.
+/// An unsigned 32-bit integer.
 pub type U32 = Bounded<0, { u32::MAX as u64 }>;
 
 impl<'a, const MIN: u64, const MAX: u64> Argument<'a> for Bounded<MIN, MAX> {
@@ -196,7 +195,7 @@ impl<'a, const MIN: u64, const MAX: u64> Argument<'a> for Bounded<MIN, MAX> {
         (1, 10_000) => "1 to 10000",
         (0, 0xffff_ffff) => "at most 4294967295",
         (1, 0xffff_ffff) => "1 to 4294967295",
-        _ => panic!("say here what is allowed"),
+        _ => panic!("add a description of these bounds"),
     };
 
     fn read(value: Json<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError> {
@@ -238,9 +237,9 @@ impl<'a> Argument<'a> for Payload<'a> {
     }
 }
 
-/// Types of which there are arrays.
+/// A type that can be an array element.
 pub(super) trait Item<'a>: Argument<'a> {
-    /// Of an array of them.
+    /// The type of the array.
     const ARRAY: ValueType;
 }
 
@@ -283,7 +282,7 @@ impl<'a, T: Item<'a>> Argument<'a> for Vec<T> {
     }
 }
 
-/// Texts that stand for a choice: variant, its text.
+/// Defines enums that are parsed from fixed strings.
 macro_rules! choices {
     ($($(#[$meta:meta])* $Name:ident { $($(#[$vmeta:meta])* $variant:ident = $text:literal,)* }
         $limits:literal)*) => {$(
@@ -294,10 +293,10 @@ macro_rules! choices {
         }
 
         impl $Name {
-            /// All of them.
+            /// All variants.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)*];
 
-            /// Its text.
+            /// The string used on the wire.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -327,32 +326,32 @@ choices! {
     Side {
         /// Before the first item.
         Front = "front",
-        /// Behind the last item.
+        /// After the last item.
         Back = "back",
     } "\"front\" or \"back\""
 
     /// How long a failed message waits before its next attempt.
     Backoff {
-        /// Not at all.
+        /// No delay.
         None = "none",
-        /// The same time each time.
+        /// A constant delay.
         Fixed = "fixed",
-        /// Twice as long each time.
+        /// A delay that doubles with each attempt.
         Exponential = "exponential",
     } "\"none\", \"fixed\" or \"exponential\""
 
-    /// What a restart remembers of deliveries.
+    /// Whether leases survive a restart.
     DeliveryDurability {
-        /// All of them.
+        /// Every lease is synced before delivery.
         Committed = "committed",
-        /// What was synced by chance.
+        /// Only leases that happen to be synced survive.
         Fast = "fast",
     } "\"committed\" or \"fast\""
 }
 
 /// Arguments that hold names of keys or queues.
 pub(super) trait Names {
-    /// Tells each of them.
+    /// Calls `visit` with each name.
     fn tell(&self, told: &mut dyn FnMut(&str));
 }
 

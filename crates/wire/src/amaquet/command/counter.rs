@@ -1,19 +1,20 @@
-//! `counter.*`: numbers that are added to.
+//! `counter.*`: integer counters.
 
 use super::argument::{Key, TtlMs};
 use super::table::commands;
 
 commands! {
-    /// Adds to a counter; one that is not there begins at 0.
+    /// Adds to a counter. A missing counter starts at 0.
     CounterAdd<'a> = "counter.add", Write(key) {
         /// The key.
         must key: Key<'a>,
-        /// How much (default 1). A sum beyond 64 bits: CONFLICT, and nothing changes.
+        /// The increment (default 1). On 64-bit overflow the command fails with CONFLICT and
+        /// changes nothing.
         or by: i64 = 1,
-        /// How long it lives if this makes the key, in milliseconds.
+        /// The TTL in milliseconds, if this creates the key.
         may ttl_ms: TtlMs,
     } -> {
-        /// The sum.
+        /// The new value.
         value: I64,
     }
 
@@ -22,7 +23,7 @@ commands! {
         /// The key.
         must key: Key<'a>,
     } -> {
-        /// Its value.
+        /// The value.
         value: I64,
     }
 
@@ -30,12 +31,12 @@ commands! {
     CounterSet<'a> = "counter.set", Write(key) {
         /// The key.
         must key: Key<'a>,
-        /// Its value.
+        /// The new value.
         must value: i64,
-        /// How long it lives if this makes the key, in milliseconds.
+        /// The TTL in milliseconds, if this creates the key.
         may ttl_ms: TtlMs,
     } -> {
-        /// Its value.
+        /// The new value.
         value: I64,
     }
 }

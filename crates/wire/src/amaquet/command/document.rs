@@ -1,4 +1,4 @@
-//! The table for readers: `server.commands`, and the page of the documentation.
+//! Renders the command table as the `server.commands` result and as the documentation page.
 
 use core::fmt::Write as _;
 
@@ -39,7 +39,7 @@ fn write_command(out: &mut Writer<'_>, spec: &Spec) {
     out.key("permission").str(spec.permission.letter());
 }
 
-/// What an argument means and what is allowed of it.
+/// An argument's summary followed by its limits.
 fn described(argument: &ArgumentSpec) -> String {
     if argument.limits.is_empty() {
         argument.summary.to_owned()
@@ -78,7 +78,7 @@ space and digits included. Integers have 64 bits: one that does not fit is BAD_R
 within a payload, and never rounded. A request may be 120 arrays and objects deep.
 ";
 
-/// The page of the documentation.
+/// Renders the documentation page.
 #[must_use]
 pub fn document() -> String {
     let mut page = String::from(HEAD);
@@ -90,7 +90,7 @@ pub fn document() -> String {
         }
         add_command(&mut page, spec);
     }
-    page.push_str("\n## Messages\n\nEach of the messages of `queue.push` is an object:\n\n");
+    page.push_str("\n## Messages\n\nEach message of `queue.push` is an object:\n\n");
     add_arguments(&mut page, MESSAGE);
     page.push_str(TAIL);
     page
@@ -98,7 +98,7 @@ pub fn document() -> String {
 
 fn add(page: &mut String, text: core::fmt::Arguments<'_>) {
     let written = page.write_fmt(text);
-    debug_assert!(written.is_ok(), "a string takes everything");
+    debug_assert!(written.is_ok(), "writing to a String cannot fail");
 }
 
 fn add_command(page: &mut String, spec: &Spec) {
@@ -108,7 +108,7 @@ fn add_command(page: &mut String, spec: &Spec) {
     );
     let on = match (spec.permission, spec.on) {
         (Permission::Nothing, _) => String::new(),
-        (Permission::Read, []) => "; shows what the caller may read".to_owned(),
+        (Permission::Read, []) => "; returns only keys the caller may read".to_owned(),
         (Permission::Write | Permission::Admin, []) => " on `*`".to_owned(),
         (Permission::Read | Permission::Write | Permission::Admin, on) => {
             let on: Vec<String> = on.iter().map(|name| format!("`{name}`")).collect();

@@ -1,4 +1,4 @@
-//! Why a request is refused before anybody looks at what it asks for.
+//! Errors from parsing a request.
 
 use core::fmt;
 
@@ -7,64 +7,64 @@ use crate::amaquet::ErrorCode;
 use crate::amaquet::json::{JsonError, JsonKind};
 use crate::amaquet::payload::PayloadError;
 
-/// A request that makes no sense.
+/// A malformed request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// It is no JSON.
-    #[error("the payload is no JSON: {error}", error = .0)]
+    /// The payload is not valid JSON.
+    #[error("the payload is not valid JSON: {error}", error = .0)]
     Json(JsonError),
-    /// It is no object.
+    /// The payload is not an object.
     #[error("the payload is {}, not an object", .found.described())]
     NotAnObject {
-        /// What it is.
+        /// The actual JSON type.
         found: JsonKind,
     },
     /// No command has this name.
     #[error("there is no command \"{name}\"; server.commands lists them all")]
     UnknownCommand {
-        /// The name, shortened.
+        /// The name, truncated.
         name: String,
     },
-    /// One of its fields is at fault.
+    /// A field is invalid.
     #[error("{path} {problem}")]
     Field {
-        /// The way to it: `messages[3].payload`.
+        /// The field's path, such as `messages[3].payload`.
         path: String,
-        /// What is wrong with it.
+        /// The problem.
         problem: FieldProblem,
     },
 }
 
-/// What is wrong with a field.
+/// The reason a field is invalid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FieldProblem {
-    /// It is not there.
+    /// The field is missing.
     Missing {
-        /// What is wanted.
+        /// The expected type.
         wanted: ValueType,
     },
-    /// It is of another type.
+    /// The field has the wrong type.
     Mistyped {
-        /// What is wanted.
+        /// The expected type.
         wanted: ValueType,
-        /// What it is.
+        /// The actual JSON type.
         found: JsonKind,
-        /// Its value, shortened, where that tells more.
+        /// The value, truncated, if it is a number.
         value: String,
     },
-    /// Its value is not one of those that are allowed.
+    /// The value is outside the allowed range.
     OutOfLimits {
         /// The value, or its size.
         found: String,
-        /// What is allowed.
+        /// The allowed values.
         limits: String,
     },
-    /// It is no payload.
+    /// The value is not a valid payload.
     Payload(PayloadError),
 }
 
 impl RequestError {
-    /// A fault of the field that is being read; its place is put around it on the way out.
+    /// An error in the current field. Callers prepend the path as it propagates.
     pub(super) const fn here(problem: FieldProblem) -> Self {
         Self::Field {
             path: String::new(),
@@ -72,7 +72,6 @@ impl RequestError {
         }
     }
 
-    /// Values or sizes that are not allowed.
     pub(super) fn out_of_limits(found: impl Into<String>, limits: impl Into<String>) -> Self {
         Self::here(FieldProblem::OutOfLimits {
             found: found.into(),
@@ -80,7 +79,7 @@ impl RequestError {
         })
     }
 
-    /// The same fault, within a field.
+    /// Prepends a field name to the error's path.
     pub(super) fn within(self, field: &str) -> Self {
         let Self::Field { path, problem } = self else {
             return self;
@@ -96,12 +95,12 @@ impl RequestError {
         }
     }
 
-    /// The same fault, within an item of an array.
+    /// Prepends an array index to the error's path.
     pub(super) fn within_item(self, index: usize) -> Self {
         self.within(&format!("[{index}]"))
     }
 
-    /// The code that answers it.
+    /// The error code for the response.
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
@@ -129,12 +128,12 @@ impl fmt::Display for FieldProblem {
                 write!(f, "; it must be {}", wanted.described())
             }
             Self::OutOfLimits { found, limits } => write!(f, "is {found}; it must be {limits}"),
-            Self::Payload(error) => write!(f, "is no payload: {error}"),
+            Self::Payload(error) => write!(f, "is not a valid payload: {error}"),
         }
     }
 }
 
-/// The beginning of a text, for messages.
+/// Truncates text for error messages.
 pub(super) fn shortened(text: &str) -> String {
     const CHARACTERS: usize = 64;
     match text.char_indices().nth(CHARACTERS) {

@@ -1,4 +1,4 @@
-//! The fields of an object, by the names that are wanted of it.
+//! Lookup of a command's arguments in a JSON object.
 
 use std::borrow::Cow;
 
@@ -7,11 +7,11 @@ use super::error::{FieldProblem, RequestError};
 use super::spec::ArgumentSpec;
 use crate::amaquet::json::{Json, JsonKind};
 
-/// Most arguments of a command.
+/// The maximum number of arguments per command.
 pub(super) const ARGUMENTS_MAX: usize = 16;
 
-/// Values of the arguments of one command, in the order of its table. What is not wanted is not
-/// kept, so that an object with a million fields costs no memory.
+/// A command's argument values, in declaration order. Unknown fields are discarded, so a huge
+/// object costs no memory.
 #[derive(Debug)]
 pub(super) struct Fields<'a, 'l> {
     specs: &'static [ArgumentSpec],
@@ -27,7 +27,7 @@ impl<'a, 'l> Fields<'a, 'l> {
         limits: &'l ArgumentLimits,
     ) -> Self {
         let mut values = [None; ARGUMENTS_MAX];
-        // The fields are a chain of iterators, which `for` would ask one by one where they are.
+        // `for_each` is faster than `for` on chained iterators.
         fields.for_each(|(key, value)| {
             let named = specs.iter().zip(&mut values);
             if let Some((_, place)) = named.into_iter().find(|(spec, _)| spec.name == key) {
@@ -49,7 +49,6 @@ impl<'a, 'l> Fields<'a, 'l> {
             .and_then(|(_, value)| *value)
     }
 
-    /// An argument that must be there.
     pub(super) fn required<T: Argument<'a>>(&self, name: &str) -> Result<T, RequestError> {
         let read = match self.value(name) {
             Some(value) => T::read(value, self.limits),
@@ -60,7 +59,7 @@ impl<'a, 'l> Fields<'a, 'l> {
         read.map_err(|error| error.within(name))
     }
 
-    /// An argument that may be left out, or be null.
+    /// Treats `null` as absent.
     pub(super) fn optional<T: Argument<'a>>(&self, name: &str) -> Result<Option<T>, RequestError> {
         match self.value(name) {
             Some(value) if value.kind() != JsonKind::Null => {

@@ -6,16 +6,16 @@ use super::argument::{Key, ScanLimit, TtlMs};
 use super::table::commands;
 
 commands! {
-    /// Whether a key is there.
+    /// Checks whether a key exists.
     KeyExists<'a> = "key.exists", Read(key) {
         /// The key.
         must key: Key<'a>,
     } -> {
-        /// It is.
+        /// Whether the key exists.
         exists: Bool,
     }
 
-    /// What a key is.
+    /// Returns the kind of a key.
     KeyKind<'a> = "key.kind", Read(key) {
         /// The key.
         must key: Key<'a>,
@@ -24,70 +24,70 @@ commands! {
         kind: String,
     }
 
-    /// Removes a key of any kind. A removed lock goes to who waits for it.
+    /// Removes a key of any kind. A removed lock passes to the next waiter.
     KeyDelete<'a> = "key.delete", Admin(key) {
         /// The key.
         must key: Key<'a>,
     } -> {
-        /// `false` when it was not there.
+        /// `false` if the key did not exist.
         deleted: Bool,
     }
 
-    /// Sets how long a key lives from now on.
+    /// Sets a key's TTL.
     KeyExpire<'a> = "key.expire", Admin(key) {
         /// The key.
         must key: Key<'a>,
-        /// For how long, in milliseconds.
+        /// The TTL in milliseconds.
         must ttl_ms: TtlMs,
     } -> {
-        /// When it ends, in milliseconds since 1970.
+        /// The expiry time, in Unix milliseconds.
         expires_at: U64,
     }
 
-    /// How long a key lives.
+    /// Returns a key's remaining TTL.
     KeyTtl<'a> = "key.ttl", Read(key) {
         /// The key.
         must key: Key<'a>,
     } -> {
-        /// Milliseconds; `null` when it does not expire.
+        /// The TTL in milliseconds; `null` if the key does not expire.
         ttl_ms: U64,
     }
 
-    /// Lets a key live for ever.
+    /// Removes a key's TTL.
     KeyPersist<'a> = "key.persist", Admin(key) {
         /// The key.
         must key: Key<'a>,
     } -> {
-        /// `false` when it did not expire before.
+        /// `false` if the key had no TTL.
         persisted: Bool,
     }
 
-    /// Gives a key another name. Locks cannot be renamed: WRONG_TYPE. What waits for a list of the
-    /// new name gets its items.
+    /// Renames a key. Fails with WRONG_TYPE for a lock. Clients waiting on a list of the new name
+    /// receive its items.
     KeyRename<'a> = "key.rename", Admin(key, to) {
         /// The key.
         must key: Key<'a>,
-        /// Its new name; present: EXISTS.
+        /// The new name; EXISTS if it is taken.
         must to: Key<'a>,
     } -> {
         /// `true`.
         renamed: Bool,
     }
 
-    /// Lists keys that the caller may read, in no order. Every key that exists from the first call
-    /// to the last is returned at least once. A call that looks at many keys without finding enough
-    /// of them returns fewer, also none: go on until the cursor is `null`.
+    /// Lists the keys that the caller may read, in no particular order. Every key that exists
+    /// throughout the scan is returned at least once. A page may be short or empty; continue until
+    /// the cursor is `null`.
     KeyScan<'a> = "key.scan", Read() {
-        /// Only names that follow it: `*` stands for any characters, `?` for one.
+        /// A name filter: `*` matches any characters, `?` one.
         may glob: Cow<'a, str>,
-        /// That of the answer before; left out = from the beginning.
+        /// The cursor of the previous response; omit it to start.
         may cursor: Cow<'a, str>,
-        /// How many at most (default 1000).
+        /// The maximum number of keys (default 1000).
         or limit: ScanLimit = super::argument::Bounded(1_000),
     } -> {
-        /// Names.
+        /// The key names.
         keys: Strings,
-        /// Where to go on; `null` when that was all.
+        /// The cursor for the next page; `null` on the last page.
         cursor: String,
     }
 }

@@ -1,47 +1,47 @@
-//! `list.*`: payloads in a row.
+//! `list.*`: ordered lists of payloads.
 
 use super::argument::{Key, Side, TtlMs, WaitMs};
 use super::table::commands;
 use crate::amaquet::Payload;
 
 commands! {
-    /// Adds to a list. What is pushed to the front stands in reverse order there, as if pushed one
-    /// by one.
+    /// Adds items to a list. Items are pushed one by one, so pushing to the front reverses their
+    /// order.
     ListPush<'a> = "list.push", Write(key) {
         /// The key.
         must key: Key<'a>,
-        /// What to add.
+        /// The items to add.
         must values: Vec<Payload<'a>>,
-        /// Where (default back).
+        /// The end to push to (default back).
         or side: Side = Side::Back,
-        /// How long the list lives if this makes the key, in milliseconds.
+        /// The TTL in milliseconds, if this creates the key.
         may ttl_ms: TtlMs,
     } -> {
-        /// How many items it has then, before those who wait take theirs.
+        /// The new length, before waiting clients pop their items.
         length: U64,
     }
 
-    /// Takes an item of a list. Who waits gets an item in the order of arrival; an item for a
-    /// client that is gone returns to its place.
+    /// Removes and returns an item. Waiting clients are served in arrival order; an item popped for
+    /// a disconnected client is put back.
     ListPop<'a> = "list.pop", Write(key) {
         /// The key.
         must key: Key<'a>,
-        /// Where (default front).
+        /// The end to pop from (default front).
         or side: Side = Side::Front,
-        /// How long to wait for one, in milliseconds (default 0). None then: TIMEOUT.
+        /// How long to wait for an item, in milliseconds (default 0); TIMEOUT if none arrives.
         or wait_ms: WaitMs = WaitMs(0),
     } -> {
         /// The item.
         value: Payload,
     }
 
-    /// Reads a part of a list.
+    /// Reads a range of a list.
     ListRange<'a> = "list.range", Read(key) {
         /// The key.
         must key: Key<'a>,
-        /// The first item: from 0, or from the end below zero.
+        /// The zero-based index of the first item; negative counts from the end.
         must start: i64,
-        /// The last one.
+        /// The index of the last item, inclusive.
         must stop: i64,
     } -> {
         /// The items.
@@ -53,20 +53,20 @@ commands! {
         /// The key.
         must key: Key<'a>,
     } -> {
-        /// How many there are.
+        /// The number of items.
         length: U64,
     }
 
-    /// Keeps a part of a list only. One that is not there has no item before and after.
+    /// Trims a list to a range. A missing list is treated as empty.
     ListTrim<'a> = "list.trim", Write(key) {
         /// The key.
         must key: Key<'a>,
-        /// The first item: from 0, or from the end below zero.
+        /// The zero-based index of the first item; negative counts from the end.
         must start: i64,
-        /// The last one.
+        /// The index of the last item, inclusive.
         must stop: i64,
     } -> {
-        /// How many are left.
+        /// The new length.
         length: U64,
     }
 }

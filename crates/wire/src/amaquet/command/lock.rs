@@ -4,41 +4,43 @@ use super::argument::{Key, TtlMs, WaitMs};
 use super::table::commands;
 
 commands! {
-    /// Takes a lock. It ends after its time, or when it is released; a disconnect does not release
+    /// Acquires a lock. It is held until it expires or is released; a disconnect does not release
     /// it.
     LockAcquire<'a> = "lock.acquire", Write(key) {
         /// The key.
         must key: Key<'a>,
         /// How long to hold it, in milliseconds.
         must ttl_ms: TtlMs,
-        /// How long to wait for it while it is held, in milliseconds (default 0). Still held:
-        /// CONFLICT, after a wait TIMEOUT.
+        /// How long to wait for a held lock, in milliseconds (default 0). Fails with CONFLICT
+        /// without a wait, and TIMEOUT after one.
         or wait_ms: WaitMs = WaitMs(0),
     } -> {
-        /// The fencing token: higher than all before it, also across restarts.
+        /// The fencing token: higher than all earlier ones, even across restarts.
         token: U64,
-        /// When it ends, in milliseconds since 1970.
+        /// The expiry time, in Unix milliseconds.
         expires_at: U64,
     }
 
-    /// Holds a lock for longer. Another token: CONFLICT; nobody holds it: NOT_FOUND.
+    /// Extends a lock. Fails with CONFLICT if the token differs, and NOT_FOUND if the lock is not
+    /// held.
     LockRenew<'a> = "lock.renew", Write(key) {
         /// The key.
         must key: Key<'a>,
-        /// The token it was taken with.
+        /// The token returned by `lock.acquire`.
         must token: u64,
-        /// How long from now on, in milliseconds.
+        /// The new TTL in milliseconds, counted from now.
         must ttl_ms: TtlMs,
     } -> {
-        /// When it ends, in milliseconds since 1970.
+        /// The expiry time, in Unix milliseconds.
         expires_at: U64,
     }
 
-    /// Gives a lock back. Another token: CONFLICT; nobody holds it: NOT_FOUND.
+    /// Releases a lock. Fails with CONFLICT if the token differs, and NOT_FOUND if the lock is not
+    /// held.
     LockRelease<'a> = "lock.release", Write(key) {
         /// The key.
         must key: Key<'a>,
-        /// The token it was taken with.
+        /// The token returned by `lock.acquire`.
         must token: u64,
     } -> {
         /// `true`.

@@ -1,4 +1,4 @@
-//! `map.*`: payloads by the names of fields.
+//! `map.*`: maps from field names to payloads.
 
 use super::argument::{Key, Member, TtlMs};
 use super::table::commands;
@@ -11,12 +11,12 @@ commands! {
         must key: Key<'a>,
         /// The field.
         must field: Member<'a>,
-        /// Its value.
+        /// The value.
         must value: Payload<'a>,
-        /// How long the map lives if this makes the key, in milliseconds.
+        /// The TTL in milliseconds, if this creates the key.
         may ttl_ms: TtlMs,
     } -> {
-        /// `false` when the field was there before.
+        /// `false` if the field already existed.
         created: Bool,
     }
 
@@ -27,7 +27,7 @@ commands! {
         /// The field.
         must field: Member<'a>,
     } -> {
-        /// Its value.
+        /// The value.
         value: Payload,
     }
 
@@ -38,11 +38,11 @@ commands! {
         /// The field.
         must field: Member<'a>,
     } -> {
-        /// `false` when it was not there.
+        /// `false` if the field did not exist.
         removed: Bool,
     }
 
-    /// Reads a whole map.
+    /// Reads all fields of a map.
     MapAll<'a> = "map.all", Read(key) {
         /// The key.
         must key: Key<'a>,
@@ -56,23 +56,24 @@ commands! {
         /// The key.
         must key: Key<'a>,
     } -> {
-        /// How many there are.
+        /// The number of fields.
         length: U64,
     }
 
-    /// Adds to a field of a map that holds an integer (of type json); one that is not there begins
-    /// at 0, one that holds something else is WRONG_TYPE.
+    /// Adds to an integer field (a payload of type json). A missing field starts at 0; any other
+    /// value fails with WRONG_TYPE.
     MapAdd<'a> = "map.add", Write(key) {
         /// The key.
         must key: Key<'a>,
         /// The field.
         must field: Member<'a>,
-        /// How much (default 1). A sum beyond 64 bits: CONFLICT, and nothing changes.
+        /// The increment (default 1). On 64-bit overflow the command fails with CONFLICT and
+        /// changes nothing.
         or by: i64 = 1,
-        /// How long the map lives if this makes the key, in milliseconds.
+        /// The TTL in milliseconds, if this creates the key.
         may ttl_ms: TtlMs,
     } -> {
-        /// The sum.
+        /// The new value.
         value: I64,
     }
 }

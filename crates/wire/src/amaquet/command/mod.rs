@@ -1,15 +1,16 @@
-//! The commands: each is declared once, with its arguments, result, permission and what they mean.
+//! The command table. Each command is declared once, with its arguments, result, permission and
+//! documentation.
 //!
-//! From the declaration come the parsed request ([`Command`]), `server.commands`
-//! ([`write_commands`]) and the page of the documentation ([`document`]).
+//! The declarations generate the parsed request ([`Command`]), `server.commands`
+//! ([`write_commands`]) and the documentation page ([`document`]).
 //!
-//! | module | what |
+//! | module | contents |
 //! |---|---|
-//! | `server`, `key`, `value`, .. | the declarations, one file for each family |
-//! | `table` | the macro behind them |
-//! | `argument` | the types of arguments, with their limits |
-//! | `spec` | what is declared, as values |
-//! | `document` | what is made of it for readers |
+//! | `server`, `key`, `value`, .. | the declarations, one file per family |
+//! | `table` | the declaration macro |
+//! | `argument` | argument types and their limits |
+//! | `spec` | the declarations as values |
+//! | `document` | the generated documentation |
 
 mod argument;
 mod counter;
@@ -72,7 +73,7 @@ macro_rules! all {
             )*
         }
 
-        /// What is declared, in the order of the specification.
+        /// All command declarations, in the order of the specification.
         pub const COMMANDS: &[Spec] = &[$($Name::SPEC,)*];
 
         impl<'a> Command<'a> {
@@ -90,7 +91,7 @@ macro_rules! all {
                 Err(RequestError::UnknownCommand { name })
             }
 
-            /// What is declared of it.
+            /// The command's declaration.
             #[must_use]
             pub const fn spec(&self) -> &'static Spec {
                 match self {
@@ -98,7 +99,7 @@ macro_rules! all {
                 }
             }
 
-            /// Tells the names that the caller must have the permission on.
+            /// Calls the closure with each name that the caller needs the permission on.
             pub fn tell_names(&self, told: &mut dyn FnMut(&str)) {
                 match self {
                     $(Self::$Name(arguments) => arguments.tell_names(told),)*
@@ -170,7 +171,10 @@ all! {
 const _: () = {
     let mut rest = COMMANDS;
     while let Some((spec, more)) = rest.split_first() {
-        assert!(spec.arguments.len() <= ARGUMENTS_MAX, "more than are kept");
+        assert!(
+            spec.arguments.len() <= ARGUMENTS_MAX,
+            "a command has more than ARGUMENTS_MAX arguments"
+        );
         rest = more;
     }
 };
@@ -185,10 +189,10 @@ const COMMAND: &[ArgumentSpec] = &[ArgumentSpec {
 }];
 
 impl<'a> Command<'a> {
-    /// Reads the payload of a COMMAND request. Fields that are not known are ignored.
+    /// Parses the payload of a COMMAND request, ignoring unknown fields.
     ///
     /// # Errors
-    /// `RequestError` when it is no JSON, names no command, or an argument is at fault.
+    /// Fails if the JSON, the command name or an argument is invalid.
     pub fn parse(payload: &'a [u8], limits: &ArgumentLimits) -> Result<Self, RequestError> {
         let object = object(payload)?;
         let fields = fields::Fields::of(object.fields(), COMMAND, limits);
@@ -201,7 +205,6 @@ impl<'a> Command<'a> {
     }
 }
 
-/// The object that a payload is.
 fn object(payload: &[u8]) -> Result<NotedObject<'_>, RequestError> {
     let object = NotedObject::parse(payload).map_err(RequestError::Json)?;
     object.map_err(|found| RequestError::NotAnObject { found })

@@ -5,21 +5,20 @@ use super::table::commands;
 use crate::amaquet::Payload;
 
 commands! {
-    /// Publishes to who subscribes now, and to the queues that are bound. Makes the key when it is
-    /// not there.
+    /// Publishes to current subscribers and bound queues. Creates the key if it does not exist.
     PubsubPublish<'a> = "pubsub.publish", Write(key) {
         /// The key: the topic exchange of this name.
         must key: Name<'a>,
         /// The channel: the routing key.
         must channel: Name<'a>,
-        /// What to publish.
+        /// The payload.
         must payload: Payload<'a>,
     } -> {
-        /// How many subscriptions it was sent to.
+        /// The number of subscriptions it was sent to.
         receivers: U64,
     }
 
-    /// Lists what is subscribed now.
+    /// Lists the currently subscribed channels and patterns.
     PubsubChannels<'a> = "pubsub.channels", Read(key) {
         /// The key.
         must key: Name<'a>,

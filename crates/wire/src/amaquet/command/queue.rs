@@ -14,28 +14,29 @@ use crate::amaquet::Payload;
 use crate::amaquet::json::Json;
 
 commands! {
-    /// Makes a queue as the Fila door makes one. Present: EXISTS; a name that ends in `.dlq`:
-    /// BAD_REQUEST. What is left out has the broker's default.
+    /// Creates a queue, as the Fila protocol does. Fails with EXISTS if it exists, and BAD_REQUEST
+    /// if the name ends in `.dlq`. Omitted settings use the broker's defaults.
     QueueCreate<'a> = "queue.create", Admin(queue) {
         /// The queue.
         must queue: QueueName<'a>,
         /// How long a popped message is leased, in milliseconds.
         may visibility_timeout_ms: u64,
-        /// Attempts before a message becomes a dead letter; 0 = without end.
+        /// Attempts before a message is dead-lettered; 0 = unlimited.
         may max_attempts: U32,
-        /// How long a failed message waits.
+        /// The retry backoff.
         may backoff: Backoff,
-        /// The first wait, in milliseconds.
+        /// The initial retry delay, in milliseconds.
         may backoff_initial_ms: u64,
-        /// The longest wait, in milliseconds.
+        /// The maximum retry delay, in milliseconds.
         may backoff_max_ms: u64,
-        /// Parts of the key that keeps order: `header:NAME`, `fairness_key`, `attribute:NAME`.
+        /// Parts of the ordering key: `header:NAME`, `fairness_key`, `attribute:NAME`.
         may ordering_key: Vec<Cow<'a, str>>,
-        /// Parts of the key that finds duplicates: those, `idempotency_key`, `payload`, `headers`.
+        /// Parts of the deduplication key: any ordering key part, `idempotency_key`, `payload`,
+        /// `headers`.
         may dedup_key: Vec<Cow<'a, str>>,
-        /// For how long duplicates are found, in milliseconds.
+        /// The deduplication window, in milliseconds.
         may dedup_window_ms: u64,
-        /// What a restart remembers of deliveries.
+        /// Whether leases are synced to disk before delivery.
         may delivery_durability: DeliveryDurability,
     } -> {
         /// The queue.
@@ -57,90 +58,90 @@ commands! {
     QueuePop<'a> = "queue.pop", Read(queue) {
         /// The queue.
         must queue: QueueName<'a>,
-        /// How many at most (default 1).
+        /// The maximum number of messages (default 1).
         or max: Max = super::argument::Bounded(1),
-        /// How long to wait for the first one, in milliseconds (default 0).
+        /// How long to wait for the first message, in milliseconds (default 0).
         or wait_ms: WaitMs = WaitMs(0),
-        /// For how long they are leased, in milliseconds; left out = as the queue says.
+        /// The lease duration in milliseconds; defaults to the queue's setting.
         may lease_ms: u64,
     } -> {
-        /// `{"id","payload","headers","attempts","fairness_key","enqueued_at","lease_expires_at"}`
-        /// each; none when there is none.
+        /// An array of
+        /// `{"id","payload","headers","attempts","fairness_key","enqueued_at","lease_expires_at"}`;
+        /// empty if no message is ready.
         messages: Messages,
     }
 
-    /// Settles leased messages as done.
+    /// Acknowledges leased messages.
     QueueAck<'a> = "queue.ack", Read(queue) {
         /// The queue.
         must queue: QueueName<'a>,
-        /// The messages.
+        /// The message ids.
         must ids: Vec<Cow<'a, str>>,
     } -> {
         /// An array in the order of the ids: `{"id","ok"}` or `{"id","error"}`.
         results: Object,
     }
 
-    /// Settles leased messages as failed.
+    /// Marks leased messages as failed.
     QueueNack<'a> = "queue.nack", Read(queue) {
         /// The queue.
         must queue: QueueName<'a>,
-        /// The messages.
+        /// The message ids.
         must ids: Vec<Cow<'a, str>>,
-        /// Why, for the queue's scripts.
+        /// The reason, passed to the queue's scripts.
         may error: Cow<'a, str>,
-        /// When to try again, in milliseconds; left out = as the queue says.
+        /// The retry delay in milliseconds; defaults to the queue's setting.
         may retry_after_ms: u64,
     } -> {
-        /// As `queue.ack`.
+        /// Same as `queue.ack`.
         results: Object,
     }
 
-    /// Leases messages for longer.
+    /// Extends the leases of messages.
     QueueExtend<'a> = "queue.extend", Read(queue) {
         /// The queue.
         must queue: QueueName<'a>,
-        /// The messages.
+        /// The message ids.
         must ids: Vec<Cow<'a, str>>,
-        /// How long from now on, in milliseconds.
+        /// The new lease duration in milliseconds, counted from now.
         must extend_by_ms: u64,
     } -> {
-        /// As `queue.ack`, with `lease_expires_at`.
+        /// Same as `queue.ack`, plus `lease_expires_at`.
         results: Object,
     }
 
-    /// Counts what is in a queue.
+    /// Returns a queue's statistics.
     QueueStats<'a> = "queue.stats", Admin(queue) {
         /// The queue.
         must queue: QueueName<'a>,
     } -> {
-        /// Messages that are not leased: those that can be delivered, and those that wait.
+        /// Messages that are not leased, whether ready or waiting.
         depth: U64,
         /// Leased messages.
         in_flight: U64,
-        /// Messages that wait for a time.
+        /// Delayed messages.
         delayed: U64,
-        /// Messages that wait for a throttle.
+        /// Messages held by a throttle.
         throttled: U64,
-        /// Messages that wait for a script.
+        /// Messages waiting for a script.
         unclassified: U64,
-        /// Who takes messages.
+        /// The number of consumers.
         consumers: U64,
         /// Fairness keys with messages.
         fairness_keys: U64,
-        /// How long ago the oldest message that could be delivered now was enqueued, in
-        /// milliseconds; `null` without one. Messages that are leased, or wait for a time, a script
-        /// or their ordering group, are not looked at.
+        /// The age of the oldest ready message, in milliseconds; `null` if there is none. Excludes
+        /// messages that are leased, delayed, or waiting for a script or their ordering group.
         oldest_message_age_ms: U64,
     }
 
-    /// Shows messages without leasing them.
+    /// Returns messages without leasing them.
     QueuePeek<'a> = "queue.peek", Read(queue) {
         /// The queue.
         must queue: QueueName<'a>,
-        /// How many at most (default 1).
+        /// The maximum number of messages (default 1).
         or max: Max = super::argument::Bounded(1),
     } -> {
-        /// As `queue.pop`.
+        /// Same as `queue.pop`.
         messages: Messages,
     }
 
@@ -148,12 +149,12 @@ commands! {
     QueueRedrive<'a> = "queue.redrive", Admin(queue) {
         /// The dead-letter queue: its name ends in `.dlq`.
         must queue: QueueName<'a>,
-        /// How many at most; 0 = all (default).
+        /// The maximum number of messages; 0 = all (default).
         or count: u64 = 0,
     } -> {
-        /// How many went.
+        /// The number of messages moved.
         redriven: U64,
-        /// How many are left.
+        /// The number of messages remaining.
         left: U64,
     }
 
@@ -162,40 +163,44 @@ commands! {
         /// The queue.
         must queue: QueueName<'a>,
     } -> {
-        /// `false` when it was not there.
+        /// `false` if the queue did not exist.
         deleted: Bool,
     }
 }
 
-/// A message to be added to a queue.
+/// A message in `queue.push`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PushedMessage<'a> {
-    /// What it holds.
+    /// The payload.
     pub payload: Payload<'a>,
-    /// Its headers.
+    /// The headers.
     pub headers: TextFields<'a>,
-    /// Among whom delivery is shared.
+    /// The fairness key.
     pub fairness_key: Option<Member<'a>>,
-    /// The weight of its fairness key.
+    /// The weight of the fairness key.
     pub weight: Option<Weight>,
-    /// How long it waits before it is delivered, in milliseconds.
+    /// The delivery delay, in milliseconds.
     pub delay_ms: u64,
-    /// What duplicates are found by.
+    /// The key used to detect duplicates.
     pub idempotency_key: Option<Cow<'a, str>>,
 }
 
-/// Fields of a message; the docs show them.
+/// The fields of a message, also rendered in the documentation.
 pub(super) const MESSAGE: &[ArgumentSpec] = &[
-    field::<Payload<'_>>("payload", true, "What it holds."),
-    field::<TextFields<'_>>("headers", false, "Its headers."),
-    field::<Member<'_>>("fairness_key", false, "Among whom delivery is shared."),
-    field::<Weight>("weight", false, "The weight of its fairness key."),
-    field::<u64>(
-        "delay_ms",
+    field::<Payload<'_>>("payload", true, "The payload."),
+    field::<TextFields<'_>>("headers", false, "The headers."),
+    field::<Member<'_>>(
+        "fairness_key",
         false,
-        "How long it waits before it is delivered, in milliseconds.",
+        "The fairness key; deliveries are shared fairly among keys.",
     ),
-    field::<Cow<'_, str>>("idempotency_key", false, "What duplicates are found by."),
+    field::<Weight>("weight", false, "The weight of the fairness key."),
+    field::<u64>("delay_ms", false, "The delivery delay, in milliseconds."),
+    field::<Cow<'_, str>>(
+        "idempotency_key",
+        false,
+        "The key used to detect duplicates.",
+    ),
 ];
 
 const fn field<T: Argument<'static>>(
@@ -233,11 +238,11 @@ impl<'a> Item<'a> for PushedMessage<'a> {
     const ARRAY: ValueType = ValueType::Messages;
 }
 
-/// Texts by their names.
+/// An object of strings, as name-value pairs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TextFields<'a>(pub Vec<(Cow<'a, str>, Cow<'a, str>)>);
 
-/// Most headers of a message, as at every door.
+/// The maximum number of headers per message, the same for every protocol.
 const HEADERS_MAX: usize = 1_024;
 
 impl<'a> Argument<'a> for TextFields<'a> {

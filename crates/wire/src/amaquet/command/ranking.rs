@@ -1,4 +1,4 @@
-//! `ranking.*`: texts in the order of their scores.
+//! `ranking.*`: sets of strings sorted by score.
 
 use super::argument::{Key, Member, Score, TtlMs};
 use super::error::RequestError;
@@ -11,12 +11,12 @@ commands! {
         must key: Key<'a>,
         /// The member.
         must member: Member<'a>,
-        /// Its score.
+        /// The score.
         must score: Score,
-        /// How long the ranking lives if this makes the key, in milliseconds.
+        /// The TTL in milliseconds, if this creates the key.
         may ttl_ms: TtlMs,
     } -> {
-        /// `false` when the member was there before.
+        /// `false` if the member already existed.
         created: Bool,
     }
 
@@ -27,50 +27,50 @@ commands! {
         /// The member.
         must member: Member<'a>,
     } -> {
-        /// `false` when it was not there.
+        /// `false` if the member did not exist.
         removed: Bool,
     }
 
-    /// Reads a member's score; NOT_FOUND when the key or the member is not there.
+    /// Reads a member's score. Fails with NOT_FOUND if the key or member does not exist.
     RankingScore<'a> = "ranking.score", Read(key) {
         /// The key.
         must key: Key<'a>,
         /// The member.
         must member: Member<'a>,
     } -> {
-        /// Its score.
+        /// The score.
         score: Number,
     }
 
-    /// Reads a member's place: from 0, lowest score first, equal scores by the bytes of the
-    /// members; NOT_FOUND when the key or the member is not there.
+    /// Reads a member's rank. Ranks start at 0 for the lowest score, and ties are ordered by the
+    /// members' bytes. Fails with NOT_FOUND if the key or member does not exist.
     RankingRank<'a> = "ranking.rank", Read(key) {
         /// The key.
         must key: Key<'a>,
         /// The member.
         must member: Member<'a>,
-        /// Counted from the highest (default false).
+        /// Whether to count from the highest score (default false).
         or reverse: bool = false,
     } -> {
-        /// Its place.
+        /// The rank.
         rank: U64,
     }
 
-    /// Reads a part of a ranking: by places with start and stop, or by scores with min and max.
+    /// Reads a range of a ranking: by rank with start and stop, or by score with min and max.
     RankingRange<'a> = "ranking.range", Read(key) {
         /// The key.
         must key: Key<'a>,
-        /// The first place: from 0, or from the end below zero.
+        /// The first rank, zero-based; negative counts from the end.
         may start: i64,
-        /// The last place.
+        /// The last rank, inclusive.
         may stop: i64,
         /// The lowest score.
         may min: Score,
         /// The highest score.
         may max: Score,
-        /// From the highest down, places too (default false).
+        /// Whether to order and rank from the highest score (default false).
         or reverse: bool = false,
-        /// How many at most.
+        /// The maximum number of members.
         may limit: u64,
     } -> {
         /// An array of `{"member","score"}`.
@@ -82,37 +82,37 @@ commands! {
         /// The key.
         must key: Key<'a>,
     } -> {
-        /// How many there are.
+        /// The number of members.
         length: U64,
     }
 }
 
-/// Which members of a ranking are meant.
+/// The members that a range selects.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum RankingSpan {
-    /// By their places, inclusive.
+    /// An inclusive range of ranks.
     Places {
-        /// The first one.
+        /// The first rank.
         start: i64,
-        /// The last one.
+        /// The last rank.
         stop: i64,
     },
-    /// By their scores, inclusive.
+    /// An inclusive range of scores.
     Scores {
-        /// The lowest one.
+        /// The lowest score.
         min: f64,
-        /// The highest one.
+        /// The highest score.
         max: f64,
     },
 }
 
 impl RankingRange<'_> {
-    /// Which members are meant.
+    /// Returns the selected range.
     ///
     /// # Errors
-    /// When it is neither start and stop, nor min and max.
+    /// Fails unless exactly one pair is given: `start` and `stop`, or `min` and `max`.
     pub fn span(&self) -> Result<RankingSpan, RequestError> {
-        const WANTED: &str = "there with stop, or min with max, and not both";
+        const WANTED: &str = "given with stop, or replaced by min and max";
         let is_bad = |found: &str| RequestError::out_of_limits(found, WANTED).within("start");
         match ((self.start, self.stop), (self.min, self.max)) {
             ((Some(start), Some(stop)), (None, None)) => Ok(RankingSpan::Places { start, stop }),
@@ -120,9 +120,9 @@ impl RankingRange<'_> {
                 Ok(RankingSpan::Scores { min, max })
             }
             ((None, None), (None, None)) => Err(is_bad("missing, and so are min and max")),
-            ((_, None) | (None, _), (None, None)) => Err(is_bad("only half of start and stop")),
-            ((None, None), (_, _)) => Err(is_bad("missing, with half of min and max")),
-            _ => Err(is_bad("together with min and max")),
+            ((_, None) | (None, _), (None, None)) => Err(is_bad("missing or has no stop")),
+            ((None, None), (_, _)) => Err(is_bad("missing, and only one of min and max is given")),
+            _ => Err(is_bad("combined with min or max")),
         }
     }
 }

@@ -3,21 +3,21 @@
 use super::table::commands;
 
 commands! {
-    /// Answers, to see that the server does.
+    /// Checks that the server responds.
     ServerPing = "server.ping", Nothing() {} -> {
         /// `true`.
         pong: Bool,
     }
 
-    /// Tells of the server.
+    /// Returns server information.
     ServerInfo = "server.info", Admin() {} -> {
         /// The version of the broker.
         version: String,
-        /// Milliseconds since its start.
+        /// The uptime in milliseconds.
         uptime_ms: U64,
         /// Keys of this virtual host.
         keys: U64,
-        /// Connections of all doors but HTTP.
+        /// Connections over all protocols except HTTP.
         connections: U64,
         /// Bytes of memory in use.
         memory_bytes: U64,
@@ -25,9 +25,9 @@ commands! {
         queues: U64,
     }
 
-    /// Tells of all commands.
+    /// Describes all commands.
     ServerCommands = "server.commands", Nothing() {} -> {
-        /// An array of objects: what this page says, one for each command.
+        /// An array with one object per command, holding the information on this page.
         commands: Object,
     }
 }

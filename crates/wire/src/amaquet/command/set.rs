@@ -1,4 +1,4 @@
-//! `set.*`: texts, each once.
+//! `set.*`: sets of unique strings.
 
 use super::argument::{Key, Member, TtlMs};
 use super::table::commands;
@@ -8,12 +8,12 @@ commands! {
     SetAdd<'a> = "set.add", Write(key) {
         /// The key.
         must key: Key<'a>,
-        /// What to add.
+        /// The members to add.
         must members: Vec<Member<'a>>,
-        /// How long the set lives if this makes the key, in milliseconds.
+        /// The TTL in milliseconds, if this creates the key.
         may ttl_ms: TtlMs,
     } -> {
-        /// How many were not there before.
+        /// The number of new members.
         added: U64,
     }
 
@@ -21,25 +21,25 @@ commands! {
     SetRemove<'a> = "set.remove", Write(key) {
         /// The key.
         must key: Key<'a>,
-        /// What to remove.
+        /// The members to remove.
         must members: Vec<Member<'a>>,
     } -> {
-        /// How many were there.
+        /// The number of members removed.
         removed: U64,
     }
 
-    /// Whether a set has a member.
+    /// Checks whether a set contains a member.
     SetContains<'a> = "set.contains", Read(key) {
         /// The key.
         must key: Key<'a>,
         /// The member.
         must member: Member<'a>,
     } -> {
-        /// It has.
+        /// Whether the set contains the member.
         contains: Bool,
     }
 
-    /// Reads a whole set.
+    /// Reads all members of a set.
     SetMembers<'a> = "set.members", Read(key) {
         /// The key.
         must key: Key<'a>,
@@ -53,7 +53,7 @@ commands! {
         /// The key.
         must key: Key<'a>,
     } -> {
-        /// How many there are.
+        /// The number of members.
         length: U64,
     }
 }

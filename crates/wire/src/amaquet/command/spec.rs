@@ -1,66 +1,66 @@
-//! What the table says of a command.
+//! Command declarations as values.
 
-/// A command, as it is declared.
+/// The declaration of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Spec {
-    /// Its name: family and verb.
+    /// The name: `family.verb`.
     pub name: &'static str,
-    /// What it does.
+    /// A description of the command.
     pub summary: &'static str,
-    /// Its arguments.
+    /// The arguments.
     pub arguments: &'static [ArgumentSpec],
-    /// The fields of its result.
+    /// The fields of the result.
     pub result: &'static [ResultSpec],
-    /// What the caller must be allowed.
+    /// The required permission.
     pub permission: Permission,
-    /// The arguments whose names it must be allowed on; without any: see [`Permission`].
+    /// The arguments that name the resources to authorize. If empty, see [`Permission`].
     pub on: &'static [&'static str],
 }
 
 impl Spec {
-    /// The part of its name before the dot.
+    /// The part of the name before the dot.
     #[must_use]
     pub fn family(&self) -> &'static str {
         self.name.split('.').next().unwrap_or_default()
     }
 }
 
-/// An argument, as it is declared.
+/// The declaration of an argument.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ArgumentSpec {
-    /// Its name.
+    /// The argument name.
     pub name: &'static str,
-    /// Its type.
+    /// The argument type.
     pub value_type: ValueType,
-    /// It must be there.
+    /// Whether the argument is required.
     pub required: bool,
-    /// What is allowed of its type; empty = all of it.
+    /// A description of the allowed values; empty if unrestricted.
     pub limits: &'static str,
-    /// What it means, with its default.
+    /// A description, including the default.
     pub summary: &'static str,
 }
 
-/// A field of a result, as it is declared.
+/// The declaration of a result field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ResultSpec {
-    /// Its name.
+    /// The field name.
     pub name: &'static str,
-    /// Its type.
+    /// The field type.
     pub value_type: ValueType,
-    /// What it means.
+    /// A description of the field.
     pub summary: &'static str,
 }
 
 /// The types of arguments and results (`server.commands`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ValueType {
-    /// A text.
+    /// A string.
     String,
     /// `true` or `false`.
     Bool,
-    /// An integer of 64 bits.
+    /// A signed 64-bit integer.
     I64,
-    /// An integer of 64 bits, not below zero.
+    /// An unsigned 64-bit integer.
     U64,
     /// A double.
     Number,
@@ -68,16 +68,16 @@ pub enum ValueType {
     Payload,
     /// An array of payloads.
     Payloads,
-    /// An array of texts.
+    /// An array of strings.
     Strings,
     /// An array of messages.
     Messages,
-    /// An object, an array of objects, or what the summary says.
+    /// An object, an array of objects, or a type described in the summary.
     Object,
 }
 
 impl ValueType {
-    /// All of them.
+    /// All types.
     pub const ALL: [Self; 10] = [
         Self::String,
         Self::Bool,
@@ -91,7 +91,7 @@ impl ValueType {
         Self::Object,
     ];
 
-    /// Its name on the wire.
+    /// The name on the wire.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -108,14 +108,14 @@ impl ValueType {
         }
     }
 
-    /// Its name with its article, for messages.
+    /// The name with an article, for error messages.
     #[must_use]
     pub const fn described(self) -> &'static str {
         match self {
             Self::String => "a string",
             Self::Bool => "a bool",
             Self::I64 => "an integer of 64 bits",
-            Self::U64 => "an integer of 64 bits that is not below zero",
+            Self::U64 => "an unsigned 64-bit integer",
             Self::Number => "a number that a double holds exactly as it is written",
             Self::Payload => "a payload",
             Self::Payloads | Self::Strings | Self::Messages => "an array",
@@ -124,21 +124,21 @@ impl ValueType {
     }
 }
 
-/// What a caller must be allowed.
+/// The permission a command requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Permission {
-    /// Nothing.
+    /// None.
     Nothing,
-    /// `consume`; without a name: shows what the caller may read.
+    /// `consume`. A command without a name returns only what the caller may read.
     Read,
     /// `produce`.
     Write,
-    /// `admin`; without a name: on `*`.
+    /// `admin`. A command without a name requires it on `*`.
     Admin,
 }
 
 impl Permission {
-    /// Its letter in the table.
+    /// The letter used in the command table.
     #[must_use]
     pub const fn letter(self) -> &'static str {
         match self {

@@ -1,4 +1,4 @@
-//! The macros that turn one declaration of a command into everything that is known of it.
+//! Macros that generate a command's type, parser and metadata from its declaration.
 
 use super::argument::ArgumentLimits;
 use super::error::RequestError;
@@ -7,13 +7,11 @@ use crate::amaquet::json::NotedObject;
 
 /// A command's arguments.
 pub(super) trait Arguments<'a>: Sized {
-    /// What the table says of it.
     const SPEC: Spec;
 
-    /// Reads them.
     fn read(object: &NotedObject<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError>;
 
-    /// Tells the names that the caller must be allowed to use.
+    /// Visits each name that the caller needs the permission on.
     fn tell_names(&self, told: &mut dyn FnMut(&str));
 }
 
@@ -39,7 +37,7 @@ macro_rules! argument {
     };
 }
 
-/// Whether an argument must be there.
+/// Whether an argument is required.
 macro_rules! is_required {
     (must) => {
         true
@@ -52,8 +50,8 @@ macro_rules! is_required {
     };
 }
 
-/// Commands: summary, name, permission and the arguments it is wanted on, arguments (that `must` be
-/// there, `may` be, `or` have a default), result.
+/// Declares commands: summary, name, permission with the arguments it applies to, arguments (`must`
+/// = required, `may` = optional, `or` = with a default) and result.
 macro_rules! commands {
     ($(
         $(#[doc = $summary:literal])+

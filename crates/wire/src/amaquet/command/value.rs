@@ -1,4 +1,4 @@
-//! `value.*`: single values with versions.
+//! `value.*`: versioned values.
 
 use super::argument::{Key, TtlMs};
 use super::table::commands;
@@ -11,14 +11,14 @@ commands! {
         must key: Key<'a>,
         /// The value.
         must value: Payload<'a>,
-        /// How long it lives, in milliseconds; left out = for ever.
+        /// The TTL in milliseconds; by default the key does not expire.
         may ttl_ms: TtlMs,
-        /// Only if the key is not there; otherwise EXISTS (default false).
+        /// Set only if the key does not exist; otherwise EXISTS (default false).
         or if_absent: bool = false,
-        /// Only if this is its version, 0 = if it is not there; otherwise CONFLICT.
+        /// Set only if the key has this version (0 = does not exist); otherwise CONFLICT.
         may if_version: u64,
     } -> {
-        /// Its version: the next one, and never one that a value of this name had before.
+        /// The new version. Versions increase and are never reused for a key name.
         version: U64,
     }
 
@@ -29,17 +29,16 @@ commands! {
     } -> {
         /// The value.
         value: Payload,
-        /// Its version.
+        /// The version.
         version: U64,
     }
 
-    /// Reads several values as of one moment.
+    /// Reads several values atomically.
     ValueGetMany<'a> = "value.get_many", Read(keys) {
         /// The keys.
         must keys: Vec<Key<'a>>,
     } -> {
-        /// An array in the order of the keys: `{"value","version"}`, or `null` for a key that is
-        /// not there.
+        /// An array in the order of the keys: `{"value","version"}`, or `null` for a missing key.
         values: Object,
     }
 
@@ -50,22 +49,22 @@ commands! {
         /// Only if this is its version; otherwise CONFLICT.
         may if_version: u64,
     } -> {
-        /// `false` when it was not there.
+        /// `false` if the key did not exist.
         deleted: Bool,
     }
 
-    /// Sets a value and returns the one before.
+    /// Sets a value and returns the previous one.
     ValueSwap<'a> = "value.swap", Write(key) {
         /// The key.
         must key: Key<'a>,
         /// The new value.
         must value: Payload<'a>,
-        /// How long it lives if this makes the key, in milliseconds.
+        /// The TTL in milliseconds, if this creates the key.
         may ttl_ms: TtlMs,
     } -> {
-        /// The value before; `null` when there was none.
+        /// The previous value; `null` if there was none.
         previous: Payload,
-        /// The version of the new one.
+        /// The new version.
         version: U64,
     }
 }

@@ -1,7 +1,7 @@
-//! JSON (RFC 8259) as texts that are checked once and read in place.
+//! JSON (RFC 8259), validated once and read in place.
 //!
-//! A library that builds values was not taken: it rounds integers beyond 64 bits unless all of the
-//! program pays for numbers kept as text, and it would give back another text than came.
+//! A library that builds a value tree would not preserve the original text, and would round
+//! integers beyond 64 bits unless the entire program paid for arbitrary precision.
 
 mod noted;
 mod number;
@@ -17,19 +17,19 @@ pub use number::Number;
 pub use read::{Array, Object};
 pub use write::Writer;
 
-/// Most arrays and objects inside each other.
+/// The maximum nesting depth of arrays and objects.
 pub const DEPTH_MAX: usize = 128;
-/// The same of what the broker takes in. Answers put it inside up to five more, and must still be
-/// read, also by libraries that stop at 128.
+/// The maximum nesting depth of incoming values. Responses add up to five levels and must stay
+/// readable by libraries that stop at 128.
 pub const INCOMING_DEPTH_MAX: usize = 120;
 /// Longest number, in bytes.
 pub const NUMBER_BYTES_MAX: usize = 512;
 
-/// One value: its text, checked, without space around it.
+/// The validated text of one value, without surrounding whitespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Json<'a>(&'a str);
 
-/// What a value is.
+/// The type of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JsonKind {
     /// `null`
@@ -38,7 +38,7 @@ pub enum JsonKind {
     Bool,
     /// A number.
     Number,
-    /// A text.
+    /// A string.
     String,
     /// An array.
     Array,
@@ -47,7 +47,7 @@ pub enum JsonKind {
 }
 
 impl JsonKind {
-    /// Its name with its article, for messages.
+    /// The name with an article, for error messages.
     #[must_use]
     pub const fn described(self) -> &'static str {
         match self {
@@ -61,39 +61,39 @@ impl JsonKind {
     }
 }
 
-/// Why bytes are no JSON, or none that is taken.
+/// An error for invalid or unsupported JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub struct JsonError {
-    /// Where, in bytes from the start.
+    /// The byte offset.
     pub at: usize,
-    /// What is wrong there.
+    /// The problem.
     pub problem: JsonProblem,
 }
 
-/// What is wrong with a text.
+/// The reason JSON is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JsonProblem {
-    /// It is not UTF-8.
+    /// Invalid UTF-8.
     Utf8,
-    /// It ends within a value, or there is none.
+    /// The input is empty or ends within a value.
     End,
-    /// A byte that cannot be here.
+    /// An unexpected byte.
     Unexpected {
         /// The byte.
         found: u8,
     },
-    /// Too many arrays and objects inside each other.
+    /// Nesting is too deep.
     Depth {
-        /// How many there may be.
+        /// The maximum depth.
         max: usize,
     },
     /// A number of more than [`NUMBER_BYTES_MAX`] bytes.
     NumberLength,
     /// An integer beyond 64 bits, or a number beyond a double.
     NumberRange,
-    /// A backslash before something that it may not stand before.
+    /// An invalid escape sequence.
     Escape,
-    /// Half of a surrogate pair.
+    /// An unpaired surrogate.
     Surrogate,
 }
 
@@ -106,12 +106,11 @@ impl fmt::Display for JsonError {
             JsonProblem::Unexpected { found } => {
                 let found = [found];
                 let found = found.escape_ascii();
-                write!(f, "\"{found}\" at byte {at} is not what JSON has there")
+                write!(f, "\"{found}\" at byte {at} is unexpected")
             }
-            JsonProblem::Depth { max } => write!(
-                f,
-                "more than {max} arrays and objects inside each other at byte {at}"
-            ),
+            JsonProblem::Depth { max } => {
+                write!(f, "more than {max} nested arrays and objects at byte {at}")
+            }
             JsonProblem::NumberLength => write!(
                 f,
                 "the number at byte {at} is longer than {NUMBER_BYTES_MAX} bytes"
@@ -120,8 +119,8 @@ impl fmt::Display for JsonError {
                 f,
                 "the number at byte {at} does not fit (integers have 64 bits, others are doubles)"
             ),
-            JsonProblem::Escape => write!(f, "an escape that JSON does not have at byte {at}"),
-            JsonProblem::Surrogate => write!(f, "half of a surrogate pair at byte {at}"),
+            JsonProblem::Escape => write!(f, "an invalid escape at byte {at}"),
+            JsonProblem::Surrogate => write!(f, "an unpaired surrogate at byte {at}"),
         }
     }
 }
@@ -134,18 +133,19 @@ fn utf8(bytes: &[u8]) -> Result<&str, JsonError> {
 }
 
 impl<'a> Json<'a> {
-    /// The value that these bytes are, with space around it or not.
+    /// Validates one value, with optional surrounding whitespace.
     ///
     /// # Errors
-    /// `JsonError` when they are none, or one that is not taken.
+    /// Fails if the JSON is invalid or exceeds a limit.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, JsonError> {
         Self::parse_within(bytes, DEPTH_MAX)
     }
 
-    /// The same for a value that is to be put into answers: see [`INCOMING_DEPTH_MAX`].
+    /// Like [`Self::parse`], but limited to [`INCOMING_DEPTH_MAX`] so the value can be embedded in
+    /// responses.
     ///
     /// # Errors
-    /// As [`Self::parse`].
+    /// Same as [`Self::parse`].
     pub fn parse_incoming(bytes: &'a [u8]) -> Result<Self, JsonError> {
         Self::parse_within(bytes, INCOMING_DEPTH_MAX)
     }
@@ -156,18 +156,18 @@ impl<'a> Json<'a> {
         Ok(Self(text.get(span).unwrap_or_default()))
     }
 
-    /// The text of a value that is known to be one.
+    /// Wraps text that is already validated.
     const fn known(text: &'a str) -> Self {
         Self(text)
     }
 
-    /// Its text.
+    /// The raw text.
     #[must_use]
     pub const fn text(self) -> &'a str {
         self.0
     }
 
-    /// What it is.
+    /// The type of the value.
     #[must_use]
     pub fn kind(self) -> JsonKind {
         match self.0.as_bytes().first() {

@@ -1,28 +1,27 @@
-//! Objects whose fields were noted while they were checked.
+//! Objects whose fields are indexed during validation.
 
 use std::borrow::Cow;
 
 use super::scan::{self, FieldPlace};
 use super::{INCOMING_DEPTH_MAX, Json, JsonError, JsonKind, text, utf8};
 
-/// Fields that are noted: more than most commands have.
+/// The number of fields indexed; more than most commands have.
 const NOTED_MAX: usize = 12;
 
-/// An object. Its first fields are at hand; what is behind them is looked for again, so that an
-/// object with a million fields costs no memory.
+/// An object with its first fields indexed. Later fields are rescanned on demand, so a huge object
+/// costs no memory.
 #[derive(Debug, Clone)]
 pub struct NotedObject<'a> {
     json: Json<'a>,
     fields: [(&'a str, Json<'a>); NOTED_MAX],
-    /// How many there are of these.
+    /// The number of valid entries in `fields`.
     noted: usize,
-    /// Whether there are more.
+    /// Whether the object has unindexed fields.
     has_more: bool,
 }
 
 impl<'a> NotedObject<'a> {
-    /// The object that these bytes are, with space around it or not; what it is instead, if it is
-    /// none.
+    /// Parses an object, or returns the type of the value if it is not one.
     ///
     /// # Errors
     /// See [`Json::parse_incoming`].
@@ -56,7 +55,7 @@ impl<'a> NotedObject<'a> {
         })
     }
 
-    /// Its fields, in the order they came.
+    /// The fields, in source order.
     pub fn fields(&self) -> impl Iterator<Item = (Cow<'a, str>, Json<'a>)> {
         let noted = self.fields.iter().take(self.noted);
         let noted = noted.map(|(key, value)| (text::unquote(key), *value));

@@ -1,14 +1,14 @@
-//! Numbers: integers of 64 bits, exactly, and doubles.
+//! Numbers: exact 64-bit integers, and doubles.
 
 use super::scan::Scanner;
 use super::{Json, JsonError, JsonKind, JsonProblem, NUMBER_BYTES_MAX};
 
-/// A number, by how it is written.
+/// A number, classified by its syntax.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Number {
-    /// Neither fraction nor exponent, not below zero.
+    /// A non-negative number without a fraction or exponent.
     Unsigned(u64),
-    /// Neither fraction nor exponent, below zero.
+    /// A negative number without a fraction or exponent.
     Negative(i64),
     /// With a fraction or an exponent; finite.
     Double(f64),
@@ -29,7 +29,7 @@ impl Number {
         }
     }
 
-    /// As a double. `None` for an integer that a double cannot hold: it would be another number.
+    /// Converts to a double; `None` for an integer that is not exactly representable.
     #[must_use]
     pub fn double(self) -> Option<f64> {
         const EXACT: u64 = 1 << f64::MANTISSA_DIGITS;
@@ -38,24 +38,24 @@ impl Number {
             Self::Unsigned(size) => (1.0, size),
             Self::Negative(value) => (-1.0, value.unsigned_abs()),
         };
-        // What is behind the 53 highest digits must be zero.
+        // All bits below the 53 most significant ones must be zero.
         let digits = u64::BITS - size.leading_zeros();
         let behind = digits.saturating_sub(f64::MANTISSA_DIGITS);
         let is_exact = size < EXACT || size.trailing_zeros() >= behind;
-        #[expect(clippy::cast_precision_loss, reason = "just seen to be exact")]
+        #[expect(clippy::cast_precision_loss, reason = "checked to be exact")]
         is_exact.then_some(sign * size as f64)
     }
 }
 
 impl Json<'_> {
-    /// The number that it is, if it is one.
+    /// Returns the value if it is a number.
     #[must_use]
     pub fn as_number(self) -> Option<Number> {
         let number = (self.kind() == JsonKind::Number).then_some(self.0)?;
         Number::of(number)
     }
 
-    /// The integer that it is, if it is one that is not below zero.
+    /// Returns the value if it is an integer that fits `u64`.
     #[must_use]
     pub fn as_u64(self) -> Option<u64> {
         match self.as_number()? {
@@ -64,7 +64,7 @@ impl Json<'_> {
         }
     }
 
-    /// The integer that it is, if it is one of 64 bits with a sign.
+    /// Returns the value if it is an integer that fits `i64`.
     #[must_use]
     pub fn as_i64(self) -> Option<i64> {
         match self.as_number()? {
@@ -75,7 +75,7 @@ impl Json<'_> {
     }
 }
 
-/// Goes over a number.
+/// Validates and skips a number.
 pub(super) fn skip(scanner: &mut Scanner<'_>) -> Result<(), JsonError> {
     let start = *scanner;
     if scanner.peek() == Some(b'-') {
@@ -107,7 +107,7 @@ pub(super) fn skip(scanner: &mut Scanner<'_>) -> Result<(), JsonError> {
     }
 }
 
-/// At least one.
+/// Skips one or more digits.
 fn digits(scanner: &mut Scanner<'_>) -> Result<(), JsonError> {
     match scanner.peek() {
         None => return Err(scanner.problem(JsonProblem::End)),

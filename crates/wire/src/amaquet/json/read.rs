@@ -1,4 +1,4 @@
-//! Arrays and objects, entry by entry.
+//! Iterators over arrays and objects.
 
 use std::borrow::Cow;
 
@@ -9,12 +9,12 @@ use super::{Json, JsonKind, text};
 #[derive(Debug, Clone)]
 pub struct Array<'a>(Entries<'a>);
 
-/// The fields of an object, in the order they came.
+/// The fields of an object, in source order.
 #[derive(Debug, Clone)]
 pub struct Object<'a>(Entries<'a>);
 
 impl<'a> Json<'a> {
-    /// The bool that it is, if it is one.
+    /// Returns the value if it is a boolean.
     #[must_use]
     pub fn as_bool(self) -> Option<bool> {
         match self.0 {
@@ -24,13 +24,13 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// Its items, if it is an array.
+    /// Returns the items if the value is an array.
     #[must_use]
     pub fn as_array(self) -> Option<Array<'a>> {
         (self.kind() == JsonKind::Array).then(|| Array(Entries::new(self.0)))
     }
 
-    /// Its fields, if it is an object.
+    /// Returns the fields if the value is an object.
     #[must_use]
     pub fn as_object(self) -> Option<Object<'a>> {
         (self.kind() == JsonKind::Object).then(|| Object(Entries::new(self.0)))
@@ -59,7 +59,7 @@ impl<'a> Iterator for Object<'a> {
     }
 }
 
-/// A walk over what is between the brackets of a checked text.
+/// A cursor over the entries of a validated array or object.
 #[derive(Debug, Clone)]
 struct Entries<'a> {
     text: &'a str,
@@ -71,7 +71,7 @@ impl<'a> Entries<'a> {
         Self { text, at: 0 }
     }
 
-    /// Goes to the start of the next entry; `None` behind the last one.
+    /// Advances to the next entry; `None` after the last.
     fn begin(&mut self) -> Option<()> {
         let mut scanner = self.scanner();
         scanner.skip_space();
@@ -103,7 +103,7 @@ impl<'a> Entries<'a> {
         self.since(start).map(Json::known)
     }
 
-    /// The text was checked: no step fails.
+    /// Steps cannot fail on validated text.
     fn step(
         &mut self,
         step: impl FnOnce(&mut Scanner<'a>) -> Result<(), super::JsonError>,

@@ -1,4 +1,4 @@
-//! The one walk over a text: finds the end of a value and what is wrong with it.
+//! The validating scanner, which finds the end of a value.
 
 use core::ops::Range;
 
@@ -9,14 +9,14 @@ type Open = u128;
 
 const _: () = assert!(DEPTH_MAX <= Open::BITS as usize, "each level has a bit");
 
-/// A place in a text.
+/// A position in the input.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Scanner<'a> {
     pub(super) bytes: &'a [u8],
     pub(super) at: usize,
 }
 
-/// What comes next.
+/// The token expected next.
 #[derive(Clone, Copy)]
 enum Next {
     /// A value, or the end of the array that just began.
@@ -25,14 +25,15 @@ enum Next {
     /// A key, or the end of the object that just began.
     FirstKey,
     Key,
-    /// A comma, or the end of what is open.
+    /// A comma, or the end of the enclosing array or object.
     After,
 }
 
-/// A field of an object: its key with its quotes, and its value.
+/// The byte ranges of a field's quoted key and its value.
 pub(super) type FieldPlace = (Range<usize>, Range<usize>);
 
-/// The place of the only value of a text. If it is an object, its fields are told.
+/// Validates a document and returns the range of its value. For an object, calls `on_field` with
+/// each field.
 pub(super) fn whole(
     bytes: &[u8],
     depth_max: usize,
@@ -74,7 +75,7 @@ impl Scanner<'_> {
         }
     }
 
-    /// The next byte that is no space.
+    /// Peeks at the next non-whitespace byte.
     fn next(&mut self) -> Result<u8, JsonError> {
         self.skip_space();
         self.peek().ok_or_else(|| self.problem(JsonProblem::End))
@@ -90,7 +91,7 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    /// Goes to the end of the value that starts here.
+    /// Skips the value that starts here.
     pub(super) fn value(&mut self) -> Result<(), JsonError> {
         if self.peek() == Some(b'"') {
             return text::skip(self);
@@ -98,14 +99,14 @@ impl Scanner<'_> {
         self.value_telling(DEPTH_MAX, |_| {})
     }
 
-    /// The same; tells the fields of the value itself, not of those within it. Not recursive: depth
-    /// costs a bit, no stack.
+    /// Skips a value, calling `on_field` with its top-level fields. Not recursive: each nesting
+    /// level costs one bit.
     fn value_telling(
         &mut self,
         depth_max: usize,
         mut tell: impl FnMut(FieldPlace),
     ) -> Result<(), JsonError> {
-        // The lowest `depth` bits say which of what is open are objects.
+        // The lowest `depth` bits mark which open containers are objects.
         let (mut open, mut depth): (Open, usize) = (0, 0);
         let mut next = Next::Value;
         let (mut key, mut value_at) = (0..0, 0);

@@ -1,15 +1,15 @@
-//! Texts in quotes.
+//! JSON strings.
 
 use std::borrow::Cow;
 
 use super::scan::Scanner;
 use super::{Json, JsonError, JsonKind, JsonProblem};
 
-/// How many bytes at the front stand for themselves: no quote, no backslash, no control character.
-/// Many at a time: texts are gone over once for each level that they are deep.
+/// The length of the prefix without quotes, backslashes or control characters. Vectorized, because
+/// a string is scanned once per nesting level.
 #[inline]
 pub(super) fn plain_bytes(bytes: &[u8]) -> usize {
-    // Without a branch within a block, so that it is a few vector instructions.
+    // Branch-free within a block, so that it vectorizes.
     let is_special = |byte: u8| (byte == b'"') | (byte == b'\\') | (byte < 0x20);
     let is_plain = |block: &&[u8; 16]| !block.iter().fold(false, |any, it| any | is_special(*it));
     let whole = 16 * bytes.as_chunks().0.iter().take_while(is_plain).count();
@@ -20,8 +20,7 @@ pub(super) fn plain_bytes(bytes: &[u8]) -> usize {
 fn plain_bytes_by_words(bytes: &[u8]) -> usize {
     const ONES: u64 = u64::MAX / 255;
     const HIGHS: u64 = ONES << 7;
-    // The lowest high bit that is set is that of the first byte below `limit`; those above it may
-    // be wrong.
+    // The lowest set high bit marks the first byte below `limit`; higher ones may be wrong.
     let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & HIGHS;
     let (words, rest) = bytes.as_chunks();
     for (index, word) in words.iter().enumerate() {
@@ -37,7 +36,7 @@ fn plain_bytes_by_words(bytes: &[u8]) -> usize {
     words.len() * 8 + rest.iter().take_while(is_plain).count()
 }
 
-/// Goes over a text, from its first quote behind its last one.
+/// Validates and skips a string, including both quotes.
 #[inline]
 pub(super) fn skip(scanner: &mut Scanner<'_>) -> Result<(), JsonError> {
     scanner.at += 1;
@@ -55,7 +54,7 @@ pub(super) fn skip(scanner: &mut Scanner<'_>) -> Result<(), JsonError> {
     }
 }
 
-/// Goes over an escape; says what it stands for.
+/// Consumes an escape sequence and returns its character.
 #[inline(never)]
 fn escape(scanner: &mut Scanner<'_>) -> Result<char, JsonError> {
     let start = *scanner;
@@ -112,7 +111,7 @@ fn unit(scanner: &mut Scanner<'_>) -> Result<u16, JsonError> {
     Ok(unit)
 }
 
-/// What a text that was gone over says, quotes included in it.
+/// Decodes a validated, quoted string.
 #[inline]
 pub(super) fn unquote(quoted: &str) -> Cow<'_, str> {
     let inner = quoted.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
@@ -134,7 +133,7 @@ fn unescape(inner: &str) -> String {
         at: 0,
     };
     while scanner.peek().is_some() {
-        // An escape is where the scanner is; it was gone over before.
+        // The scanner is at an escape that was already validated.
         let Ok(character) = escape(&mut scanner) else {
             break;
         };
@@ -148,7 +147,7 @@ fn unescape(inner: &str) -> String {
 }
 
 impl<'a> Json<'a> {
-    /// The text that it is, if it is one.
+    /// Returns the value if it is a string.
     #[must_use]
     #[inline]
     pub fn as_str(self) -> Option<Cow<'a, str>> {
@@ -168,7 +167,7 @@ mod tests {
         let special = (0..0x20).chain(*b"\"\\");
         for byte in special {
             for at in 0..40 {
-                // Others behind it, and plain ones of each kind before it.
+                // Plain bytes of every kind precede it, and other special bytes follow.
                 let before = plain.iter().cycle().skip(at * 7).take(at).copied();
                 let bytes: Vec<u8> = before.chain([byte]).chain(*b"\"x\x01\\yyyyyyyy").collect();
                 assert_eq!(plain_bytes(&bytes), at, "{byte} in {bytes:?}");

@@ -1,18 +1,18 @@
-//! JSON that is written.
+//! JSON serialization.
 
 use super::text::plain_bytes;
 use super::{Json, Number};
 
-/// Appends values to bytes: commas are its business, brackets the caller's.
+/// Appends JSON values to a buffer, inserting commas as needed.
 #[derive(Debug)]
 pub struct Writer<'a> {
     out: &'a mut Vec<u8>,
-    /// Something stands before the next entry.
+    /// Whether an entry precedes the next one.
     needs_comma: bool,
 }
 
 impl<'a> Writer<'a> {
-    /// A writer of one value behind what is in `out`.
+    /// Creates a writer that appends one value to `out`.
     pub const fn new(out: &'a mut Vec<u8>) -> Self {
         Self {
             out,
@@ -20,7 +20,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// What was written so far, and what was there before.
+    /// The entire buffer, including its earlier contents.
     #[must_use]
     pub const fn bytes(&self) -> &Vec<u8> {
         self.out
@@ -40,12 +40,12 @@ impl<'a> Writer<'a> {
         self.out.extend_from_slice(bytes);
     }
 
-    /// An object with the fields that `write` writes.
+    /// Writes an object; `write` writes its fields.
     pub fn object(&mut self, write: impl FnOnce(&mut Self)) {
         self.between(b"{}", write);
     }
 
-    /// An array with the items that `write` writes.
+    /// Writes an array; `write` writes its items.
     pub fn array(&mut self, write: impl FnOnce(&mut Self)) {
         self.between(b"[]", write);
     }
@@ -60,7 +60,7 @@ impl<'a> Writer<'a> {
         self.needs_comma = true;
     }
 
-    /// The key of a field, whose value comes next.
+    /// Writes a field's key. Its value must follow.
     #[inline]
     pub fn key(&mut self, key: &str) -> &mut Self {
         self.str(key);
@@ -69,18 +69,18 @@ impl<'a> Writer<'a> {
         self
     }
 
-    /// `null`
+    /// Writes `null`.
     pub fn null(&mut self) {
         self.put(b"null");
     }
 
-    /// A bool.
+    /// Writes a boolean.
     #[inline]
     pub fn bool(&mut self, value: bool) {
         self.put(if value { b"true" } else { b"false" });
     }
 
-    /// An integer.
+    /// Writes an unsigned integer.
     pub fn u64(&mut self, value: u64) {
         self.comma();
         self.digits(value);
@@ -98,7 +98,7 @@ impl<'a> Writer<'a> {
         self.out.get_mut(start..).unwrap_or_default().reverse();
     }
 
-    /// An integer or `null`.
+    /// Writes an unsigned integer or `null`.
     pub fn u64_or_null(&mut self, value: Option<u64>) {
         match value {
             Some(value) => self.u64(value),
@@ -106,13 +106,13 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// An integer.
+    /// Writes a signed integer.
     pub fn i64(&mut self, value: i64) {
         self.put(if value < 0 { b"-" } else { b"" });
         self.digits(value.unsigned_abs());
     }
 
-    /// A double, with as many digits as bring it back; one that is no number in JSON is null.
+    /// Writes a double with enough digits to round-trip, or `null` if it is not finite.
     pub fn f64(&mut self, value: f64) {
         if value.is_finite() {
             self.put(format!("{value:?}").as_bytes());
@@ -121,7 +121,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// A number.
+    /// Writes a number.
     pub fn number(&mut self, number: Number) {
         match number {
             Number::Unsigned(value) => self.u64(value),
@@ -130,24 +130,24 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// A value as it is.
+    /// Writes a value verbatim.
     pub fn json(&mut self, value: Json<'_>) {
         self.put(value.text().as_bytes());
     }
 
-    /// A text that is known to be one value of JSON.
+    /// Writes text that is known to be one valid JSON value.
     pub(in crate::amaquet) fn raw(&mut self, json: &str) {
         self.put(json.as_bytes());
     }
 
-    /// A text of which `write` appends what is between the quotes; it needs no escapes.
+    /// Writes a string whose contents `write` appends. They must need no escaping.
     pub(in crate::amaquet) fn quoted(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         self.put(b"\"");
         write(self.out);
         self.out.push(b'"');
     }
 
-    /// A text.
+    /// Writes a string.
     #[inline]
     pub fn str(&mut self, text: &str) {
         self.put(b"\"");

@@ -1,4 +1,4 @@
-//! Commands, their answers, and their cancellation.
+//! Commands, responses and cancellation.
 
 use super::*;
 
@@ -53,7 +53,7 @@ async fn dropping_the_future_cancels_the_command() {
     )
     .await;
     peer.refuse(&sent, ErrorCode::Cancelled).await;
-    // The connection goes on.
+    // The connection stays open.
     let (pong, ()) = tokio::join!(client.ping(), async {
         let ping = peer.expect(Opcode::Command).await;
         peer.answer(&ping, r#"{"pong":true}"#).await;

@@ -52,7 +52,7 @@ async fn events_come_with_what_was_dropped_there_and_here() {
     let event = events.next().await.unwrap().unwrap();
     assert_eq!(event.payload.as_str(), Some("x"));
     seen.push((event.channel, event.dropped));
-    // Two found no room here; five and one found none in the server.
+    // The client dropped two events; the server dropped five and one.
     let expected = [("a.1", 0), ("a.2", 3), ("a.5", 8)];
     assert_eq!(seen, expected.map(|(channel, n)| (channel.to_owned(), n)));
 

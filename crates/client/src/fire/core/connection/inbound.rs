@@ -1,4 +1,4 @@
-//! What the server says.
+//! Handling of frames from the server.
 
 use bytes::Bytes;
 use tanda_wire::firemq::frame::Frame;
@@ -14,8 +14,8 @@ use crate::fire::core::received::{Arriving, ArrivingAs, Received, Returned};
 use crate::fire::error::Refusal;
 
 impl<C> Connection<C> {
-    /// Handles a frame; one with a message is finished by [`Self::on_message`], once its bytes are
-    /// taken from the input.
+    /// Handles a frame. A frame with a message is completed by [`Self::on_message`] once its bytes
+    /// are split from the input.
     pub(super) fn on_frame(
         &mut self,
         frame: &Frame<'_>,
@@ -24,7 +24,7 @@ impl<C> Connection<C> {
         let decoded = ToClient::decode(op, frame.header)
             .map_err(|error| ProtocolError::Header { op, error })?;
         let Some(header) = decoded else {
-            // Ops of later versions are passed over; those of clients are a mistake.
+            // Ignore ops from later versions; client-to-server ops are an error.
             return match op.direction() {
                 Direction::Unknown => Ok(None),
                 Direction::ToServer | Direction::ToClient | Direction::Either => {
@@ -60,7 +60,6 @@ impl<C> Connection<C> {
         Ok(None)
     }
 
-    /// Handles a message that has come whole.
     pub(super) fn on_message(&mut self, arriving: Arriving, frame: Bytes) {
         let (content, of) = arriving.into_content(frame);
         match of {
@@ -73,7 +72,7 @@ impl<C> Connection<C> {
                 if seq == 0 {
                     self.events.push_back(Event::Returned(returned));
                 } else {
-                    // One that belongs to nothing changes nothing.
+                    // A return for an unknown publish is ignored.
                     self.publishes.on_returned(seq, returned);
                 }
             }
@@ -133,7 +132,7 @@ impl<C> Connection<C> {
         if welcome.ver != PROTOCOL_VERSION {
             return Err(ProtocolError::Version { ver: welcome.ver });
         }
-        // What is larger than a frame can be is no limit.
+        // A limit beyond the largest possible frame is no limit.
         self.len_max = u32::try_from(welcome.max_frame).unwrap_or(u32::MAX);
         self.frame_bytes_max.0 = self.frame_bytes_max.1;
         self.heartbeat.set_interval_s(welcome.heartbeat);
@@ -170,7 +169,7 @@ impl<C> Connection<C> {
         self.answer(reply.rid, answer);
     }
 
-    /// A reply to no request is passed over.
+    /// Ignores replies to unknown requests.
     fn answer(&mut self, rid: u64, answer: Answer) {
         if let Some(context) = self.requests.remove(&rid) {
             self.events.push_back(Event::Answered { context, answer });

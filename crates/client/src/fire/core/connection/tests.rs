@@ -194,7 +194,7 @@ fn another_version_or_frame_ends_the_handshake() {
         feed(&mut new(), &frame(&OkReply::default())),
         Err(ProtocolError::Unexpected { op: Op::Ok })
     );
-    // 64 KiB are the most before welcome.
+    // The limit before `welcome` is 64 KiB.
     let too_large = feed(&mut new(), &[0, 1, 0, 1]);
     assert!(matches!(too_large, Err(ProtocolError::Frame(_))));
 }
@@ -355,7 +355,7 @@ fn publishes_are_counted_and_confirmed_in_any_order() {
             confirmed("4"),
         ]
     );
-    // What is confirmed already is covered once more without harm.
+    // A repeated confirm is harmless.
     feed(&mut connection, &frame(&Confirm::upto(1))).unwrap();
     assert_eq!(events(&mut connection), []);
     let rejected = Confirm::rejected(5, ReplyCode::NotFound, "no exchange");
@@ -545,7 +545,7 @@ fn heartbeats_go_both_ways() {
     assert_eq!(connection.output(), b"");
     connection.on_timer(5_000).unwrap();
     assert_eq!(connection.output(), frame(&Ping {}));
-    // What is not read is not repeated before its time.
+    // An unsent ping is not repeated before the next interval.
     assert_eq!(connection.next_deadline_ms(), Some(10_000));
     let output = connection.output().len();
     connection.on_sent(output, 6_000);
@@ -586,7 +586,7 @@ fn it_closes_in_order() {
     assert_eq!(take_output(&mut connection), frame(&close));
     assert!(!connection.is_open());
     assert!(!connection.is_finished());
-    // What was under way may still be answered.
+    // In-flight publishes can still be confirmed.
     feed(&mut connection, &frame(&Confirm::upto(1))).unwrap();
     assert_eq!(events(&mut connection), [confirmed("under way")]);
     feed(&mut connection, &frame(&close)).unwrap();
@@ -603,7 +603,7 @@ fn the_servers_close_is_answered_and_ends_it() {
         code: ReplyCode::ConnectionForced,
         msg: "the server shuts down",
     };
-    // Nothing counts after it.
+    // Frames after `close` are ignored.
     let input = [frame(&close), frame(&Confirm::upto(1))];
     feed(&mut connection, &input.concat()).unwrap();
     let refusal = Refusal::new(ReplyCode::ConnectionForced, "the server shuts down");

@@ -1,4 +1,4 @@
-//! What the connection says.
+//! Handling of connection events.
 
 use tanda_wire::firemq::consume::Nack;
 
@@ -36,8 +36,8 @@ impl Driver {
                 self.complaint = Some(refusal);
             }
             Event::Refused(refusal) => self.complaint = Some(refusal),
-            // Flow is looked up when something is to be published. Messages that nobody waits for
-            // are not mandatory. The end of a connection is seen on its socket.
+            // `flush` checks flow control, posted messages are never mandatory, and the socket
+            // reports the close.
             Event::Flow { .. } | Event::Returned(_) | Event::Ready(_) | Event::Closing(_) => {}
         }
     }
@@ -47,7 +47,7 @@ impl Driver {
             Context::Call(job) => self.on_done(*job, answer),
             Context::Unsubscribe(slot) => self.on_unsubscribed(slot),
             Context::Restore(step, _) => self.on_restored(step, answer),
-            // A publish is confirmed, not answered.
+            // Publishes get confirms, not replies.
             Context::Publish(_) => {}
         }
     }
@@ -55,7 +55,7 @@ impl Driver {
     fn on_failed(&mut self, now_ms: u64, context: Context, refusal: Refusal) {
         match context {
             Context::Call(job) => {
-                // A caller that went away does not want to know.
+                // The caller may have dropped its future.
                 drop(job.reply.send(Err(RequestError::Refused(refusal))));
             }
             Context::Unsubscribe(slot) => self.on_unsubscribed(slot),
@@ -72,14 +72,15 @@ impl Driver {
         }
     }
 
-    /// A request was done: remembers what it means for the next connection, and tells its maker.
+    /// Records a successful request for recovery and replies to the caller.
     fn on_done(&mut self, job: CallJob, answer: Answer) {
         let CallJob { call, reply, .. } = job;
         let generation = self.generation;
         let name = match (&call, &answer) {
             (Call::Get { .. }, Answer::Empty | Answer::Got { .. }) => "",
             (Call::Get { .. }, Answer::Done { .. }) | (_, Answer::Empty | Answer::Got { .. }) => {
-                let error = RequestError::invalid_reply("a reply to another kind of request came");
+                let error =
+                    RequestError::invalid_reply("received a reply for another kind of request");
                 drop(reply.send(Err(error)));
                 return;
             }
@@ -109,8 +110,7 @@ impl Driver {
         if let Err(Ok(unread)) = reply.send(replied(answer))
             && let Answer::Got { received, .. } = unread.answer
         {
-            // Whoever asked for the message is gone. It may be one that needs no settlement: then
-            // the server complains, and nothing more.
+            // The caller is gone. For a `no_ack` message the nack only causes a harmless error.
             self.give_back(received.tag);
         }
     }
@@ -130,7 +130,7 @@ impl Driver {
         }
     }
 
-    /// Puts a message that nobody will read back into its queue.
+    /// Requeues a message that no reader will see.
     fn give_back(&mut self, tag: u64) {
         if let Some(connection) = &mut self.connection {
             connection.nack(&Nack {

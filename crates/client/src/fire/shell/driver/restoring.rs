@@ -1,4 +1,4 @@
-//! Asking a new connection for what the last one had.
+//! Sends the requests of topology recovery.
 
 use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::consume::Subscribe;
@@ -11,7 +11,7 @@ use crate::fire::shell::restore::{Next, Step};
 use crate::fire::topology::Destination;
 
 impl Driver {
-    /// Asks for as much as goes out now.
+    /// Sends as many recovery requests as the output buffer allows.
     pub(super) fn flush_restore(&mut self, now_ms: u64) {
         while let Some(restore) = &mut self.restore {
             let connection = self.connection.as_ref();
@@ -26,7 +26,7 @@ impl Driver {
         }
     }
 
-    /// Asks for one thing. What has ended in between is passed over.
+    /// Sends one recovery step, skipping anything removed in the meantime.
     fn ask_again(&mut self, step: Step, tries: u32) {
         if let Step::Subscription(slot) = step
             && let Some(error) = self.why_broken(slot)
@@ -74,7 +74,7 @@ impl Driver {
         match asked {
             None => {}
             Some(Ok(())) => restore.on_asked(),
-            // It fitted the last connection, so this server takes less than that one did.
+            // The request fit the previous connection, so this server has a lower frame limit.
             Some(Err((step, error))) => {
                 let refusal = Refusal::new(ReplyCode::FrameError, error.to_string());
                 self.on_not_restored(&step, refusal);
@@ -97,7 +97,7 @@ impl Driver {
             }
             Step::Subscription(slot) => {
                 if self.subscriptions.attach(slot) {
-                    // What was released since it was asked for.
+                    // Grant the credit released since the request was sent.
                     self.grant(slot);
                 } else {
                     self.ask_to_end(slot);
@@ -123,15 +123,15 @@ impl Driver {
         }
     }
 
-    /// Something cannot be declared again: it is forgotten, and those who would miss messages are
-    /// told.
+    /// Forgets a step that failed permanently, and fails the subscriptions that would miss
+    /// messages.
     fn on_not_restored(&mut self, step: &Step, refusal: Refusal) {
         self.shared.complain(refusal.clone());
         let Some(restore) = &mut self.restore else {
             return;
         };
         match step {
-            // Its bindings are refused too, which is what matters to their queues.
+            // Its bindings fail too, which marks their queues as broken.
             Step::Exchange(name) => self.declared.forget_exchange(name),
             Step::Queue(name) => {
                 restore.on_broken(name, format!("queue {name:?}"), refusal);
@@ -150,7 +150,7 @@ impl Driver {
         }
     }
 
-    /// Why a subscription is not opened again although it could be.
+    /// The recovery failure that makes reopening a subscription pointless, if any.
     fn why_broken(&self, slot: u64) -> Option<SubscriptionError> {
         let restore = self.restore.as_ref()?;
         let queue = self.subscriptions.queue(slot)?;

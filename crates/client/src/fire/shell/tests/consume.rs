@@ -1,4 +1,4 @@
-//! Messages out: credit, settlement, and the end of subscriptions.
+//! Consuming: credit, settlement and cancellation.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -91,7 +91,7 @@ async fn what_is_not_read_goes_back() {
     let (mut subscription, sub) = subscribe(&client, &mut peer, 10).await;
     peer.deliver(sub, 1..=3).await;
     let taken = take(&mut subscription, 1).await;
-    // The others have come when the later answer has.
+    // Once this later reply arrives, the other deliveries have arrived too.
     let checking = tokio::spawn(async move { client.check_exchange("e").await });
     peer.grant(Op::DeclareExchange).await;
     checking.await.unwrap().unwrap();
@@ -105,7 +105,7 @@ async fn what_is_not_read_goes_back() {
             other => panic!("{other:?}"),
         }
     };
-    // One that was on its way goes back too.
+    // An in-flight delivery is requeued too.
     peer.deliver(sub, 4..=4).await;
     while requeued.len() < 3 {
         let sent = peer.expect(Op::Nack).await;

@@ -1,4 +1,4 @@
-//! Messages in: confirms, returns, pauses and bounds.
+//! Publishing: confirms, returns, flow control and limits.
 
 use std::time::Duration;
 
@@ -116,7 +116,7 @@ async fn a_post_asks_for_nothing_and_its_refusal_is_a_complaint() {
         ..ErrorReply::default()
     };
     peer.send(&error).await;
-    // What comes later is seen later.
+    // A later confirm proves that the error has been processed.
     let confirm = client.submit(message("next")).await.unwrap();
     assert_eq!(peer.published().await.0, 1);
     peer.confirm(1).await;
@@ -134,7 +134,7 @@ async fn a_post_asks_for_nothing_and_its_refusal_is_a_complaint() {
 async fn a_pause_holds_publishers_and_nothing_else() {
     let (client, mut peer, _network) = connect().await;
     peer.send(&Flow { pause: true }).await;
-    // The pause has come when this is answered.
+    // Once this is answered, the pause has been processed.
     let checking = tokio::spawn({
         let client = client.clone();
         async move { client.check_exchange("e").await }

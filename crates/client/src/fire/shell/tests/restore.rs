@@ -1,4 +1,4 @@
-//! What survives the loss of a connection, and what fails with it.
+//! Recovery after a lost connection.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -38,7 +38,8 @@ async fn declare(client: &FireClient, peer: &mut Peer) -> Subscription {
     asking.await.unwrap()
 }
 
-/// Sees the same come again, with the queue named `name`; returns the subscription's credit.
+/// Expects the same topology to be redeclared, names the queue `name`, and returns the
+/// subscription's credit.
 async fn see_restored(peer: &mut Peer, name: &str) -> u64 {
     peer.grant(Op::DeclareExchange).await;
     let sent = peer.grant_as(Op::DeclareQueue, name).await;
@@ -73,7 +74,7 @@ async fn everything_declared_comes_back_before_anything_else() {
     peer.expect(Op::Ack).await;
     assert_eq!(client.current_queue_name("gen-1"), "gen-2");
 
-    // The first name stays good, also as the key of the default exchange.
+    // The original name stays valid, including as a routing key on the default exchange.
     let _confirm = client.submit(Message::to_queue("gen-1")).await.unwrap();
     assert_eq!(peer.published().await.1, "gen-2");
     let _confirm = client.submit(Message::to("e", "gen-1")).await.unwrap();
@@ -86,7 +87,7 @@ async fn everything_declared_comes_back_before_anything_else() {
     assert!(matches!(sent.header(), ToServer::PurgeQueue(it) if it.name == "gen-2"));
     purging.await.unwrap().unwrap();
 
-    // And once more.
+    // A second reconnect.
     drop(peer);
     let mut peer = network.fire_accept().await;
     see_restored(&mut peer, "gen-3").await;
@@ -133,7 +134,7 @@ async fn a_publish_without_its_confirm_fails_unless_it_may_go_again() {
     assert!(error.outcome_unknown() && error.retryable(), "{error}");
     let later = client.submit(message("later")).await.unwrap();
     let mut peer = network.fire_accept().await;
-    // Numbers begin anew on each connection.
+    // Sequence numbers restart on each connection.
     assert_eq!(
         peer.published().await,
         (1, "k".to_owned(), "again".to_owned())
@@ -176,7 +177,7 @@ async fn stale_deliveries_are_refused_here_and_say_nothing_there() {
     assert!(!stale.is_stale());
     drop(peer);
     let mut peer = network.fire_accept().await;
-    // One is held by the program, two are not read.
+    // The application holds one delivery; two are unread.
     assert_eq!(see_restored(&mut peer, "gen-2").await, 7);
     peer.deliver(1, 1..=1).await;
     let fresh = subscription.next().await.unwrap().unwrap();
@@ -187,7 +188,7 @@ async fn stale_deliveries_are_refused_here_and_say_nothing_there() {
     let acked = loop {
         let sent = peer.next().await.unwrap();
         match sent.header() {
-            // The stale ones make room.
+            // Dropping the stale deliveries frees credit.
             ToServer::Credit(Credit { sub: 1, .. }) => {}
             ToServer::Ack(ack) => break ack.tag,
             other => panic!("{other:?}"),

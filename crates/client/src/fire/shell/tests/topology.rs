@@ -1,4 +1,4 @@
-//! Requests: what is sent, and what their replies mean.
+//! Topology requests and their replies.
 
 use tanda_wire::firemq::message::ToServer;
 use tanda_wire::firemq::reply::OkReply;

@@ -1,4 +1,4 @@
-//! What a client asks for, as methods.
+//! Encodes client requests as AMQP methods.
 
 use tanda_wire::amqp::{Properties, Table, basic, confirm, connection, encode, queue, tx};
 
@@ -54,7 +54,7 @@ impl OfAmqp {
                 },
             ),
             Ask::Settle { .. } => settle(line, ask),
-            // Prefetch is what holds consumers back here.
+            // AMQP uses prefetch instead of credit.
             Ask::Credit(..) => {}
             Ask::Recover => tell(line, &basic::Recover { requeue: true }),
             Ask::Commit => tell(line, &tx::Commit {}),
@@ -104,7 +104,7 @@ impl OfAmqp {
     }
 }
 
-/// Asks for a change of the topology, or about it.
+/// Encodes a topology change or query.
 fn change(line: &mut Line, ask: Ask<'_>) {
     if let Ask::Exchange(name, kind) = ask {
         declare_exchange(line, name, kind);

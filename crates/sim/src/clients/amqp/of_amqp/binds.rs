@@ -1,4 +1,4 @@
-//! Exchanges and bindings, as methods.
+//! Encodes exchange and binding requests as AMQP methods.
 
 use tanda_wire::amqp::{Table, exchange, queue};
 

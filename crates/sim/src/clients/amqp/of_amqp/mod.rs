@@ -1,4 +1,4 @@
-//! AMQP 0-9-1 on a client's side: the handshake, frames, and contents put together.
+//! The client side of AMQP 0-9-1: handshake, framing and content reassembly.
 
 mod asks;
 mod binds;
@@ -20,11 +20,10 @@ const CHANNEL: u16 = 1;
 /// Seconds between heartbeats.
 const HEARTBEAT_S: u16 = 20;
 
-/// See the module.
 pub(super) struct OfAmqp {
     inbox: BytesMut,
     frame_max: u32,
-    /// A method whose content has not all come.
+    /// A method whose content is incomplete.
     partial: Option<Partial>,
 }
 
@@ -35,14 +34,14 @@ struct Partial {
     body: Vec<u8>,
 }
 
-/// A method that came, with its content.
+/// A received method with its content.
 struct Incoming {
     method: Vec<u8>,
     properties: Vec<u8>,
     body: Vec<u8>,
 }
 
-/// A short string that surely fits.
+/// Converts a text that is known to fit a short string.
 pub(super) const fn short(text: &str) -> ShortStr<'_> {
     ShortStr::clip(text)
 }
@@ -51,13 +50,13 @@ fn say<'a>(line: &mut Line, number: u16, method: &impl Arguments<'a>) {
     encode::write_method(&mut line.out, number, method);
 }
 
-/// On the channel.
+/// Sends a method on the client's channel.
 fn tell<'a>(line: &mut Line, method: &impl Arguments<'a>) {
     say(line, CHANNEL, method);
 }
 
 impl OfAmqp {
-    /// Says hello.
+    /// Sends the protocol header.
     pub(super) fn new(line: &mut Line) -> Self {
         line.out.extend_from_slice(&frame::PROTOCOL_HEADER);
         Self {
@@ -67,7 +66,7 @@ impl OfAmqp {
         }
     }
 
-    /// Agrees to the end of the channel, and opens another.
+    /// Confirms the channel's close and opens a new one.
     pub(super) fn reopen(line: &mut Line) {
         tell(line, &channel::CloseOk {});
         tell(line, &channel::Open {});
@@ -77,12 +76,11 @@ impl OfAmqp {
         say(line, 0, &connection::CloseOk {});
     }
 
-    /// Bytes came.
     pub(super) fn receive(&mut self, bytes: &[u8]) {
         self.inbox.extend_from_slice(bytes);
     }
 
-    /// The next thing the broker says.
+    /// Decodes the next message from the broker.
     pub(super) fn next(&mut self, line: &mut Line) -> Result<Option<Said>, Violation> {
         let incoming = self.next_method(line)?;
         incoming.map(|incoming| said(&incoming)).transpose()
@@ -134,7 +132,7 @@ impl OfAmqp {
         }
     }
 
-    /// The handshake is answered here.
+    /// Handles a method frame, and the handshake itself.
     fn on_method(
         &mut self,
         line: &mut Line,
@@ -171,7 +169,7 @@ impl OfAmqp {
         }))
     }
 
-    /// False when the client has to know.
+    /// Returns `false` if the method must be passed to the client.
     fn on_connection(&mut self, line: &mut Line, method: &connection::Method<'_>) -> bool {
         if line.has_ended {
             return !matches!(method, connection::Method::Close(_));
@@ -217,5 +215,5 @@ fn on_start(line: &mut Line) {
 }
 
 fn stray_content() -> Violation {
-    unexpected::of("a content where none belongs".to_owned())
+    unexpected::of("an unexpected content frame".to_owned())
 }

@@ -1,4 +1,4 @@
-//! What the broker says, out of methods.
+//! Decodes AMQP methods into protocol-neutral messages.
 
 use tanda_wire::amqp::{Method, basic, channel, confirm, connection, exchange, queue, tx};
 
@@ -9,7 +9,6 @@ use crate::failure::Violation;
 use crate::history::amqp::Door;
 use crate::invariants::amqp::unexpected;
 
-/// What a method means to a client.
 pub(super) fn said(incoming: &Incoming) -> Result<Said, Violation> {
     let method = Method::decode(&incoming.method);
     let method = method.map_err(|error| unexpected::of(error.to_string()))?;
@@ -62,13 +61,13 @@ pub(super) fn said(incoming: &Incoming) -> Result<Said, Violation> {
         | Method::Basic(_)
         | Method::Confirm(_)
         | Method::Tx(_) => {
-            let stray = || unexpected::of(format!("{method:?} answers nothing"));
+            let stray = || unexpected::of(format!("{method:?} matches no request"));
             Said::Done(done(&method).ok_or_else(stray)?)
         }
     })
 }
 
-/// What a method says was done.
+/// Maps an `-ok` method to its result.
 fn done(method: &Method<'_>) -> Option<Done> {
     Some(match method {
         Method::Queue(queue::Method::DeclareOk(it)) => Done::Declared(it.queue.to_string()),

@@ -1,4 +1,4 @@
-//! What a client asks for, as frames.
+//! Encodes client requests as FireMQ frames.
 
 use tanda_wire::amqp::{self, Table};
 use tanda_wire::firemq::consume::{Ack, Credit, Get, Nack, Subscribe, Unsubscribe};
@@ -17,7 +17,7 @@ use crate::history::amqp::{BindingDraw, Settlement, args_of_exchange};
 impl OfFire {
     pub(in super::super) fn ask(&mut self, line: &mut Line, ask: Ask<'_>) {
         match ask {
-            // What this protocol has not; its clients do not ask for it.
+            // FireMQ has no such requests, and its clients do not send them.
             Ask::Confirms
             | Ask::Transactions
             | Ask::Prefetch { .. }
@@ -37,7 +37,7 @@ impl OfFire {
             }
             Ask::Cancel(tag) => {
                 let mut subs = self.subs.iter();
-                // One that has ended already is answered, too.
+                // The broker also responds for a subscription that has already ended.
                 let sub = subs.find(|(_, it)| *it == tag).map_or(0, |(sub, _)| *sub);
                 let rid = self.rid(Done::Cancelled);
                 say(line, &Unsubscribe { rid, sub });
@@ -126,7 +126,7 @@ impl OfFire {
         say_with(line, &publish, body);
     }
 
-    /// Declares, or asks whether something is there.
+    /// Encodes a declaration, passive or not.
     fn declare(&mut self, line: &mut Line, ask: Ask<'_>) {
         let is_exchange = matches!(ask, Ask::Exchange(..));
         let rid = self.rid(if is_exchange {
@@ -178,7 +178,7 @@ impl OfFire {
         }
     }
 
-    /// Changes or empties what is there.
+    /// Encodes a bind, unbind, delete or purge.
     fn change(&mut self, line: &mut Line, ask: Ask<'_>) {
         let is_purge = matches!(ask, Ask::Purge(_));
         let rid = self.rid(if is_purge {
@@ -230,7 +230,7 @@ impl OfFire {
     }
 }
 
-/// Arguments as this protocol writes them: they are drawn as a table of AMQP.
+/// Converts arguments from an AMQP table to a FireMQ map.
 fn map_of(args: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut map = MapWriter::begin(&mut out);

@@ -1,4 +1,4 @@
-//! FireMQ on a client's side.
+//! The client side of FireMQ.
 //!
 //! Source: `firemq.md`.
 
@@ -25,19 +25,18 @@ use crate::invariants::amqp::unexpected;
 /// Seconds between heartbeats.
 const HEARTBEAT_S: u64 = 20;
 
-/// See the module.
 pub(super) struct OfFire {
     inbox: BytesMut,
     frame_max: u32,
     last_rid: u64,
-    /// What each request does that is not answered.
+    /// The expected result of each pending request.
     asked: BTreeMap<u64, Done>,
     last_sub: u64,
     /// Consumer tags by subscription.
     subs: BTreeMap<u64, String>,
-    /// Messages that are to be confirmed, so far.
+    /// Publishes that asked for a confirm.
     published: u64,
-    /// What was confirmed last.
+    /// The highest confirmed sequence number.
     confirmed: u64,
 }
 
@@ -53,7 +52,7 @@ fn say_with<'a>(line: &mut Line, header: &impl Header<'a>, payload: &[u8]) {
 }
 
 impl OfFire {
-    /// Says hello.
+    /// Sends the preamble and the hello frame.
     pub(super) fn new(line: &mut Line) -> Self {
         line.out.extend_from_slice(&PREAMBLE);
         let auth = Auth {
@@ -82,25 +81,24 @@ impl OfFire {
         }
     }
 
-    /// The number of a request that does this.
+    /// Allocates a request ID and records the expected result.
     fn rid(&mut self, done: Done) -> u64 {
         self.last_rid += 1;
         self.asked.insert(self.last_rid, done);
         self.last_rid
     }
 
-    /// Says goodbye, or answers to one.
+    /// Sends a close frame, as a request or as a reply.
     pub(super) fn agree(line: &mut Line) {
         let (code, msg) = (ReplyCode::Success, "bye");
         say(line, &Close { code, msg });
     }
 
-    /// Bytes came.
     pub(super) fn receive(&mut self, bytes: &[u8]) {
         self.inbox.extend_from_slice(bytes);
     }
 
-    /// The next thing the broker says.
+    /// Decodes the next message from the broker.
     pub(super) fn next(&mut self, line: &mut Line) -> Result<Option<Said>, Violation> {
         loop {
             let inbox = core::mem::take(&mut self.inbox);
@@ -112,7 +110,7 @@ impl OfFire {
             };
             let said = ToClient::decode(frame.op, frame.header)
                 .map_err(|error| unexpected::of(format!("{}: {error}", frame.op.name())))?
-                .ok_or_else(|| unexpected::of(format!("{} came", frame.op.name())));
+                .ok_or_else(|| unexpected::of(format!("unexpected {}", frame.op.name())));
             let said = said.and_then(|message| self.on_message(line, &message, frame.payload));
             let consumed = frame.consumed;
             self.inbox = inbox;
@@ -123,7 +121,7 @@ impl OfFire {
         }
     }
 
-    /// `None`: it is of no interest to the client.
+    /// Returns `None` for frames that the client need not see.
     fn on_message(
         &mut self,
         line: &mut Line,
@@ -152,7 +150,8 @@ impl OfFire {
             ToClient::Return(it) => Said::Returned(content(it.props, it.headers, payload)?),
             ToClient::Deliver(it) => {
                 let consumer = self.subs.get(&it.sub).cloned();
-                let stray = || unexpected::of(format!("a message for nobody: {it:?}"));
+                let stray =
+                    || unexpected::of(format!("a delivery for an unknown subscription: {it:?}"));
                 Said::Delivered(Delivered {
                     consumer: Some(consumer.ok_or_else(stray)?),
                     delivery_tag: it.tag,
@@ -164,7 +163,8 @@ impl OfFire {
             }
             ToClient::Cancelled(it) => {
                 let tag = self.subs.remove(&it.sub);
-                let stray = || unexpected::of(format!("it was not there: {it:?}"));
+                let stray =
+                    || unexpected::of(format!("a cancel for an unknown subscription: {it:?}"));
                 Said::Cancelled(tag.ok_or_else(stray)?)
             }
             ToClient::GetOk(it) => {
@@ -186,9 +186,9 @@ impl OfFire {
 
     fn on_ok(&mut self, ok: &OkReply<'_>) -> Result<Done, Violation> {
         let done = self.asked.remove(&ok.rid);
-        let done = done.ok_or_else(|| unexpected::of(format!("{ok:?} answers nothing")))?;
+        let done = done.ok_or_else(|| unexpected::of(format!("{ok:?} matches no request")))?;
         ensure(ok.empty == (done == Done::Empty), unexpected::NAME, || {
-            format!("{ok:?} to a request that was to be {done:?}")
+            format!("{ok:?} for a request that expects {done:?}")
         })?;
         if let Done::Declared(_) = done {
             return Ok(Done::Declared(ok.name.to_owned()));
@@ -206,14 +206,14 @@ impl OfFire {
         }
         let asked = self.asked.remove(&error.rid);
         ensure(asked.is_some(), unexpected::NAME, || {
-            format!("{error:?} answers nothing")
+            format!("{error:?} matches no request")
         })?;
         Ok(Said::Failed(code, text))
     }
 
     fn on_confirm(&mut self, it: &Confirm<'_>) -> Result<Said, Violation> {
         if it.nack {
-            // The queue is full, or the disk.
+            // The queue or the disk is full.
             let is_full = it.code == ReplyCode::PreconditionFailed && it.msg.ends_with("is full");
             let is_allowed = (is_full || it.code == ReplyCode::ResourceError) && it.upto == 0;
             ensure(is_allowed, unexpected::NAME, || format!("{it:?}"))?;
