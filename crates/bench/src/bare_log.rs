@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_are_committed_and_the_directory_goes_with_the_log() {
+    fn records_are_committed_and_the_directory_is_removed_on_drop() {
         let name = format!("tanda-bare-log-{}", std::process::id());
         let dir = std::env::temp_dir().join(name);
         let mut log = BareLog::create(&dir).unwrap();

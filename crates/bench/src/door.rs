@@ -15,17 +15,17 @@ use crate::error::BenchError;
 use crate::link::Link;
 
 /// Timeout for setup requests.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Longer than any measurement, so that no lease expires during one.
 const LEASE_MS: u64 = 3_600_000;
 
 /// A blocking request-response connection.
 #[derive(Debug)]
-pub(crate) struct Door {
+pub(crate) struct SetupConn {
     stream: TcpStream,
 }
 
-impl Door {
+impl SetupConn {
     /// Connects and completes the handshake.
     pub(crate) fn connect(addr: SocketAddr) -> Result<Self, BenchError> {
         let stream = TcpStream::connect(addr).map_err(BenchError::io("connecting"))?;
@@ -33,17 +33,17 @@ impl Door {
             .set_nodelay(true)
             .map_err(BenchError::io("connecting"))?;
         stream
-            .set_read_timeout(Some(ANSWER_TIMEOUT))
+            .set_read_timeout(Some(RESPONSE_TIMEOUT))
             .map_err(BenchError::io("connecting"))?;
-        let mut door = Self { stream };
+        let mut conn = Self { stream };
         let hello = Handshake {
             protocol_version: PROTOCOL_VERSION,
             api_key: None,
             client_capabilities: Capabilities::CREDIT_FLOW_CONTROL,
         };
-        let body = door.call(0, &hello, Opcode::HandshakeOk, "a handshake")?;
+        let body = conn.call(0, &hello, Opcode::HandshakeOk, "a handshake")?;
         HandshakeOk::decode(&body)?;
-        Ok(door)
+        Ok(conn)
     }
 
     /// Creates a queue with default settings and a lease that outlasts every measurement.

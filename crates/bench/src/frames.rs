@@ -35,7 +35,7 @@ pub(crate) struct Template {
     batch: u32,
     /// Offset of each message's payload, and of its key when it has one.
     payloads: Vec<usize>,
-    key_places: Vec<usize>,
+    key_offsets: Vec<usize>,
     keys: u32,
     next_key: u32,
     /// The next message number, if payloads are numbered.
@@ -63,12 +63,12 @@ impl Template {
             writer.finish();
             Ok(())
         })?;
-        let (payloads, key_places) = places(&bytes)?;
+        let (payloads, key_offsets) = offsets(&bytes)?;
         Ok(Self {
             bytes,
             batch: shape.batch,
             payloads,
-            key_places,
+            key_offsets,
             keys: shape.keys,
             next_key: first_key,
             next_number: None,
@@ -90,7 +90,7 @@ impl Template {
     pub(crate) fn frame(&mut self, request_id: u32) -> &[u8] {
         patch(&mut self.bytes, REQUEST_ID_AT, &request_id.to_be_bytes());
         if self.keys > 1 {
-            for at in &self.key_places {
+            for at in &self.key_offsets {
                 patch(&mut self.bytes, *at, &digits(self.next_key));
                 self.next_key = (self.next_key + 1) % self.keys;
             }
@@ -114,7 +114,7 @@ impl Template {
 
 const REQUEST_ID_AT: usize = FRAME_OVERHEAD_BYTES - size_of::<u32>();
 
-fn places(frame: &[u8]) -> Result<(Vec<usize>, Vec<usize>), BenchError> {
+fn offsets(frame: &[u8]) -> Result<(Vec<usize>, Vec<usize>), BenchError> {
     let body = frame.get(FRAME_OVERHEAD_BYTES..).unwrap_or_default();
     let mut payloads = Vec::new();
     let mut keys = Vec::new();
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_go_round_over_frames() {
+    fn keys_cycle_across_frames() {
         let mut template = Template::new(&SHAPE, 1).unwrap();
         assert_eq!(
             keys_of(template.frame(7)),

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::door::Door;
+use crate::door::SetupConn;
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::link::Link;
@@ -132,7 +132,7 @@ impl Lab {
     /// Creates a queue.
     pub(crate) fn queue(&self, server: &Server) -> Result<String, BenchError> {
         let name = self.fresh_name("bench");
-        Door::connect(server.addr)?.create_queue(&name)?;
+        SetupConn::connect(server.addr)?.create_queue(&name)?;
         Ok(name)
     }
 
@@ -143,13 +143,13 @@ impl Lab {
         on_enqueue: &str,
     ) -> Result<String, BenchError> {
         let name = self.fresh_name("bench");
-        Door::connect(server.addr)?.create_scripted_queue(&name, Some(on_enqueue))?;
+        SetupConn::connect(server.addr)?.create_scripted_queue(&name, Some(on_enqueue))?;
         Ok(name)
     }
 
     /// A new connection after its handshake.
     pub(crate) fn link(server: &Server) -> Result<Link, BenchError> {
-        Door::connect(server.addr)?.into_link()
+        SetupConn::connect(server.addr)?.into_link()
     }
 }
 
@@ -201,11 +201,11 @@ pub(crate) fn preload(
 
 /// Fails unless the step reached its goal without failed messages.
 pub(crate) fn check_done(pump: &Pump, reached: Reached, what: &str) -> Result<(), BenchError> {
-    let tally = &pump.tally;
-    if let Some(why) = &tally.first_failure {
-        let failures = tally.failures;
+    let counters = &pump.counters;
+    if let Some(reason) = &counters.first_failure {
+        let failures = counters.failures;
         return Err(BenchError::Stuck(format!(
-            "{what}: {failures} messages failed; the first: {why}"
+            "{what}: {failures} messages failed; the first: {reason}"
         )));
     }
     if reached == Reached::Goal {
@@ -213,7 +213,11 @@ pub(crate) fn check_done(pump: &Pump, reached: Reached, what: &str) -> Result<()
     }
     Err(BenchError::Stuck(format!(
         "{what} took too long: {} sent, {} confirmed, {} delivered, {} acked, {} requests open",
-        tally.sent, tally.confirmed, tally.delivered, tally.acked, tally.requests_open
+        counters.sent,
+        counters.confirmed,
+        counters.delivered,
+        counters.acked,
+        counters.requests_open
     )))
 }
 

@@ -98,7 +98,7 @@ fn main() -> ExitCode {
     match run(&args) {
         Ok(code) => code,
         Err(error) => {
-            say(&format!("tanda-bench: {error}\n"));
+            eprint_text(&format!("tanda-bench: {error}\n"));
             ExitCode::FAILURE
         }
     }
@@ -204,12 +204,12 @@ fn measure(lab: &Lab, runs: u32, only: Option<&str>, report: &mut Report) -> u32
                 if only.is_some_and(|text| !name.contains(text)) {
                     continue;
                 }
-                say(&format!("run {run} of {runs}: {name}\n"));
+                eprint_text(&format!("run {run} of {runs}: {name}\n"));
                 match (workload.run)(lab, &case) {
                     Ok(results) => report.add(workload.name, results),
                     Err(error) => {
                         failed += 1;
-                        say(&format!("  failed: {error}\n"));
+                        eprint_text(&format!("  failed: {error}\n"));
                     }
                 }
             }
@@ -219,7 +219,7 @@ fn measure(lab: &Lab, runs: u32, only: Option<&str>, report: &mut Report) -> u32
 }
 
 /// Prints progress and errors to stderr.
-fn say(text: &str) {
+fn eprint_text(text: &str) {
     // A closed stderr cannot be reported.
     drop(io::stderr().write_all(text.as_bytes()));
 }

@@ -26,17 +26,17 @@ fn take_refusal(frame: &Frame<'_>, messages: u64, turn: &mut Turn<'_>) -> Result
         )));
     }
     let error = ErrorFrame::decode(frame.body)?;
-    turn.tally.requests_open = turn.tally.requests_open.saturating_sub(1);
+    turn.counters.requests_open = turn.counters.requests_open.saturating_sub(1);
     if error.error_code == ErrorCode::ChannelFull {
         let told = error.meta(META_RETRY_AFTER_MS);
         let ms = told.and_then(|ms| ms.parse().ok());
         let retry_at = turn.now + Duration::from_millis(ms.unwrap_or(RETRY_AFTER_MS_DEFAULT));
-        turn.tally.refused += messages;
-        turn.tally.sent = turn.tally.sent.saturating_sub(messages);
-        turn.tally.retry_at = Some(retry_at);
+        turn.counters.refused += messages;
+        turn.counters.sent = turn.counters.sent.saturating_sub(messages);
+        turn.counters.retry_at = Some(retry_at);
     } else {
         let code = error.error_code;
-        turn.tally
+        turn.counters
             .fail(messages, || format!("{}: {}", code.name(), error.message));
     }
     Ok(())
@@ -71,8 +71,8 @@ const ENQUEUE_RESULT_BYTES: usize = 1 + 16 + 1;
 /// Counts an `EnqueueResult`.
 fn take_enqueue_result(body: &[u8], turn: &mut Turn<'_>) {
     let (total, failed, first) = failed_items(body, ENQUEUE_RESULT_BYTES);
-    turn.tally.requests_open = turn.tally.requests_open.saturating_sub(1);
-    turn.tally.confirmed += total - failed;
-    turn.tally
+    turn.counters.requests_open = turn.counters.requests_open.saturating_sub(1);
+    turn.counters.confirmed += total - failed;
+    turn.counters
         .fail(failed, || format!("an enqueue got {first:?}"));
 }

@@ -18,7 +18,7 @@ use tanda_wire::fila::frame::{Frame, MAX_FRAME_DEFAULT, split_frame, write_frame
 
 use crate::error::BenchError;
 use crate::link::{Link, Outbox};
-use crate::tally::{Limits, Tally};
+use crate::tally::{Counters, Limits};
 
 /// The behaviour of a connection.
 pub(crate) trait Peer {
@@ -42,7 +42,7 @@ pub(crate) trait Peer {
 #[derive(Debug)]
 pub(crate) struct Turn<'a> {
     pub(crate) outbox: &'a mut Outbox,
-    pub(crate) tally: &'a mut Tally,
+    pub(crate) counters: &'a mut Counters,
     /// The time when the socket was read.
     pub(crate) now: Instant,
     /// The peer must send no new requests.
@@ -65,13 +65,13 @@ pub(crate) enum Goal {
 }
 
 impl Goal {
-    const fn is_met(self, tally: &Tally) -> bool {
+    const fn is_met(self, counters: &Counters) -> bool {
         match self {
             Self::Time => false,
-            Self::Confirmed(count) => tally.confirmed + tally.failures >= count,
-            Self::Delivered(count) => tally.delivered >= count,
-            Self::Acked(count) => tally.acked + tally.failures >= count,
-            Self::Quiet => tally.requests_open == 0,
+            Self::Confirmed(count) => counters.confirmed + counters.failures >= count,
+            Self::Delivered(count) => counters.delivered >= count,
+            Self::Acked(count) => counters.acked + counters.failures >= count,
+            Self::Quiet => counters.requests_open == 0,
         }
     }
 }
@@ -107,7 +107,7 @@ pub(crate) struct Pump {
     timed: Vec<usize>,
     events: Vec<epoll::Event>,
     is_stopping: bool,
-    pub(crate) tally: Tally,
+    pub(crate) counters: Counters,
 }
 
 const TIMER_TOKEN: u64 = u64::MAX;
@@ -130,7 +130,7 @@ impl Pump {
             timed: Vec::new(),
             events: Vec::with_capacity(EVENTS_MAX),
             is_stopping: false,
-            tally: Tally::new(limits)?,
+            counters: Counters::new(limits)?,
         })
     }
 
@@ -170,7 +170,7 @@ impl Pump {
         }
         loop {
             let now = Instant::now();
-            if goal.is_met(&self.tally) {
+            if goal.is_met(&self.counters) {
                 return Ok(Reached::Goal);
             }
             if now >= deadline {
@@ -211,7 +211,7 @@ impl Pump {
         due: Option<Instant>,
     ) -> Result<(), BenchError> {
         let mut wait_max = deadline.saturating_duration_since(now).min(WAIT_MAX);
-        if let Some(retry_at) = self.tally.retry_at {
+        if let Some(retry_at) = self.counters.retry_at {
             wait_max = wait_max.min(retry_at.saturating_duration_since(now));
         }
         if let Some(due) = due.filter(|_| !self.is_stopping) {
@@ -262,15 +262,18 @@ impl Pump {
 
     /// Calls all peers after a wake-up request or when the retry delay has passed.
     fn serve_waiting(&mut self) -> Result<(), BenchError> {
-        let retries = self.tally.retry_at.is_some_and(|at| at <= Instant::now());
+        let retries = self
+            .counters
+            .retry_at
+            .is_some_and(|at| at <= Instant::now());
         if retries {
-            self.tally.retry_at = None;
+            self.counters.retry_at = None;
         }
-        if retries || std::mem::take(&mut self.tally.wake_all) {
+        if retries || std::mem::take(&mut self.counters.wake_all) {
             for index in 0..self.members.len() {
                 self.call(index, Call::TurnEnd)?;
             }
-            self.tally.wake_all = false;
+            self.counters.wake_all = false;
         }
         Ok(())
     }
@@ -281,7 +284,7 @@ impl Pump {
         };
         let mut turn = Turn {
             outbox: &mut member.link.outbox,
-            tally: &mut self.tally,
+            counters: &mut self.counters,
             now: Instant::now(),
             is_stopping: self.is_stopping,
         };

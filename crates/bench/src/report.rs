@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_of_one_case_meet_in_one_row() {
+    fn runs_of_one_case_share_a_row() {
         let mut report = Report::default();
         for value in [10.0, 30.0, 20.0] {
             report.add("enqueue", vec![result("a", value)]);

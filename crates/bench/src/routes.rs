@@ -163,12 +163,12 @@ fn cases() -> Vec<Case> {
 
 struct Bench {
     engine: Engine,
-    journal: Nowhere,
+    journal: NullJournal,
 }
 
 impl Bench {
     fn new(case: &Case) -> Result<Self, BenchError> {
-        let mut journal = Nowhere(Lsn(64));
+        let mut journal = NullJournal(Lsn(64));
         let mut engine = Engine::new(EngineConfig::default());
         engine
             .start(NOW, &mut journal)
@@ -320,9 +320,9 @@ fn headers(case: &Case, n: usize) -> Vec<u8> {
 }
 
 /// A journal that discards all records.
-struct Nowhere(Lsn);
+struct NullJournal(Lsn);
 
-impl Journal for Nowhere {
+impl Journal for NullJournal {
     fn append(&mut self, record: &[u8]) -> Lsn {
         let at = self.0;
         self.0 = Lsn(at.0 + record.len() as u64);

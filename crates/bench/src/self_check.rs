@@ -52,7 +52,7 @@ fn enqueue(lab: &Lab, batch: u32, producers: Producers) -> Result<CaseResult, Be
     };
     add_producers(&mut pump, &server, &shape, producers)?;
     pump.run(lab.scale.warm_up, Goal::Time)?;
-    let before = pump.tally.confirmed;
+    let before = pump.counters.confirmed;
     let meter = Meter::start(None);
     pump.run(lab.scale.measure, Goal::Time)?;
     let lap = meter.lap();
@@ -60,8 +60,8 @@ fn enqueue(lab: &Lab, batch: u32, producers: Producers) -> Result<CaseResult, Be
         "enqueue, batch {batch} x {PAYLOAD_BYTES} B, {} x {}",
         producers.connections, producers.outstanding
     ));
-    result.push("messages_per_s", lap.rate(pump.tally.confirmed - before));
-    result.push("confirm_p50_us", pump.tally.confirms.micros(50.0));
+    result.push("messages_per_s", lap.rate(pump.counters.confirmed - before));
+    result.push("confirm_p50_us", pump.counters.confirms.micros(50.0));
     settle(lab, &mut pump)?;
     Ok(result)
 }
@@ -81,12 +81,12 @@ fn consume(lab: &Lab) -> Result<CaseResult, BenchError> {
         Timing::Answering,
     )?;
     pump.run(lab.scale.warm_up, Goal::Time)?;
-    let before = pump.tally.acked;
+    let before = pump.counters.acked;
     let meter = Meter::start(None);
     pump.run(lab.scale.measure, Goal::Time)?;
     let lap = meter.lap();
     let mut result = CaseResult::new("consume and ack");
-    result.push("messages_per_s", lap.rate(pump.tally.acked - before));
+    result.push("messages_per_s", lap.rate(pump.counters.acked - before));
     Ok(result)
 }
 

@@ -23,7 +23,7 @@ pub(crate) struct Server {
     /// The Fila listener.
     pub(crate) addr: SocketAddr,
     /// All listeners by name.
-    doors: Vec<(String, SocketAddr)>,
+    endpoints: Vec<(String, SocketAddr)>,
     /// The process, if known.
     pub(crate) process: Option<Process>,
     /// Time from spawning to the `ready in ..` line; zero for an already running server.
@@ -44,7 +44,7 @@ impl Server {
     pub(crate) const fn running(addr: SocketAddr, process: Option<Process>) -> Self {
         Self {
             addr,
-            doors: Vec::new(),
+            endpoints: Vec::new(),
             process,
             ready: Duration::ZERO,
             started: None,
@@ -52,8 +52,8 @@ impl Server {
     }
 
     /// The address of the listener `name`.
-    pub(crate) fn door(&self, name: &str) -> Result<SocketAddr, BenchError> {
-        let found = self.doors.iter().find(|(door, _)| door == name);
+    pub(crate) fn endpoint(&self, name: &str) -> Result<SocketAddr, BenchError> {
+        let found = self.endpoints.iter().find(|(endpoint, _)| endpoint == name);
         found.map(|(_, addr)| *addr).ok_or_else(|| {
             BenchError::Server(format!(
                 "the server has no listener named {name}, or was not started by this program"
@@ -81,12 +81,12 @@ impl Server {
 
     fn of(mut started: Started, at: Instant) -> Result<Self, BenchError> {
         let process = Some(Process::new(started.child.id()));
-        let doors = started.wait_until_ready()?;
-        let fila = doors.iter().find(|(name, _)| name == "fila");
+        let endpoints = started.wait_until_ready()?;
+        let fila = endpoints.iter().find(|(name, _)| name == "fila");
         let addr = fila.ok_or_else(|| started.did_not_start())?.1;
         Ok(Self {
             addr,
-            doors,
+            endpoints,
             process,
             ready: at.elapsed(),
             started: Some(started),
@@ -176,7 +176,7 @@ impl Started {
             }
         });
         let deadline = Instant::now() + START_TIMEOUT;
-        let mut doors = Vec::new();
+        let mut endpoints = Vec::new();
         loop {
             let wait = deadline.saturating_duration_since(Instant::now());
             let Ok(line) = incoming.recv_timeout(wait) else {
@@ -185,10 +185,10 @@ impl Started {
             if let Some((name, addr)) = line.split_once(" listening on ")
                 && let Ok(addr) = addr.trim().parse()
             {
-                doors.push((name.to_owned(), addr));
+                endpoints.push((name.to_owned(), addr));
             }
             if line.starts_with("ready in ") {
-                return Ok(doors);
+                return Ok(endpoints);
             }
         }
     }

@@ -74,7 +74,7 @@ impl Limits {
 
 /// Counts are messages unless noted otherwise.
 #[derive(Debug)]
-pub(crate) struct Tally {
+pub(crate) struct Counters {
     /// The origin of payload timestamps.
     pub(crate) epoch: Instant,
     /// Handed to a socket.
@@ -104,7 +104,7 @@ pub(crate) struct Tally {
     pub(crate) limits: Limits,
 }
 
-impl Tally {
+impl Counters {
     pub(crate) fn new(limits: Limits) -> Result<Self, BenchError> {
         Ok(Self {
             epoch: Instant::now(),
@@ -131,10 +131,10 @@ impl Tally {
     }
 
     /// Counts permanently rejected messages.
-    pub(crate) fn fail(&mut self, messages: u64, why: impl FnOnce() -> String) {
+    pub(crate) fn fail(&mut self, messages: u64, reason: impl FnOnce() -> String) {
         if messages > 0 {
             self.failures += messages;
-            self.first_failure.get_or_insert_with(why);
+            self.first_failure.get_or_insert_with(reason);
         }
     }
 

@@ -18,7 +18,7 @@ use crate::{
     target::{Target, TargetArgs},
 };
 
-const BATCHES_UNDER_WAY: usize = 8;
+const BATCHES_IN_FLIGHT: usize = 8;
 /// Number of sequential sends used to measure latency.
 const SINGLE_SENDS: usize = 200;
 
@@ -49,7 +49,7 @@ fn parse_payload_size(text: &str) -> Result<u32, String> {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Figures {
+struct Measurements {
     send: Duration,
     consume: Duration,
     /// Latency percentiles of single sends.
@@ -68,8 +68,8 @@ pub(crate) async fn run(args: BenchArgs, before: TargetArgs) -> Result<(), Failu
         .map_err(|error| Failure::request(format!("create queue {queue:?}"), &error))?;
     let measured = measure(&client, &args, &queue).await;
     remove(&admin, &queue).await;
-    let figures = measured.map_err(|error| Failure::request("finish the load test", &error))?;
-    print(&args, &target, figures)
+    let results = measured.map_err(|error| Failure::request("finish the load test", &error))?;
+    print(&args, &target, results)
 }
 
 async fn remove(admin: &Admin, queue: &str) {
@@ -78,7 +78,11 @@ async fn remove(admin: &Admin, queue: &str) {
     }
 }
 
-async fn measure(client: &Client, args: &BenchArgs, queue: &str) -> Result<Figures, RequestError> {
+async fn measure(
+    client: &Client,
+    args: &BenchArgs,
+    queue: &str,
+) -> Result<Measurements, RequestError> {
     let message = Message::to(queue).payload(vec![b'x'; args.size as usize]);
     let mut singles = Vec::with_capacity(SINGLE_SENDS);
     let producer = client.producer();
@@ -95,7 +99,7 @@ async fn measure(client: &Client, args: &BenchArgs, queue: &str) -> Result<Figur
     let began = Instant::now();
     take(client, queue, u64::from(args.messages)).await?;
     let at = |percent: usize| singles.get(singles.len() * percent / 100).copied();
-    Ok(Figures {
+    Ok(Measurements {
         send,
         consume: began.elapsed(),
         single_p50: at(50).unwrap_or_default(),
@@ -105,15 +109,15 @@ async fn measure(client: &Client, args: &BenchArgs, queue: &str) -> Result<Figur
 
 async fn send(client: &Client, args: &BenchArgs, message: &Message) -> Result<(), RequestError> {
     let producer = client.producer();
-    let mut under_way = std::collections::VecDeque::new();
+    let mut in_flight = std::collections::VecDeque::new();
     let mut left = args.messages;
-    while left > 0 || !under_way.is_empty() {
-        if left > 0 && under_way.len() < BATCHES_UNDER_WAY {
+    while left > 0 || !in_flight.is_empty() {
+        if left > 0 && in_flight.len() < BATCHES_IN_FLIGHT {
             let size = left.min(args.batch);
             left -= size;
             let batch = vec![message.clone(); size as usize];
-            under_way.push_back(producer.submit_batch(batch).await?);
-        } else if let Some(confirm) = under_way.pop_front() {
+            in_flight.push_back(producer.submit_batch(batch).await?);
+        } else if let Some(confirm) = in_flight.pop_front() {
             for result in confirm.await {
                 result?;
             }
@@ -145,7 +149,7 @@ async fn take(client: &Client, queue: &str, messages: u64) -> Result<(), Request
     Ok(())
 }
 
-fn print(args: &BenchArgs, target: &Target, figures: Figures) -> Result<(), Failure> {
+fn print(args: &BenchArgs, target: &Target, results: Measurements) -> Result<(), Failure> {
     let per_second = |elapsed: Duration| {
         let micros = elapsed.as_micros().max(1);
         u64::try_from(u128::from(args.messages) * 1_000_000 / micros).unwrap_or(u64::MAX)
@@ -157,10 +161,10 @@ fn print(args: &BenchArgs, target: &Target, figures: Figures) -> Result<(), Fail
             "messages": args.messages,
             "payload_bytes": args.size,
             "batch": args.batch,
-            "sent_per_second": per_second(figures.send),
-            "consumed_and_acked_per_second": per_second(figures.consume),
-            "single_send_p50_us": micros(figures.single_p50),
-            "single_send_p99_us": micros(figures.single_p99),
+            "sent_per_second": per_second(results.send),
+            "consumed_and_acked_per_second": per_second(results.consume),
+            "single_send_p50_us": micros(results.single_p50),
+            "single_send_p99_us": micros(results.single_p99),
         }))?;
         return out.flush();
     }
@@ -174,8 +178,8 @@ fn print(args: &BenchArgs, target: &Target, figures: Figures) -> Result<(), Fail
         target.addr()
     ))?;
     let rates = [
-        ("sent", figures.send),
-        ("consumed and acked", figures.consume),
+        ("sent", results.send),
+        ("consumed and acked", results.consume),
     ];
     for (what, elapsed) in rates {
         out.line(format_args!(
@@ -184,8 +188,8 @@ fn print(args: &BenchArgs, target: &Target, figures: Figures) -> Result<(), Fail
         ))?;
     }
     let singles = [
-        ("single send, p50", figures.single_p50),
-        ("single send, p99", figures.single_p99),
+        ("single send, p50", results.single_p50),
+        ("single send, p99", results.single_p99),
     ];
     for (what, elapsed) in singles {
         out.line(format_args!(

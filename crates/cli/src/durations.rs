@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_exact_duration_can_be_typed_again() {
+    fn exact_durations_round_trip() {
         let cases = [
             ("0s", 0),
             ("250ms", 250),
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn spans_read_well() {
+    fn rough_durations_are_rounded() {
         let cases = [
             (7, "7 ms"),
             (12_345, "12.3 s"),

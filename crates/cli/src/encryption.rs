@@ -39,7 +39,7 @@ pub(crate) struct TlsArgs {
 /// Resolved TLS settings.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Encryption {
-    is_asked: bool,
+    is_enabled: bool,
     ca: Option<PathBuf>,
     cert: Option<PathBuf>,
     key: Option<PathBuf>,
@@ -59,7 +59,7 @@ impl TlsArgs {
         let server_name = name.or_else(|| variable(NAME_ENV));
         let is_set =
             variable(TLS_ENV).is_some_and(|text| tanda_text::parse_bool(&text) != Some(false));
-        let is_asked = self.tls
+        let is_enabled = self.tls
             || before.tls
             || is_set
             || ca.is_some()
@@ -67,7 +67,7 @@ impl TlsArgs {
             || key.is_some()
             || server_name.is_some();
         Encryption {
-            is_asked,
+            is_enabled,
             ca,
             cert,
             key,
@@ -78,8 +78,8 @@ impl TlsArgs {
 
 impl Encryption {
     /// Whether any flag or variable enables TLS.
-    pub(crate) const fn is_asked(&self) -> bool {
-        self.is_asked
+    pub(crate) const fn is_enabled(&self) -> bool {
+        self.is_enabled
     }
 
     /// Reads the certificate and key files.
@@ -134,8 +134,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_flag_asks_for_tls() {
-        assert!(!TlsArgs::default().or(TlsArgs::default()).is_asked());
+    fn every_tls_flag_enables_tls() {
+        assert!(!TlsArgs::default().or(TlsArgs::default()).is_enabled());
         let tls = TlsArgs {
             tls: true,
             ..TlsArgs::default()
@@ -145,8 +145,8 @@ mod tests {
             ..TlsArgs::default()
         };
         for args in [tls, ca] {
-            assert!(args.clone().or(TlsArgs::default()).is_asked());
-            assert!(TlsArgs::default().or(args).is_asked());
+            assert!(args.clone().or(TlsArgs::default()).is_enabled());
+            assert!(TlsArgs::default().or(args).is_enabled());
         }
     }
 

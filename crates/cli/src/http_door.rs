@@ -38,11 +38,11 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// Applies to the start of a download and to each chunk.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(150);
-const ANSWER_BYTES_MAX: usize = 64 << 20;
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Debug)]
-pub(crate) struct HttpDoor {
-    place: Place,
+pub(crate) struct HttpClient {
+    address: HttpAddress,
     credentials: Option<Credentials>,
     tls: Option<Tls>,
     /// Covers connecting and the response.
@@ -51,13 +51,13 @@ pub(crate) struct HttpDoor {
 
 /// A parsed HTTP address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct HttpAddress {
     is_encrypted: bool,
     /// `host:port`.
     authority: String,
 }
 
-impl Place {
+impl HttpAddress {
     /// Parses `http://HOST:PORT`, `https://HOST:PORT` or `HOST:PORT`. Also returns any
     /// `user:password`.
     pub(crate) fn parse(url: &str) -> Result<(Self, Option<&str>), String> {
@@ -77,11 +77,11 @@ impl Place {
         if endpoint.port.is_none() {
             return Err(wrong("the port is missing"));
         }
-        let place = Self {
+        let address = Self {
             is_encrypted,
             authority: endpoint.connect_address(),
         };
-        Ok((place, endpoint.userinfo))
+        Ok((address, endpoint.userinfo))
     }
 
     pub(crate) const fn is_encrypted(&self) -> bool {
@@ -94,14 +94,14 @@ impl Place {
     }
 }
 
-impl HttpDoor {
+impl HttpClient {
     pub(crate) const fn new(
-        place: Place,
+        address: HttpAddress,
         credentials: Option<Credentials>,
         tls: Option<Tls>,
     ) -> Self {
         Self {
-            place,
+            address,
             credentials,
             tls,
             timeout: TIMEOUT,
@@ -114,13 +114,18 @@ impl HttpDoor {
     }
 
     /// Sends a POST request without a body.
-    pub(crate) async fn act(&self, path: &str) -> Result<Value, Failure> {
+    pub(crate) async fn post_empty(&self, path: &str) -> Result<Value, Failure> {
         self.call(Method::POST, path, None).await
     }
 
     /// Sends a POST request with a JSON body.
-    pub(crate) async fn ask(&self, path: &str, about: &impl Serialize) -> Result<Value, Failure> {
-        self.call(Method::POST, path, Some(&json!(about))).await
+    pub(crate) async fn ask(
+        &self,
+        path: &str,
+        request_body: &impl Serialize,
+    ) -> Result<Value, Failure> {
+        self.call(Method::POST, path, Some(&json!(request_body)))
+            .await
     }
 
     pub(crate) async fn put(&self, path: &str, what: &impl Serialize) -> Result<Value, Failure> {
@@ -132,7 +137,7 @@ impl HttpDoor {
     }
 
     /// Whether a resource exists at `path`.
-    pub(crate) async fn finds(&self, path: &str) -> Result<bool, Failure> {
+    pub(crate) async fn exists(&self, path: &str) -> Result<bool, Failure> {
         match self.read(path).await {
             Ok(_) => Ok(true),
             Err(Failure::NotFound(_)) => Ok(false),
@@ -149,11 +154,11 @@ impl HttpDoor {
         let begun = timeout(DOWNLOAD_TIMEOUT, self.begin(Method::GET, path, None));
         let (answer, connection) = begun
             .await
-            .unwrap_or(Err(Trouble::Slow(DOWNLOAD_TIMEOUT)))
-            .map_err(|trouble| self.unreachable(&trouble))?;
+            .unwrap_or(Err(TransportError::TimedOut(DOWNLOAD_TIMEOUT)))
+            .map_err(|cause| self.unreachable(&cause))?;
         let (head, mut body) = answer.into_parts();
         if !head.status.is_success() {
-            let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
+            let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
             let body = body.map(|body| body.to_bytes()).unwrap_or_default();
             let value = serde_json::from_slice(&body).unwrap_or_default();
             return Err(refusal(head.status, &value));
@@ -167,7 +172,7 @@ impl HttpDoor {
                         take(piece).map_err(|error| Failure::io("write the file", error))?;
                     }
                 }
-                Some(Err(error)) => return Err(self.unreachable(&Trouble::http(error))),
+                Some(Err(error)) => return Err(self.unreachable(&TransportError::http(error))),
                 None => break,
             }
         }
@@ -179,13 +184,13 @@ impl HttpDoor {
         &self,
         method: Method,
         path: &str,
-        about: Option<&Value>,
+        request_body: Option<&Value>,
     ) -> Result<Value, Failure> {
-        let exchange = timeout(self.timeout, self.exchange(method, path, about));
+        let exchange = timeout(self.timeout, self.exchange(method, path, request_body));
         let (status, body) = exchange
             .await
-            .unwrap_or(Err(Trouble::Slow(self.timeout)))
-            .map_err(|trouble| self.unreachable(&trouble))?;
+            .unwrap_or(Err(TransportError::TimedOut(self.timeout)))
+            .map_err(|cause| self.unreachable(&cause))?;
         if status.is_success() && body.is_empty() {
             return Ok(Value::Null);
         }
@@ -193,7 +198,7 @@ impl HttpDoor {
             return Err(Failure::Refused(format!(
                 "{} returned {status} for {path} with a body that is not JSON; another program \
                  listens there",
-                self.place.authority
+                self.address.authority
             )));
         };
         // A partly rejected import still returns a report of what was imported and rejected.
@@ -208,12 +213,16 @@ impl HttpDoor {
         &self,
         method: Method,
         path: &str,
-        about: Option<&Value>,
-    ) -> Result<(StatusCode, Bytes), Trouble> {
-        let (answer, connection) = self.begin(method, path, about).await?;
+        request_body: Option<&Value>,
+    ) -> Result<(StatusCode, Bytes), TransportError> {
+        let (answer, connection) = self.begin(method, path, request_body).await?;
         let status = answer.status();
-        let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX);
-        let body = body.collect().await.map_err(Trouble::http)?.to_bytes();
+        let body = Limited::new(answer.into_body(), RESPONSE_BYTES_MAX);
+        let body = body
+            .collect()
+            .await
+            .map_err(TransportError::http)?
+            .to_bytes();
         connection.abort();
         Ok((status, body))
     }
@@ -224,42 +233,49 @@ impl HttpDoor {
         &self,
         method: Method,
         path: &str,
-        about: Option<&Value>,
-    ) -> Result<(Response<Incoming>, JoinHandle<hyper::Result<()>>), Trouble> {
-        let stream = TcpStream::connect(&self.place.authority)
+        request_body: Option<&Value>,
+    ) -> Result<(Response<Incoming>, JoinHandle<hyper::Result<()>>), TransportError> {
+        let stream = TcpStream::connect(&self.address.authority)
             .await
-            .map_err(Trouble::Connect)?;
+            .map_err(TransportError::Connect)?;
         let (mut sender, connection) = match &self.tls {
-            None => talk(stream).await?,
+            None => start_http(stream).await?,
             Some(tls) => {
-                let stream = tls.encrypt(self.place.host(), stream).await;
-                talk(stream.map_err(Trouble::Connect)?).await?
+                let stream = tls.encrypt(self.address.host(), stream).await;
+                start_http(stream.map_err(TransportError::Connect)?).await?
             }
         };
         let mut request = Request::builder()
             .method(method)
             .uri(path)
-            .header(header::HOST, &self.place.authority);
+            .header(header::HOST, &self.address.authority);
         if let Some(credentials) = &self.credentials {
             let value = HeaderValue::from_bytes(&authorization(credentials));
-            let mut value = value.map_err(Trouble::http)?;
+            let mut value = value.map_err(TransportError::http)?;
             value.set_sensitive(true);
             request = request.header(header::AUTHORIZATION, value);
         }
-        let body = about.map_or_else(Bytes::new, |about| Bytes::from(about.to_string()));
-        if about.is_some() {
+        let body = request_body.map_or_else(Bytes::new, |request_body| {
+            Bytes::from(request_body.to_string())
+        });
+        if request_body.is_some() {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
-        let request = request.body(Full::new(body)).map_err(Trouble::http)?;
-        let answer = sender.send_request(request).await.map_err(Trouble::http)?;
+        let request = request
+            .body(Full::new(body))
+            .map_err(TransportError::http)?;
+        let answer = sender
+            .send_request(request)
+            .await
+            .map_err(TransportError::http)?;
         Ok((answer, connection))
     }
 
-    fn unreachable(&self, trouble: &Trouble) -> Failure {
+    fn unreachable(&self, cause: &TransportError) -> Failure {
         Failure::Refused(format!(
-            "cannot reach the HTTP API at {}: {trouble}; {IS_IT_RUNNING} --http URL (or \
+            "cannot reach the HTTP API at {}: {cause}; {IS_IT_RUNNING} --http URL (or \
              TANDA_HTTP) sets another address",
-            self.place.authority
+            self.address.authority
         ))
     }
 }
@@ -288,13 +304,13 @@ fn authorization(credentials: &Credentials) -> Vec<u8> {
 type Sender = http1::SendRequest<Full<Bytes>>;
 
 /// Performs the HTTP handshake and spawns the connection task.
-async fn talk<S>(stream: S) -> Result<(Sender, JoinHandle<hyper::Result<()>>), Trouble>
+async fn start_http<S>(stream: S) -> Result<(Sender, JoinHandle<hyper::Result<()>>), TransportError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let (sender, connection) = http1::handshake(TokioIo::new(stream))
         .await
-        .map_err(Trouble::http)?;
+        .map_err(TransportError::http)?;
     Ok((sender, tokio::spawn(connection)))
 }
 
@@ -324,16 +340,16 @@ fn refusal(status: StatusCode, value: &Value) -> Failure {
 }
 
 #[derive(Debug, thiserror::Error)]
-enum Trouble {
+enum TransportError {
     #[error("{0}")]
     Connect(io::Error),
     #[error("{0}")]
     Http(String),
     #[error("no response within {} s", .0.as_secs())]
-    Slow(Duration),
+    TimedOut(Duration),
 }
 
-impl Trouble {
+impl TransportError {
     fn http(error: impl fmt::Display) -> Self {
         Self::Http(error.to_string())
     }
@@ -372,8 +388,11 @@ mod tests {
             ("https://a.example:443", true, "a.example"),
         ];
         for (url, is_encrypted, host) in urls {
-            let (place, _) = Place::parse(url).unwrap();
-            assert_eq!((place.is_encrypted(), place.host()), (is_encrypted, host));
+            let (address, _) = HttpAddress::parse(url).unwrap();
+            assert_eq!(
+                (address.is_encrypted(), address.host()),
+                (is_encrypted, host)
+            );
         }
         let bad = [
             "",
@@ -385,7 +404,7 @@ mod tests {
             "a/b:1",
         ];
         for url in bad {
-            let error = Place::parse(url).unwrap_err();
+            let error = HttpAddress::parse(url).unwrap_err();
             assert!(error.contains(&format!("{url:?}")), "{error}");
         }
     }

@@ -189,14 +189,14 @@ fn table(keys: &[ApiKeyInfo], now_ms: u64) -> Table {
         } else {
             "its grants"
         };
-        let is_over = expires_at_ms(key.expiry).is_some_and(|at_ms| at_ms <= now_ms);
-        let over = if is_over { " (expired)" } else { "" };
+        let is_expired = expires_at_ms(key.expiry).is_some_and(|at_ms| at_ms <= now_ms);
+        let suffix = if is_expired { " (expired)" } else { "" };
         table.row([
             printable(key.key_id.as_bytes()),
             printable(key.name.as_bytes()),
             may.to_owned(),
             moments::utc(key.created_at_ms),
-            format!("{}{over}", shown_expiry(key.expiry)),
+            format!("{}{suffix}", shown_expiry(key.expiry)),
         ]);
     }
     table
@@ -224,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_ends_after_some_time() {
+    fn expiry_is_relative_to_now() {
         assert_eq!(expiry(None, 5).unwrap(), ApiKeyExpiry::Never);
         let second = Duration::from_secs(1);
         assert_eq!(expiry(Some(second), 5).unwrap(), ApiKeyExpiry::AtMs(1_005));
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_are_over_are_marked() {
+    fn expired_keys_are_marked() {
         let key = |name: &str, expiry| ApiKeyInfo {
             key_id: "1".to_owned(),
             name: name.to_owned(),

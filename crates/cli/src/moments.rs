@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_is_now() {
+    fn past_times_are_shown_as_now() {
         assert_eq!(ahead(5, 5), "now");
         assert_eq!(ahead(5, 6), "now");
         assert_eq!(ahead(1_500, 0), "in 1.5 s (at 1970-01-01 00:00:01.500 UTC)");

@@ -135,7 +135,7 @@ fn path(kind: &str, vhost: &str, user: &str) -> String {
     format!("/api/{kind}/{}/{}", segment(vhost), segment(user))
 }
 
-fn place(user: &str, vhost: &str) -> String {
+fn user_in_vhost(user: &str, vhost: &str) -> String {
     format!("user {user} in virtual host {vhost}")
 }
 
@@ -152,7 +152,7 @@ async fn set(args: SetArgs, before: TargetArgs) -> Result<(), Failure> {
         read: Field::Valid(args.read.clone()),
     };
     put(&target, &path("permissions", &vhost, &user), &request).await?;
-    let sentence = format!("set the permissions of {}", place(&user, &vhost));
+    let sentence = format!("set the permissions of {}", user_in_vhost(&user, &vhost));
     let permissions = Permission {
         user,
         vhost,
@@ -169,7 +169,10 @@ async fn clear(args: ClearArgs, before: TargetArgs) -> Result<(), Failure> {
     let path = path("permissions", &vhost, &user);
     target.http()?.delete(&path).await?;
     let document = json!({"user": user, "vhost": vhost, "cleared": true});
-    let sentence = format!("cleared the permissions of {}", place(&user, &vhost));
+    let sentence = format!(
+        "cleared the permissions of {}",
+        user_in_vhost(&user, &vhost)
+    );
     done(target.json, &document, &sentence)
 }
 
@@ -184,7 +187,7 @@ async fn set_topic(args: SetTopicArgs, before: TargetArgs) -> Result<(), Failure
     put(&target, &path("topic-permissions", &vhost, &user), &request).await?;
     let sentence = format!(
         "set the topic permissions of {} for exchange {}",
-        place(&user, &vhost),
+        user_in_vhost(&user, &vhost),
         args.exchange
     );
     let permissions = TopicPermission {
@@ -212,7 +215,10 @@ async fn clear_topic(args: ClearTopicArgs, before: TargetArgs) -> Result<(), Fai
         "exchange": args.exchange,
         "cleared": true,
     });
-    let sentence = format!("cleared the topic permissions of {}", place(&user, &vhost));
+    let sentence = format!(
+        "cleared the topic permissions of {}",
+        user_in_vhost(&user, &vhost)
+    );
     done(target.json, &document, &sentence)
 }
 
@@ -229,14 +235,14 @@ async fn list<T: DeserializeOwned>(
     let vhost = target.take_vhost();
     let http = target.http()?;
     let is = |found: &String, wanted: &Option<String>| wanted.as_ref().is_none_or(|it| it == found);
-    let mut meant = Vec::new();
+    let mut selected = Vec::new();
     for entry in decode::<Vec<Value>>(&http.read(path).await?)? {
         let cells = row(decode(&entry)?);
         if is(&cells[0], &args.user) && is(&cells[1], &vhost) {
-            meant.push((entry, cells));
+            selected.push((entry, cells));
         }
     }
-    if meant.is_empty() {
+    if selected.is_empty() {
         // An empty list must not hide a misspelled name.
         for (list, name) in [("vhosts", &vhost), ("users", &args.user)] {
             if let Some(name) = name {
@@ -246,13 +252,13 @@ async fn list<T: DeserializeOwned>(
     }
     let mut out = Output::new();
     if target.json {
-        out.document(&meant.into_iter().map(|(entry, _)| entry).collect())?;
+        out.document(&selected.into_iter().map(|(entry, _)| entry).collect())?;
         return out.flush();
     }
     let headings: Vec<_> = columns.iter().map(|name| name.to_uppercase()).collect();
     let headings: Vec<_> = headings.iter().map(String::as_str).collect();
     let mut table = Table::new(&headings, &[]);
-    for (_, cells) in meant {
+    for (_, cells) in selected {
         table.row(cells);
     }
     out.table(&table)?;

@@ -16,7 +16,7 @@ use crate::{
 
 const DEAD_LETTER_SUFFIX: &str = ".dlq";
 /// How often progress is polled.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -103,7 +103,7 @@ async fn redrive(
 async fn watch(admin: &Admin, dlq: &str, depth: u64, total: u64) -> std::convert::Infallible {
     let mut progress = Progress::new("moved");
     loop {
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
         // Ignore errors here; the redrive request reports them.
         if let Ok(stats) = admin.queue_stats(dlq).await {
             let left = depth.saturating_sub(stats.depth);
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_stayed_is_told_with_its_reason() {
+    fn messages_left_behind_are_reported_with_the_reason() {
         let moved = Redriven {
             redriven: 1,
             left_unclassified: 2,

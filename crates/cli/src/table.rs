@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_stand_left_and_numbers_right() {
+    fn text_is_left_aligned_and_numbers_right_aligned() {
         let mut table = Table::new(&["QUEUE", "X"], &["WAITING"]);
         table.row(["größe", "a", "7"].map(str::to_owned));
         table.row(["orders.eu", "", "12,345,678"].map(str::to_owned));

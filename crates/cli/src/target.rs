@@ -10,7 +10,7 @@ use crate::{
     credentials::{HOW_TO_GIVE, KeyArgs, Secret},
     encryption::{Encryption, TlsArgs},
     failure::Failure,
-    http_door::{HttpDoor, Place},
+    http_door::{HttpAddress, HttpClient},
     login::{FireLogin, LoginArgs},
     note::note,
 };
@@ -84,7 +84,7 @@ impl TargetArgs {
     /// Merges with the flags given before the subcommand; `self` takes precedence.
     pub(crate) fn or(self, before: Self) -> Target {
         let encryption = self.tls.or(before.tls);
-        let (listener_env, addr_default) = if encryption.is_asked() {
+        let (listener_env, addr_default) = if encryption.is_enabled() {
             ("TANDA_FILA_TLS", ADDR_DEFAULT_TLS)
         } else {
             ("TANDA_FILA", ADDR_DEFAULT)
@@ -177,7 +177,7 @@ impl Target {
         if let Some(key) = key {
             builder = builder.api_key(key.reveal());
         }
-        if self.encryption.is_asked() {
+        if self.encryption.is_enabled() {
             builder = builder.tls(self.encryption.load()?);
         }
         builder.connect().await.map_err(|source| Failure::Connect {
@@ -188,7 +188,7 @@ impl Target {
     }
 
     pub(crate) fn is_encrypted(&self) -> bool {
-        self.encryption.is_asked()
+        self.encryption.is_enabled()
     }
 
     pub(crate) fn api_key(&self) -> Result<Option<Secret>, Failure> {
@@ -214,18 +214,18 @@ impl Target {
     }
 
     /// Builds an HTTP API client. May prompt for a password, so call it once per command.
-    pub(crate) fn http(&self) -> Result<HttpDoor, Failure> {
+    pub(crate) fn http(&self) -> Result<HttpClient, Failure> {
         if self.vhost.is_some() {
             let text = "--vhost cannot be used: this command applies to the whole broker";
             return Err(Failure::Usage(text.to_owned()));
         }
-        let (place, userinfo) = Place::parse(&self.http).map_err(Failure::Usage)?;
-        let tls = match place.is_encrypted() {
+        let (address, userinfo) = HttpAddress::parse(&self.http).map_err(Failure::Usage)?;
+        let tls = match address.is_encrypted() {
             true => Some(self.encryption.load()?),
             false => None,
         };
         let credentials = self.login.credentials(&self.key, userinfo)?;
-        Ok(HttpDoor::new(place, credentials, tls))
+        Ok(HttpClient::new(address, credentials, tls))
     }
 
     pub(crate) fn addr(&self) -> &str {

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use crate::{
     exchange::list_path,
     failure::Failure,
-    http_door::{HttpDoor, decode, queue_path},
+    http_door::{HttpClient, decode, queue_path},
     moments,
     output::Output,
     signals::StopSignals,
@@ -51,26 +51,26 @@ pub(crate) async fn run(args: TopArgs, before: TargetArgs) -> Result<(), Failure
     let vhost = target.take_vhost();
     let door = target.http()?;
     let mut signals = StopSignals::listen()?;
-    let mut last: Option<Look> = None;
-    let mut looks = 0;
+    let mut last: Option<Sample> = None;
+    let mut samples = 0;
     loop {
         let answer = tokio::select! {
             answer = read_queues(&door, vhost.as_deref()) => answer?,
             () = signals.arrived() => return Ok(()),
         };
-        let look = Look::new(&answer, Instant::now());
+        let sample = Sample::new(&answer, Instant::now());
         let mut out = Output::new();
         if target.json {
-            out.json(look.as_json(last.as_ref()))?;
+            out.json(sample.as_json(last.as_ref()))?;
         } else {
             if out.is_terminal {
                 out.clear_screen()?;
-            } else if looks > 0 {
+            } else if samples > 0 {
                 out.line("")?;
             }
             out.line(moments::utc(moments::now_ms()))?;
-            out.table(&look.table(last.as_ref(), args.queues))?;
-            if let Some(more) = look
+            out.table(&sample.table(last.as_ref(), args.queues))?;
+            if let Some(more) = sample
                 .queues
                 .len()
                 .checked_sub(args.queues)
@@ -80,11 +80,11 @@ pub(crate) async fn run(args: TopArgs, before: TargetArgs) -> Result<(), Failure
             }
         }
         out.flush()?;
-        looks += 1;
-        if args.count.is_some_and(|count| looks >= count) {
+        samples += 1;
+        if args.count.is_some_and(|count| samples >= count) {
             return Ok(());
         }
-        last = Some(look);
+        last = Some(sample);
         tokio::select! {
             () = sleep(args.interval) => {}
             () = signals.arrived() => return Ok(()),
@@ -93,7 +93,7 @@ pub(crate) async fn run(args: TopArgs, before: TargetArgs) -> Result<(), Failure
 }
 
 /// Fetches a virtual host's queues and counts, in the format of `/api/tanda/queues`.
-async fn read_queues(door: &HttpDoor, vhost: Option<&str>) -> Result<List, Failure> {
+async fn read_queues(door: &HttpClient, vhost: Option<&str>) -> Result<List, Failure> {
     if vhost.is_none() {
         return decode(&door.read("/api/tanda/queues").await?);
     }
@@ -128,7 +128,7 @@ async fn read_queues(door: &HttpDoor, vhost: Option<&str>) -> Result<List, Failu
 
 /// The counts of all queues at one point in time.
 #[derive(Debug)]
-struct Look {
+struct Sample {
     at: Instant,
     queues: BTreeMap<String, Counts>,
 }
@@ -186,7 +186,7 @@ const HEADINGS: [&str; 9] = [
     "CHANGE",
 ];
 
-impl Look {
+impl Sample {
     fn new(answer: &List, at: Instant) -> Self {
         let entry = |queue: &Summary| (queue.name.clone(), Counts::of(&queue.counts));
         let queues = answer.queues.iter().map(entry);
@@ -267,21 +267,21 @@ fn signed(change: i64) -> String {
 mod tests {
     use super::*;
 
-    fn look(at: Instant, depths: &[(&str, u64)]) -> Look {
+    fn sample(at: Instant, depths: &[(&str, u64)]) -> Sample {
         let queue = |(name, depth): &(&str, u64)| {
             let counts = json!({ "depth": depth, "in_flight": 1, "active_consumers": 2 });
             json!({ "name": name, "counts": counts })
         };
         let queues: Value = depths.iter().map(queue).collect();
-        Look::new(&decode(&json!({ "queues": queues })).unwrap(), at)
+        Sample::new(&decode(&json!({ "queues": queues })).unwrap(), at)
     }
 
     #[test]
     fn the_fullest_queues_come_first_with_their_change() {
         let begun = Instant::now();
-        let first = look(begun, &[("a", 100), ("b", 10)]);
+        let first = sample(begun, &[("a", 100), ("b", 10)]);
         let then = begun + Duration::from_secs(2);
-        let second = look(then, &[("a", 50), ("b", 2_410), ("c", 5)]);
+        let second = sample(then, &[("a", 50), ("b", 2_410), ("c", 5)]);
         let text = second.table(Some(&first), 2).lines().join("\n");
         let rows: Vec<&str> = text.lines().collect();
         assert_eq!(rows.len(), 3, "{text}");

@@ -59,7 +59,7 @@ impl Broker {
     }
 
     /// Sends SIGKILL and restarts on the same data.
-    fn die_and_return(&mut self) {
+    fn kill_and_restart(&mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
         self.child = serve(&self.data_dir, self.port, self.transport);
@@ -229,7 +229,7 @@ async fn outlive_a_kill(mut broker: Broker) {
     assert_eq!(confirmed, Ok(Published::Taken));
     let stale = next(&mut own_messages).await;
 
-    broker.die_and_return();
+    broker.kill_and_restart();
     // This publish may detect the lost connection, leaving its outcome unknown; the next one waits
     // for the reconnect.
     let mut taken = BTreeSet::from(["before".to_owned()]);

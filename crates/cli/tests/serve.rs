@@ -122,7 +122,7 @@ impl Drop for Broker {
     }
 }
 
-const DOORS: [&str; 5] = ["fila", "amqp", "firemq", "amaquet", "http"];
+const LISTENERS: [&str; 5] = ["fila", "amqp", "firemq", "amaquet", "http"];
 
 const FREE_PORTS: [&str; 10] = [
     "--fila",
@@ -138,14 +138,14 @@ const FREE_PORTS: [&str; 10] = [
 ];
 
 #[test]
-fn announces_its_doors_and_ends_well_on_a_signal() {
+fn announces_its_listeners_and_exits_cleanly_on_a_signal() {
     for signal in ["-TERM", "-INT"] {
         let dir = TempDir::new();
         let mut broker = Broker::start(&dir.0, &FREE_PORTS);
-        let doors = DOORS.map(|door| broker.address(door));
-        let [fila, ..] = &doors;
+        let listeners = LISTENERS.map(|door| broker.address(door));
+        let [fila, ..] = &listeners;
         broker.ready();
-        assert!(!doors.iter().any(|addr| addr.ends_with(":0")));
+        assert!(!listeners.iter().any(|addr| addr.ends_with(":0")));
         let mut peer = TcpStream::connect(fila).unwrap();
         peer.set_read_timeout(Some(Duration::from_secs(30)))
             .unwrap();
@@ -162,12 +162,12 @@ fn announces_its_doors_and_ends_well_on_a_signal() {
 }
 
 #[test]
-fn the_memory_that_a_first_start_took_is_given_back() {
+fn memory_used_by_the_first_start_is_released() {
     // The memory that hashing one password needs.
     const HASH_KIB: u64 = 19 << 10;
     let dir = TempDir::new();
     let mut broker = Broker::start(&dir.0, &FREE_PORTS);
-    for door in DOORS {
+    for door in LISTENERS {
         drop(broker.address(door));
     }
     broker.ready();
@@ -186,7 +186,7 @@ fn a_log_that_cannot_be_written_does_not_end_the_broker() {
         .open("/dev/full")
         .unwrap();
     let mut broker = Broker::start_with_stderr(&dir.0, &FREE_PORTS, full.into());
-    for door in DOORS {
+    for door in LISTENERS {
         drop(broker.address(door));
     }
     broker.ready();
@@ -217,7 +217,7 @@ fn the_broker_serves_and_stops_while_nobody_reads_its_log() {
     let dir = TempDir::new();
     let (stderr, _unread) = stalled_output();
     let mut broker = Broker::start_with_stderr(&dir.0, &FREE_PORTS, stderr);
-    let [.., addr] = DOORS.map(|door| broker.address(door));
+    let [.., addr] = LISTENERS.map(|door| broker.address(door));
     // This request writes an audit line.
     assert!(http(&addr, "PUT /api/vhosts/dev").starts_with("HTTP/1.1 20"));
     assert_eq!(broker.signal("-TERM"), Some(0));
@@ -240,14 +240,14 @@ fn the_broker_stops_and_logs_its_last_line_while_nobody_reads_its_output() {
 }
 
 #[test]
-fn connections_beyond_the_limit_of_open_files_are_refused_and_http_goes_on() {
+fn connections_over_the_open_file_limit_are_refused_but_http_works() {
     let dir = TempDir::new();
     let mut command = Command::new("sh");
     let script = r#"ulimit -n 128 && exec "$0" serve "$@""#;
     command.args(["-c", script, env!("CARGO_BIN_EXE_tanda")]);
     command.args(FREE_PORTS).current_dir(&dir.0);
     let mut broker = Broker::spawn(command, Stdio::piped());
-    let [fila, .., addr] = DOORS.map(|door| broker.address(door));
+    let [fila, .., addr] = LISTENERS.map(|door| broker.address(door));
     let handshake = |_| {
         let mut peer = TcpStream::connect(&fila).unwrap();
         let sent = peer.write_all(&[0, 0, 0, 13, 1, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 1]);
@@ -272,7 +272,7 @@ fn write_certificate(dir: &Path) {
 const TLS_FILES: [&str; 4] = ["--tls-certificate", "cert.pem", "--tls-key", "key.pem"];
 
 #[test]
-fn announces_its_doors_with_tls_and_reads_the_files_again_on_hangup() {
+fn announces_tls_listeners_and_reloads_certificates_on_sighup() {
     let dir = TempDir::new();
     write_certificate(&dir.0);
     let tls = [
@@ -289,7 +289,7 @@ fn announces_its_doors_with_tls_and_reads_the_files_again_on_hangup() {
     ];
     let args = [&FREE_PORTS[..], &tls, &TLS_FILES].concat();
     let mut broker = Broker::start_with_stderr(&dir.0, &args, Stdio::piped());
-    for door in DOORS {
+    for door in LISTENERS {
         assert!(!broker.address(door).ends_with(":0"));
         let door = format!("{door} tls");
         assert!(!broker.address(&door).ends_with(":0"));
@@ -315,10 +315,10 @@ fn announces_its_doors_with_tls_and_reads_the_files_again_on_hangup() {
 }
 
 #[test]
-fn a_hangup_without_tls_ends_nothing() {
+fn sighup_without_tls_is_harmless() {
     let dir = TempDir::new();
     let mut broker = Broker::start(&dir.0, &FREE_PORTS);
-    for door in DOORS {
+    for door in LISTENERS {
         drop(broker.address(door));
     }
     broker.ready();
@@ -346,7 +346,7 @@ fn serve_and_check_config_name_a_file_of_tls_that_cannot_be_used() {
 }
 
 #[test]
-fn a_closed_door_is_not_announced() {
+fn a_disabled_listener_is_not_announced() {
     let dir = TempDir::new();
     let closed = ["--no-amqp", "--no-firemq", "--no-amaquet", "--no-http"];
     let mut broker = Broker::start(&dir.0, &[&["--fila", "127.0.0.1:0"], &closed[..]].concat());
@@ -355,7 +355,7 @@ fn a_closed_door_is_not_announced() {
 }
 
 #[test]
-fn the_default_data_directory_is_made_for_its_owner_only() {
+fn the_default_data_directory_is_owner_only() {
     use std::os::unix::fs::PermissionsExt;
     let dir = TempDir::new();
     let mut broker = Broker::start(&dir.0, &FREE_PORTS);
@@ -421,7 +421,7 @@ fn a_foreign_directory_is_refused_and_left_alone() {
 }
 
 #[test]
-fn mistakes_are_all_named_and_end_the_program() {
+fn all_configuration_errors_are_reported_before_exiting() {
     let dir = TempDir::new();
     std::fs::write(dir.0.join("tanda.toml"), "data_dri = \"x\"\n").unwrap();
     for command in ["serve", "check-config"] {

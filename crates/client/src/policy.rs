@@ -113,17 +113,17 @@ impl OverloadRetry {
     }
 
     /// The delay before zero-based retry `tries`; `None` if retries are exhausted.
-    pub(crate) fn delay_ms(&self, tries: u32, asked_ms: Option<u64>) -> Option<u64> {
+    pub(crate) fn delay_ms(&self, tries: u32, requested_ms: Option<u64>) -> Option<u64> {
         if tries >= self.tries_max {
             return None;
         }
         let own = exponential_ms(self.initial_delay_ms, self.delay_ms_max, tries);
-        Some(own.max(asked_ms.unwrap_or(0).min(ASKED_MS_MAX)))
+        Some(own.max(requested_ms.unwrap_or(0).min(RETRY_AFTER_MS_MAX)))
     }
 }
 
 /// Caps the server's requested delay, so that a faulty value cannot make a send appear to hang.
-const ASKED_MS_MAX: u64 = 60_000;
+const RETRY_AFTER_MS_MAX: u64 = 60_000;
 
 impl Default for OverloadRetry {
     fn default() -> Self {
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_random_part_takes_off_at_most_a_half() {
+    fn jitter_shortens_the_delay_by_at_most_half() {
         let policy = ReconnectPolicy::default();
         for random in [1, 49, 50, 51, u64::MAX] {
             let delay = policy.delay_ms(0, random);
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn overload_honours_what_the_server_asks_within_bounds() {
+    fn overload_retry_honours_the_server_delay_up_to_a_cap() {
         let policy = OverloadRetry::default();
         assert_eq!(policy.delay_ms(0, None), Some(50));
         assert_eq!(policy.delay_ms(0, Some(700)), Some(700));

@@ -127,17 +127,17 @@ impl Throttle {
         if let Some(part) = foreign {
             return Some(ThrottleProblem::KeyPart { part: part.clone() });
         }
-        self.useless_limit()
+        self.redundant_limit()
     }
 
     /// Finds a limit that another limit makes redundant.
-    fn useless_limit(&self) -> Option<ThrottleProblem> {
+    fn redundant_limit(&self) -> Option<ThrottleProblem> {
         for limit in &self.limits {
-            let keeper = self
+            let stricter = self
                 .limits
                 .iter()
-                .find(|other| *other != limit && keeps(other, limit));
-            if let Some(because) = keeper {
+                .find(|other| *other != limit && implies(other, limit));
+            if let Some(because) = stricter {
                 return Some(ThrottleProblem::NeverApplies {
                     limit: limit.clone(),
                     because: because.clone(),
@@ -180,7 +180,7 @@ const fn fits(part: &KeyPart) -> bool {
 }
 
 /// Whether `this` implies `limit`, based on how many windows of `this` cover one of `limit`.
-const fn keeps(this: &ThrottleLimit, limit: &ThrottleLimit) -> bool {
+const fn implies(this: &ThrottleLimit, limit: &ThrottleLimit) -> bool {
     let windows = limit.window_ms.div_ceil(this.window_ms);
     this.max_deliveries.saturating_mul(windows) <= limit.max_deliveries
 }
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_hold_passes() {
+    fn valid_throttles_pass() {
         let key = [
             KeyPart::header("a"),
             KeyPart::FairnessKey,
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_incomplete_is_named() {
+    fn incomplete_throttles_are_reported() {
         assert_eq!(
             problem(&Throttle::new("").at_most(1).per(Duration::from_secs(1))),
             Some(ThrottleProblem::NoName)
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_stands_once_in_a_subscription() {
+    fn throttle_names_are_unique_within_a_subscription() {
         let one = limited(&[(1, 1)]);
         let error = check_all(&[one.clone(), one]).unwrap_err();
         assert_eq!(error.problem, ThrottleProblem::NameRepeated);

@@ -35,7 +35,7 @@ impl Random {
 
 const KEYS: [&str; 4] = ["", "a", "b", "c"];
 /// A queue that is repeatedly created and deleted.
-const PASSING: &str = "passing";
+const RECREATED: &str = "passing";
 
 fn spec(name: &str, fast: bool) -> QueueSpec {
     let account = KeyPart {
@@ -69,7 +69,7 @@ fn spec(name: &str, fast: bool) -> QueueSpec {
     }
 }
 
-const QUEUES: [&str; 6] = ["plain", "whole", "grouped", "bounded", "other", PASSING];
+const QUEUES: [&str; 6] = ["plain", "whole", "grouped", "bounded", "other", RECREATED];
 
 /// Queues with scripts; one is ordered.
 const SCRIPTED: [&str; 2] = ["scripted", "stopped"];
@@ -424,7 +424,7 @@ impl World {
         for (_, batch) in deliveries(&mine) {
             h.engine.undelivered(now, &mut h.journal, sub.conn, &batch);
         }
-        h.let_go(&mut others);
+        h.release_unless_held(&mut others);
         h.handle(Request::Disconnect { conn: sub.conn });
         self.take(&others);
     }
@@ -462,9 +462,9 @@ impl World {
             }),
             6 if delete => AdminRequest::DeleteQueue {
                 vhost: VhostId::DEFAULT,
-                name: PASSING.to_owned(),
+                name: RECREATED.to_owned(),
             },
-            6 => AdminRequest::CreateQueue(Box::new(spec(PASSING, self.fast))),
+            6 => AdminRequest::CreateQueue(Box::new(spec(RECREATED, self.fast))),
             _ => AdminRequest::UpdateQueue {
                 vhost: VhostId::DEFAULT,
                 name,
@@ -591,7 +591,7 @@ impl World {
 
     /// Forces delivery release times into the log. They are logged with a delay, so a snapshot
     /// could know them first and end its throttle windows earlier than a replay does.
-    fn record_departures(&mut self) {
+    fn record_release_times(&mut self) {
         for sub in core::mem::take(&mut self.subs) {
             self.h.handle(Request::Disconnect { conn: sub.conn });
         }
@@ -605,7 +605,7 @@ impl World {
         self.take(&out);
         self.compared += 1;
         if self.throttled {
-            self.record_departures();
+            self.record_release_times();
         }
         let down_ms = 2 + self.random.below(400);
         let mut whole = self.twin();
@@ -817,7 +817,7 @@ fn scenario(seed: u64, steps: u32) -> World {
 }
 
 #[test]
-fn a_capture_and_what_follows_it_are_the_whole_log() {
+fn a_snapshot_plus_later_records_equals_the_full_log() {
     let (mut compared, mut paged, mut moved, mut unclassified) = (0, 0, 0, 0);
     let mut charged = 0;
     for seed in 0..34 {

@@ -407,7 +407,7 @@ fn see(h: &mut Harness, step: &Step) -> Seen {
 }
 
 #[test]
-fn pages_change_nothing_that_can_be_seen() {
+fn paging_has_no_observable_effect() {
     let mut pages = 0;
     for seed in 0..60 {
         let run = move || {

@@ -411,7 +411,7 @@ fn scenario(seed: u64, steps: u32) {
 }
 
 #[test]
-fn random_operations_keep_every_promise() {
+fn random_operations_preserve_every_invariant() {
     for seed in 0..60 {
         let outcome = std::panic::catch_unwind(|| scenario(seed, 300));
         assert!(outcome.is_ok(), "seed {seed}");

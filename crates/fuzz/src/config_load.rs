@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_that_names_nothing_is_noticed() {
+    fn an_error_that_names_no_option_is_detected() {
         let mistake = |source: Source, problem: &str| Mistake {
             source,
             problem: problem.to_owned(),

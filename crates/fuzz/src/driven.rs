@@ -29,7 +29,7 @@ pub(crate) trait Dialect {
     fn on_closed(&mut self);
 
     /// Adjusts an event to one that the engine could send.
-    fn make_sound(_event: &mut Event) {}
+    fn make_valid(_event: &mut Event) {}
 
     /// Generates a response, if the request has one.
     fn answer(script: &mut Script<'_>, request: &Request) -> Option<Event> {
@@ -49,16 +49,16 @@ pub(crate) struct Driven<D: Dialect> {
     input: BytesMut,
     pub(crate) now: Millis,
     /// Requests that the engine has not answered.
-    owed: Vec<Request>,
+    pending: Vec<Request>,
     /// Tokens of consumers, live or not.
     consumers: Vec<u32>,
     refusals: u8,
-    heard: Heard,
+    phase: ConnPhase,
     is_closed: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Heard {
+enum ConnPhase {
     Nothing,
     Connect,
     Disconnect,
@@ -71,10 +71,10 @@ impl<D: Dialect> Driven<D> {
             dialect,
             input: BytesMut::new(),
             now: START,
-            owed: Vec::new(),
+            pending: Vec::new(),
             consumers: Vec::new(),
             refusals: 0,
-            heard: Heard::Nothing,
+            phase: ConnPhase::Nothing,
             is_closed: false,
         }
     }
@@ -92,17 +92,17 @@ impl<D: Dialect> Driven<D> {
         {
             self.consumers.push(*token);
         }
-        D::make_sound(&mut event);
+        D::make_valid(&mut event);
         self.session.on_event(self.now, event);
         self.session.on_bytes(self.now, &mut self.input);
     }
 
     pub(crate) fn answer(&mut self, script: &mut Script<'_>) {
-        if self.owed.is_empty() {
+        if self.pending.is_empty() {
             return;
         }
-        let at = script.pick(self.owed.len());
-        let request = self.owed.remove(at);
+        let at = script.pick(self.pending.len());
+        let request = self.pending.remove(at);
         if let Some(event) = D::answer(script, &request) {
             self.event(event);
         }
@@ -187,31 +187,31 @@ impl<D: Dialect> Driven<D> {
                 self.session.on_refused(request);
                 continue;
             }
-            self.hear(request);
+            self.on_request(request);
         }
         let held = self.session.held_bytes();
         assert!(held < HELD_BYTES_MAX, "{held} bytes held");
         assert!(self.input.len() < HELD_BYTES_MAX, "input is read ahead");
     }
 
-    fn hear(&mut self, request: Request) {
-        let before = self.heard;
+    fn on_request(&mut self, request: Request) {
+        let before = self.phase;
         if matches!(request, Request::Connect { conn: CONN, .. }) {
-            assert_eq!(before, Heard::Nothing, "{request:?}");
-            self.heard = Heard::Connect;
+            assert_eq!(before, ConnPhase::Nothing, "{request:?}");
+            self.phase = ConnPhase::Connect;
         } else {
             let gives_back = matches!(
                 request,
                 Request::KeysUndelivered { .. } | Request::GotUndelivered { .. }
             );
-            let after = gives_back && before == Heard::Disconnect;
-            assert!(before == Heard::Connect || after, "{request:?}");
+            let after = gives_back && before == ConnPhase::Disconnect;
+            assert!(before == ConnPhase::Connect || after, "{request:?}");
         }
         if matches!(request, Request::Disconnect { conn: CONN }) {
-            self.heard = Heard::Disconnect;
+            self.phase = ConnPhase::Disconnect;
         }
-        if self.owed.len() < TOKENS_MAX {
-            self.owed.push(request);
+        if self.pending.len() < TOKENS_MAX {
+            self.pending.push(request);
         }
     }
 
@@ -229,7 +229,11 @@ impl<D: Dialect> Driven<D> {
         self.now = self.now.after_ms(1_000);
         self.session.on_timer(self.now);
         self.check();
-        assert_ne!(self.heard, Heard::Connect, "the session sent no Disconnect");
+        assert_ne!(
+            self.phase,
+            ConnPhase::Connect,
+            "the session sent no Disconnect"
+        );
         assert!(!self.session.wants_read());
     }
 }

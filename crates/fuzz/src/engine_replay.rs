@@ -85,14 +85,14 @@ pub fn run(input: &[u8]) {
         base: base::records(),
         next: 0,
         at: Lsn(4096),
-        is_sound: true,
+        is_valid: true,
     };
     for _ in 0..STEPS_MAX {
         if script.is_empty() {
             break;
         }
         if let Err(error) = log.step(&mut script, &mut engine) {
-            assert!(!log.is_sound, "a valid log is rejected: {}", error.problem);
+            assert!(!log.is_valid, "a valid log is rejected: {}", error.problem);
             return;
         }
     }
@@ -100,14 +100,14 @@ pub fn run(input: &[u8]) {
     let now = base::END.max(engine.newest_time().min(FAR));
     match engine.start(now, &mut journal) {
         Ok(()) => {
-            let checks = if log.is_sound {
+            let checks = if log.is_valid {
                 Checks::All
             } else {
                 Checks::None
             };
             serve::serve(Driver::new(engine, checks, journal, now));
         }
-        Err(error) => assert!(!log.is_sound, "a valid log is rejected: {}", error.problem),
+        Err(error) => assert!(!log.is_valid, "a valid log is rejected: {}", error.problem),
     }
 }
 
@@ -120,7 +120,7 @@ struct Log<'a> {
     next: usize,
     at: Lsn,
     /// The records so far are a prefix of the valid log.
-    is_sound: bool,
+    is_valid: bool,
 }
 
 impl Log<'_> {
@@ -140,7 +140,7 @@ impl Log<'_> {
                 return Ok(());
             }
             Source::Skip => {
-                self.is_sound &= self.take().is_empty();
+                self.is_valid &= self.take().is_empty();
                 return Ok(());
             }
             Source::Jump => {
@@ -157,7 +157,7 @@ impl Log<'_> {
                 changed(source, self.take(), script)
             }
         };
-        self.is_sound = false;
+        self.is_valid = false;
         self.replay(engine, &record)
     }
 

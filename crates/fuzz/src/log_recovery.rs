@@ -68,7 +68,7 @@ pub fn run(input: &[u8]) {
         Ok((log, replayed)) => {
             let run = written.run_of(&replayed);
             written.check_complete(&run, harm);
-            written.check_going_on(&disk, log, &replayed);
+            written.check_still_usable(&disk, log, &replayed);
         }
         Err(error) => {
             assert!(harm > Harm::Names, "only names changed: {error}");

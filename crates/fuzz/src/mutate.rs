@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_names_one_change() {
+    fn a_seed_determines_its_mutation() {
         let input: Vec<u8> = (0..100).collect();
         let mut seen = std::collections::BTreeSet::new();
         for seed in 0..200 {

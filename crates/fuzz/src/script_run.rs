@@ -165,7 +165,7 @@ pub(crate) const WORDS: [&str; 128] = [
 ];
 
 /// A well-behaved script.
-const DECENT: &str = "function on_enqueue(msg)
+const BENIGN: &str = "function on_enqueue(msg)
     return { fairness_key = (msg.headers.tenant or 'none') .. tostring(fila.get('plan')) }
 end";
 
@@ -200,7 +200,7 @@ pub fn run(input: &[u8]) {
     let mut host = Host::new(limits);
     let plan = ("plan".to_owned(), "gold".to_owned());
     host.set_runtime(Arc::new([plan].into()));
-    check_decent(&mut host, &message);
+    check_benign(&mut host, &message);
     if let Err(text) = host.check(kind, "orders", &source) {
         assert!(text.len() <= ERROR_BYTES_MAX, "{} bytes", text.len());
     }
@@ -208,7 +208,7 @@ pub fn run(input: &[u8]) {
         HookKind::OnEnqueue => enqueue(&mut host, &source, &message),
         HookKind::OnFailure => fail(&mut host, &source, &message),
     }
-    check_decent(&mut host, &message);
+    check_benign(&mut host, &message);
     let used = host.used_bytes();
     assert!(used <= 3 * STATE_BYTES_MAX, "{used} bytes of states");
     let took = thread_cpu_time().saturating_sub(before);
@@ -360,10 +360,10 @@ fn check_error(error: &ScriptError, source: &str) {
 }
 
 /// Checks that another queue's script sees only its own message and no foreign state.
-fn check_decent(host: &mut Host, message: &Message<'_>) {
+fn check_benign(host: &mut Host, message: &Message<'_>) {
     let mut results = Vec::new();
     let call = [message.enqueue()];
-    host.on_enqueue(&queue(2, DECENT), call, Duration::ZERO, &mut results);
+    host.on_enqueue(&queue(2, BENIGN), call, Duration::ZERO, &mut results);
     match results.as_slice() {
         [Ok(classification)] => {
             let key = classification.fairness_key.as_deref().unwrap_or_default();

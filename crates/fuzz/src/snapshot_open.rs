@@ -97,10 +97,10 @@ fn config() -> NodeConfig {
 /// The undamaged files, identical in every process.
 fn directory() -> &'static [(String, Vec<u8>)] {
     static FILES: OnceLock<Vec<(String, Vec<u8>)>> = OnceLock::new();
-    FILES.get_or_init(make)
+    FILES.get_or_init(build)
 }
 
-fn make() -> Vec<(String, Vec<u8>)> {
+fn build() -> Vec<(String, Vec<u8>)> {
     let disk = MemDisk::new(1);
     let node = match Node::open(Arc::new(disk.clone()), config(), START) {
         Ok(node) => node,
@@ -111,18 +111,18 @@ fn make() -> Vec<(String, Vec<u8>)> {
     for number in 0..MESSAGES {
         world.publish(number);
         if number % 16 == 0 {
-            world.settle_down();
+            world.run_until_idle();
         }
         if number == 120 {
             world.subscribe(u32::try_from(ACKED).unwrap_or_default());
-            world.settle_down();
+            world.run_until_idle();
             assert_eq!(world.ack().len() as u64, ACKED);
         }
         if number % 50 == 40 {
             world.node.want_snapshot();
         }
     }
-    world.settle_down();
+    world.run_until_idle();
     assert!(world.node.published_snapshot().is_some(), "a snapshot");
     drop(world);
     let names = disk.names().into_iter();
@@ -169,7 +169,7 @@ impl World {
         self.node.assert_invariants();
     }
 
-    fn settle_down(&mut self) {
+    fn run_until_idle(&mut self) {
         for _ in 0..ROUNDS_MAX {
             let more = self.node.run(self.now);
             self.after_call();
@@ -274,7 +274,7 @@ impl World {
         };
         let reply = self.reply();
         self.handle(Request::Settle { reply, batch });
-        self.settle_down();
+        self.run_until_idle();
         numbers
     }
 
@@ -289,7 +289,7 @@ impl World {
             },
         );
         self.handle(Request::Admin { reply, request });
-        self.settle_down();
+        self.run_until_idle();
         let replies = core::mem::take(&mut self.events).into_iter();
         let mut stats = replies.filter_map(|(_, event)| match event {
             Event::Admin { reply, .. } => Some(*reply),
@@ -317,7 +317,7 @@ impl World {
     fn drain(&mut self) -> BTreeSet<u64> {
         let mut all = BTreeSet::new();
         self.subscribe(u32::MAX);
-        self.settle_down();
+        self.run_until_idle();
         for _ in 0..ROUNDS_MAX {
             let numbers = self.ack();
             if numbers.is_empty() {

@@ -147,7 +147,7 @@ impl<D: Disk> SnapshotWork<D> {
                 let synced = self.target.sync();
                 match synced {
                     Ok(()) => self.target.trim(),
-                    Err(_) => self.target.spoil(),
+                    Err(_) => self.target.invalidate(),
                 }
                 synced
             }
@@ -177,8 +177,8 @@ impl<D: Disk> CopyWork<D> {
         let contents = self.contents.iter().map(|(at, len)| reader.read(*at, *len));
         let contents: Result<Vec<_>, _> = contents.collect();
         let contents = contents.map_err(CopyError::Read)?;
-        let places = self.writer.append(&contents).map_err(CopyError::Write)?;
+        let positions = self.writer.append(&contents).map_err(CopyError::Write)?;
         let written = self.writer.sync().map_err(CopyError::Write)?;
-        Ok((places, written))
+        Ok((positions, written))
     }
 }

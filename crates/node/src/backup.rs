@@ -17,7 +17,7 @@ use crate::snapshot::Published;
 pub use source::{BackupError, BackupSource};
 
 /// Interval at which the node checks whether a backup's reader is done.
-const LOOK_MS: u64 = 500;
+const POLL_MS: u64 = 500;
 
 /// The reason a backup was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,20 +96,20 @@ impl Backup {
 
     pub(crate) const fn next_deadline(&self) -> Option<Millis> {
         match self {
-            Self::Read(_, look_at) => Some(*look_at),
+            Self::Read(_, poll_at) => Some(*poll_at),
             Self::None | Self::Wanted | Self::Taking(_) | Self::Ready | Self::Refused(_) => None,
         }
     }
 
     /// Cancels the backup and notifies its reader. Returns whether data was pinned.
-    fn refuse(&mut self, why: BackupRefused) -> bool {
+    fn refuse(&mut self, reason: BackupRefused) -> bool {
         let kept = self.keeps_all();
         match self {
             Self::Read(cancelled, _) => {
                 cancelled.store(true, Ordering::Release);
                 *self = Self::None;
             }
-            Self::Wanted | Self::Taking(_) | Self::Ready => *self = Self::Refused(why),
+            Self::Wanted | Self::Taking(_) | Self::Ready => *self = Self::Refused(reason),
             Self::None | Self::Refused(_) => {}
         }
         kept
@@ -117,11 +117,11 @@ impl Backup {
 
     /// Ends the backup and returns `true` if its reader is done.
     fn take_done(&mut self, now: Millis) -> bool {
-        let Self::Read(guard, look_at) = self else {
+        let Self::Read(guard, poll_at) = self else {
             return false;
         };
-        if *look_at <= now {
-            *look_at = now.after_ms(LOOK_MS);
+        if *poll_at <= now {
+            *poll_at = now.after_ms(POLL_MS);
         }
         let is_done = Arc::strong_count(guard) == 1;
         if is_done {
@@ -153,7 +153,7 @@ impl<D: Disk> Node<D> {
         if self.storage_full() {
             return Err(BackupRefused::NoSpace);
         }
-        if let Some(problem) = self.snapshots.hopeless() {
+        if let Some(problem) = self.snapshots.permanent_error() {
             return Err(BackupRefused::Snapshot(problem.to_owned()));
         }
         self.backup = Backup::Wanted;
@@ -169,10 +169,10 @@ impl<D: Disk> Node<D> {
     pub fn take_backup(&mut self) -> Option<Result<BackupSource<D>, BackupRefused>> {
         match core::mem::take(&mut self.backup) {
             Backup::None => None,
-            Backup::Refused(why) => Some(Err(why)),
+            Backup::Refused(reason) => Some(Err(reason)),
             Backup::Ready => {
                 let guard = Arc::new(AtomicBool::new(false));
-                self.backup = Backup::Read(Arc::clone(&guard), self.now.after_ms(LOOK_MS));
+                self.backup = Backup::Read(Arc::clone(&guard), self.now.after_ms(POLL_MS));
                 let bodies = self.log.reader();
                 let snapshot = self.snapshots.opener();
                 Some(Ok(BackupSource::new(

@@ -31,7 +31,7 @@ impl<D: Disk> Node<D> {
                     log: &mut self.log,
                     refused: &mut None,
                     pages: &mut self.pages,
-                    notes: &mut self.notes,
+                    delivery_journal: &mut self.delivery_journal,
                 };
                 let engine = &mut self.engine;
                 let list = found.list();
@@ -77,8 +77,8 @@ impl<D: Disk> Node<D> {
             self.close_copies();
             return;
         }
-        let place = |survivor: &Survivor| (tanda_wal::Lsn(survivor.at.0), survivor.len);
-        let contents = piece.iter().map(place).collect();
+        let range = |survivor: &Survivor| (tanda_wal::Lsn(survivor.at.0), survivor.len);
+        let contents = piece.iter().map(range).collect();
         let log = &mut self.log;
         let tools = self
             .reclaim
@@ -102,7 +102,7 @@ impl<D: Disk> Node<D> {
     pub(crate) fn on_copied(&mut self, outcome: CopyOutcome<D>) {
         let begun = self.snapshots.sequence();
         let was_closing = self.reclaim.on_closed();
-        let (places, written) = match outcome.result {
+        let (positions, written) = match outcome.result {
             Ok(copied) => copied,
             Err(error) => {
                 self.reclaim
@@ -119,7 +119,7 @@ impl<D: Disk> Node<D> {
         }
         let moved = self
             .reclaim
-            .on_copied(outcome.writer, outcome.reader, places);
+            .on_copied(outcome.writer, outcome.reader, positions);
         let new = moved
             .iter()
             .map(|it| self.log.segment_of(tanda_wal::Lsn(it.new_at.0)).0);

@@ -16,7 +16,7 @@ use tanda_engine::{Engine, Lsn, ReplayError};
 use tanda_wal::{Disk, DiskCall, DiskError, read_up_to, write_all_at};
 
 /// The file name in the shard's directory.
-const NOTES_FILE: &str = "deliveries.notes";
+const JOURNAL_FILE: &str = "deliveries.notes";
 
 /// Size of an area. A 1 ms flush accumulates a few entries of under 100 bytes.
 const AREA_BYTES: usize = 256 << 10;
@@ -41,7 +41,7 @@ struct Area {
 }
 
 /// The delivery journal of one shard.
-pub(crate) struct DeliveryNotes<D: Disk> {
+pub(crate) struct DeliveryJournal<D: Disk> {
     disk: Arc<D>,
     log_id: u128,
     /// `None` until the first entry is written.
@@ -53,7 +53,7 @@ pub(crate) struct DeliveryNotes<D: Disk> {
     found_until: Option<Lsn>,
     /// The next entry: space for its header, then the records of the current engine call. Empty if
     /// there are none.
-    note: Vec<u8>,
+    entry: Vec<u8>,
     errors: u64,
     last_error: Option<String>,
 }
@@ -61,7 +61,7 @@ pub(crate) struct DeliveryNotes<D: Disk> {
 /// The entries read at startup.
 pub(crate) struct Found {
     /// The entries in order, without headers.
-    notes: Vec<Vec<u8>>,
+    entries: Vec<Vec<u8>>,
 }
 
 impl Found {
@@ -70,8 +70,8 @@ impl Found {
     /// # Errors
     /// An entry has a valid checksum but invalid content.
     pub(crate) fn replay(&self, engine: &mut Engine) -> Result<(), ReplayError> {
-        for note in &self.notes {
-            let mut rest = note.as_slice();
+        for entry in &self.entries {
+            let mut rest = entry.as_slice();
             while let Some((record, after)) = split_record(rest) {
                 engine.replay_noted(record)?;
                 rest = after;
@@ -81,41 +81,43 @@ impl Found {
     }
 }
 
-impl<D: Disk> DeliveryNotes<D> {
+impl<D: Disk> DeliveryJournal<D> {
     /// Reads the entries of the previous process. Call [`Self::keep_until`] to set how long they
     /// are kept.
     ///
     /// # Errors
     /// The file exists and cannot be read.
     pub(crate) fn open(disk: Arc<D>, log_id: u128) -> Result<(Self, Found), DiskError> {
-        let mut notes = Self {
+        let mut entries = Self {
             disk,
             log_id,
             file: None,
             areas: [Area::default(); 2],
             current: 0,
             found_until: None,
-            note: Vec::new(),
+            entry: Vec::new(),
             errors: 0,
             last_error: None,
         };
-        let mut found = Found { notes: Vec::new() };
-        let failed = |call| move |error| DiskError::new(call, NOTES_FILE, error);
-        let file = match notes.disk.open(NOTES_FILE) {
+        let mut found = Found {
+            entries: Vec::new(),
+        };
+        let failed = |call| move |error| DiskError::new(call, JOURNAL_FILE, error);
+        let file = match entries.disk.open(JOURNAL_FILE) {
             Ok(file) => file,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((notes, found)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((entries, found)),
             Err(error) => return Err(failed(DiskCall::Open)(error)),
         };
         let mut bytes = vec![0; AREA_BYTES];
-        for (number, area) in notes.areas.iter_mut().enumerate() {
+        for (number, area) in entries.areas.iter_mut().enumerate() {
             bytes.resize(AREA_BYTES, 0);
             let filled =
                 read_up_to(&file, base_of(number), &mut bytes).map_err(failed(DiskCall::Read))?;
             bytes.truncate(filled);
-            area.generation = read_area(log_id, number, &bytes, &mut found.notes);
+            area.generation = read_area(log_id, number, &bytes, &mut found.entries);
         }
-        notes.file = Some(file);
-        Ok((notes, found))
+        entries.file = Some(file);
+        Ok((entries, found))
     }
 
     /// Keeps the recovered entries until the log, which now contains them, is durable up to `end`.
@@ -135,14 +137,14 @@ impl<D: Disk> DeliveryNotes<D> {
         };
         for area in 0..self.areas.len() {
             if let Err(error) = write_all_at(&file, base_of(area), &[0; HEAD_BYTES]) {
-                self.note_error(&DiskError::new(DiskCall::Write, NOTES_FILE, error));
+                self.record_error(&DiskError::new(DiskCall::Write, JOURNAL_FILE, error));
             }
         }
         self.file = Some(file);
     }
 
     /// Counts an error. A full disk is reported by the log's alarm instead.
-    fn note_error(&mut self, error: &DiskError) {
+    fn record_error(&mut self, error: &DiskError) {
         if !error.is_no_space() {
             self.errors += 1;
             self.last_error = Some(error.to_string());
@@ -151,12 +153,12 @@ impl<D: Disk> DeliveryNotes<D> {
 
     /// Adds a record to the next entry.
     pub(crate) fn add(&mut self, record: &[u8]) {
-        if self.note.is_empty() {
-            self.note.resize(HEAD_BYTES, 0);
+        if self.entry.is_empty() {
+            self.entry.resize(HEAD_BYTES, 0);
         }
         let len = u32::try_from(record.len()).unwrap_or(u32::MAX);
-        self.note.extend_from_slice(&len.to_be_bytes());
-        self.note.extend_from_slice(record);
+        self.entry.extend_from_slice(&len.to_be_bytes());
+        self.entry.extend_from_slice(record);
     }
 
     /// Writes the pending entry. Returns the log position that its deliveries must wait for: zero
@@ -166,43 +168,43 @@ impl<D: Disk> DeliveryNotes<D> {
         if self.found_until.is_some_and(|until| until <= durable) {
             self.forget_found();
         }
-        if self.note.is_empty() {
+        if self.entry.is_empty() {
             return Lsn::ZERO;
         }
-        let mut note = core::mem::take(&mut self.note);
-        let written = self.try_write(&mut note, durable, end);
-        note.clear();
-        self.note = note;
+        let mut entry = core::mem::take(&mut self.entry);
+        let written = self.try_write(&mut entry, durable, end);
+        entry.clear();
+        self.entry = entry;
         match written {
             Ok(true) => Lsn::ZERO,
             Ok(false) => end,
             Err(error) => {
-                self.note_error(&error);
+                self.record_error(&error);
                 end
             }
         }
     }
 
     /// Returns `false` if both areas are full.
-    fn try_write(&mut self, note: &mut [u8], durable: Lsn, end: Lsn) -> Result<bool, DiskError> {
-        let Some((number, at, generation)) = self.place(note.len(), durable) else {
+    fn try_write(&mut self, entry: &mut [u8], durable: Lsn, end: Lsn) -> Result<bool, DiskError> {
+        let Some((number, at, generation)) = self.location(entry.len(), durable) else {
             return Ok(false);
         };
-        seal(note, self.log_id, number, at, generation);
+        seal(entry, self.log_id, number, at, generation);
         let file = match self.file.take() {
             Some(file) => file,
             None => self
                 .disk
-                .create(NOTES_FILE)
-                .map_err(|error| DiskError::new(DiskCall::Create, NOTES_FILE, error))?,
+                .create(JOURNAL_FILE)
+                .map_err(|error| DiskError::new(DiskCall::Create, JOURNAL_FILE, error))?,
         };
-        let written = write_all_at(&file, base_of(number) + at as u64, note);
+        let written = write_all_at(&file, base_of(number) + at as u64, entry);
         self.file = Some(file);
-        written.map_err(|error| DiskError::new(DiskCall::Write, NOTES_FILE, error))?;
+        written.map_err(|error| DiskError::new(DiskCall::Write, JOURNAL_FILE, error))?;
         self.current = number;
         if let Some(area) = self.areas.get_mut(number) {
             *area = Area {
-                end: at + note.len(),
+                end: at + entry.len(),
                 needed_until: end,
                 generation,
             };
@@ -211,7 +213,7 @@ impl<D: Disk> DeliveryNotes<D> {
     }
 
     /// Returns the area, offset and generation for an entry of `len` bytes.
-    fn place(&self, len: usize, durable: Lsn) -> Option<(usize, usize, u64)> {
+    fn location(&self, len: usize, durable: Lsn) -> Option<(usize, usize, u64)> {
         if len > AREA_BYTES {
             return None;
         }
@@ -239,9 +241,9 @@ const fn base_of(area: usize) -> u64 {
 }
 
 /// Fills in the header of an entry.
-fn seal(note: &mut [u8], log_id: u128, number: usize, at: usize, generation: u64) {
-    let len = u32::try_from(note.len() - HEAD_BYTES).unwrap_or(u32::MAX);
-    let Some((checksum, rest)) = note.split_first_chunk_mut::<4>() else {
+fn seal(entry: &mut [u8], log_id: u128, number: usize, at: usize, generation: u64) {
+    let len = u32::try_from(entry.len() - HEAD_BYTES).unwrap_or(u32::MAX);
+    let Some((checksum, rest)) = entry.split_first_chunk_mut::<4>() else {
         return;
     };
     if let Some((head, _)) = rest.split_first_chunk_mut::<{ HEAD_BYTES - 4 }>() {
@@ -254,29 +256,29 @@ fn seal(note: &mut [u8], log_id: u128, number: usize, at: usize, generation: u64
 
 /// Appends the entries of an area and returns their generation, or 0 if there are none. Stops at
 /// torn or stale data.
-fn read_area(log_id: u128, number: usize, area: &[u8], notes: &mut Vec<Vec<u8>>) -> u64 {
+fn read_area(log_id: u128, number: usize, area: &[u8], entries: &mut Vec<Vec<u8>>) -> u64 {
     let mut at = 0;
     let mut newest = 0;
-    while let Some((generation, note)) = read_note(log_id, number, at, area) {
+    while let Some((generation, entry)) = read_entry(log_id, number, at, area) {
         if newest != 0 && generation != newest {
             break;
         }
         newest = generation;
-        at += HEAD_BYTES + note.len();
-        notes.push(note.to_vec());
+        at += HEAD_BYTES + entry.len();
+        entries.push(entry.to_vec());
     }
     newest
 }
 
 /// Reads the entry at a location, with its generation.
-fn read_note(log_id: u128, number: usize, at: usize, area: &[u8]) -> Option<(u64, &[u8])> {
+fn read_entry(log_id: u128, number: usize, at: usize, area: &[u8]) -> Option<(u64, &[u8])> {
     let (checksum, rest) = area.get(at..)?.split_first_chunk::<4>()?;
-    let (head, notes) = rest.split_first_chunk::<{ HEAD_BYTES - 4 }>()?;
+    let (head, entries) = rest.split_first_chunk::<{ HEAD_BYTES - 4 }>()?;
     let [a, b, c, d, generation @ ..] = *head;
-    let note = notes.get(..u32::from_be_bytes([a, b, c, d]) as usize)?;
-    let sealed = rest.get(..head.len() + note.len())?;
+    let entry = entries.get(..u32::from_be_bytes([a, b, c, d]) as usize)?;
+    let sealed = rest.get(..head.len() + entry.len())?;
     let is_whole = checksum_of(log_id, number, at, sealed) == u32::from_be_bytes(*checksum);
-    is_whole.then(|| (u64::from_be_bytes(generation), note))
+    is_whole.then(|| (u64::from_be_bytes(generation), entry))
 }
 
 /// The checksum covers the log ID and the offset, so that misplaced entries are rejected.
@@ -288,8 +290,8 @@ fn checksum_of(log_id: u128, area: usize, at: usize, bytes: &[u8]) -> u32 {
 }
 
 /// Splits the first record off an entry.
-fn split_record(note: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (len, rest) = note.split_first_chunk::<LENGTH_BYTES>()?;
+fn split_record(entry: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (len, rest) = entry.split_first_chunk::<LENGTH_BYTES>()?;
     rest.split_at_checked(u32::from_be_bytes(*len) as usize)
 }
 

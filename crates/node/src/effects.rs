@@ -115,11 +115,11 @@ impl EffectQueue {
 
     /// Discards all outputs after a log failure, and appends a failure response for each waiting
     /// request.
-    pub(crate) fn fail(&mut self, told: &mut Vec<(ConnId, Event)>) {
+    pub(crate) fn fail(&mut self, failures: &mut Vec<(ConnId, Event)>) {
         self.conns.clear();
         self.bytes = 0;
         for waiting in self.waiting.drain(..) {
-            told.extend(failed_answer(waiting.conn, &waiting.event));
+            failures.extend(failed_answer(waiting.conn, &waiting.event));
         }
     }
 

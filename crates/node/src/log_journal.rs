@@ -3,7 +3,7 @@
 use tanda_engine::{ContentRead, Journal, Lsn, PageSlot, may_hold_contents};
 use tanda_wal::{Disk, Log};
 
-use crate::delivery_notes::DeliveryNotes;
+use crate::delivery_notes::DeliveryJournal;
 use crate::pages::PageFile;
 
 /// Lends the log to the engine for one call. A failed append is hidden from the engine: it is
@@ -13,7 +13,7 @@ pub(crate) struct LogJournal<'a, D: Disk> {
     /// The first append error.
     pub(crate) refused: &'a mut Option<String>,
     pub(crate) pages: &'a mut PageFile<D>,
-    pub(crate) notes: &'a mut DeliveryNotes<D>,
+    pub(crate) delivery_journal: &'a mut DeliveryJournal<D>,
 }
 
 impl<D: Disk> Journal for LogJournal<'_, D> {
@@ -65,7 +65,7 @@ impl<D: Disk> Journal for LogJournal<'_, D> {
     }
 
     fn note_deliveries(&mut self, record: &[u8]) {
-        self.notes.add(record);
+        self.delivery_journal.add(record);
     }
 
     fn free_page(&mut self, slot: PageSlot) {

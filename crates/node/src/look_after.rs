@@ -14,8 +14,8 @@ const SLICE_MESSAGES: usize = 256;
 
 impl<D: Disk> Node<D> {
     /// Runs the log's timers, the next snapshot and reclaim steps, and the memory check.
-    pub(crate) fn look_after_log(&mut self) {
-        self.note_emptied();
+    pub(crate) fn maintain_log(&mut self) {
+        self.collect_emptied();
         if self.upkeep.take_idle(self.now) && !self.log.on_idle() {
             // A slow flush is in flight and may be the last one, so try again later.
             self.upkeep.want_marker(self.now);
@@ -29,7 +29,7 @@ impl<D: Disk> Node<D> {
     /// [`Self::on_background`]. At most one job is in flight.
     #[must_use]
     pub fn take_background(&mut self) -> Option<BackgroundJob<D>> {
-        if self.failed().is_some() || self.is_background_out {
+        if self.failed().is_some() || self.is_background_running {
             return None;
         }
         let (proven, durable) = (Lsn(self.log.proven().0), self.durable());
@@ -47,14 +47,14 @@ impl<D: Disk> Node<D> {
             .or_else(|| pages.overdue().map(Work::Pages))
             .or_else(|| self.engine.take_garbage().map(Work::Drop))
             .or_else(|| self.copy.take().map(Work::Copy))?;
-        self.is_background_out = true;
+        self.is_background_running = true;
         Some(BackgroundJob(work))
     }
 
     /// Applies the outcome of a background job.
     pub fn on_background(&mut self, now: Millis, outcome: BackgroundOutcome<D>) {
         self.advance(now);
-        self.is_background_out = false;
+        self.is_background_running = false;
         match outcome.0 {
             Outcome::Snapshot(outcome) => {
                 let (failures, _) = self.snapshots.failures();
@@ -154,7 +154,7 @@ impl<D: Disk> Node<D> {
     /// Handles a snapshot that recovery would use from now on.
     fn on_published(&mut self, published: Published) {
         self.snapshot_reserve.on_published(published.bytes);
-        if self.name_snapshot(published) {
+        if self.record_snapshot(published) {
             self.pages.on_published(published.sequence);
             self.reclaim.on_published(published.sequence);
             self.backup.on_published(&published);
@@ -164,16 +164,16 @@ impl<D: Disk> Node<D> {
     /// Records the recovered snapshot in the log if the newest one recorded, `named`, is older.
     /// Otherwise the loss of the snapshot would go unnoticed once the beginning of the log is
     /// freed.
-    pub(crate) fn name_found_snapshot(&mut self, named: u64) {
+    pub(crate) fn record_found_snapshot(&mut self, named: u64) {
         if let Some(found) = self.snapshots.published()
             && named < found.sequence
         {
-            self.name_snapshot(found);
+            self.record_snapshot(found);
         }
     }
 
     /// Records the snapshot in the log and advances the start of the log to it.
-    fn name_snapshot(&mut self, published: Published) -> bool {
+    fn record_snapshot(&mut self, published: Published) -> bool {
         let record = snapshot_record(self.now, published.sequence);
         let before = end_of(&self.log);
         if self.log.append_uncached(&record).is_err() {
@@ -190,7 +190,7 @@ impl<D: Disk> Node<D> {
 
     /// Collects the segments whose last message was removed. They are freed once the removal is
     /// durable.
-    fn note_emptied(&mut self) {
+    fn collect_emptied(&mut self) {
         self.engine.take_unreferenced(&mut self.unreferenced);
         let end = end_of(&self.log);
         for segment in self.unreferenced.drain(..) {
@@ -204,7 +204,7 @@ impl<D: Disk> Node<D> {
     pub(crate) fn sweep_segments(&mut self) {
         // A request since the last pass may have emptied a segment with a record that is not
         // durable yet.
-        self.note_emptied();
+        self.collect_emptied();
         let durable = self.durable();
         // The end of a backup triggers another sweep.
         if self.sweep_once_durable.is_none_or(|at| durable < at) || self.backup.keeps_all() {

@@ -4,9 +4,9 @@ use tanda_engine::Millis;
 
 /// Minimum measuring interval. What a fast publisher adds in this time must fit between the short
 /// and full thresholds.
-const EVERY_MS: u64 = 5;
+const INTERVAL_MS: u64 = 5;
 /// Measuring interval of an idle node that is short of memory.
-const AGAIN_MS: u64 = 100;
+const IDLE_INTERVAL_MS: u64 = 100;
 /// After the limit is reached, publishes resume below this percentage of it.
 const LOW_PERCENT: u64 = 95;
 /// Memory is short from this percentage of the limit until it falls below `EASED_PERCENT`, so that
@@ -42,7 +42,7 @@ impl MemoryWatch {
 
     /// Whether memory should be measured now.
     pub(crate) fn is_due(&self, now: Millis) -> bool {
-        let due = self.at.map(|at| at.after_ms(EVERY_MS));
+        let due = self.at.map(|at| at.after_ms(INTERVAL_MS));
         self.limit_bytes > 0 && due.is_none_or(|due| now >= due)
     }
 
@@ -69,7 +69,7 @@ impl MemoryWatch {
     /// When an idle node that is short of memory measures it again.
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         let at = self.at.filter(|_| self.is_short || self.is_full);
-        at.map(|at| at.after_ms(AGAIN_MS))
+        at.map(|at| at.after_ms(IDLE_INTERVAL_MS))
     }
 }
 
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_comes_before_full_and_each_ends_below_where_it_began() {
+    fn short_precedes_full_and_both_clear_with_hysteresis() {
         let mut watch = MemoryWatch::new(1000);
         assert!(watch.is_due(Millis(5)));
         let used = [900, 901, 1000, 1001, 951, 950, 851, 850, 900];

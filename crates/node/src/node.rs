@@ -11,7 +11,7 @@ use tanda_wal::{Disk, FlushJob, FlushOutcome, Log};
 use crate::background::CopyWork;
 use crate::backup::Backup;
 use crate::delivery::{Chunk, resolve};
-use crate::delivery_notes::DeliveryNotes;
+use crate::delivery_notes::DeliveryJournal;
 use crate::effects::{EffectQueue, failed_answer, is_ordered};
 use crate::keys::PublishedTables;
 use crate::log_journal::LogJournal;
@@ -53,16 +53,16 @@ pub struct Node<D: Disk> {
     pub(crate) is_disk_low: bool,
     failed: Option<String>,
     /// The requests waiting in the engine were notified of the node's failure.
-    told_waiting: bool,
+    notified_waiting: bool,
     pub(crate) pages: PageFile<D>,
-    pub(crate) notes: DeliveryNotes<D>,
+    pub(crate) delivery_journal: DeliveryJournal<D>,
     pub(crate) snapshots: Snapshots<D>,
     pub(crate) snapshot_reserve: SnapshotReserve<D>,
     pub(crate) reclaim: Reclaim<D>,
     pub(crate) tables: PublishedTables,
     /// Contents that are to be copied in the background.
     pub(crate) copy: Option<CopyWork<D>>,
-    pub(crate) is_background_out: bool,
+    pub(crate) is_background_running: bool,
     pub(crate) backup: Backup,
     pub(crate) log_id: u128,
     /// Records of a snapshot slice; empty between calls.
@@ -83,7 +83,7 @@ pub(crate) struct Recovered<D: Disk> {
     pub(crate) engine: Engine,
     pub(crate) log: Log<D>,
     pub(crate) pages: PageFile<D>,
-    pub(crate) notes: DeliveryNotes<D>,
+    pub(crate) delivery_journal: DeliveryJournal<D>,
     pub(crate) snapshots: Snapshots<D>,
     pub(crate) snapshot_reserve: SnapshotReserve<D>,
     pub(crate) log_id: u128,
@@ -98,7 +98,7 @@ impl<D: Disk> Node<D> {
             engine,
             log,
             pages,
-            notes,
+            delivery_journal,
             snapshots,
             snapshot_reserve,
             log_id,
@@ -128,15 +128,15 @@ impl<D: Disk> Node<D> {
             clock_floor: now,
             is_disk_low: false,
             failed: None,
-            told_waiting: false,
+            notified_waiting: false,
             pages,
-            notes,
+            delivery_journal,
             snapshots,
             snapshot_reserve,
             reclaim: Reclaim::new(now, rates),
             tables: PublishedTables::default(),
             copy: None,
-            is_background_out: false,
+            is_background_running: false,
             backup: Backup::None,
             log_id,
             slices: Vec::new(),
@@ -148,7 +148,7 @@ impl<D: Disk> Node<D> {
         };
         node.publish_recovered_tables();
         node.with_engine(|engine, journal, _| engine.start(now, journal))?;
-        node.notes.keep_until(end_of(&node.log));
+        node.delivery_journal.keep_until(end_of(&node.log));
         node.note_room();
         Ok(node)
     }
@@ -232,7 +232,7 @@ impl<D: Disk> Node<D> {
         let now = self.now;
         // Dead letters are stored in this pass.
         let more = self.with_room_for(0, |engine, journal, out| engine.run(now, journal, out));
-        self.look_after_log();
+        self.maintain_log();
         let reclaim = self.reclaim_deadline().is_some_and(|at| at <= self.now);
         let more = more || reclaim || self.snapshots.wants_slice();
         more && self.failed.is_none()
@@ -378,11 +378,11 @@ impl<D: Disk> Node<D> {
             log: &mut self.log,
             refused: &mut refused,
             pages: &mut self.pages,
-            notes: &mut self.notes,
+            delivery_journal: &mut self.delivery_journal,
         };
         let result = call(&mut self.engine, &mut journal, &mut self.outputs);
-        if let Some(why) = refused {
-            self.failed.get_or_insert(why);
+        if let Some(reason) = refused {
+            self.failed.get_or_insert(reason);
         }
         if self.failed.is_some() {
             self.discard_waiting();
@@ -392,10 +392,10 @@ impl<D: Disk> Node<D> {
         let end = end_of(&self.log);
         self.tables.take_from(&mut self.engine, end, durable);
         let mut outputs = core::mem::take(&mut self.outputs);
-        let unnoted = self.notes.write(durable, end);
+        let unjournaled = self.delivery_journal.write(durable, end);
         for mut output in outputs.drain(..) {
             if is_ordered(&output.event) {
-                output.after = output.after.max(unnoted);
+                output.after = output.after.max(unjournaled);
             }
             if let Some((conn, event)) = self.effects.offer(output, durable) {
                 self.release(conn, event);
@@ -462,7 +462,7 @@ impl<D: Disk> Node<D> {
             }
         });
         if let Some(batch) = lost {
-            self.set_aside(sub, batch, damaged);
+            self.defer_unreadable(sub, batch, damaged);
         }
     }
 
@@ -476,7 +476,7 @@ impl<D: Disk> Node<D> {
                 .extend(failed_answer(output.conn, &output.event));
         }
         self.unreadable.clear();
-        if !core::mem::replace(&mut self.told_waiting, true) {
+        if !core::mem::replace(&mut self.notified_waiting, true) {
             let waiting = self.engine.waiting_replies();
             self.released.extend(waiting.map(|reply| {
                 let token = reply.token;

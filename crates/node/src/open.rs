@@ -8,11 +8,11 @@ use std::sync::Arc;
 use tanda_engine::{Engine, Lsn, Millis, named_snapshot};
 use tanda_wal::{Disk, DiskCall, DiskError, Log};
 
-use crate::delivery_notes::DeliveryNotes;
+use crate::delivery_notes::DeliveryJournal;
 use crate::node::Recovered;
 use crate::pages::{PageError, PageFile};
 use crate::reclaim::Rates;
-use crate::snapshot::files::{Found, look};
+use crate::snapshot::files::{Found, scan};
 use crate::snapshot::reserve::SnapshotReserve;
 use crate::snapshot::{Published, Schedule, Snapshots};
 use crate::stream::{StreamError, StreamHeader};
@@ -148,11 +148,11 @@ impl<D: Disk> Node<D> {
         let log_id = config.log.log_id;
         let mut engine = Engine::new(engine_config);
         let mut replay = Replay::default();
-        let looked = look(&*disk, log_id).map_err(disk_failed)?;
-        if let Some(found) = &looked.found {
+        let scanned = scan(&*disk, log_id).map_err(disk_failed)?;
+        if let Some(found) = &scanned.found {
             found.sync(&*disk).map_err(disk_failed)?;
         }
-        let loaded = match &looked.found {
+        let loaded = match &scanned.found {
             Some(found) => load(found, &mut engine, &mut |bytes| {
                 replay.note(found.header.at, bytes, progress);
             })?,
@@ -181,21 +181,21 @@ impl<D: Disk> Node<D> {
             Ok(())
         });
         let newest_named = records.newest_named;
-        let mut log = log.map_err(|error| records.why(error, &looked.invalid))?;
-        looked.spoil_invalid(&*disk).map_err(disk_failed)?;
+        let mut log = log.map_err(|error| records.reason(error, &scanned.invalid))?;
+        scanned.invalidate_damaged(&*disk).map_err(disk_failed)?;
         let needed = engine.segments().map(|(segment, _)| segment).collect();
         log.keep_segments(&needed).map_err(classify)?;
         progress(replay.done);
         let at = replay.done.at;
-        let notes = notes_of(&disk, log_id, &mut engine)?;
-        let found = looked.found.as_ref();
+        let delivery_journal = open_delivery_journal(&disk, log_id, &mut engine)?;
+        let found = scanned.found.as_ref();
         let found = found.map(|found| (found.index, loaded.published(&found.header)));
         let recovered = Recovered {
             snapshot_reserve: SnapshotReserve::new(Arc::clone(&disk), engine.memory_bytes()),
             engine,
             log,
             pages,
-            notes,
+            delivery_journal,
             snapshots: Snapshots::new(disk, schedule, found),
             log_id,
             memory_limit: config.memory_limit_bytes,
@@ -205,7 +205,7 @@ impl<D: Disk> Node<D> {
             at,
             problem: error.problem,
         })?;
-        node.name_found_snapshot(newest_named);
+        node.record_found_snapshot(newest_named);
         Ok(node)
     }
 }
@@ -243,7 +243,7 @@ impl<D: Disk> Records<'_, D> {
     }
 
     /// Converts a log error to its root cause.
-    fn why(
+    fn reason(
         self,
         error: tanda_wal::OpenError,
         invalid: &[(&'static str, StreamError)],
@@ -311,15 +311,15 @@ fn load<D: Disk>(
 }
 
 /// Opens the delivery journal and applies it to an engine that has replayed the log.
-fn notes_of<D: Disk>(
+fn open_delivery_journal<D: Disk>(
     disk: &Arc<D>,
     log_id: u128,
     engine: &mut Engine,
-) -> Result<DeliveryNotes<D>, OpenError> {
-    let opened = DeliveryNotes::open(Arc::clone(disk), log_id);
-    let (notes, found) = opened.map_err(disk_failed)?;
+) -> Result<DeliveryJournal<D>, OpenError> {
+    let opened = DeliveryJournal::open(Arc::clone(disk), log_id);
+    let (delivery_journal, found) = opened.map_err(disk_failed)?;
     match found.replay(engine) {
-        Ok(()) => Ok(notes),
+        Ok(()) => Ok(delivery_journal),
         Err(error) => Err(OpenError::Notes {
             problem: format!("deliveries.notes is invalid: {}", error.problem),
         }),
@@ -365,20 +365,20 @@ fn snapshot_gone(problem: &str, invalid: &[(&'static str, StreamError)]) -> Open
 #[derive(Default)]
 struct Replay {
     done: RecoveryProgress,
-    told: RecoveryProgress,
+    reported: RecoveryProgress,
 }
 
 impl Replay {
     fn note(&mut self, at: Lsn, len: usize, progress: &mut dyn FnMut(RecoveryProgress)) {
-        const TELL_BYTES: u64 = 16 << 20;
-        const TELL_RECORDS: u64 = 65_536;
+        const REPORT_BYTES: u64 = 16 << 20;
+        const REPORT_RECORDS: u64 = 65_536;
         self.done.records += 1;
         self.done.bytes += len as u64;
         self.done.at = at;
-        if self.done.bytes - self.told.bytes >= TELL_BYTES
-            || self.done.records - self.told.records >= TELL_RECORDS
+        if self.done.bytes - self.reported.bytes >= REPORT_BYTES
+            || self.done.records - self.reported.records >= REPORT_RECORDS
         {
-            self.told = self.done;
+            self.reported = self.done;
             progress(self.done);
         }
     }

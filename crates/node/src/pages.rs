@@ -63,7 +63,7 @@ pub(crate) struct PageFile<D: Disk> {
     /// `None` until the first page is written.
     file: Option<Arc<D::File>>,
     /// For every slot in the file, the newest snapshot begun when its page was written.
-    born: Vec<u64>,
+    written_in: Vec<u64>,
     /// Free slots. The lowest is used first so that the file can shrink.
     free: BTreeSet<u32>,
     retired: Vec<Retired>,
@@ -109,7 +109,7 @@ impl<D: Disk> PageFile<D> {
             slot_bytes,
             file: file.map(Arc::new),
             free: free.collect(),
-            born: vec![0; end as usize],
+            written_in: vec![0; end as usize],
             retired: Vec::new(),
             unsynced: 0,
             begun,
@@ -150,15 +150,15 @@ impl<D: Disk> PageFile<D> {
             .map_err(|error| DiskError::new(DiskCall::Write, PAGE_FILE, error))?;
         self.free.remove(&slot);
         self.unsynced += 1;
-        if let Some(born) = self.born.get_mut(slot as usize) {
-            *born = self.begun;
+        if let Some(written_in) = self.written_in.get_mut(slot as usize) {
+            *written_in = self.begun;
         }
         Ok(PageSlot(slot))
     }
 
     /// Extends the file and returns the first new slot.
     fn grow(&mut self, file: &D::File) -> Result<u32, DiskError> {
-        let first = u32::try_from(self.born.len()).unwrap_or(u32::MAX);
+        let first = u32::try_from(self.written_in.len()).unwrap_or(u32::MAX);
         let full = || DiskError::new(DiskCall::Allocate, PAGE_FILE, no_space());
         let end = first.checked_add(GROWTH_SLOTS).ok_or_else(full)?;
         let bytes = self.offset(end);
@@ -171,7 +171,7 @@ impl<D: Disk> PageFile<D> {
         }
         file.allocate(bytes)
             .map_err(|error| DiskError::new(DiskCall::Allocate, PAGE_FILE, error))?;
-        self.born.resize(end as usize, 0);
+        self.written_in.resize(end as usize, 0);
         self.free.extend(first..end);
         Ok(first)
     }
@@ -219,7 +219,7 @@ impl<D: Disk> PageFile<D> {
     /// Frees a slot, or retires it if a snapshot may reference it.
     pub(crate) fn free(&mut self, slot: PageSlot) {
         let (slot, begun) = (slot.0, self.begun);
-        if self.born.get(slot as usize) == Some(&begun) {
+        if self.written_in.get(slot as usize) == Some(&begun) {
             self.free.insert(slot);
         } else {
             self.retired.push(Retired { slot, begun });
@@ -246,19 +246,19 @@ impl<D: Disk> PageFile<D> {
     }
 
     fn shrink(&mut self) {
-        let mut end = u32::try_from(self.born.len()).unwrap_or(u32::MAX);
+        let mut end = u32::try_from(self.written_in.len()).unwrap_or(u32::MAX);
         while end >= GROWTH_SLOTS
             && self.free.range(end - GROWTH_SLOTS..end).count() == GROWTH_SLOTS as usize
         {
             end -= GROWTH_SLOTS;
         }
         let Some(file) = &self.file else { return };
-        if end as usize == self.born.len() {
+        if end as usize == self.written_in.len() {
             return;
         }
         // A failed truncation only wastes space.
         if file.set_len(self.offset(end)).is_ok() {
-            self.born.truncate(end as usize);
+            self.written_in.truncate(end as usize);
             self.free.split_off(&end);
         }
     }
@@ -276,12 +276,12 @@ impl<D: Disk> PageFile<D> {
 
     /// Pages in use, including those that only a snapshot references.
     pub(crate) fn used(&self) -> usize {
-        self.born.len() - self.free.len()
+        self.written_in.len() - self.free.len()
     }
 
     /// Bytes of the file.
     pub(crate) fn bytes(&self) -> u64 {
-        self.offset(u32::try_from(self.born.len()).unwrap_or(u32::MAX))
+        self.offset(u32::try_from(self.written_in.len()).unwrap_or(u32::MAX))
     }
 
     /// The number of failed reads and writes, and the last error.

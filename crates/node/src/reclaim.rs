@@ -300,7 +300,7 @@ impl<D: Disk> Reclaim<D> {
         &mut self,
         now: Millis,
         piece: Vec<Survivor>,
-        make: impl FnOnce() -> Option<ColdWriter<D>>,
+        create: impl FnOnce() -> Option<ColdWriter<D>>,
     ) -> Option<Tools<D>> {
         let bytes: u64 = piece.iter().map(|survivor| u64::from(survivor.len)).sum();
         let cost = bytes + READ_BYTES;
@@ -309,7 +309,7 @@ impl<D: Disk> Reclaim<D> {
         let Stage::Copy { out, reader, .. } = &mut self.stage else {
             return None;
         };
-        self.writer = self.writer.take().or_else(|| make().map(Box::new));
+        self.writer = self.writer.take().or_else(|| create().map(Box::new));
         let (writer, reader) = (self.writer.take_if(|_| reader.is_some())?, reader.take()?);
         *out = piece;
         Some((writer, reader))
@@ -320,23 +320,23 @@ impl<D: Disk> Reclaim<D> {
         &mut self,
         writer: Option<Box<ColdWriter<D>>>,
         reader: Option<Box<LogReader<D>>>,
-        places: Vec<tanda_wal::Lsn>,
+        positions: Vec<tanda_wal::Lsn>,
     ) -> Vec<Moved> {
         self.writer = writer;
         let Stage::Copy {
-            out, reader: place, ..
+            out, reader: slot, ..
         } = &mut self.stage
         else {
             return Vec::new();
         };
-        *place = reader;
+        *slot = reader;
         let out = core::mem::take(out);
         for survivor in &out {
             self.copied.messages += 1;
             self.copied.bytes += u64::from(survivor.len);
         }
         out.into_iter()
-            .zip(places)
+            .zip(positions)
             .map(|(survivor, at)| Moved {
                 survivor,
                 new_at: Lsn(at.0),

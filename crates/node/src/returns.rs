@@ -26,7 +26,7 @@ impl<D: Disk> Node<D> {
         self.effects.remove_conn(conn, &mut self.undelivered);
         self.take_released(|to, _| to == conn);
         self.take_unreadable(|sub| sub.conn == conn);
-        self.give_back(conn);
+        self.return_undelivered(conn);
     }
 
     /// Requeues the unsent deliveries of a cancelled subscription.
@@ -34,7 +34,7 @@ impl<D: Disk> Node<D> {
         self.effects.remove_sub(sub, &mut self.undelivered);
         self.take_released(|to, event| to == sub.conn && is_delivery_to(event, sub.token));
         self.take_unreadable(|of| of == sub);
-        self.give_back(sub.conn);
+        self.return_undelivered(sub.conn);
     }
 
     /// Takes back events that were released but not drained yet.
@@ -67,7 +67,7 @@ impl<D: Disk> Node<D> {
     }
 
     /// Holds an unreadable delivery until its retry is due.
-    pub(crate) fn set_aside(&mut self, sub: SubId, batch: DeliveryBatch, damaged: bool) {
+    pub(crate) fn defer_unreadable(&mut self, sub: SubId, batch: DeliveryBatch, damaged: bool) {
         let pause_ms = if damaged { 0 } else { UNREADABLE_PAUSE_MS };
         let unreadable = Unreadable {
             due_at: self.now.after_ms(pause_ms),
@@ -91,32 +91,32 @@ impl<D: Disk> Node<D> {
             && let Some(unreadable) = self.unreadable.pop_front()
         {
             if unreadable.damaged {
-                self.give_up(unreadable.sub, &unreadable.batch);
+                self.abandon_corrupt(unreadable.sub, &unreadable.batch);
                 continue;
             }
             let batch = unreadable.batch;
             self.undelivered.push(Undelivered::Messages(batch));
-            self.give_back(unreadable.sub.conn);
+            self.return_undelivered(unreadable.sub.conn);
         }
     }
 
     /// Lets the leases of corrupt messages expire, so that they end up dead-lettered, and restores
     /// the consumer's credit and budget now. Requeued, they would always be delivered first and
     /// starve the intact messages.
-    fn give_up(&mut self, sub: SubId, batch: &DeliveryBatch) {
+    fn abandon_corrupt(&mut self, sub: SubId, batch: &DeliveryBatch) {
         let now = self.now;
         let credit = u32::try_from(batch.items.len()).unwrap_or(u32::MAX);
-        let room = Request::Drained {
+        let drained = Request::Drained {
             conn: sub.conn,
             bytes: batch.budget_bytes(),
         };
-        for request in [room, Request::Grant { sub, credit }] {
+        for request in [drained, Request::Grant { sub, credit }] {
             self.with_engine(|engine, journal, out| engine.handle(now, journal, request, out));
         }
     }
 
     /// Returns all of `undelivered` to the engine.
-    fn give_back(&mut self, conn: ConnId) {
+    fn return_undelivered(&mut self, conn: ConnId) {
         let now = self.now;
         // Newest first, so that list items regain their original order.
         while let Some(undelivered) = self.undelivered.pop() {

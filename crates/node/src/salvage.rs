@@ -14,7 +14,7 @@ use tanda_wal::inspect::{Fault, Survey};
 use tanda_wal::{Disk, DiskError, DiskFile};
 
 use crate::pages::{PAGE_FILE, PageFile};
-use crate::snapshot::files::{Found, look};
+use crate::snapshot::files::{Found, scan};
 use crate::{NodeConfig, Restore, RestoreError};
 
 /// Messages per snapshot slice.
@@ -116,7 +116,7 @@ fn read_all<D: Disk>(
     let page_bytes = page_bytes(config.page_messages);
     let mut pages = open_pages(from, survey.log_id(), page_bytes);
     let mut engine = Engine::new(config);
-    let mut rescue = Rescue {
+    let mut rescue = Salvager {
         engine: &mut engine,
         pages: pages.as_mut(),
         page_slot_bytes: PageFile::<D>::slot_bytes(page_bytes),
@@ -127,26 +127,26 @@ fn read_all<D: Disk>(
     salvaged.lost_queues = engine.name_lost_queues();
     let newest = engine.newest_time();
     engine
-        .start(newest, &mut Nowhere::default())
+        .start(newest, &mut NullJournal::default())
         .map_err(|error| SalvageError::State(error.problem))?;
     write(&mut engine, survey, sink, newest, &mut salvaged)?;
     Ok(salvaged)
 }
 
 /// The state of a salvage in progress.
-struct Rescue<'a, D: Disk> {
+struct Salvager<'a, D: Disk> {
     engine: &'a mut Engine,
     pages: Option<&'a mut PageFile<D>>,
     page_slot_bytes: u64,
     salvaged: &'a mut Salvaged,
 }
 
-impl<D: Disk> Rescue<'_, D> {
+impl<D: Disk> Salvager<'_, D> {
     /// Loads the newest intact snapshot. Returns `true` if the required snapshot is unusable, so
     /// that the segments before the start of the log must be read too.
     fn snapshot(&mut self, from: &Arc<D>, survey: &Survey<D>) -> bool {
-        let look = match look(&**from, survey.log_id()) {
-            Ok(look) => look,
+        let scan = match scan(&**from, survey.log_id()) {
+            Ok(scan) => scan,
             Err(error) => {
                 let file = error.file.clone();
                 self.fault(&file, 0, error.to_string());
@@ -158,15 +158,15 @@ impl<D: Disk> Rescue<'_, D> {
         survey.replay(false, &mut |_, record| {
             needed = needed.max(named_snapshot(record).unwrap_or(0));
         });
-        let there = look.found.as_ref().map_or(0, |found| found.header.sequence);
-        if there < needed {
+        let available = scan.found.as_ref().map_or(0, |found| found.header.sequence);
+        if available < needed {
             let detail = format!("the log continues from snapshot {needed}, which is missing");
             self.fault("", 0, detail);
-            for (name, error) in &look.invalid {
+            for (name, error) in &scan.invalid {
                 self.fault(name, 0, error.to_string());
             }
         }
-        if let Some(found) = look.found {
+        if let Some(found) = scan.found {
             let name = found.name();
             if let Err(error) = self.load(&found, name) {
                 self.fault(name, 0, error);
@@ -174,7 +174,7 @@ impl<D: Disk> Rescue<'_, D> {
             }
             self.salvaged.snapshot_at = Some(found.header.at);
         }
-        there < needed
+        available < needed
     }
 
     fn load(&mut self, found: &Found<D>, name: &str) -> Result<(), String> {
@@ -199,8 +199,8 @@ impl<D: Disk> Rescue<'_, D> {
                 return;
             }
             if let Err(error) = self.apply(at, record) {
-                let place = survey.place_of(tanda_wal::Lsn(at.0));
-                let (file, offset) = place.unwrap_or_default();
+                let location = survey.place_of(tanda_wal::Lsn(at.0));
+                let (file, offset) = location.unwrap_or_default();
                 self.skip(file, offset, error.problem);
             }
         });
@@ -262,7 +262,7 @@ fn write<D: Disk>(
         let found = bodies.read(tanda_wal::Lsn(at.0), len);
         found.inspect(|bytes| (*bytes).clone_into(into)).is_some()
     };
-    engine.begin_capture(newest, &Nowhere::default());
+    engine.begin_capture(newest, &NullJournal::default());
     let (mut records, mut inlined) = (Vec::new(), Vec::new());
     loop {
         let is_complete = engine.capture_slice(SLICE_MESSAGES, &mut records);
@@ -288,11 +288,11 @@ fn write<D: Disk>(
 
 /// Discards the records that starting the engine writes. The snapshot includes their effect.
 #[derive(Debug, Default)]
-struct Nowhere {
+struct NullJournal {
     end: u64,
 }
 
-impl Journal for Nowhere {
+impl Journal for NullJournal {
     fn append(&mut self, record: &[u8]) -> Lsn {
         let at = self.end;
         self.end += record.len() as u64 + 1;

@@ -17,12 +17,12 @@ impl<D: Disk> Node<D> {
         }
         for job in out.iter_mut().skip(first) {
             for content in contents_of(&mut job.task) {
-                self.put_in(content);
+                self.load_content(content);
             }
         }
     }
 
-    fn put_in(&mut self, content: &mut CallContent) {
+    fn load_content(&mut self, content: &mut CallContent) {
         let CallContent::Log { at, len } = *content else {
             return;
         };

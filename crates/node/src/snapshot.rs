@@ -105,13 +105,13 @@ struct Taking<D: Disk> {
     /// `None` while a job is in flight.
     target: Option<Box<Target<D>>>,
     /// The log's end when the last slice was taken.
-    captured: Option<Lsn>,
+    sliced_until: Option<Lsn>,
     failed: bool,
 }
 
 impl<D: Disk> Taking<D> {
     fn may_end(&self, proven: Lsn, durable: Lsn) -> bool {
-        proven >= self.header.at && self.captured.is_some_and(|end| durable >= end)
+        proven >= self.header.at && self.sliced_until.is_some_and(|end| durable >= end)
     }
 }
 
@@ -156,7 +156,7 @@ impl<D: Disk> Snapshots<D> {
     /// Whether the snapshot in progress can proceed without another flush of the log.
     pub(crate) fn proceeds_without_log(&self, proven: Lsn, durable: Lsn) -> bool {
         self.taking.as_ref().is_some_and(|taking| {
-            !taking.failed && (taking.captured.is_none() || taking.may_end(proven, durable))
+            !taking.failed && (taking.sliced_until.is_none() || taking.may_end(proven, durable))
         })
     }
 
@@ -173,7 +173,7 @@ impl<D: Disk> Snapshots<D> {
     }
 
     /// The error that prevents snapshots until the next restart, if any.
-    pub(crate) fn hopeless(&self) -> Option<&str> {
+    pub(crate) fn permanent_error(&self) -> Option<&str> {
         self.pages_lost
             .then(|| self.last_error.as_deref().unwrap_or_default())
     }
@@ -267,7 +267,7 @@ impl<D: Disk> Snapshots<D> {
             writer,
             pending,
             target: Some(Box::new(Target::new(Arc::clone(&self.disk), other))),
-            captured: None,
+            sliced_until: None,
             failed: false,
         });
         self.sequence
@@ -276,7 +276,7 @@ impl<D: Disk> Snapshots<D> {
     /// Whether the next slice is to be taken now.
     pub(crate) fn wants_slice(&self) -> bool {
         self.taking.as_ref().is_some_and(|taking| {
-            taking.captured.is_none() && taking.pending.bytes() < PENDING_BYTES_MAX
+            taking.sliced_until.is_none() && taking.pending.bytes() < PENDING_BYTES_MAX
         })
     }
 
@@ -292,7 +292,7 @@ impl<D: Disk> Snapshots<D> {
             }
         }
         if done {
-            taking.captured = Some(end);
+            taking.sliced_until = Some(end);
             if taking.failed {
                 self.taking = None;
             }
@@ -342,7 +342,7 @@ impl<D: Disk> Snapshots<D> {
             taking.failed = true;
             taking.pending = Pieces::default();
         }
-        self.taking.take_if(|taking| taking.captured.is_some());
+        self.taking.take_if(|taking| taking.sliced_until.is_some());
     }
 
     /// Applies the outcome of a job. Returns the snapshot if the job published it.

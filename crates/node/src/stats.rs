@@ -95,7 +95,7 @@ impl<D: Disk> Node<D> {
         let counters = self.counters.clone();
         let owned = |(count, error): (u64, Option<&str>)| (count, error.map(str::to_owned));
         let (snapshot_failures, last_snapshot_error) = owned(self.snapshots.failures());
-        let (note_errors, last_note_error) = owned(self.notes.errors());
+        let (note_errors, last_note_error) = owned(self.delivery_journal.errors());
         let (page_errors, last_page_error) = owned(self.pages.errors());
         let (copy_failures, last_copy_error) = owned(self.reclaim.failures());
         NodeStats {

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_log_is_told_so_once() {
+    fn the_idle_timer_fires_once() {
         let mut upkeep = upkeep();
         assert!(upkeep.take_idle(Millis(IDLE_MS)));
         assert!(!upkeep.take_idle(Millis(IDLE_MS * 2)));
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_is_looked_at_again_and_again() {
+    fn a_full_disk_is_checked_periodically() {
         let mut upkeep = upkeep();
         assert!(upkeep.take_idle(Millis(IDLE_MS)));
         upkeep.note_room(Millis(1000), false);

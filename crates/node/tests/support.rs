@@ -111,7 +111,7 @@ impl World {
     }
 
     /// Runs, flushes and works in the background until there is nothing to do.
-    pub(crate) fn settle_down(&mut self) {
+    pub(crate) fn run_until_idle(&mut self) {
         for _ in 0..10_000 {
             self.run();
             let flushed = self.flush();
@@ -127,7 +127,7 @@ impl World {
         let end = self.now.after_ms(total_ms);
         while self.now < end {
             self.now = self.now.after_ms(step_ms.min(self.now.until(end)));
-            self.settle_down();
+            self.run_until_idle();
         }
     }
 
@@ -158,7 +158,7 @@ impl World {
     /// Creates a queue and waits for it.
     pub(crate) fn create(&mut self, spec: QueueSpec) {
         let token = self.admin(AdminRequest::CreateQueue(Box::new(spec)));
-        self.settle_down();
+        self.run_until_idle();
         match self.admin_reply(token) {
             Some(AdminReply::Created(Ok(_))) => {}
             other => panic!("not created: {other:?}"),
@@ -171,7 +171,7 @@ impl World {
             vhost: VhostId::DEFAULT,
             name,
         });
-        self.settle_down();
+        self.run_until_idle();
         match self.admin_reply(token) {
             Some(AdminReply::Stats(Ok(stats))) => stats,
             other => panic!("no statistics: {other:?}"),

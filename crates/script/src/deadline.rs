@@ -24,7 +24,7 @@ pub(crate) struct Deadline {
     limit: Duration,
     ticks: Cell<u32>,
     /// When to check CPU time next; `None` until the clock is first read.
-    look_at: Cell<Option<Instant>>,
+    check_at: Cell<Option<Instant>>,
     /// The thread's CPU time at this call's first CPU check.
     cpu_mark: Cell<Option<Duration>>,
     expired: Cell<bool>,
@@ -39,7 +39,7 @@ impl Deadline {
         Self {
             limit,
             ticks: Cell::new(0),
-            look_at: Cell::new(None),
+            check_at: Cell::new(None),
             cpu_mark: Cell::new(None),
             expired: Cell::new(false),
             turn: Cell::new((Instant::now(), thread_cpu_time())),
@@ -59,7 +59,7 @@ impl Deadline {
         let now = Instant::now();
         let began = self.mark.replace(now);
         if now.saturating_duration_since(began) >= self.limit {
-            self.look_back(began);
+            self.check_overrun(began);
         }
         now
     }
@@ -67,7 +67,7 @@ impl Deadline {
     /// Checks a call whose wall time reached the limit. The wall time of the turn's earlier calls
     /// bounds their CPU time.
     #[cold]
-    fn look_back(&self, began: Instant) {
+    fn check_overrun(&self, began: Instant) {
         let (turn, cpu) = self.turn.get();
         let others = began.saturating_duration_since(turn);
         let used = thread_cpu_time().saturating_sub(cpu).saturating_sub(others);
@@ -83,14 +83,14 @@ impl Deadline {
     /// Starts timing a call.
     pub(crate) fn start(&self) {
         self.ticks.set(0);
-        self.look_at.set(None);
+        self.check_at.set(None);
         self.cpu_mark.set(None);
         self.expired.set(false);
     }
 
     /// Whether the call may continue. Once false, it stays false until the next `start`.
     #[inline]
-    pub(crate) fn may_go_on(&self) -> bool {
+    pub(crate) fn may_continue(&self) -> bool {
         let ticks = self.ticks.get();
         if ticks < FREE_TICKS {
             self.ticks.set(ticks + 1);
@@ -101,12 +101,12 @@ impl Deadline {
 
     #[inline]
     fn has_time_at(&self, now: Instant) -> bool {
-        match self.look_at.get() {
+        match self.check_at.get() {
             None => {
-                self.look_at.set(Some(now + self.limit / EARLY_SHARE));
+                self.check_at.set(Some(now + self.limit / EARLY_SHARE));
                 true
             }
-            Some(look_at) => now < look_at || self.look_closer(now),
+            Some(check_at) => now < check_at || self.check_cpu_time(now),
         }
     }
 
@@ -116,7 +116,7 @@ impl Deadline {
     }
 
     #[cold]
-    fn look_closer(&self, now: Instant) -> bool {
+    fn check_cpu_time(&self, now: Instant) -> bool {
         let used = thread_cpu_time();
         let mark = self.cpu_mark.get().unwrap_or(used);
         self.cpu_mark.set(Some(mark));
@@ -124,7 +124,7 @@ impl Deadline {
         let left = allowed.saturating_sub(used.saturating_sub(mark));
         self.expired.set(left.is_zero());
         // CPU time cannot advance faster than wall time.
-        self.look_at.set(Some(now + left));
+        self.check_at.set(Some(now + left));
         !left.is_zero()
     }
 }
@@ -143,25 +143,25 @@ mod tests {
     use super::*;
 
     fn run_out(deadline: &Deadline) {
-        while deadline.may_go_on() {
+        while deadline.may_continue() {
             std::hint::spin_loop();
         }
     }
 
     #[test]
-    fn once_over_it_stays_over_until_the_next_call() {
+    fn a_deadline_stays_expired_until_the_next_call() {
         let deadline = Deadline::new(Duration::from_millis(2));
         deadline.start();
-        assert!(deadline.may_go_on());
+        assert!(deadline.may_continue());
         run_out(&deadline);
         assert!(deadline.has_expired());
-        assert!(!deadline.may_go_on());
+        assert!(!deadline.may_continue());
         deadline.start();
-        assert!(!deadline.has_expired() && deadline.may_go_on());
+        assert!(!deadline.has_expired() && deadline.may_continue());
     }
 
     #[test]
-    fn a_call_that_never_asks_is_over_in_the_end() {
+    fn a_call_without_interrupts_times_out_when_it_ends() {
         let deadline = Deadline::new(Duration::from_millis(2));
         deadline.start_turn();
         deadline.start();
@@ -182,7 +182,7 @@ mod tests {
         deadline.start();
         std::thread::sleep(Duration::from_millis(60));
         for _ in 0..100 {
-            assert!(deadline.may_go_on());
+            assert!(deadline.may_continue());
         }
         deadline.end();
         assert!(!deadline.has_expired());

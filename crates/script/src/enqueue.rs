@@ -3,7 +3,7 @@
 use mlua::Buffer;
 
 use crate::{
-    error::{Broken, bounded},
+    error::{CallError, bounded},
     hook::Hook,
     packed::Packed,
 };
@@ -43,13 +43,13 @@ pub(crate) fn call(
     call: &EnqueueCall<'_>,
     packed: &mut Packed,
     read: &mut Vec<u8>,
-) -> Result<Classification, Broken> {
+) -> Result<Classification, CallError> {
     packed.begin(call.content);
     packed.push(call.fairness_key.unwrap_or_default());
-    let handed = hook.begin(packed)?;
+    let input = hook.begin(packed)?;
     let result = hook.run.call((
-        handed.large,
-        handed.shape,
+        input.large,
+        input.shape,
         packed.values_at(),
         packed.values().len() - packed.values_at(),
         // Lua numbers are exact up to 2^53.
@@ -81,35 +81,35 @@ pub(crate) fn call(
     Ok(classification)
 }
 
-fn text(bytes: &[u8], what: &str, name: &str) -> Result<String, Broken> {
+fn text(bytes: &[u8], field: &str, name: &str) -> Result<String, CallError> {
     match str::from_utf8(bytes) {
         Ok(text) => Ok(text.to_owned()),
-        Err(_) => Err(not_text(bytes, what, name)),
+        Err(_) => Err(not_text(bytes, field, name)),
     }
 }
 
 #[cold]
-fn not_text(bytes: &[u8], what: &str, name: &str) -> Broken {
+fn not_text(bytes: &[u8], field: &str, name: &str) -> CallError {
     let shown = bytes.get(..40.min(bytes.len())).unwrap_or_default();
     let shown = shown.escape_ascii();
-    Broken::Failed(bounded(&format!(
-        "on_enqueue returned {what}{name} = \"{shown}\"; it must be UTF-8"
+    CallError::Failed(bounded(&format!(
+        "on_enqueue returned {field}{name} = \"{shown}\"; it must be UTF-8"
     )))
 }
 
-fn take<'a>(rest: &mut &'a [u8], len: usize) -> Result<&'a [u8], Broken> {
-    let (taken, after) = rest.split_at_checked(len).ok_or_else(cut_short)?;
+fn take<'a>(rest: &mut &'a [u8], len: usize) -> Result<&'a [u8], CallError> {
+    let (taken, after) = rest.split_at_checked(len).ok_or_else(truncated)?;
     *rest = after;
     Ok(taken)
 }
 
-fn take_u16(rest: &mut &[u8]) -> Result<usize, Broken> {
+fn take_u16(rest: &mut &[u8]) -> Result<usize, CallError> {
     let bytes = take(rest, 2)?;
-    let bytes = bytes.first_chunk().ok_or_else(cut_short)?;
+    let bytes = bytes.first_chunk().ok_or_else(truncated)?;
     Ok(usize::from(u16::from_le_bytes(*bytes)))
 }
 
 #[cold]
-fn cut_short() -> Broken {
-    Broken::Failed("internal error: the result of on_enqueue is truncated".to_owned())
+fn truncated() -> CallError {
+    CallError::Failed("internal error: the result of on_enqueue is truncated".to_owned())
 }

@@ -17,7 +17,7 @@ pub enum ScriptError {
 
 /// A failed call, classified by whether the Lua state can be reused.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Broken {
+pub(crate) enum CallError {
     /// A script error; the state is reusable.
     Failed(String),
     /// The memory limit was reached; the state may hold too much to continue.
@@ -26,7 +26,7 @@ pub(crate) enum Broken {
     Time,
 }
 
-impl Broken {
+impl CallError {
     pub(crate) fn of(error: &mlua::Error) -> Self {
         let error = root(error);
         if let mlua::Error::MemoryError(_) = error {

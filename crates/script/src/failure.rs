@@ -1,6 +1,6 @@
 //! The `on_failure` hook's input and result.
 
-use crate::{error::Broken, hook::Hook, packed::Packed};
+use crate::{error::CallError, hook::Hook, packed::Packed};
 
 /// A failed delivery to decide on.
 #[derive(Clone, Copy, Debug)]
@@ -43,7 +43,7 @@ pub(crate) fn call(
     hook: &mut Hook,
     call: &FailureCall<'_>,
     packed: &mut Packed,
-) -> Result<Option<Decision>, Broken> {
+) -> Result<Option<Decision>, CallError> {
     let id = uuid(call.id);
     packed.begin(call.content);
     packed.push(id.as_bytes());
@@ -54,10 +54,10 @@ pub(crate) fn call(
         }
         Reason::LeaseExpired => false,
     };
-    let handed = hook.begin(packed)?;
+    let input = hook.begin(packed)?;
     let result = hook.run.call((
-        handed.large,
-        handed.shape,
+        input.large,
+        input.shape,
         packed.values_at(),
         packed.values().len() - packed.values_at(),
         id.len(),

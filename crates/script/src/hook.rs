@@ -9,10 +9,10 @@ use std::{
 use mlua::{Buffer, Function, Table, Value};
 
 use crate::{
-    error::{Broken, bounded},
+    error::{CallError, bounded},
     limits::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, DELAY_MS_MAX, KEY_BYTES_MAX, Limits},
     packed::Packed,
-    sandbox::{RuntimeCell, Sandbox, own},
+    sandbox::{RuntimeCell, Sandbox, builtin_chunk},
 };
 
 /// Which function of a script is called.
@@ -56,12 +56,12 @@ const OUTPUT_BYTES: usize = (4 << 10) + ATTRIBUTE_BYTES_MAX + 4 * ATTRIBUTES_MAX
 /// Maximum header shapes (lists of header names) cached per state.
 const SHAPES_MAX: usize = 16;
 /// The slot for a shape that is not cached.
-const PASSING_SHAPE: usize = 0;
+const UNCACHED_SHAPE: usize = 0;
 /// Shapes with longer names are not cached, to limit their memory use.
 const SHAPE_BYTES_MAX: usize = 1 << 10;
 
-trait Port: Read + Seek {}
-impl<T: Read + Seek> Port for T {}
+trait ReadSeek: Read + Seek {}
+impl<T: Read + Seek> ReadSeek for T {}
 
 /// A Lua state with one hook loaded.
 pub(crate) struct Hook {
@@ -72,7 +72,7 @@ pub(crate) struct Hook {
     pub(crate) run: Function,
     input: Buffer,
     shapes: Shapes,
-    output: Box<dyn Port>,
+    output: Box<dyn ReadSeek>,
     /// Completed calls.
     pub(crate) calls: u64,
 }
@@ -94,7 +94,7 @@ impl Shapes {
 }
 
 /// A message's input, as passed to the Lua driver.
-pub(crate) struct Handed {
+pub(crate) struct CallInput {
     /// A dedicated buffer, if the strings exceed the reusable one.
     pub(crate) large: Option<Buffer>,
     /// The header shape number.
@@ -116,14 +116,14 @@ impl Hook {
         source: &str,
         limits: &Limits,
         runtime: &RuntimeCell,
-    ) -> Result<Self, Broken> {
-        let sandbox = Sandbox::open(limits, runtime).map_err(|error| Broken::of(&error))?;
+    ) -> Result<Self, CallError> {
+        let sandbox = Sandbox::open(limits, runtime).map_err(|error| CallError::of(&error))?;
         let loaded = Self::prepare(&sandbox, kind, queue, source);
         sandbox.deadline.end();
         if sandbox.deadline.has_expired() {
-            return Err(Broken::Time);
+            return Err(CallError::Time);
         }
-        let (learn, run, input, output) = loaded.map_err(|error| Broken::of(&error))?;
+        let (learn, run, input, output) = loaded.map_err(|error| CallError::of(&error))?;
         sandbox.deadline.start_turn();
         Ok(Self {
             sandbox,
@@ -144,7 +144,7 @@ impl Hook {
     ) -> mlua::Result<(Function, Function, Buffer, Buffer)> {
         let lua = &sandbox.lua;
         // Load the driver first, so that the script cannot shadow the globals it uses.
-        let driver: Function = own(lua, kind.name(), kind.driver()).into_function()?;
+        let driver: Function = builtin_chunk(lua, kind.name(), kind.driver()).into_function()?;
         let globals = sandbox.load(kind.name(), source)?;
         let hook = globals.raw_get(kind.name())?;
         let Value::Function(hook) = hook else {
@@ -163,40 +163,42 @@ impl Hook {
     }
 
     /// Starts the deadline and passes in the call's strings.
-    pub(crate) fn begin(&mut self, packed: &Packed) -> Result<Handed, Broken> {
+    pub(crate) fn begin(&mut self, packed: &Packed) -> Result<CallInput, CallError> {
         self.sandbox.deadline.start();
-        let shape = self.shape_of(packed).map_err(|error| Broken::of(&error))?;
-        let large = self.hand(packed.values());
-        let large = large.map_err(|error| Broken::of(&error))?;
-        Ok(Handed { large, shape })
+        let shape = self
+            .shape_of(packed)
+            .map_err(|error| CallError::of(&error))?;
+        let large = self.write_input(packed.values());
+        let large = large.map_err(|error| CallError::of(&error))?;
+        Ok(CallInput { large, shape })
     }
 
     fn shape_of(&mut self, packed: &Packed) -> mlua::Result<usize> {
         let names = packed.names();
-        if self.shapes.last.1 != PASSING_SHAPE && self.shapes.last.0 == names {
+        if self.shapes.last.1 != UNCACHED_SHAPE && self.shapes.last.0 == names {
             return Ok(self.shapes.last.1);
         }
         if let Some(&shape) = self.shapes.known.get(names) {
             self.shapes.set_last(names, shape);
             return Ok(shape);
         }
-        let mut shape = PASSING_SHAPE;
+        let mut shape = UNCACHED_SHAPE;
         if names.len() <= SHAPE_BYTES_MAX {
             if self.shapes.known.len() == SHAPES_MAX {
                 self.shapes.known.clear();
             }
             shape = self.shapes.known.len() + 1;
         }
-        let large = self.hand(names)?;
+        let large = self.write_input(names)?;
         self.learn.call::<()>((large, shape, packed.headers()))?;
-        if shape != PASSING_SHAPE {
+        if shape != UNCACHED_SHAPE {
             self.shapes.known.insert(names.into(), shape);
             self.shapes.set_last(names, shape);
         }
         Ok(shape)
     }
 
-    fn hand(&self, bytes: &[u8]) -> mlua::Result<Option<Buffer>> {
+    fn write_input(&self, bytes: &[u8]) -> mlua::Result<Option<Buffer>> {
         if bytes.len() <= INPUT_BYTES {
             self.input.write_bytes(0, bytes);
             return Ok(None);
@@ -205,13 +207,13 @@ impl Hook {
     }
 
     /// Ends the deadline and classifies the result.
-    pub(crate) fn end<T>(&mut self, result: mlua::Result<T>) -> Result<T, Broken> {
+    pub(crate) fn end<T>(&mut self, result: mlua::Result<T>) -> Result<T, CallError> {
         self.calls += 1;
         self.sandbox.deadline.end();
         if self.sandbox.deadline.has_expired() {
-            return Err(Broken::Time);
+            return Err(CallError::Time);
         }
-        result.map_err(|error| Broken::of(&error))
+        result.map_err(|error| CallError::of(&error))
     }
 
     /// Reads `len` output bytes from `larger`, or else from the reusable buffer.
@@ -220,7 +222,7 @@ impl Hook {
         into: &mut Vec<u8>,
         len: usize,
         larger: Option<Buffer>,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), CallError> {
         into.resize(len, 0);
         let read = match larger {
             None => self
@@ -230,7 +232,7 @@ impl Hook {
             Some(larger) => larger.cursor().read_exact(into),
         };
         // Cannot fail: the driver wrote `len` bytes.
-        read.map_err(|error| Broken::Failed(bounded(&error.to_string())))
+        read.map_err(|error| CallError::Failed(bounded(&error.to_string())))
     }
 
     pub(crate) fn start_turn(&self) {

@@ -14,7 +14,7 @@ use std::{
 
 use crate::{
     enqueue::{self, Classification, EnqueueCall},
-    error::{Broken, ScriptError},
+    error::{CallError, ScriptError},
     failure::{self, Decision, FailureCall},
     hook::{Hook, HookKind},
     limits::{Limits, SOURCE_BYTES_MAX},
@@ -35,7 +35,7 @@ pub struct Script<'a> {
 
 /// A cached, idle Lua state.
 #[derive(Debug)]
-struct Kept {
+struct CachedState {
     hook: Hook,
     used_bytes: usize,
     used_at: u64,
@@ -46,7 +46,7 @@ struct Kept {
 pub struct Host {
     limits: Limits,
     runtime: RuntimeCell,
-    kept: HashMap<(u64, HookKind), Kept>,
+    kept: HashMap<(u64, HookKind), CachedState>,
     kept_bytes: usize,
     /// Turn counter for LRU eviction.
     clock: u64,
@@ -154,7 +154,7 @@ impl Host {
         script: &Script<'_>,
         batch: Batch<impl Iterator<Item = C>>,
         results: &mut Vec<Result<T, ScriptError>>,
-        call: impl Fn(&mut Hook, &mut Scratch, &C) -> Result<T, Broken>,
+        call: impl Fn(&mut Hook, &mut Scratch, &C) -> Result<T, CallError>,
     ) {
         let Batch { calls, budget } = batch;
         let started = Instant::now();
@@ -181,7 +181,7 @@ impl Host {
         state: &mut Option<Hook>,
         kind: HookKind,
         script: &Script<'_>,
-        mut call: impl FnMut(&mut Hook, &mut Scratch) -> Result<T, Broken>,
+        mut call: impl FnMut(&mut Hook, &mut Scratch) -> Result<T, CallError>,
     ) -> Result<T, ScriptError> {
         loop {
             let mut hook = match state.take() {
@@ -195,32 +195,32 @@ impl Host {
                     *state = Some(hook);
                     return Ok(value);
                 }
-                Err(Broken::Failed(text)) => {
+                Err(CallError::Failed(text)) => {
                     *state = Some(hook);
                     return Err(ScriptError::Failed(text));
                 }
                 // Earlier calls may have filled the state, so retry in a fresh one.
-                Err(Broken::Memory) if hook.calls > 1 => {}
+                Err(CallError::Memory) if hook.calls > 1 => {}
                 Err(broken) => return Err(self.error_of(broken)),
             }
         }
     }
 
-    fn error_of(&self, broken: Broken) -> ScriptError {
+    fn error_of(&self, broken: CallError) -> ScriptError {
         match broken {
-            Broken::Failed(text) => ScriptError::Failed(text),
-            Broken::Time => ScriptError::TimedOut,
-            Broken::Memory => ScriptError::Failed(format!(
+            CallError::Failed(text) => ScriptError::Failed(text),
+            CallError::Time => ScriptError::TimedOut,
+            CallError::Memory => ScriptError::Failed(format!(
                 "the script needs more memory than its limit of {} bytes",
                 self.limits.memory_bytes
             )),
         }
     }
 
-    fn load(&self, kind: HookKind, queue: &str, source: &str) -> Result<Hook, Broken> {
+    fn load(&self, kind: HookKind, queue: &str, source: &str) -> Result<Hook, CallError> {
         if source.len() > SOURCE_BYTES_MAX {
             let len = source.len();
-            return Err(Broken::Failed(format!(
+            return Err(CallError::Failed(format!(
                 "the script has {len} bytes; at most {SOURCE_BYTES_MAX}"
             )));
         }
@@ -248,7 +248,7 @@ impl Host {
         self.kept_bytes += used_bytes;
         self.kept.insert(
             key,
-            Kept {
+            CachedState {
                 hook,
                 used_bytes,
                 used_at,

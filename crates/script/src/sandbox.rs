@@ -20,7 +20,7 @@ const SANDBOX: &str = include_str!("lua/sandbox.lua");
 /// Upper bound of the GC goal: heap size as a percentage of live data.
 const GOAL_PERCENT_MAX: i32 = 400;
 /// Builtins whose running time grows with the length of their string argument.
-const UNASKED: [&str; 3] = ["string.sub", "tonumber", "string.byte"];
+const LINEAR_TIME_BUILTINS: [&str; 3] = ["string.sub", "tonumber", "string.byte"];
 const RETURNED: &str = include_str!("lua/returned.lua");
 
 /// A sandboxed Lua state with the helpers that every hook needs.
@@ -54,13 +54,13 @@ impl Sandbox {
             let value = key.to_str().ok().and_then(|key| runtime.get(&*key));
             value.map(|value| lua.create_string(value)).transpose()
         })?;
-        own(&lua, "sandbox", SANDBOX).call::<()>(read)?;
+        builtin_chunk(&lua, "sandbox", SANDBOX).call::<()>(read)?;
         lua.sandbox(true)?;
-        let describe = own(&lua, "returned", RETURNED).call(())?;
+        let describe = builtin_chunk(&lua, "returned", RETURNED).call(())?;
         let deadline = Rc::new(Deadline::new(limits.time));
-        let asked = Rc::clone(&deadline);
+        let interrupt_deadline = Rc::clone(&deadline);
         lua.set_interrupt(move |_| {
-            if asked.may_go_on() {
+            if interrupt_deadline.may_continue() {
                 Ok(VmState::Continue)
             } else {
                 Err(out_of_time())
@@ -95,7 +95,7 @@ impl Sandbox {
         let chunk = self.lua.load(source);
         let chunk = chunk.set_name(format!("={name}"));
         // As fast builtins, these would be called without an interrupt check.
-        let compiler = Compiler::new().set_disabled_builtins(UNASKED);
+        let compiler = Compiler::new().set_disabled_builtins(LINEAR_TIME_BUILTINS);
         let chunk = chunk.set_compiler(compiler);
         chunk.set_mode(ChunkMode::Text).exec()?;
         let globals = self.lua.globals();
@@ -105,7 +105,7 @@ impl Sandbox {
 }
 
 /// Loads one of this crate's own Lua chunks.
-pub(crate) fn own(lua: &Lua, name: &str, source: &'static str) -> mlua::Chunk<'static> {
+pub(crate) fn builtin_chunk(lua: &Lua, name: &str, source: &'static str) -> mlua::Chunk<'static> {
     lua.load(source)
         .set_name(format!("=[{name}]"))
         .set_mode(ChunkMode::Text)

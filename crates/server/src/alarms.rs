@@ -57,7 +57,7 @@ pub(crate) async fn watch_disk(
         // A network file system may block.
         let bytes = spawn_blocking(free.clone()).await.ok().flatten();
         if let Some(bytes) = bytes {
-            note_free(bytes, least, &alarms);
+            update_disk_alarm(bytes, least, &alarms);
         }
         let margin = bytes.and_then(|bytes| bytes.checked_sub(least));
         sleep(margin.map_or(every, time_to_fill).min(every)).await;
@@ -69,7 +69,7 @@ fn time_to_fill(bytes: u64) -> Duration {
     Duration::from_millis(bytes / FILL_BYTES_PER_MS).max(DISK_EVERY_MIN)
 }
 
-fn note_free(free: u64, least: u64, alarms: &watch::Sender<Alarms>) {
+fn update_disk_alarm(free: u64, least: u64, alarms: &watch::Sender<Alarms>) {
     let was_low = alarms.borrow().disk_low;
     let enough = if was_low {
         least.saturating_add(least / 10)
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reason_names_all_that_is_short() {
+    fn the_reason_names_every_active_alarm() {
         let reasons = [
             (false, false, false),
             (true, false, false),
@@ -137,10 +137,10 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_low_until_it_has_a_tenth_more_than_the_least() {
+    fn the_disk_alarm_clears_ten_percent_above_the_threshold() {
         let (alarms, _) = watch::channel(Alarms::default());
         let low = [1001, 1000, 999, 1000, 1099, 1100, 1000, 999].map(|free| {
-            note_free(free, 1000, &alarms);
+            update_disk_alarm(free, 1000, &alarms);
             alarms.borrow().disk_low
         });
         let expected = [false, false, true, true, true, false, false, true];
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_disk_is_looked_at_again_and_again_and_an_unknown_changes_nothing() {
+    async fn the_disk_is_polled_and_a_failed_poll_changes_nothing() {
         use std::sync::{
             Arc,
             atomic::{AtomicU64, Ordering},

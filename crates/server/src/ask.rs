@@ -13,12 +13,12 @@ use tokio::{sync::oneshot, time::timeout};
 use crate::shard::{Mailbox, Shard};
 
 /// Maximum number of requests in flight.
-const QUESTIONS_MAX: usize = 64;
+const REQUESTS_MAX: usize = 64;
 /// Reply timeout. Replies wait for the disk like any other.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AskError {
+pub(crate) enum AdminError {
     /// The shard is overloaded.
     Busy,
     /// The broker is shutting down or unresponsive.
@@ -29,7 +29,7 @@ pub(crate) enum AskError {
 
 /// A handle for admin requests. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Asker {
+pub(crate) struct AdminHandle {
     shard: Shard,
     conn: ConnId,
     pending: Arc<Mutex<Pending>>,
@@ -41,7 +41,7 @@ struct Pending {
     answers: HashMap<u32, oneshot::Sender<Event>>,
 }
 
-impl Asker {
+impl AdminHandle {
     /// Connects to the shard. `serve` must be running for replies to arrive.
     pub(crate) fn connect(shard: &Shard) -> (Self, Arc<Mailbox>) {
         let conn = shard.new_conn();
@@ -52,12 +52,12 @@ impl Asker {
             subscriptions_max: 0,
         };
         shard.try_send(&mut vec![Request::Connect { conn, limits }]);
-        let asker = Self {
+        let admin = Self {
             shard: shard.clone(),
             conn,
             pending: Arc::default(),
         };
-        (asker, mailbox)
+        (admin, mailbox)
     }
 
     /// Routes replies to their callers. Never returns.
@@ -68,7 +68,7 @@ impl Asker {
             mailbox.take(&mut events);
             let mut pending = self.pending();
             for event in events.drain(..) {
-                self.heed(&event);
+                self.notify_connections(&event);
                 let answer = token_of(&event).and_then(|token| pending.answers.remove(&token));
                 if let Some(answer) = answer {
                     // The caller may have timed out.
@@ -79,18 +79,18 @@ impl Asker {
     }
 
     /// Notifies connections of a deleted virtual host, even if the caller has timed out.
-    fn heed(&self, event: &Event) {
+    fn notify_connections(&self, event: &Event) {
         if let Event::Admin { reply, .. } = event
             && let AdminReply::VhostDeleted(Ok(id)) = **reply
         {
-            self.shard.note_vhost_gone(id);
+            self.shard.mark_vhost_deleted(id);
         }
     }
 
     /// Sends a request and waits for the reply.
-    pub(crate) async fn ask(&self, request: AdminRequest) -> Result<AdminReply, AskError> {
-        let (answer, coming) = oneshot::channel();
-        let token = self.register(answer).ok_or(AskError::Busy)?;
+    pub(crate) async fn ask(&self, request: AdminRequest) -> Result<AdminReply, AdminError> {
+        let (answer, receiver) = oneshot::channel();
+        let token = self.register(answer).ok_or(AdminError::Busy)?;
         let reply = ReplyTo {
             conn: self.conn,
             token,
@@ -99,21 +99,21 @@ impl Asker {
         self.shard.try_send(&mut requests);
         if !requests.is_empty() {
             self.pending().answers.remove(&token);
-            return Err(AskError::Busy);
+            return Err(AdminError::Busy);
         }
-        match timeout(ANSWER_TIMEOUT, coming).await {
+        match timeout(REPLY_TIMEOUT, receiver).await {
             Ok(Ok(Event::Admin { reply, .. })) => Ok(*reply),
-            Ok(Ok(Event::StorageFailed { .. })) => Err(AskError::StorageFailed),
+            Ok(Ok(Event::StorageFailed { .. })) => Err(AdminError::StorageFailed),
             Ok(_) | Err(_) => {
                 self.pending().answers.remove(&token);
-                Err(AskError::Stopped)
+                Err(AdminError::Stopped)
             }
         }
     }
 
     fn register(&self, answer: oneshot::Sender<Event>) -> Option<u32> {
         let mut pending = self.pending();
-        if pending.answers.len() >= QUESTIONS_MAX {
+        if pending.answers.len() >= REQUESTS_MAX {
             return None;
         }
         let token = pending.next_token;

@@ -25,7 +25,7 @@ pub(crate) struct Audit {
 #[derive(Debug, Default)]
 struct Denials {
     second: Option<Instant>,
-    told: u32,
+    logged: u32,
     untold: u64,
 }
 
@@ -89,13 +89,13 @@ impl Denials {
         let recent = |at: Instant| now.duration_since(at) < Duration::from_secs(1);
         if !self.second.is_some_and(recent) {
             self.second = Some(now);
-            self.told = 0;
+            self.logged = 0;
         }
-        if self.told >= DENIALS_PER_SECOND {
+        if self.logged >= DENIALS_PER_SECOND {
             self.untold += 1;
             return None;
         }
-        self.told += 1;
+        self.logged += 1;
         Some(std::mem::take(&mut self.untold))
     }
 }
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn denials_are_told_of_a_few_times_a_second_and_counted() {
+    fn denials_are_rate_limited_and_counted() {
         let mut denials = Denials::default();
         let start = Instant::now();
         for _ in 0..DENIALS_PER_SECOND {

@@ -16,7 +16,7 @@ const EVERY: Duration = Duration::from_secs(2);
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// Periodically triggers the release of freed memory. Never returns.
-pub(crate) async fn give_back() {
+pub(crate) async fn release_periodically() {
     let mut ticks = interval(EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The reply address for requests at startup. Real connections are numbered from 1.
-const NOBODY: ReplyTo = ReplyTo {
+const NO_CONNECTION: ReplyTo = ReplyTo {
     conn: ConnId(0),
     token: 0,
 };
@@ -87,7 +87,7 @@ pub(crate) fn prepare<D: Disk>(
     node: &mut Node<D>,
 ) -> Result<Authentication, BootstrapError> {
     if let Some(secret) = secret {
-        match make(KeyHash::of(secret.reveal().as_bytes()), node)? {
+        match create_bootstrap_key(KeyHash::of(secret.reveal().as_bytes()), node)? {
             Bootstrapped::Made { key, replaced } => {
                 let replaced = replaced.map(|id| id.to_string());
                 tracing::info!(
@@ -143,7 +143,10 @@ pub(crate) fn how_to_require_credentials(mode: Authenticate) -> String {
     )
 }
 
-fn make<D: Disk>(hash: KeyHash, node: &mut Node<D>) -> Result<Bootstrapped, BootstrapError> {
+fn create_bootstrap_key<D: Disk>(
+    hash: KeyHash,
+    node: &mut Node<D>,
+) -> Result<Bootstrapped, BootstrapError> {
     match ask(node, AdminRequest::Bootstrap { hash }) {
         Some(AdminReply::Bootstrapped(result)) => result.map_err(BootstrapError::Refused),
         Some(_) | None => Err(BootstrapError::Storage),
@@ -157,7 +160,7 @@ pub(crate) fn ask<D: Disk>(node: &mut Node<D>, request: AdminRequest) -> Option<
     node.handle(
         now,
         Request::Admin {
-            reply: NOBODY,
+            reply: NO_CONNECTION,
             request,
         },
     );

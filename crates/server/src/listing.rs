@@ -12,13 +12,13 @@ use tanda_engine::{
 };
 
 use crate::{
-    ask::{AskError, Asker},
+    ask::{AdminError, AdminHandle},
     definitions::arguments_json,
 };
 
 /// All virtual hosts, sorted by name.
-pub(crate) async fn vhosts(asker: &Asker) -> Result<Vec<VhostInfo>, AskError> {
-    let reply = asker.ask(AdminRequest::ListVhosts).await?;
+pub(crate) async fn vhosts(admin: &AdminHandle) -> Result<Vec<VhostInfo>, AdminError> {
+    let reply = admin.ask(AdminRequest::ListVhosts).await?;
     let AdminReply::Vhosts(vhosts) = reply else {
         return Err(mismatch(&reply));
     };
@@ -27,10 +27,10 @@ pub(crate) async fn vhosts(asker: &Asker) -> Result<Vec<VhostInfo>, AskError> {
 
 /// A virtual host's exchanges, sorted by name; empty if it has been deleted.
 pub(crate) async fn exchanges(
-    asker: &Asker,
+    admin: &AdminHandle,
     vhost: VhostId,
-) -> Result<Vec<ExchangeInfo>, AskError> {
-    let reply = asker.ask(AdminRequest::ListExchanges { vhost }).await?;
+) -> Result<Vec<ExchangeInfo>, AdminError> {
+    let reply = admin.ask(AdminRequest::ListExchanges { vhost }).await?;
     let AdminReply::Exchanges(result) = reply else {
         return Err(mismatch(&reply));
     };
@@ -38,8 +38,11 @@ pub(crate) async fn exchanges(
 }
 
 /// A virtual host's bindings; empty if it has been deleted.
-pub(crate) async fn bindings(asker: &Asker, vhost: VhostId) -> Result<Vec<BindingInfo>, AskError> {
-    let reply = asker.ask(AdminRequest::ListBindings { vhost }).await?;
+pub(crate) async fn bindings(
+    admin: &AdminHandle,
+    vhost: VhostId,
+) -> Result<Vec<BindingInfo>, AdminError> {
+    let reply = admin.ask(AdminRequest::ListBindings { vhost }).await?;
     let AdminReply::Bindings(result) = reply else {
         return Err(mismatch(&reply));
     };
@@ -47,17 +50,20 @@ pub(crate) async fn bindings(asker: &Asker, vhost: VhostId) -> Result<Vec<Bindin
 }
 
 /// A virtual host's queues, sorted by name; empty if it has been deleted.
-pub(crate) async fn queues(asker: &Asker, vhost: VhostId) -> Result<Vec<QueueInfo>, AskError> {
-    let reply = asker.ask(AdminRequest::ListQueuesOf { vhost }).await?;
+pub(crate) async fn queues(
+    admin: &AdminHandle,
+    vhost: VhostId,
+) -> Result<Vec<QueueInfo>, AdminError> {
+    let reply = admin.ask(AdminRequest::ListQueuesOf { vhost }).await?;
     let AdminReply::QueuesOf(result) = reply else {
         return Err(mismatch(&reply));
     };
     Ok(result.unwrap_or_default())
 }
 
-fn mismatch(reply: &AdminReply) -> AskError {
+fn mismatch(reply: &AdminReply) -> AdminError {
     tracing::error!(?reply, "bug: the engine's reply does not match the request");
-    AskError::Stopped
+    AdminError::Stopped
 }
 
 /// An exchange, as it appears in lists and definitions.

@@ -59,12 +59,12 @@ impl NodeKey {
             .map_err(|_other| NodeKeyProblem::Damaged("it is not valid UTF-8"))?;
         let mut lines = text.lines();
         if lines.next() != Some(HEADER) {
-            let why = "its first line is not \"tanda node key, version 1\"";
-            return Err(NodeKeyProblem::Damaged(why));
+            let reason = "its first line is not \"tanda node key, version 1\"";
+            return Err(NodeKeyProblem::Damaged(reason));
         }
-        let mut value = |name, why| {
+        let mut value = |name, reason| {
             let line = lines.next().and_then(|line| line.strip_prefix(name));
-            line.and_then(unhex).ok_or(NodeKeyProblem::Damaged(why))
+            line.and_then(unhex).ok_or(NodeKeyProblem::Damaged(reason))
         };
         let seed: [u8; 32] = value(SEED, "its second line is not a seed of 64 hex digits")?;
         let public: [u8; 32] = value(
@@ -75,8 +75,8 @@ impl NodeKey {
             return Err(NodeKeyProblem::Damaged("it has more than three lines"));
         }
         let pair = Ed25519KeyPair::from_seed_and_public_key(&seed, &public);
-        let why = "its public key does not belong to its seed";
-        Self::of(pair.map_err(|_rejected| NodeKeyProblem::Damaged(why))?)
+        let reason = "its public key does not belong to its seed";
+        Self::of(pair.map_err(|_rejected| NodeKeyProblem::Damaged(reason))?)
     }
 
     fn of(pair: Ed25519KeyPair) -> Result<Self, NodeKeyProblem> {
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_one_is_read_back_as_itself() {
+    fn a_generated_key_round_trips() {
         let (key, text) = NodeKey::draw().unwrap();
         let again = NodeKey::parse(text.as_bytes()).unwrap();
         assert_eq!(again.id(), key.id());
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_is_damaged_is_refused_and_the_seed_is_not_shown() {
+    fn a_damaged_key_file_is_rejected_without_showing_the_seed() {
         for at in 0..KNOWN.len() {
             let mut bytes = KNOWN.as_bytes().to_vec();
             bytes[at] ^= 1;

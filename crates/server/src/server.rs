@@ -21,7 +21,7 @@ use tokio::{
 
 use crate::{
     alarms,
-    ask::Asker,
+    ask::AdminHandle,
     audit::Audit,
     clock::{Clock, wall_now},
     config::Config,
@@ -32,11 +32,11 @@ use crate::{
     host::Host,
     http,
     keys::{self, BootstrapError},
-    listen::{self, Listening, Service},
+    listen::{self, AcceptLoop, Service},
     node_key::NodeKey,
     open_files, process, settings,
     shard::{Shard, Threads},
-    tally::Tally,
+    tally::ConnectionLimit,
     tls::{Certificates, TlsFiles},
     users::{self, Authenticator},
 };
@@ -56,7 +56,7 @@ pub struct Server {
     shard: Shard,
     threads: Threads,
     stop: watch::Sender<bool>,
-    doors: JoinSet<()>,
+    accept_loops: JoinSet<()>,
     /// Background tasks that run until shutdown.
     helpers: JoinSet<()>,
     certificates: Option<Arc<Certificates>>,
@@ -68,14 +68,14 @@ pub struct Server {
 
 /// The connection limit of a listener.
 #[derive(Clone)]
-struct ConnectionLimit {
-    counter: Arc<Tally>,
+struct NamedLimit {
+    counter: Arc<ConnectionLimit>,
     /// How the server log names the limit.
     option: &'static str,
 }
 
-impl ConnectionLimit {
-    const fn new(counter: Arc<Tally>, option: &'static str) -> Self {
+impl NamedLimit {
+    const fn new(counter: Arc<ConnectionLimit>, option: &'static str) -> Self {
         Self { counter, option }
     }
 }
@@ -120,7 +120,7 @@ impl Server {
             shard,
             threads,
             stop,
-            doors: JoinSet::new(),
+            accept_loops: JoinSet::new(),
             helpers: JoinSet::new(),
             certificates,
             addresses: Vec::new(),
@@ -129,29 +129,29 @@ impl Server {
         };
         server.spawn_helpers(&config);
         let disk = server.watch_disk(&config).map_err(StartError::DataDir)?;
-        let (asker, mailbox) = Asker::connect(&server.shard);
-        server.helpers.spawn(asker.clone().serve(mailbox));
+        let (admin, mailbox) = AdminHandle::connect(&server.shard);
+        server.helpers.spawn(admin.clone().serve(mailbox));
         let rules = settings::logins(&config, authentication);
         let (rehash, hashes) = mpsc::channel(users::REHASHES_MAX);
         server
             .helpers
-            .spawn(users::write_hashes(hashes, asker.clone()));
+            .spawn(users::write_hashes(hashes, admin.clone()));
         let principals = server.shard.principals();
         let authenticator = Authenticator::new(principals, clock, rules, rehash);
-        let fila_vhost = definitions::make_vhost(&config.fila_vhost, &asker).await;
+        let fila_vhost = definitions::ensure_vhost(&config.fila_vhost, &admin).await;
         let fila_vhost = fila_vhost.map_err(StartError::FilaVhost)?;
-        load_objects(&config, &asker, &authenticator).await?;
-        let inside = Inside {
+        load_objects(&config, &admin, &authenticator).await?;
+        let deps = ListenerDeps {
             fila_vhost,
             clock,
             authentication,
             authenticator: Arc::new(authenticator),
-            asker,
+            admin,
             node_key: Arc::new(node_key),
             disk,
         };
         server.shard.note_serving();
-        server.open(Arc::clone(&config), inside, sockets);
+        server.open(Arc::clone(&config), deps, sockets);
         server.warn_of_open_listeners(&config, authentication);
         Ok(server)
     }
@@ -170,11 +170,11 @@ impl Server {
             let watching = certificates.watch(config.tls_reload_interval);
             self.helpers.spawn(watching);
         }
-        let crier = self.shard.crier().clone();
-        let calling = crier.run(self.shard.clone(), self.stop.subscribe());
+        let broadcaster = self.shard.broadcaster().clone();
+        let calling = broadcaster.run(self.shard.clone(), self.stop.subscribe());
         self.helpers.spawn(calling);
         self.helpers.spawn(self.shard.clone().gather());
-        self.helpers.spawn(freed_memory::give_back());
+        self.helpers.spawn(freed_memory::release_periodically());
     }
 
     fn watch_disk(&mut self, config: &Config) -> Result<Arc<RealDisk>, DataDirError> {
@@ -188,49 +188,57 @@ impl Server {
         Ok(disk)
     }
 
-    fn open(&mut self, config: Arc<Config>, inside: Inside, sockets: Sockets) {
-        let Inside {
+    fn open(&mut self, config: Arc<Config>, deps: ListenerDeps, sockets: Sockets) {
+        let ListenerDeps {
             fila_vhost,
             clock,
             authentication,
             authenticator,
-            asker,
+            admin,
             node_key,
             disk,
-        } = inside;
+        } = deps;
         let audit = Arc::new(Audit::default());
-        let commons = door::Commons {
+        let commons = door::SharedContext {
             shard: self.shard.clone(),
             clock,
             frame_timeout: config.limits_frame_timeout,
-            memory: door::Memory::new(settings::usize_of(config.limits_connections_memory)),
+            memory: door::ConnectionMemory::new(settings::usize_of(
+                config.limits_connections_memory,
+            )),
             authenticator: Arc::clone(&authenticator),
             audit: Arc::clone(&audit),
         };
-        let connections = Tally::new(settings::count(config.limits_connections_max));
-        let places = ConnectionLimit::new(Arc::clone(&connections), "limits.connections_max");
-        let [fila, amqp, firemq, amaquet, http] = sockets.by_door();
+        let connections = ConnectionLimit::new(settings::count(config.limits_connections_max));
+        let connection_limit = NamedLimit::new(Arc::clone(&connections), "limits.connections_max");
+        let [fila, amqp, firemq, amaquet, http] = sockets.by_protocol();
         let session = |addr| settings::session(&config, addr, authentication, fila_vhost);
-        self.listen_all(&config, fila, &places, &commons, |socket| door::Fila {
-            config: Arc::new(session(socket.addr.to_string())),
+        self.listen_all(&config, fila, &connection_limit, &commons, |socket| {
+            door::Fila {
+                config: Arc::new(session(socket.addr.to_string())),
+            }
         });
         let certificate_users = users::CertificateUsers::new(&config, self.shard.principals());
         let session = Arc::new(settings::amqp(&config));
-        self.listen_all(&config, amqp, &places, &commons, |_| door::Amqp {
+        self.listen_all(&config, amqp, &connection_limit, &commons, |_| door::Amqp {
             config: Arc::clone(&session),
             certificate_users: certificate_users.clone(),
         });
         let fire = Arc::new(settings::fire(&config));
-        self.listen_all(&config, firemq, &places, &commons, |_| door::Fire {
-            config: Arc::clone(&fire),
-            certificate_users: certificate_users.clone(),
+        self.listen_all(&config, firemq, &connection_limit, &commons, |_| {
+            door::Fire {
+                config: Arc::clone(&fire),
+                certificate_users: certificate_users.clone(),
+            }
         });
         let facts = Arc::new(door::Facts::new(clock, &connections));
         let session = settings::amaquet(&config, authentication, node_key, facts);
         let session = Arc::new(session);
         let patient = commons.with_frame_timeout(settings::amaquet_frame_timeout(&config));
-        self.listen_all(&config, amaquet, &places, &patient, |_| door::Amaquet {
-            config: Arc::clone(&session),
+        self.listen_all(&config, amaquet, &connection_limit, &patient, |_| {
+            door::Amaquet {
+                config: Arc::clone(&session),
+            }
         });
         let over_web = (!config.no_firemq_ws).then(|| http::Fire {
             limits: settings::web_messages(&config),
@@ -238,21 +246,21 @@ impl Server {
             origins: config.firemq_ws_origins.clone(),
             config: fire,
             commons,
-            places: Arc::clone(&connections),
+            connection_limit: Arc::clone(&connections),
         });
         let shard = self.shard.clone();
-        let door = |places, listeners| http::Door {
+        let door = |connection_limit, listeners| http::ApiState {
             principals: shard.principals(),
             authenticator,
             shard,
-            asker,
+            admin,
             clock,
             config: Arc::clone(&config),
             authentication,
             audit,
             fila: connections,
             fila_vhost,
-            connections: places,
+            connections: connection_limit,
             listeners,
             disk,
         };
@@ -263,7 +271,7 @@ impl Server {
         &mut self,
         config: &Config,
         sockets: SocketPair,
-        door: impl FnOnce(Vec<Arc<Tally>>, Vec<http::Listener>) -> http::Door,
+        door: impl FnOnce(Vec<Arc<ConnectionLimit>>, Vec<http::Listener>) -> http::ApiState,
         fire: Option<http::Fire>,
     ) {
         if sockets.iter().all(Option::is_none) {
@@ -271,16 +279,17 @@ impl Server {
         }
         // A listener evicts only its own connections, so each has its own share of the limit.
         let count = sockets.iter().flatten().count();
-        let share = |_| Tally::new(settings::count(self.http_connections_max) / count);
-        let places: Vec<_> = (0..count).map(share).collect();
+        let share = |_| ConnectionLimit::new(settings::count(self.http_connections_max) / count);
+        let connection_limit: Vec<_> = (0..count).map(share).collect();
         let http = sockets.iter().flatten().map(|it| (it.door, it.addr));
         let all = self.addresses.iter().copied().chain(http);
         let listeners = all.map(|(door, addr)| http::Listener { door, addr });
-        let door = door(places.clone(), listeners.collect());
+        let door = door(connection_limit.clone(), listeners.collect());
         let http = Arc::new(http::Server::new(door, fire));
-        for (socket, places) in sockets.into_iter().flatten().zip(places) {
-            let places = ConnectionLimit::new(places, "the limit of HTTP connections");
-            self.listen(config, socket, places, Arc::clone(&http));
+        for (socket, connection_limit) in sockets.into_iter().flatten().zip(connection_limit) {
+            let connection_limit =
+                NamedLimit::new(connection_limit, "the limit of HTTP connections");
+            self.listen(config, socket, connection_limit, Arc::clone(&http));
         }
     }
 
@@ -289,13 +298,13 @@ impl Server {
         &mut self,
         config: &Config,
         sockets: SocketPair,
-        places: &ConnectionLimit,
-        commons: &door::Commons,
+        connection_limit: &NamedLimit,
+        commons: &door::SharedContext,
         protocol: impl Fn(&Socket) -> P,
     ) {
         for socket in sockets.into_iter().flatten() {
             let door = Arc::new(commons.door(protocol(&socket)));
-            self.listen(config, socket, places.clone(), door);
+            self.listen(config, socket, connection_limit.clone(), door);
         }
     }
 
@@ -303,19 +312,19 @@ impl Server {
         &mut self,
         config: &Config,
         socket: Socket,
-        places: ConnectionLimit,
+        connection_limit: NamedLimit,
         service: Arc<S>,
     ) {
         let tls = self.certificates.clone().filter(|_| socket.tls);
-        let door = listen::Door {
+        let door = listen::ListenerConfig {
             name: socket.door,
-            places: places.counter,
-            places_option: places.option,
+            connection_limit: connection_limit.counter,
+            limit_option: connection_limit.option,
             tls,
             handshake_timeout: config.limits_handshake_timeout,
         };
-        let listening = Listening::new(door, service, socket.listener);
-        self.doors
+        let listening = AcceptLoop::new(door, service, socket.listener);
+        self.accept_loops
             .spawn(listening.run(self.stop.subscribe(), GRACE));
         self.addresses.push((socket.door, socket.addr));
     }
@@ -345,7 +354,7 @@ impl Server {
     /// unconfirmed data may be lost.
     pub async fn stop(mut self) -> bool {
         self.stop.send_replace(true);
-        while self.doors.join_next().await.is_some() {}
+        while self.accept_loops.join_next().await.is_some() {}
         self.helpers.shutdown().await;
         self.shard.stop();
         let threads = self.threads;
@@ -359,14 +368,14 @@ impl Server {
 /// Creates the users and definitions that the configuration specifies.
 async fn load_objects(
     config: &Config,
-    asker: &Asker,
+    admin: &AdminHandle,
     authenticator: &Authenticator,
 ) -> Result<(), StartError> {
     let broker = definitions::Broker {
-        asker,
+        admin,
         authenticator,
     };
-    let made = definitions::make_users(&config.users, broker).await;
+    let made = definitions::ensure_users(&config.users, broker).await;
     made.map_err(StartError::Users)?;
     let Some(path) = &config.load_definitions else {
         return Ok(());
@@ -385,12 +394,12 @@ pub(crate) async fn is_set(stop: &mut watch::Receiver<bool>) {
 }
 
 /// The state that listeners need besides their sockets.
-struct Inside {
+struct ListenerDeps {
     fila_vhost: VhostId,
     clock: Clock,
     authentication: Authentication,
     authenticator: Arc<Authenticator>,
-    asker: Asker,
+    admin: AdminHandle,
     node_key: Arc<NodeKey>,
     disk: Arc<RealDisk>,
 }
@@ -403,10 +412,10 @@ fn recover(
     let disk = data_dir.shard().map_err(StartError::DataDir)?;
     let mut settings = settings::node(config, data_dir.log_id());
     settings.log.set_segment_bytes(segment_bytes);
-    let mut told_at = Instant::now();
+    let mut logged_at = Instant::now();
     Node::open_with_progress(Arc::new(disk), settings, wall_now, &mut |progress| {
-        if told_at.elapsed() >= PROGRESS_EVERY {
-            told_at = Instant::now();
+        if logged_at.elapsed() >= PROGRESS_EVERY {
+            logged_at = Instant::now();
             let (records, bytes) = (progress.records, progress.bytes);
             tracing::info!(records, bytes, "recovering");
         }

@@ -207,7 +207,7 @@ pub(crate) fn amaquet_frame_timeout(config: &Config) -> Duration {
 /// Size limits for WebSocket messages, each of which is one FireMQ frame.
 pub(crate) fn web_messages(config: &Config) -> MessageLimits {
     MessageLimits {
-        stranger_bytes_max: count(MAX_FRAME_BEFORE_WELCOME),
+        unauthenticated_bytes_max: count(MAX_FRAME_BEFORE_WELCOME),
         bytes_max: usize_of(config.limits_firemq_max_frame),
     }
 }

@@ -12,28 +12,28 @@ use tokio::time::Instant;
 
 /// A limit on concurrent connections.
 #[derive(Debug)]
-pub(crate) struct Tally {
+pub(crate) struct ConnectionLimit {
     now: AtomicUsize,
     max: usize,
 }
 
 /// One connection's permit. Released when dropped.
 #[derive(Debug)]
-pub(crate) struct Place(Arc<Tally>);
+pub(crate) struct Permit(Arc<ConnectionLimit>);
 
-impl Tally {
+impl ConnectionLimit {
     pub(crate) fn new(max: usize) -> Arc<Self> {
         let now = AtomicUsize::new(0);
         Arc::new(Self { now, max })
     }
 
     /// `None` if the limit is reached.
-    pub(crate) fn enter(self: &Arc<Self>) -> Option<Place> {
-        let place = |now: usize| (now < self.max).then_some(now + 1);
-        let entered = self
+    pub(crate) fn try_acquire(self: &Arc<Self>) -> Option<Permit> {
+        let increment = |now: usize| (now < self.max).then_some(now + 1);
+        let acquired = self
             .now
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, place);
-        entered.ok().map(|_before| Place(Arc::clone(self)))
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment);
+        acquired.ok().map(|_before| Permit(Arc::clone(self)))
     }
 
     pub(crate) fn now(&self) -> usize {
@@ -45,7 +45,7 @@ impl Tally {
     }
 }
 
-impl Drop for Place {
+impl Drop for Permit {
     fn drop(&mut self) {
         self.0.now.fetch_sub(1, Ordering::Relaxed);
     }
@@ -54,21 +54,21 @@ impl Drop for Place {
 /// Counts rejected connections, and reports them at most once a second so that they cannot flood
 /// the log.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals {
-    told_at: Option<Instant>,
-    untold: u64,
+pub(crate) struct RejectionCounter {
+    reported_at: Option<Instant>,
+    unreported: u64,
 }
 
-impl Refusals {
+impl RejectionCounter {
     /// Counts a rejection. If a report is due, returns the number since the last one.
     pub(crate) fn note(&mut self, now: Instant) -> Option<u64> {
-        self.untold += 1;
+        self.unreported += 1;
         let recent = |at: Instant| now.duration_since(at) < Duration::from_secs(1);
-        if self.told_at.is_some_and(recent) {
+        if self.reported_at.is_some_and(recent) {
             return None;
         }
-        self.told_at = Some(now);
-        Some(std::mem::take(&mut self.untold))
+        self.reported_at = Some(now);
+        Some(std::mem::take(&mut self.unreported))
     }
 }
 
@@ -77,8 +77,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_are_told_of_once_a_second() {
-        let mut refusals = Refusals::default();
+    fn rejections_are_reported_once_a_second() {
+        let mut refusals = RejectionCounter::default();
         let start = Instant::now();
         assert_eq!(refusals.note(start), Some(1));
         for ms in 0..1000 {
@@ -88,15 +88,15 @@ mod tests {
     }
 
     #[test]
-    fn places_come_back() {
-        let tally = Tally::new(2);
-        let first = tally.enter().unwrap();
-        let second = tally.enter().unwrap();
-        assert!(tally.enter().is_none());
+    fn dropped_permits_can_be_acquired_again() {
+        let limit = ConnectionLimit::new(2);
+        let first = limit.try_acquire().unwrap();
+        let second = limit.try_acquire().unwrap();
+        assert!(limit.try_acquire().is_none());
         drop(first);
-        let third = tally.enter().unwrap();
-        assert_eq!(tally.now(), 2);
+        let third = limit.try_acquire().unwrap();
+        assert_eq!(limit.now(), 2);
         drop((second, third));
-        assert_eq!(tally.now(), 0);
+        assert_eq!(limit.now(), 0);
     }
 }

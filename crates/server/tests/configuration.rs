@@ -70,7 +70,7 @@ fn flags_win_over_environment_over_file_over_default() {
 }
 
 #[test]
-fn all_mistakes_are_reported_at_once_with_where_they_are() {
+fn all_errors_are_reported_at_once_with_their_source() {
     let file = "data_dri = \"x\"\n[limits]\nmax_frame = \"big\"\nconnections_max = 0\n";
     let found = mistakes(file, &[("TANDA_LOG_LEVEL", "loud")], &[("fila", "nowhere")]);
     let expect = [
@@ -247,7 +247,7 @@ fn a_value_of_the_wrong_type_is_refused() {
 }
 
 #[test]
-fn a_file_that_is_no_toml_is_named_with_the_line() {
+fn a_toml_syntax_error_names_the_file_and_line() {
     let found = mistakes("fila = \n", &[], &[]);
     assert_eq!(found.len(), 1);
     assert!(found[0].starts_with("tanda.toml: "), "{found:?}");
@@ -274,7 +274,7 @@ fn an_unknown_variable_is_a_warning_because_orchestrators_add_their_own() {
 }
 
 #[test]
-fn an_address_that_others_can_reach_must_be_allowed_aloud() {
+fn an_unauthenticated_public_address_must_be_allowed_explicitly() {
     let flags = [("fila", "0.0.0.0:5555")];
     let found = mistakes("", &[], &flags);
     assert_eq!(found.len(), 1);
@@ -310,7 +310,7 @@ fn the_payloads_of_amaquet_have_a_hard_limit() {
 
 /// TOML does not allow `amaquet = "..."` together with an `[amaquet]` section.
 #[test]
-fn the_address_of_a_door_may_stand_in_its_section() {
+fn a_listener_address_can_be_set_in_its_section() {
     let file = "[amaquet]\naddress = \"127.0.0.1:1\"\nvhost = \"shop\"\n\
                 [amaquet.limits]\nmax_payload = \"1MiB\"\nmax_wait = \"1m\"\n";
     let config = config::load(&sources(file, &[], &[])).unwrap().config;
@@ -362,7 +362,7 @@ fn options_of_tls_belong_together() {
 }
 
 #[test]
-fn a_door_that_others_can_reach_may_ask_for_certificates_instead() {
+fn a_public_listener_may_require_certificates_instead() {
     let files = "[tls]\ncertificate = \"c.pem\"\nkey = \"k.pem\"\n";
     let open = [("fila_tls", "0.0.0.0:5556")];
     assert_eq!(mistakes(files, &[], &open).len(), 1);
@@ -433,7 +433,7 @@ fn a_secret_is_never_shown() {
 }
 
 #[test]
-fn a_key_makes_a_door_safe_to_open() {
+fn a_bootstrap_key_allows_a_public_listener() {
     let open = [("fila", "0.0.0.0:5555"), ("http", "0.0.0.0:15672")];
     let found = mistakes("", &[], &open);
     assert_eq!(found.len(), 2, "both listeners: {found:?}");
@@ -464,7 +464,7 @@ fn options_of_keys_that_contradict_each_other() {
 }
 
 #[test]
-fn users_stand_in_the_file() {
+fn users_are_read_from_the_file() {
     let hash = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
     let file = format!(
         "[[users]]\nname = \"anna\"\npassword_hash = \"{hash}\"\ntags = [\"management\"]\n\
@@ -483,7 +483,7 @@ fn users_stand_in_the_file() {
 }
 
 #[test]
-fn mistakes_in_users_are_told_without_their_secrets() {
+fn user_errors_are_reported_without_secrets() {
     let secret = "hush-hush";
     let user = |rest: &str| format!("[[users]]\nname = \"anna\"\n{rest}\n");
     for (file, says) in [

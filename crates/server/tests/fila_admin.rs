@@ -32,7 +32,7 @@ fn start() -> (TempDir, TestServer, Peer) {
 }
 
 #[test]
-fn queues_are_made_listed_changed_and_deleted() {
+fn queues_are_created_listed_updated_and_deleted() {
     let (_dir, _server, mut peer) = start();
     let queue = CreateQueue {
         name: "q",
@@ -194,7 +194,7 @@ fn runtime_configuration_is_set_read_and_listed() {
 }
 
 #[test]
-fn routes_lead_here_and_leave_out_what_does_not_exist() {
+fn routes_point_to_this_node_and_omit_unknown_queues() {
     let (_dir, server, mut peer) = start();
     peer.create_queue("q");
     let here = server.address("fila").to_string();
@@ -215,7 +215,7 @@ fn routes_lead_here_and_leave_out_what_does_not_exist() {
 }
 
 #[test]
-fn a_single_node_has_no_other_to_lead() {
+fn a_single_node_cannot_transfer_leadership() {
     let (_dir, _server, mut peer) = start();
     peer.create_queue("q");
     for node_id in [0, 1] {

@@ -45,7 +45,7 @@ fn many_frames_may_come_at_once() {
 }
 
 #[test]
-fn what_is_no_handshake_gets_an_error_and_a_close() {
+fn a_first_frame_other_than_a_handshake_gets_an_error_and_a_close() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peer = server.dial();
@@ -57,7 +57,7 @@ fn what_is_no_handshake_gets_an_error_and_a_close() {
 }
 
 #[test]
-fn garbage_gets_a_close_and_harms_nobody() {
+fn garbage_closes_only_its_own_connection() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut other = server.connect();
@@ -91,7 +91,7 @@ fn a_length_over_the_limit_gets_an_error_and_a_close() {
 }
 
 #[test]
-fn a_connection_that_never_introduces_itself_is_closed() {
+fn a_connection_without_a_handshake_is_closed() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[("limits.handshake_timeout", "100ms")]);
     server.dial().wait_closed();
@@ -183,7 +183,7 @@ fn a_frame_of_many_megabytes_passes() {
 }
 
 #[test]
-fn what_was_confirmed_is_there_after_a_restart_and_what_was_acked_is_not() {
+fn confirmed_messages_survive_a_restart_and_acked_ones_do_not() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peer = server.connect();
@@ -236,7 +236,7 @@ fn a_peer_that_does_not_read_holds_a_bounded_part_of_the_backlog() {
 }
 
 #[test]
-fn a_stop_says_goodbye_to_every_connection() {
+fn shutdown_notifies_every_connection() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peers: Vec<Peer> = (0..3).map(|_| server.connect()).collect();
@@ -250,7 +250,7 @@ fn a_stop_says_goodbye_to_every_connection() {
 }
 
 #[test]
-fn a_peer_that_ends_its_side_after_its_requests_still_gets_every_answer() {
+fn a_half_closed_peer_still_gets_every_response() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[("limits.requests_max", "8")]);
     let mut peer = server.connect();
@@ -271,7 +271,7 @@ fn a_peer_that_ends_its_side_after_its_requests_still_gets_every_answer() {
 }
 
 #[test]
-fn a_full_door_takes_the_place_of_who_never_introduced_itself() {
+fn a_full_listener_evicts_a_connection_without_a_handshake() {
     let dir = TempDir::new();
     let limits = [
         ("limits.connections_max", "3"),

@@ -279,7 +279,7 @@ fn consume(throttle: ThrottleDeclaration<'static>) -> Consume<'static> {
 }
 
 #[test]
-fn every_error_code_of_a_single_node_is_met() {
+fn every_single_node_error_code_can_be_provoked() {
     let mut met = BTreeSet::new();
     for case in &CASES {
         let dir = TempDir::new();

@@ -21,7 +21,7 @@ use tanda_wire::fila::{
 const CONTINUATION: u8 = 1;
 
 #[test]
-fn silence_is_pinged_with_ids_of_the_server_until_nobody_answers() {
+fn an_idle_peer_is_pinged_and_closed_when_it_stops_answering() {
     let dir = TempDir::new();
     let limits = [
         ("limits.ping_idle", "100ms"),
@@ -184,7 +184,7 @@ fn begin(peer: &mut Peer, bytes: usize) {
 }
 
 #[test]
-fn connections_that_hold_more_than_their_share_of_a_full_memory_end() {
+fn connections_above_their_share_are_closed_at_the_memory_limit() {
     let dir = TempDir::new();
     let limits = [("limits.connections_memory", "4MiB")];
     let server = TestServer::start(dir.path(), &limits);

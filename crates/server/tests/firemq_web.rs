@@ -75,7 +75,7 @@ fn a_websocket_counts_among_the_connections_until_it_ends() {
 }
 
 #[test]
-fn the_end_of_the_broker_is_told_in_both_protocols() {
+fn shutdown_is_announced_in_firemq_and_websocket() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut web = connect(&server).unwrap();
@@ -127,7 +127,7 @@ fn the_subprotocol_is_selected_when_it_is_offered() {
 }
 
 #[test]
-fn it_can_be_closed() {
+fn firemq_over_websocket_can_be_disabled() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[("no_firemq_ws", "true")]);
     assert_eq!(connect(&server).unwrap_err(), 404);
@@ -135,7 +135,7 @@ fn it_can_be_closed() {
 }
 
 #[test]
-fn who_stops_in_the_middle_of_a_message_is_not_waited_for() {
+fn a_peer_that_stalls_within_a_message_is_closed() {
     let dir = TempDir::new();
     let options = [("limits.frame_timeout", "200ms")];
     let server = TestServer::start(dir.path(), &options);

@@ -20,7 +20,7 @@ fn code(answer: &(u16, Value)) -> (u16, &str) {
 }
 
 #[test]
-fn health_and_figures() {
+fn health_and_node_statistics() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let _peer = server.connect();
@@ -38,7 +38,7 @@ fn health_and_figures() {
 }
 
 #[test]
-fn a_disk_that_runs_short_is_told_in_health_and_beside_a_queue() {
+fn a_disk_alarm_shows_in_health_and_queue_details() {
     let dir = TempDir::new();
     // No disk has this much free space.
     let server = TestServer::start(dir.path(), &[("disk.alarm", "1024TiB")]);
@@ -154,7 +154,7 @@ fn problems_are_json_with_a_code() {
 }
 
 #[test]
-fn web_pages_cannot_drive_it() {
+fn cross_site_requests_are_rejected() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[("http_hosts", "broker.internal")]);
     server.connect().create_queue("q");
@@ -366,7 +366,7 @@ fn definitions_move_from_one_virtual_host_to_another() {
 }
 
 #[test]
-fn a_start_goes_on_after_skipped_and_refused_definitions() {
+fn startup_continues_after_skipped_and_refused_definitions() {
     let dir = TempDir::new();
     let file = dir.path().join("definitions.json");
     let queues = json!([{"name": "amq.gen-1"}, {"name": "s", "type": "stream"}, {"name": "q"}]);

@@ -24,7 +24,7 @@ fn start(dir: &Path) -> TestServer {
 }
 
 /// Connects with `key` and returns the handshake response.
-fn knock(server: &TestServer, key: Option<&str>) -> (Peer, Frame) {
+fn try_handshake(server: &TestServer, key: Option<&str>) -> (Peer, Frame) {
     let mut peer = server.dial();
     peer.send(HANDSHAKE, 0, &handshake(key));
     let answer = peer.receive();
@@ -32,8 +32,8 @@ fn knock(server: &TestServer, key: Option<&str>) -> (Peer, Frame) {
 }
 
 /// Asserts that the handshake with `key` is rejected.
-fn is_shut_out(server: &TestServer, key: Option<&str>) {
-    let (mut peer, answer) = knock(server, key);
+fn assert_rejected(server: &TestServer, key: Option<&str>) {
+    let (mut peer, answer) = try_handshake(server, key);
     let head = (answer.opcode, answer.id, answer.body[0]);
     assert_eq!(head, (ERROR, 0, UNAUTHORIZED), "{answer:?}");
     assert!(peer.try_receive().is_none(), "and is closed");
@@ -51,16 +51,16 @@ fn enqueue_codes(peer: &mut Peer, queues: &[&str]) -> Vec<u8> {
 }
 
 #[test]
-fn only_keys_that_are_good_get_in() {
+fn only_valid_keys_are_accepted() {
     let dir = TempDir::new();
     let server = start(dir.path());
     for key in [None, Some(""), Some("wrong"), Some(&BOOTSTRAP[1..])] {
-        is_shut_out(&server, key);
+        assert_rejected(&server, key);
     }
     let mut root = enter(&server, BOOTSTRAP);
     root.create_queue("q");
     let past = create_key(&mut root, "past", 1, true);
-    is_shut_out(&server, Some(&past.secret));
+    assert_rejected(&server, Some(&past.secret));
     let worker = create_key(&mut root, "worker", 0, false);
     let mut peer = enter(&server, &worker.secret);
     // A key without grants may do nothing.
@@ -150,7 +150,7 @@ fn a_revocation_stops_a_consumer_in_the_middle_of_its_deliveries() {
     let head = (answer.opcode, answer.id, answer.body[0]);
     assert!(head == (ERROR, 5, UNAUTHORIZED) || head == (ERROR, 0, UNAUTHORIZED));
     assert!(idle.try_receive().is_none());
-    is_shut_out(&server, Some(&key.secret));
+    assert_rejected(&server, Some(&key.secret));
     // Other connections are unaffected.
     root.send(PING, 6, &[]);
     assert_eq!(root.receive().opcode, PONG);
@@ -191,7 +191,7 @@ fn a_key_expires_on_a_live_connection() {
         (ERROR, 9, UNAUTHORIZED)
     );
     peer.wait_closed();
-    is_shut_out(&server, Some(&key.secret));
+    assert_rejected(&server, Some(&key.secret));
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn permissions_that_are_taken_away_end_a_live_subscription() {
 }
 
 #[test]
-fn keys_survive_a_restart_and_the_door_stays_shut_without_the_option() {
+fn keys_and_authentication_survive_a_restart_without_the_option() {
     let dir = TempDir::new();
     let server = start(dir.path());
     let mut root = enter(&server, BOOTSTRAP);
@@ -228,9 +228,9 @@ fn keys_survive_a_restart_and_the_door_stays_shut_without_the_option() {
     assert!(server.stop());
 
     let server = TestServer::start(dir.path(), &[]);
-    is_shut_out(&server, None);
-    is_shut_out(&server, Some(BOOTSTRAP));
-    is_shut_out(&server, Some(&gone.secret));
+    assert_rejected(&server, None);
+    assert_rejected(&server, Some(BOOTSTRAP));
+    assert_rejected(&server, Some(&gone.secret));
     let mut peer = enter(&server, &kept.secret);
     assert_eq!(enqueue_codes(&mut peer, &["q", "r"]), [OK, FORBIDDEN]);
     drop(peer);
@@ -238,7 +238,7 @@ fn keys_survive_a_restart_and_the_door_stays_shut_without_the_option() {
 
     // A revoked bootstrap key stays revoked, another one is a new key.
     let server = start(dir.path());
-    is_shut_out(&server, Some(BOOTSTRAP));
+    assert_rejected(&server, Some(BOOTSTRAP));
     assert!(server.stop());
     let other = "another-first-key-of-this-test-0123456789";
     let server = TestServer::start(dir.path(), &[("auth.bootstrap_apikey", other)]);
@@ -252,7 +252,7 @@ fn keys_survive_a_restart_and_the_door_stays_shut_without_the_option() {
 }
 
 #[test]
-fn the_bootstrap_key_may_stand_in_a_file() {
+fn the_bootstrap_key_can_be_read_from_a_file() {
     let dir = TempDir::new();
     let file = dir.path().join("bootstrap.key");
     let path = file.display().to_string();
@@ -267,7 +267,7 @@ fn the_bootstrap_key_may_stand_in_a_file() {
     std::fs::write(&file, format!("{BOOTSTRAP}\n")).unwrap();
     let server = TestServer::start(&data, &options);
     enter(&server, BOOTSTRAP);
-    is_shut_out(&server, None);
+    assert_rejected(&server, None);
 }
 
 fn http(server: &TestServer, request: &str, authorization: &str) -> (u16, serde_json::Value) {
@@ -282,7 +282,7 @@ fn http(server: &TestServer, request: &str, authorization: &str) -> (u16, serde_
 }
 
 #[test]
-fn the_http_door_asks_for_the_same_keys() {
+fn the_http_api_requires_the_same_keys() {
     let dir = TempDir::new();
     let server = start(dir.path());
     let mut root = enter(&server, BOOTSTRAP);
@@ -348,7 +348,7 @@ fn the_http_door_asks_for_the_same_keys() {
 }
 
 #[test]
-fn without_authentication_everybody_makes_keys() {
+fn without_authentication_any_client_can_create_keys() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut anyone = server.connect();
@@ -356,6 +356,6 @@ fn without_authentication_everybody_makes_keys() {
     drop(anyone);
     assert!(server.stop());
     let server = TestServer::start(dir.path(), &[("auth.enabled", "true")]);
-    is_shut_out(&server, None);
+    assert_rejected(&server, None);
     enter(&server, &key.secret);
 }

@@ -40,7 +40,7 @@ fn delete(server: &TestServer, path: &str) -> u16 {
 }
 
 #[test]
-fn the_overview_counts_what_is_there() {
+fn the_overview_counts_objects_and_messages() {
     let (_dir, server) = started(&[]);
     with_queues(&server);
     let _peer = server.connect();
@@ -64,7 +64,7 @@ fn the_overview_counts_what_is_there() {
 }
 
 #[test]
-fn the_node_tells_its_figures() {
+fn the_node_reports_its_statistics() {
     let (_dir, server) = started(&[("memory.limit", "1GiB"), ("disk.alarm", "1MiB")]);
     let (status, nodes) = server.get("/api/nodes");
     assert_eq!(status, 200);
@@ -88,7 +88,7 @@ fn the_node_tells_its_figures() {
 }
 
 #[test]
-fn health_checks_say_what_is_well() {
+fn health_checks_report_their_status() {
     let (_dir, server) = started(&[]);
     let port = server.address("amqp").port();
     let check = |path: &str| server.get(&format!("/api/health/checks/{path}"));
@@ -140,7 +140,7 @@ fn alarms_fail_their_checks() {
 }
 
 #[test]
-fn queues_of_one_name_in_two_virtual_hosts_are_apart() {
+fn queues_of_one_name_in_two_virtual_hosts_are_separate() {
     let (_dir, server) = started(&[]);
     with_queues(&server);
     let depth = |vhost: &str| {

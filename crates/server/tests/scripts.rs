@@ -135,7 +135,7 @@ fn a_script_that_cannot_be_used_is_refused_and_changes_nothing() {
 
 /// Fila cannot carry the reason, so the CLI asks over HTTP.
 #[test]
-fn what_is_wrong_with_a_script_is_told_over_http() {
+fn script_errors_are_reported_over_http() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let check = |scripts: serde_json::Value| {
@@ -283,7 +283,7 @@ fn on_failure_decides_what_follows() {
 /// Ten thousand messages pass through one queue while another queue's script times out on every
 /// message. The broker then stops without waiting for those calls.
 #[test]
-fn a_queue_whose_script_has_no_end_holds_nobody_up() {
+fn an_endless_script_blocks_neither_other_queues_nor_shutdown() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[("limits.ping_idle", "1h")]);
     let mut bad = server.connect();

@@ -60,7 +60,7 @@ fn tls_1_2_and_1_3_carry_the_protocol() {
 }
 
 #[test]
-fn the_end_is_announced_with_a_close_notify() {
+fn closing_sends_close_notify() {
     let dir = TempDir::new();
     let authority = Authority::new("ours");
     let server = start(&dir, &authority.issue(), &[]);
@@ -103,7 +103,7 @@ fn megabytes_flow_both_ways() {
 }
 
 #[test]
-fn plain_bytes_to_the_tls_door_end_that_connection_only() {
+fn plaintext_on_the_tls_listener_closes_only_that_connection() {
     let dir = TempDir::new();
     let authority = Authority::new("ours");
     let server = start(&dir, &authority.issue(), &[]);
@@ -120,7 +120,7 @@ fn plain_bytes_to_the_tls_door_end_that_connection_only() {
 }
 
 #[test]
-fn a_client_of_another_authority_does_not_trust_us() {
+fn a_client_that_trusts_another_ca_rejects_the_server() {
     let dir = TempDir::new();
     let authority = Authority::new("ours");
     let server = start(&dir, &authority.issue(), &[]);
@@ -189,7 +189,7 @@ fn an_expired_certificate_is_served_and_refused_by_clients() {
 }
 
 #[test]
-fn a_changed_certificate_serves_new_connections_and_old_ones_go_on() {
+fn a_changed_certificate_applies_only_to_new_connections() {
     let dir = TempDir::new();
     let (before, after) = (Authority::new("before"), Authority::new("after"));
     let options = [("tls.reload_interval", "10ms")];
@@ -203,7 +203,7 @@ fn a_changed_certificate_serves_new_connections_and_old_ones_go_on() {
 }
 
 #[test]
-fn a_bad_certificate_is_not_put_in_place_and_asking_reads_again() {
+fn a_requested_reload_keeps_the_old_certificate_if_the_new_is_bad() {
     let dir = TempDir::new();
     let (before, after) = (Authority::new("before"), Authority::new("after"));
     // Effectively disable polling.
@@ -267,7 +267,7 @@ fn half_a_handshake_costs_only_its_own_connection() {
 }
 
 #[test]
-fn unfinished_handshakes_count_and_make_room_when_the_door_is_full() {
+fn unfinished_handshakes_count_and_are_evicted_at_the_limit() {
     let dir = TempDir::new();
     let authority = Authority::new("ours");
     let options = [

@@ -133,7 +133,7 @@ fn a_bad_key_is_named_with_what_is_wrong() {
 }
 
 #[test]
-fn bad_authorities_are_named_with_what_is_wrong() {
+fn a_bad_client_ca_is_named_with_the_problem() {
     let files = Files::new();
     let cases = [
         (

@@ -179,6 +179,6 @@ fn text(value: Option<Value<'_>>) -> Option<String> {
     core::str::from_utf8(bytes).ok().map(str::to_owned)
 }
 
-fn invalid(why: &str) -> ArgumentError {
-    ArgumentError::Invalid(format!("invalid arg 'x-throttles': {why}"))
+fn invalid(reason: &str) -> ArgumentError {
+    ArgumentError::Invalid(format!("invalid arg 'x-throttles': {reason}"))
 }

@@ -18,46 +18,46 @@ pub(crate) enum Due {
 pub(crate) struct Heartbeat {
     /// 0 disables heartbeats.
     interval_ms: u64,
-    heard_at: Millis,
-    said_at: Millis,
+    received_at: Millis,
+    sent_at: Millis,
     /// Total output bytes at `sent_at`.
-    said: u64,
+    sent: u64,
     /// The time of the latest output, and the total bytes at that time.
-    spoke: (Millis, u64),
-    deaf: bool,
+    last_output: (Millis, u64),
+    is_paused: bool,
 }
 
 impl Heartbeat {
     pub(crate) const fn new(now: Millis, interval_ms: u64) -> Self {
         Self {
             interval_ms,
-            heard_at: now,
-            said_at: now,
-            said: 0,
-            spoke: (now, 0),
-            deaf: false,
+            received_at: now,
+            sent_at: now,
+            sent: 0,
+            last_output: (now, 0),
+            is_paused: false,
         }
     }
 
     /// Records that the output totals `sent` bytes. Without this call, output is dated to the next
     /// [`Heartbeat::due`], which delays heartbeats by up to half an interval.
-    pub(crate) const fn on_said(&mut self, now: Millis, said: u64) {
-        if self.spoke.1 != said {
-            self.spoke = (now, said);
+    pub(crate) const fn on_output(&mut self, now: Millis, sent: u64) {
+        if self.last_output.1 != sent {
+            self.last_output = (now, sent);
         }
     }
 
     /// Records received bytes.
-    pub(crate) const fn on_heard(&mut self, now: Millis) {
-        self.heard_at = now;
+    pub(crate) const fn on_received(&mut self, now: Millis) {
+        self.received_at = now;
     }
 
     /// Pauses the peer's timeout while the socket is not read, and restarts it afterwards.
     pub(crate) const fn on_reading(&mut self, now: Millis, reading: bool) {
-        if self.deaf && reading {
-            self.heard_at = now;
+        if self.is_paused && reading {
+            self.received_at = now;
         }
-        self.deaf = !reading;
+        self.is_paused = !reading;
     }
 
     /// When to call [`Heartbeat::due`].
@@ -65,9 +65,11 @@ impl Heartbeat {
         if self.interval_ms == 0 {
             return None;
         }
-        let send_at = self.said_at.after_ms(self.interval_ms / 2);
-        let dead_at = self.heard_at.after_ms(self.interval_ms.saturating_mul(2));
-        Some(if self.deaf {
+        let send_at = self.sent_at.after_ms(self.interval_ms / 2);
+        let dead_at = self
+            .received_at
+            .after_ms(self.interval_ms.saturating_mul(2));
+        Some(if self.is_paused {
             send_at
         } else {
             send_at.min(dead_at)
@@ -76,31 +78,36 @@ impl Heartbeat {
 
     /// The action due at `now`, given `sent` total output bytes. A returned heartbeat is recorded
     /// as sent.
-    pub(crate) fn due(&mut self, now: Millis, said: u64) -> Due {
+    pub(crate) fn due(&mut self, now: Millis, sent: u64) -> Due {
         if self.deadline().is_none_or(|at| at > now) {
             return Due::Nothing;
         }
-        if !self.deaf && self.heard_at.after_ms(self.interval_ms.saturating_mul(2)) <= now {
+        if !self.is_paused
+            && self
+                .received_at
+                .after_ms(self.interval_ms.saturating_mul(2))
+                <= now
+        {
             return Due::Dead;
         }
-        if said != self.said {
-            self.said = said;
-            self.said_at = match self.spoke {
-                (at, of) if of == said => at,
+        if sent != self.sent {
+            self.sent = sent;
+            self.sent_at = match self.last_output {
+                (at, of) if of == sent => at,
                 _ => now,
             };
-            if self.said_at.after_ms(self.interval_ms / 2) > now {
+            if self.sent_at.after_ms(self.interval_ms / 2) > now {
                 return Due::Nothing;
             }
         }
-        self.said_at = now;
+        self.sent_at = now;
         Due::Send
     }
 
     /// Records an appended heartbeat, which does not count as other output.
-    pub(crate) const fn on_sent(&mut self, said: u64) {
-        self.said = said;
-        self.spoke = (self.said_at, said);
+    pub(crate) const fn on_sent(&mut self, sent: u64) {
+        self.sent = sent;
+        self.last_output = (self.sent_at, sent);
     }
 }
 
@@ -109,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_is_sent_at_half_the_interval_and_two_silent_intervals_are_the_end() {
+    fn heartbeats_go_at_half_the_interval_and_time_out_after_two() {
         let mut beat = Heartbeat::new(Millis(0), 1_000);
         assert_eq!(beat.deadline(), Some(Millis(500)));
         assert_eq!(beat.due(Millis(499), 0), Due::Nothing);
@@ -124,21 +131,21 @@ mod tests {
     }
 
     #[test]
-    fn who_says_when_it_spoke_is_never_late() {
+    fn reporting_output_keeps_heartbeats_on_time() {
         let mut beat = Heartbeat::new(Millis(0), 1_000);
-        beat.on_said(Millis(0), 70);
+        beat.on_output(Millis(0), 70);
         assert_eq!(beat.due(Millis(500), 70), Due::Send);
         beat.on_sent(79);
-        beat.on_said(Millis(600), 79);
-        beat.on_said(Millis(900), 200);
-        beat.on_said(Millis(950), 200);
+        beat.on_output(Millis(600), 79);
+        beat.on_output(Millis(900), 200);
+        beat.on_output(Millis(950), 200);
         assert_eq!(beat.due(Millis(1_000), 200), Due::Nothing);
         assert_eq!(beat.deadline(), Some(Millis(1_400)));
         assert_eq!(beat.due(Millis(1_400), 200), Due::Send);
     }
 
     #[test]
-    fn silence_while_nobody_reads_says_nothing() {
+    fn silence_does_not_count_while_the_socket_is_not_read() {
         let mut beat = Heartbeat::new(Millis(0), 1_000);
         beat.on_reading(Millis(100), false);
         assert_eq!(beat.due(Millis(9_000), 0), Due::Send);

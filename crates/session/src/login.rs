@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_do_not_show_themselves() {
+    fn debug_output_redacts_secrets() {
         let login = Login {
             mechanism: "PLAIN",
             proof: Proof::Password {

@@ -155,8 +155,8 @@ impl<L> Outflow<L> {
 
     /// Withdraws the completely unwritten deliveries that `may_send` rejects.
     #[must_use]
-    pub(crate) fn take_back(&mut self, may_leave: impl Fn(&L) -> bool) -> Vec<L> {
-        let is_gone = |mark: &Mark<L>| mark.lot.as_ref().is_some_and(|lot| !may_leave(lot));
+    pub(crate) fn withdraw(&mut self, may_send: impl Fn(&L) -> bool) -> Vec<L> {
+        let is_gone = |mark: &Mark<L>| mark.lot.as_ref().is_some_and(|lot| !may_send(lot));
         if !self.marks.iter().any(is_gone) {
             return Vec::new();
         }

@@ -10,13 +10,18 @@ use crate::unacked::HeldMessage;
 pub(crate) struct OwnSettlements {
     pub(crate) items: Vec<SettleItem>,
     /// How many were oversized.
-    pub(crate) unfit: u32,
+    pub(crate) oversized: u32,
 }
 
 impl OwnSettlements {
     /// Returns a message that exceeds the peer's frame size.
-    pub(crate) fn unfit(&mut self, batch: &DeliveryBatch, item: &DeliveryItem, limit: FrameLimit) {
-        self.unfit += 1;
+    pub(crate) fn oversized(
+        &mut self,
+        batch: &DeliveryBatch,
+        item: &DeliveryItem,
+        limit: FrameLimit,
+    ) {
+        self.oversized += 1;
         self.items.push(SettleItem {
             queue: SettleQueue::Id(batch.queue_id),
             id: item.id,

@@ -15,10 +15,10 @@ pub(crate) const NO_ANSWER: u32 = u32::MAX;
 pub(crate) const LARGE_READS_MAX: usize = 4;
 
 /// Allocates a consumer token that has not been used recently. `created` counts the allocations.
-pub(crate) fn consumer_token(made: &mut u32, is_used: impl Fn(u32) -> bool) -> u32 {
+pub(crate) fn consumer_token(created: &mut u32, is_used: impl Fn(u32) -> bool) -> u32 {
     loop {
-        *made = made.wrapping_add(1);
-        let token = *made | CONSUMER_BIT;
+        *created = created.wrapping_add(1);
+        let token = *created | CONSUMER_BIT;
         if token != NO_ANSWER && !is_used(token) {
             return token;
         }
@@ -146,10 +146,10 @@ mod tests {
 
     #[test]
     fn consumers_have_tokens_of_their_own() {
-        let mut made = CONSUMER_BIT - 3;
-        assert_eq!(consumer_token(&mut made, |_| false), 0xFFFF_FFFE);
+        let mut created = CONSUMER_BIT - 3;
+        assert_eq!(consumer_token(&mut created, |_| false), 0xFFFF_FFFE);
         // `NO_ANSWER` and tokens in use are skipped.
-        let next = consumer_token(&mut made, |token| token == CONSUMER_BIT);
+        let next = consumer_token(&mut created, |token| token == CONSUMER_BIT);
         assert_eq!(next, CONSUMER_BIT | 1);
     }
 

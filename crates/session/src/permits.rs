@@ -17,7 +17,7 @@ pub(crate) struct Permits<'a> {
 
 /// An exchange that passed the write permission check.
 #[derive(Debug)]
-pub(crate) struct Written {
+pub(crate) struct WritableExchange {
     exchange: Vec<u8>,
     /// Each routing key must still be checked.
     restricts_keys: bool,
@@ -28,7 +28,7 @@ impl Permits<'_> {
     ///
     /// # Errors
     /// Access is denied.
-    pub(crate) fn demand(
+    pub(crate) fn authorize(
         &self,
         permission: Permission,
         kind: &str,
@@ -54,7 +54,7 @@ impl Permits<'_> {
     ///
     /// # Errors
     /// Access is denied.
-    pub(crate) fn demand_key(
+    pub(crate) fn authorize_key(
         &self,
         permission: Permission,
         exchange: &str,
@@ -85,11 +85,15 @@ impl Permits<'_> {
     ///
     /// # Errors
     /// Access is denied.
-    pub(crate) fn demand_exchange(&self, name: &str, arguments: Table<'_>) -> Result<(), String> {
-        self.demand(Permission::Configure, "exchange", name)?;
+    pub(crate) fn authorize_exchange(
+        &self,
+        name: &str,
+        arguments: Table<'_>,
+    ) -> Result<(), String> {
+        self.authorize(Permission::Configure, "exchange", name)?;
         if let Some(alternate) = text_argument(arguments, b"alternate-exchange") {
-            self.demand(Permission::Read, "exchange", name)?;
-            self.demand_forwarding(&alternate, None)?;
+            self.authorize(Permission::Read, "exchange", name)?;
+            self.authorize_forwarding(&alternate, None)?;
         }
         Ok(())
     }
@@ -99,44 +103,44 @@ impl Permits<'_> {
     ///
     /// # Errors
     /// Access is denied.
-    pub(crate) fn demand_queue(&self, name: &str, arguments: Table<'_>) -> Result<(), String> {
+    pub(crate) fn authorize_queue(&self, name: &str, arguments: Table<'_>) -> Result<(), String> {
         let name = if name.is_empty() {
             GENERATED_NAME
         } else {
             name
         };
-        self.demand(Permission::Configure, "queue", name)?;
+        self.authorize(Permission::Configure, "queue", name)?;
         if let Some(exchange) = text_argument(arguments, b"x-dead-letter-exchange") {
-            self.demand(Permission::Read, "queue", name)?;
+            self.authorize(Permission::Read, "queue", name)?;
             let key = text_argument(arguments, b"x-dead-letter-routing-key");
-            self.demand_forwarding(&exchange, key.as_deref())?;
+            self.authorize_forwarding(&exchange, key.as_deref())?;
         }
         Ok(())
     }
 
     /// Checks forwarding to an exchange, with `key` or the messages' own keys. On the default
     /// exchange the key names a queue, which may be restricted.
-    fn demand_forwarding(&self, exchange: &str, key: Option<&str>) -> Result<(), String> {
-        self.demand(Permission::Write, "exchange", exchange)?;
+    fn authorize_forwarding(&self, exchange: &str, key: Option<&str>) -> Result<(), String> {
+        self.authorize(Permission::Write, "exchange", exchange)?;
         if !exchange.is_empty() {
             return Ok(());
         }
         // The messages' own keys can be anything, and only a match-all pattern covers the empty
         // name.
-        self.demand_key(Permission::Write, exchange, key.unwrap_or_default())
+        self.authorize_key(Permission::Write, exchange, key.unwrap_or_default())
     }
 
     /// Checks a bind or unbind: read on the source, write on the destination.
     ///
     /// # Errors
     /// Access is denied.
-    pub(crate) fn demand_binding(&self, spec: &BindingSpec) -> Result<(), String> {
+    pub(crate) fn authorize_binding(&self, spec: &BindingSpec) -> Result<(), String> {
         match &spec.destination {
-            Destination::Queue(name) => self.demand(Permission::Write, "queue", name)?,
-            Destination::Exchange(name) => self.demand(Permission::Write, "exchange", name)?,
+            Destination::Queue(name) => self.authorize(Permission::Write, "queue", name)?,
+            Destination::Exchange(name) => self.authorize(Permission::Write, "exchange", name)?,
         }
-        self.demand(Permission::Read, "exchange", &spec.source)?;
-        self.demand_key(Permission::Read, &spec.source, &spec.key)
+        self.authorize(Permission::Read, "exchange", &spec.source)?;
+        self.authorize_key(Permission::Read, &spec.source, &spec.key)
     }
 
     /// Checks a publish. `known` caches the last permitted exchange.
@@ -144,9 +148,9 @@ impl Permits<'_> {
     /// # Errors
     /// Access is denied.
     #[inline]
-    pub(crate) fn demand_publish(
+    pub(crate) fn authorize_publish(
         &self,
-        known: &mut Option<Written>,
+        known: &mut Option<WritableExchange>,
         exchange: &[u8],
         key: &[u8],
     ) -> Result<(), String> {
@@ -158,13 +162,13 @@ impl Permits<'_> {
             .is_none_or(|written| written.exchange != exchange)
         {
             let name = String::from_utf8_lossy(exchange);
-            self.demand(Permission::Write, "exchange", &name)?;
-            *known = Some(Written {
+            self.authorize(Permission::Write, "exchange", &name)?;
+            *known = Some(WritableExchange {
                 exchange: exchange.to_vec(),
                 restricts_keys: self.identity.restricts_keys(self.vhost, &name),
             });
         }
-        self.demand_key_of(known.as_ref(), key)
+        self.authorize_extra_key(known.as_ref(), key)
     }
 
     /// Checks an additional routing key from a message's headers.
@@ -172,13 +176,17 @@ impl Permits<'_> {
     /// # Errors
     /// Access is denied.
     #[inline]
-    pub(crate) fn demand_key_of(&self, known: Option<&Written>, key: &[u8]) -> Result<(), String> {
+    pub(crate) fn authorize_extra_key(
+        &self,
+        known: Option<&WritableExchange>,
+        key: &[u8],
+    ) -> Result<(), String> {
         let Some(written) = known.filter(|written| written.restricts_keys) else {
             return Ok(());
         };
         let exchange = String::from_utf8_lossy(&written.exchange);
         let key = String::from_utf8_lossy(key);
-        self.demand_key(Permission::Write, &exchange, &key)
+        self.authorize_key(Permission::Write, &exchange, &key)
     }
 }
 

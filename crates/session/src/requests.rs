@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_left_is_told_when_it_is_much_or_with_something_else_or_after_a_moment() {
+    fn drains_are_reported_at_a_threshold_with_a_request_or_after_a_delay() {
         let mut requests = Requests::new(CONN);
         let name = |bytes| format!("{:?}", drained(bytes));
         requests.on_drained(Millis(0), 5, 100);

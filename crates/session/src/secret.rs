@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn it_does_not_show_itself() {
+    fn debug_output_redacts_the_secret() {
         let secret = Secret::of([7; 32]);
         assert_eq!(format!("{secret:?}"), "Secret(..)");
         assert_eq!(secret.hash(), KeyHash::of(secret.reveal().as_bytes()));

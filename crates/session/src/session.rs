@@ -112,7 +112,7 @@ pub trait Session {
     fn on_identity(&mut self, _now: Millis, _identity: Arc<dyn Identity>) {}
 
     /// Closes gracefully, sending the reason, because the user was deleted or must log in again.
-    fn on_dismissed(&mut self, now: Millis, _why: &str) {
+    fn on_dismissed(&mut self, now: Millis, _reason: &str) {
         self.begin_shutdown(now);
     }
 

@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_forgotten_is_held_no_longer() {
+    fn forgotten_messages_are_removed() {
         let mut unacked = with(5);
         assert_eq!(unacked.forget(|message| message.id.0 % 2 == 1), 3);
         unacked.assert_invariants();
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_never_settled_does_not_keep_the_place_of_all_after_it() {
+    fn one_unsettled_message_does_not_pin_later_entries() {
         let mut unacked = with(20_000);
         for tag in 2..=20_000 {
             assert_eq!(unacked.take(tag), Some(message(tag)), "{tag}");

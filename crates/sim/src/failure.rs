@@ -4,26 +4,30 @@
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Violation {
     pub(crate) invariant: &'static str,
-    pub(crate) what: String,
+    pub(crate) detail: String,
 }
 
 /// The outcome of a check.
 pub(crate) type Check = Result<(), Violation>;
 
 /// Returns a violation with the given description unless `holds`.
-pub(crate) fn ensure(holds: bool, invariant: &'static str, what: impl FnOnce() -> String) -> Check {
+pub(crate) fn ensure(
+    holds: bool,
+    invariant: &'static str,
+    detail: impl FnOnce() -> String,
+) -> Check {
     if holds {
         return Ok(());
     }
     Err(Violation {
         invariant,
-        what: what(),
+        detail: detail(),
     })
 }
 
 /// A run that found a bug. Its message begins with the seed.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("seed {seed}, step {step}: {invariant}: {what}")]
+#[error("seed {seed}, step {step}: {invariant}: {detail}")]
 pub struct Failure {
     /// The seed that reproduces the run.
     pub seed: u64,
@@ -32,7 +36,7 @@ pub struct Failure {
     /// The invariant, or `panic`.
     pub invariant: &'static str,
     /// A description of the violation.
-    pub what: String,
+    pub detail: String,
     /// All events, if the run recorded them.
     pub log: Vec<String>,
 }

@@ -13,7 +13,7 @@ use crate::random::Random;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Strike {
+pub(crate) enum FaultKind {
     /// The machine loses power now.
     PowerLoss,
     /// The process is killed now.
@@ -46,7 +46,7 @@ pub(crate) enum Strike {
     Mend,
 }
 
-impl Strike {
+impl FaultKind {
     /// Whether the fault can fail a disk call or end the process.
     const fn is_of_disk(self) -> bool {
         match self {
@@ -71,27 +71,27 @@ impl Strike {
 
 /// The faults of a run, each with its rate as once per this many steps.
 pub(crate) struct Plan {
-    rates: Vec<(Strike, u64)>,
+    rates: Vec<(FaultKind, u64)>,
     random: Random,
 }
 
 /// Each fault with the range its rate is drawn from.
-const RATES: &[(Strike, u64, u64)] = &[
-    (Strike::PowerLoss, 300, 4_000),
-    (Strike::Kill, 300, 4_000),
-    (Strike::PowerLossSoon, 200, 3_000),
-    (Strike::DiskError, 400, 4_000),
-    (Strike::ShortCall, 50, 1_000),
-    (Strike::Full, 500, 3_000),
-    (Strike::Room, 100, 600),
-    (Strike::Cut, 60, 1_500),
-    (Strike::HalfClose, 200, 3_000),
-    (Strike::Stall, 30, 1_000),
-    (Strike::Vanish, 300, 3_000),
-    (Strike::Slow, 300, 3_000),
-    (Strike::Quick, 50, 500),
-    (Strike::Rot, 100, 2_000),
-    (Strike::Mend, 100, 1_000),
+const RATES: &[(FaultKind, u64, u64)] = &[
+    (FaultKind::PowerLoss, 300, 4_000),
+    (FaultKind::Kill, 300, 4_000),
+    (FaultKind::PowerLossSoon, 200, 3_000),
+    (FaultKind::DiskError, 400, 4_000),
+    (FaultKind::ShortCall, 50, 1_000),
+    (FaultKind::Full, 500, 3_000),
+    (FaultKind::Room, 100, 600),
+    (FaultKind::Cut, 60, 1_500),
+    (FaultKind::HalfClose, 200, 3_000),
+    (FaultKind::Stall, 30, 1_000),
+    (FaultKind::Vanish, 300, 3_000),
+    (FaultKind::Slow, 300, 3_000),
+    (FaultKind::Quick, 50, 500),
+    (FaultKind::Rot, 100, 2_000),
+    (FaultKind::Mend, 100, 1_000),
 ];
 
 impl Plan {
@@ -104,7 +104,7 @@ impl Plan {
             let is_in = random.below(10) < share;
             let rate = random.between(*low, *high);
             // Temporary faults must always end.
-            if is_in || matches!(strike, Strike::Room | Strike::Quick | Strike::Mend) {
+            if is_in || matches!(strike, FaultKind::Room | FaultKind::Quick | FaultKind::Mend) {
                 rates.push((*strike, rate));
             }
         }
@@ -117,7 +117,7 @@ impl Plan {
     }
 
     /// Returns the fault for this step, if any.
-    pub(crate) fn next(&mut self) -> Option<Strike> {
+    pub(crate) fn next(&mut self) -> Option<FaultKind> {
         let mut struck = None;
         for (strike, rate) in &self.rates {
             if self.random.one_in(*rate) {
@@ -128,17 +128,17 @@ impl Plan {
     }
 
     /// Injects a disk fault.
-    pub(crate) fn prepare(&mut self, strike: Strike, host: &mut Host) {
+    pub(crate) fn prepare(&mut self, strike: FaultKind, host: &mut Host) {
         let random = &mut self.random;
         let disk = &host.disk;
         match strike {
-            Strike::PowerLossSoon => disk.crash_after(random.below(60)),
-            Strike::DiskError => {
+            FaultKind::PowerLossSoon => disk.crash_after(random.below(60)),
+            FaultKind::DiskError => {
                 let call = random.pick(CALLS).copied().unwrap_or(DiskCall::Sync);
                 let kind = random.pick(KINDS).copied().unwrap_or(ErrorKind::Other);
                 disk.inject(call, 1 + random.below(5), Fault::Fail(kind));
             }
-            Strike::ShortCall => {
+            FaultKind::ShortCall => {
                 let nth = 1 + random.below(5);
                 if random.one_in(2) {
                     disk.inject(DiskCall::Read, nth, Fault::Short(random.length(8192)));
@@ -149,24 +149,24 @@ impl Plan {
                     disk.inject(DiskCall::Write, nth, Fault::Short(bytes));
                 }
             }
-            Strike::Full => disk.set_capacity(Some(disk.used_bytes() + random.below(40_000))),
-            Strike::Room => disk.set_capacity(None),
-            Strike::Slow => {
+            FaultKind::Full => disk.set_capacity(Some(disk.used_bytes() + random.below(40_000))),
+            FaultKind::Room => disk.set_capacity(None),
+            FaultKind::Slow => {
                 host.pace = Pace {
                     flush_ms: random.below(1_500),
                     read_ms: random.below(20),
                     background_ms: random.below(3_000),
                 };
             }
-            Strike::Quick => host.pace = Pace::default(),
-            Strike::Rot => rot(random, host),
-            Strike::Mend => host.disk.mend(),
-            Strike::PowerLoss
-            | Strike::Kill
-            | Strike::Cut
-            | Strike::HalfClose
-            | Strike::Stall
-            | Strike::Vanish => {}
+            FaultKind::Quick => host.pace = Pace::default(),
+            FaultKind::Rot => rot(random, host),
+            FaultKind::Mend => host.disk.mend(),
+            FaultKind::PowerLoss
+            | FaultKind::Kill
+            | FaultKind::Cut
+            | FaultKind::HalfClose
+            | FaultKind::Stall
+            | FaultKind::Vanish => {}
         }
     }
 }

@@ -20,15 +20,15 @@ impl Trace {
     }
 
     /// Records an event with its name, subject and bytes.
-    pub(crate) fn event(&mut self, now: Millis, name: &str, whom: u64, bytes: &[u8]) {
+    pub(crate) fn event(&mut self, now: Millis, name: &str, subject: u64, bytes: &[u8]) {
         self.events += 1;
         self.hasher.update(name.as_bytes());
         self.hasher.update(now.0.to_be_bytes());
-        self.hasher.update(whom.to_be_bytes());
+        self.hasher.update(subject.to_be_bytes());
         self.hasher.update((bytes.len() as u64).to_be_bytes());
         self.hasher.update(bytes);
         if let Some(lines) = &mut self.lines {
-            lines.push(line(now, name, whom, bytes));
+            lines.push(line(now, name, subject, bytes));
         }
     }
 
@@ -54,10 +54,10 @@ impl Trace {
 }
 
 /// Formats an event. Exactly eight bytes are shown as a count.
-fn line(now: Millis, name: &str, whom: u64, bytes: &[u8]) -> String {
+fn line(now: Millis, name: &str, subject: u64, bytes: &[u8]) -> String {
     match bytes.try_into().map(u64::from_be_bytes) {
-        Ok(count) => format!("{} {name} {whom}: {count}", now.0),
-        Err(_not_a_count) if bytes.is_empty() => format!("{} {name} {whom}", now.0),
-        Err(_not_a_count) => format!("{} {name} {whom} ({} bytes)", now.0, bytes.len()),
+        Ok(count) => format!("{} {name} {subject}: {count}", now.0),
+        Err(_not_a_count) if bytes.is_empty() => format!("{} {name} {subject}", now.0),
+        Err(_not_a_count) => format!("{} {name} {subject} ({} bytes)", now.0, bytes.len()),
     }
 }

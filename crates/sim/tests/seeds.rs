@@ -41,7 +41,7 @@ fn assert_is_busy(amaquet: &AmaquetCounts) {
 }
 
 #[test]
-fn the_fixed_seeds_hold_every_promise() {
+fn the_fixed_seeds_hold_every_invariant() {
     let mut sum = Counts::default();
     let mut amqp = AmqpCounts::default();
     let mut amaquet = AmaquetCounts::default();
@@ -59,7 +59,7 @@ fn the_fixed_seeds_hold_every_promise() {
         sum.dead_lettered += counts.dead_lettered;
         sum.redriven += counts.redriven;
         sum.forbidden += counts.forbidden;
-        sum.turned_away += counts.turned_away;
+        sum.unauthorized += counts.unauthorized;
         sum.inherited += counts.inherited;
         let counts = report.amqp;
         amqp.confirmed += counts.confirmed;
@@ -88,7 +88,7 @@ fn the_fixed_seeds_hold_every_promise() {
         sum.dead_lettered,
         sum.redriven,
         sum.forbidden,
-        sum.turned_away,
+        sum.unauthorized,
     ];
     assert!(sum.inherited > 0, "{sum:?}");
     assert!(backups > SEEDS / 2, "{backups} backups");
@@ -153,7 +153,7 @@ const FOUND: &[u64] = &[
 ];
 
 #[test]
-fn seeds_that_found_something_stay_clean() {
+fn regression_seeds_pass() {
     for seed in FOUND {
         passes(*seed);
     }
@@ -225,7 +225,7 @@ fn snapshots_that_name_unsynced_pages_are_found() {
 }
 
 #[test]
-fn snapshots_that_count_before_they_are_on_disk_are_found() {
+fn unsynced_snapshots_are_found() {
     let found = found(Canary::UnsyncedSnapshots);
     assert!(found.contains(&"the broker recovers"), "{found:?}");
 }
@@ -246,7 +246,7 @@ fn deliveries_that_come_too_fast_for_their_reader_are_found() {
 }
 
 #[test]
-fn peers_that_nobody_misses_are_found() {
+fn undetected_dead_peers_are_found() {
     let found = found(Canary::NoTimers);
     assert!(
         found.contains(&"a peer that is gone is noticed"),
@@ -276,7 +276,7 @@ fn turns_out_of_order_are_found() {
 }
 
 #[test]
-fn bits_that_turned_and_nobody_saw_are_found() {
+fn undetected_bit_flips_are_found() {
     let found = found(Canary::TurnedBits);
     assert!(found.contains(&"what is delivered was sent"), "{found:?}");
 }
@@ -303,7 +303,7 @@ fn throttles_that_are_forgotten_are_found() {
 }
 
 #[test]
-fn keys_whose_change_no_connection_hears_of_are_found() {
+fn stale_key_tables_are_found() {
     let found = found(Canary::StaleKeys);
     assert!(found.contains(&"keys decide who does what"), "{found:?}");
 }
@@ -315,7 +315,7 @@ fn revocations_that_are_answered_and_forgotten_are_found() {
 }
 
 #[test]
-fn files_that_never_go_are_found() {
+fn files_that_are_never_removed_are_found() {
     let found = found(Canary::KeptFiles);
     assert!(found.contains(&"a dead log shrinks"), "{found:?}");
 }
@@ -353,7 +353,7 @@ fn bindings_that_are_forgotten_are_found() {
 }
 
 #[test]
-fn dead_letters_that_arrive_nowhere_are_found() {
+fn lost_dead_letters_are_found() {
     let found = found_by_amqp(Canary::LostDeadLetters, 40);
     assert!(LOST.contains(&found), "{found:?}");
 }
@@ -365,7 +365,7 @@ fn early_confirms_are_found() {
 }
 
 #[test]
-fn messages_given_back_that_come_twice_are_found() {
+fn duplicate_redeliveries_are_found() {
     let found = found_by_amqp(Canary::DoubleRequeues, 40);
     assert_eq!(found, Some("one AMQP message, one place"));
 }
@@ -376,7 +376,7 @@ fn alternate_exchanges_that_are_forgotten_are_found() {
 }
 
 #[test]
-fn messages_of_firemq_that_a_crash_takes_are_found() {
+fn firemq_messages_lost_in_a_crash_are_found() {
     assert!(found_by_amqp(Canary::TransientFire, 80).is_some());
 }
 
@@ -387,7 +387,7 @@ fn queues_that_outlive_their_connection_or_consumers_are_found() {
 }
 
 #[test]
-fn messages_of_firemq_that_seem_new_are_found() {
+fn firemq_redeliveries_without_the_flag_are_found() {
     let options = Options {
         canary: Canary::FreshFire,
         ..Options::default()
@@ -415,6 +415,6 @@ fn additions_that_are_answered_and_forgotten_are_found() {
 }
 
 #[test]
-fn items_that_go_back_although_they_came_are_found() {
+fn popped_items_that_are_put_back_are_found() {
     assert_eq!(found_by_amaquet(Canary::DoubleItems), AMAQUET);
 }

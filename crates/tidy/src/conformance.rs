@@ -257,7 +257,7 @@ mod tests {
     "#;
 
     #[test]
-    fn what_nothing_shows_and_what_is_not_there_are_findings() {
+    fn untested_requirements_and_unknown_tests_are_findings() {
         let test = SourceFile::new(
             "crates/wire/tests/frames.rs",
             "#[test]\nfn it_holds() {}\nfn not_there() {}\n",

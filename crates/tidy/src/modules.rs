@@ -9,7 +9,7 @@ use crate::workspace::Package;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Uninformative module names. They are allowed in test folders.
-const EMPTY_NAMES: &[&str] = &[
+const GENERIC_NAMES: &[&str] = &[
     "utils", "util", "common", "types", "helpers", "helper", "manager", "misc", "shared",
 ];
 
@@ -103,7 +103,7 @@ pub fn empty_names(files: &[SourceFile]) -> Vec<Finding> {
             .strip_suffix("/mod.rs")
             .or_else(|| file.path.strip_suffix(".rs"));
         let name = stem.and_then(|stem| stem.rsplit('/').next());
-        name.is_some_and(|name| EMPTY_NAMES.contains(&name))
+        name.is_some_and(|name| GENERIC_NAMES.contains(&name))
     })
     .map(|file| {
         Finding::whole(
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_say_nothing_are_found() {
+    fn generic_module_names_are_found() {
         let files = [
             SourceFile::new("crates/x/src/utils.rs", ""),
             SourceFile::new("crates/x/src/common/mod.rs", ""),

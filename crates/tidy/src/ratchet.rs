@@ -35,7 +35,7 @@ impl Kind {
         }
     }
 
-    const fn way_out(self) -> &'static str {
+    const fn remedy(self) -> &'static str {
         match self {
             Self::Code => "split it by concept",
             Self::InlineTests => "move them to `tests.rs` in the folder of the module",
@@ -117,16 +117,16 @@ impl Ratchet {
         limits: Limits,
     ) -> Option<Finding> {
         let Limits { free_max, hard_max } = limits;
-        let way_out = kind.way_out();
+        let remedy = kind.remedy();
         if measured > hard_max {
-            let what = format!("{measured} lines ({kind}), over the limit {hard_max}; {way_out}");
+            let what = format!("{measured} lines ({kind}), over the limit {hard_max}; {remedy}");
             return Some(Finding::whole(path, what));
         }
         let entry = self.entries.iter().find(|entry| same(entry, kind, path));
         let allowed = entry.map_or(free_max, |entry| entry.value);
         if measured > allowed {
             let what = format!(
-                "{measured} lines ({kind}), more than {allowed}; {way_out}, or, when that would be \
+                "{measured} lines ({kind}), more than {allowed}; {remedy}, or, when that would be \
                  worse, put `{kind} {path} {measured}` into {RATCHET_PATH} with the reason"
             );
             return Some(Finding::whole(path, what));

@@ -99,14 +99,14 @@ pub fn is_test_file(path: &str) -> bool {
 #[must_use]
 pub fn count(text: &str) -> Count {
     let mut count = Count::default();
-    let mut place = Place::Code;
+    let mut section = Section::Code;
     let mut in_comment = false;
     for line in text.lines() {
-        place = place.on_line(line);
+        section = section.on_line(line);
         if is_code(line, &mut in_comment) {
-            match place {
-                Place::Code | Place::AfterCfgTest => count.code += 1,
-                Place::Tests | Place::TestsEnd => count.inline_tests += 1,
+            match section {
+                Section::Code | Section::AfterCfgTest => count.code += 1,
+                Section::Tests | Section::TestsEnd => count.inline_tests += 1,
             }
         }
     }
@@ -116,14 +116,14 @@ pub fn count(text: &str) -> Count {
 /// The section a line belongs to. Relies on rustfmt putting top-level items and their closing
 /// braces at column 0.
 #[derive(Clone, Copy)]
-enum Place {
+enum Section {
     Code,
     AfterCfgTest,
     Tests,
     TestsEnd,
 }
 
-impl Place {
+impl Section {
     fn on_line(self, line: &str) -> Self {
         match self {
             Self::Code | Self::TestsEnd if line == "#[cfg(test)]" => Self::AfterCfgTest,

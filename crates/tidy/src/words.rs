@@ -52,7 +52,7 @@ const ADVERTISING: &[&str] = &[
 ];
 
 /// Machine-specific paths.
-const PLACES: &[&str] = &[
+const LOCAL_PATHS: &[&str] = &[
     concat!("../sha", "red"),
     concat!("/wo", "rk/"),
     concat!("/ro", "ot/"),
@@ -86,8 +86,10 @@ pub fn advertising(files: &[SourceFile]) -> Vec<Finding> {
 #[must_use]
 pub fn outside_paths(files: &[SourceFile]) -> Vec<Finding> {
     let mut findings = find(files, TEXT_ENDINGS, |line| {
-        let place = PLACES.iter().find(|place| line.contains(*place))?;
-        Some(format!("`{place}` exists on one machine only"))
+        let local_path = LOCAL_PATHS
+            .iter()
+            .find(|local_path| line.contains(*local_path))?;
+        Some(format!("`{local_path}` exists on one machine only"))
     });
     for file in files {
         let Some(text) = file.text_of(TEXT_ENDINGS) else {
@@ -183,11 +185,11 @@ mod tests {
 
     #[test]
     fn paths_out_of_the_repository_are_found() {
-        for place in PLACES {
-            let text = format!("see {place}x\n");
+        for local_path in LOCAL_PATHS {
+            let text = format!("see {local_path}x\n");
             assert!(
                 !outside_paths(&file("a/b/c/d/notes.md", &text)).is_empty(),
-                "{place}"
+                "{local_path}"
             );
         }
         let up = ["..", "..", "x"].join("/");

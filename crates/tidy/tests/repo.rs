@@ -112,12 +112,12 @@ fn no_file_is_dead() {
 }
 
 #[test]
-fn names_of_modules_say_something() {
+fn module_names_are_specific() {
     assert_none(&modules::empty_names(&files()));
 }
 
 #[test]
-fn links_lead_somewhere() {
+fn no_link_is_broken() {
     assert_none(&docs::broken_links(&files()));
 }
 

@@ -153,12 +153,12 @@ impl ReadCache {
 
     /// Finds the batch that contains the bytes at `at` and marks its run as most recently used.
     pub(crate) fn find(&mut self, at: u64, len: u32) -> Option<Found> {
-        let place = self
+        let index = self
             .runs
             .iter()
             .position(|run| run.position <= at && at < run.end)?;
-        if place > 0
-            && let Some(run) = self.runs.remove(place)
+        if index > 0
+            && let Some(run) = self.runs.remove(index)
         {
             self.runs.push_front(run);
         }

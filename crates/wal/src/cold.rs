@@ -17,7 +17,7 @@ use crate::format::{
 };
 use crate::lsn::{Geometry, Lsn, SegmentIndex, in_memory};
 use crate::slots::{Slot, number_in, sync};
-use crate::tail::{Place, Window};
+use crate::tail::{Cursor, Window};
 
 /// Writes cold segments. Created by [`crate::Log::cold_writer`]; a log has at most one.
 ///
@@ -133,7 +133,7 @@ impl<D: Disk> ColdWriter<D> {
             });
         }
         let written = self.write(records);
-        written.map_err(|e| self.give_up(e))
+        written.map_err(|e| self.discard_unsynced(e))
     }
 
     /// Makes the appended records durable.
@@ -145,7 +145,7 @@ impl<D: Disk> ColdWriter<D> {
             && file.synced < file.end
         {
             if let Err(e) = sync(&file.slot) {
-                return Err(self.give_up(e));
+                return Err(self.discard_unsynced(e));
             }
             file.synced = file.end;
             let filled = file.filled(self.template.epoch);
@@ -164,12 +164,12 @@ impl<D: Disk> ColdWriter<D> {
     /// # Errors
     /// A disk call failed. Everything appended since the last sync is discarded.
     pub fn finish(mut self) -> Result<ColdWritten<D>, ColdError> {
-        self.close_file().map_err(|e| self.give_up(e))?;
+        self.close_file().map_err(|e| self.discard_unsynced(e))?;
         self.sync()
     }
 
     fn write(&mut self, records: &[Bytes]) -> Result<Vec<Lsn>, DiskError> {
-        let mut places = Vec::with_capacity(records.len());
+        let mut positions = Vec::with_capacity(records.len());
         for record in records {
             let need = LENGTH_BYTES + record.len();
             if self.batch.records > 0 && self.batch.bytes.len() + need > self.batch_bytes_max() {
@@ -180,7 +180,7 @@ impl<D: Disk> ColdWriter<D> {
             }
             let position = self.file.as_ref().map_or(0, |file| file.end);
             let offset = self.batch.bytes.len() + LENGTH_BYTES;
-            places.push(Lsn(position + offset as u64));
+            positions.push(Lsn(position + offset as u64));
             let length = u32::try_from(record.len()).unwrap_or(u32::MAX);
             self.batch.bytes.put_u32_le(length);
             self.batch.bytes.put_slice(record);
@@ -189,7 +189,7 @@ impl<D: Disk> ColdWriter<D> {
         if self.batch.records > 0 {
             self.write_batch()?;
         }
-        Ok(places)
+        Ok(positions)
     }
 
     /// Maximum size of a batch of small records at the current position.
@@ -221,8 +221,8 @@ impl<D: Disk> ColdWriter<D> {
             bytes: bytes.get(BATCH_HEADER_BYTES..).unwrap_or_default(),
             records,
         };
-        let place = (self.template.epoch, file.end);
-        let header = BatchHeader::seal(self.seed, place, Claims::default(), body);
+        let cursor = (self.template.epoch, file.end);
+        let header = BatchHeader::seal(self.seed, cursor, Claims::default(), body);
         if let Some(into) = bytes.first_chunk_mut::<BATCH_HEADER_BYTES>() {
             *into = header.encode(self.seed);
         }
@@ -253,8 +253,8 @@ impl<D: Disk> ColdWriter<D> {
     /// Creates a file large enough for a first batch of `batch_bytes`, durable under its final
     /// name.
     fn create_file(&self, batch_bytes: u64) -> Result<ColdFile<D::File>, DiskError> {
-        let place = Place::for_batch(self.geometry, SegmentIndex(0), batch_bytes);
-        let span = place.segment.span;
+        let cursor = Cursor::for_batch(self.geometry, SegmentIndex(0), batch_bytes);
+        let span = cursor.segment.span;
         let number = self.next.take(span);
         let index = SegmentIndex(self.geometry.cold_bit() | number);
         let window = Window { index, span };
@@ -270,14 +270,14 @@ impl<D: Disk> ColdWriter<D> {
         let mut slot = Slot {
             name: temporary.clone(),
             file: Arc::new(file),
-            bytes: place.segment_end,
+            bytes: cursor.segment_end,
         };
-        let made = self.fill_new(&mut slot, window, number);
-        if made.is_err() {
+        let created = self.fill_new(&mut slot, window, number);
+        if created.is_err() {
             // A leftover file is removed at the next startup.
             self.disk.remove(&slot.name).ok();
         }
-        made?;
+        created?;
         let base = self.geometry.base(index);
         let first = self.geometry.first_batch(index);
         Ok(ColdFile {
@@ -285,7 +285,7 @@ impl<D: Disk> ColdWriter<D> {
             base,
             end: first,
             synced: first,
-            file_end: base + place.segment_end,
+            file_end: base + cursor.segment_end,
             is_reported: false,
             slot,
         })
@@ -324,7 +324,7 @@ impl<D: Disk> ColdWriter<D> {
     }
 
     /// Discards unsynced data and removes the files that were never reported to the log.
-    fn give_up(&mut self, e: DiskError) -> ColdError {
+    fn discard_unsynced(&mut self, e: DiskError) -> ColdError {
         self.batch.records = 0;
         let mut left = std::mem::take(&mut self.filled);
         if let Some(file) = self.file.take() {

@@ -53,12 +53,12 @@ impl<D: Disk> FlushJob<D> {
             opened: Vec::new(),
         };
         // Recycle freed files first: they may be the only space left.
-        let may_make_spares =
+        let may_create_spares =
             self.slots.alarm().is_none() || self.retry_space || !self.freed.is_empty();
-        self.slots.take_back(std::mem::take(&mut self.freed));
+        self.slots.recycle(std::mem::take(&mut self.freed));
         let mut ended = self.write_batches(&mut progress);
         if !matches!(ended, Ended::Failed(_))
-            && let Err(e) = self.look_after_spares(may_make_spares)
+            && let Err(e) = self.maintain_spares(may_create_spares)
         {
             ended = Ended::Failed(e);
         }
@@ -72,10 +72,10 @@ impl<D: Disk> FlushJob<D> {
         }
     }
 
-    fn look_after_spares(&mut self, may_make: bool) -> Result<(), DiskError> {
+    fn maintain_spares(&mut self, may_create: bool) -> Result<(), DiskError> {
         self.slots.mark_spares()?;
-        if may_make {
-            self.slots.make_spares()?;
+        if may_create {
+            self.slots.create_spares()?;
         }
         Ok(())
     }

@@ -234,7 +234,7 @@ impl<D: Disk> Slots<D> {
     }
 
     /// Keeps the files of freed segments as spares, or removes them.
-    pub(crate) fn take_back(&mut self, freed: Vec<Slot<D::File>>) {
+    pub(crate) fn recycle(&mut self, freed: Vec<Slot<D::File>>) {
         for slot in freed {
             // Cold files have their own names and cannot be reused.
             let reusable =
@@ -281,7 +281,7 @@ impl<D: Disk> Slots<D> {
     ///
     /// # Errors
     /// A write or sync failed.
-    pub(crate) fn make_spares(&mut self) -> Result<(), DiskError> {
+    pub(crate) fn create_spares(&mut self) -> Result<(), DiskError> {
         self.alarm = match self.fill_reserve() {
             Ok(()) => None,
             Err(NoSlot::Failed(e)) if is_fatal_ahead(e.call) => return Err(e),

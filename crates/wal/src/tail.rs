@@ -35,7 +35,7 @@ impl SealedBatch {
 /// The expected readers of a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ReadBy {
-    Anybody,
+    Any,
     Recovery,
 }
 
@@ -54,7 +54,7 @@ impl Window {
 
 /// Where the next batch goes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
+pub(crate) struct Cursor {
     pub(crate) segment: Window,
     /// Position of the next batch; whole blocks.
     pub(crate) position: u64,
@@ -76,7 +76,7 @@ pub(crate) struct Tail {
     records: u32,
     is_wanted: bool,
     /// Position of the open batch, or of the next one.
-    place: Place,
+    cursor: Cursor,
     /// Position after the newest record.
     sealed_end: u64,
     sealed: VecDeque<SealedBatch>,
@@ -91,7 +91,7 @@ impl Tail {
         epoch: u64,
         chunks: (usize, usize),
         claims: Claims,
-        place: Place,
+        cursor: Cursor,
     ) -> Self {
         let (chunk_bytes, chunks_max) = chunks;
         Self {
@@ -104,8 +104,8 @@ impl Tail {
             room: 0,
             records: 0,
             is_wanted: false,
-            place,
-            sealed_end: place.position,
+            cursor,
+            sealed_end: cursor.position,
             sealed: VecDeque::new(),
             sealed_bytes: 0,
             chunks: ChunkPool {
@@ -126,12 +126,12 @@ impl Tail {
         if need > self.room {
             self.open_batch(need);
         }
-        let at = self.place.position + self.chunk.len() as u64 + LENGTH_BYTES as u64;
+        let at = self.cursor.position + self.chunk.len() as u64 + LENGTH_BYTES as u64;
         self.chunk.put_u32_le(length_of(record));
         self.chunk.put_slice(record);
         self.room -= need;
         self.records += 1;
-        self.is_wanted |= reader == ReadBy::Anybody;
+        self.is_wanted |= reader == ReadBy::Any;
         at
     }
 
@@ -140,13 +140,13 @@ impl Tail {
         if self.chunk.is_empty() {
             self.sealed_end
         } else {
-            self.place.position + self.chunk.len() as u64
+            self.cursor.position + self.chunk.len() as u64
         }
     }
 
     /// Bytes from the open or next batch to the end of its segment.
     pub(crate) const fn segment_room(&self) -> u64 {
-        self.place.segment_end - self.place.position
+        self.cursor.segment_end - self.cursor.position
     }
 
     /// Bytes of the open batch and of the sealed ones not yet taken.
@@ -192,7 +192,7 @@ impl Tail {
 
     /// The position and bytes of the open batch; empty when none is open.
     pub(crate) fn open(&self) -> (u64, &[u8]) {
-        (self.place.position, &self.chunk)
+        (self.cursor.position, &self.chunk)
     }
 
     /// Slow path: seals the open batch and opens one with space for `need` bytes of records.
@@ -200,7 +200,7 @@ impl Tail {
     fn open_batch(&mut self, need: usize) {
         self.seal();
         let total = BATCH_HEADER_BYTES + need;
-        if self.place.position + padded(total) as u64 > self.place.segment_end {
+        if self.cursor.position + padded(total) as u64 > self.cursor.segment_end {
             self.enter_segment(padded(total) as u64);
         }
         if whole_blocks(self.chunk.capacity()) < total {
@@ -214,9 +214,9 @@ impl Tail {
     }
 
     fn enter_segment(&mut self, batch_bytes: u64) {
-        let Window { index, span } = self.place.segment;
+        let Window { index, span } = self.cursor.segment;
         let next = SegmentIndex(index.0 + u64::from(span));
-        self.place = Place::for_batch(self.geometry, next, batch_bytes);
+        self.cursor = Cursor::for_batch(self.geometry, next, batch_bytes);
     }
 
     fn close_batch(&mut self) {
@@ -229,25 +229,25 @@ impl Tail {
                 bytes: body.get(..used - BATCH_HEADER_BYTES).unwrap_or_default(),
                 records: self.records,
             };
-            let place = (self.epoch, self.place.position);
-            *header = BatchHeader::seal(self.seed, place, self.claims, body).encode(self.seed);
+            let cursor = (self.epoch, self.cursor.position);
+            *header = BatchHeader::seal(self.seed, cursor, self.claims, body).encode(self.seed);
         }
         self.sealed_bytes += batch_bytes;
         self.sealed.push_back(SealedBatch {
-            position: self.place.position,
+            position: self.cursor.position,
             bytes: batch.freeze(),
             records: self.records,
             is_wanted: std::mem::take(&mut self.is_wanted),
             claims: self.claims,
-            segment: self.place.segment,
+            segment: self.cursor.segment,
         });
-        self.place.position += batch_bytes as u64;
+        self.cursor.position += batch_bytes as u64;
         self.records = 0;
         self.room = 0;
     }
 }
 
-impl Place {
+impl Cursor {
     /// Returns the start of segment `index`, sized for a first batch of `batch_bytes`.
     pub(crate) fn for_batch(geometry: Geometry, index: SegmentIndex, batch_bytes: u64) -> Self {
         let position = geometry.first_batch(index);
@@ -374,7 +374,7 @@ mod tests {
 
     fn tail() -> Tail {
         let geometry = Geometry::new(Config::small(1, 0).segment_bytes);
-        let place = Place::for_batch(geometry, SegmentIndex(1), 0);
+        let cursor = Cursor::for_batch(geometry, SegmentIndex(1), 0);
         let seed = Seed::new(1, 1);
         Tail::new(
             geometry,
@@ -382,14 +382,14 @@ mod tests {
             1,
             (CHUNK_BYTES, 3),
             Claims::default(),
-            place,
+            cursor,
         )
     }
 
     /// Fills one chunk and returns its batches.
     fn fill(tail: &mut Tail) -> VecDeque<SealedBatch> {
         for _ in 0..4 {
-            tail.append(&[7; 4000], ReadBy::Anybody);
+            tail.append(&[7; 4000], ReadBy::Any);
             tail.seal();
         }
         tail.take_sealed()
@@ -419,9 +419,9 @@ mod tests {
         let mut tail = tail();
         let mut held = Vec::new();
         for round in 0..40_usize {
-            tail.append(&vec![5; round * 1000 % 7000], ReadBy::Anybody);
+            tail.append(&vec![5; round * 1000 % 7000], ReadBy::Any);
             if round % 9 == 0 {
-                tail.append(&vec![6; 3 * CHUNK_BYTES], ReadBy::Anybody);
+                tail.append(&vec![6; 3 * CHUNK_BYTES], ReadBy::Any);
             }
             tail.seal();
             for batch in tail.take_sealed() {
@@ -437,11 +437,11 @@ mod tests {
     #[test]
     fn a_large_record_leaves_the_chunk_for_the_small_ones() {
         let mut tail = tail();
-        tail.append(&[1; 100], ReadBy::Anybody);
+        tail.append(&[1; 100], ReadBy::Any);
         tail.seal();
         let chunk = tail.take_sealed()[0].bytes.as_ptr();
-        tail.append(&vec![2; 3 * CHUNK_BYTES], ReadBy::Anybody);
-        tail.append(&[3; 5000], ReadBy::Anybody);
+        tail.append(&vec![2; 3 * CHUNK_BYTES], ReadBy::Any);
+        tail.append(&[3; 5000], ReadBy::Any);
         tail.seal();
         let batches = tail.take_sealed();
         assert_eq!(batches.len(), 2);
@@ -455,7 +455,7 @@ mod tests {
         let mut tail = tail();
         let mut previous: Option<SealedBatch> = None;
         for len in (0..2000).map(|number| number * 7919 % 40_000) {
-            tail.append(&vec![4; len], ReadBy::Anybody);
+            tail.append(&vec![4; len], ReadBy::Any);
             if len % 3 == 0 {
                 tail.seal();
             }

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn the_examples_of_its_standard() {
+    fn rfc_4648_test_vectors_pass() {
         // RFC 4648, section 10.
         for (text, bytes) in [
             ("", ""),
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_none() {
+    fn invalid_base64_is_rejected() {
         for (text, error) in [
             ("Zg", Base64Error::Length { len: 2 }),
             ("Zg=", Base64Error::Length { len: 3 }),
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn padding_may_be_left_out_where_it_does_not_matter() {
+    fn lenient_decoding_accepts_missing_padding() {
         for (text, bytes) in [
             ("Zm9vYmE", "fooba"),
             ("Zg=", "f"),
@@ -131,7 +131,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bytes_come_back(bytes: Vec<u8>) {
+        fn bytes_round_trip(bytes: Vec<u8>) {
             let text = encoded(&bytes);
             let bare = decode_leniently(text.trim_end_matches('='));
             prop_assert_eq!(bare.as_ref(), Some(&bytes));
@@ -139,7 +139,7 @@ mod tests {
         }
 
         #[test]
-        fn what_is_taken_is_given_back(text in "[A-Za-z0-9+/=]{0,12}") {
+        fn accepted_text_round_trips(text in "[A-Za-z0-9+/=]{0,12}") {
             if let Ok(bytes) = decode(&text) {
                 prop_assert_eq!(encoded(&bytes), text);
             }

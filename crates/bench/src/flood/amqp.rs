@@ -14,7 +14,7 @@ use super::{Dialect, QueueShape, Seen, Settling};
 use crate::error::BenchError;
 
 /// Timeout for setup methods.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 const CHANNEL: u16 = 1;
 const FRAME_MAX: u32 = 128 << 10;
 const READ_BYTES: usize = 64 << 10;
@@ -116,7 +116,7 @@ impl Dialect for Amqp {
         let stream = TcpStream::connect(addr).map_err(BenchError::io("connecting"))?;
         let set = stream
             .set_nodelay(true)
-            .and_then(|()| stream.set_read_timeout(Some(ANSWER_TIMEOUT)));
+            .and_then(|()| stream.set_read_timeout(Some(RESPONSE_TIMEOUT)));
         set.map_err(BenchError::io("connecting"))?;
         let mut it = Self {
             stream,

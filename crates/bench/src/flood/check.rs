@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use super::amqp::Amqp;
 use super::publisher::{Load, Publisher};
-use super::{Crew, Dialect, Flood, QueueShape, Settling, consumer, sink};
+use super::{Dialect, Flood, QueueShape, Settling, Workers, consumer, sink};
 use crate::error::BenchError;
 use crate::lab::Scale;
 use crate::meter::Meter;
@@ -44,15 +44,15 @@ fn publish(scale: Scale, load: Load) -> Result<CaseResult, BenchError> {
     };
     let publisher = Publisher::new(Amqp::connect(addr)?, &queue, load)?;
     let flood = Flood::new(u64::MAX, u64::MAX);
-    let mut crew = Crew::new(Arc::clone(&flood));
+    let mut workers = Workers::new(Arc::clone(&flood));
     let stream = publisher.dialect().stream().try_clone();
     let stream = stream.map_err(BenchError::io("cloning a socket"))?;
-    crew.spawn(&stream, move |flood| publisher.run(flood).map(drop))?;
+    workers.spawn(&stream, move |flood| publisher.run(flood).map(drop))?;
     let name = match load.window {
         Some(window) => format!("amqp, {} B, 1 x {window} confirmed", load.payload_bytes),
         None => format!("amqp, {} B, published", load.payload_bytes),
     };
-    measure(scale, &crew, name, || taken.load(Ordering::Relaxed))
+    measure(scale, &workers, name, || taken.load(Ordering::Relaxed))
 }
 
 fn consume(scale: Scale, payload_bytes: usize) -> Result<CaseResult, BenchError> {
@@ -60,28 +60,28 @@ fn consume(scale: Scale, payload_bytes: usize) -> Result<CaseResult, BenchError>
     let mut dialect = Amqp::connect(addr)?;
     dialect.consume("queue", Settling::None)?;
     let flood = Flood::new(u64::MAX, u64::MAX);
-    let mut crew = Crew::new(Arc::clone(&flood));
+    let mut workers = Workers::new(Arc::clone(&flood));
     let stream = dialect.stream().try_clone();
     let stream = stream.map_err(BenchError::io("cloning a socket"))?;
-    crew.spawn(&stream, |flood| {
+    workers.spawn(&stream, |flood| {
         consumer::run(dialect, Settling::None, flood)
     })?;
     let name = format!("amqp, {payload_bytes} B, consumed");
-    measure(scale, &crew, name, || {
+    measure(scale, &workers, name, || {
         flood.delivered.load(Ordering::Relaxed)
     })
 }
 
 fn measure(
     scale: Scale,
-    crew: &Crew,
+    workers: &Workers,
     name: String,
     count: impl Fn() -> u64,
 ) -> Result<CaseResult, BenchError> {
-    crew.sleep(scale.warm_up)?;
+    workers.sleep(scale.warm_up)?;
     let before = count();
     let meter = Meter::start(None);
-    crew.sleep(scale.measure)?;
+    workers.sleep(scale.measure)?;
     let counted = count() - before;
     let mut result = CaseResult::new(name);
     result.push("messages_per_s", meter.lap().rate(counted));

@@ -18,7 +18,7 @@ use super::{Dialect, QueueShape, Seen, Settling};
 use crate::error::BenchError;
 
 /// Timeout for setup requests.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 const READ_BYTES: usize = 64 << 10;
 /// The only subscription.
 const SUB: u64 = 1;
@@ -109,7 +109,7 @@ impl Dialect for Fire {
         let stream = TcpStream::connect(addr).map_err(BenchError::io("connecting"))?;
         let set = stream
             .set_nodelay(true)
-            .and_then(|()| stream.set_read_timeout(Some(ANSWER_TIMEOUT)));
+            .and_then(|()| stream.set_read_timeout(Some(RESPONSE_TIMEOUT)));
         set.map_err(BenchError::io("connecting"))?;
         let mut it = Self {
             stream,

@@ -158,13 +158,13 @@ impl Flood {
 
 /// The threads and sockets of a measurement, which are stopped on drop.
 #[derive(Debug)]
-pub(crate) struct Crew {
+pub(crate) struct Workers {
     flood: Arc<Flood>,
     streams: Vec<TcpStream>,
     threads: Vec<JoinHandle<()>>,
 }
 
-impl Crew {
+impl Workers {
     pub(crate) const fn new(flood: Arc<Flood>) -> Self {
         Self {
             flood,
@@ -235,7 +235,7 @@ impl Crew {
     }
 }
 
-impl Drop for Crew {
+impl Drop for Workers {
     fn drop(&mut self) {
         self.flood.stopping.store(true, Ordering::Relaxed);
         for stream in &self.streams {

@@ -55,7 +55,7 @@ pub(crate) const VALUE_BYTES: usize = 100;
 /// Requests and keys per connection.
 const RING: usize = 1024;
 const READ_BYTES: usize = 64 << 10;
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const WAIT: Timespec = Timespec {
     tv_sec: 0,
     tv_nsec: 20_000_000,
@@ -86,7 +86,7 @@ struct Member {
 }
 
 /// All connections of a measurement.
-pub(crate) struct Herd {
+pub(crate) struct Connections {
     epoll: OwnedFd,
     members: Vec<Member>,
     window: usize,
@@ -96,7 +96,7 @@ pub(crate) struct Herd {
     pub(crate) latencies: Latencies,
 }
 
-impl Herd {
+impl Connections {
     pub(crate) fn connect<D: Dialect>(
         addr: SocketAddr,
         connections: usize,
@@ -135,7 +135,7 @@ impl Herd {
         let mut buffer = vec![0; READ_BYTES];
         while open > 0 {
             let now = Instant::now();
-            if now > until + ANSWER_TIMEOUT {
+            if now > until + RESPONSE_TIMEOUT {
                 return Err(BenchError::Stuck(format!(
                     "{open} requests have no response"
                 )));
@@ -288,16 +288,16 @@ impl Drop for Listener {
 /// Sets the values that [`Op::Get`] reads.
 pub(crate) fn fill<D: Dialect>(addr: SocketAddr, connections: usize) -> Result<(), BenchError> {
     const FILL_MAX: Duration = Duration::from_secs(60);
-    let mut herd = Herd::connect::<D>(addr, connections, Op::Set, 16)?;
+    let mut conns = Connections::connect::<D>(addr, connections, Op::Set, 16)?;
     let end = Instant::now() + FILL_MAX;
     let all = (connections * RING) as u64;
     // Twice the total, because faster connections wrap around and set their keys again.
-    while herd.answered < all * 2 {
+    while conns.answered < all * 2 {
         if Instant::now() > end {
-            let done = herd.answered;
+            let done = conns.answered;
             return Err(BenchError::Stuck(format!("{done} values set in a minute")));
         }
-        herd.run::<D>(Duration::from_millis(20))?;
+        conns.run::<D>(Duration::from_millis(20))?;
     }
     Ok(())
 }

@@ -80,12 +80,13 @@ impl Consumer {
     fn take_delivery(&mut self, body: &[u8], turn: &mut Turn<'_>) -> Result<(), BenchError> {
         for message in DeliveryBatch::decode_header(body)? {
             let message = message?;
-            turn.tally.delivered += 1;
+            turn.counters.delivered += 1;
             self.held.push(message.meta.message_id);
             self.look_at(message.payload, turn);
         }
         // The last delivery wakes the other consumers, which may hold a partial batch.
-        turn.tally.wake_all |= turn.tally.delivered >= turn.tally.limits.delivered_expected;
+        turn.counters.wake_all |=
+            turn.counters.delivered >= turn.counters.limits.delivered_expected;
         Ok(())
     }
 
@@ -96,15 +97,15 @@ impl Consumer {
         match self.reading.payloads {
             Payloads::Opaque => {}
             Payloads::Timed => {
-                let intended = turn.tally.epoch + Duration::from_nanos(word);
+                let intended = turn.counters.epoch + Duration::from_nanos(word);
                 let latency = turn.now.saturating_duration_since(intended);
-                turn.tally.end_to_end.record(latency);
+                turn.counters.end_to_end.record(latency);
             }
             Payloads::Numbered => {
                 let expected = self.next_number;
                 self.next_number = word.wrapping_add(1);
                 if word != expected {
-                    turn.tally.fail(1, || {
+                    turn.counters.fail(1, || {
                         format!("received message {word} instead of {expected}")
                     });
                 }
@@ -114,11 +115,12 @@ impl Consumer {
 
     fn take_ack_result(body: &[u8], turn: &mut Turn<'_>) {
         let (total, failed, first) = failed_items(body, 1);
-        turn.tally.requests_open = turn.tally.requests_open.saturating_sub(1);
-        turn.tally.acked += total - failed;
-        turn.tally.fail(failed, || format!("an ack got {first:?}"));
-        if turn.tally.limits.lag_max < u64::MAX {
-            turn.tally.wake_all = true;
+        turn.counters.requests_open = turn.counters.requests_open.saturating_sub(1);
+        turn.counters.acked += total - failed;
+        turn.counters
+            .fail(failed, || format!("an ack got {first:?}"));
+        if turn.counters.limits.lag_max < u64::MAX {
+            turn.counters.wake_all = true;
         }
     }
 
@@ -137,7 +139,7 @@ impl Consumer {
             writer.finish();
             Ok(())
         })?;
-        turn.tally.requests_open += 1;
+        turn.counters.requests_open += 1;
         self.grant(turn)
     }
 
@@ -185,7 +187,7 @@ impl Peer for Consumer {
         match self.reading.acks {
             Acks::Never => self.grant(turn),
             Acks::Batches(size) => {
-                let is_last = turn.tally.delivered >= turn.tally.limits.delivered_expected;
+                let is_last = turn.counters.delivered >= turn.counters.limits.delivered_expected;
                 if self.held.len() >= size || is_last {
                     self.ack_held(turn)
                 } else {

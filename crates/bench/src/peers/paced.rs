@@ -52,10 +52,10 @@ impl PacedProducer {
                 Some(slot) if slot.is_none() => *slot = Some(intended),
                 _ => break,
             }
-            self.template.stamp(turn.tally.stamp(intended));
+            self.template.stamp(turn.counters.stamp(intended));
             turn.outbox.send(self.template.frame(id))?;
-            turn.tally.sent += u64::from(self.template.batch());
-            turn.tally.requests_open += 1;
+            turn.counters.sent += u64::from(self.template.batch());
+            turn.counters.requests_open += 1;
             self.next_at += self.interval;
             self.next_id = if id == REQUEST_ID_MAX { 1 } else { id + 1 };
         }
@@ -81,7 +81,7 @@ impl Peer for PacedProducer {
         if frame.header.opcode == Opcode::EnqueueResult {
             take_enqueue_result(frame.body, turn);
             let latency = turn.now.saturating_duration_since(intended);
-            turn.tally.confirms.record(latency);
+            turn.counters.confirms.record(latency);
             Ok(())
         } else {
             take_refusal(frame, u64::from(self.template.batch()), turn)

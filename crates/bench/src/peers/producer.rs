@@ -32,13 +32,13 @@ impl Producer {
     fn refill(&mut self, turn: &mut Turn<'_>) -> Result<(), BenchError> {
         let messages = u64::from(self.template.batch());
         while !turn.is_stopping
-            && turn.tally.retry_at.is_none()
-            && turn.tally.may_send(messages)
+            && turn.counters.retry_at.is_none()
+            && turn.counters.may_send(messages)
             && let Some(id) = self.free.pop()
         {
             turn.outbox.send(self.template.frame(id))?;
-            turn.tally.sent += messages;
-            turn.tally.requests_open += 1;
+            turn.counters.sent += messages;
+            turn.counters.requests_open += 1;
             if let Some(sent_at) = self.slot(id) {
                 *sent_at = Some(turn.now);
             }
@@ -66,7 +66,7 @@ impl Peer for Producer {
         self.free.push(id);
         if frame.header.opcode == Opcode::EnqueueResult {
             take_enqueue_result(frame.body, turn);
-            turn.tally.confirms.record(turn.now - sent_at);
+            turn.counters.confirms.record(turn.now - sent_at);
             Ok(())
         } else {
             take_refusal(frame, u64::from(self.template.batch()), turn)

@@ -12,7 +12,7 @@ use super::Workload;
 use crate::error::BenchError;
 use crate::keyed::amaquet::Amaquet;
 use crate::keyed::redis::{self, Redis, RedisServer};
-use crate::keyed::{Dialect, Herd, Listener, Op, fill};
+use crate::keyed::{Connections, Dialect, Listener, Op, fill};
 use crate::lab::Lab;
 use crate::meter::{Meter, as_f64};
 use crate::process::Process;
@@ -57,7 +57,8 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
     // The comparison is skipped if Redis is not installed.
     let peer = redis::find().map(|binary| RedisServer::start(&binary, lab.fresh_dir("redis")));
     let peer = peer.transpose()?;
-    let mut ours = Side::<Amaquet>::warm(lab, server.door("amaquet")?, server.process, op, window)?;
+    let mut ours =
+        Side::<Amaquet>::warm(lab, server.endpoint("amaquet")?, server.process, op, window)?;
     let warm =
         |peer: &RedisServer| Side::<Redis>::warm(lab, peer.addr, Some(peer.process()), op, window);
     let mut theirs = peer.as_ref().map(warm).transpose()?;
@@ -70,11 +71,11 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
     let mut result = CaseResult::new(case);
     result.push("messages_per_s", ours.rate());
     result.push_some("server_cpu_s_per_million", ours.cpu_per_million());
-    result.push("p99_us", ours.herd.latencies.micros(99.0));
+    result.push("p99_us", ours.conns.latencies.micros(99.0));
     if let Some(theirs) = theirs {
         result.push("redis_per_s", theirs.rate());
         result.push_some("redis_cpu_s_per_million", theirs.cpu_per_million());
-        result.push("redis_p99_us", theirs.herd.latencies.micros(99.0));
+        result.push("redis_p99_us", theirs.conns.latencies.micros(99.0));
         result.push("of_redis", ours.rate() / theirs.rate().max(1e-9));
     }
     Ok(vec![result])
@@ -82,7 +83,7 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
 
 /// The load on one server and its accumulated results.
 struct Side<D> {
-    herd: Herd,
+    conns: Connections,
     _listener: Option<Listener>,
     meter: Meter,
     elapsed: Duration,
@@ -102,12 +103,12 @@ impl<D: Dialect> Side<D> {
         }
         let listener = (op == Op::Publish).then(|| Listener::start::<D>(addr));
         let listener = listener.transpose()?;
-        let mut herd = Herd::connect::<D>(addr, CONNECTIONS, op, window)?;
-        herd.run::<D>(lab.scale.warm_up)?;
-        herd.answered = 0;
-        herd.latencies.clear();
+        let mut conns = Connections::connect::<D>(addr, CONNECTIONS, op, window)?;
+        conns.run::<D>(lab.scale.warm_up)?;
+        conns.answered = 0;
+        conns.latencies.clear();
         Ok(Self {
-            herd,
+            conns,
             _listener: listener,
             meter: Meter::start(process),
             elapsed: Duration::ZERO,
@@ -117,16 +118,16 @@ impl<D: Dialect> Side<D> {
 
     fn turn(&mut self, length: Duration) -> Result<(), BenchError> {
         let began = Instant::now();
-        self.herd.run::<D>(length)?;
+        self.conns.run::<D>(length)?;
         self.elapsed += began.elapsed();
         Ok(())
     }
 
     fn rate(&self) -> f64 {
-        as_f64(self.herd.answered) / self.elapsed.as_secs_f64().max(1e-9)
+        as_f64(self.conns.answered) / self.elapsed.as_secs_f64().max(1e-9)
     }
 
     fn cpu_per_million(&self) -> Option<f64> {
-        self.meter.lap().server_cpu_per_million(self.herd.answered)
+        self.meter.lap().server_cpu_per_million(self.conns.answered)
     }
 }

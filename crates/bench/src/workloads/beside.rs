@@ -11,7 +11,7 @@ use tanda_wire::fila::queue_admin::ListQueues;
 use tanda_wire::fila::stats::GetStats;
 
 use super::Workload;
-use crate::door::Door;
+use crate::door::SetupConn;
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::lab::{Lab, preload, settle};
@@ -60,9 +60,9 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
     let (mut ratios, mut answers) = (Vec::new(), 0);
     for _ in 0..lab.scale.alternations {
         let without = measure(lab, &mut pump)?;
-        let asker = Asker::start(server.addr, frame.clone());
+        let requester = Requester::start(server.addr, frame.clone());
         let with = measure(lab, &mut pump)?;
-        answers += asker.stop()?;
+        answers += requester.stop()?;
         ratios.push(with.micros(99.0) / without.micros(99.0).max(1e-9));
         quiet.merge(&without);
         busy.merge(&with);
@@ -103,9 +103,9 @@ fn load(lab: &Lab, server: &Server, pump: &mut Pump) -> Result<(), BenchError> {
 
 fn measure(lab: &Lab, pump: &mut Pump) -> Result<Latencies, BenchError> {
     pump.run(lab.scale.warm_up, Goal::Time)?;
-    pump.tally.end_to_end.clear();
+    pump.counters.end_to_end.clear();
     pump.run(lab.scale.measure, Goal::Time)?;
-    Ok(pump.tally.end_to_end.clone())
+    Ok(pump.counters.end_to_end.clone())
 }
 
 fn statistics(lab: &Lab, server: &Server) -> Result<Vec<u8>, BenchError> {
@@ -123,9 +123,9 @@ fn statistics(lab: &Lab, server: &Server) -> Result<Vec<u8>, BenchError> {
 }
 
 fn list(lab: &Lab, server: &Server) -> Result<Vec<u8>, BenchError> {
-    let mut door = Door::connect(server.addr)?;
+    let mut setup = SetupConn::connect(server.addr)?;
     for number in 0..QUEUES.min(lab.scale.keyed_backlog / 20) {
-        door.create_queue(&format!("of-many-{number}"))?;
+        setup.create_queue(&format!("of-many-{number}"))?;
     }
     let mut frame = Vec::new();
     write_body(&mut frame, 1, 0, &ListQueues {})?;
@@ -144,20 +144,20 @@ fn batches(lab: &Lab, server: &Server) -> Result<Vec<u8>, BenchError> {
 }
 
 /// A thread that repeats a request until it is stopped.
-struct Asker {
+struct Requester {
     stop: Arc<AtomicBool>,
     answers: Arc<AtomicU64>,
     thread: JoinHandle<Result<(), BenchError>>,
 }
 
-impl Asker {
+impl Requester {
     fn start(addr: SocketAddr, frame: Vec<u8>) -> Self {
         let (stop, answers) = (Arc::new(AtomicBool::new(false)), Arc::default());
         let (stopped, count) = (Arc::clone(&stop), Arc::<AtomicU64>::clone(&answers));
         let thread = std::thread::spawn(move || {
-            let mut door = Door::connect(addr)?;
+            let mut setup = SetupConn::connect(addr)?;
             while !stopped.load(Ordering::Relaxed) {
-                door.exchange(&frame)?;
+                setup.exchange(&frame)?;
                 count.fetch_add(1, Ordering::Relaxed);
             }
             Ok(())

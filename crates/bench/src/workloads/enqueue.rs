@@ -92,19 +92,19 @@ fn through_server(lab: &Lab, case: Case) -> Result<CaseResult, BenchError> {
     };
     add_producers(&mut pump, &server, &shape, case.producers)?;
     pump.run(lab.scale.warm_up, Goal::Time)?;
-    let before = pump.tally.confirmed;
-    pump.tally.confirms.clear();
+    let before = pump.counters.confirmed;
+    pump.counters.confirms.clear();
     let meter = Meter::start(server.process);
     pump.run(lab.scale.measure, Goal::Time)?;
     let lap = meter.lap();
-    let confirmed = pump.tally.confirmed - before;
+    let confirmed = pump.counters.confirmed - before;
     let mut result = CaseResult::new(case.name());
     lap.describe(confirmed, server.process, &mut result);
-    result.push("confirm_p50_us", pump.tally.confirms.micros(50.0));
-    result.push("confirm_p99_us", pump.tally.confirms.micros(99.0));
+    result.push("confirm_p50_us", pump.counters.confirms.micros(50.0));
+    result.push("confirm_p99_us", pump.counters.confirms.micros(99.0));
     settle(lab, &mut pump)?;
-    if pump.tally.refused > 0 {
-        result.note(format!("{} refused as ChannelFull", pump.tally.refused));
+    if pump.counters.refused > 0 {
+        result.note(format!("{} refused as ChannelFull", pump.counters.refused));
     }
     Ok(result)
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use crate::error::BenchError;
 use crate::flood::consumer;
 use crate::flood::publisher::{Load, Publisher};
-use crate::flood::{Crew, Dialect, Flood, QueueShape, Settling};
+use crate::flood::{Dialect, Flood, QueueShape, Settling, Workers};
 use crate::lab::Lab;
 use crate::meter::Meter;
 use crate::report::CaseResult;
@@ -72,17 +72,17 @@ fn queue_of(lab: &Lab, durable: bool) -> QueueShape {
 }
 
 fn publish<D: Dialect>(
-    crew: &mut Crew,
+    workers: &mut Workers,
     server: &Server,
-    door: &str,
+    endpoint: &str,
     queue: &QueueShape,
     load: Load,
 ) -> Result<(), BenchError> {
-    let publisher = Publisher::new(D::connect(server.door(door)?)?, queue, load)?;
+    let publisher = Publisher::new(D::connect(server.endpoint(endpoint)?)?, queue, load)?;
     let stream = publisher.dialect().stream().try_clone();
     let stream = stream.map_err(BenchError::io("cloning a socket"))?;
     let name = queue.name.clone();
-    crew.spawn(&stream, move |flood| {
+    workers.spawn(&stream, move |flood| {
         let mut dialect = publisher.run(flood)?;
         // The response proves that all publishes were processed.
         dialect.count(&name).map(drop)
@@ -90,17 +90,17 @@ fn publish<D: Dialect>(
 }
 
 fn consume<D: Dialect>(
-    crew: &mut Crew,
+    workers: &mut Workers,
     server: &Server,
-    door: &str,
+    endpoint: &str,
     queue: &QueueShape,
     settling: Settling,
 ) -> Result<(), BenchError> {
-    let mut dialect = D::connect(server.door(door)?)?;
+    let mut dialect = D::connect(server.endpoint(endpoint)?)?;
     dialect.consume(&queue.name, settling)?;
     let stream = dialect.stream().try_clone();
     let stream = stream.map_err(BenchError::io("cloning a socket"))?;
-    crew.spawn(&stream, move |flood| {
+    workers.spawn(&stream, move |flood| {
         consumer::run(dialect, settling, flood)
     })
 }
@@ -109,15 +109,15 @@ fn consume<D: Dialect>(
 fn measure(
     lab: &Lab,
     server: &Server,
-    crew: &Crew,
+    workers: &Workers,
     flood: &Flood,
     count: impl Fn(&Flood) -> u64,
     case: &str,
 ) -> Result<CaseResult, BenchError> {
-    crew.sleep(lab.scale.warm_up)?;
+    workers.sleep(lab.scale.warm_up)?;
     let before = count(flood);
     let meter = Meter::start(server.process);
-    crew.sleep(lab.scale.measure)?;
+    workers.sleep(lab.scale.measure)?;
     let counted = count(flood) - before;
     let lap = meter.lap();
     let mut result = CaseResult::new(case);
@@ -127,7 +127,7 @@ fn measure(
 
 pub(super) fn stream<D: Dialect>(
     lab: &Lab,
-    door: &str,
+    endpoint: &str,
     case: &str,
 ) -> Result<Vec<CaseResult>, BenchError> {
     let Some(stream) = streams().find(|stream| stream.name() == case) else {
@@ -135,21 +135,21 @@ pub(super) fn stream<D: Dialect>(
     };
     let server = lab.server()?;
     let queue = queue_of(lab, stream.durable);
-    D::connect(server.door(door)?)?.declare(&queue)?;
+    D::connect(server.endpoint(endpoint)?)?.declare(&queue)?;
     let flood = Flood::new(LAG_MAX, u64::MAX);
-    let mut crew = Crew::new(Arc::clone(&flood));
+    let mut workers = Workers::new(Arc::clone(&flood));
     for _ in 0..stream.connections {
-        consume::<D>(&mut crew, &server, door, &queue, stream.settling)?;
+        consume::<D>(&mut workers, &server, endpoint, &queue, stream.settling)?;
     }
     let load = Load {
         payload_bytes: stream.payload_bytes,
         window: None,
     };
     for _ in 0..stream.connections {
-        publish::<D>(&mut crew, &server, door, &queue, load)?;
+        publish::<D>(&mut workers, &server, endpoint, &queue, load)?;
     }
     let delivered = |flood: &Flood| flood.delivered.load(Ordering::Relaxed);
-    let result = measure(lab, &server, &crew, &flood, delivered, case)?;
+    let result = measure(lab, &server, &workers, &flood, delivered, case)?;
     Ok(vec![result])
 }
 
@@ -176,7 +176,7 @@ pub(super) fn confirm_cases() -> Vec<String> {
 
 pub(super) fn confirm<D: Dialect>(
     lab: &Lab,
-    door: &str,
+    endpoint: &str,
     case: &str,
 ) -> Result<Vec<CaseResult>, BenchError> {
     let mut all = CONFIRMED.iter().copied();
@@ -188,18 +188,18 @@ pub(super) fn confirm<D: Dialect>(
     let (connections, window, payload_bytes, durable) = found;
     let server = lab.server()?;
     let queue = queue_of(lab, durable);
-    D::connect(server.door(door)?)?.declare(&queue)?;
+    D::connect(server.endpoint(endpoint)?)?.declare(&queue)?;
     let flood = Flood::new(u64::MAX, u64::MAX);
-    let mut crew = Crew::new(Arc::clone(&flood));
+    let mut workers = Workers::new(Arc::clone(&flood));
     let load = Load {
         payload_bytes,
         window: Some(window),
     };
     for _ in 0..connections {
-        publish::<D>(&mut crew, &server, door, &queue, load)?;
+        publish::<D>(&mut workers, &server, endpoint, &queue, load)?;
     }
     let confirmed = |flood: &Flood| flood.confirmed.load(Ordering::Relaxed);
-    let result = measure(lab, &server, &crew, &flood, confirmed, case)?;
+    let result = measure(lab, &server, &workers, &flood, confirmed, case)?;
     Ok(vec![result])
 }
 
@@ -219,7 +219,7 @@ pub(super) fn backlog_cases() -> Vec<String> {
 
 pub(super) fn backlog<D: Dialect>(
     lab: &Lab,
-    door: &str,
+    endpoint: &str,
     case: &str,
 ) -> Result<Vec<CaseResult>, BenchError> {
     let found = BACKLOGS
@@ -230,26 +230,32 @@ pub(super) fn backlog<D: Dialect>(
     };
     let server = lab.server()?;
     let queue = queue_of(lab, durable);
-    D::connect(server.door(door)?)?.declare(&queue)?;
+    D::connect(server.endpoint(endpoint)?)?.declare(&queue)?;
     let total = lab.scale.backlog;
     let flood = Flood::new(u64::MAX, total);
-    let mut crew = Crew::new(Arc::clone(&flood));
+    let mut workers = Workers::new(Arc::clone(&flood));
     let load = Load {
         payload_bytes,
         window: None,
     };
     let meter = Meter::start(server.process);
-    publish::<D>(&mut crew, &server, door, &queue, load)?;
-    crew.join()?;
+    publish::<D>(&mut workers, &server, endpoint, &queue, load)?;
+    workers.join()?;
     let lap = meter.lap();
     let mut published = CaseResult::new(format!("{case}, published"));
     lap.describe(total, server.process, &mut published);
     let flood = Flood::new(u64::MAX, 0);
-    let mut crew = Crew::new(Arc::clone(&flood));
+    let mut workers = Workers::new(Arc::clone(&flood));
     let meter = Meter::start(server.process);
-    consume::<D>(&mut crew, &server, door, &queue, Settling::Window(PREFETCH))?;
+    consume::<D>(
+        &mut workers,
+        &server,
+        endpoint,
+        &queue,
+        Settling::Window(PREFETCH),
+    )?;
     let delivered = |flood: &Flood| flood.delivered.load(Ordering::Relaxed);
-    crew.wait(delivered, total, lab.scale.step_max)?;
+    workers.wait(delivered, total, lab.scale.step_max)?;
     let lap = meter.lap();
     let mut consumed = CaseResult::new(format!("{case}, consumed"));
     lap.describe(total, server.process, &mut consumed);

@@ -1,7 +1,7 @@
 //! The effect on one client's latency of a thousand connections that stall mid-frame.
 
 use super::{Workload, only_one};
-use crate::door::Door;
+use crate::door::SetupConn;
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::lab::{Lab, Producers, add_producers, settle};
@@ -39,9 +39,9 @@ fn run(lab: &Lab, _: &str) -> Result<Vec<CaseResult>, BenchError> {
     let (mut calm, mut hostile) = (Latencies::new()?, Latencies::new()?);
     for _ in 0..lab.scale.alternations {
         measure(lab, &mut pump, &mut calm)?;
-        let doors = half_frames(&server, &shape)?;
+        let conns = half_frames(&server, &shape)?;
         measure(lab, &mut pump, &mut hostile)?;
-        drop(doors);
+        drop(conns);
     }
     settle(lab, &mut pump)?;
     let mut result = CaseResult::new(format!("{HOSTILE} connections"));
@@ -57,21 +57,21 @@ fn run(lab: &Lab, _: &str) -> Result<Vec<CaseResult>, BenchError> {
 fn measure(lab: &Lab, pump: &mut Pump, into: &mut Latencies) -> Result<(), BenchError> {
     // Requests that waited while connections were opened are not counted.
     pump.run(lab.scale.warm_up, Goal::Time)?;
-    pump.tally.confirms.clear();
+    pump.counters.confirms.clear();
     pump.run(lab.scale.measure, Goal::Time)?;
-    into.merge(&pump.tally.confirms);
+    into.merge(&pump.counters.confirms);
     Ok(())
 }
 
-fn half_frames(server: &Server, shape: &Shape<'_>) -> Result<Vec<Door>, BenchError> {
+fn half_frames(server: &Server, shape: &Shape<'_>) -> Result<Vec<SetupConn>, BenchError> {
     let mut template = Template::new(shape, 0)?;
     let frame = template.frame(1);
     let half = frame.get(..frame.len() / 2).unwrap_or_default();
-    let mut doors = Vec::new();
+    let mut conns = Vec::new();
     for _ in 0..HOSTILE {
-        let mut door = Door::connect(server.addr)?;
-        door.send_raw(half)?;
-        doors.push(door);
+        let mut setup = SetupConn::connect(server.addr)?;
+        setup.send_raw(half)?;
+        conns.push(setup);
     }
-    Ok(doors)
+    Ok(conns)
 }

@@ -43,16 +43,16 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
     let mut pump = Pump::new(Limits::NONE)?;
     connect(lab, &server, rate, &mut pump)?;
     pump.run(lab.scale.warm_up, Goal::Time)?;
-    pump.tally.confirms.clear();
-    pump.tally.end_to_end.clear();
-    let before = pump.tally.delivered;
+    pump.counters.confirms.clear();
+    pump.counters.end_to_end.clear();
+    let before = pump.counters.delivered;
     let meter = Meter::start(server.process);
     pump.run(lab.scale.measure * 2, Goal::Time)?;
     let lap = meter.lap();
-    let delivered = pump.tally.delivered - before;
+    let delivered = pump.counters.delivered - before;
 
     let mut result = CaseResult::new(case);
-    let (end_to_end, confirms) = (&pump.tally.end_to_end, &pump.tally.confirms);
+    let (end_to_end, confirms) = (&pump.counters.end_to_end, &pump.counters.confirms);
     result.push("messages_per_s", lap.rate(delivered));
     result.push("end_to_end_p50_us", end_to_end.micros(50.0));
     result.push("end_to_end_p99_us", end_to_end.micros(99.0));
@@ -68,8 +68,8 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
         result.note("nothing was delivered");
     }
     settle(lab, &mut pump)?;
-    if pump.tally.refused > 0 {
-        result.note(format!("{} refused as ChannelFull", pump.tally.refused));
+    if pump.counters.refused > 0 {
+        result.note(format!("{} refused as ChannelFull", pump.counters.refused));
     }
     Ok(vec![result])
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tanda_script::{EnqueueCall, Host, Limits as ScriptLimits, Script, thread_cpu_time};
 
 use super::Workload;
-use crate::door::Door;
+use crate::door::SetupConn;
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::lab::{Lab, Producers, add_producers};
@@ -136,12 +136,12 @@ fn beside(lab: &Lab) -> Result<CaseResult, BenchError> {
     add_producers(&mut pump, &server, &shape, LOAD)?;
     pump.run(lab.scale.warm_up, Goal::Time)?;
     let mut rate = || -> Result<(f64, f64), BenchError> {
-        pump.tally.confirms.clear();
-        let before = pump.tally.confirmed;
+        pump.counters.confirms.clear();
+        let before = pump.counters.confirmed;
         let meter = Meter::start(server.process);
         pump.run(lab.scale.measure, Goal::Time)?;
-        let rate = meter.lap().rate(pump.tally.confirmed - before);
-        Ok((rate, pump.tally.confirms.micros(99.0)))
+        let rate = meter.lap().rate(pump.counters.confirmed - before);
+        Ok((rate, pump.counters.confirms.micros(99.0)))
     };
     let (alone, alone_p99) = rate()?;
     let endless = Shape {
@@ -149,8 +149,8 @@ fn beside(lab: &Lab) -> Result<CaseResult, BenchError> {
         batch: ENDLESS_BATCH,
         ..shape
     };
-    let mut door = Door::connect(server.addr)?;
-    door.send_raw(Template::new(&endless, 0)?.frame(1))?;
+    let mut setup = SetupConn::connect(server.addr)?;
+    setup.send_raw(Template::new(&endless, 0)?.frame(1))?;
     let (beside, beside_p99) = rate()?;
     let mut result = CaseResult::new(BESIDE);
     result.push("alone_per_s", alone);

@@ -46,20 +46,20 @@ fn run(lab: &Lab, _: &str) -> Result<Vec<CaseResult>, BenchError> {
 
     let mut confirms = Latencies::new()?;
     let meter = Meter::start(server.process);
-    let before = pump.tally.confirmed;
+    let before = pump.counters.confirmed;
     for _ in 0..TURNS {
         // The request that waited while the log had its turn is not counted.
         pump.run(
             lab.scale.step_max,
-            Goal::Confirmed(pump.tally.confirmed + 2),
+            Goal::Confirmed(pump.counters.confirmed + 2),
         )?;
-        pump.tally.confirms.clear();
+        pump.counters.confirms.clear();
         pump.run(lab.scale.measure / TURNS, Goal::Time)?;
-        confirms.merge(&pump.tally.confirms);
+        confirms.merge(&pump.counters.confirms);
         log.commit_latency(PAYLOAD_BYTES, lab.scale.measure / TURNS, &mut commits)?;
     }
     let lap = meter.lap();
-    let confirmed = pump.tally.confirmed - before;
+    let confirmed = pump.counters.confirmed - before;
     let mut result = CaseResult::new("1 message of 100 B outstanding");
     result.push("confirm_p50_us", confirms.micros(50.0));
     result.push("commit_p50_us", commits.micros(50.0));

@@ -69,11 +69,11 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
         pump.add(Lab::link(&server)?, consumer, Timing::Answering)?;
     }
     pump.run(lab.scale.warm_up, Goal::Time)?;
-    let before = pump.tally.acked;
+    let before = pump.counters.acked;
     let meter = Meter::start(server.process);
     pump.run(lab.scale.measure, Goal::Time)?;
     let lap = meter.lap();
-    let acked = pump.tally.acked - before;
+    let acked = pump.counters.acked - before;
     let mut result = CaseResult::new(case);
     lap.describe(acked, server.process, &mut result);
     settle(lab, &mut pump)?;

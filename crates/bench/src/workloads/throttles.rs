@@ -149,7 +149,7 @@ fn deliver(lab: &Lab, keys: u32, throttled: Throttled) -> Result<Cost, BenchErro
     check_done(&pump, reached, "filling the buckets")?;
     rest(&mut pump, server.process)?;
     // These acks are for preloaded messages, and would let the producer exceed its lag limit.
-    pump.tally.acked = 0;
+    pump.counters.acked = 0;
     let template = Template::new(&shape(KEYS_MAX), FRESH_KEYS)?;
     pump.add(
         Lab::link(&server)?,

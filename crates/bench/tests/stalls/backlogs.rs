@@ -151,7 +151,7 @@ fn a_list_of_queues() {
 
 #[test]
 #[ignore = "a measurement"]
-fn a_connection_goes() {
+fn a_connection_closes() {
     let mut lab = Lab::new();
     lab.create(queue());
     lab.publish(MILLION, Shape::default());
@@ -211,7 +211,7 @@ fn a_script_changes() {
 
 #[test]
 #[ignore = "a measurement"]
-fn a_redrive_that_leaves_all() {
+fn a_redrive_that_moves_nothing() {
     let mut lab = Lab::new();
     lab.create(QueueSpec {
         on_enqueue: Some("a".to_owned()),

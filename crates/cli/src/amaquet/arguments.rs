@@ -26,7 +26,7 @@ pub(super) fn command(words: &[String]) -> Result<Command, String> {
     {
         return from_object(spec, json);
     }
-    let mut given = Given::new(spec);
+    let mut given = ParsedArguments::new(spec);
     for word in rest {
         given.take(word)?;
     }
@@ -72,12 +72,12 @@ fn from_object(spec: &Spec, json: &str) -> Result<Command, String> {
 struct Values(Vec<String>);
 
 /// The arguments parsed so far.
-struct Given {
+struct ParsedArguments {
     spec: &'static Spec,
     values: Vec<(&'static ArgumentSpec, Values)>,
 }
 
-impl Given {
+impl ParsedArguments {
     const fn new(spec: &'static Spec) -> Self {
         Self {
             spec,
@@ -91,7 +91,7 @@ impl Given {
                 Some(argument) => self.add(argument, form, value),
                 None => Err(self.unknown(name)),
             },
-            None => match self.next_place() {
+            None => match self.next_positional() {
                 Some(argument) => self.add(argument, None, word),
                 None => Err(format!(
                     "{} takes no further positional value, but got {word:?}; {}",
@@ -119,7 +119,7 @@ impl Given {
     }
 
     /// The argument that the next positional value belongs to.
-    fn next_place(&self) -> Option<&'static ArgumentSpec> {
+    fn next_positional(&self) -> Option<&'static ArgumentSpec> {
         let required = self.spec.arguments.iter().filter(|it| it.required);
         let is_open = |it: &&ArgumentSpec| !self.has(it.name) || is_list(it.value_type);
         required.into_iter().find(is_open)
@@ -344,7 +344,7 @@ fn quoted(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn made(line: &str) -> String {
+    fn parsed(line: &str) -> String {
         let words = super::super::words::split(line).unwrap();
         let words: Vec<String> = words.into_iter().map(|word| word.text).collect();
         match command(&words) {
@@ -410,12 +410,12 @@ mod tests {
             ),
         ];
         for (line, expected) in cases {
-            assert_eq!(made(line), expected, "{line}");
+            assert_eq!(parsed(line), expected, "{line}");
         }
     }
 
     #[test]
-    fn what_is_wrong_says_what_to_do() {
+    fn parse_errors_suggest_a_fix() {
         let cases = [
             ("value.gte a", "did you mean value.get?"),
             ("frobnicate", "`help` lists all"),
@@ -436,16 +436,16 @@ mod tests {
             ("{}", "\"command\""),
         ];
         for (line, said) in cases {
-            let made = made(line);
+            let parsed = parsed(line);
             assert!(
-                made.starts_with("! ") && made.contains(said),
-                "{line}: {made}"
+                parsed.starts_with("! ") && parsed.contains(said),
+                "{line}: {parsed}"
             );
         }
     }
 
     #[test]
-    fn letters_between_names_are_counted() {
+    fn distance_counts_edits() {
         assert_eq!(levenshtein("", "abc"), 3);
         assert_eq!(levenshtein("kitten", "sitting"), 3);
         assert_eq!(levenshtein("value.get", "value.get"), 0);

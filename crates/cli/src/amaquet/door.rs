@@ -22,7 +22,7 @@ const NO_TLS_THERE: &str = "it does not speak TLS: pass the TLS listener's addre
      --amaquet, or omit --tls and the flags that imply it";
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct DoorArgs {
+pub(crate) struct EndpointArgs {
     /// Address of the broker's Amaquet listener [env: TANDA_AMAQUET] [default: 127.0.0.1:7272; with
     /// TLS port 7273]
     #[arg(long, value_name = "HOST:PORT")]
@@ -35,21 +35,21 @@ pub(crate) struct DoorArgs {
     target: TargetArgs,
 }
 
-pub(super) struct Door {
+pub(super) struct Endpoint {
     pub(super) addr: String,
     node_key: Option<String>,
     target: Target,
 }
 
-impl DoorArgs {
-    pub(super) fn or(self, before: TargetArgs) -> Result<Door, Failure> {
+impl EndpointArgs {
+    pub(super) fn or(self, before: TargetArgs) -> Result<Endpoint, Failure> {
         let target = self.target.or(before);
         let addr_default = match target.is_encrypted() {
             true => ADDR_DEFAULT_TLS,
             false => ADDR_DEFAULT,
         };
         let addr = self.amaquet.or_else(|| variable(ADDR_ENV));
-        Ok(Door {
+        Ok(Endpoint {
             addr: target.address_for("Amaquet", addr.as_deref().unwrap_or(addr_default))?,
             node_key: self.node_key.or_else(|| variable(NODE_KEY_ENV)),
             target,
@@ -57,7 +57,7 @@ impl DoorArgs {
     }
 }
 
-impl Door {
+impl Endpoint {
     /// Connects, and reconnects later according to `policy`.
     pub(super) async fn connect(&self, policy: ReconnectPolicy) -> Result<AmaquetClient, Failure> {
         let mut builder = AmaquetClient::builder()
@@ -102,7 +102,7 @@ impl Door {
         } else {
             error.to_string()
         };
-        let remedy = match self.target.is_encrypted() && is_end(error) {
+        let remedy = match self.target.is_encrypted() && is_eof(error) {
             true => Some(NO_TLS_THERE.to_owned()),
             false => remedy(error),
         };
@@ -113,7 +113,7 @@ impl Door {
 }
 
 /// The plaintext listener closes the connection without a reply when it gets an invalid frame.
-fn is_end(error: &ConnectError) -> bool {
+fn is_eof(error: &ConnectError) -> bool {
     matches!(error, ConnectError::Io(source) if source.kind() == io::ErrorKind::UnexpectedEof)
 }
 

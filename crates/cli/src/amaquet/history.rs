@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_else_can_read_it() {
+    fn history_file_is_owner_only() {
         let folder = env::temp_dir().join(format!("tanda-history-{}", std::process::id()));
         let path = prepare(&folder.join("state/tanda")).unwrap();
         fs::write(&path, "a line\n").unwrap();

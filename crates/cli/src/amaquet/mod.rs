@@ -34,7 +34,7 @@ pub(crate) struct AmaquetArgs {
     #[arg(value_name = "ARGUMENT", allow_negative_numbers = true)]
     arguments: Vec<String>,
     #[command(flatten)]
-    door: door::DoorArgs,
+    door: door::EndpointArgs,
 }
 
 pub(crate) async fn run(args: AmaquetArgs, before: TargetArgs) -> Result<(), Failure> {

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 
 use super::{
     arguments,
-    door::Door,
+    door::Endpoint,
     page,
     talk::{self, Channel},
     words,
@@ -18,7 +18,7 @@ use crate::{failure::Failure, note::note, output::Output, signals::StopSignals};
 /// Maximum number of lines read ahead of the running command.
 const LINES_AHEAD: usize = 64;
 
-pub(super) async fn command(door: &Door, words: &[String]) -> Result<(), Failure> {
+pub(super) async fn command(door: &Endpoint, words: &[String]) -> Result<(), Failure> {
     let mut out = Output::new();
     if let Some(about) = asks_for_help(words) {
         let help = page::help(about).map_err(Failure::Usage)?;
@@ -46,7 +46,7 @@ fn asks_for_help(words: &[String]) -> Option<Option<&str>> {
 }
 
 /// Runs commands from standard input and stops at the first failure.
-pub(super) async fn script(door: &Door) -> Result<(), Failure> {
+pub(super) async fn script(door: &Endpoint) -> Result<(), Failure> {
     let mut signals = StopSignals::listen()?;
     let client = tokio::select! {
         client = door.connect(ReconnectPolicy::never()) => client?,

@@ -10,7 +10,7 @@ use super::arguments::{find, nearest};
 const LINE_BYTES: usize = 96;
 
 /// The shell's built-in commands and their descriptions.
-pub(super) const OWN_WORDS: [(&str, &str); 6] = [
+pub(super) const BUILTINS: [(&str, &str); 6] = [
     (
         "help",
         "help [COMMAND or FAMILY]: lists commands, or describes one",
@@ -48,7 +48,7 @@ pub(super) fn help(about: Option<&str>) -> Result<String, String> {
     let Some(about) = about else {
         return Ok(overview());
     };
-    if let Some((_, text)) = OWN_WORDS.iter().find(|(word, _)| *word == about) {
+    if let Some((_, text)) = BUILTINS.iter().find(|(word, _)| *word == about) {
         return Ok(format!("{text}\n"));
     }
     let family: Vec<&Spec> = COMMANDS.iter().filter(|it| it.family() == about).collect();
@@ -56,10 +56,10 @@ pub(super) fn help(about: Option<&str>) -> Result<String, String> {
         return Ok(family.into_iter().map(line).collect());
     }
     if about.contains('.') {
-        return find(about).map(whole);
+        return find(about).map(details);
     }
     let families = COMMANDS.iter().map(Spec::family);
-    let words = OWN_WORDS.iter().map(|(word, _)| *word);
+    let words = BUILTINS.iter().map(|(word, _)| *word);
     Err(match nearest(about, families.chain(words)) {
         Some(near) => format!("no help for {about:?}; did you mean {near}?"),
         None => format!("no help for {about:?}; `help` lists all commands"),
@@ -78,7 +78,7 @@ fn overview() -> String {
         add(&mut page, format_args!(" {verb}"));
     }
     page.push_str("\n\nShell commands:\n\n");
-    for (word, text) in OWN_WORDS {
+    for (word, text) in BUILTINS {
         let text = text.strip_prefix(word).unwrap_or(text);
         let text = text.trim_start_matches(':').trim_start();
         add(&mut page, format_args!("  {word:<12} {text}\n"));
@@ -96,7 +96,7 @@ fn line(spec: &Spec) -> String {
 }
 
 /// The full help for a command.
-fn whole(spec: &Spec) -> String {
+fn details(spec: &Spec) -> String {
     let mut page = format!("{}: {}\n", spec.name, spec.summary.replace('`', ""));
     if !spec.arguments.is_empty() {
         page.push_str("\nArguments ([] marks optional ones):\n");
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn help_is_about_everything() {
+    fn help_covers_every_command() {
         let all = help(None).unwrap();
         for spec in COMMANDS {
             assert!(all.contains(spec.family()));
@@ -206,7 +206,7 @@ mod tests {
             }
             assert!(help(Some(spec.family())).unwrap().contains(spec.name));
         }
-        for (word, _) in OWN_WORDS {
+        for (word, _) in BUILTINS {
             assert!(all.contains(word));
             help(Some(word)).unwrap();
         }

@@ -11,7 +11,7 @@ use tanda_text::escape_controls;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
-use super::{arguments, door::Door, editor, history, page, talk, words};
+use super::{arguments, door::Endpoint, editor, history, page, talk, words};
 use crate::{failure::Failure, note::note, output::printable, signals::StopSignals};
 use editor::{Terminal, Typed};
 
@@ -23,10 +23,10 @@ const RECONNECT_WAIT: std::time::Duration = std::time::Duration::from_secs(3);
 const EVENTS_AHEAD: usize = 1024;
 
 /// A subscription's event or error; `None` when it has ended.
-type Told = (Place, Option<Result<Event, SubscriptionError>>);
+type Update = (Topic, Option<Result<Event, SubscriptionError>>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Place {
+struct Topic {
     key: String,
     channel: String,
 }
@@ -37,9 +37,9 @@ struct Shell {
     terminal: Terminal,
     signals: StopSignals,
     link: LinkWatch,
-    subscriptions: Vec<(Place, AbortHandle)>,
-    events: mpsc::Receiver<Told>,
-    tell: mpsc::Sender<Told>,
+    subscriptions: Vec<(Topic, AbortHandle)>,
+    events: mpsc::Receiver<Update>,
+    updates_tx: mpsc::Sender<Update>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -49,12 +49,12 @@ enum Next {
 }
 
 /// An event that arrives while waiting for input or a result.
-enum Meanwhile {
-    Told(Told),
+enum Notification {
+    Update(Update),
     Link(Link),
 }
 
-pub(super) async fn run(door: Door) -> Result<(), Failure> {
+pub(super) async fn run(door: Endpoint) -> Result<(), Failure> {
     if !io::stdout().is_terminal() {
         let text = "standard output is not a terminal: pass a command, or pipe commands to \
              standard input";
@@ -68,7 +68,7 @@ pub(super) async fn run(door: Door) -> Result<(), Failure> {
         None
     });
     let terminal = Terminal::open(&client, history)?;
-    let (tell, events) = mpsc::channel(EVENTS_AHEAD);
+    let (updates_tx, events) = mpsc::channel(EVENTS_AHEAD);
     let mut shell = Shell {
         link: client.watch(),
         addr: door.addr,
@@ -77,7 +77,7 @@ pub(super) async fn run(door: Door) -> Result<(), Failure> {
         signals,
         subscriptions: Vec::new(),
         events,
-        tell,
+        updates_tx,
     };
     let outcome = shell.talk().await;
     shell.client.close().await;
@@ -127,46 +127,46 @@ impl Shell {
     /// Waits for input. `None` if the process must exit.
     async fn wait_for_line(&mut self) -> Result<Option<Typed>, Failure> {
         loop {
-            let meanwhile = tokio::select! {
+            let notification = tokio::select! {
                 typed = self.terminal.typed() => return Ok(Some(typed)),
                 // Ctrl-C at the prompt is a key press, so a signal comes from another process.
                 () = self.signals.arrived() => return Ok(None),
-                Some(told) = self.events.recv() => Meanwhile::Told(told),
-                Some(link) = self.link.changed() => Meanwhile::Link(link),
+                Some(update) = self.events.recv() => Notification::Update(update),
+                Some(link) = self.link.changed() => Notification::Link(link),
             };
-            self.on_meanwhile(meanwhile)?;
+            self.on_notification(notification)?;
         }
     }
 
-    fn on_meanwhile(&mut self, meanwhile: Meanwhile) -> Result<(), Failure> {
-        match meanwhile {
-            Meanwhile::Told((place, told)) => self.on_told(place, told),
-            Meanwhile::Link(Link::Up) => self.terminal.print("connected again"),
-            Meanwhile::Link(Link::Lost { reason }) => {
+    fn on_notification(&mut self, notification: Notification) -> Result<(), Failure> {
+        match notification {
+            Notification::Update((topic, update)) => self.on_update(topic, update),
+            Notification::Link(Link::Up) => self.terminal.print("connected again"),
+            Notification::Link(Link::Lost { reason }) => {
                 let text = format!("connection lost: {reason}; reconnecting");
                 self.terminal.print(&text)
             }
-            Meanwhile::Link(Link::Ended { reason }) => {
+            Notification::Link(Link::Ended { reason }) => {
                 let text = format!("cannot reconnect: {reason}; `exit` and start the shell again");
                 self.terminal.print(&text)
             }
         }
     }
 
-    fn on_told(
+    fn on_update(
         &mut self,
-        place: Place,
-        told: Option<Result<Event, SubscriptionError>>,
+        topic: Topic,
+        update: Option<Result<Event, SubscriptionError>>,
     ) -> Result<(), Failure> {
-        match told {
-            Some(Ok(event)) => self.terminal.print(&event_text(&place, &event)),
+        match update {
+            Some(Ok(event)) => self.terminal.print(&event_text(&topic, &event)),
             Some(Err(error)) => {
-                let text = format!("{} {}: {error}", place.key, place.channel);
+                let text = format!("{} {}: {error}", topic.key, topic.channel);
                 self.terminal.print(&printable(text.as_bytes()))
             }
             None => {
                 self.subscriptions
-                    .retain(|(it, task)| *it != place || !task.is_finished());
+                    .retain(|(it, task)| *it != topic || !task.is_finished());
                 Ok(())
             }
         }
@@ -219,18 +219,18 @@ impl Shell {
         let reply = {
             let mut running = pin!(talk::run(client, command, signals));
             loop {
-                let (place, told) = tokio::select! {
+                let (topic, update) = tokio::select! {
                     reply = &mut running => break reply,
-                    Some(told) = events.recv() => told,
+                    Some(update) = events.recv() => update,
                 };
-                match told {
-                    Some(Ok(event)) => terminal.print(&event_text(&place, &event))?,
-                    told => ends.push((place, told)),
+                match update {
+                    Some(Ok(event)) => terminal.print(&event_text(&topic, &event))?,
+                    update => ends.push((topic, update)),
                 }
             }
         };
-        for (place, told) in ends {
-            self.on_told(place, told)?;
+        for (topic, update) in ends {
+            self.on_update(topic, update)?;
         }
         reply.map(|reply| page::json(reply.text()))
     }
@@ -244,14 +244,14 @@ impl Shell {
             () = self.signals.arrived() => return Err(Failure::Refused("stopped".to_owned())),
         };
         let events = subscribed.map_err(|error| talk::failure("subscribe", &error))?;
-        let place = Place {
+        let topic = Topic {
             key: key.to_owned(),
             channel: channel.to_owned(),
         };
-        let task = tokio::spawn(forward(events, place.clone(), self.tell.clone()));
+        let task = tokio::spawn(forward(events, topic.clone(), self.updates_tx.clone()));
         // The new subscription replaces any earlier one to the same channel.
-        self.subscriptions.retain(|(it, _)| *it != place);
-        self.subscriptions.push((place, task.abort_handle()));
+        self.subscriptions.retain(|(it, _)| *it != topic);
+        self.subscriptions.push((topic, task.abort_handle()));
         Ok(format!(
             "subscribed to {channel} of {key}; `unsubscribe {key} {channel}` ends it"
         ))
@@ -260,7 +260,7 @@ impl Shell {
     fn unsubscribe(&mut self, words: &[String]) -> Result<String, Failure> {
         let talk::Channel { key, channel, .. } = talk::channel(words, &[])?;
         let is_it =
-            |(place, _): &(Place, AbortHandle)| place.key == key && place.channel == channel;
+            |(topic, _): &(Topic, AbortHandle)| topic.key == key && topic.channel == channel;
         let Some(at) = self.subscriptions.iter().position(is_it) else {
             return Err(Failure::NotFound(format!(
                 "this shell is not subscribed to {channel} of {key}; `status` tells you the \
@@ -300,8 +300,8 @@ impl Shell {
                 format!("connection     lost: {reason}")
             }
         });
-        for (place, _) in &self.subscriptions {
-            lines.push(format!("subscribed to  {} of {}", place.channel, place.key));
+        for (topic, _) in &self.subscriptions {
+            lines.push(format!("subscribed to  {} of {}", topic.channel, topic.key));
         }
         let lines: Vec<_> = lines.iter().map(|line| escape_controls(line)).collect();
         lines.join("\n")
@@ -309,9 +309,9 @@ impl Shell {
 }
 
 /// Formats an event as one line: time (UTC), key, channel, payload, and any gap before it.
-fn event_text(place: &Place, event: &Event) -> String {
+fn event_text(topic: &Topic, event: &Event) -> String {
     let clock = event.published_at.get(11..19).unwrap_or_default();
-    let names = format!("{clock} {} {}  ", place.key, event.channel);
+    let names = format!("{clock} {} {}  ", topic.key, event.channel);
     let mut text = printable(names.as_bytes());
     text.push_str(&page::json(JsonText::of(&event.payload).as_str()));
     if event.dropped > 0 {
@@ -324,11 +324,15 @@ fn event_text(place: &Place, event: &Event) -> String {
 }
 
 /// Forwards events until the subscription ends.
-async fn forward(mut events: Subscription, place: Place, tell: mpsc::Sender<Told>) {
-    while let Some(told) = events.next().await {
-        if tell.send((place.clone(), Some(told))).await.is_err() {
+async fn forward(mut events: Subscription, topic: Topic, updates_tx: mpsc::Sender<Update>) {
+    while let Some(update) = events.next().await {
+        if updates_tx
+            .send((topic.clone(), Some(update)))
+            .await
+            .is_err()
+        {
             return;
         }
     }
-    drop(tell.send((place, None)).await);
+    drop(updates_tx.send((topic, None)).await);
 }

@@ -2,7 +2,7 @@
 
 use tanda_client::amaquet::{ArgumentSpec, COMMANDS, Spec, ValueType};
 
-use super::{arguments, page::OWN_WORDS, words};
+use super::{arguments, page::BUILTINS, words};
 
 /// Looks up keys by prefix.
 pub(super) trait KeyNames {
@@ -48,7 +48,7 @@ pub(super) fn complete(line: &str, keys: &dyn KeyNames) -> Completions {
 }
 
 fn first_words(prefix: &str) -> Vec<String> {
-    let own = OWN_WORDS.iter().map(|(word, _)| format!("{word} "));
+    let own = BUILTINS.iter().map(|(word, _)| format!("{word} "));
     if prefix.contains('.') {
         return beginning(commands().map(|name| format!("{name} ")), prefix);
     }
@@ -69,7 +69,7 @@ fn help_words(prefix: &str) -> Vec<String> {
     if prefix.contains('.') {
         return beginning(commands().map(String::from), prefix);
     }
-    let own = OWN_WORDS.iter().map(|(word, _)| String::from(*word));
+    let own = BUILTINS.iter().map(|(word, _)| String::from(*word));
     beginning(families().chain(own), prefix)
 }
 
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hint_is_what_is_still_to_come() {
+    fn the_hint_lists_the_remaining_arguments() {
         assert_eq!(hint("counter.add").unwrap(), " key= [by=] [ttl_ms=]");
         assert_eq!(hint("counter.add ").unwrap(), "key= [by=] [ttl_ms=]");
         assert_eq!(hint("counter.add n by=2 ").unwrap(), "[ttl_ms=]");

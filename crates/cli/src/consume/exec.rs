@@ -4,7 +4,7 @@ use tokio::task::JoinSet;
 
 use super::{
     job::{Job, Outcome},
-    take::{Take, give_back},
+    take::{Intake, requeue},
 };
 use crate::{
     failure::{Failure, explain},
@@ -16,47 +16,47 @@ use crate::{
 /// message starts as soon as it arrives.
 #[derive(Debug)]
 pub(super) struct Workers {
-    take: Take,
+    take: Intake,
     job: Job,
     running: JoinSet<Outcome>,
-    tally: Tally,
+    counts: Counts,
 }
 
 /// Message counts by outcome.
 #[derive(Clone, Copy, Debug, Default)]
-struct Tally {
+struct Counts {
     done: u64,
     failed: u64,
     later: u64,
     unsettled: u64,
-    given_back: u64,
+    requeued: u64,
 }
 
 impl Workers {
-    pub(super) fn new(take: Take, job: Job) -> Self {
+    pub(super) fn new(take: Intake, job: Job) -> Self {
         Self {
             take,
             job,
             running: JoinSet::new(),
-            tally: Tally::default(),
+            counts: Counts::default(),
         }
     }
 
     pub(super) async fn run(mut self) -> Result<(), Failure> {
         let taken = self.take_all().await;
         let rest = self.take.rest().await;
-        self.tally.given_back = give_back(rest, "not started by tanda consume").await;
+        self.counts.requeued = requeue(rest, "not started by tanda consume").await;
         let finished = self.finish().await;
-        let Tally {
+        let Counts {
             done,
             failed,
             later,
             unsettled,
-            given_back,
-        } = self.tally;
+            requeued,
+        } = self.counts;
         note(format_args!(
             "{done} done, {failed} failed, {later} to be retried later, {unsettled} not \
-             settled, {given_back} requeued"
+             settled, {requeued} requeued"
         ));
         taken.and(finished)?;
         if unsettled > 0 {
@@ -110,27 +110,27 @@ impl Workers {
     }
 
     fn on_ended(&mut self, ended: Result<Outcome, tokio::task::JoinError>) {
-        let tally = &mut self.tally;
+        let counts = &mut self.counts;
         match ended {
-            Ok(Outcome::Done) => tally.done += 1,
-            Ok(Outcome::Later) => tally.later += 1,
+            Ok(Outcome::Done) => counts.done += 1,
+            Ok(Outcome::Later) => counts.later += 1,
             Ok(Outcome::Failed(reason)) => {
-                tally.failed += 1;
+                counts.failed += 1;
                 note(format_args!("a message failed: {reason}"));
             }
             Ok(Outcome::Lost) => {
-                tally.unsettled += 1;
+                counts.unsettled += 1;
                 note("stopped a command: the lease of its message was lost");
             }
             Ok(Outcome::Unsettled(error)) => {
-                tally.unsettled += 1;
+                counts.unsettled += 1;
                 note(format_args!(
                     "a command finished, but its message was not settled: {}",
                     explain(&error)
                 ));
             }
             Err(error) => {
-                tally.unsettled += 1;
+                counts.unsettled += 1;
                 note(format_args!("a task failed: {error}"));
             }
         }

@@ -61,7 +61,7 @@ impl Job {
             Err(error) => Err(format!("cannot start sh: {error}")),
         };
         let verdict = match ended {
-            Ok(status) => self.judge(status),
+            Ok(status) => self.outcome_of(status),
             Err(reason) => Outcome::Failed(reason),
         };
         let settled = match &verdict {
@@ -87,7 +87,7 @@ impl Job {
             .map(Running)
     }
 
-    fn judge(&self, status: ExitStatus) -> Outcome {
+    fn outcome_of(&self, status: ExitStatus) -> Outcome {
         match status.code() {
             Some(0) => Outcome::Done,
             Some(EXIT_TRY_LATER) => Outcome::Later,

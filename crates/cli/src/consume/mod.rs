@@ -18,9 +18,9 @@ use crate::{
 };
 
 /// Default `--count` for a peek.
-const LOOK_COUNT: u64 = 10;
+const PEEK_COUNT: u64 = 10;
 /// Default `--wait` for a peek.
-const LOOK_WAIT: Duration = Duration::from_secs(1);
+const PEEK_WAIT: Duration = Duration::from_secs(1);
 /// Default delay of a retry requested with exit code 75.
 const RETRY_DELAY: &str = "10s";
 
@@ -134,7 +134,7 @@ async fn exec(
     signals: StopSignals,
 ) -> Result<(), Failure> {
     let subscription = subscribe(client, args, args.parallel, args.count).await?;
-    let take = take::Take::new(subscription, signals, args.count, args.wait);
+    let take = take::Intake::new(subscription, signals, args.count, args.wait);
     let job = job::Job::new(command, args.retry_delay);
     exec::Workers::new(take, job).run().await
 }
@@ -148,8 +148,8 @@ async fn print(
     let (count, wait) = if args.ack {
         (args.count, args.wait)
     } else {
-        let count = args.count.unwrap_or(LOOK_COUNT);
-        (Some(count), Some(args.wait.unwrap_or(LOOK_WAIT)))
+        let count = args.count.unwrap_or(PEEK_COUNT);
+        (Some(count), Some(args.wait.unwrap_or(PEEK_WAIT)))
     };
     // A peek holds every message until it ends.
     let prefetch = match (args.prefetch, count) {
@@ -157,11 +157,11 @@ async fn print(
         (prefetch, _) => prefetch.unwrap_or(PREFETCH),
     };
     let subscription = subscribe(client, args, prefetch, count).await?;
-    let take = take::Take::new(subscription, signals, count, wait);
+    let take = take::Intake::new(subscription, signals, count, wait);
     if args.ack {
         print::acknowledge(&client.consumer(), take, form).await
     } else {
-        print::look(take, form).await
+        print::peek(take, form).await
     }
 }
 

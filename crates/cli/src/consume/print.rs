@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 use tanda_client::{Consumer, Delivery, RequestError};
 
-use super::take::{Take, give_back};
+use super::take::{Intake, requeue};
 use crate::{
     failure::{Failure, explain},
     note::note,
@@ -37,7 +37,7 @@ impl Form {
 /// Prints messages and acknowledges them once they are written.
 pub(super) async fn acknowledge(
     consumer: &Consumer,
-    mut take: Take,
+    mut take: Intake,
     form: Form,
 ) -> Result<(), Failure> {
     let mut out = Output::new();
@@ -51,8 +51,8 @@ pub(super) async fn acknowledge(
             .iter()
             .try_for_each(|delivery| form.print(&mut out, delivery));
         if let Err(failure) = printed.and_then(|()| out.flush()) {
-            give_back(batch, "tanda consume could not print it").await;
-            give_back(take.rest().await, "tanda consume did not print it").await;
+            requeue(batch, "tanda consume could not print it").await;
+            requeue(take.rest().await, "tanda consume did not print it").await;
             return Err(failure);
         }
         for error in consumer
@@ -64,7 +64,7 @@ pub(super) async fn acknowledge(
             late = Some(late.map_or((1, error), |(count, first)| (count + 1, first)));
         }
     }
-    give_back(take.rest().await, "tanda consume did not print it").await;
+    requeue(take.rest().await, "tanda consume did not print it").await;
     match late {
         None => Ok(()),
         Some((count, error)) => Err(Failure::Refused(format!(
@@ -76,7 +76,7 @@ pub(super) async fn acknowledge(
 }
 
 /// Prints messages, then requeues them.
-pub(super) async fn look(mut take: Take, form: Form) -> Result<(), Failure> {
+pub(super) async fn peek(mut take: Intake, form: Form) -> Result<(), Failure> {
     let mut out = Output::new();
     let mut held = Vec::new();
     let outcome = loop {
@@ -94,7 +94,7 @@ pub(super) async fn look(mut take: Take, form: Form) -> Result<(), Failure> {
     };
     held.extend(take.rest().await);
     let attempt = held.iter().map(Delivery::attempt).max();
-    let given = give_back(held, "peeked at by tanda consume").await;
+    let given = requeue(held, "peeked at by tanda consume").await;
     if let Some(attempt) = attempt {
         note(format_args!(
             "requeued {}; peeking used one attempt of each (highest now: {attempt}). Use --ack \

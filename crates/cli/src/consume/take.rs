@@ -12,20 +12,20 @@ use crate::{failure::Failure, signals::StopSignals};
 
 /// A subscription with its stop conditions.
 #[derive(Debug)]
-pub(super) struct Take {
+pub(super) struct Intake {
     subscription: Subscription,
     signals: StopSignals,
     /// Messages remaining until `--count` is reached.
     left: u64,
     wait: Option<Duration>,
     /// When the last message arrived or finished processing.
-    quiet_since: Instant,
+    idle_since: Instant,
     /// The idle timeout is suspended while messages are being processed.
     is_working: bool,
     is_over: bool,
 }
 
-impl Take {
+impl Intake {
     pub(super) fn new(
         subscription: Subscription,
         signals: StopSignals,
@@ -37,7 +37,7 @@ impl Take {
             signals,
             left: count.unwrap_or(u64::MAX),
             wait,
-            quiet_since: Instant::now(),
+            idle_since: Instant::now(),
             is_working: false,
             is_over: false,
         }
@@ -50,18 +50,18 @@ impl Take {
             return Ok(self.stop());
         }
         let wait = self.wait.filter(|_| !self.is_working);
-        let quiet_end = wait.map(|wait| self.quiet_since + wait);
+        let idle_deadline = wait.map(|wait| self.idle_since + wait);
         let batch = tokio::select! {
             biased;
             () = self.signals.arrived() => return Ok(self.stop()),
             batch = self.subscription.next_batch(max) => batch,
-            () = sleep_until(quiet_end.unwrap_or_else(Instant::now)), if quiet_end.is_some() => {
+            () = sleep_until(idle_deadline.unwrap_or_else(Instant::now)), if idle_deadline.is_some() => {
                 return Ok(self.stop());
             }
         };
         let batch = batch.map_err(|error| Failure::subscription(&error))?;
         self.left = self.left.saturating_sub(batch.len() as u64);
-        self.quiet_since = Instant::now();
+        self.idle_since = Instant::now();
         Ok(batch)
     }
 
@@ -73,7 +73,7 @@ impl Take {
     /// Sets the number of messages being processed.
     pub(super) fn set_working(&mut self, messages: usize) {
         self.is_working = messages > 0;
-        self.quiet_since = Instant::now();
+        self.idle_since = Instant::now();
     }
 
     /// Cancels the subscription.
@@ -101,12 +101,12 @@ impl Take {
 
 /// Requeues messages for immediate redelivery and returns how many succeeded. A message whose lease
 /// has expired is already requeued.
-pub(super) async fn give_back(deliveries: Vec<Delivery>, reason: &'static str) -> u64 {
+pub(super) async fn requeue(deliveries: Vec<Delivery>, reason: &'static str) -> u64 {
     let give = |delivery: Delivery| async move {
         let given = delivery.retry_after(Duration::ZERO, reason).await;
         given.is_ok()
     };
-    let under_way: JoinSet<bool> = deliveries.into_iter().map(give).collect();
-    let given = under_way.join_all().await;
+    let in_flight: JoinSet<bool> = deliveries.into_iter().map(give).collect();
+    let given = in_flight.join_all().await;
     given.into_iter().filter(|is_given| *is_given).count() as u64
 }

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn errors_name_the_invalid_part() {
         for (text, said) in [
             ("api", "no limit in \"api\""),
             ("api=", "no / in the limit \"\""),

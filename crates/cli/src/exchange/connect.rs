@@ -18,7 +18,7 @@ const URL_ENV: &str = "TANDA_FIREMQ";
 const URL_DEFAULT: &str = "fire://127.0.0.1:5673";
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct DoorArgs {
+pub(crate) struct ConnectionArgs {
     /// FireMQ listener of the broker: HOST:PORT, or a fire://, fires://, ws:// or wss:// URL, which
     /// may hold user, password and virtual host
     /// [env: TANDA_FIREMQ] [default: fire://127.0.0.1:5673]
@@ -29,7 +29,7 @@ pub(crate) struct DoorArgs {
 }
 
 /// A FireMQ connection and the output format.
-pub(super) struct Door {
+pub(super) struct Connection {
     pub(super) fire: FireClient,
     pub(super) json: bool,
 }
@@ -43,8 +43,8 @@ pub(super) struct Connector {
     json: bool,
 }
 
-impl DoorArgs {
-    pub(super) async fn open(self, before: TargetArgs) -> Result<Door, Failure> {
+impl ConnectionArgs {
+    pub(super) async fn open(self, before: TargetArgs) -> Result<Connection, Failure> {
         self.connector(before)?.connect().await
     }
 
@@ -84,7 +84,7 @@ impl DoorArgs {
 }
 
 impl Connector {
-    pub(super) async fn connect(self) -> Result<Door, Failure> {
+    pub(super) async fn connect(self) -> Result<Connection, Failure> {
         let Self {
             builder,
             fallback,
@@ -96,7 +96,7 @@ impl Connector {
             (connected, _) => connected,
         };
         let fire = connected.map_err(|error| failure(&address, &error))?;
-        Ok(Door { fire, json })
+        Ok(Connection { fire, json })
     }
 }
 

@@ -33,7 +33,7 @@ pub(crate) fn list_path(kind: &str, vhost: Option<&str>) -> String {
 }
 
 /// The durability and lifetime flags of an exchange or queue, as words.
-pub(crate) fn life(durable: bool, auto_delete: bool, restriction: Option<&str>) -> String {
+pub(crate) fn flags(durable: bool, auto_delete: bool, restriction: Option<&str>) -> String {
     let mut words = vec![if durable { "durable" } else { "transient" }];
     words.extend(auto_delete.then_some("auto-delete"));
     words.extend(restriction);
@@ -55,7 +55,7 @@ pub(super) async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failu
             it.vhost.unwrap_or_default(),
             it.name,
             it.kind,
-            life(
+            flags(
                 it.durable,
                 it.auto_delete,
                 it.internal.then_some("internal"),
@@ -72,21 +72,21 @@ pub(super) async fn bindings(args: BindingsArgs, before: TargetArgs) -> Result<(
     let vhost = target.take_vhost();
     let http = target.http()?;
     let bindings = http.read(&list_path("bindings", vhost.as_deref())).await?;
-    let is_meant = |it: &Binding| {
+    let is_selected = |it: &Binding| {
         args.exchange.as_deref().is_none_or(|wanted| {
             let is_to =
                 it.destination_type == DestinationType::Exchange && it.destination == wanted;
             it.source == wanted || is_to
         })
     };
-    let mut meant = Vec::new();
+    let mut selected = Vec::new();
     for entry in decode::<Vec<Value>>(&bindings)? {
         let binding = decode(&entry)?;
-        if is_meant(&binding) {
-            meant.push((entry, binding));
+        if is_selected(&binding) {
+            selected.push((entry, binding));
         }
     }
-    if let (Some(name), []) = (&args.exchange, meant.as_slice()) {
+    if let (Some(name), []) = (&args.exchange, selected.as_slice()) {
         let exchanges = http.read(&list_path("exchanges", vhost.as_deref())).await?;
         let exchanges: Vec<Exchange> = decode(&exchanges)?;
         if !exchanges.iter().any(|it| it.name == *name) {
@@ -97,12 +97,12 @@ pub(super) async fn bindings(args: BindingsArgs, before: TargetArgs) -> Result<(
     }
     let mut out = Output::new();
     if target.json {
-        out.document(&meant.into_iter().map(|(entry, _)| entry).collect())?;
+        out.document(&selected.into_iter().map(|(entry, _)| entry).collect())?;
         return out.flush();
     }
     let headings = ["VHOST", "EXCHANGE", "TO", "NAME", "KEY", "ARGUMENTS"];
     let mut table = Table::new(&headings, &[]);
-    for (_, it) in meant {
+    for (_, it) in selected {
         table.row([
             it.vhost.unwrap_or_default(),
             it.source,

@@ -7,7 +7,7 @@ use tanda_client::fire::{
     RequestError, Value as Header,
 };
 
-use super::{Door, DoorArgs, refused};
+use super::{Connection, ConnectionArgs, refused};
 use crate::{
     failure::Failure,
     output::{Output, printable},
@@ -19,7 +19,7 @@ use crate::{
 
 const PREFETCH: u32 = 100;
 /// Maximum number of unconfirmed messages.
-const UNDER_WAY_MAX: usize = 1000;
+const IN_FLIGHT_MAX: usize = 1000;
 
 #[derive(Args, Debug)]
 #[command(
@@ -46,7 +46,7 @@ pub(crate) struct SendArgs {
     #[command(flatten)]
     lines: LineArgs,
     #[command(flatten)]
-    door: DoorArgs,
+    door: ConnectionArgs,
 }
 
 #[derive(Args, Debug)]
@@ -65,7 +65,7 @@ pub(crate) struct ListenArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
     #[command(flatten)]
-    door: DoorArgs,
+    door: ConnectionArgs,
 }
 
 pub(super) async fn send(args: SendArgs, before: TargetArgs) -> Result<(), Failure> {
@@ -78,24 +78,24 @@ pub(super) async fn send(args: SendArgs, before: TargetArgs) -> Result<(), Failu
     if !args.maybe {
         template = template.mandatory();
     }
-    let Door { fire, json } = args.door.open(before).await?;
+    let Connection { fire, json } = args.door.open(before).await?;
     // Read input only after the login, which may prompt for a password.
     let mut input = Input::of(args.messages, Vec::new(), args.lines);
     let mut sent = Sent::default();
-    let mut under_way = std::collections::VecDeque::new();
+    let mut in_flight = std::collections::VecDeque::new();
     while let Some(batch) = input.next().await {
         for body in batch? {
             let message = template.clone().body(body);
             let submitted = fire.submit(message).await;
-            under_way.push_back(submitted.map_err(|error| refused("send", &error))?);
-            if under_way.len() >= UNDER_WAY_MAX
-                && let Some(confirm) = under_way.pop_front()
+            in_flight.push_back(submitted.map_err(|error| refused("send", &error))?);
+            if in_flight.len() >= IN_FLIGHT_MAX
+                && let Some(confirm) = in_flight.pop_front()
             {
                 sent.note(confirm).await;
             }
         }
     }
-    for confirm in under_way {
+    for confirm in in_flight {
         sent.note(confirm).await;
     }
     // Report an unknown exchange even if the input is empty.
@@ -160,7 +160,7 @@ pub(super) async fn listen(args: ListenArgs, before: TargetArgs) -> Result<(), F
     // Prompt before installing the signal handlers, so that Ctrl-C aborts a password prompt.
     let connector = args.door.connector(before)?;
     let mut signals = StopSignals::listen()?;
-    let Door { fire, json } = tokio::select! {
+    let Connection { fire, json } = tokio::select! {
         door = connector.connect() => door?,
         () = signals.arrived() => return Ok(()),
     };

@@ -6,13 +6,13 @@ mod list;
 mod messages;
 mod topology;
 
-pub(crate) use list::{life, list_path};
+pub(crate) use list::{flags, list_path};
 
 use clap::Subcommand;
 use tanda_client::fire::{ReplyCode, RequestError};
 
 use crate::{failure::Failure, target::TargetArgs};
-use connect::{Door, DoorArgs};
+use connect::{Connection, ConnectionArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ExchangeCommand {

@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 use tanda_client::fire::{Binding, Exchange, ExchangeKind, Fields};
 
-use super::{Door, DoorArgs, refused};
+use super::{Connection, ConnectionArgs, refused};
 use crate::{failure::Failure, output::done, target::TargetArgs};
 
 /// Exchange type.
@@ -40,7 +40,7 @@ pub(crate) struct DeclareArgs {
     #[arg(long, value_name = "EXCHANGE")]
     alternate: Option<String>,
     #[command(flatten)]
-    door: DoorArgs,
+    door: ConnectionArgs,
 }
 
 #[derive(Args, Debug)]
@@ -51,7 +51,7 @@ pub(crate) struct DeleteArgs {
     #[arg(long)]
     if_unused: bool,
     #[command(flatten)]
-    door: DoorArgs,
+    door: ConnectionArgs,
 }
 
 #[derive(Args, Debug)]
@@ -70,7 +70,7 @@ pub(crate) struct BindArgs {
     #[arg(long, value_name = "NAME=VALUE", value_parser = crate::send::parse_header)]
     argument: Vec<(String, String)>,
     #[command(flatten)]
-    door: DoorArgs,
+    door: ConnectionArgs,
 }
 
 pub(super) async fn declare(args: DeclareArgs, before: TargetArgs) -> Result<(), Failure> {
@@ -169,8 +169,8 @@ impl BindArgs {
     }
 }
 
-async fn end(door: Door, facts: &serde_json::Value, sentence: &str) -> Result<(), Failure> {
-    let Door { fire, json } = door;
+async fn end(door: Connection, facts: &serde_json::Value, sentence: &str) -> Result<(), Failure> {
+    let Connection { fire, json } = door;
     fire.close().await;
     done(json, facts, sentence)
 }

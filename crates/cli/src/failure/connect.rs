@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_door_for_tls_is_guessed() {
+    fn a_non_fila_reply_suggests_tls() {
         let source = ConnectError::NotFila {
             reason: "a frame of 352 MB".to_owned(),
         };

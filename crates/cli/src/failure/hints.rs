@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_code_says_more_than_its_name() {
+    fn every_error_code_has_a_hint() {
         for code in ErrorCode::ALL {
             let is_plain = of(*code).is_none();
             assert_eq!(is_plain, *code == ErrorCode::Ok, "{code}");

@@ -50,7 +50,7 @@ impl Failure {
     /// A failed Fila request. `action` completes "cannot ...".
     pub(crate) fn request(action: impl fmt::Display, error: &RequestError) -> Self {
         let text = format!("cannot {action}: {}", explain(error));
-        if error.code().is_some_and(is_absence) {
+        if error.code().is_some_and(is_not_found) {
             Self::NotFound(text)
         } else {
             Self::Refused(text)
@@ -97,7 +97,7 @@ impl fmt::Display for Failure {
     }
 }
 
-fn is_absence(code: ErrorCode) -> bool {
+fn is_not_found(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::QueueNotFound

@@ -60,9 +60,9 @@ pub(super) async fn run(args: CreateArgs, before: TargetArgs) -> Result<(), Fail
     if let Some(key) = args.dedup_key {
         settings = settings.dedup_key(key);
     }
-    let settings = args.policies.put_into(settings);
+    let settings = args.policies.apply_to(settings);
     let texts = args.scripts.texts();
-    let settings = args.scripts.put_into(settings)?;
+    let settings = args.scripts.apply_to(settings)?;
     let target = args.target.or(before);
     let name = args.name;
     let admin = target.connect().await?.admin();
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn the_flags_about_order_are_one_value() {
+    fn ordering_flags_combine_into_one_value() {
         let key = || PropertyKey::header("a");
         let cases = [
             ("", Ordering::Unordered),

@@ -40,7 +40,7 @@ pub(super) async fn run(args: DeleteArgs, before: TargetArgs) -> Result<(), Fail
         &format!("Delete queue {name:?} with {messages}, and its dead-letter queue?"),
     )?;
     match admin.delete_queue(&name).await {
-        Ok(()) => say_deleted(&target, &name),
+        Ok(()) => print_deleted(&target, &name),
         // Reading the statistics needed the same grant, so the API key is not the cause.
         Err(error) if error.code() == Some(ErrorCode::Forbidden) => Err(Failure::Refused(format!(
             "cannot delete queue {name:?}: it is exclusive to another connection, and is deleted \
@@ -69,10 +69,10 @@ async fn over_http(
     )?;
     let path = format!("/api/queues/{}/{}", segment(&vhost), segment(name));
     door.delete(&path).await?;
-    say_deleted(target, name)
+    print_deleted(target, name)
 }
 
-fn say_deleted(target: &Target, name: &str) -> Result<(), Failure> {
+fn print_deleted(target: &Target, name: &str) -> Result<(), Failure> {
     let mut out = Output::new();
     if target.json {
         out.document(&json!({"name": name, "deleted": true}))?;

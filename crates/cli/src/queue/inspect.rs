@@ -43,7 +43,7 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
     let mut response = door.read(&path).await?;
     let details: Details = decode(&response)?;
     let (mut keys, throttles) = if vhost.is_none() && !target.is_user() {
-        of_fila(&target, &name).await?
+        fila_stats(&target, &name).await?
     } else {
         let vhost = vhost.unwrap_or_else(|| details.vhost.clone());
         let path = queue_path(Some(&vhost), &name);
@@ -88,7 +88,7 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
 }
 
 /// Fetches the fairness keys and throttles over Fila.
-async fn of_fila(
+async fn fila_stats(
     target: &Target,
     name: &str,
 ) -> Result<(Vec<FairnessKeyStats>, Vec<ThrottleSummary>), Failure> {

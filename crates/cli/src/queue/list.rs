@@ -6,7 +6,7 @@ use serde_json::json;
 use tanda_api::{queue::List, topology::Queue};
 
 use crate::{
-    exchange::{life, list_path},
+    exchange::{flags, list_path},
     failure::Failure,
     http_door::decode,
     output::Output,
@@ -91,7 +91,7 @@ async fn of_vhost(vhost: &str, target: &Target) -> Result<(), Failure> {
     for it in decode::<Vec<Queue>>(&queues)? {
         table.row([
             it.name,
-            life(
+            flags(
                 it.durable,
                 it.auto_delete,
                 it.exclusive.then_some("exclusive"),

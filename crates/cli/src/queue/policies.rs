@@ -89,7 +89,7 @@ impl PolicyArgs {
         *self == Self::default()
     }
 
-    pub(super) fn put_into(&self, mut settings: QueueSettings) -> QueueSettings {
+    pub(super) fn apply_to(&self, mut settings: QueueSettings) -> QueueSettings {
         set!(settings, self:
             visibility_timeout => visibility_timeout,
             dedup_window => dedup_window,

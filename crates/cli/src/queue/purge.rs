@@ -34,7 +34,7 @@ pub(super) async fn run(args: PurgeArgs, before: TargetArgs) -> Result<(), Failu
         &format!("purge queue {name:?}"),
         &format!("Permanently remove {messages} from queue {name:?}?"),
     )?;
-    let answer = door.act(&format!("{path}/purge")).await?;
+    let answer = door.post_empty(&format!("{path}/purge")).await?;
     let mut out = Output::new();
     if target.json {
         out.document(&answer)?;

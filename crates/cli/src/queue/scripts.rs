@@ -63,7 +63,7 @@ impl NewScriptArgs {
     }
 
     /// Reads the script files into `settings`.
-    pub(super) fn put_into(&self, mut settings: QueueSettings) -> Result<QueueSettings, Failure> {
+    pub(super) fn apply_to(&self, mut settings: QueueSettings) -> Result<QueueSettings, Failure> {
         if let Some(path) = &self.on_enqueue {
             settings = settings.on_enqueue(read(path)?);
         }
@@ -93,7 +93,7 @@ impl ScriptChangeArgs {
     }
 
     /// Reads the script files into `changes`.
-    pub(super) fn put_into(&self, mut changes: QueueChanges) -> Result<QueueChanges, Failure> {
+    pub(super) fn apply_to(&self, mut changes: QueueChanges) -> Result<QueueChanges, Failure> {
         if let Some(path) = &self.on_enqueue {
             changes = changes.on_enqueue(read(path)?);
         }

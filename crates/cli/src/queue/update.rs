@@ -29,7 +29,7 @@ pub(super) async fn run(args: UpdateArgs, before: TargetArgs) -> Result<(), Fail
         return Err(Failure::Usage(text.to_owned()));
     }
     let texts = args.scripts.texts();
-    let changes = args.scripts.put_into(args.policies.changes())?;
+    let changes = args.scripts.apply_to(args.policies.changes())?;
     let target = args.target.or(before);
     let admin = target.connect().await?.admin();
     if let Err(error) = admin.update_queue(&name, &changes).await {

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_lose_their_end_and_nothing_else() {
+    fn only_line_endings_are_stripped() {
         let lines = batches(b"a\r\n\n b \nlast").concat();
         assert_eq!(lines, [&b"a"[..], b"", b" b ", b"last"]);
         assert!(batches(b"").is_empty());

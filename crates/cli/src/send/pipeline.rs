@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Maximum number of unconfirmed batches.
-const UNDER_WAY_MAX: usize = 8;
+const IN_FLIGHT_MAX: usize = 8;
 /// Maximum number of rejections reported individually.
 const REFUSALS_SHOWN: u64 = 5;
 
@@ -32,7 +32,7 @@ pub(super) enum Receipts {
 pub(super) struct Pipeline {
     producer: Producer,
     template: Message,
-    under_way: VecDeque<BatchConfirm>,
+    in_flight: VecDeque<BatchConfirm>,
     progress: Progress,
     out: Output,
     receipts: Receipts,
@@ -47,7 +47,7 @@ impl Pipeline {
         Self {
             producer,
             template,
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             progress: Progress::new("sent"),
             out: Output::new(),
             receipts,
@@ -60,13 +60,13 @@ impl Pipeline {
     /// Sends all input and returns the number of messages stored.
     pub(super) async fn run(mut self, mut input: Input) -> Result<u64, Failure> {
         let mut input_failure = None;
-        while !self.is_hopeless() {
+        while !self.should_abort() {
             tokio::select! {
                 biased;
                 // Handle confirms first: they free capacity, and a typed line is confirmed
                 // immediately.
-                Some(results) = first(&mut self.under_way) => self.on_results(results)?,
-                batch = input.next(), if self.under_way.len() < UNDER_WAY_MAX => match batch {
+                Some(results) = first(&mut self.in_flight) => self.on_results(results)?,
+                batch = input.next(), if self.in_flight.len() < IN_FLIGHT_MAX => match batch {
                     Some(Ok(batch)) => self.submit(batch).await?,
                     Some(Err(failure)) => {
                         input_failure = Some(failure);
@@ -76,7 +76,7 @@ impl Pipeline {
                 },
             }
         }
-        while let Some(results) = first(&mut self.under_way).await {
+        while let Some(results) = first(&mut self.in_flight).await {
             self.on_results(results)?;
         }
         self.flush()?;
@@ -100,7 +100,7 @@ impl Pipeline {
         let queue = self.template.queue();
         let confirm =
             confirm.map_err(|error| Failure::request(format!("send to {queue:?}"), &error))?;
-        self.under_way.push_back(confirm);
+        self.in_flight.push_back(confirm);
         Ok(())
     }
 
@@ -142,7 +142,7 @@ impl Pipeline {
     }
 
     /// Whether further messages would fail too.
-    fn is_hopeless(&self) -> bool {
+    fn should_abort(&self) -> bool {
         self.stored == 0 && self.refused > 0
             || matches!(
                 self.first_refusal,
@@ -170,9 +170,9 @@ impl Pipeline {
 
 /// Awaits and removes the oldest batch; `None` if none is in flight. Cancel safe.
 async fn first(
-    under_way: &mut VecDeque<BatchConfirm>,
+    in_flight: &mut VecDeque<BatchConfirm>,
 ) -> Option<Vec<Result<Receipt, RequestError>>> {
-    let results = under_way.front_mut()?.await;
-    under_way.pop_front();
+    let results = in_flight.front_mut()?.await;
+    in_flight.pop_front();
     Some(results)
 }

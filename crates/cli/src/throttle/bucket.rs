@@ -3,7 +3,7 @@
 use clap::Args;
 use tanda_client::admin::BucketId;
 
-use super::{bucket_json, bucket_name, counts, limit, room_moment};
+use super::{bucket_json, bucket_name, counts, limit, next_capacity};
 use crate::{failure::Failure, output::Output, table::grouped, target::TargetArgs};
 
 #[derive(Args, Debug)]
@@ -70,6 +70,6 @@ pub(super) async fn run(args: BucketArgs, before: TargetArgs) -> Result<(), Fail
         "messages waiting",
         grouped(bucket.waiting)
     ))?;
-    out.line(format_args!("{:<22}{}", "capacity", room_moment(&bucket)))?;
+    out.line(format_args!("{:<22}{}", "capacity", next_capacity(&bucket)))?;
     out.flush()
 }

@@ -131,6 +131,6 @@ fn bucket_json(bucket: &BucketStats) -> Value {
 }
 
 /// When the bucket next has capacity, formatted for display.
-fn room_moment(bucket: &BucketStats) -> String {
+fn next_capacity(bucket: &BucketStats) -> String {
     moments::ahead(bucket.next_room_at_ms, moments::now_ms())
 }

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_get_all_of_it() {
+    fn json_output_has_all_throttle_fields() {
         let answer = as_json(&stats());
         assert_eq!(answer["limits"][1]["window_ms"], 60_000);
         assert_eq!(

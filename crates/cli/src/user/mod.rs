@@ -138,7 +138,7 @@ async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
     let door = target.http()?;
     let (name, tags) = (args.name, split_tags(&args.tags));
     // Otherwise a typo could change another user's password.
-    if door.finds(&path(&name)).await? {
+    if door.exists(&path(&name)).await? {
         return Err(Failure::Refused(format!(
             "user {name:?} already exists; change it with `tanda user set-password` or `tanda \
              user set-tags`"

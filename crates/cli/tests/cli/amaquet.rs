@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::cli::broker::{Broker, Ran, run, tanda};
+use crate::cli::broker::{Broker, CommandOutput, run, tanda};
 
 fn amaquet(broker: &Broker, words: &[&str]) -> Command {
     let mut command = broker.command("amaquet");
@@ -15,7 +15,7 @@ fn amaquet(broker: &Broker, words: &[&str]) -> Command {
     command
 }
 
-fn ran(broker: &Broker, words: &[&str]) -> Ran {
+fn ran(broker: &Broker, words: &[&str]) -> CommandOutput {
     run(amaquet(broker, words), b"")
 }
 
@@ -26,7 +26,7 @@ fn answer(broker: &Broker, words: &[&str]) -> Value {
 }
 
 #[test]
-fn one_command_answers_on_a_line() {
+fn one_command_prints_one_line() {
     let broker = Broker::start();
     let set = ["value.set", "greeting", "hello you", "ttl_ms=1h"];
     assert_eq!(answer(&broker, &set), json!({"version": 1}));
@@ -96,7 +96,7 @@ fn a_message_that_fails_is_a_failure() {
 }
 
 #[test]
-fn doors_that_are_none_are_told() {
+fn a_wrong_amaquet_address_is_explained() {
     let mut command = tanda();
     command.args(["amaquet", "server.ping", "--amaquet", "127.0.0.1:1"]);
     let nobody = run(command, b"");
@@ -149,7 +149,7 @@ value.get doc
 }
 
 #[test]
-fn subscribe_prints_what_comes() {
+fn subscribe_prints_published_events() {
     let broker = Broker::start();
     let mut listener = amaquet(&broker, &["subscribe", "bus", "news.#", "count=2"])
         .stdout(Stdio::piped())
@@ -170,7 +170,7 @@ fn subscribe_prints_what_comes() {
 }
 
 #[test]
-fn a_signal_cancels_what_runs() {
+fn a_signal_cancels_the_running_command() {
     let broker = Broker::start();
     let mut waiting = script_runner(&broker);
     let script = b"counter.add begun\nlist.pop jobs wait_ms=4m\ncounter.add begun\n";
@@ -196,7 +196,7 @@ fn a_signal_cancels_what_runs() {
 }
 
 #[test]
-fn a_script_that_is_stopped_between_its_lines_has_not_succeeded() {
+fn an_interrupted_script_fails() {
     let broker = Broker::start();
     let mut running = script_runner(&broker);
     let mut stdin = running.stdin.take().unwrap();

@@ -118,7 +118,7 @@ async fn collections() {
 }
 
 #[tokio::test]
-async fn lists_and_locks_wait_and_give_back() {
+async fn lists_and_locks_block_and_release() {
     let broker = Broker::start();
     let client = connected(&broker).await;
     let lists = client.lists();
@@ -246,7 +246,7 @@ impl Dial for Moving {
 }
 
 #[tokio::test]
-async fn what_was_answered_outlives_the_broker_and_subscriptions_come_back() {
+async fn confirmed_writes_and_subscriptions_survive_a_restart() {
     let mut broker = Broker::start();
     let place = Arc::new(Mutex::new(broker.door("amaquet")));
     let policy = ReconnectPolicy::default().delays(Duration::from_millis(20), SOON);

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::cli::broker::{Broker, Ran, run, tanda};
+use crate::cli::broker::{Broker, CommandOutput, run, tanda};
 
 /// A directory that is removed when dropped.
 struct TempDir(PathBuf);
@@ -30,7 +30,7 @@ impl Drop for TempDir {
     }
 }
 
-fn restore(file: &str, data_dir: &Path) -> Ran {
+fn restore(file: &str, data_dir: &Path) -> CommandOutput {
     let mut command = tanda();
     command.args(["restore", file, "--data-dir"]).arg(data_dir);
     run(command, b"")
@@ -41,7 +41,7 @@ fn lines(count: u32) -> String {
 }
 
 #[test]
-fn a_restored_broker_holds_what_was_there_and_nothing_that_left() {
+fn a_restore_has_queued_messages_and_no_acked_ones() {
     let dir = TempDir::new("whole");
     let broker = Broker::start();
     broker.ok("queue create jobs");
@@ -70,7 +70,7 @@ fn a_restored_broker_holds_what_was_there_and_nothing_that_left() {
 }
 
 #[test]
-fn nothing_is_overwritten_and_no_part_passes_for_a_backup() {
+fn backup_overwrites_nothing_and_partial_files_are_rejected() {
     let dir = TempDir::new("refused");
     let broker = Broker::start();
     broker.ok("queue create jobs");

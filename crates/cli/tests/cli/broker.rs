@@ -18,14 +18,14 @@ static NEWEST: AtomicU32 = AtomicU32::new(0);
 pub(crate) struct Broker {
     child: Child,
     data_dir: PathBuf,
-    doors: Vec<String>,
+    listeners: Vec<String>,
     pub(crate) addr: String,
     pub(crate) http: String,
 }
 
 /// A command's exit code and output.
 #[derive(Debug)]
-pub(crate) struct Ran {
+pub(crate) struct CommandOutput {
     pub(crate) code: i32,
     pub(crate) out: String,
     pub(crate) err: String,
@@ -48,7 +48,7 @@ fn clean(program: &str) -> Command {
 }
 
 /// Runs a command to completion with `input` on its standard input.
-pub(crate) fn run(mut command: Command, input: &[u8]) -> Ran {
+pub(crate) fn run(mut command: Command, input: &[u8]) -> CommandOutput {
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -61,7 +61,7 @@ pub(crate) fn run(mut command: Command, input: &[u8]) -> Ran {
     let feeder = std::thread::spawn(move || drop(stdin.write_all(&input)));
     let output = child.wait_with_output().unwrap();
     feeder.join().unwrap();
-    Ran {
+    CommandOutput {
         code: output.status.code().unwrap_or(-1),
         out: String::from_utf8(output.stdout).unwrap(),
         err: String::from_utf8(output.stderr).unwrap(),
@@ -107,7 +107,7 @@ impl Broker {
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let mut doors = Vec::new();
+        let mut listeners = Vec::new();
         loop {
             let line = lines
                 .next()
@@ -116,12 +116,12 @@ impl Broker {
             if line.starts_with("ready in ") {
                 break;
             }
-            doors.push(line);
+            listeners.push(line);
         }
         let mut broker = Self {
             addr: String::new(),
             http: String::new(),
-            doors,
+            listeners,
             child,
             data_dir,
         };
@@ -174,11 +174,11 @@ impl Broker {
     pub(crate) fn door(&self, name: &str) -> String {
         let prefix = format!("{name} listening on ");
         let found = self
-            .doors
+            .listeners
             .iter()
             .find_map(|line| line.strip_prefix(&prefix));
         found
-            .unwrap_or_else(|| panic!("no {name} listener in {:?}", self.doors))
+            .unwrap_or_else(|| panic!("no {name} listener in {:?}", self.listeners))
             .to_owned()
     }
 
@@ -203,7 +203,7 @@ impl Broker {
         command
     }
 
-    pub(crate) fn run(&self, line: &str) -> Ran {
+    pub(crate) fn run(&self, line: &str) -> CommandOutput {
         run(self.command(line), b"")
     }
 

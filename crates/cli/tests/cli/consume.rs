@@ -8,7 +8,7 @@ use std::{
 use crate::cli::broker::{Broker, run};
 
 #[test]
-fn a_look_gives_messages_back_and_says_what_it_cost() {
+fn a_peek_requeues_messages_and_reports_the_attempts_used() {
     let broker = Broker::start();
     broker.ok("queue create q");
     broker.ok("send q a b c");
@@ -32,7 +32,7 @@ fn a_look_gives_messages_back_and_says_what_it_cost() {
 }
 
 #[test]
-fn it_ends_when_nothing_more_comes() {
+fn consume_exits_after_the_idle_timeout() {
     let broker = Broker::start();
     broker.ok("queue create q");
     for line in ["consume q", "consume q --ack", "consume q --exec true"] {
@@ -79,7 +79,7 @@ fn exit_code_75_asks_for_a_retry_later() {
 }
 
 #[test]
-fn commands_run_beside_each_other() {
+fn commands_run_in_parallel() {
     let broker = Broker::start();
     broker.ok("queue create q");
     broker.ok("send q a b");
@@ -125,7 +125,7 @@ fn a_lease_is_extended_while_the_command_runs() {
 const UNTIL_GO: &str = "echo began; until [ -e \"$GO\" ]; do sleep 0.01; done; echo ended";
 
 #[test]
-fn a_signal_lets_what_runs_finish() {
+fn a_signal_lets_running_commands_finish() {
     let broker = Broker::start();
     broker.ok("queue create q");
     broker.ok("send q a b");
@@ -192,7 +192,7 @@ fn signal(pid: u32) {
 }
 
 #[test]
-fn a_closed_pipe_ends_it_without_noise() {
+fn a_closed_pipe_stops_consume_silently() {
     let broker = Broker::start();
     broker.ok("queue create q");
     broker.ok_with("send q --quiet", &"x\n".repeat(500));

@@ -4,13 +4,13 @@ use serde_json::Value;
 
 use crate::cli::{
     amqp_peer::AmqpPeer,
-    broker::{Broker, Ran, run},
+    broker::{Broker, CommandOutput, run},
 };
 
 const NAME: &str = "a\x1b[31m\u{9b}2J\x7f\rb\nFORGED";
 
 /// Runs a command in which each word `NAME` is replaced, and checks what it prints.
-fn escaped(broker: &Broker, line: &str) -> Ran {
+fn escaped(broker: &Broker, line: &str) -> CommandOutput {
     let mut command = broker.command("");
     command.args(line.split(' ').map(|word| word.replace("NAME", NAME)));
     command.env("TANDA_AMAQUET", broker.door("amaquet"));

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::cli::broker::{Broker, run};
 
 #[test]
-fn messages_go_where_bindings_say() {
+fn messages_are_routed_by_bindings() {
     let broker = Broker::start();
     assert_eq!(
         broker.ok("exchange declare events --type topic"),
@@ -49,7 +49,7 @@ fn messages_go_where_bindings_say() {
 }
 
 #[test]
-fn what_does_not_fit_is_refused_with_the_brokers_words() {
+fn invalid_exchange_commands_show_the_brokers_error() {
     let broker = Broker::start();
     broker.ok("exchange declare all --type fanout --internal");
     let other = broker.run("exchange declare all --type direct");
@@ -87,7 +87,7 @@ fn what_does_not_fit_is_refused_with_the_brokers_words() {
 }
 
 #[test]
-fn listen_prints_what_comes_while_it_runs() {
+fn listen_prints_messages_routed_while_it_runs() {
     let broker = Broker::start();
     broker.ok("exchange declare news --type topic");
     let mut listener = broker

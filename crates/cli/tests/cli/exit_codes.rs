@@ -3,9 +3,9 @@
 use tanda_wire::amqp::queue;
 
 use crate::cli::amqp_peer::{AmqpPeer, short};
-use crate::cli::broker::{Broker, Ran, run, tanda};
+use crate::cli::broker::{Broker, CommandOutput, run, tanda};
 
-fn alone(line: &str) -> Ran {
+fn alone(line: &str) -> CommandOutput {
     let mut command = tanda();
     command.args(line.split_whitespace());
     run(command, b"")
@@ -52,7 +52,7 @@ fn wrong_usage_is_2_and_names_the_value() {
 }
 
 #[test]
-fn a_broker_that_is_not_there_is_1_and_the_address_is_named() {
+fn an_unreachable_broker_exits_1_and_names_the_address() {
     for line in [
         "queue list --addr 127.0.0.1:1",
         "--addr 127.0.0.1:1 send q x",
@@ -71,7 +71,7 @@ fn a_broker_that_is_not_there_is_1_and_the_address_is_named() {
 }
 
 #[test]
-fn the_wrong_door_is_1() {
+fn the_wrong_listener_exits_1() {
     let broker = Broker::start();
     let fila = broker.http.trim_start_matches("http://");
     let ran = alone(&format!("queue list --addr {fila}"));
@@ -81,7 +81,7 @@ fn the_wrong_door_is_1() {
 }
 
 #[test]
-fn what_is_not_there_is_3_and_the_name_is_told() {
+fn a_missing_object_exits_3_and_is_named() {
     let broker = Broker::start();
     for line in [
         "queue update none --max-attempts 3",
@@ -101,7 +101,7 @@ fn what_is_not_there_is_3_and_the_name_is_told() {
 }
 
 #[test]
-fn what_the_broker_refuses_is_1_and_says_why() {
+fn a_rejected_request_exits_1_with_the_reason() {
     let broker = Broker::start();
     broker.ok("queue create q");
     for (line, said) in [
@@ -117,7 +117,7 @@ fn what_the_broker_refuses_is_1_and_says_why() {
 }
 
 #[test]
-fn help_tells_the_exit_codes() {
+fn help_lists_the_exit_codes() {
     let ran = alone("help");
     assert_eq!(ran.code, 0);
     assert!(ran.out.contains("3 not found"), "{}", ran.out);

@@ -79,7 +79,7 @@ impl Drop for Fixture {
 }
 
 #[test]
-fn a_data_directory_of_format_1_opens_whole() {
+fn a_format_1_data_directory_opens_intact() {
     let fixture = Fixture::unpack();
     let mut broker = Broker::start_in(fixture.0.join("data"));
     // The second start reads what the first one added.
@@ -88,7 +88,7 @@ fn a_data_directory_of_format_1_opens_whole() {
 }
 
 #[test]
-fn a_backup_of_format_1_restores_whole() {
+fn a_format_1_backup_restores_intact() {
     let (fixture, data_dir) = (Fixture::unpack(), new_dir());
     let mut restore = tanda();
     restore.arg("restore").arg(fixture.0.join("backup.tanda"));

@@ -10,7 +10,7 @@ use std::{
 use serde_json::json;
 use tanda_client::fire::{Exchange, ExchangeKind, Fields, FireClient, Queue, ReplyCode};
 
-use crate::cli::broker::{Broker, Ran, new_dir, run};
+use crate::cli::broker::{Broker, CommandOutput, new_dir, run};
 
 /// A broker that requires API keys, and a file with a superadmin key.
 struct Guarded {
@@ -30,7 +30,7 @@ impl Guarded {
     }
 
     /// Runs a command with a key in the environment.
-    fn run(&self, key: &str, line: &str) -> Ran {
+    fn run(&self, key: &str, line: &str) -> CommandOutput {
         let mut command = self.broker.command(line);
         command.env("TANDA_API_KEY", key);
         run(command, b"")
@@ -160,7 +160,7 @@ fn a_revoked_key_ends_a_worker() {
 }
 
 #[tokio::test]
-async fn a_key_cannot_have_the_broker_pass_messages_where_it_may_not_send_them() {
+async fn a_key_cannot_route_messages_to_queues_it_cannot_produce_to() {
     let guarded = Guarded::start();
     let (id, secret) = guarded.key("mine");
     guarded.ok(&format!("acl set {id} admin:my* produce:my* consume:my*"));

@@ -98,7 +98,7 @@ fn a_login_comes_from_a_file_the_environment_or_the_url() {
 }
 
 #[test]
-fn what_cannot_be_honoured_is_refused_and_no_password_is_shown() {
+fn unsupported_login_flags_are_rejected_without_showing_passwords() {
     let broker = closed_broker();
     for (line, code, said) in [
         ("vhost list --user anna --password s3cret", 1, "--user"),

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::cli::broker::{Broker, run};
 
 #[test]
-fn a_queue_is_made_looked_at_changed_emptied_and_removed() {
+fn a_queue_is_created_inspected_updated_purged_and_deleted() {
     let broker = Broker::start();
     let made = broker.json(
         "queue create orders --visibility-timeout 1m30s --ordering key \
@@ -79,7 +79,7 @@ fn nothing_is_removed_without_a_yes() {
 }
 
 #[test]
-fn a_name_that_needs_escaping_reaches_the_http_door() {
+fn a_name_that_needs_escaping_reaches_the_http_api() {
     let broker = Broker::start();
     let name = "a/b ü?#%";
     for words in [

@@ -8,7 +8,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::cli::broker::{Broker, Ran, run, tanda};
+use crate::cli::broker::{Broker, CommandOutput, run, tanda};
 
 /// A directory that is removed when dropped.
 struct TempDir(PathBuf);
@@ -29,14 +29,14 @@ impl Drop for TempDir {
     }
 }
 
-fn repair(args: &[&str], data_dir: &Path) -> Ran {
+fn repair(args: &[&str], data_dir: &Path) -> CommandOutput {
     let mut command = tanda();
     command.arg("repair").args(args);
     command.arg("--data-dir").arg(data_dir);
     run(command, b"")
 }
 
-fn json(ran: &Ran) -> Value {
+fn json(ran: &CommandOutput) -> Value {
     serde_json::from_str(&ran.out).unwrap_or_else(|error| panic!("{error}: {ran:?}"))
 }
 
@@ -117,7 +117,7 @@ fn an_old_directory_is_shown_verified_and_salvaged_and_never_changed() {
 }
 
 #[test]
-fn what_a_damaged_broker_still_holds_is_served_from_the_new_directory() {
+fn salvaged_messages_are_served_from_the_new_directory() {
     let dir = TempDir::new("served");
     let broker = Broker::start();
     broker.ok("queue create q");
@@ -164,7 +164,7 @@ fn what_a_damaged_broker_still_holds_is_served_from_the_new_directory() {
 }
 
 #[test]
-fn a_directory_that_is_none_is_told() {
+fn an_invalid_data_directory_is_reported() {
     let dir = TempDir::new("none");
     for command in ["show", "verify"] {
         let ran = repair(&[command], &dir.0.join("nothing"));

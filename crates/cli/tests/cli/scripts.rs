@@ -3,7 +3,7 @@
 
 use std::{fs, path::PathBuf};
 
-use crate::cli::broker::{Broker, Ran, new_dir, run};
+use crate::cli::broker::{Broker, CommandOutput, new_dir, run};
 
 /// A folder with scripts, from which commands are run.
 struct Folder {
@@ -25,7 +25,7 @@ impl Folder {
         fs::write(self.path.join(name), text).unwrap();
     }
 
-    fn run(&self, line: &str) -> Ran {
+    fn run(&self, line: &str) -> CommandOutput {
         let mut command = self.broker.command(line);
         command.current_dir(&self.path);
         run(command, b"")
@@ -69,7 +69,7 @@ fn a_script_that_cannot_be_used_is_named_with_its_line() {
 }
 
 #[test]
-fn scripts_are_shown_and_taken_away() {
+fn scripts_are_shown_and_removed() {
     let folder = Folder::new();
     folder.write("tenant.lua", TENANT);
     folder.ok("queue create q --on-enqueue tenant.lua --script-failure park");

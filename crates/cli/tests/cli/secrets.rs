@@ -8,7 +8,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use crate::cli::broker::{Ran, new_dir, run, tanda};
+use crate::cli::broker::{CommandOutput, new_dir, run, tanda};
 
 const BOOTSTRAP: &str = "bootstrap-secret-of-the-command-line-tests";
 
@@ -51,8 +51,8 @@ impl Broker {
             let addr = line.strip_prefix(&format!("{name} listening on "));
             addr.unwrap_or_else(|| panic!("{line}")).to_owned()
         };
-        let doors = ["fila", "amqp", "firemq", "amaquet", "http"];
-        let [addr, _, _, _, http] = doors.map(&mut door);
+        let listeners = ["fila", "amqp", "firemq", "amaquet", "http"];
+        let [addr, _, _, _, http] = listeners.map(&mut door);
         // Read all startup lines, or the broker would exit on a closed pipe.
         assert!(lines.next().unwrap().unwrap().starts_with("ready in "));
         Self {
@@ -97,7 +97,7 @@ impl Drop for Broker {
     }
 }
 
-fn ask(broker: &Broker, key: &str, line: &str) -> Ran {
+fn ask(broker: &Broker, key: &str, line: &str) -> CommandOutput {
     let mut command = tanda();
     command
         .args(line.split_whitespace())
@@ -107,7 +107,7 @@ fn ask(broker: &Broker, key: &str, line: &str) -> Ran {
 }
 
 /// The command's output without the trailing newline.
-fn told(ran: &Ran) -> String {
+fn printed(ran: &CommandOutput) -> String {
     assert_eq!(ran.code, 0, "{ran:?}");
     ran.out.trim_end().to_owned()
 }
@@ -115,23 +115,23 @@ fn told(ran: &Ran) -> String {
 #[test]
 fn the_log_says_what_happened_to_keys_and_no_secret() {
     let broker = Broker::start();
-    let worker = told(&ask(
+    let worker = printed(&ask(
         &broker,
         BOOTSTRAP,
         "key create worker --grant produce:orders.*",
     ));
-    let second = told(&ask(&broker, BOOTSTRAP, "key create second --superadmin"));
-    told(&ask(
+    let second = printed(&ask(&broker, BOOTSTRAP, "key create second --superadmin"));
+    printed(&ask(
         &broker,
         BOOTSTRAP,
         "acl set k2 produce:orders.* admin:q",
     ));
-    told(&ask(&broker, &second, "queue create orders.eu"));
-    let listed = told(&ask(&broker, &second, "key list"));
+    printed(&ask(&broker, &second, "queue create orders.eu"));
+    let listed = printed(&ask(&broker, &second, "key list"));
     assert!(!listed.contains(&worker) && !listed.contains(BOOTSTRAP));
     let forbidden = ask(&broker, &worker, "queue create other");
     assert_ne!(forbidden.code, 0);
-    told(&ask(&broker, &second, "key revoke k1"));
+    printed(&ask(&broker, &second, "key revoke k1"));
     let wrong = "tanda_0000000000000000000000000000000000000000000";
     for key in [BOOTSTRAP, wrong] {
         assert_ne!(ask(&broker, key, "queue list").code, 0);
@@ -180,7 +180,7 @@ fn changes_over_http_name_the_user() {
     for user in ["anna --tag administrator", "bert --tag management"] {
         let http = format!("http://{}", broker.http);
         let line = format!("user add {user} --password pw-of-both --http {http}");
-        told(&ask(&broker, BOOTSTRAP, &line));
+        printed(&ask(&broker, BOOTSTRAP, &line));
     }
     // anna:pw-of-both, bert:pw-of-both
     let (anna, bert) = ("Basic YW5uYTpwdy1vZi1ib3Ro", "Basic YmVydDpwdy1vZi1ib3Ro");

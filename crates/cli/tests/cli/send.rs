@@ -22,7 +22,7 @@ fn empty_input_for_a_missing_queue_or_exchange_is_not_found() {
 }
 
 #[test]
-fn everything_about_a_message_arrives() {
+fn all_message_properties_arrive() {
     let broker = Broker::start();
     broker.ok("queue create q");
     let sent = broker.ok(
@@ -84,7 +84,7 @@ fn lines_and_files_are_messages() {
 }
 
 #[test]
-fn refused_messages_are_told_and_the_others_stored() {
+fn rejected_messages_are_reported_and_the_others_stored() {
     let broker = Broker::start();
     broker.ok("queue create q --ordering-key header:account");
     let ran = broker.run("send q a b");
@@ -98,7 +98,7 @@ fn refused_messages_are_told_and_the_others_stored() {
 }
 
 #[test]
-fn a_reader_that_went_away_does_not_stop_the_sending() {
+fn a_closed_output_pipe_does_not_stop_sending() {
     let broker = Broker::start();
     broker.ok("queue create q");
     let input = "x\n".repeat(20_000);

@@ -78,7 +78,7 @@ fn another_encoding_is_refused_with_the_position() {
 }
 
 #[test]
-fn input_that_may_not_be_meant_is_warned_of() {
+fn suspicious_input_gets_a_warning() {
     let broker = Broker::start();
     broker.ok("queue create q");
     for (line, input, said) in [

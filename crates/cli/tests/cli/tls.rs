@@ -7,7 +7,7 @@ use std::{
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 
-use crate::cli::broker::{Broker, Ran, new_dir, run, tanda};
+use crate::cli::broker::{Broker, CommandOutput, new_dir, run, tanda};
 
 /// A folder with a CA and the broker and client certificates that it signed.
 struct Files(PathBuf);
@@ -43,7 +43,7 @@ impl Files {
     fn broker(&self, options: &[&str]) -> Broker {
         let path = |name: &str| self.0.join(name).display().to_string();
         let (certificate, key) = (path("broker.pem"), path("broker.key"));
-        let doors = [
+        let listeners = [
             "--fila-tls",
             "127.0.0.1:0",
             "--amqp-tls",
@@ -56,11 +56,11 @@ impl Files {
             "127.0.0.1:0",
         ];
         let files = ["--tls-certificate", &certificate, "--tls-key", &key];
-        Broker::start_with(new_dir(), &[&doors[..], &files, options].concat())
+        Broker::start_with(new_dir(), &[&listeners[..], &files, options].concat())
     }
 
     /// Runs a command in the folder.
-    fn run(&self, line: &str) -> Ran {
+    fn run(&self, line: &str) -> CommandOutput {
         run_in(&self.0, line)
     }
 }
@@ -71,14 +71,14 @@ impl Drop for Files {
     }
 }
 
-fn run_in(folder: &Path, line: &str) -> Ran {
+fn run_in(folder: &Path, line: &str) -> CommandOutput {
     let mut command = tanda();
     command.args(line.split_whitespace()).current_dir(folder);
     run(command, b"")
 }
 
 #[test]
-fn both_doors_speak_tls() {
+fn fila_and_http_commands_use_tls() {
     let files = Files::new();
     let broker = files.broker(&[]);
     let fila = format!("--addr {}", broker.door("fila tls"));
@@ -104,7 +104,7 @@ fn both_doors_speak_tls() {
 }
 
 #[test]
-fn firemq_goes_over_tls_to_a_broker_that_is_believed() {
+fn firemq_uses_tls_and_verifies_the_broker() {
     let files = Files::new();
     let broker = files.broker(&[]);
     for (scheme, door) in [("fires", "firemq tls"), ("wss", "http tls")] {
@@ -120,7 +120,7 @@ fn firemq_goes_over_tls_to_a_broker_that_is_believed() {
 }
 
 #[test]
-fn what_fails_says_what_helps() {
+fn tls_errors_suggest_a_fix() {
     let files = Files::new();
     let broker = files.broker(&[]);
     let tls = broker.door("fila tls");

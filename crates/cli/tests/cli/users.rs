@@ -22,7 +22,7 @@ fn refusal(broker: &Broker, user: &str, password: &str) -> String {
 }
 
 #[test]
-fn permissions_count_at_once_and_deleted_users_are_turned_out() {
+fn permissions_apply_at_once_and_deleted_users_are_disconnected() {
     let broker = Broker::start();
     broker.ok_with("user add anna --tag monitoring", "pw-of-anna\n");
     let text = open(&broker, "anna", "pw-of-anna").err().unwrap();
@@ -117,7 +117,7 @@ fn holds(folder: &Path, bytes: &[u8]) -> bool {
 }
 
 #[test]
-fn where_keys_are_asked_for_users_and_keys_log_in_and_guest_does_not() {
+fn with_auth_enabled_users_and_keys_log_in_but_guest_does_not() {
     let root = "0123456789-0123456789-0123456789";
     let options = ["--auth-bootstrap-apikey", root];
     let broker = Broker::start_with(new_dir(), &options);
@@ -149,7 +149,7 @@ fn where_keys_are_asked_for_users_and_keys_log_in_and_guest_does_not() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_with_what_to_do() {
+fn invalid_user_commands_suggest_a_fix() {
     let broker = Broker::start();
     broker.ok_with("user add anna", "pw\n");
     let twice = run_with(&broker, "user add anna", "pw2\n");
@@ -197,7 +197,7 @@ password_file = "BERTS"
 "#;
 
 #[test]
-fn users_of_the_configuration_are_made_once() {
+fn configured_users_are_created_once() {
     let folder = new_dir();
     fs::create_dir_all(&folder).unwrap();
     let (file, secret) = (folder.join("tanda.toml"), folder.join("bert.password"));
@@ -245,7 +245,7 @@ fn users_of_the_configuration_are_made_once() {
     fs::remove_dir_all(folder).unwrap();
 }
 
-fn run_with(broker: &Broker, line: &str, input: &str) -> crate::cli::broker::Ran {
+fn run_with(broker: &Broker, line: &str, input: &str) -> crate::cli::broker::CommandOutput {
     crate::cli::broker::run(broker.command(line), input.as_bytes())
 }
 
@@ -283,7 +283,7 @@ const EXPORTED: &str = r#"{
 }"#;
 
 #[test]
-fn definitions_of_rabbitmq_are_loaded_again_and_again() {
+fn rabbitmq_definitions_can_be_imported_repeatedly() {
     let file = new_dir().with_extension("json");
     fs::write(&file, EXPORTED).unwrap();
     let import = format!("definitions import {}", file.display());

@@ -166,7 +166,7 @@ const TWO_VHOSTS: &str = r#"{
 }"#;
 
 #[test]
-fn definitions_of_all_virtual_hosts_come_back_as_they_were() {
+fn definitions_of_all_virtual_hosts_round_trip() {
     let file = new_dir().with_extension("json");
     let path = file.display().to_string();
     fs::write(&file, TWO_VHOSTS).unwrap();
@@ -238,7 +238,7 @@ fn next_frame(fire: &mut TcpStream) -> (u8, Vec<u8>) {
 }
 
 #[test]
-fn a_deleted_virtual_host_turns_out_who_is_in_it() {
+fn deleting_a_virtual_host_closes_its_connections() {
     let broker = with_shop();
     let mut outside = open(&broker, "/");
     let mut shop = open(&broker, "shop");
@@ -333,7 +333,7 @@ fn commands_on_queues_take_a_virtual_host() {
 }
 
 #[test]
-fn fila_serves_the_virtual_host_that_it_is_told_to() {
+fn fila_serves_the_configured_virtual_host() {
     let broker = Broker::start_with(new_dir(), &["--fila-vhost", "shop"]);
     broker.ok("queue create orders");
     broker.ok("send orders one two three");

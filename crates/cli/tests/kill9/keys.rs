@@ -16,14 +16,14 @@ use items::Items;
 use lock::Lock;
 use peer::Peer;
 use queue::Queue;
-use things::Thing;
+use things::TrackedKey;
 
 const OWNERS: u64 = 3;
 /// Longer than the test.
 const LONG_MS: u64 = 86_400_000;
 
 #[test]
-fn what_a_command_was_answered_is_so_after_a_crash() {
+fn acknowledged_commands_survive_a_crash() {
     let rounds = std::env::var("TANDA_KILL_ROUNDS").map_or(20, |rounds| rounds.parse().unwrap());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -64,7 +64,7 @@ fn what_a_command_was_answered_is_so_after_a_crash() {
 
 /// The state that the clients expect.
 struct Known {
-    things: Vec<Vec<Thing>>,
+    things: Vec<Vec<TrackedKey>>,
     lock: Lock,
     items: Items,
     queue: Queue,
@@ -73,7 +73,7 @@ struct Known {
 impl Default for Known {
     fn default() -> Self {
         Self {
-            things: (0..OWNERS).map(Thing::one_of_each).collect(),
+            things: (0..OWNERS).map(TrackedKey::one_of_each).collect(),
             lock: Lock::default(),
             items: Items::default(),
             queue: Queue::default(),
@@ -110,7 +110,7 @@ impl Known {
     }
 }
 
-async fn change_things(addr: &str, things: &mut [Thing]) {
+async fn change_things(addr: &str, things: &mut [TrackedKey]) {
     let mut peer = Peer::connect(addr).await;
     loop {
         for thing in things.iter_mut() {

@@ -15,7 +15,7 @@ use super::error::{ConnectError, RequestError};
 use super::link::LinkWatch;
 use super::reply::Reply;
 use super::shell::driver::Driver;
-use super::shell::handle::{Call, CallResult, Command as Asked, Handle, RequestIds, Shared};
+use super::shell::handle::{Call, CallResult, Command as TaskCommand, Handle, RequestIds, Shared};
 use super::shell::subscriptions::NewSubscription;
 use super::subscription::{Receiving, Subscription};
 use crate::message::whole_ms;
@@ -138,20 +138,21 @@ impl AmaquetClient {
     ) -> Result<Subscription, RequestError> {
         let (key, channel) = (key.into(), channel.into());
         let buffer = buffer.clamp(1, BUFFER_MAX);
-        let room = usize::try_from(buffer).unwrap_or(usize::MAX);
-        let (sender, events) = mpsc::channel(room);
+        let capacity = usize::try_from(buffer).unwrap_or(usize::MAX);
+        let (sender, events) = mpsc::channel(capacity);
         let (end_sender, end) = oneshot::channel();
         let (reply, made) = oneshot::channel();
         let slot = self.handle.next_id();
-        self.handle.send(Asked::Subscribe(Box::new(NewSubscription {
-            slot,
-            key: key.clone(),
-            channel: channel.clone(),
-            buffer,
-            events: sender,
-            end: end_sender,
-            reply,
-        })));
+        self.handle
+            .send(TaskCommand::Subscribe(Box::new(NewSubscription {
+                slot,
+                key: key.clone(),
+                channel: channel.clone(),
+                buffer,
+                events: sender,
+                end: end_sender,
+                reply,
+            })));
         // Created before the await, so that dropping this future unsubscribes.
         let receiving = Receiving { events, end };
         let subscription = Subscription::new(self.handle.clone(), slot, key, channel, receiving);
@@ -164,7 +165,7 @@ impl AmaquetClient {
     /// ones, ends subscriptions, then closes the connection.
     pub async fn close(self) {
         let (sender, closed) = oneshot::channel();
-        self.handle.send(Asked::Close(sender));
+        self.handle.send(TaskCommand::Close(sender));
         // The sender is never used; it is dropped when the task ends.
         drop(closed.await);
     }
@@ -183,7 +184,7 @@ impl Running {
     /// Asks the server to cancel the command. The future resolves to `CANCELLED`, or to the result
     /// if the command already completed.
     pub fn cancel(&self) {
-        self.handle.send(Asked::Cancel(self.request_id));
+        self.handle.send(TaskCommand::Cancel(self.request_id));
     }
 }
 

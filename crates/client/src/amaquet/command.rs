@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_command_stays_as_it_is() {
+    fn a_command_parsed_from_json_is_kept_verbatim() {
         let whole = r#"{ "command":"counter.add", "key":"a", "by":18446744073709551615 }"#;
         let command = Command::from_json(whole).unwrap();
         assert_eq!(command.name(), "counter.add");
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_reads_may_be_repeated() {
+    fn only_read_only_commands_are_retryable() {
         for reads in [
             "value.get",
             "server.ping",

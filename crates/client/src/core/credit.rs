@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_jumps_over_the_mark_is_granted_whole() {
+    fn a_release_past_the_threshold_is_granted_in_full() {
         let window = CreditWindow::new(100);
         assert!(!window.release(49));
         assert!(window.release(40));
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_total_is_never_passed() {
+    fn the_total_limit_is_never_exceeded() {
         let window = CreditWindow::with_total(4, 7);
         assert_eq!(window.prefetch(), 4);
         assert!(!window.release(1));
@@ -244,7 +244,7 @@ mod tests {
     /// in any order. All messages must arrive without exceeding the prefetch, even though the held
     /// messages leave less than a batch to settle.
     #[test]
-    fn no_interleaving_stalls_or_passes_the_prefetch() {
+    fn no_interleaving_stalls_or_exceeds_the_prefetch() {
         for prefetch in [1, 2, 3, 10, 64] {
             deliver_all(prefetch, 5_000);
         }

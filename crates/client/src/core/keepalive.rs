@@ -33,7 +33,7 @@ pub(super) enum Due {
 pub(super) struct Keepalive {
     config: KeepaliveConfig,
     heard_at_ms: u64,
-    asked_at_ms: Option<u64>,
+    pinged_at_ms: Option<u64>,
 }
 
 impl Keepalive {
@@ -41,19 +41,19 @@ impl Keepalive {
         Self {
             config,
             heard_at_ms: now_ms,
-            asked_at_ms: None,
+            pinged_at_ms: None,
         }
     }
 
     pub(super) const fn on_heard(&mut self, now_ms: u64) {
         self.heard_at_ms = now_ms;
-        self.asked_at_ms = None;
+        self.pinged_at_ms = None;
     }
 
     pub(super) const fn deadline_ms(&self) -> u64 {
-        match self.asked_at_ms {
+        match self.pinged_at_ms {
             None => self.heard_at_ms.saturating_add(self.config.ping_idle_ms),
-            Some(asked_at_ms) => asked_at_ms.saturating_add(self.config.pong_timeout_ms),
+            Some(pinged_at_ms) => pinged_at_ms.saturating_add(self.config.pong_timeout_ms),
         }
     }
 
@@ -61,10 +61,10 @@ impl Keepalive {
         if now_ms < self.deadline_ms() {
             return Due::Nothing;
         }
-        if self.asked_at_ms.is_some() {
+        if self.pinged_at_ms.is_some() {
             return Due::Dead;
         }
-        self.asked_at_ms = Some(now_ms);
+        self.pinged_at_ms = Some(now_ms);
         Due::Ping
     }
 }

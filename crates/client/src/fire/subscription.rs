@@ -89,7 +89,7 @@ impl Subscription {
     /// Cancels the subscription and waits for the server to confirm. Unread deliveries are
     /// requeued.
     pub async fn unsubscribe(mut self) {
-        self.give_back_unread();
+        self.requeue_unread();
         let (sender, ended) = oneshot::channel();
         let slot = self.source.slot;
         self.source.handle.send(Command::Cancel(slot, Some(sender)));
@@ -129,7 +129,7 @@ impl Subscription {
         }
     }
 
-    fn give_back_unread(&mut self) {
+    fn requeue_unread(&mut self) {
         self.incoming.close();
         while let Ok(incoming) = self.incoming.try_recv() {
             if let Incoming::Message {
@@ -156,7 +156,7 @@ impl Stream for Subscription {
 impl Drop for Subscription {
     fn drop(&mut self) {
         self.cancel();
-        self.give_back_unread();
+        self.requeue_unread();
     }
 }
 

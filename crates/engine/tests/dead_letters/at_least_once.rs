@@ -163,7 +163,7 @@ fn a_queue_expires_only_after_its_dead_letters_have_left() {
 }
 
 #[test]
-fn dead_letters_that_go_with_their_queue_are_reported() {
+fn dead_letters_deleted_with_their_queue_are_reported() {
     let mut w = World::new();
     w.queue("q", &[AT_LEAST_ONCE, TO_DLX, NO_TTL]);
     send_all(&mut w, "q", "a b");
@@ -175,7 +175,7 @@ fn dead_letters_that_go_with_their_queue_are_reported() {
 }
 
 #[test]
-fn a_restart_keeps_a_dead_letter_dead_with_its_reason() {
+fn a_pending_dead_letter_and_its_reason_survive_a_restart() {
     for from_snapshot in [false, true] {
         let mut w = World::new();
         let limit = ("x-delivery-limit", Value::I32(0));

@@ -29,7 +29,7 @@ fn dropped(w: &mut World) -> Vec<(DeadLetterProblem, u64)> {
 }
 
 #[test]
-fn a_cycle_over_a_fanout_ends_however_its_messages_die() {
+fn a_fanout_cycle_ends_for_every_dead_letter_reason() {
     let length = |messages| ("x-max-length", Value::I32(messages));
     let refuse = ("x-overflow", Value::text("reject-publish-dlx"));
     for args in [

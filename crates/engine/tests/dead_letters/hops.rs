@@ -38,7 +38,7 @@ fn a_retry_loop_counts_its_rounds() {
 }
 
 #[test]
-fn a_loop_in_which_nobody_rejects_ends() {
+fn a_cycle_without_a_rejection_ends() {
     let mut w = World::new();
     for (name, to) in [("a", "b"), ("b", "a")] {
         let mut args = dead_to(to);
@@ -55,7 +55,7 @@ fn a_loop_in_which_nobody_rejects_ends() {
 }
 
 #[test]
-fn an_exchange_gives_them_to_all_it_is_bound_to_with_their_own_keys() {
+fn dead_letters_reach_all_bound_queues_with_their_own_routing_keys() {
     let mut w = World::new();
     w.exchange("dlx", "topic");
     w.exchange("orders", "fanout");
@@ -93,7 +93,7 @@ fn an_exchange_gives_them_to_all_it_is_bound_to_with_their_own_keys() {
 }
 
 #[test]
-fn an_exchange_that_is_not_there_takes_nothing() {
+fn dead_letters_for_a_missing_exchange_are_dropped() {
     let mut w = World::new();
     let args = [("x-dead-letter-exchange", Value::text("later"))];
     w.queue("in", &args);
@@ -158,7 +158,7 @@ fn a_refused_message_may_be_dead_lettered() {
 }
 
 #[test]
-fn a_message_with_no_time_goes_on_at_once() {
+fn a_message_with_zero_ttl_is_dead_lettered_immediately() {
     let mut w = World::new();
     let mut args = dead_to("dead");
     args.push(("x-message-ttl", Value::I32(0)));
@@ -173,7 +173,7 @@ fn a_message_with_no_time_goes_on_at_once() {
 }
 
 #[test]
-fn what_is_on_its_way_when_its_queue_is_deleted_arrives() {
+fn in_flight_dead_letters_survive_deletion_of_their_queue() {
     let mut w = World::with(EngineConfig::default());
     let mut args = dead_to("dead");
     args.push(("x-message-ttl", Value::I32(1_000)));
@@ -191,7 +191,7 @@ fn what_is_on_its_way_when_its_queue_is_deleted_arrives() {
 }
 
 #[test]
-fn many_leave_in_bounded_steps() {
+fn mass_dead_lettering_runs_in_bounded_steps() {
     let mut w = World::with(EngineConfig::default());
     let mut args = dead_to("dead");
     args.push(("x-message-ttl", Value::I32(1_000)));
@@ -210,7 +210,7 @@ fn many_leave_in_bounded_steps() {
 }
 
 #[test]
-fn a_history_may_make_a_message_larger_than_others_may_be() {
+fn x_death_headers_may_exceed_the_message_size_limit() {
     let mut w = World::with(EngineConfig {
         limits: Limits {
             message_bytes_max: 64,
@@ -227,7 +227,7 @@ fn a_history_may_make_a_message_larger_than_others_may_be() {
 }
 
 #[test]
-fn priorities_are_kept_also_by_a_queue_without_any() {
+fn priority_is_preserved_through_a_queue_without_priorities() {
     let mut w = World::new();
     w.queue("in", &dead_to("dead"));
     w.queue("dead", &[("x-max-priority", Value::I32(9))]);

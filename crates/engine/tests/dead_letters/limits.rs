@@ -6,7 +6,7 @@ use tanda_wire::amqp::Value;
 use crate::dead_letters::world::{Msg, REQUEUE, World, dead_to};
 
 #[test]
-fn the_shorter_of_both_times_counts() {
+fn the_shorter_of_message_and_queue_ttl_applies() {
     let mut w = World::new();
     w.queue("q", &[("x-message-ttl", Value::I32(5_000))]);
     for (name, ttl_ms) in [("a", None), ("b", Some(1_000)), ("c", Some(9_000))] {
@@ -26,7 +26,7 @@ fn the_shorter_of_both_times_counts() {
 }
 
 #[test]
-fn a_queues_time_costs_no_index_and_reaches_into_pages() {
+fn queue_ttl_needs_no_index_and_expires_paged_messages() {
     let mut w = World::new();
     w.queue("q", &[("x-message-ttl", Value::I32(5_000))]);
     let names: Vec<_> = (0..50).map(|n| format!("m{n}")).collect();
@@ -62,7 +62,7 @@ fn a_queues_time_costs_no_index_and_reaches_into_pages() {
 }
 
 #[test]
-fn what_comes_back_after_its_time_pushes_nobody_out() {
+fn a_message_requeued_after_its_ttl_displaces_no_other() {
     for own_time in [true, false] {
         let mut w = World::new();
         let mut args = dead_to("dead");
@@ -97,7 +97,7 @@ fn what_comes_back_after_its_time_pushes_nobody_out() {
 }
 
 #[test]
-fn a_page_that_cannot_be_read_holds_nobody_else_up() {
+fn an_unreadable_page_does_not_block_other_messages() {
     let mut w = World::new();
     w.queue("q", &[("x-message-ttl", Value::I32(5_000))]);
     for n in 0..20 {
@@ -113,7 +113,7 @@ fn a_page_that_cannot_be_read_holds_nobody_else_up() {
 }
 
 #[test]
-fn a_message_that_came_back_too_often_dies() {
+fn a_message_over_the_delivery_limit_is_dead_lettered() {
     for dead_letters in [false, true] {
         let mut w = World::new();
         let mut args = if dead_letters {
@@ -141,7 +141,7 @@ fn a_message_that_came_back_too_often_dies() {
 }
 
 #[test]
-fn losing_its_connection_counts_too() {
+fn a_lost_connection_counts_toward_the_delivery_limit() {
     let mut w = World::new();
     let mut args = dead_to("dead");
     args.push(("x-delivery-limit", Value::I32(1)));

@@ -55,7 +55,7 @@ fn to_all() -> Msg<'static> {
 }
 
 /// Whether the request was accepted. Panics on any rejection other than "too large".
-fn is_taken(w: &mut World, request: impl FnOnce(ReplyTo) -> Request) -> bool {
+fn is_accepted(w: &mut World, request: impl FnOnce(ReplyTo) -> Request) -> bool {
     let token = w.h.token();
     let out = w.h.handle(request(ReplyTo { conn: CONN, token }));
     match &out[0].event {
@@ -66,7 +66,7 @@ fn is_taken(w: &mut World, request: impl FnOnce(ReplyTo) -> Request) -> bool {
 }
 
 fn commits(w: &mut World, publish: PublishBatch, settle: SettleBatch) -> bool {
-    is_taken(w, |reply| Request::Transaction {
+    is_accepted(w, |reply| Request::Transaction {
         reply,
         publish,
         settle,
@@ -81,7 +81,7 @@ fn assert_kept(w: &mut World, depth: u64) {
 }
 
 #[test]
-fn the_limit_of_a_message_is_that_of_its_body() {
+fn the_message_size_limit_applies_to_the_body() {
     let mut w = fanned_out();
     let body = "x".repeat(BODY_BYTES_MAX as usize);
     w.send(&Msg::to("a", &body));
@@ -95,7 +95,10 @@ fn a_key_that_is_too_long_is_cut_between_characters() {
     for shift in 0..4 {
         let key = "x".repeat(shift) + &"\u{1F600}".repeat(20_000);
         let batch = keyed(&Msg::to("a", "body"), &key);
-        assert!(is_taken(&mut w, |reply| Request::Publish { reply, batch }));
+        assert!(is_accepted(&mut w, |reply| Request::Publish {
+            reply,
+            batch
+        }));
     }
     w.h.restart(0);
     assert_eq!(w.depths(["a"]), [4]);
@@ -107,7 +110,10 @@ fn a_message_whose_keys_fill_a_record_is_in_all_queues_or_none() {
     let mut taken = 0;
     for key_bytes in (1_500..2_500).step_by(20) {
         let batch = keyed(&to_all(), &"k".repeat(key_bytes));
-        taken += u64::from(is_taken(&mut w, |reply| Request::Publish { reply, batch }));
+        taken += u64::from(is_accepted(&mut w, |reply| Request::Publish {
+            reply,
+            batch,
+        }));
     }
     assert!((1..50).contains(&taken), "{taken}");
     assert_kept(&mut w, taken);
@@ -146,7 +152,7 @@ fn dead_letters_that_do_not_fit_their_transaction_follow_it() {
 }
 
 #[test]
-fn a_batch_is_as_much_work_as_its_widest_route_makes_it() {
+fn the_cost_of_a_batch_depends_on_its_widest_route() {
     let mut w = fanned_out();
     // A copy is 16 steps, and the default exchange is not charged.
     for (msg, items) in [(to_all(), 25), (Msg::to("a", "body"), 1_000)] {
@@ -157,7 +163,7 @@ fn a_batch_is_as_much_work_as_its_widest_route_makes_it() {
 }
 
 #[test]
-fn a_dead_letter_that_the_disk_cannot_hold_waits_and_smaller_ones_go() {
+fn a_dead_letter_too_large_for_the_disk_does_not_block_smaller_ones() {
     let mut w = World::new();
     let mut args = crate::dead_letters::world::dead_to("dead");
     args.push(("x-message-ttl", Value::I32(100)));

@@ -72,7 +72,7 @@ fn a_waiting_consumer_has_a_message_before_the_next_request_can_take_it() {
 }
 
 #[test]
-fn what_a_consumer_can_take_at_once_is_not_refused() {
+fn an_immediately_deliverable_message_is_not_rejected() {
     let mut w = World::new();
     let refuses = ("x-overflow", Value::text("reject-publish"));
     w.queue("q", &[("x-max-length", Value::I32(1)), refuses]);
@@ -82,7 +82,7 @@ fn what_a_consumer_can_take_at_once_is_not_refused() {
 }
 
 #[test]
-fn get_finds_nothing_that_is_over_however_much_that_is() {
+fn get_skips_any_number_of_expired_messages() {
     for count in [1, 3_000] {
         let mut w = World::new();
         w.queue("q", &[("x-message-ttl", Value::I32(10))]);
@@ -153,7 +153,7 @@ fn a_quorum_queue_has_two_priorities() {
 }
 
 #[test]
-fn dead_letters_that_multiply_leave_turns_for_others() {
+fn multiplying_dead_letters_do_not_starve_other_queues() {
     for overflow in ["drop-head", "reject-publish-dlx"] {
         let mut w = World::new();
         w.exchange("all", "fanout");

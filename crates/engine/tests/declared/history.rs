@@ -15,7 +15,7 @@ use crate::harness::CONN;
 pub(crate) const QUEUES: [&str; 2] = ["one", "two"];
 
 /// The queue that receives all dead letters.
-const GRAVEYARD: &str = "dead";
+const DEAD_LETTERS: &str = "dead";
 const EXCHANGE: &str = "both";
 const KEY: &str = "key";
 
@@ -58,7 +58,7 @@ impl History {
     pub(crate) fn new(declared: [Declared; 2]) -> Self {
         let mut w = World::new();
         w.exchange(EXCHANGE, "direct");
-        w.queue(GRAVEYARD, &[]);
+        w.queue(DEAD_LETTERS, &[]);
         for (name, declared) in QUEUES.into_iter().zip(declared) {
             w.queue(name, &arguments(declared));
         }
@@ -72,7 +72,7 @@ impl History {
             next_client: 1_000,
             counts: Counts::default(),
         };
-        history.collect_deaths();
+        history.consume_dead_letters();
         history
     }
 
@@ -156,7 +156,7 @@ impl History {
         let now = self.w.h.now;
         let model = self.queues.get_mut(queue).unwrap();
         model.consumers.insert(conn.0, consumer);
-        model.settle_down(now);
+        model.run_until_idle(now);
     }
 
     pub(crate) fn grant(&mut self, client: u64, credit: u32) {
@@ -166,7 +166,7 @@ impl History {
         let now = self.w.h.now;
         let model = self.queues.get_mut(it.queue).unwrap();
         model.consumers.get_mut(&client).unwrap().credit += credit;
-        model.settle_down(now);
+        model.run_until_idle(now);
     }
 
     /// Cancels the consumer, which keeps its unacknowledged messages.
@@ -213,11 +213,11 @@ impl History {
         let left = usize::try_from(got.remaining).unwrap();
         let batch = got.batch.as_ref();
         let found = batch.map(|batch| self.w.got(conn, batch, &batch.items[0]));
-        let told = found
+        let take_events = found
             .as_ref()
             .map(|it| (it.name.clone(), it.deliveries > 1));
         let model = self.queues.get_mut(queue).unwrap();
-        assert_eq!((told, left), model.get(conn.0));
+        assert_eq!((take_events, left), model.get(conn.0));
         if let Some(found) = found {
             self.counts.deliveries += 1;
             self.counts.again += usize::from(found.deliveries > 1);
@@ -265,7 +265,7 @@ impl History {
         self.w.advance(ms);
         for model in self.queues.values_mut() {
             while let Some(at) = model.next_expiry().filter(|at| *at <= end) {
-                model.settle_down(at);
+                model.run_until_idle(at);
             }
         }
     }
@@ -283,15 +283,15 @@ impl History {
         for model in self.queues.values_mut() {
             model.restart(now);
         }
-        self.collect_deaths();
+        self.consume_dead_letters();
     }
 
     /// Starts a consumer on the dead-letter queue.
-    fn collect_deaths(&mut self) {
+    fn consume_dead_letters(&mut self) {
         let conn = self.connect();
         let sub = SubId { conn, token: 1 };
         let spec = SubscribeSpec {
-            queue: GRAVEYARD.to_owned(),
+            queue: DEAD_LETTERS.to_owned(),
             lease: LeaseMode::NoAck,
             ..SubscribeSpec::default()
         };
@@ -313,7 +313,7 @@ impl History {
     pub(crate) fn check(&mut self) {
         let (dead, delivered): (Vec<Got>, _) = core::mem::take(&mut self.w.held)
             .into_iter()
-            .partition(|it| it.queue == GRAVEYARD);
+            .partition(|it| it.queue == DEAD_LETTERS);
         let deaths = dead.iter().map(|it| {
             let newest = it.deaths().swap_remove(0);
             let (queue, reason) = newest.split_once(' ').unwrap();
@@ -324,7 +324,7 @@ impl History {
         let mut expected_deaths = Vec::new();
         let mut expected = BTreeMap::new();
         for (name, model) in &mut self.queues {
-            let (deaths, deliveries) = model.told();
+            let (deaths, deliveries) = model.take_events();
             let deaths = deaths.into_iter();
             let of = |(message, reason): (String, &str)| {
                 ((*name).to_owned(), message, reason.to_owned())
@@ -347,8 +347,8 @@ impl History {
     }
 
     fn check_deliveries(&mut self, queue: &'static str, expected: &[Delivery], found: &[Got]) {
-        let told = |it: &Got| (it.name.clone(), it.deliveries > 1);
-        let mut sorted: Vec<_> = found.iter().map(told).collect();
+        let take_events = |it: &Got| (it.name.clone(), it.deliveries > 1);
+        let mut sorted: Vec<_> = found.iter().map(take_events).collect();
         let mut wanted = expected.to_vec();
         sorted.sort();
         wanted.sort();
@@ -357,7 +357,7 @@ impl History {
         let clients: BTreeSet<_> = found.iter().map(|it| it.conn.0).collect();
         for client in clients {
             let its = found.iter().filter(|it| it.conn.0 == client);
-            let its: Vec<_> = its.map(told).collect();
+            let its: Vec<_> = its.map(take_events).collect();
             let order = expected.iter().filter(|it| its.contains(it));
             assert_eq!(its, order.cloned().collect::<Vec<_>>(), "order in {queue}");
         }
@@ -389,8 +389,8 @@ fn message_of<'a>((exchange, key): (&'a str, &'a str), draft: Draft<'a>) -> Msg<
 
 fn arguments(declared: Declared) -> Vec<(&'static str, Value<'static>)> {
     let number = |value: u64| Value::I64(i64::try_from(value).unwrap());
-    let mut args = if declared.has_graveyard {
-        dead_to(GRAVEYARD)
+    let mut args = if declared.has_dead_letter_exchange {
+        dead_to(DEAD_LETTERS)
     } else {
         Vec::new()
     };

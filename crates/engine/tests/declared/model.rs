@@ -13,7 +13,7 @@ pub(crate) struct Declared {
     pub(crate) rejects: bool,
     pub(crate) ttl_ms: Option<u64>,
     pub(crate) delivery_limit: Option<u32>,
-    pub(crate) has_graveyard: bool,
+    pub(crate) has_dead_letter_exchange: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -82,7 +82,7 @@ impl Queue {
             expires: ttl.map(|ms| now.after_ms(ms)),
             ..message
         });
-        self.settle_down(now);
+        self.run_until_idle(now);
         true
     }
 
@@ -98,7 +98,7 @@ impl Queue {
 
     pub(crate) fn reject(&mut self, name: &str) {
         self.take(name);
-        self.die(name.to_owned(), "rejected");
+        self.dead_letter(name.to_owned(), "rejected");
     }
 
     pub(crate) fn requeue(&mut self, now: Millis, name: &str) {
@@ -108,9 +108,9 @@ impl Queue {
         let spent = |limit| message.deliveries > limit;
         if self.declared.delivery_limit.is_some_and(spent) {
             self.take(name);
-            self.die(name.to_owned(), "delivery_limit");
+            self.dead_letter(name.to_owned(), "delivery_limit");
         }
-        self.settle_down(now);
+        self.run_until_idle(now);
     }
 
     /// Disconnects a client and requeues its messages.
@@ -126,10 +126,10 @@ impl Queue {
             message.held_by = None;
             if spent.is_some_and(|limit| message.deliveries > limit) {
                 self.take(name);
-                self.die(name.clone(), "delivery_limit");
+                self.dead_letter(name.clone(), "delivery_limit");
             }
         }
-        self.settle_down(now);
+        self.run_until_idle(now);
     }
 
     /// Disconnects all clients.
@@ -139,7 +139,7 @@ impl Queue {
         for message in &mut self.messages {
             message.held_by = None;
         }
-        self.settle_down(now);
+        self.run_until_idle(now);
     }
 
     /// Returns the number of ready messages removed.
@@ -155,14 +155,14 @@ impl Queue {
     }
 
     /// Expires messages, delivers to consumers, then enforces the length limit.
-    pub(crate) fn settle_down(&mut self, now: Millis) {
+    pub(crate) fn run_until_idle(&mut self, now: Millis) {
         while let Some(at) = self
             .messages
             .iter()
             .position(|it| it.held_by.is_none() && it.expires.is_some_and(|expires| expires <= now))
         {
             let name = self.messages.remove(at).name;
-            self.die(name, "expired");
+            self.dead_letter(name, "expired");
         }
         while let Some(best) = self.takers().map(|(_, it)| it.priority).max()
             && let Some(at) = self.next()
@@ -180,12 +180,12 @@ impl Queue {
             let oldest = ready.min_by_key(|it| it.position).unwrap();
             let name = oldest.name.clone();
             self.take(&name);
-            self.die(name, "maxlen");
+            self.dead_letter(name, "maxlen");
         }
     }
 
     /// Dead letters and deliveries since the last call.
-    pub(crate) fn told(&mut self) -> (Vec<(String, &'static str)>, Vec<Delivery>) {
+    pub(crate) fn take_events(&mut self) -> (Vec<(String, &'static str)>, Vec<Delivery>) {
         let deaths = core::mem::take(&mut self.deaths);
         (deaths, core::mem::take(&mut self.deliveries))
     }
@@ -196,12 +196,12 @@ impl Queue {
         let levels = self.consumers.clone();
         for (name, client) in takers {
             let message = self.messages.iter_mut().find(|it| it.name == *name);
-            let told = message.unwrap().held_by.replace(*client).unwrap();
+            let take_events = message.unwrap().held_by.replace(*client).unwrap();
             assert_eq!(
-                levels[&told].priority, levels[client].priority,
+                levels[&take_events].priority, levels[client].priority,
                 "{client} took {name} before others of higher priority"
             );
-            self.consumers.get_mut(&told).unwrap().credit += 1;
+            self.consumers.get_mut(&take_events).unwrap().credit += 1;
         }
         for (name, client) in takers {
             let consumer = self.consumers.get_mut(client).unwrap();
@@ -235,8 +235,8 @@ impl Queue {
         self.messages.remove(at.unwrap())
     }
 
-    fn die(&mut self, name: String, reason: &'static str) {
-        if self.declared.has_graveyard {
+    fn dead_letter(&mut self, name: String, reason: &'static str) {
+        if self.declared.has_dead_letter_exchange {
             self.deaths.push((name, reason));
         }
     }

@@ -34,7 +34,7 @@ impl Random {
             rejects: max_length.is_some() && self.one_in(2),
             ttl_ms: self.one_of(&[None, None, Some(900)]),
             delivery_limit: self.one_of(&[None, None, Some(0), Some(2)]),
-            has_graveyard: !self.one_in(3),
+            has_dead_letter_exchange: !self.one_in(3),
         }
     }
 }
@@ -163,7 +163,7 @@ impl Drop for Trace {
 }
 
 #[test]
-fn declared_queues_do_what_a_naive_model_does() {
+fn declared_queues_match_a_naive_model() {
     let mut all = (0, 0, 0, 0);
     for seed in 0..300 {
         let mut random = Random(seed);

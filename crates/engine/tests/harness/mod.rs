@@ -305,13 +305,13 @@ impl Harness {
         let mut out = Vec::new();
         self.engine
             .handle(self.now, &mut self.journal, request, &mut out);
-        self.let_go(&mut out);
+        self.release_unless_held(&mut out);
         self.engine.assert_invariants();
         out
     }
 
     /// Releases the deliveries in `out`, unless `holds_deliveries` is set.
-    pub(crate) fn let_go(&mut self, out: &mut [Output]) {
+    pub(crate) fn release_unless_held(&mut self, out: &mut [Output]) {
         if !self.holds_deliveries {
             self.release(out);
         }
@@ -339,7 +339,7 @@ impl Harness {
         let mut out = Vec::new();
         loop {
             let more = self.engine.run(self.now, &mut self.journal, &mut out);
-            self.let_go(&mut out);
+            self.release_unless_held(&mut out);
             self.engine.assert_invariants();
             if !more {
                 return out;

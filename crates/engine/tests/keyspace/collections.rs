@@ -36,7 +36,7 @@ fn maps_hold_fields() {
 }
 
 #[test]
-fn fields_are_added_to() {
+fn map_fields_can_be_incremented() {
     let mut w = World::new();
     let to = |field: &str, by| {
         let field = field.into();
@@ -133,8 +133,8 @@ fn ranked(outcome: Outcome) -> String {
     let Ok(KeyAnswer::Ranked(members)) = outcome else {
         return format!("{outcome:?}");
     };
-    let told = members.iter().map(|(name, score)| format!("{name}{score}"));
-    told.collect::<Vec<_>>().join(" ")
+    let replies = members.iter().map(|(name, score)| format!("{name}{score}"));
+    replies.collect::<Vec<_>>().join(" ")
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn rankings_are_in_order() {
     };
     let places = |start, stop| RankingSpan::Places(Places { start, stop });
     let scores = |min, max| RankingSpan::Scores { min, max };
-    for (span, reverse, limit, told) in [
+    for (span, reverse, limit, replies) in [
         (places(0, 1), true, None, "d3 b2"),
         (places(-2, -1), false, None, "b2 d3"),
         (places(-2, -1), true, None, "zero0 c-1.5"),
@@ -193,7 +193,7 @@ fn rankings_are_in_order() {
     ] {
         assert_eq!(
             ranked(w.read("r", part(span, reverse, limit))),
-            told,
+            replies,
             "{span:?}"
         );
     }

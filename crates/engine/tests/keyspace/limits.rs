@@ -8,7 +8,7 @@ use tanda_engine::{
 use super::world::{World, acquire, add, bool, count, field, pop, push, remove, score, set};
 
 #[test]
-fn a_full_disk_takes_nothing_and_gives_everything() {
+fn a_full_disk_rejects_writes_but_serves_reads() {
     let mut w = World::new();
     w.did("l", push(&["a", "b"], ListSide::Back));
     w.did("v", set("a"));
@@ -68,7 +68,7 @@ fn keys_are_counted() {
 }
 
 #[test]
-fn answers_are_bounded() {
+fn replies_are_bounded() {
     let mut w = World::new();
     let big = "x".repeat(600_000);
     w.did("l", push(&[&big, &big], ListSide::Back));
@@ -83,7 +83,7 @@ fn answers_are_bounded() {
 }
 
 #[test]
-fn memory_comes_back() {
+fn memory_is_released() {
     let mut w = World::new();
     let empty = w.engine.memory_bytes();
     let items: Vec<String> = (0..5_000).map(|n| format!("item {n}")).collect();
@@ -112,7 +112,7 @@ fn memory_comes_back() {
 }
 
 #[test]
-fn a_virtual_host_that_is_gone_has_no_keys() {
+fn a_deleted_virtual_host_has_no_keys() {
     let mut w = World::new();
     let ask = |vhost| Request::Keys {
         reply: tanda_engine::ReplyTo {
@@ -138,7 +138,7 @@ fn a_virtual_host_that_is_gone_has_no_keys() {
 }
 
 #[test]
-fn answers_of_many_short_entries_are_bounded_too() {
+fn replies_with_many_short_entries_are_bounded() {
     const MOST: usize = (1 << 20) / 16;
     let mut w = World::new();
     w.did("l", push(&vec![""; MOST], ListSide::Back));
@@ -150,7 +150,7 @@ fn answers_of_many_short_entries_are_bounded_too() {
 }
 
 #[test]
-fn a_slice_of_a_capture_is_bounded_by_bytes() {
+fn a_snapshot_slice_is_bounded_by_bytes() {
     let mut w = World::new();
     let big = "x".repeat(600_000);
     for name in ["a", "b", "c", "d", "e", "f"] {

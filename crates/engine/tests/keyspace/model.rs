@@ -47,7 +47,7 @@ pub(crate) struct Model {
     tokens: u64,
     made: u64,
     /// This step's replies, by request token.
-    pub(crate) told: Vec<(u32, String)>,
+    pub(crate) replies: Vec<(u32, String)>,
 }
 
 /// Formats an outcome, omitting engine-internal values.
@@ -149,8 +149,8 @@ impl Model {
 
     /// Executes a command. Unless it blocks, its reply comes first.
     pub(crate) fn ask(&mut self, token: u32, op: &KeyOp) {
-        self.told.clear();
-        let told = match op {
+        self.replies.clear();
+        let replies = match op {
             KeyOp::Read { key, read } => Some(self.read(key, read)),
             KeyOp::Write { key, write } => {
                 self.end(key);
@@ -194,8 +194,8 @@ impl Model {
             }
             KeyOp::GetMany { .. } | KeyOp::Scan(_) => None,
         };
-        if let Some(told) = told {
-            self.told.insert(0, (token, told));
+        if let Some(replies) = replies {
+            self.replies.insert(0, (token, replies));
         }
     }
 
@@ -209,11 +209,11 @@ impl Model {
     }
 
     pub(crate) fn cancel(&mut self, token: u32) {
-        self.told.clear();
+        self.replies.clear();
         let before = self.waits.len();
         self.waits.retain(|wait| wait.token != token);
         if self.waits.len() < before {
-            self.told.push((token, "Cancelled".to_owned()));
+            self.replies.push((token, "Cancelled".to_owned()));
         }
     }
 
@@ -223,7 +223,7 @@ impl Model {
 
     /// Advances the clock: times out waits, then expires keys.
     pub(crate) fn go(&mut self, ms: u64) {
-        self.told.clear();
+        self.replies.clear();
         self.now += ms;
         self.end_waits();
         let ends = |key: &Key| key.ends.filter(|at| *at <= self.now);
@@ -238,7 +238,7 @@ impl Model {
     fn end_waits(&mut self) {
         let mut over: Vec<_> = self.waits.iter().filter(|it| it.ends <= self.now).collect();
         over.sort_by_key(|wait| wait.ends);
-        self.told
+        self.replies
             .extend(over.iter().map(|wait| (wait.token, "TimedOut".to_owned())));
         let now = self.now;
         self.waits.retain(|wait| wait.ends > now);
@@ -284,8 +284,8 @@ impl Model {
             ..
         }) = self.next_wait(key, false)
         {
-            let told = self.grant(key, ttl_ms);
-            self.told.push((token, told));
+            let replies = self.grant(key, ttl_ms);
+            self.replies.push((token, replies));
         }
     }
 
@@ -299,8 +299,8 @@ impl Model {
             else {
                 return;
             };
-            let told = self.pop(key, side);
-            self.told.push((token, told));
+            let replies = self.pop(key, side);
+            self.replies.push((token, replies));
         }
     }
 
@@ -387,8 +387,8 @@ impl Model {
                     .limit
                     .map_or(usize::MAX, |it| usize::try_from(it).unwrap());
                 found.truncate(limit);
-                let told = found.iter().map(|(name, at)| format!("{name}:{at}"));
-                told.collect::<Vec<_>>().join(",")
+                let replies = found.iter().map(|(name, at)| format!("{name}:{at}"));
+                replies.collect::<Vec<_>>().join(",")
             }
             (KeyRead::Length(KeyType::Map), Body::Map(it)) => format!("#{}", it.len()),
             (KeyRead::Length(KeyType::List), Body::List(it)) => format!("#{}", it.len()),
@@ -462,9 +462,9 @@ impl Model {
             }
             KeyWrite::Add { part, ttl_ms } => self.add(name, part, *ttl_ms),
             KeyWrite::Remove(part) => {
-                let told = self.remove_part(name, part)?;
+                let replies = self.remove_part(name, part)?;
                 self.remove_if_empty(name);
-                Ok(told)
+                Ok(replies)
             }
         }
     }

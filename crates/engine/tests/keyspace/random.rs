@@ -219,9 +219,9 @@ struct Run {
 impl Run {
     fn compare(&mut self, what: &str) {
         let answers = self.world.taken();
-        let told = answers.iter().map(|it| (it.reply.token, show(&it.outcome)));
-        let told: Vec<_> = told.collect();
-        assert_eq!(told, self.model.told, "{what}");
+        let replies = answers.iter().map(|it| (it.reply.token, show(&it.outcome)));
+        let replies: Vec<_> = replies.collect();
+        assert_eq!(replies, self.model.replies, "{what}");
     }
 
     fn step(&mut self) {
@@ -301,7 +301,7 @@ impl Run {
 }
 
 #[test]
-fn histories_are_those_of_the_model() {
+fn random_histories_match_the_model() {
     let seeds = if cfg!(debug_assertions) {
         400_u32
     } else {

@@ -33,7 +33,7 @@ fn tokens_and_versions_grow_across_restarts() {
 }
 
 #[test]
-fn what_ended_meanwhile_is_gone() {
+fn keys_that_expired_during_downtime_are_removed() {
     let mut w = World::new();
     w.did("v", set("a"));
     w.did("v", KeyWrite::Expire { ttl_ms: 100 });
@@ -45,7 +45,7 @@ fn what_ended_meanwhile_is_gone() {
 }
 
 #[test]
-fn keys_of_a_virtual_host_go_with_it() {
+fn keys_are_deleted_with_their_virtual_host() {
     let mut w = World::new();
     let changed = |w: &mut World, request| match w.admin(request) {
         AdminReply::VhostChanged(Ok(())) | AdminReply::VhostDeleted(Ok(_)) => {}
@@ -80,7 +80,7 @@ fn keys_of_a_virtual_host_go_with_it() {
 }
 
 #[test]
-fn a_record_is_these_bytes() {
+fn the_record_encoding_is_stable() {
     let mut w = World::new();
     w.did("k", push(&["hi"], ListSide::Back));
     let [(_, record)] = &w.log.0[..] else {
@@ -96,7 +96,7 @@ fn a_record_is_these_bytes() {
 }
 
 #[test]
-fn a_log_with_holes_starts_after_it_was_mended() {
+fn a_log_with_missing_records_starts_after_salvage() {
     let mut w = World::new();
     w.did("a", push(&["1", "2"], ListSide::Back));
     w.did("a", KeyWrite::Delete);

@@ -16,7 +16,7 @@ fn scan(cursor: Option<&str>, limit: usize) -> KeyOp {
 }
 
 #[test]
-fn what_is_there_throughout_is_met() {
+fn a_scan_returns_every_key_that_exists_throughout() {
     let mut w = World::new();
     for n in 0..100 {
         w.did(&format!("k{n}"), set("v"));
@@ -54,7 +54,7 @@ fn what_is_there_throughout_is_met() {
 }
 
 #[test]
-fn globs_choose() {
+fn globs_filter_keys() {
     let mut w = World::new();
     for name in ["a", "ab", "abc", "b"] {
         w.did(name, set("v"));
@@ -65,7 +65,7 @@ fn globs_choose() {
 }
 
 #[test]
-fn a_call_looks_at_some_keys_only() {
+fn one_scan_call_examines_a_bounded_number_of_keys() {
     let mut w = World::new();
     for n in 0..25_000 {
         let request = KeyOp::Write {
@@ -92,7 +92,7 @@ fn a_call_looks_at_some_keys_only() {
 }
 
 #[test]
-fn other_texts_are_no_cursors() {
+fn invalid_cursors_are_rejected() {
     let mut w = World::new();
     w.did("k", set("v"));
     for cursor in ["", "x", "1", "2-1", "0-2", "-1-1", "18446744073709551616-1"] {

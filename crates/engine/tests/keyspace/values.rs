@@ -113,7 +113,7 @@ fn counters_add_and_never_wrap() {
 }
 
 #[test]
-fn a_key_is_of_one_kind() {
+fn a_key_has_one_type() {
     let mut w = World::new();
     let writes = [
         (KeyType::Value, set("a")),
@@ -175,7 +175,7 @@ fn a_key_is_of_one_kind() {
 }
 
 #[test]
-fn removing_what_is_not_there_removes_nothing() {
+fn removing_a_missing_entry_is_a_no_op() {
     let mut w = World::new();
     for (part, outcome) in [
         (RemovedPart::Field("f".into()), bool(false)),
@@ -221,7 +221,7 @@ fn removing_what_is_not_there_removes_nothing() {
 }
 
 #[test]
-fn keys_end_at_their_time() {
+fn keys_expire_on_time() {
     let mut w = World::new();
     let set_for = |ttl_ms| KeyWrite::SetValue {
         value: datum("a"),
@@ -266,7 +266,7 @@ fn keys_end_at_their_time() {
 }
 
 #[test]
-fn keys_get_other_names() {
+fn keys_can_be_renamed() {
     let mut w = World::new();
     let rename = |to: &str| KeyWrite::Rename { to: to.into() };
     w.did("to", set("x"));
@@ -289,7 +289,7 @@ fn keys_get_other_names() {
 }
 
 #[test]
-fn forms_of_payloads_are_kept() {
+fn payload_formats_are_preserved() {
     let mut w = World::new();
     for form in [DatumForm::Json, DatumForm::Text, DatumForm::Bytes] {
         let value = Datum::new(form, b"1");

@@ -6,7 +6,7 @@ use tanda_engine::{
 
 use super::world::{Answer, Outcome, World, acquire, bool, count, item, pop, push, set};
 
-fn told(answers: &[Answer]) -> Vec<(u32, String)> {
+fn replies(answers: &[Answer]) -> Vec<(u32, String)> {
     answers
         .iter()
         .map(|it| (it.reply.token, item(&it.outcome)))
@@ -20,7 +20,7 @@ fn of(list: &[(u32, &str)]) -> Vec<(u32, String)> {
 }
 
 #[test]
-fn items_go_to_who_came_first() {
+fn waiters_receive_items_in_arrival_order() {
     let mut w = World::new();
     w.ask(1, pop("l", ListSide::Front, 1_000));
     w.ask(2, pop("l", ListSide::Back, 1_000));
@@ -36,7 +36,7 @@ fn items_go_to_who_came_first() {
     let answers = w.taken();
     // The length is reported before waiters take their items.
     assert_eq!(answers[0].outcome, count(2));
-    assert_eq!(told(&answers[1..]), of(&[(1, "a"), (2, "b")]));
+    assert_eq!(replies(&answers[1..]), of(&[(1, "a"), (2, "b")]));
     // The whole step is one record, and every reply waits for it.
     assert_eq!(w.log.0.len(), 1);
     assert!(answers.iter().all(|answer| answer.after == w.log.end()));
@@ -48,12 +48,12 @@ fn items_go_to_who_came_first() {
             write: push(&["c", "d"], ListSide::Back),
         },
     );
-    assert_eq!(told(&w.taken()[1..]), of(&[(3, "c")]));
+    assert_eq!(replies(&w.taken()[1..]), of(&[(3, "c")]));
     assert_eq!(item(&w.does(pop("l", ListSide::Front, 0))), "d");
 }
 
 #[test]
-fn waits_end() {
+fn waits_time_out() {
     let mut w = World::new();
     w.ask(1, pop("l", ListSide::Front, 100));
     w.ask(1, pop("l", ListSide::Front, 50));
@@ -76,7 +76,7 @@ fn waits_end() {
     );
     let answers = w.taken();
     assert_eq!(answers[1].outcome, Err(KeyError::TimedOut));
-    assert_eq!(told(&answers[2..]), of(&[(3, "a")]));
+    assert_eq!(replies(&answers[2..]), of(&[(3, "a")]));
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn waits_are_cancelled_and_forgotten() {
             write: push(&["a"], ListSide::Back),
         },
     );
-    assert_eq!(told(&w.taken()[1..]), of(&[(3, "a")]));
+    assert_eq!(replies(&w.taken()[1..]), of(&[(3, "a")]));
     assert_eq!(w.engine.next_deadline(), None);
 }
 
@@ -111,7 +111,7 @@ fn items(w: &mut World) -> String {
 }
 
 #[test]
-fn items_for_clients_that_are_gone_return_to_their_places() {
+fn undelivered_items_return_to_their_positions() {
     let mut w = World::new();
     w.did("l", push(&["a", "b", "c", "d"], ListSide::Back));
     for side in [ListSide::Front, ListSide::Front, ListSide::Back] {
@@ -128,7 +128,7 @@ fn items_for_clients_that_are_gone_return_to_their_places() {
 }
 
 #[test]
-fn an_item_follows_its_list_to_another_name_and_another_end() {
+fn a_returned_item_follows_its_lists_new_name_and_expiry() {
     let mut w = World::new();
     w.did("old", push(&["a", "b", "c"], ListSide::Back));
     w.did("old", KeyWrite::Expire { ttl_ms: 500 });
@@ -143,7 +143,7 @@ fn an_item_follows_its_list_to_another_name_and_another_end() {
 }
 
 #[test]
-fn a_list_that_vanished_comes_back_with_its_end() {
+fn an_emptied_list_is_restored_with_its_expiry() {
     let mut w = World::new();
     w.did("l", push(&["a", "b"], ListSide::Back));
     w.did("l", KeyWrite::Expire { ttl_ms: 500 });
@@ -156,7 +156,7 @@ fn a_list_that_vanished_comes_back_with_its_end() {
     };
     // A returned item goes to the next waiter.
     w.undelivered(second.clone());
-    assert_eq!(told(&w.taken()), of(&[(5, "b")]));
+    assert_eq!(replies(&w.taken()), of(&[(5, "b")]));
     w.undelivered(first.clone());
     assert_eq!(items(&mut w), "a");
     assert_eq!(w.read("l", KeyRead::Ttl), Ok(KeyAnswer::TtlMs(Some(500))));
@@ -173,7 +173,7 @@ fn a_list_that_vanished_comes_back_with_its_end() {
 }
 
 #[test]
-fn an_item_never_goes_to_a_connection_that_is_gone() {
+fn an_item_is_never_given_to_a_closed_connection() {
     let mut w = World::new();
     w.ask(2, pop("l", ListSide::Front, 1_000));
     w.ask(2, pop("l", ListSide::Front, 1_000));
@@ -191,7 +191,7 @@ fn an_item_never_goes_to_a_connection_that_is_gone() {
 }
 
 #[test]
-fn a_renamed_list_is_there_for_who_waits() {
+fn a_renamed_list_serves_waiters_on_its_new_name() {
     let mut w = World::new();
     w.ask(2, pop("l", ListSide::Front, 1_000));
     w.did("m", push(&["a"], ListSide::Back));
@@ -202,7 +202,7 @@ fn a_renamed_list_is_there_for_who_waits() {
             write: KeyWrite::Rename { to: "l".into() },
         },
     );
-    assert_eq!(told(&w.taken()[1..]), of(&[(1, "a")]));
+    assert_eq!(replies(&w.taken()[1..]), of(&[(1, "a")]));
     assert_eq!(w.read("l", KeyRead::Exists), bool(false));
 }
 
@@ -216,7 +216,7 @@ fn locked(outcome: &Outcome) -> (u64, u64) {
 }
 
 #[test]
-fn locks_are_held_by_one() {
+fn a_lock_has_one_holder() {
     let mut w = World::new();
     let now = w.now;
     let first = w.does(acquire("l", 100, 0));
@@ -245,7 +245,7 @@ fn locks_are_held_by_one() {
 }
 
 #[test]
-fn locks_go_to_who_waits_in_order() {
+fn locks_are_granted_to_waiters_in_order() {
     let mut w = World::new();
     w.does(acquire("l", 100, 0)).unwrap();
     for conn in [2, 3, 4, 5] {

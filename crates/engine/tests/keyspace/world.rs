@@ -253,7 +253,7 @@ impl World {
     pub(crate) fn everything(&mut self) -> Vec<String> {
         let mut names = self.scan_all(None, 7);
         names.sort();
-        let mut told = Vec::new();
+        let mut replies = Vec::new();
         for name in names {
             let Ok(KeyAnswer::Kind(kind)) = self.read(&name, KeyRead::Kind) else {
                 panic!("{name} is gone");
@@ -269,9 +269,9 @@ impl World {
                 "ranking" => self.read(&name, range(all)),
                 _ => Err(KeyError::NotFound),
             };
-            told.push(format!("{name} {kind:?} {ttl:?} {holds:?}"));
+            replies.push(format!("{name} {kind:?} {ttl:?} {holds:?}"));
         }
-        told
+        replies
     }
 
     /// Scans all key names, `limit` at a time.

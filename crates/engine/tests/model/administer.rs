@@ -5,7 +5,7 @@ use tanda_engine::{
     VhostId,
 };
 
-use crate::model::model::Place;
+use crate::model::model::Location;
 use crate::model::ops::SOURCES;
 use crate::model::world::{ADMIN, World};
 
@@ -75,7 +75,7 @@ impl World {
         let mut dues: Vec<_> = queue
             .messages
             .iter()
-            .filter(|m| matches!(m.place, Place::Delayed(_)))
+            .filter(|m| matches!(m.place, Location::Delayed(_)))
             .map(|m| format!("{:?}", m.place))
             .collect();
         dues.sort_unstable();

@@ -5,7 +5,7 @@ use tanda_engine::{
     QueueStats, QueueSummary, VhostId,
 };
 
-use crate::model::model::{Model, Place, Queue};
+use crate::model::model::{Location, Model, Queue};
 use crate::model::world::World;
 
 impl World {
@@ -119,10 +119,10 @@ impl Model {
 
     pub(crate) fn stats(&self, name: &str) -> QueueStats {
         let queue = self.named(name);
-        let count = |wanted: fn(&Place) -> bool| {
+        let count = |wanted: fn(&Location) -> bool| {
             queue.messages.iter().filter(|m| wanted(&m.place)).count() as u64
         };
-        let in_flight = count(|place| matches!(place, Place::Leased(_)));
+        let in_flight = count(|place| matches!(place, Location::Leased(_)));
         let mut lanes: Vec<(String, u8)> = Vec::new();
         for message in queue.messages.iter().filter(|m| m.lease().is_none()) {
             let lane = (message.key.clone(), message.priority);
@@ -152,10 +152,10 @@ impl Model {
             counts: QueueCounts {
                 depth: queue.depth(),
                 in_flight,
-                delayed: count(|place| matches!(place, Place::Delayed(_))),
-                behind: count(|place| matches!(place, Place::Behind(_))),
+                delayed: count(|place| matches!(place, Location::Delayed(_))),
+                behind: count(|place| matches!(place, Location::Behind(_))),
                 throttled: 0,
-                ready: count(|place| matches!(place, Place::Ready)),
+                ready: count(|place| matches!(place, Location::Ready)),
                 active_fairness_keys: keys.len() as u64,
                 active_consumers: u32::try_from(consumers).unwrap(),
                 bytes: queue.messages.iter().map(|m| m.bytes).sum(),
@@ -172,7 +172,7 @@ impl Model {
         let queue = self.named(name);
         let mut groups = Vec::new();
         for message in &queue.messages {
-            if matches!(message.place, Place::Behind(_)) && !groups.contains(&&message.group) {
+            if matches!(message.place, Location::Behind(_)) && !groups.contains(&&message.group) {
                 groups.push(&message.group);
             }
         }
@@ -188,8 +188,8 @@ impl Model {
             }
         }
         let dues = queue.messages.iter().filter_map(|m| match m.place {
-            Place::Delayed(due) => Some(due),
-            Place::Ready | Place::Behind(_) | Place::Leased(_) | Place::Leaving => None,
+            Location::Delayed(due) => Some(due),
+            Location::Ready | Location::Behind(_) | Location::Leased(_) | Location::Leaving => None,
         });
         QueueExplanation {
             dead_letter_problem: None,
@@ -222,7 +222,7 @@ impl Model {
         };
         let message = &queue.messages[at];
         match message.place {
-            Place::Ready => {
+            Location::Ready => {
                 let ahead = queue.ready_of(&message.key, message.priority);
                 let ahead = ahead.iter().filter(|m| m.position < message.position);
                 let keys = queue
@@ -237,23 +237,23 @@ impl Model {
                     attempts: message.failures,
                 }
             }
-            Place::Delayed(due_at) => MessagePlace::Delayed {
+            Location::Delayed(due_at) => MessagePlace::Delayed {
                 due_at,
                 attempts: message.failures,
             },
-            Place::Behind(_) => {
+            Location::Behind(_) => {
                 let head = queue.head_of_group(id).unwrap();
                 MessagePlace::Behind {
                     head,
                     head_place: Box::new(self.place(queue, head)),
                 }
             }
-            Place::Leased(lease) => MessagePlace::Leased {
+            Location::Leased(lease) => MessagePlace::Leased {
                 expires_at: lease.end,
                 attempts: message.failures + 1,
                 consumer: (lease.consumer != 0).then_some(lease.consumer),
             },
-            Place::Leaving => MessagePlace::Unknown,
+            Location::Leaving => MessagePlace::Unknown,
         }
     }
 }

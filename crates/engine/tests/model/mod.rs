@@ -33,7 +33,7 @@ fn setting(name: &str, default: u32) -> u32 {
 }
 
 #[test]
-fn any_history_shows_what_the_model_shows() {
+fn any_history_matches_the_model() {
     let cases = setting("TANDA_MODEL_CASES", 3_000);
     let seed = setting("TANDA_MODEL_SEED", 1);
     let mut bytes = [0; 32];

@@ -7,7 +7,7 @@ use crate::model::throttled::Throttle;
 use tanda_engine::{Backoff, ConnId, MessageId, Millis, Overflow, QueueConfig, SubId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Location {
     Ready,
     Delayed(Millis),
     /// Waiting for its ordering group, with an optional due time.
@@ -42,14 +42,16 @@ pub(crate) struct Message {
     pub(crate) redrives: u32,
     /// The throttle bucket.
     pub(crate) bucket: String,
-    pub(crate) place: Place,
+    pub(crate) place: Location,
 }
 
 impl Message {
     pub(crate) const fn lease(&self) -> Option<Lease> {
         match self.place {
-            Place::Leased(lease) => Some(lease),
-            Place::Ready | Place::Delayed(_) | Place::Behind(_) | Place::Leaving => None,
+            Location::Leased(lease) => Some(lease),
+            Location::Ready | Location::Delayed(_) | Location::Behind(_) | Location::Leaving => {
+                None
+            }
         }
     }
 }
@@ -175,7 +177,7 @@ impl Queue {
         let mut found: Vec<_> = self
             .messages
             .iter()
-            .filter(|m| m.key == key && m.priority == priority && m.place == Place::Ready)
+            .filter(|m| m.key == key && m.priority == priority && m.place == Location::Ready)
             .collect();
         found.sort_by_key(|m| m.position);
         found
@@ -184,7 +186,7 @@ impl Queue {
     /// Ready messages, oldest first.
     pub(crate) fn ready(&self) -> Vec<&Message> {
         let mut found: Vec<_> = self.messages.iter().collect();
-        found.retain(|m| m.place == Place::Ready);
+        found.retain(|m| m.place == Location::Ready);
         found.sort_by_key(|m| m.position);
         found
     }
@@ -225,9 +227,9 @@ impl Queue {
     /// Makes a pending message wait for its group, wait for its due time, or become ready.
     pub(crate) fn admit(&mut self, id: MessageId, due: Option<Millis>, tie: u64) {
         if self.head_of_group(id).is_some_and(|head| head != id) {
-            self.get(id).place = Place::Behind(due);
+            self.get(id).place = Location::Behind(due);
         } else {
-            self.let_go(id, due, tie);
+            self.schedule_or_delay(id, due, tie);
         }
     }
 
@@ -250,13 +252,13 @@ impl Queue {
     }
 
     /// Makes the message ready, or delayed if it has a due time.
-    pub(crate) fn let_go(&mut self, id: MessageId, due: Option<Millis>, tie: u64) {
+    pub(crate) fn schedule_or_delay(&mut self, id: MessageId, due: Option<Millis>, tie: u64) {
         let message = self.get(id);
         if let Some(due) = due {
-            message.place = Place::Delayed(due);
+            message.place = Location::Delayed(due);
             return;
         }
-        message.place = Place::Ready;
+        message.place = Location::Ready;
         let (key, priority) = (message.key.clone(), message.priority);
         let is_in_turn = |t: &Turn| t.key == key && t.priority == priority;
         if !self.turns.iter().any(is_in_turn) {
@@ -288,9 +290,9 @@ impl Queue {
             .as_ref()
             .and_then(|group| self.oldest_of_group(group));
         if let Some(next) = next
-            && let Place::Behind(due) = self.get(next).place
+            && let Location::Behind(due) = self.get(next).place
         {
-            self.let_go(next, due, tie);
+            self.schedule_or_delay(next, due, tie);
         }
         message
     }

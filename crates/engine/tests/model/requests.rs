@@ -5,7 +5,7 @@ use tanda_engine::{
     QueueChanges, QueueConfig, SettleError, SettleResult, Settlement, SubId,
 };
 
-use crate::model::model::{Conn, Message, Model, NewMessage, Place, Queue, Remembered, Sub};
+use crate::model::model::{Conn, Location, Message, Model, NewMessage, Queue, Remembered, Sub};
 
 impl Model {
     pub(crate) fn queue(&mut self, name: &str) -> Option<&mut Queue> {
@@ -104,7 +104,7 @@ impl Model {
             deliveries: Some(0),
             redrives: 0,
             bucket: new.bucket.clone(),
-            place: Place::Ready,
+            place: Location::Ready,
         };
         queue.put(message, true, due, tie);
     }
@@ -148,7 +148,7 @@ impl Model {
         loop {
             let queue = self.queue(name).unwrap();
             let heads = queue.messages.iter();
-            let heads = heads.filter(|m| matches!(m.place, Place::Ready | Place::Delayed(_)));
+            let heads = heads.filter(|m| matches!(m.place, Location::Ready | Location::Delayed(_)));
             let oldest = heads.min_by_key(|m| m.position).map(|m| m.id);
             let Some(oldest) = oldest.filter(|_| queue.depth() > max.messages) else {
                 return;
@@ -180,7 +180,7 @@ impl Model {
             self.queue(name).unwrap().take_out(id, 0);
             self.forget(name, id);
         }
-        self.bury(name, &dead);
+        self.dead_letter(name, &dead);
         results
     }
 
@@ -203,12 +203,12 @@ impl Model {
         };
         match settlement {
             Settlement::Ack => {
-                message.place = Place::Leaving;
+                message.place = Location::Leaving;
                 gone.push(id);
             }
             Settlement::Reject => {
                 message.failures += 1;
-                message.place = Place::Leaving;
+                message.place = Location::Leaving;
                 if in_dead_letters { gone } else { dead }.push(id);
             }
             Settlement::Fail { retry_after_ms, .. } => {
@@ -230,14 +230,14 @@ impl Model {
                 if of != (consumer, Some(deliveries), redrives) {
                     return Err(SettleError::MessageNotFound);
                 }
-                queue.let_go(id, None, 0);
+                queue.schedule_or_delay(id, None, 0);
             }
-            Settlement::Requeue => queue.let_go(id, None, 0),
+            Settlement::Requeue => queue.schedule_or_delay(id, None, 0),
             Settlement::Extend { by_ms } => {
                 let end = now.after_ms(by_ms);
                 // A lease without a timeout needs no extension.
                 if lease.end.is_some() {
-                    message.place = Place::Leased(crate::model::model::Lease {
+                    message.place = Location::Leased(crate::model::model::Lease {
                         end: Some(end),
                         reclaim: false,
                         ..lease
@@ -260,17 +260,17 @@ impl Model {
         let message = queue.get(id);
         message.failures += 1;
         if may_die && message.failures >= limit {
-            message.place = Place::Leaving;
+            message.place = Location::Leaving;
             return true;
         }
         let failures = message.failures;
         let delay_ms = instead_ms.unwrap_or_else(|| queue.backoff_ms(failures));
-        queue.let_go(id, (delay_ms > 0).then(|| now.after_ms(delay_ms)), tie);
+        queue.schedule_or_delay(id, (delay_ms > 0).then(|| now.after_ms(delay_ms)), tie);
         false
     }
 
     /// Appends messages to the dead-letter queue.
-    pub(crate) fn bury(&mut self, name: &str, dead: &[MessageId]) {
+    pub(crate) fn dead_letter(&mut self, name: &str, dead: &[MessageId]) {
         let tie = self.tie;
         for id in dead {
             let message = self.queue(name).unwrap().take_out(*id, tie);
@@ -287,8 +287,10 @@ impl Model {
             .messages
             .iter()
             .filter_map(|m| match m.place {
-                Place::Delayed(due) => Some((due, m.id)),
-                Place::Ready | Place::Behind(_) | Place::Leased(_) | Place::Leaving => None,
+                Location::Delayed(due) => Some((due, m.id)),
+                Location::Ready | Location::Behind(_) | Location::Leased(_) | Location::Leaving => {
+                    None
+                }
             })
             .collect();
         delayed.sort_unstable();
@@ -390,7 +392,7 @@ impl Model {
         let mut ids: Vec<_> = queue.messages.iter().filter(held).map(|m| m.id).collect();
         ids.sort_unstable();
         for id in ids {
-            queue.let_go(id, None, 0);
+            queue.schedule_or_delay(id, None, 0);
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{DeliveryDurability, MessageId, Millis};
 
-use crate::model::model::{Lease, Message, Model, Place, Sub, Turn};
+use crate::model::model::{Lease, Location, Message, Model, Sub, Turn};
 
 /// One delivered message as its consumer saw it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,10 +63,10 @@ impl Model {
     fn release(&mut self, name: &str) -> bool {
         let (now, tie) = (self.now, self.tie);
         let queue = self.queue(name).unwrap();
-        let is_due = |m: &&Message| matches!(m.place, Place::Delayed(due) if due <= now);
+        let is_due = |m: &&Message| matches!(m.place, Location::Delayed(due) if due <= now);
         let due: Vec<_> = queue.messages.iter().filter(is_due).map(|m| m.id).collect();
         for id in &due {
-            queue.let_go(*id, None, tie);
+            queue.schedule_or_delay(*id, None, tie);
         }
         !due.is_empty()
     }
@@ -80,12 +80,12 @@ impl Model {
         for (_, id) in &ended {
             let queue = self.queue(name).unwrap();
             if queue.get(*id).lease().unwrap().reclaim {
-                queue.let_go(*id, None, tie);
+                queue.schedule_or_delay(*id, None, tie);
             } else if self.fail(name, *id, None) {
                 dead.push(*id);
             }
         }
-        self.bury(name, &dead);
+        self.dead_letter(name, &dead);
         !ended.is_empty()
     }
 
@@ -163,7 +163,7 @@ impl Model {
         let end = (!is_connection).then(|| now.after_ms(queue.config.lease_ms));
         let message = queue.get(item.id);
         message.deliveries = Some(message.deliveries.map_or(item.deliveries, |n| n + 1));
-        message.place = Place::Leased(Lease {
+        message.place = Location::Leased(Lease {
             consumer: number,
             end,
             reclaim: false,
@@ -195,7 +195,7 @@ impl Model {
             let queue = self.queue(name).unwrap();
             let message = queue.get(item.id);
             message.deliveries = message.deliveries.map(|n| n - 1);
-            queue.let_go(item.id, None, 0);
+            queue.schedule_or_delay(item.id, None, 0);
             self.uncharge(name, item.id);
         }
         self.refresh_all(conn);
@@ -220,33 +220,35 @@ impl Model {
             messages.sort_by_key(|m| m.position);
             for mut message in messages {
                 let (id, place) = (message.id, message.place);
-                message.place = Place::Leaving;
+                message.place = Location::Leaving;
                 if is_fast {
                     message.deliveries = None;
                 }
                 queue.messages.push(message);
                 let due = match place {
-                    Place::Delayed(due) | Place::Behind(Some(due)) if due > now => Some(due),
-                    Place::Ready
-                    | Place::Delayed(_)
-                    | Place::Behind(_)
-                    | Place::Leased(_)
-                    | Place::Leaving => None,
+                    Location::Delayed(due) | Location::Behind(Some(due)) if due > now => Some(due),
+                    Location::Ready
+                    | Location::Delayed(_)
+                    | Location::Behind(_)
+                    | Location::Leased(_)
+                    | Location::Leaving => None,
                 };
                 let end = match place {
-                    Place::Leased(Lease { end: Some(end), .. }) if !is_fast => {
+                    Location::Leased(Lease { end: Some(end), .. }) if !is_fast => {
                         Some(end.max(now.after_ms(lease_ms)))
                     }
-                    Place::Ready
-                    | Place::Delayed(_)
-                    | Place::Behind(_)
-                    | Place::Leased(_)
-                    | Place::Leaving => (is_fast && due.is_none()).then(|| now.after_ms(grace_ms)),
+                    Location::Ready
+                    | Location::Delayed(_)
+                    | Location::Behind(_)
+                    | Location::Leased(_)
+                    | Location::Leaving => {
+                        (is_fast && due.is_none()).then(|| now.after_ms(grace_ms))
+                    }
                 };
                 queue.admit(id, due, 0);
-                let is_behind = matches!(queue.get(id).place, Place::Behind(_));
+                let is_behind = matches!(queue.get(id).place, Location::Behind(_));
                 if end.is_some() && !is_behind {
-                    queue.get(id).place = Place::Leased(Lease {
+                    queue.get(id).place = Location::Leased(Lease {
                         consumer: 0,
                         end,
                         reclaim: is_fast,

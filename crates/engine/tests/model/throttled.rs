@@ -8,7 +8,7 @@ use tanda_engine::{
     KeyKind, KeyPart, MessageId, Millis, MissingThrottleKey, ThrottleLimit, ThrottleSpec,
 };
 
-use crate::model::model::{Model, Place};
+use crate::model::model::{Location, Model};
 use crate::model::ops::{ThrottleDraw, ThrottleKey};
 use crate::model::schedule::SeenBy;
 
@@ -130,7 +130,7 @@ impl Model {
             .is_some_and(|throttle| throttle.draw.key != ThrottleKey::Header);
         let of_key = queue.ready_of(&message.key, message.priority);
         let is_first = of_key.first().is_some_and(|first| first.id == id);
-        message.place == Place::Ready && (is_first || !keeps_order)
+        message.place == Location::Ready && (is_first || !keeps_order)
     }
 
     fn charge_bucket(&mut self, name: &str, id: MessageId) {
@@ -174,7 +174,10 @@ impl Model {
                 let has_room = conn.is_some_and(|conn| conn.has_room());
                 sub.queue == queue.name && sub.credit != Some(0) && has_room
             });
-            let ready = queue.messages.iter().filter(|it| it.place == Place::Ready);
+            let ready = queue
+                .messages
+                .iter()
+                .filter(|it| it.place == Location::Ready);
             for message in ready.filter(|_| is_able) {
                 let (name, bucket) = (&queue.name, &message.bucket);
                 let has_room = throttle.has_room(name, bucket, self.now, |it| it.latest);

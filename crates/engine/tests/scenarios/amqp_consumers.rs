@@ -27,11 +27,11 @@ fn without_acknowledgement_a_message_is_gone_once_delivered() {
         b.declared(c, declare);
         b.send(&jobs(["a", "b"]));
         let w = b.consumer(c, "w", no_ack("jobs"));
-        assert_eq!(b.told_consumers(), ["w: a b"]);
+        assert_eq!(b.consumer_events(), ["w: a b"]);
         assert_eq!(b.held("jobs"), (0, 0));
         assert_eq!(b.settle("jobs", &[("a", ACK)]), [NOT_LEASED]);
         b.send(&jobs(["c"]));
-        assert_eq!(b.told_consumers(), ["w: c"]);
+        assert_eq!(b.consumer_events(), ["w: c"]);
         b.leave(w.conn);
         b.restart(0);
         assert_eq!(b.h.engine.segments().count(), 0);
@@ -39,7 +39,7 @@ fn without_acknowledgement_a_message_is_gone_once_delivered() {
 }
 
 #[test]
-fn a_requeued_message_goes_to_its_old_place() {
+fn a_requeued_message_keeps_its_position() {
     let mut b = broker();
     let c = b.client();
     b.declared(c, durable("jobs"));
@@ -60,13 +60,13 @@ fn a_requeued_message_goes_to_its_old_place() {
 }
 
 #[test]
-fn that_it_was_delivered_is_remembered_over_a_restart() {
+fn the_redelivered_flag_survives_a_restart() {
     let mut b = broker();
     let c = b.client();
     b.declared(c, durable("jobs"));
     b.send(&jobs(["a", "b", "c"]));
     b.consumer(c, "w", consume("jobs", Some(2)));
-    assert_eq!(b.told_consumers(), ["w: a b"]);
+    assert_eq!(b.consumer_events(), ["w: a b"]);
     b.ack("jobs", ["a"]);
     b.restart(0);
     let c = b.client();
@@ -76,26 +76,26 @@ fn that_it_was_delivered_is_remembered_over_a_restart() {
     b.restart(0);
     let c = b.client();
     b.consumer(c, "w", consume("jobs", None));
-    assert_eq!(b.told_consumers(), ["w: b* c"]);
+    assert_eq!(b.consumer_events(), ["w: b* c"]);
 }
 
 #[test]
-fn a_cancelled_consumer_keeps_what_it_holds() {
+fn a_cancelled_consumer_keeps_its_unacked_messages() {
     let mut b = broker();
     let (c, d) = (b.client(), b.client());
     b.declared(c, durable("jobs"));
     b.send(&jobs(["a", "b", "c"]));
     let w = b.consumer(c, "w", consume("jobs", Some(2)));
-    assert_eq!(b.told_consumers(), ["w: a b"]);
+    assert_eq!(b.consumer_events(), ["w: a b"]);
     b.cancel(w, Held::Keep);
     assert_eq!(b.counts("jobs").active_consumers, 0);
     b.consumer(d, "v", consume("jobs", None));
-    assert_eq!(b.told_consumers(), ["v: c"]);
+    assert_eq!(b.consumer_events(), ["v: c"]);
     assert_eq!(b.settle("jobs", &[("a", ACK)]), [OK]);
     assert_eq!(b.held("jobs"), (0, 2));
     // After the disconnect, the remaining message goes to the next consumer.
     b.leave(c);
-    assert_eq!(b.told_consumers(), ["v: b*"]);
+    assert_eq!(b.consumer_events(), ["v: b*"]);
     b.ack("jobs", ["b", "c"]);
 }
 
@@ -125,7 +125,7 @@ fn a_get_is_settled_like_a_delivery_and_returns_with_its_connection() {
 }
 
 #[test]
-fn a_get_on_a_queue_of_fila_works_as_well() {
+fn get_works_on_a_fila_queue() {
     let mut b = Broker::with(queue("jobs"));
     let c = b.client();
     b.send(&jobs(["a", "b"]));
@@ -149,14 +149,14 @@ fn higher_priorities_are_served_first_while_they_can_take_a_message() {
     let high = b.consumer(c, "high", with(10, 2));
     b.consumer(c, "mid", with(0, 1));
     b.send(&jobs(["a", "b", "c", "d"]));
-    assert_eq!(b.told_consumers(), ["high: a b", "mid: c", "low: d"]);
+    assert_eq!(b.consumer_events(), ["high: a b", "mid: c", "low: d"]);
     b.grant(high, 1);
     b.send(&jobs(["e", "f"]));
-    assert_eq!(b.told_consumers(), ["high: e", "low: f"]);
+    assert_eq!(b.consumer_events(), ["high: e", "low: f"]);
 }
 
 #[test]
-fn equals_take_turns() {
+fn consumers_of_equal_priority_alternate() {
     let mut b = broker();
     let (c, d) = (b.client(), b.client());
     b.declared(c, durable("jobs"));
@@ -164,9 +164,9 @@ fn equals_take_turns() {
         b.consumer(conn, name, consume("jobs", None));
     }
     b.send(&jobs(["a", "b", "c", "d", "e", "f", "g"]));
-    assert_eq!(b.told_consumers(), ["v: a d g", "w: b e", "x: c f"]);
+    assert_eq!(b.consumer_events(), ["v: a d g", "w: b e", "x: c f"]);
     b.send(&jobs(["h"]));
-    assert_eq!(b.told_consumers(), ["w: h"]);
+    assert_eq!(b.consumer_events(), ["w: h"]);
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn an_exclusive_consumer_is_the_only_one() {
     assert_eq!(b.refused_consumer(d, consume("jobs", None)), refused);
     assert_eq!(b.refused_consumer(d, exclusive()), refused);
     b.send(&jobs(["a"]));
-    assert_eq!(b.told_consumers(), ["w: a"]);
+    assert_eq!(b.consumer_events(), ["w: a"]);
     b.cancel(w, Held::Keep);
     b.consumer(d, "x", exclusive());
     b.leave(d);
@@ -210,7 +210,7 @@ fn a_single_active_consumer_hands_over_when_its_messages_are_settled() {
     let v = b.consumer(c, "v", consume("jobs", Some(2)));
     b.consumer(d, "w", consume("jobs", None));
     b.send(&jobs(["a", "b", "c"]));
-    assert_eq!(b.told_consumers(), ["v: a b"]);
+    assert_eq!(b.consumer_events(), ["v: a b"]);
     let exclusive = SubscribeSpec {
         exclusive: true,
         ..consume("jobs", None)
@@ -221,23 +221,23 @@ fn a_single_active_consumer_hands_over_when_its_messages_are_settled() {
         "{refused:?}"
     );
     b.cancel(v, Held::Keep);
-    assert_eq!(b.told_consumers(), NOTHING);
+    assert_eq!(b.consumer_events(), NOTHING);
     b.ack("jobs", ["a"]);
-    assert_eq!(b.told_consumers(), NOTHING);
+    assert_eq!(b.consumer_events(), NOTHING);
     assert_eq!(b.settle("jobs", &[("b", REQUEUE)]), [OK]);
-    assert_eq!(b.told_consumers(), ["w: b* c"]);
+    assert_eq!(b.consumer_events(), ["w: b* c"]);
 }
 
 #[test]
-fn a_lost_single_active_consumer_hands_over_what_it_held_in_order() {
+fn a_lost_single_active_consumers_messages_are_handed_over_in_order() {
     let (mut b, c, d) = single();
     b.consumer(c, "v", consume("jobs", Some(2)));
     b.consumer(c, "twin", consume("jobs", None));
     b.consumer(d, "w", consume("jobs", None));
     b.send(&jobs(["a", "b", "c"]));
-    assert_eq!(b.told_consumers(), ["v: a b"]);
+    assert_eq!(b.consumer_events(), ["v: a b"]);
     b.leave(c);
-    assert_eq!(b.told_consumers(), ["w: a* b* c"]);
+    assert_eq!(b.consumer_events(), ["w: a* b* c"]);
 }
 
 #[test]
@@ -252,11 +252,11 @@ fn the_next_active_consumer_is_the_first_of_the_highest_priority() {
     b.consumer(d, "high", with(3));
     b.consumer(d, "later", with(3));
     b.send(&jobs(["a"]));
-    assert_eq!(b.told_consumers(), ["v: a"]);
+    assert_eq!(b.consumer_events(), ["v: a"]);
     b.ack("jobs", ["a"]);
     b.cancel(v, Held::Keep);
     b.send(&jobs(["b", "c"]));
-    assert_eq!(b.told_consumers(), ["high: b c"]);
+    assert_eq!(b.consumer_events(), ["high: b c"]);
 }
 
 #[test]
@@ -272,18 +272,18 @@ fn a_message_held_for_too_long_ends_its_consumer() {
     b.send(&jobs(["a"]));
     b.advance(600);
     b.send(&jobs(["b", "c"]));
-    assert_eq!(b.told_consumers(), ["w: a", "w: b"]);
+    assert_eq!(b.consumer_events(), ["w: a", "w: b"]);
     // The older message is acked in time and no longer counts.
     b.ack("jobs", ["a"]);
     b.advance(999);
-    assert_eq!(b.told_consumers(), NOTHING);
+    assert_eq!(b.consumer_events(), NOTHING);
     b.advance(1);
-    assert_eq!(b.told_consumers(), ["w AckTimedOut { timeout_ms: 1000 }"]);
+    assert_eq!(b.consumer_events(), ["w AckTimedOut { timeout_ms: 1000 }"]);
     assert_eq!(b.counts("jobs").active_consumers, 0);
     b.consumer(d, "v", consume("jobs", None));
-    assert_eq!(b.told_consumers(), ["v: b* c"]);
+    assert_eq!(b.consumer_events(), ["v: b* c"]);
     b.advance(10_000);
-    assert_eq!(b.told_consumers(), NOTHING);
+    assert_eq!(b.consumer_events(), NOTHING);
 }
 
 #[test]
@@ -296,10 +296,10 @@ fn the_queue_decides_how_long_a_message_may_be_held() {
     );
     b.send(&jobs(["a", "b"]));
     b.consumer(c, "w", consume("jobs", Some(1)));
-    assert_eq!(b.told_consumers(), ["w: a"]);
+    assert_eq!(b.consumer_events(), ["w: a"]);
     assert_eq!(b.get(c, "jobs").0, "b");
     b.advance(500);
-    let told = b.told_consumers();
+    let told = b.consumer_events();
     assert_eq!(told.len(), 2, "{told:?}");
     assert_eq!(b.held("jobs"), (2, 0));
 }
@@ -346,24 +346,24 @@ fn a_pool_limits_consumers_of_a_connection_together() {
     b.consumer(c, "v", pooled());
     b.consumer(c, "w", pooled());
     b.send(&jobs(["a", "b", "c", "d", "e"]));
-    assert_eq!(b.told_consumers(), ["v: a c", "w: b"]);
+    assert_eq!(b.consumer_events(), ["v: a c", "w: b"]);
     // Consumers outside the pool are unaffected.
     b.consumer(c, "x", consume("jobs", Some(1)));
-    assert_eq!(b.told_consumers(), ["x: d"]);
+    assert_eq!(b.consumer_events(), ["x: d"]);
     change(&mut b, PoolChange::Set(-1));
     change(&mut b, PoolChange::Add(1));
-    assert_eq!(b.told_consumers(), NOTHING);
+    assert_eq!(b.consumer_events(), NOTHING);
     change(&mut b, PoolChange::Add(1));
-    assert_eq!(b.told_consumers(), ["w: e"]);
+    assert_eq!(b.consumer_events(), ["w: e"]);
     b.send(&[job("f")]);
-    assert_eq!(b.told_consumers(), NOTHING);
+    assert_eq!(b.consumer_events(), NOTHING);
     change(&mut b, PoolChange::Unlimited);
     b.send(&[job("g")]);
-    assert_eq!(b.told_consumers(), ["v: f", "w: g"]);
+    assert_eq!(b.consumer_events(), ["v: f", "w: g"]);
 }
 
 #[test]
-fn nacks_on_a_queue_of_fila_are_failed_attempts() {
+fn nacks_on_a_fila_queue_are_failed_attempts() {
     let mut b = Broker::with(queue("jobs"));
     let c = b.client();
     b.worker("dead", "jobs.dlq", None);
@@ -388,7 +388,7 @@ fn nacks_on_a_queue_of_fila_are_failed_attempts() {
 }
 
 #[test]
-fn what_never_left_is_given_back_with_its_credit() {
+fn an_unsent_delivery_is_requeued_and_its_credit_refunded() {
     let mut b = broker();
     let c = b.client();
     b.declared(c, durable("jobs"));
@@ -396,12 +396,12 @@ fn what_never_left_is_given_back_with_its_credit() {
     let w = b.consumer(c, "w", consume("jobs", Some(2)));
     b.undelivered(w);
     b.run();
-    assert_eq!(b.told_consumers(), ["w: a b"]);
+    assert_eq!(b.consumer_events(), ["w: a b"]);
     assert_eq!(b.held("jobs"), (1, 2));
 }
 
 #[test]
-fn who_got_a_message_that_never_left_takes_no_other_for_it() {
+fn an_unsent_get_grants_no_credit_for_another_message() {
     let mut b = broker();
     let c = b.client();
     b.declared(c, durable("jobs"));

@@ -19,7 +19,7 @@ const fn text(value: &str) -> Value<'_> {
 }
 
 #[test]
-fn a_passive_declare_looks_at_the_name_only() {
+fn a_passive_declare_checks_only_the_name() {
     let mut b = broker();
     let c = b.client();
     let missing = b.declare(c, passive("jobs"));
@@ -41,7 +41,7 @@ fn a_passive_declare_looks_at_the_name_only() {
 }
 
 #[test]
-fn a_second_declaration_must_mean_the_same_queue() {
+fn a_queue_redeclaration_must_be_equivalent() {
     let mut b = broker();
     let c = b.client();
     let ttl = |value| with_args("jobs", &[("x-message-ttl", value)]);
@@ -293,7 +293,7 @@ fn a_quorum_queue_is_durable_and_shared() {
 }
 
 #[test]
-fn reserved_names_can_be_looked_at_only() {
+fn reserved_names_can_only_be_declared_passively() {
     let mut b = broker();
     let c = b.client();
     let refusal = b.declare(c, durable("amq.mine")).unwrap_err();
@@ -395,7 +395,7 @@ fn a_new_queue_refuses_a_consumer_timeout_that_it_cannot_honour() {
 }
 
 #[test]
-fn exclusive_queues_go_with_their_connection() {
+fn exclusive_queues_are_deleted_with_their_connection() {
     let mut b = broker();
     let (c, other) = (b.client(), b.client());
     b.declared(c, exclusive("jobs"));
@@ -409,7 +409,7 @@ fn exclusive_queues_go_with_their_connection() {
 }
 
 #[test]
-fn a_connection_that_closes_takes_only_what_is_its_own_then() {
+fn closing_a_connection_deletes_only_queues_it_still_owns() {
     let mut b = broker();
     let (c, other) = (b.client(), b.client());
     b.declared(c, exclusive("jobs"));
@@ -498,7 +498,7 @@ fn policies_survive_restarts_and_snapshots() {
 }
 
 #[test]
-fn a_queue_that_fila_made_is_found_when_nothing_else_is_asked_for() {
+fn a_fila_queue_matches_a_declaration_without_arguments() {
     let mut b = Broker::with(queue("jobs"));
     let c = b.client();
     b.declared(c, passive("jobs"));
@@ -535,12 +535,12 @@ fn a_queue_is_removed_when_it_is_unused_and_empty() {
     let not_empty = precondition(format!("{NAME} not empty"));
     assert_eq!(b.remove(c, "jobs", (true, true)), not_empty);
     let sub = b.consumer(c, "w", consume("jobs", Some(1)));
-    assert_eq!(b.told_consumers(), ["w: a"]);
+    assert_eq!(b.consumer_events(), ["w: a"]);
     let in_use = precondition(format!("{NAME} in use"));
     assert_eq!(b.remove(c, "jobs", (true, false)), in_use);
     // The unacknowledged message is not counted.
     assert_eq!(b.remove(c, "jobs", (false, false)), Ok(1));
-    assert_eq!(b.told_consumers(), ["w QueueDeleted"]);
+    assert_eq!(b.consumer_events(), ["w QueueDeleted"]);
     assert_eq!(
         b.settle("jobs", &[("a", ACK)]),
         [crate::scenarios::broker::NOT_LEASED]
@@ -563,7 +563,7 @@ fn a_purge_counts_ready_messages() {
 }
 
 #[test]
-fn an_auto_delete_queue_goes_with_its_last_consumer() {
+fn an_auto_delete_queue_is_deleted_with_its_last_consumer() {
     let mut b = broker();
     let (c, d) = (b.client(), b.client());
     let auto = DeclareQueue {
@@ -613,7 +613,7 @@ fn an_unused_queue_expires() {
 }
 
 #[test]
-fn a_full_broker_makes_no_queues() {
+fn a_full_broker_creates_no_queues() {
     let mut b = broker();
     let c = b.client();
     b.h.engine.set_storage_full(true);
@@ -628,7 +628,7 @@ fn a_full_broker_makes_no_queues() {
 }
 
 #[test]
-fn fila_changes_what_applies_to_a_declared_queue() {
+fn fila_can_update_applicable_settings_of_a_declared_queue() {
     let mut b = broker();
     let c = b.client();
     b.declared(c, durable("jobs"));
@@ -688,7 +688,7 @@ fn a_fila_consumer_on_a_declared_queue_holds_leases_and_fails_nothing() {
 }
 
 #[test]
-fn a_queues_time_to_live_is_that_of_its_messages() {
+fn queue_ttl_applies_to_its_messages() {
     let mut b = broker();
     let c = b.client();
     b.declared(
@@ -745,18 +745,18 @@ fn a_full_queue_drops_its_head_or_refuses() {
 }
 
 #[test]
-fn what_a_consumer_takes_at_once_is_not_over_the_limit() {
+fn immediate_deliveries_do_not_count_against_the_length_limit() {
     let mut b = broker();
     let c = b.client();
     b.declared(c, with_args("jobs", &[("x-max-length", Value::I32(1))]));
     b.consumer(c, "w", consume("jobs", Some(3)));
     b.send(&jobs(["a", "b", "c", "d", "e"]));
-    assert_eq!(b.told_consumers(), ["w: a b c"]);
+    assert_eq!(b.consumer_events(), ["w: a b c"]);
     assert_eq!(b.get(c, "jobs"), ("e".to_owned(), 0));
 }
 
 #[test]
-fn a_priority_above_the_queues_counts_as_it_and_is_no_redelivery() {
+fn priority_is_capped_at_the_queue_maximum_without_redelivery() {
     let mut b = broker();
     let c = b.client();
     b.declared(c, with_args("jobs", &[("x-max-priority", Value::I32(5))]));
@@ -768,12 +768,12 @@ fn a_priority_above_the_queues_counts_as_it_and_is_no_redelivery() {
     };
     b.send(&[at(0, "a"), at(5, "b"), at(9, "c"), at(5, "d"), at(3, "e")]);
     b.consumer(c, "w", consume("jobs", Some(4)));
-    assert_eq!(b.told_consumers(), ["w: b c d e"]);
+    assert_eq!(b.consumer_events(), ["w: b c d e"]);
     // A consumer without a prefetch limit receives messages in arrival order.
     b.consumer(c, "all", consume("jobs", None));
     b.send(&[at(1, "f")]);
     b.send(&[at(2, "g")]);
-    assert_eq!(b.told_consumers(), ["all: a", "all: f", "all: g"]);
+    assert_eq!(b.consumer_events(), ["all: a", "all: f", "all: g"]);
     for priority in [0, 9] {
         let mut message = at(priority, &format!("p{priority}"));
         message.queue = "flat".to_owned();
@@ -784,7 +784,7 @@ fn a_priority_above_the_queues_counts_as_it_and_is_no_redelivery() {
 }
 
 #[test]
-fn a_length_of_0_keeps_nothing_and_higher_priorities_may_give_way() {
+fn max_length_0_keeps_nothing_and_overflow_may_drop_high_priorities() {
     let mut b = broker();
     let c = b.client();
     b.declared(c, with_args("jobs", &[("x-max-length", Value::I32(0))]));
@@ -813,7 +813,7 @@ fn a_length_of_0_keeps_nothing_and_higher_priorities_may_give_way() {
 }
 
 #[test]
-fn what_was_held_before_a_restart_counts_after_it() {
+fn unacked_messages_count_against_limits_after_a_restart() {
     let mut b = broker();
     let c = b.client();
     b.declared(c, with_args("jobs", &[("x-max-length", Value::I32(2))]));

@@ -113,7 +113,7 @@ impl Broker {
         let (now, h) = (self.h.now, &mut self.h);
         let mut out = Vec::new();
         let more = h.engine.run(now, &mut h.journal, &mut out);
-        h.let_go(&mut out);
+        h.release_unless_held(&mut out);
         self.out.extend(out);
         h.engine.assert_invariants();
         more

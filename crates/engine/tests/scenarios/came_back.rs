@@ -40,14 +40,14 @@ fn requeued_by_its_consumer() {
 }
 
 #[test]
-fn its_consumer_is_gone() {
+fn requeued_on_disconnect() {
     let (mut b, sub) = full(consumer);
     b.disconnect(sub);
     check(b);
 }
 
 #[test]
-fn it_was_held_for_too_long() {
+fn requeued_on_consumer_timeout() {
     let (mut b, _) = full(|b, conn| {
         let limited = SubscribeSpec {
             ack_timeout_ms: Some(1_000),
@@ -60,7 +60,7 @@ fn it_was_held_for_too_long() {
 }
 
 #[test]
-fn it_never_left() {
+fn requeued_as_undelivered() {
     let (mut b, sub) = full(consumer);
     // Prevent further deliveries.
     b.cancel(sub, Held::Keep);
@@ -70,7 +70,7 @@ fn it_never_left() {
 }
 
 #[test]
-fn it_never_left_for_who_asked_once() {
+fn requeued_as_undelivered_get() {
     let mut got = Vec::new();
     let (mut b, sub) = full(|b, conn| {
         for _ in 0..2 {
@@ -95,14 +95,14 @@ fn fila_worker(b: &mut Broker, _: ConnId) -> SubId {
 }
 
 #[test]
-fn its_lease_has_ended() {
+fn requeued_on_lease_expiry() {
     let (mut b, _) = full(fila_worker);
     b.advance(60_000);
     check(b);
 }
 
 #[test]
-fn its_worker_has_failed() {
+fn requeued_on_failure() {
     let (mut b, _) = full(fila_worker);
     b.settle("jobs", &[("a", NACK), ("b", NACK)]);
     b.advance(60_000);

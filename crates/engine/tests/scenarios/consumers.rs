@@ -59,7 +59,7 @@ fn unlimited_stays_unlimited() {
 }
 
 #[test]
-fn credit_of_nobody_is_ignored() {
+fn credit_for_an_unknown_subscription_is_ignored() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.worker("w", "jobs", Some(0));
     b.unsubscribe(w);
@@ -167,7 +167,7 @@ fn a_full_connection_does_not_lose_its_turn_for_ever() {
 }
 
 #[test]
-fn subscriptions_of_one_connection_share_its_room() {
+fn subscriptions_share_their_connections_outbound_budget() {
     let mut b = Broker::with(queue("jobs"));
     b.h.create(queue("other"));
     let (conn, each) = narrow(&mut b, 3);
@@ -187,7 +187,7 @@ fn subscriptions_of_one_connection_share_its_room() {
 }
 
 #[test]
-fn one_large_message_may_exceed_the_room() {
+fn one_large_message_may_exceed_the_outbound_budget() {
     let mut b = Broker::with(queue("jobs"));
     let (conn, _) = narrow(&mut b, 1);
     b.worker_on(conn, "slow", "jobs", (None, LeaseMode::Timed));

@@ -29,7 +29,7 @@ fn kill<const N: usize>(b: &mut Broker, names: [&str; N]) {
 }
 
 #[test]
-fn a_dead_letter_keeps_what_it_is() {
+fn a_dead_letter_keeps_its_identity() {
     let mut b = broker();
     b.worker("w", "jobs", None);
     b.send(&[job("a").key("tenant").weight(3).header("h", "v")]);
@@ -97,7 +97,7 @@ fn redrive_takes_the_oldest_first() {
 }
 
 #[test]
-fn the_oldest_first_also_across_fairness_keys() {
+fn redrive_takes_the_oldest_first_across_fairness_keys() {
     let mut b = broker();
     let w = b.worker("w", "jobs", None);
     let messages: Vec<_> = (0..9)
@@ -115,7 +115,7 @@ fn the_oldest_first_also_across_fairness_keys() {
 }
 
 #[test]
-fn leased_dead_letters_stay_and_delayed_ones_go() {
+fn redrive_skips_leased_dead_letters_and_moves_delayed_ones() {
     let mut b = broker();
     kill(&mut b, ["a", "b", "c"]);
     b.worker("dead", "jobs.dlq", Some(2));
@@ -168,7 +168,7 @@ fn attempts_of_a_dead_letter_survive_a_restart() {
 }
 
 #[test]
-fn nobody_publishes_to_a_dead_letter_queue() {
+fn publishing_to_a_dead_letter_queue_is_rejected() {
     let mut b = broker();
     let told = b.publish(&[
         Msg::to("jobs.dlq").payload("x"),
@@ -179,7 +179,7 @@ fn nobody_publishes_to_a_dead_letter_queue() {
 }
 
 #[test]
-fn dead_letter_queues_come_and_go_with_their_queue() {
+fn dead_letter_queues_are_created_and_deleted_with_their_queue() {
     let mut b = broker();
     kill(&mut b, ["a"]);
     let create = |name: &str| AdminRequest::CreateQueue(Box::new(queue(name)));

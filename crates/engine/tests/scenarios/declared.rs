@@ -238,7 +238,7 @@ impl Broker {
 
     /// Takes pending deliveries as `consumer: names`, with `*` for redelivered, and subscription
     /// ends.
-    pub(crate) fn told_consumers(&mut self) -> Vec<String> {
+    pub(crate) fn consumer_events(&mut self) -> Vec<String> {
         let out = core::mem::take(&mut self.out);
         let mut lines = Vec::new();
         for output in out {

@@ -127,7 +127,7 @@ fn all_headers_can_be_the_key_in_any_order() {
 }
 
 #[test]
-fn parts_cannot_run_into_each_other() {
+fn key_part_boundaries_are_unambiguous() {
     let mut b = by(&[(KeyKind::Header, "x"), (KeyKind::Header, "y")]);
     let told = b.publish(&[
         job("a").header("x", "12").header("y", "3"),
@@ -154,7 +154,7 @@ fn the_window_starts_when_the_message_left() {
 }
 
 #[test]
-fn a_key_is_remembered_while_its_message_is_dead() {
+fn a_key_is_remembered_while_its_message_is_dead_lettered() {
     let mut b = default_key();
     b.worker("w", "jobs", None);
     b.send(&[idem("a", "1")]);
@@ -190,7 +190,7 @@ fn keys_and_windows_survive_a_restart() {
 }
 
 #[test]
-fn redrive_is_not_checked() {
+fn redrive_is_not_deduplicated() {
     let mut b = Broker::with(QueueSpec {
         dedup_window_ms: 1_000,
         max_attempts: 1,

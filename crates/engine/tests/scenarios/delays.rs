@@ -100,7 +100,7 @@ fn an_endless_delay_is_just_long() {
 }
 
 #[test]
-fn a_queue_with_much_to_do_does_not_hold_up_the_timers_of_another() {
+fn a_busy_queue_does_not_delay_the_timers_of_another() {
     let mut b = Broker::with(queue("jobs"));
     b.h.create(queue("other"));
     b.worker("other", "other", None);

@@ -79,7 +79,7 @@ fn committed_leases_end_no_sooner_after_a_restart() {
 }
 
 #[test]
-fn a_lease_is_written_for_nothing_but_what_was_delivered() {
+fn a_lease_record_lists_only_delivered_messages() {
     let mut b = Broker::with(queue("jobs"));
     b.h.create(queue("other"));
     b.worker("w", "jobs", None);
@@ -189,7 +189,7 @@ fn fast_acks_of_an_ordered_queue_wait_and_so_does_the_next_message() {
 }
 
 #[test]
-fn the_reclaim_grace_resolves_what_was_delivered_before_the_crash() {
+fn the_reclaim_grace_resolves_deliveries_from_before_a_crash() {
     let mut b = Broker::with(fast());
     b.worker("w", "jobs", None);
     b.send(&jobs(["acked", "nacked", "extended", "lost", "later"]));

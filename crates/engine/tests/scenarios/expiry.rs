@@ -14,7 +14,7 @@ fn expired(b: &mut Broker) -> (u64, u64) {
 }
 
 #[test]
-fn a_message_leaves_when_its_time_has_come_and_not_before() {
+fn a_message_expires_exactly_at_its_ttl() {
     let mut b = Broker::with(queue("jobs"));
     b.send(&[job("long").ttl(5_000), job("short").ttl(1_000), job("ever")]);
     b.advance(999);
@@ -33,7 +33,7 @@ fn a_message_leaves_when_its_time_has_come_and_not_before() {
 }
 
 #[test]
-fn messages_with_and_without_a_time_go_in_their_order() {
+fn messages_with_and_without_a_ttl_keep_their_order() {
     let mut b = Broker::with(queue("jobs"));
     b.send(&[job("a"), job("b").ttl(9_000), job("c"), job("d").ttl(8_000)]);
     b.worker("w", "jobs", Some(4));
@@ -41,7 +41,7 @@ fn messages_with_and_without_a_time_go_in_their_order() {
 }
 
 #[test]
-fn a_leased_message_leaves_when_it_comes_back() {
+fn a_leased_message_expires_when_requeued() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.worker("w", "jobs", Some(1));
     b.send(&[job("a").ttl(1_000), job("b").ttl(60_000)]);
@@ -82,7 +82,7 @@ fn a_ttl_runs_during_a_retry_delay_but_not_during_the_first_delay() {
 }
 
 #[test]
-fn a_message_behind_its_group_leaves_and_the_others_go_on() {
+fn a_message_blocked_by_its_group_expires_and_the_group_continues() {
     for expires in ["a", "b", "c", "d"] {
         let mut b = Broker::with(QueueSpec {
             ordering: Ordering::Key {
@@ -117,7 +117,7 @@ fn a_message_behind_its_group_leaves_and_the_others_go_on() {
 }
 
 #[test]
-fn a_message_that_waits_for_a_throttle_leaves() {
+fn a_throttled_message_expires() {
     let mut b = Broker::with(queue("jobs"));
     let throttle = ThrottleSpec {
         name: "calls".to_owned(),
@@ -152,7 +152,7 @@ fn a_message_that_waits_for_a_throttle_leaves() {
 }
 
 #[test]
-fn a_message_with_no_time_at_all_is_delivered_at_once_or_never() {
+fn a_message_with_zero_ttl_is_delivered_immediately_or_never() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.worker("w", "jobs", Some(2));
     let now_or_never = |name: &str| job(name).ttl(0);
@@ -168,7 +168,7 @@ fn a_message_with_no_time_at_all_is_delivered_at_once_or_never() {
 }
 
 #[test]
-fn times_survive_restarts_and_snapshots() {
+fn ttls_survive_restarts_and_snapshots() {
     for snapshot in [false, true] {
         let mut b = Broker::with(queue("jobs"));
         b.send(&[
@@ -193,7 +193,7 @@ fn times_survive_restarts_and_snapshots() {
 }
 
 #[test]
-fn messages_with_a_time_stay_out_of_pages() {
+fn messages_with_a_ttl_are_not_paged() {
     let mut b = Broker::over(Harness::with_config(EngineConfig {
         segment_shift: 12,
         page_messages: 3,
@@ -217,7 +217,7 @@ fn messages_with_a_time_stay_out_of_pages() {
 }
 
 #[test]
-fn many_leave_in_bounded_steps_and_none_is_delivered_meanwhile() {
+fn mass_expiry_runs_in_bounded_steps_without_deliveries() {
     let mut b = Broker::with(queue("jobs"));
     let names: Vec<_> = (0..3_000).map(|n| format!("m{n}")).collect();
     let messages: Vec<_> = names.iter().map(|name| job(name).ttl(1_000)).collect();
@@ -241,7 +241,7 @@ fn many_leave_in_bounded_steps_and_none_is_delivered_meanwhile() {
 }
 
 #[test]
-fn memory_is_counted_and_given_back() {
+fn expiry_memory_is_counted_and_released() {
     let mut b = Broker::with(queue("jobs"));
     let before = b.h.engine.memory_bytes();
     let names: Vec<_> = (0..5_000).map(|n| format!("m{n}")).collect();
@@ -260,7 +260,7 @@ fn memory_is_counted_and_given_back() {
 }
 
 #[test]
-fn a_transient_message_leaves_too() {
+fn a_transient_message_expires() {
     let mut b = Broker::with(queue("jobs"));
     b.send(&[transient("a").ttl(1_000), transient("b")]);
     b.advance(1_000);
@@ -270,7 +270,7 @@ fn a_transient_message_leaves_too() {
 }
 
 #[test]
-fn a_dead_letter_stays() {
+fn a_dead_letter_does_not_expire() {
     let mut b = Broker::with(QueueSpec {
         max_attempts: 1,
         ..queue("jobs")

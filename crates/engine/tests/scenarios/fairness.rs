@@ -77,7 +77,7 @@ fn a_new_key_waits_one_round_at_most() {
 }
 
 #[test]
-fn an_emptied_key_loses_what_is_left_of_its_turn() {
+fn an_emptied_key_loses_its_deficit() {
     let mut b = Broker::with(queue("jobs"));
     b.send(&load("a", 5, 2));
     b.send(&load("b", 1, 20));
@@ -90,7 +90,7 @@ fn an_emptied_key_loses_what_is_left_of_its_turn() {
 }
 
 #[test]
-fn a_weight_counts_no_more_than_the_bound() {
+fn weights_are_capped() {
     let mut config = EngineConfig::default();
     config.limits.weight_max = 3;
     let mut b = Broker::over(Harness::with_config(config));
@@ -158,7 +158,7 @@ fn the_newest_messages_weight_counts() {
 }
 
 #[test]
-fn what_cannot_go_blocks_nobody() {
+fn an_undeliverable_message_blocks_no_other() {
     let mut b = Broker::with(QueueSpec {
         backoff_initial_ms: 1_000,
         ..queue("jobs")
@@ -206,7 +206,7 @@ fn the_quantum_multiplies_turns() {
 }
 
 #[test]
-fn a_returned_message_waits_for_its_keys_turn_in_its_old_place() {
+fn a_requeued_message_keeps_its_position_and_waits_for_its_keys_turn() {
     let mut b = Broker::with(QueueSpec {
         backoff: Some(Backoff::None),
         ..queue("jobs")

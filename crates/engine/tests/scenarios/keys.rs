@@ -192,7 +192,7 @@ fn a_full_disk_refuses_new_keys_and_lets_old_ones_be_revoked() {
 }
 
 #[test]
-fn the_bootstrap_key_comes_once_for_each_secret() {
+fn the_bootstrap_key_is_created_once_per_secret() {
     let mut b = broker();
     let Ok(Bootstrapped::Made { key, replaced }) = bootstrap(&mut b, "one") else {
         panic!("not made")
@@ -221,7 +221,7 @@ fn the_bootstrap_key_comes_once_for_each_secret() {
 }
 
 #[test]
-fn a_capture_holds_keys_permissions_and_what_is_gone() {
+fn a_snapshot_holds_keys_permissions_and_revocations() {
     let mut b = broker();
     let made = bootstrap(&mut b, "boot").is_ok();
     assert!(made);

@@ -45,7 +45,7 @@ impl Broker {
 }
 
 #[test]
-fn what_was_taken_back_is_not_settled_for_the_next_consumer() {
+fn a_late_settlement_does_not_settle_the_next_consumers_lease() {
     for late in [ACK, REQUEUE, REJECT] {
         for was_got in [true, false] {
             let mut b = broker();

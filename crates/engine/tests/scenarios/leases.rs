@@ -91,7 +91,7 @@ fn an_extension_counts_from_now_and_may_shorten() {
 }
 
 #[test]
-fn an_extension_by_nothing_ends_the_lease_at_once() {
+fn an_extension_of_zero_ends_the_lease_immediately() {
     let mut b = broker();
     b.worker("w", "jobs", None);
     b.send(&jobs(["a"]));
@@ -102,7 +102,7 @@ fn an_extension_by_nothing_ends_the_lease_at_once() {
 }
 
 #[test]
-fn an_endless_extension_has_an_end() {
+fn an_extension_is_capped() {
     let mut b = broker();
     b.worker("w", "jobs", None);
     b.send(&jobs(["a"]));
@@ -168,7 +168,7 @@ fn the_second_settlement_finds_nothing() {
 }
 
 #[test]
-fn what_is_pending_cannot_be_settled() {
+fn a_pending_message_cannot_be_settled() {
     let mut b = broker();
     b.send(&jobs(["a"]));
     for settlement in [Settlement::Ack, NACK, extend(5)] {

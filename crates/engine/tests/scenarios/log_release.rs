@@ -175,7 +175,7 @@ fn queues_configuration_and_switches_are_in_the_snapshot() {
 }
 
 #[test]
-fn positions_go_on_where_they_were() {
+fn positions_continue_after_a_snapshot() {
     let mut b = broker();
     churn(&mut b, 3);
     b.snapshot();
@@ -233,7 +233,7 @@ fn a_snapshot_between_all_steps_changes_nothing() {
 }
 
 #[test]
-fn values_of_the_configuration_count_as_memory_while_they_are_there() {
+fn configuration_values_count_as_memory_until_removed() {
     let mut b = broker();
     let mut memory_with = |len| {
         let (key, value) = ("k".to_owned(), "v".repeat(len));

@@ -43,7 +43,7 @@ const fn pop(max: u32) -> Take {
 }
 
 #[test]
-fn it_is_shown_whatever_comes_next() {
+fn the_oldest_message_is_independent_of_the_delivery_order() {
     let mut b = broker();
     assert!(b.taken(Take::Oldest).is_empty());
     b.send(&[job("a1").key("a"), job("a2").key("a"), job("b1").key("b")]);
@@ -64,7 +64,7 @@ fn it_is_shown_whatever_comes_next() {
 
 /// Compares with a set of ready messages, across paged backlogs and restarts.
 #[test]
-fn it_is_the_first_of_all_that_are_ready() {
+fn the_oldest_message_is_the_first_ready_one() {
     let mut b = broker();
     let mut random: u64 = 11;
     let mut draw = |below: u64| {

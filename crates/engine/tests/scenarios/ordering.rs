@@ -32,7 +32,7 @@ fn whole() -> QueueSpec {
 }
 
 #[test]
-fn a_whole_queue_goes_one_at_a_time() {
+fn a_fully_ordered_queue_delivers_one_message_at_a_time() {
     let mut b = Broker::with(whole());
     b.worker("w", "jobs", None);
     b.worker("v", "jobs", None);
@@ -68,7 +68,7 @@ fn groups_do_not_wait_for_each_other() {
 }
 
 #[test]
-fn a_missing_key_is_refused_alone() {
+fn a_missing_ordering_key_rejects_only_that_message() {
     let mut b = Broker::with(by_account(MissingOrderingKey::Reject));
     let told = b.publish(&[of("1", "a"), job("bare"), of("1", "b")]);
     assert_eq!(told, ["a", "OrderingKeyMissing", "b"]);
@@ -232,7 +232,7 @@ fn dead_letters_of_an_ordered_queue_do_not_wait_for_each_other() {
 }
 
 #[test]
-fn a_purge_lets_the_leased_head_be() {
+fn a_purge_keeps_the_leased_head() {
     let mut b = Broker::with(whole());
     b.worker("w", "jobs", None);
     b.send(&jobs(["a", "b", "c"]));

@@ -54,7 +54,7 @@ impl Broker {
 }
 
 #[test]
-fn a_backlog_leaves_memory_and_comes_back_in_order() {
+fn a_backlog_is_paged_out_and_delivered_in_order() {
     let mut b = paged(queue("jobs"));
     b.send(&messages(0, 100));
     // Memory keeps eight messages at the front and less than two pages at the back.
@@ -95,7 +95,7 @@ fn paging_in_is_recorded_before_the_lease() {
 }
 
 #[test]
-fn messages_that_come_back_keep_their_place_between_pages() {
+fn requeued_messages_keep_their_position_between_pages() {
     let mut b = paged(queue("jobs"));
     b.send(&messages(0, 10));
     let w = b.worker("w", "jobs", Some(10));
@@ -149,7 +149,7 @@ fn keys_take_turns_across_pages() {
 }
 
 #[test]
-fn many_keys_leave_memory_before_each_of_them_is_long() {
+fn many_short_lanes_are_paged_out() {
     let config = EngineConfig {
         segment_shift: 12,
         page_messages: 4,

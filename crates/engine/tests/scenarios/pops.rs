@@ -62,7 +62,7 @@ impl Broker {
 }
 
 #[test]
-fn as_many_as_are_ready_come_at_once_in_fair_turns() {
+fn a_pop_returns_the_ready_messages_in_fair_order() {
     let mut b = broker();
     assert_eq!(b.pops(pop(10, 0)), ["p gets nothing"]);
     b.send(&[
@@ -143,7 +143,7 @@ fn the_longest_lease_outlives_a_restart_too() {
 }
 
 #[test]
-fn who_waits_is_served_in_the_order_of_arrival_and_once() {
+fn waiting_pops_are_served_once_in_arrival_order() {
     let mut b = broker();
     for name in ["p", "q", "r"] {
         let conn = b.client();
@@ -161,7 +161,7 @@ fn who_waits_is_served_in_the_order_of_arrival_and_once() {
 }
 
 #[test]
-fn who_asks_again_and_again_has_turns_beside_subscriptions() {
+fn repeated_pops_alternate_with_subscriptions() {
     let mut b = broker();
     b.worker("w", "jobs", None);
     b.ask_once((CLIENT, "p"), "jobs", pop(2, 1000));
@@ -170,7 +170,7 @@ fn who_asks_again_and_again_has_turns_beside_subscriptions() {
 }
 
 #[test]
-fn a_wait_ends_with_its_time() {
+fn a_waiting_pop_times_out() {
     let mut b = broker();
     b.ask_once((CLIENT, "p"), "jobs", pop(1, 300));
     b.advance(299);
@@ -232,7 +232,7 @@ fn batch_of(b: &mut Broker, conn: ConnId) -> Vec<tanda_engine::DeliveryBatch> {
 }
 
 #[test]
-fn what_never_reached_its_client_comes_back_uncounted_to_its_place() {
+fn an_undelivered_pop_is_requeued_in_place_and_not_counted() {
     let mut b = broker();
     b.send(&jobs(["a", "b", "c", "d"]));
     let conn = b.client();
@@ -255,7 +255,7 @@ fn what_never_reached_its_client_comes_back_uncounted_to_its_place() {
 }
 
 #[test]
-fn what_was_settled_or_leased_again_does_not_come_back() {
+fn a_settled_or_re_leased_message_is_not_requeued() {
     let mut b = broker();
     b.send(&jobs(["a", "b"]));
     let conn = b.client();
@@ -297,7 +297,7 @@ fn a_cancelled_wait_is_not_answered_and_takes_nothing() {
 }
 
 #[test]
-fn who_waits_hears_that_the_queue_is_deleted() {
+fn a_waiting_pop_is_notified_of_queue_deletion() {
     let mut b = broker();
     b.ask_once((CLIENT, "p"), "jobs", pop(1, 300));
     b.admin(tanda_engine::AdminRequest::DeleteQueue {
@@ -310,7 +310,7 @@ fn who_waits_hears_that_the_queue_is_deleted() {
 }
 
 #[test]
-fn what_did_not_leave_returns_to_its_place() {
+fn an_unsent_pop_returns_to_its_position() {
     let mut b = broker();
     b.send(&jobs(["a", "b", "c"]));
     b.ask_once((CLIENT, "p"), "jobs", pop(2, 0));
@@ -334,7 +334,7 @@ fn what_did_not_leave_returns_to_its_place() {
 }
 
 #[test]
-fn a_connection_without_room_is_answered_when_it_has_some() {
+fn a_pop_waits_for_outbound_capacity() {
     let mut b = broker();
     b.send(&jobs(["a", "b"]));
     let conn = b.connect(ConnLimits {
@@ -351,7 +351,7 @@ fn a_connection_without_room_is_answered_when_it_has_some() {
 }
 
 #[test]
-fn a_queue_that_goes_with_its_last_consumer_does_not_go_with_who_asks_once() {
+fn a_pop_does_not_trigger_auto_delete() {
     let mut b = crate::scenarios::declared::broker();
     let c = b.client();
     b.declared(
@@ -367,7 +367,7 @@ fn a_queue_that_goes_with_its_last_consumer_does_not_go_with_who_asks_once() {
 }
 
 #[test]
-fn a_message_that_has_expired_is_not_in_the_way() {
+fn a_pop_skips_expired_messages() {
     let mut b = crate::scenarios::declared::broker();
     let c = b.client();
     let ttl = tanda_wire::amqp::Value::I32(100);
@@ -380,7 +380,7 @@ fn a_message_that_has_expired_is_not_in_the_way() {
 }
 
 #[test]
-fn a_look_shows_what_would_come_and_changes_nothing() {
+fn a_peek_shows_the_next_deliveries_and_changes_nothing() {
     let mut b = broker();
     let mut random: u64 = 7;
     let mut draw = |below: u64| {

@@ -154,7 +154,7 @@ fn one_attempt_means_no_retry() {
 }
 
 #[test]
-fn a_rejected_message_is_dead_at_once() {
+fn a_rejected_message_is_dead_lettered_immediately() {
     let mut b = broker(Backoff::None);
     b.send(&[job("a")]);
     assert_eq!(b.settle("jobs", &[("a", Settlement::Reject)]), [OK]);

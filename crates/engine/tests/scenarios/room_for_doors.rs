@@ -65,7 +65,7 @@ fn a_requeued_message_returns_to_its_old_place() {
 }
 
 #[test]
-fn a_delivery_says_how_often_the_message_was_out() {
+fn a_delivery_reports_its_delivery_count() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.worker_as("w", "jobs", Some(1), LeaseMode::Connection);
     b.send(&jobs(["a"]));
@@ -135,7 +135,7 @@ fn transient_messages_live_beside_durable_ones_until_a_restart() {
 }
 
 #[test]
-fn transient_messages_keep_order_die_and_are_redriven_as_others() {
+fn transient_messages_are_ordered_dead_lettered_and_redriven() {
     let mut b = Broker::with(QueueSpec {
         ordering: Ordering::Queue,
         max_attempts: 1,
@@ -203,7 +203,7 @@ fn a_connections_leases_end_with_the_broker() {
 }
 
 #[test]
-fn cancelling_gives_a_connections_leases_back() {
+fn cancelling_requeues_connection_bound_leases() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.worker_as("w", "jobs", None, LeaseMode::Connection);
     b.send(&jobs(["a", "b"]));
@@ -228,7 +228,7 @@ fn a_full_queue_drops_its_head() {
 }
 
 #[test]
-fn the_oldest_gives_way_whatever_its_key() {
+fn overflow_drops_the_oldest_message_of_any_key() {
     let mut b = Broker::with(at_most(3, Overflow::DropHead));
     b.send(&[job("a").key("x"), job("b").key("y"), job("c").key("x")]);
     b.send(&[job("d").key("z"), job("e").key("x")]);
@@ -237,7 +237,7 @@ fn the_oldest_gives_way_whatever_its_key() {
 }
 
 #[test]
-fn the_head_is_dropped_behind_many_that_are_out() {
+fn the_head_is_dropped_behind_many_leased_messages() {
     let mut b = Broker::with(at_most(10, Overflow::DropHead));
     b.worker("w", "jobs", Some(600));
     for n in 0..1_000 {
@@ -261,7 +261,7 @@ fn an_ordered_queue_is_bounded_too() {
 }
 
 #[test]
-fn what_moves_up_in_its_group_may_be_the_oldest() {
+fn overflow_may_drop_a_groups_new_head() {
     let mut b = Broker::with(QueueSpec {
         ordering: Ordering::Key {
             key: vec![KeyPart {
@@ -279,7 +279,7 @@ fn what_moves_up_in_its_group_may_be_the_oldest() {
 }
 
 #[test]
-fn a_duplicate_needs_no_room() {
+fn a_full_queue_accepts_a_duplicate() {
     let mut b = Broker::with(at_most(1, Overflow::Reject));
     b.send(&[job("a").idempotency("k")]);
     let again = [job("a").idempotency("k"), job("b")];

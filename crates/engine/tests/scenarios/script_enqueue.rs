@@ -20,7 +20,7 @@ fn messages_wait_for_their_script_and_others_do_not() {
     // The other queue's message is delivered immediately; the reply waits for the whole batch.
     let out = s.h.run();
     assert_eq!(s.lines(&out), ["other: x(*1)"]);
-    assert_eq!(s.figures("jobs"), [0, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [0, 0, 0, 0]);
     assert_eq!(s.send(&[msg("c")]), [""; 0]);
     assert!(s.h.script_jobs().is_empty(), "one job at a time");
     assert_eq!(s.finish(job), ["#1 stored stored stored"]);
@@ -33,7 +33,7 @@ fn messages_wait_for_their_script_and_others_do_not() {
 }
 
 #[test]
-fn an_answer_waits_until_what_it_says_is_on_disk() {
+fn a_scripted_publish_is_confirmed_only_once_on_disk() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     s.send(&[msg("a"), msg("b").header("fails", "v1")]);
     let job = s.h.script_job();
@@ -105,13 +105,13 @@ fn a_failing_script_refuses_its_message_and_stores_nothing() {
         msg("c"),
     ]);
     assert_eq!(lines, ["#1 ScriptFailed ScriptTimedOut stored"]);
-    assert_eq!(s.figures("jobs"), [1, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [1, 0, 0, 0]);
     s.h.restart(0);
     assert_eq!(s.consume("jobs"), ["jobs: c(*1)"]);
 }
 
 #[test]
-fn what_a_script_may_not_return_is_a_failure() {
+fn an_invalid_script_result_is_a_failure() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     let long = "x".repeat(65_535);
     s.publish(&[msg("most").header("tenant", &long)]);
@@ -182,7 +182,7 @@ fn a_duplicate_that_no_script_can_change_does_not_wait() {
 }
 
 #[test]
-fn too_much_that_waits_refuses_whole_batches_of_that_queue_only() {
+fn a_full_script_backlog_rejects_whole_batches_of_that_queue_only() {
     let config = EngineConfig {
         has_script_host: true,
         limits: Limits {
@@ -204,8 +204,8 @@ fn too_much_that_waits_refuses_whole_batches_of_that_queue_only() {
     // A batch over the limit is accepted when no other is waiting.
     let many: Vec<_> = (0..5).map(|n| msg(&n.to_string())).collect();
     assert_eq!(s.publish(&many).len(), 1);
-    assert_eq!(s.figures("jobs"), [8, 0, 0, 0]);
-    assert_eq!(s.figures("other"), [1, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [8, 0, 0, 0]);
+    assert_eq!(s.stats_of("other"), [1, 0, 0, 0]);
 }
 
 #[test]
@@ -222,7 +222,7 @@ fn messages_of_a_producer_that_left_are_stored() {
 }
 
 #[test]
-fn a_deleted_queue_answers_what_waits_for_it() {
+fn deleting_a_queue_answers_its_pending_publishes() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     s.send(&[msg("a")]);
     let job = s.h.script_job();
@@ -246,11 +246,11 @@ fn a_deleted_queue_answers_what_waits_for_it() {
     // The job in flight does not affect a new queue of the same name.
     s.h.create(classified("jobs", "v1"));
     assert_eq!(s.finish(job), [""; 0]);
-    assert_eq!(s.figures("jobs"), [0, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [0, 0, 0, 0]);
 }
 
 #[test]
-fn a_full_disk_refuses_what_waited() {
+fn a_full_disk_rejects_messages_that_waited_for_a_script() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     s.send(&[msg("a")]);
     s.h.engine.set_storage_full(true);
@@ -291,7 +291,7 @@ fn scripts_are_checked_before_a_queue_has_them() {
 }
 
 #[test]
-fn scripts_can_be_checked_for_their_own_sake() {
+fn scripts_can_be_checked_without_a_queue() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     let mut check = |on_enqueue: &str, on_failure: &str| {
         let [on_enqueue, on_failure] = [on_enqueue, on_failure].map(|it| Some(it.to_owned()));
@@ -321,7 +321,7 @@ fn scripts_can_be_checked_for_their_own_sake() {
 }
 
 #[test]
-fn a_name_taken_while_its_script_is_checked_is_taken() {
+fn creation_fails_if_the_name_is_taken_during_the_script_check() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     let reply = tanda_engine::ReplyTo {
         conn: CONN,
@@ -368,7 +368,7 @@ fn a_script_too_long_is_refused() {
 }
 
 #[test]
-fn a_changed_script_is_for_later_messages_and_a_removed_one_for_none() {
+fn changing_or_removing_a_script_affects_later_messages() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     s.publish(&[msg("a").header("tenant", "t")]);
     // A job in flight when the script changes still counts.
@@ -397,7 +397,7 @@ fn a_changed_script_is_for_later_messages_and_a_removed_one_for_none() {
 }
 
 #[test]
-fn scripts_outlive_a_restart_and_what_waited_does_not() {
+fn scripts_survive_a_restart_but_pending_publishes_do_not() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     s.publish(&[msg("a").header("tenant", "t").header("@x", "1")]);
     s.send(&[msg("lost")]);
@@ -412,7 +412,7 @@ fn scripts_outlive_a_restart_and_what_waited_does_not() {
 }
 
 #[test]
-fn contents_that_may_not_be_read_now_are_not_run() {
+fn scripts_do_not_run_while_contents_cannot_be_read() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     s.send(&[msg("a")]);
     let job = s.h.script_job();

@@ -39,7 +39,7 @@ fn call(job: &ScriptJob) -> tanda_engine::FailureCall {
 fn a_nacks_answer_waits_for_the_decision() {
     let (mut s, id) = one_out(decided("retry 500"));
     assert_eq!(s.nack(id, None), [""; 0]);
-    assert_eq!(s.figures_now(), [0, 1]);
+    assert_eq!(s.stats_now(), [0, 1]);
     let job = s.h.script_job();
     let it = call(&job);
     assert_eq!((it.id, it.attempts, it.redrives), (id, 1, 0));
@@ -56,7 +56,7 @@ fn a_nacks_answer_waits_for_the_decision() {
 }
 
 #[test]
-fn a_script_decides_and_the_consumer_says_only_when() {
+fn the_script_decides_and_the_consumer_only_sets_the_delay() {
     for (script, retry_after_ms, due_ms) in [
         ("retry 500", Some(90), 90),
         ("retry", Some(90), 90),
@@ -79,7 +79,7 @@ fn a_script_decides_and_the_consumer_says_only_when() {
     assert_eq!(s.run(), ["#2 ok"]);
     assert_eq!(s.consume("jobs.dlq"), ["jobs.dlq: a(k*1)#2"]);
     s.h.restart(0);
-    assert_eq!(s.figures("jobs.dlq"), [0, 1, 0, 0]);
+    assert_eq!(s.stats_of("jobs.dlq"), [0, 1, 0, 0]);
 }
 
 #[test]
@@ -94,13 +94,13 @@ fn without_a_decision_the_retry_policy_decides() {
         assert_eq!(s.after(700), ["jobs: a(k*1)#2"], "{script}");
         s.nack(id, None);
         assert_eq!(s.run(), ["#3 ok"]);
-        assert_eq!(s.figures("jobs"), [0, 0, 0, 0], "{script}");
-        assert_eq!(s.figures("jobs.dlq"), [1, 0, 0, 0], "{script}");
+        assert_eq!(s.stats_of("jobs"), [0, 0, 0, 0], "{script}");
+        assert_eq!(s.stats_of("jobs.dlq"), [1, 0, 0, 0], "{script}");
     }
 }
 
 #[test]
-fn an_expired_lease_asks_too_and_a_late_ack_finds_nothing() {
+fn lease_expiry_runs_the_script_and_a_late_ack_fails() {
     let (mut s, id) = one_out(decided("retry 500"));
     s.h.now = s.h.now.after_ms(10_000);
     let out = s.h.run();
@@ -112,7 +112,7 @@ fn an_expired_lease_asks_too_and_a_late_ack_finds_nothing() {
     let late = [(id, Settlement::Ack), (id, Settlement::Extend { by_ms: 9 })];
     let lines = s.settle("jobs", &late);
     assert_eq!(lines, ["#2 MessageNotFound MessageNotFound"]);
-    assert_eq!(s.figures_now(), [0, 1]);
+    assert_eq!(s.stats_now(), [0, 1]);
     let name = "jobs".to_owned();
     let message = Some(id);
     let request = AdminRequest::Explain {
@@ -143,7 +143,7 @@ fn a_crash_before_the_decision_leaves_the_lease() {
             s.h.restart(0);
             // A fast queue holds it for the reclaim grace and counts no failure.
             let is_fast = durability == DeliveryDurability::Fast;
-            assert_eq!(s.figures("jobs"), [0, 1, 0, 0]);
+            assert_eq!(s.stats_of("jobs"), [0, 1, 0, 0]);
             s.consume("jobs");
             let lines = s.after(10_000);
             let again = ["jobs: a(k*1)"];
@@ -158,7 +158,7 @@ fn a_crash_before_the_decision_leaves_the_lease() {
 }
 
 #[test]
-fn failures_gather_while_a_job_is_out() {
+fn failures_are_batched_while_a_job_is_in_flight() {
     let mut s = Scripted::with(decided("retry 500"));
     s.publish(&[msg("a"), msg("b"), msg("c")]);
     let ids = s.take("jobs");
@@ -204,7 +204,7 @@ fn a_removed_script_leaves_failures_to_the_policy() {
     s.ask(request);
     // The script decides the job in flight; the one-attempt policy decides the other.
     assert_eq!(s.finish(job), ["#2 ok", "#3 ok"]);
-    assert_eq!(s.figures("jobs.dlq"), [1, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs.dlq"), [1, 0, 0, 0]);
     assert_eq!(s.after(500), ["jobs: a(*1)#2"]);
 }
 
@@ -234,7 +234,7 @@ fn a_deleted_queue_answers_its_nacks() {
 }
 
 #[test]
-fn dead_letters_and_refused_messages_are_nobodys_question() {
+fn on_failure_is_not_run_for_dead_letters_or_rejections() {
     let (mut s, id) = one_out(decided("dlq"));
     let lines = s.settle("jobs", &[(id, Settlement::Reject)]);
     assert_eq!(lines, ["#2 ok"]);

@@ -46,7 +46,7 @@ fn a_parked_message_is_accepted_and_waits_for_another_script() {
     let bad = msg("a").key("claimed").weight(3).header("fails", "v1 v2");
     let id = one(&mut s, bad.header("tenant", "t").header("@x", "1"));
     let good = one(&mut s, msg("b"));
-    assert_eq!(s.figures("jobs"), [2, 0, 1, 0]);
+    assert_eq!(s.stats_of("jobs"), [2, 0, 1, 0]);
     assert_eq!(
         s.counts("jobs").oldest_unclassified_at,
         Some(id.enqueued_at())
@@ -68,7 +68,7 @@ fn a_parked_message_is_accepted_and_waits_for_another_script() {
         ..QueueChanges::default()
     });
     assert_eq!(reply, AdminReply::Updated(Ok(())));
-    assert_eq!(s.figures("jobs"), [0, 1, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [0, 1, 0, 0]);
     s.h.restart(0);
     // The lease expires; the classification was persisted.
     assert_eq!(s.consume("jobs"), [""; 0]);
@@ -99,7 +99,7 @@ fn timeouts_are_tried_again_with_backoff() {
 }
 
 #[test]
-fn after_so_many_tries_a_message_is_dead_lettered_and_kept() {
+fn a_parked_message_is_dead_lettered_after_the_maximum_tries() {
     let spec = |after| QueueSpec {
         park_dead_letter_after: after,
         ..parking("jobs", "v1")
@@ -107,13 +107,13 @@ fn after_so_many_tries_a_message_is_dead_lettered_and_kept() {
     let mut s = Scripted::with(spec(3));
     s.publish(&[msg("a").key("k").header("hangs", "v1")]);
     s.after(1_000);
-    assert_eq!(s.figures("jobs"), [1, 0, 1, 0]);
+    assert_eq!(s.stats_of("jobs"), [1, 0, 1, 0]);
     s.after(2_000);
-    assert_eq!(s.figures("jobs"), [0, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [0, 0, 0, 0]);
     // It was never delivered before.
     assert_eq!(s.consume("jobs.dlq"), ["jobs.dlq: a(k*1)"]);
     s.h.restart(0);
-    assert_eq!(s.figures("jobs.dlq"), [0, 1, 0, 0]);
+    assert_eq!(s.stats_of("jobs.dlq"), [0, 1, 0, 0]);
 
     let mut s = Scripted::with(spec(1));
     assert_eq!(s.publish(&[msg("a").header("fails", "v1")]), ["#1 stored"]);
@@ -173,7 +173,7 @@ fn removing_the_script_classifies_with_the_producers_values() {
 }
 
 #[test]
-fn what_an_older_script_says_does_not_count() {
+fn the_result_of_a_replaced_script_is_ignored() {
     let mut s = Scripted::with(parking("jobs", "v1"));
     let id = one(&mut s, msg("a").header("hangs", "v1").header("fails", "v2"));
     s.h.now = s.h.now.after_ms(1_000);
@@ -199,7 +199,7 @@ fn an_ordered_queue_stops_at_the_first_unclassified_message() {
     let behind = one(&mut s, msg("c"));
     let second = one(&mut s, msg("d").header("fails", "v1 v2"));
     one(&mut s, msg("e"));
-    assert_eq!(s.figures("jobs"), [5, 0, 2, 2]);
+    assert_eq!(s.stats_of("jobs"), [5, 0, 2, 2]);
     assert_eq!(s.consume("jobs"), ["jobs: a(*1)"]);
     s.h.ack("jobs", &[before]);
     assert_eq!(s.run(), [""; 0]);
@@ -213,16 +213,16 @@ fn an_ordered_queue_stops_at_the_first_unclassified_message() {
     assert_eq!(first_unclassified, first);
     assert!(matches!(*of_first, MessagePlace::Parked { tries: 1, .. }));
     s.h.restart(0);
-    assert_eq!(s.figures("jobs"), [4, 0, 2, 2]);
+    assert_eq!(s.stats_of("jobs"), [4, 0, 2, 2]);
     s.set_script(Some("v2"));
-    assert_eq!(s.figures("jobs"), [4, 0, 1, 1]);
+    assert_eq!(s.stats_of("jobs"), [4, 0, 1, 1]);
     assert_eq!(s.consume("jobs"), ["jobs: b(*1)"]);
     s.h.ack("jobs", &[first]);
     assert_eq!(s.run(), ["jobs: c(*1)"]);
     s.h.ack("jobs", &[behind]);
     assert_eq!(s.run(), [""; 0]);
     s.set_script(Some("v3"));
-    assert_eq!(s.figures("jobs"), [1, 1, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [1, 1, 0, 0]);
     s.h.ack("jobs", &[second]);
     assert_eq!(s.run(), ["jobs: e(*1)"]);
 }
@@ -258,7 +258,7 @@ fn a_group_known_late_takes_its_turn_in_order_of_arrival() {
     assert_eq!(s.run(), ["jobs: b@(*1)"]);
     // Without a script it belongs to no group.
     s.set_script(None);
-    assert_eq!(s.figures("jobs"), [0, 2, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [0, 2, 0, 0]);
 }
 
 #[test]
@@ -281,9 +281,9 @@ fn a_late_duplicate_is_dropped_and_counted() {
         of("first", "1"),
     ]);
     s.h.restart(0);
-    assert_eq!(s.figures("jobs"), [3, 0, 2, 0]);
+    assert_eq!(s.stats_of("jobs"), [3, 0, 2, 0]);
     s.set_script(Some("v2"));
-    assert_eq!(s.figures("jobs"), [2, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [2, 0, 0, 0]);
     assert_eq!(s.counts("jobs").late_duplicates, 1);
     assert_eq!(s.publish(&[of("again", "2")]), ["#2 =dup"]);
     s.h.restart(0);
@@ -347,14 +347,14 @@ fn a_purge_takes_parked_messages_and_those_behind_them() {
     });
     assert_eq!(reply, AdminReply::Purged(Ok(4)));
     assert_eq!(s.finish(job), [""; 0]);
-    assert_eq!(s.figures("jobs"), [0, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [0, 0, 0, 0]);
     assert_eq!(s.publish(&[msg("e")]), ["#2 stored"]);
     s.h.restart(0);
     assert_eq!(s.consume("jobs"), ["jobs: e(*1)"]);
 }
 
 #[test]
-fn what_cannot_be_read_is_tried_again_and_not_counted() {
+fn an_unreadable_parked_message_is_retried_without_counting() {
     let mut s = Scripted::with(parking("jobs", "v1"));
     let id = one(&mut s, msg("a").header("hangs", "v1"));
     s.h.now = s.h.now.after_ms(1_000);
@@ -379,7 +379,7 @@ fn what_cannot_be_read_is_tried_again_and_not_counted() {
 }
 
 #[test]
-fn the_newest_error_of_a_script_is_told() {
+fn the_latest_script_error_is_reported() {
     let mut s = Scripted::with(crate::scenarios::scripted::classified("jobs", "v1"));
     s.publish(&[msg("a").header("fails", "v1")]);
     let name = "jobs".to_owned();

@@ -29,7 +29,7 @@ fn dead_letters() -> Scripted {
         of("c").header("fails", "v1"),
     ]);
     s.publish(&[of("d").header("fails", "v2")]);
-    assert_eq!(s.figures("jobs"), [0, 1, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [0, 1, 0, 0]);
     s
 }
 
@@ -55,18 +55,18 @@ fn redrive(s: &mut Scripted, count: u64, reclassify: Reclassify) -> [u64; 3] {
 fn all_dead() -> Scripted {
     let mut s = dead_letters();
     s.after(30_000);
-    assert_eq!(s.figures("jobs.dlq"), [4, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs.dlq"), [4, 0, 0, 0]);
     // Drop the consumers, so that redriven messages stay in the queue.
     s.h.restart(0);
     s
 }
 
 #[test]
-fn none_leaves_what_is_unclassified() {
+fn reclassify_none_leaves_unclassified_dead_letters() {
     let mut s = all_dead();
     s.set_script(Some("v2"));
     assert_eq!(redrive(&mut s, 0, Reclassify::None), [2, 2, 0]);
-    assert_eq!(s.figures("jobs.dlq"), [2, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs.dlq"), [2, 0, 0, 0]);
     s.h.restart(0);
     let mut lines = s.consume("jobs.dlq");
     lines.sort();
@@ -74,13 +74,13 @@ fn none_leaves_what_is_unclassified() {
 }
 
 #[test]
-fn unclassified_only_runs_the_script_for_those() {
+fn reclassify_unclassified_runs_the_script_only_for_those() {
     let mut s = all_dead();
     s.set_script(Some("v2"));
     // `b` fails again and is parked in its queue; `d` would fail but is not reclassified.
     assert_eq!(redrive(&mut s, 0, Reclassify::Unclassified), [4, 0, 0]);
     s.h.restart(0);
-    assert_eq!(s.figures("jobs"), [4, 0, 1, 0]);
+    assert_eq!(s.stats_of("jobs"), [4, 0, 1, 0]);
     let mut lines = s.consume("jobs");
     lines.sort();
     assert_eq!(
@@ -92,16 +92,16 @@ fn unclassified_only_runs_the_script_for_those() {
         ]
     );
     s.set_script(Some("v3"));
-    assert_eq!(s.figures("jobs"), [0, 4, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [0, 4, 0, 0]);
 }
 
 #[test]
-fn all_runs_the_script_for_all_in_order() {
+fn reclassify_all_runs_the_script_for_every_message_in_order() {
     let mut s = all_dead();
     s.set_script(Some("v3"));
     assert_eq!(redrive(&mut s, 3, Reclassify::All), [3, 0, 0]);
     s.h.restart(0);
-    assert_eq!(s.figures("jobs.dlq"), [1, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs.dlq"), [1, 0, 0, 0]);
     let lines = s.consume("jobs");
     assert_eq!(lines.len(), 3, "{lines:?}");
 }
@@ -114,10 +114,10 @@ fn rejected_messages_stay_and_are_counted() {
     for id in ids {
         s.nack(id, None);
     }
-    assert_eq!(s.figures("jobs.dlq"), [3, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs.dlq"), [3, 0, 0, 0]);
     s.set_script(Some("v2"));
     assert_eq!(redrive(&mut s, 0, Reclassify::All), [2, 0, 1]);
-    assert_eq!(s.figures("jobs.dlq"), [1, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs.dlq"), [1, 0, 0, 0]);
     // The message stays, so a second redrive finds it again.
     assert_eq!(redrive(&mut s, 0, Reclassify::All), [0, 0, 1]);
     s.h.restart(0);
@@ -125,16 +125,16 @@ fn rejected_messages_stay_and_are_counted() {
 }
 
 #[test]
-fn without_a_script_all_go_as_they_are() {
+fn without_a_script_messages_are_redriven_unchanged() {
     let mut s = all_dead();
     s.set_script(None);
     assert_eq!(redrive(&mut s, 0, Reclassify::Unclassified), [4, 0, 0]);
     s.h.restart(0);
-    assert_eq!(s.figures("jobs"), [4, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [4, 0, 0, 0]);
 }
 
 #[test]
-fn dead_letters_are_put_aside_while_the_script_runs() {
+fn dead_letters_are_reserved_while_the_script_runs() {
     let mut s = all_dead();
     s.set_script(Some("v3"));
     let name = "jobs.dlq".to_owned();
@@ -149,7 +149,7 @@ fn dead_letters_are_put_aside_while_the_script_runs() {
     assert!(out.is_empty(), "{out:?}");
     let job = s.h.script_job();
     assert_eq!(&*job.queue, "jobs");
-    assert_eq!(s.figures_now_of("jobs.dlq"), [4, 0]);
+    assert_eq!(s.stats_now_of("jobs.dlq"), [4, 0]);
     assert_eq!(s.take("jobs.dlq"), []);
     // Neither a crash nor a snapshot at this point changes the result.
     s.h.take_snapshot();
@@ -161,7 +161,7 @@ fn dead_letters_are_put_aside_while_the_script_runs() {
     };
     assert_eq!(lines, [format!("{:?}", AdminReply::Redriven(Ok(done)))]);
     s.h.restart(0);
-    assert_eq!(s.figures("jobs"), [4, 0, 0, 0]);
+    assert_eq!(s.stats_of("jobs"), [4, 0, 0, 0]);
 }
 
 #[test]
@@ -218,7 +218,7 @@ fn a_redriven_message_that_is_parked_stops_an_ordered_queue() {
     assert_eq!(s.publish(&[all("c"), msg("d")]), ["#4 stored stored"]);
     s.h.take_snapshot();
     s.h.restart(60_000);
-    let counts = s.figures("jobs");
+    let counts = s.stats_of("jobs");
     assert_eq!(counts[2..], [1, 1], "{counts:?}");
 }
 

@@ -162,7 +162,7 @@ impl Scripted {
     }
 
     /// Depth, in flight, unclassified, stopped.
-    pub(crate) fn figures(&mut self, name: &str) -> [u64; 4] {
+    pub(crate) fn stats_of(&mut self, name: &str) -> [u64; 4] {
         let it = self.counts(name);
         [it.depth, it.in_flight, it.unclassified, it.stopped]
     }
@@ -177,11 +177,11 @@ impl Scripted {
     }
 
     /// Depth and in-flight count of `jobs`, without running the engine.
-    pub(crate) fn figures_now(&mut self) -> [u64; 2] {
-        self.figures_now_of("jobs")
+    pub(crate) fn stats_now(&mut self) -> [u64; 2] {
+        self.stats_now_of("jobs")
     }
 
-    pub(crate) fn figures_now_of(&mut self, name: &str) -> [u64; 2] {
+    pub(crate) fn stats_now_of(&mut self, name: &str) -> [u64; 2] {
         let name = name.to_owned();
         let out = self.ask(AdminRequest::InspectQueue {
             vhost: VhostId::DEFAULT,

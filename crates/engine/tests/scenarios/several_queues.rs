@@ -97,7 +97,7 @@ fn a_queue_named_twice_gets_it_once() {
 }
 
 #[test]
-fn all_take_it_or_none_does() {
+fn a_multi_queue_publish_is_all_or_nothing() {
     let mut b = three();
     assert_eq!(publish_to(&mut b, &job("x"), &[3]), "x");
     assert_eq!(publish_to(&mut b, &job("y"), &[3]), "y");
@@ -116,7 +116,7 @@ fn all_take_it_or_none_does() {
 }
 
 #[test]
-fn a_queue_that_has_it_already_is_left_out() {
+fn a_multi_queue_publish_skips_queues_with_a_duplicate() {
     let mut b = three();
     assert_eq!(publish_to(&mut b, &job("x").idempotency("1"), &[1]), "x");
     assert_eq!(publish_to(&mut b, &job("y").idempotency("1"), &[1, 5]), "y");
@@ -141,7 +141,7 @@ fn a_transient_message_reaches_several_queues_too() {
 }
 
 #[test]
-fn a_body_outlives_the_queue_that_has_it() {
+fn a_shared_body_outlives_the_queue_that_stored_it() {
     let mut b = three();
     publish_to(&mut b, &job("x"), &[1, 5]);
     let name = "a".to_owned();

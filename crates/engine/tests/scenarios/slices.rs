@@ -59,7 +59,7 @@ impl Broker {
 }
 
 #[test]
-fn a_purge_takes_what_was_there() {
+fn a_purge_removes_only_messages_present_at_the_request() {
     let mut b = Broker::with(queue("jobs"));
     b.worker("w", "jobs", Some(3));
     b.send(&many("old", MANY));
@@ -103,7 +103,7 @@ fn a_purge_of_an_ordered_queue_leaves_new_messages_in_order() {
 }
 
 #[test]
-fn a_redrive_takes_what_was_there() {
+fn a_redrive_moves_only_messages_present_at_the_request() {
     let mut b = Broker::with(QueueSpec {
         max_attempts: 1,
         ..queue("jobs")
@@ -151,7 +151,7 @@ fn a_redrive_takes_what_was_there() {
 }
 
 #[test]
-fn a_redrive_of_some_counts_across_slices() {
+fn a_redrive_limit_holds_across_slices() {
     let mut b = Broker::with(QueueSpec {
         max_attempts: 1,
         ..queue("jobs")
@@ -181,7 +181,7 @@ fn a_redrive_of_some_counts_across_slices() {
 }
 
 #[test]
-fn a_deleted_queue_goes_in_slices_beside_a_new_one_of_its_name() {
+fn a_deleted_queue_is_freed_in_slices_while_its_name_is_reused() {
     let mut b = Broker::with(queue("jobs"));
     b.send(&many("old", 40_000));
     b.send(&[Msg {
@@ -242,7 +242,7 @@ fn work_on_a_queue_that_is_deleted_is_answered() {
 }
 
 #[test]
-fn one_message_is_looked_for_in_slices_also_among_the_dead() {
+fn a_message_search_runs_in_slices_and_covers_dead_letters() {
     let mut b = Broker::with(QueueSpec {
         max_attempts: 1,
         ..queue("jobs")
@@ -314,7 +314,7 @@ fn a_purge_finds_old_messages_below_new_ones_of_higher_priority() {
 }
 
 #[test]
-fn many_keys_are_counted_beside_other_work() {
+fn many_keys_are_counted_in_slices() {
     let mut b = Broker::with(queue("jobs"));
     let keyed = |n: usize| job(&format!("m{n}")).key(&format!("k{n:05}"));
     b.send(&(0..20_000).map(keyed).collect::<Vec<_>>());
@@ -340,7 +340,7 @@ fn many_keys_are_counted_beside_other_work() {
 }
 
 #[test]
-fn many_queues_are_listed_beside_other_work() {
+fn many_queues_are_listed_in_slices() {
     let mut b = Broker::with(queue("jobs"));
     for n in 0..3_000 {
         b.h.create(queue(&format!("q{n:04}")));

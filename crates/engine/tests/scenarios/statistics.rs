@@ -83,7 +83,7 @@ fn expected(active_consumers: u32) -> QueueStats {
 }
 
 #[test]
-fn every_place_is_counted_once() {
+fn every_message_state_is_counted_once() {
     let mut b = broker();
     assert_eq!(b.stats("jobs"), expected(1));
     assert_eq!(b.held("jobs.dlq"), (1, 0));
@@ -97,7 +97,7 @@ fn every_place_is_counted_once() {
 }
 
 #[test]
-fn each_message_knows_its_place() {
+fn explain_reports_each_messages_location() {
     let mut b = broker();
     let now = b.now();
     let place = |b: &mut Broker, name: &str| {
@@ -143,7 +143,7 @@ fn each_message_knows_its_place() {
 }
 
 #[test]
-fn an_explanation_counts_who_could_take_a_message() {
+fn explain_counts_the_available_consumers() {
     let mut b = broker();
     b.worker("v", "jobs", Some(0));
     let request = AdminRequest::Explain {

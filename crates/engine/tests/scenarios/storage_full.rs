@@ -8,7 +8,7 @@ use crate::scenarios::broker::{Broker, NACK, OK, job, jobs, queue};
 use crate::scenarios::scripted::{Scripted, msg, parking};
 
 #[test]
-fn publishes_and_new_queues_are_refused_and_consuming_goes_on() {
+fn a_full_disk_rejects_publishes_and_new_queues_but_not_consumers() {
     let mut b = Broker::with(queue("jobs"));
     b.worker("w", "jobs", Some(3));
     b.send(&[job("a").idempotency("1"), job("b"), job("c"), job("d")]);
@@ -52,7 +52,7 @@ fn publishes_and_new_queues_are_refused_and_consuming_goes_on() {
 }
 
 #[test]
-fn another_script_still_lets_parked_messages_go() {
+fn a_script_change_releases_parked_messages_on_a_full_disk() {
     let mut s = Scripted::with(parking("jobs", "v1"));
     s.publish(&[msg("a").header("fails", "v1")]);
     assert_eq!(s.counts("jobs").unclassified, 1);

@@ -33,7 +33,7 @@ fn paged_with(throttled_hot: u32) -> Broker {
 }
 
 #[test]
-fn each_value_has_a_bucket_and_none_holds_another() {
+fn each_key_value_has_an_independent_bucket() {
     let mut b = Broker::with(queue("jobs"));
     b.throttled("w", "jobs", None, &[by_header(per("api", 1, 1_000), "to")]);
     b.send(&[
@@ -101,7 +101,7 @@ fn a_missing_key_means_one_shared_bucket_or_no_limit() {
 }
 
 #[test]
-fn without_a_fairness_key_a_lane_shares_the_bucket_of_the_missing() {
+fn an_unkeyed_lane_uses_the_missing_key_bucket() {
     let mut b = Broker::with(queue("jobs"));
     b.throttled("w", "jobs", None, &[by_key(per("api", 1, 1_000))]);
     b.send(&[job("a"), job("b"), of("x", "c")]);
@@ -171,7 +171,7 @@ fn a_long_lane_that_waits_stays_in_its_pages() {
 }
 
 #[test]
-fn what_waits_by_itself_is_taken_from_pages_up_to_a_bound() {
+fn individually_throttled_messages_are_paged_in_up_to_a_limit() {
     let mut b = paged_with(10);
     b.throttled("w", "jobs", None, &[by_header(per("api", 1, 1_000), "to")]);
     let names: Vec<_> = (0..40).map(|n| format!("m{n}")).collect();
@@ -219,7 +219,7 @@ fn headers_beyond_the_first_bytes_of_a_content_are_found() {
 }
 
 #[test]
-fn a_content_that_cannot_be_read_is_looked_at_again() {
+fn an_unreadable_throttle_key_is_retried() {
     let mut b = Broker::with(queue("jobs"));
     b.throttled("w", "jobs", None, &[by_header(per("api", 1, 1_000), "to")]);
     b.h.journal.contents_unreadable = true;
@@ -233,7 +233,7 @@ fn a_content_that_cannot_be_read_is_looked_at_again() {
 }
 
 #[test]
-fn what_waits_is_purged_dropped_and_redriven() {
+fn throttled_messages_are_purged_dropped_and_redriven() {
     let mut b = Broker::with(QueueSpec {
         max_length: Some(MaxLength {
             messages: 3,
@@ -267,7 +267,7 @@ fn what_waits_is_purged_dropped_and_redriven() {
 }
 
 #[test]
-fn a_purge_takes_lanes_that_wait_as_a_whole() {
+fn a_purge_empties_throttled_lanes() {
     let mut b = paged();
     b.throttled("w", "jobs", None, &[by_key(per("api", 1, 1_000))]);
     let all: Vec<_> = (0..60)
@@ -286,7 +286,7 @@ fn a_purge_takes_lanes_that_wait_as_a_whole() {
 }
 
 #[test]
-fn a_deleted_queue_leaves_nothing_that_waits() {
+fn a_deleted_queue_leaves_no_throttle_waiters() {
     let mut b = Broker::with(queue("jobs"));
     b.h.create(queue("mails"));
     let keyed = by_header(per("api", 1, 1_000), "to");

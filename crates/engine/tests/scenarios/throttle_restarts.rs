@@ -6,7 +6,7 @@ use crate::scenarios::broker::{Broker, jobs, queue};
 use crate::scenarios::throttles::{by_header, per};
 
 #[test]
-fn a_window_goes_on_over_a_restart() {
+fn a_throttle_window_survives_a_restart() {
     let mut b = Broker::with(queue("jobs"));
     b.throttled("w", "jobs", None, &[per("api", 2, 60_000)]);
     b.send(&jobs(["a", "b", "c", "d"]));
@@ -21,7 +21,7 @@ fn a_window_goes_on_over_a_restart() {
 }
 
 #[test]
-fn also_of_a_fast_queue_and_from_a_snapshot() {
+fn a_throttle_window_survives_on_a_fast_queue_and_in_a_snapshot() {
     let mut b = Broker::with(QueueSpec {
         durability: DeliveryDurability::Fast,
         ..queue("jobs")
@@ -50,7 +50,7 @@ fn also_of_a_fast_queue_and_from_a_snapshot() {
 }
 
 #[test]
-fn what_is_not_known_to_have_left_counts_from_the_restart() {
+fn a_delivery_without_a_release_time_counts_from_the_restart() {
     let mut b = Broker::with(queue("jobs"));
     b.h.holds_deliveries = true;
     b.throttled("w", "jobs", None, &[per("api", 1, 60_000)]);
@@ -66,7 +66,7 @@ fn what_is_not_known_to_have_left_counts_from_the_restart() {
 }
 
 #[test]
-fn what_came_back_is_not_counted_after_a_restart() {
+fn an_unsent_delivery_is_not_counted_after_a_restart() {
     let mut b = Broker::with(queue("jobs"));
     b.h.holds_deliveries = true;
     let w = b.throttled("w", "jobs", None, &[per("api", 1, 60_000)]);
@@ -79,7 +79,7 @@ fn what_came_back_is_not_counted_after_a_restart() {
 }
 
 #[test]
-fn what_came_back_to_a_bucket_without_anything_else_is_written_down() {
+fn a_refund_that_empties_a_bucket_is_logged() {
     let mut b = Broker::with(queue("jobs"));
     b.h.holds_deliveries = true;
     let keyed = by_header(per("api", 1, 60_000), "to");

@@ -118,7 +118,7 @@ fn the_state_of_a_throttle_and_its_buckets() {
 }
 
 #[test]
-fn the_last_subscriber_takes_the_throttle_with_it() {
+fn a_throttle_is_removed_with_its_last_subscriber() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.throttled("w", "jobs", None, &[per("api", 1, 1_000)]);
     b.send(&jobs(["a"]));

@@ -68,7 +68,7 @@ pub(crate) fn of(key: &str, name: &str) -> Msg {
 }
 
 #[test]
-fn at_most_so_many_go_in_any_window() {
+fn no_window_exceeds_the_delivery_limit() {
     let mut b = Broker::with(queue("jobs"));
     b.throttled("w", "jobs", None, &[per("api", 2, 1_000)]);
     b.send(&jobs(["a"]));
@@ -123,7 +123,7 @@ fn a_large_limit_is_counted_in_slots_and_never_exceeded() {
 }
 
 #[test]
-fn it_applies_to_every_message_whoever_takes_it() {
+fn a_throttle_applies_to_all_consumers_of_the_queue() {
     let mut b = Broker::with(queue("jobs"));
     b.worker("plain", "jobs", Some(1));
     b.throttled("w", "jobs", Some(0), &[per("api", 1, 1_000)]);
@@ -223,7 +223,7 @@ fn a_throttle_with_all_the_buckets_does_not_stop_another() {
 }
 
 #[test]
-fn a_queue_without_consumers_keeps_no_room_from_another() {
+fn a_queue_without_consumers_reserves_no_throttle_capacity() {
     let mut b = Broker::with(queue("jobs"));
     b.h.create(queue("mails"));
     let j = b.throttled("j", "jobs", None, &[by_header(per("api", 1, 1_000), "to")]);
@@ -259,7 +259,7 @@ fn limits_of_all_declarations_apply() {
 }
 
 #[test]
-fn it_applies_while_one_subscriber_declares_it_and_its_history_stays() {
+fn a_throttle_applies_while_declared_and_keeps_its_history() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.throttled("w", "jobs", Some(5), &[per("api", 1, 10_000)]);
     b.worker("plain", "jobs", Some(5));
@@ -328,7 +328,7 @@ fn a_throttled_head_holds_its_ordering_group_and_nothing_else() {
 }
 
 #[test]
-fn what_never_left_is_not_counted() {
+fn an_unsent_delivery_is_not_charged() {
     let mut b = Broker::with(queue("jobs"));
     b.h.holds_deliveries = true;
     let w = b.throttled("w", "jobs", None, &[per("api", 2, 1_000)]);
@@ -341,7 +341,7 @@ fn what_never_left_is_not_counted() {
 }
 
 #[test]
-fn the_window_begins_when_a_delivery_leaves() {
+fn the_window_begins_when_a_delivery_is_sent() {
     let mut b = Broker::with(queue("jobs"));
     b.h.holds_deliveries = true;
     b.throttled("w", "jobs", None, &[per("api", 1, 1_000)]);
@@ -402,7 +402,7 @@ fn another_key_under_a_declared_name_is_a_conflict() {
 }
 
 #[test]
-fn what_cannot_be_declared_is_refused_with_its_reason() {
+fn an_invalid_throttle_is_rejected_with_a_reason() {
     let mut b = Broker::with(queue("jobs"));
     let part = |kind, name: &str| KeyPart {
         kind,

@@ -9,10 +9,10 @@ use tanda_engine::{
 use crate::harness::{Harness, Msg, batch};
 use crate::scenarios::broker::{Broker, CLIENT, NOT_LEASED, OK, fail, job, jobs, queue};
 
-type Told = (Vec<String>, Vec<SettleResult>);
+type Results = (Vec<String>, Vec<SettleResult>);
 
 /// Publishes and settles in one transaction; settlements are of queue `jobs`.
-fn commit(b: &mut Broker, messages: &[Msg], settled: &[(&str, Settlement)]) -> Told {
+fn commit(b: &mut Broker, messages: &[Msg], settled: &[(&str, Settlement)]) -> Results {
     let ids: Vec<_> = settled
         .iter()
         .map(|(name, how)| (b.id(name), *how))
@@ -25,7 +25,7 @@ fn commit_batch(
     messages: &[Msg],
     publish: PublishBatch,
     settled: &[(MessageId, Settlement)],
-) -> Told {
+) -> Results {
     let name = Span { start: 0, len: 4 };
     let items = settled.iter().map(|(id, settlement)| SettleItem {
         queue: SettleQueue::Name(name),
@@ -87,7 +87,7 @@ fn two_queues() -> Broker {
 }
 
 #[test]
-fn all_of_it_is_one_record() {
+fn a_transaction_is_written_as_one_record() {
     let mut b = two_queues();
     b.worker("w", "jobs", Some(2));
     b.send(&jobs(["a", "b"]));
@@ -106,7 +106,7 @@ fn all_of_it_is_one_record() {
 }
 
 #[test]
-fn without_its_record_nothing_of_it_happened() {
+fn a_transaction_whose_record_is_lost_has_no_effect() {
     let mut b = two_queues();
     b.worker("w", "jobs", Some(2));
     b.send(&jobs(["a", "b"]));
@@ -163,7 +163,7 @@ fn nothing_happens_when_a_part_is_refused() {
 }
 
 #[test]
-fn a_settlement_that_comes_too_late_takes_nothing_else_along() {
+fn a_late_settlement_does_not_fail_the_transaction() {
     let mut b = two_queues();
     b.worker("w", "jobs", None);
     b.send(&jobs(["a", "b", "c"]));
@@ -183,7 +183,7 @@ fn a_settlement_that_comes_too_late_takes_nothing_else_along() {
 }
 
 #[test]
-fn acks_need_no_room() {
+fn transactional_acks_succeed_on_a_full_disk() {
     let mut b = two_queues();
     b.worker("w", "jobs", None);
     b.send(&[job("a")]);
@@ -235,7 +235,7 @@ fn several_queues_share_one_body_within_the_record() {
 }
 
 #[test]
-fn a_duplicate_is_none_of_the_refused() {
+fn a_duplicate_does_not_fail_the_transaction() {
     let mut b = Broker::with(queue("jobs"));
     b.send(&[job("a").idempotency("k")]);
     let messages = [job("b").idempotency("k"), job("c").idempotency("l")];
@@ -245,7 +245,7 @@ fn a_duplicate_is_none_of_the_refused() {
 }
 
 #[test]
-fn dead_letters_and_what_is_over_the_length_follow() {
+fn dead_lettering_and_overflow_follow_the_transaction() {
     let mut b = Broker::with(QueueSpec {
         max_length: Some(MaxLength {
             messages: 1,
@@ -280,7 +280,7 @@ fn a_retry_is_recorded_with_the_rest() {
 }
 
 #[test]
-fn queues_with_scripts_look_at_the_messages_afterwards() {
+fn scripts_classify_transactional_messages_after_the_commit() {
     let mut b = Broker::over(Harness::with_scripts());
     b.h.create(QueueSpec {
         on_enqueue: Some("tenants".to_owned()),

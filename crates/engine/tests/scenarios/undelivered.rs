@@ -5,7 +5,7 @@ use tanda_engine::{Backoff, DeliveryDurability, LeaseMode, Ordering, QueueSpec, 
 use crate::scenarios::broker::{Broker, NOT_LEASED, OK, job, jobs, queue};
 
 #[test]
-fn what_never_left_counts_nothing_and_keeps_its_place() {
+fn an_unsent_delivery_is_not_counted_and_keeps_its_position() {
     let mut b = Broker::with(QueueSpec {
         max_attempts: 1,
         ..queue("jobs")
@@ -20,7 +20,7 @@ fn what_never_left_counts_nothing_and_keeps_its_place() {
 }
 
 #[test]
-fn nor_does_it_count_after_a_restart() {
+fn an_unsent_delivery_is_no_attempt_after_a_restart() {
     let mut b = Broker::with(QueueSpec {
         max_attempts: 1,
         ..queue("jobs")
@@ -37,7 +37,7 @@ fn nor_does_it_count_after_a_restart() {
 }
 
 #[test]
-fn only_what_is_still_leased_comes_back() {
+fn only_messages_still_leased_are_requeued() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.worker("w", "jobs", None);
     b.send(&jobs(["a", "b", "c"]));
@@ -59,7 +59,7 @@ fn only_what_is_still_leased_comes_back() {
 }
 
 #[test]
-fn what_waited_beyond_its_lease_takes_no_later_lease_back() {
+fn an_unsent_expired_delivery_does_not_revoke_a_later_lease() {
     let mut b = Broker::with(QueueSpec {
         lease_ms: 1_000,
         backoff: Some(Backoff::None),
@@ -83,7 +83,7 @@ fn what_waited_beyond_its_lease_takes_no_later_lease_back() {
 }
 
 #[test]
-fn what_waited_beyond_a_redrive_takes_no_later_lease_back() {
+fn an_unsent_delivery_does_not_revoke_a_lease_after_a_redrive() {
     let mut b = Broker::with(QueueSpec {
         lease_ms: 1_000,
         max_attempts: 1,
@@ -104,7 +104,7 @@ fn what_waited_beyond_a_redrive_takes_no_later_lease_back() {
 }
 
 #[test]
-fn what_a_session_did_not_pass_on_takes_no_later_lease_back() {
+fn a_stale_unsent_settlement_does_not_revoke_a_later_lease() {
     let mut b = Broker::with(QueueSpec {
         lease_ms: 1_000,
         backoff: Some(Backoff::None),
@@ -140,7 +140,7 @@ fn what_a_session_did_not_pass_on_takes_no_later_lease_back() {
 }
 
 #[test]
-fn a_deleted_queue_takes_nothing_back() {
+fn unsent_deliveries_of_a_deleted_queue_are_ignored() {
     let mut b = Broker::with(queue("jobs"));
     let w = b.worker("w", "jobs", None);
     b.send(&jobs(["a"]));
@@ -157,7 +157,7 @@ fn a_deleted_queue_takes_nothing_back() {
 }
 
 #[test]
-fn the_room_it_took_is_free_for_other_subscriptions() {
+fn an_unsent_delivery_frees_its_outbound_budget() {
     let mut b = Broker::with(queue("jobs"));
     b.h.create(queue("other"));
     let conn = b.connect(tanda_engine::ConnLimits {
@@ -176,7 +176,7 @@ fn the_room_it_took_is_free_for_other_subscriptions() {
 }
 
 #[test]
-fn fast_ordered_and_connection_bound_deliveries_come_back_too() {
+fn unsent_fast_ordered_and_connection_bound_deliveries_are_requeued() {
     for durability in [DeliveryDurability::Fast, DeliveryDurability::Committed] {
         for lease in [LeaseMode::Timed, LeaseMode::Connection] {
             let mut b = Broker::with(QueueSpec {

@@ -37,7 +37,7 @@ fn holding(messages: &[Msg]) -> Broker {
     b
 }
 
-fn unfit_of(consumer: u64, deliveries: u32, frame_limit: FrameLimit) -> Settlement {
+fn oversized_of(consumer: u64, deliveries: u32, frame_limit: FrameLimit) -> Settlement {
     Settlement::Unfit {
         consumer,
         deliveries,
@@ -55,7 +55,7 @@ fn refuse(b: &mut Broker, limit: FrameLimit, name: &str) -> SettleResult {
         Some((batch.consumer, *item))
     });
     let (consumer, item) = found.unwrap_or_else(|| panic!("{name} was not delivered"));
-    let unfit = unfit_of(consumer, item.deliveries, limit);
+    let unfit = oversized_of(consumer, item.deliveries, limit);
     b.settle("jobs", &[(name, unfit)])[0]
 }
 
@@ -81,42 +81,42 @@ fn a_message_goes_at_once_to_a_consumer_with_larger_frames() {
     let mut b = holding(&jobs(["a", "b"]));
     worker(&mut b, "small", with_frames(SMALL, Some(1)));
     assert_eq!(refuse(&mut b, SMALL, "a"), OK);
-    assert_eq!(b.told_consumers(), NOTHING);
+    assert_eq!(b.consumer_events(), NOTHING);
     worker(&mut b, "large", with_frames(LARGE, Some(1)));
     // The message keeps its position and is not marked redelivered.
-    assert_eq!(b.told_consumers(), ["large: a"]);
+    assert_eq!(b.consumer_events(), ["large: a"]);
     assert_eq!(b.settle("jobs", &[("a", REQUEUE)]), [OK]);
-    assert_eq!(b.told_consumers(), NOTHING);
+    assert_eq!(b.consumer_events(), NOTHING);
     worker(&mut b, "largest", with_frames(LARGE, Some(2)));
-    assert_eq!(b.told_consumers(), ["largest: a* b"]);
+    assert_eq!(b.consumer_events(), ["largest: a* b"]);
 }
 
 #[test]
-fn who_cannot_take_it_gets_what_is_behind_it() {
+fn a_consumer_with_small_frames_skips_an_oversized_message() {
     let mut b = holding(&jobs(["a", "b", "c"]));
     let small = worker(&mut b, "small", with_frames(SMALL, Some(1)));
     assert_eq!(refuse(&mut b, SMALL, "a"), OK);
     b.grant(small, 2);
-    assert_eq!(b.told_consumers(), ["small: b c"]);
+    assert_eq!(b.consumer_events(), ["small: b c"]);
     // No consumer can take it, and the scheduler does not spin.
     b.grant(small, 5);
     assert!(!b.pass());
-    assert_eq!(b.told_consumers(), NOTHING);
+    assert_eq!(b.consumer_events(), NOTHING);
     b.send(&jobs(["d"]));
-    assert_eq!(b.told_consumers(), ["small: d"]);
+    assert_eq!(b.consumer_events(), ["small: d"]);
     assert_eq!(b.held("jobs"), (1, 3));
 }
 
 #[test]
-fn a_lease_that_is_over_cannot_be_handed_back() {
+fn an_ended_lease_cannot_be_returned_as_oversized() {
     let mut b = holding(&jobs(["a"]));
     worker(&mut b, "small", with_frames(SMALL, Some(1)));
     let batch = b.batches().remove(0);
-    let unfit = unfit_of(batch.consumer, 1, SMALL);
+    let unfit = oversized_of(batch.consumer, 1, SMALL);
     assert_eq!(b.settle("jobs", &[("a", unfit)]), [OK]);
     assert_eq!(b.settle("jobs", &[("a", unfit)]), [NOT_LEASED]);
     worker(&mut b, "large", with_frames(LARGE, Some(1)));
-    assert_eq!(b.told_consumers(), ["large: a"]);
+    assert_eq!(b.consumer_events(), ["large: a"]);
     assert_eq!(b.settle("jobs", &[("a", unfit)]), [NOT_LEASED]);
 }
 
@@ -130,15 +130,15 @@ fn each_protocol_has_its_own_frames() {
     for sub in [small, fire] {
         b.grant(sub, 1);
     }
-    assert_eq!(b.told_consumers(), NOTHING);
+    assert_eq!(b.consumer_events(), NOTHING);
     worker(
         &mut b,
         "smaller",
         with_frames(FrameLimit::Fire(100), Some(1)),
     );
-    assert_eq!(b.told_consumers(), NOTHING);
+    assert_eq!(b.consumer_events(), NOTHING);
     worker(&mut b, "fila", with_frames(FrameLimit::None, Some(1)));
-    assert_eq!(b.told_consumers(), ["fila: a"]);
+    assert_eq!(b.consumer_events(), ["fila: a"]);
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn a_get_is_answered_with_the_next_one_that_fits() {
         };
         let got = b.get_with(c, get(SMALL)).unwrap().batch.unwrap();
         assert!(got.items[0].is_leased, "it may be too large");
-        let unfit = unfit_of(got.consumer, 1, SMALL);
+        let unfit = oversized_of(got.consumer, 1, SMALL);
         let name = "a".repeat(5_000);
         assert_eq!(b.settle("jobs", &[(&name, unfit)]), [OK]);
         assert_eq!(b.get_as(c, get(SMALL)), ("b".to_owned(), 1));
@@ -165,7 +165,7 @@ fn a_get_is_answered_with_the_next_one_that_fits() {
 
 /// A removed message cannot be requeued, so one that may be oversized stays leased until sent.
 #[test]
-fn without_acknowledgement_what_may_not_fit_is_held_until_it_was_sent() {
+fn a_possibly_oversized_no_ack_delivery_is_held_until_sent() {
     let name = "a".repeat(5_000);
     let mut b = holding(&[job(&name), job("b")]);
     let spec = SubscribeSpec {
@@ -190,7 +190,7 @@ fn without_acknowledgement_what_may_not_fit_is_held_until_it_was_sent() {
 }
 
 #[test]
-fn all_keys_have_their_turns() {
+fn oversized_messages_keep_fairness_between_keys() {
     let keyed = |name: &str| job(name).key(&name[..1]);
     let names = ["a1", "a2", "a3", "b1", "b2"];
     let mut b = holding(&names.map(keyed));
@@ -199,7 +199,7 @@ fn all_keys_have_their_turns() {
     for (item, name) in batch.items.iter().zip(["a1", "b1", "a2", "b2", "a3"]) {
         assert_eq!(b.name_of(item.id), name);
         if name.starts_with('a') {
-            let unfit = unfit_of(batch.consumer, item.deliveries, SMALL);
+            let unfit = oversized_of(batch.consumer, item.deliveries, SMALL);
             assert_eq!(b.settle("jobs", &[(name, unfit)]), [OK]);
         }
     }
@@ -207,11 +207,11 @@ fn all_keys_have_their_turns() {
     b.batches();
     worker(&mut b, "large", with_frames(LARGE, Some(5)));
     // Neither key waits for all of the other.
-    assert_eq!(b.told_consumers(), ["large: b1* a1 b2* a2 a3"]);
+    assert_eq!(b.consumer_events(), ["large: b1* a1 b2* a2 a3"]);
 }
 
 #[test]
-fn very_many_in_front_cost_nobody_anything_once_they_were_tried() {
+fn an_oversized_backlog_costs_nothing_once_classified() {
     const MANY: usize = 5_000;
     let names: Vec<String> = (0..MANY).map(|n| format!("m{n}")).collect();
     let messages: Vec<_> = names.iter().map(|name| job(name)).collect();
@@ -224,7 +224,7 @@ fn very_many_in_front_cost_nobody_anything_once_they_were_tried() {
         let mut settled = Vec::new();
         for batch in &batches {
             for item in &batch.items {
-                let unfit = unfit_of(batch.consumer, item.deliveries, SMALL);
+                let unfit = oversized_of(batch.consumer, item.deliveries, SMALL);
                 settled.push((b.name_of(item.id).to_owned(), unfit));
             }
         }
@@ -234,7 +234,7 @@ fn very_many_in_front_cost_nobody_anything_once_they_were_tried() {
         assert!(results.iter().all(|it| *it == OK));
     }
     b.send(&jobs(["last"]));
-    assert_eq!(b.told_consumers(), ["small: last"]);
+    assert_eq!(b.consumer_events(), ["small: last"]);
     assert_eq!(unfit(&mut b), (MANY as u64, Some(b.id("m0"))));
     // A purge removes them too.
     let name = "jobs".to_owned();
@@ -247,7 +247,7 @@ fn very_many_in_front_cost_nobody_anything_once_they_were_tried() {
 }
 
 #[test]
-fn explain_names_what_fits_no_consumer() {
+fn explain_reports_messages_that_fit_no_consumer() {
     let mut b = holding(&jobs(["a", "b"]));
     assert_eq!(unfit(&mut b), (0, None));
     let small = worker(&mut b, "small", with_frames(SMALL, Some(1)));
@@ -274,7 +274,7 @@ fn explain_names_what_fits_no_consumer() {
 }
 
 #[test]
-fn a_delivery_that_was_handed_back_is_not_counted_whatever_the_durability() {
+fn an_oversized_delivery_is_not_counted_in_any_durability_mode() {
     use tanda_engine::DeliveryDurability::{Committed, Fast};
     for durability in [Fast, Committed] {
         let mut b = Broker::with(QueueSpec {
@@ -293,7 +293,7 @@ fn a_delivery_that_was_handed_back_is_not_counted_whatever_the_durability() {
 }
 
 #[test]
-fn sizes_are_told_apart_by_an_eighth() {
+fn size_classes_differ_by_an_eighth() {
     assert_eq!(FrameLimit::amqp(4096), FrameLimit::Amqp(4096));
     assert_eq!(FrameLimit::amqp(4607), FrameLimit::Amqp(4096));
     assert_eq!(FrameLimit::amqp(4608), FrameLimit::Amqp(4608));
@@ -302,7 +302,7 @@ fn sizes_are_told_apart_by_an_eighth() {
 }
 
 #[test]
-fn a_single_active_consumer_gets_what_fits_it() {
+fn a_single_active_consumer_gets_the_messages_that_fit() {
     let mut b = broker();
     let c: ConnId = b.client();
     let single = [("x-single-active-consumer", Value::Bool(true))];
@@ -312,7 +312,7 @@ fn a_single_active_consumer_gets_what_fits_it() {
     worker(&mut b, "large", with_frames(LARGE, Some(5)));
     assert_eq!(refuse(&mut b, SMALL, "a"), OK);
     b.grant(small, 1);
-    assert_eq!(b.told_consumers(), ["small: b"]);
+    assert_eq!(b.consumer_events(), ["small: b"]);
     b.disconnect(small);
-    assert_eq!(b.told_consumers(), ["large: a b*"]);
+    assert_eq!(b.consumer_events(), ["large: a b*"]);
 }

@@ -97,7 +97,7 @@ fn find(b: &mut Broker, name: &str) -> User {
 }
 
 #[test]
-fn users_live_until_they_are_deleted_and_are_another_when_they_come_again() {
+fn users_persist_until_deleted_and_a_recreated_user_is_distinct() {
     let mut b = broker();
     assert_eq!(put(&mut b, new("anna", "$1", &["management"])), Ok(true));
     let first = find(&mut b, "anna");
@@ -138,7 +138,7 @@ fn users_live_until_they_are_deleted_and_are_another_when_they_come_again() {
 }
 
 #[test]
-fn the_first_user_comes_once() {
+fn the_default_user_is_seeded_once() {
     let mut b = broker();
     assert!(seed(&mut b));
     let guest = find(&mut b, "guest");
@@ -209,7 +209,7 @@ fn permissions_are_set_and_cleared_and_go_with_their_virtual_host() {
 }
 
 #[test]
-fn a_password_is_hashed_anew_only_while_it_is_the_same() {
+fn a_rehash_applies_only_if_the_password_is_unchanged() {
     let mut b = broker();
     put(&mut b, new("anna", "$old", &[])).unwrap();
     let before = find(&mut b, "anna");
@@ -232,7 +232,7 @@ fn a_password_is_hashed_anew_only_while_it_is_the_same() {
 }
 
 #[test]
-fn everything_has_a_limit() {
+fn users_and_permissions_have_limits() {
     let limits = Limits {
         users_max: 2,
         regex_bytes_max: 8,
@@ -282,7 +282,7 @@ fn everything_has_a_limit() {
 }
 
 #[test]
-fn a_capture_has_all_users() {
+fn a_snapshot_has_all_users() {
     let mut b = broker();
     seed(&mut b);
     for name in ["anna", "berta", "carla"] {

@@ -14,7 +14,7 @@ fn auto_delete(w: &mut World, name: &str, durable_too: bool) {
 }
 
 #[test]
-fn an_exchange_goes_with_its_last_binding_and_not_before_its_first() {
+fn an_exchange_is_auto_deleted_only_after_having_had_a_binding() {
     let mut w = World::new();
     auto_delete(&mut w, "x", true);
     w.h.restart(0);
@@ -30,7 +30,7 @@ fn an_exchange_goes_with_its_last_binding_and_not_before_its_first() {
 }
 
 #[test]
-fn it_goes_with_the_queue_and_so_does_what_leads_to_it_only() {
+fn deleting_a_queue_cascades_to_unused_auto_delete_exchanges() {
     for durable_too in [true, false] {
         let mut w = World::new();
         for name in ["a", "b", "c", "kept"] {
@@ -61,7 +61,7 @@ fn it_goes_with_the_queue_and_so_does_what_leads_to_it_only() {
 }
 
 #[test]
-fn deleting_an_exchange_takes_what_leads_to_it_only() {
+fn deleting_an_exchange_cascades_to_unused_auto_delete_sources() {
     let mut w = World::new();
     auto_delete(&mut w, "a", true);
     w.exchange("x", "direct");
@@ -75,7 +75,7 @@ fn deleting_an_exchange_takes_what_leads_to_it_only() {
 }
 
 #[test]
-fn a_cycle_of_them_goes() {
+fn a_cycle_of_auto_delete_exchanges_is_deleted() {
     let mut w = World::new();
     for name in ["a", "b"] {
         auto_delete(&mut w, name, true);

@@ -98,7 +98,7 @@ fn headers_bindings_that_cannot_match_cost_nothing() {
 }
 
 #[test]
-fn of_headers_with_one_name_the_first_counts() {
+fn the_first_of_duplicate_headers_counts() {
     let mut w = World::new();
     for (queue, n) in [("q1", 1), ("q2", 2)] {
         w.bind_unchecked("amq.headers", queue, "", &[("n", Value::I32(n))]);
@@ -180,7 +180,7 @@ fn a_stored_pattern_over_the_limit_is_routed_bound_again_and_unbound() {
 }
 
 #[test]
-fn a_message_over_the_limit_is_refused_and_goes_nowhere() {
+fn a_message_over_the_routing_limit_is_rejected() {
     let mut w = wide();
     let msg = Msg {
         extra: &vec!["k"; 6_000],

@@ -36,7 +36,7 @@ fn a_passive_declaration_ignores_everything_but_the_name() {
 }
 
 #[test]
-fn a_declaration_that_differs_is_refused_in_rabbitmqs_words() {
+fn an_inequivalent_declaration_is_rejected_with_rabbitmqs_text() {
     let mut w = World::new();
     let alternate = |value| table(&[("alternate-exchange", value), ("x-unknown", Value::I32(1))]);
     let spec = ExchangeSpec {
@@ -176,7 +176,7 @@ fn reserved_names_and_unknown_types_are_refused() {
 }
 
 #[test]
-fn what_is_not_there_is_deleted_and_unbound_but_not_bound() {
+fn missing_objects_can_be_deleted_and_unbound_but_not_bound() {
     let mut w = World::new();
     assert_eq!(w.delete("x", false), Ok(()));
     assert_eq!(w.unbind("x", "q1", "k", &[]), Ok(()));
@@ -237,7 +237,7 @@ fn bindings_are_distinct_by_their_arguments() {
 }
 
 #[test]
-fn an_invalid_way_to_match_headers_is_refused() {
+fn an_invalid_x_match_is_rejected() {
     let mut w = World::new();
     let precondition = TopologyCode::PreconditionFailed;
     assert_eq!(

@@ -26,7 +26,7 @@ fn queue(name: &str) -> DeclareQueue {
 }
 
 #[test]
-fn a_binding_to_a_queue_that_does_not_survive_a_restart_does_not_either() {
+fn a_binding_to_a_transient_queue_is_transient() {
     let mut w = World::new();
     declare(&mut w, queue("qd"));
     let transient = DeclareQueue {
@@ -102,7 +102,7 @@ fn another_connections_queue_cannot_be_bound_and_can_be_published_to() {
 }
 
 #[test]
-fn a_virtual_host_goes_with_its_queues() {
+fn deleting_a_virtual_host_deletes_its_queues() {
     let mut w = World::new();
     let name = "dev".to_owned();
     assert_eq!(

@@ -5,7 +5,7 @@ use tanda_engine::{AdminRequest, EngineConfig, ExchangeSpec, Limits, TopologyCod
 use crate::topology::world::{World, durable};
 
 #[test]
-fn limits_refuse_what_comes_on_top() {
+fn topology_limits_reject_additions() {
     let limits = Limits {
         exchanges_max: 6,
         bindings_max: 2,
@@ -43,7 +43,7 @@ fn limits_refuse_what_comes_on_top() {
 }
 
 #[test]
-fn names_and_keys_are_as_long_as_amqp_has_them() {
+fn names_and_keys_have_amqp_length_limits() {
     let mut w = World::new();
     let (long, longer) = ("n".repeat(255), "n".repeat(256));
     w.exchange(&long, "direct");
@@ -61,7 +61,7 @@ fn names_and_keys_are_as_long_as_amqp_has_them() {
 }
 
 #[test]
-fn full_storage_refuses_what_would_take_room() {
+fn full_storage_rejects_topology_additions() {
     let mut w = World::new();
     w.exchange("x", "direct");
     w.bind("x", "q1", "k");

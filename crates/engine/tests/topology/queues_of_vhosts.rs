@@ -64,7 +64,7 @@ fn both(w: &mut World, dev: VhostId) -> [Option<(u64, u32)>; 2] {
 }
 
 #[test]
-fn queues_of_one_name_are_apart_also_after_a_restart() {
+fn queues_with_one_name_stay_separate_across_a_restart() {
     let (mut w, dev) = twins();
     assert_eq!(both(&mut w, dev), [Some((1, 3)), Some((2, 5))]);
     let again = w.h.admin(spec(dev, 1));
@@ -78,7 +78,7 @@ fn queues_of_one_name_are_apart_also_after_a_restart() {
 }
 
 #[test]
-fn a_change_is_made_to_one_of_them() {
+fn an_update_is_scoped_to_its_virtual_host() {
     let (mut w, dev) = twins();
     let reply = w.h.admin(AdminRequest::UpdateQueue {
         vhost: dev,
@@ -93,7 +93,7 @@ fn a_change_is_made_to_one_of_them() {
 }
 
 #[test]
-fn statistics_and_explanations_are_of_one_of_them() {
+fn statistics_and_explanations_are_scoped_to_their_virtual_host() {
     let (mut w, dev) = twins();
     for (vhost, depth) in [(VhostId::DEFAULT, 1), (dev, 2)] {
         let asked = AdminRequest::QueueStats {
@@ -116,7 +116,7 @@ fn statistics_and_explanations_are_of_one_of_them() {
 }
 
 #[test]
-fn a_purge_empties_one_of_them() {
+fn a_purge_is_scoped_to_its_virtual_host() {
     let (mut w, dev) = twins();
     let purged = w.h.admin(AdminRequest::PurgeQueue {
         vhost: dev,
@@ -127,7 +127,7 @@ fn a_purge_empties_one_of_them() {
 }
 
 #[test]
-fn a_deletion_takes_one_of_them() {
+fn a_deletion_is_scoped_to_its_virtual_host() {
     let (mut w, dev) = twins();
     let deleted = w.h.admin(AdminRequest::DeleteQueue {
         vhost: dev,
@@ -158,7 +158,7 @@ fn a_redrive_finds_the_dead_letter_queue_of_its_virtual_host() {
 
 /// A virtual host can be deleted while requests for it are in flight.
 #[test]
-fn nothing_is_made_or_found_in_a_virtual_host_that_is_gone() {
+fn nothing_is_created_or_found_in_a_deleted_virtual_host() {
     let (mut w, dev) = twins();
     assert_eq!(delete(&mut w, "dev"), Ok(()));
     for vhost in [dev, GONE] {

@@ -47,7 +47,7 @@ fn durable_exchanges_and_bindings_between_durable_things_stay() {
 }
 
 #[test]
-fn an_answer_waits_for_what_was_written() {
+fn a_topology_reply_waits_for_its_record() {
     let mut w = World::new();
     let ask = |w: &mut World, request| {
         let reply = tanda_engine::ReplyTo {
@@ -72,7 +72,7 @@ fn an_answer_waits_for_what_was_written() {
 
 /// A sliced snapshot can contain changes past its position, so replay applies some records twice.
 #[test]
-fn a_snapshot_taken_while_bindings_change_comes_to_the_same() {
+fn a_snapshot_taken_while_bindings_change_restores_the_same_state() {
     for slice in 1..40 {
         let mut w = World::new();
         let auto = ExchangeSpec {

@@ -41,7 +41,7 @@ fn topics() {
 }
 
 #[test]
-fn headers_match_all_or_any_with_or_without_those_of_the_broker() {
+fn headers_match_all_or_any_with_or_without_x_headers() {
     let mut w = World::new();
     let (one, text) = (("n", Value::I32(1)), ("t", Value::text("x")));
     let with_x = ("x-key", Value::Bool(true));
@@ -138,7 +138,7 @@ fn missing_and_internal_exchanges_refuse() {
 }
 
 #[test]
-fn what_goes_nowhere_goes_to_the_alternate_exchange() {
+fn unroutable_messages_go_to_the_alternate_exchange() {
     let mut w = World::new();
     let with = |name: &str, kind: &str, alternate: &str| ExchangeSpec {
         args: table(&[("alternate-exchange", Value::text(alternate))]).into(),
@@ -182,7 +182,7 @@ fn more_keys_lead_to_more_queues() {
 }
 
 #[test]
-fn a_body_lies_in_the_log_once_and_the_answer_waits_for_all_queues() {
+fn a_body_is_logged_once_and_the_reply_waits_for_all_queues() {
     let mut w = World::new();
     for to in ["q1", "q2", "q3"] {
         w.bind("amq.fanout", to, "");
@@ -249,7 +249,7 @@ fn headers_of_firemq_match_as_those_of_amqp_do() {
 }
 
 #[test]
-fn messages_in_memory_only_wait_for_nothing_new_on_disk() {
+fn transient_messages_do_not_wait_for_a_flush() {
     let mut w = World::new();
     w.bind("amq.fanout", "q1", "");
     w.bind("amq.fanout", "q2", "");

@@ -54,7 +54,7 @@ fn a_virtual_host_is_opened_by_name() {
 }
 
 #[test]
-fn names_of_one_mean_nothing_in_another() {
+fn names_are_scoped_to_their_virtual_host() {
     let mut w = World::new();
     let vhost = create(&mut w, "dev");
     let spec = ExchangeSpec {
@@ -94,7 +94,7 @@ fn names_of_one_mean_nothing_in_another() {
 }
 
 #[test]
-fn a_deleted_one_takes_all_with_it_and_its_number_is_not_used_again() {
+fn deleting_a_virtual_host_removes_its_contents_and_retires_its_id() {
     let mut w = World::new();
     let error = delete(&mut w, "/").unwrap_err();
     assert_eq!(error.0, TopologyCode::NotAllowed);

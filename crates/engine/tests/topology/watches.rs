@@ -26,7 +26,7 @@ pub(crate) fn spec(exchange: &str, pattern: &str, buffer: u32) -> Box<WatchSpec>
 }
 
 /// Renders outputs without their log positions.
-fn told(out: &[Output]) -> Vec<String> {
+fn rendered(out: &[Output]) -> Vec<String> {
     let text = |output: &Output| match &output.event {
         Event::Watching { token, result } => match result {
             Ok(()) => format!("{token} watches"),
@@ -57,11 +57,11 @@ fn told(out: &[Output]) -> Vec<String> {
 impl World {
     fn watch(&mut self, token: u32, exchange: &str, pattern: &str, buffer: u32) -> Vec<String> {
         let (sub, spec) = (sub(token), spec(exchange, pattern, buffer));
-        told(&self.h.handle(Request::Watch { sub, spec }))
+        rendered(&self.h.handle(Request::Watch { sub, spec }))
     }
 
     fn send(&mut self, exchange: &str, key: &str) -> Vec<String> {
-        told(&self.publish_all(&Msg {
+        rendered(&self.publish_all(&Msg {
             exchange,
             key,
             ..Msg::default()
@@ -70,7 +70,7 @@ impl World {
 
     /// Publishes as `pubsub.publish` does.
     fn publish_topic(&mut self, exchange: &str, key: &str) -> Vec<String> {
-        told(&self.publish_all(&Msg {
+        rendered(&self.publish_all(&Msg {
             exchange,
             key,
             target: PublishTarget::Topic,
@@ -92,7 +92,7 @@ impl World {
 }
 
 #[test]
-fn who_watches_is_told_at_once_and_beside_queues() {
+fn watchers_are_notified_immediately_alongside_queues() {
     let mut w = World::new();
     assert_eq!(w.watch(1, "t", "a.*", 9), ["1 watches"]);
     assert_eq!(w.watch(2, "t", "#", 9), ["2 watches"]);
@@ -113,7 +113,7 @@ fn who_watches_is_told_at_once_and_beside_queues() {
 }
 
 #[test]
-fn the_message_is_shared_as_it_came() {
+fn watchers_share_the_original_message() {
     let mut w = World::new();
     for token in [1, 2] {
         w.watch(token, "t", "x", 9);
@@ -137,7 +137,7 @@ fn the_message_is_shared_as_it_came() {
 }
 
 #[test]
-fn who_does_not_take_loses_and_is_told_how_much() {
+fn a_slow_watcher_drops_messages_and_gets_the_count() {
     let mut w = World::new();
     w.watch(1, "t", "x", 2);
     w.watch(2, "t", "x", 9);
@@ -167,7 +167,7 @@ fn who_does_not_take_loses_and_is_told_how_much() {
 }
 
 #[test]
-fn a_connection_without_room_loses_too() {
+fn a_watcher_without_outbound_capacity_drops_messages() {
     let mut w = World::new();
     let limits = ConnLimits {
         outbound_bytes_max: 200,
@@ -185,8 +185,8 @@ fn a_connection_without_room_loses_too() {
         sub: narrow(token),
         spec: spec("t", "x", 9),
     };
-    assert_eq!(told(&w.h.handle(watch(1))), ["1 watches"]);
-    assert_eq!(told(&w.h.handle(watch(2))), ["2: ResourceError"]);
+    assert_eq!(rendered(&w.h.handle(watch(1))), ["1 watches"]);
+    assert_eq!(rendered(&w.h.handle(watch(2))), ["2: ResourceError"]);
     let seen = ["1 sees x -0", "sent to 1"];
     assert_eq!(w.send("t", "x"), seen);
     assert_eq!(w.send("t", "x"), seen);
@@ -211,7 +211,7 @@ fn a_message_comes_once_by_the_first_key_that_matches() {
         ..Msg::default()
     };
     let out = w.publish_all(&msg);
-    assert_eq!(told(&out), ["1 sees b -0", "2 sees a -0", "sent to 2"]);
+    assert_eq!(rendered(&out), ["1 sees b -0", "2 sees a -0", "sent to 2"]);
 }
 
 #[test]
@@ -237,7 +237,7 @@ fn exchanges_behind_exchanges_are_watched() {
 }
 
 #[test]
-fn what_cannot_be_watched_is_refused() {
+fn an_invalid_watch_is_rejected() {
     let mut w = World::new();
     w.exchange("d", "direct");
     assert_eq!(w.watch(1, "d", "x", 1), ["1: WrongType"]);
@@ -288,7 +288,7 @@ fn a_watch_ends_with_its_exchange() {
         if_unused: false,
     };
     let out = w.h.handle(Request::Admin { reply, request });
-    assert_eq!(told(&out), ["deleted", "1 ends"]);
+    assert_eq!(rendered(&out), ["deleted", "1 ends"]);
     assert!(out.iter().all(|it| it.after == out[0].after));
     // The old watch has ended.
     assert_eq!(w.watch(3, "t", "x", 1), ["3 watches"]);
@@ -297,7 +297,7 @@ fn a_watch_ends_with_its_exchange() {
 }
 
 #[test]
-fn dead_letters_are_seen_too() {
+fn watchers_receive_dead_letters() {
     let mut w = World::new();
     w.watch(1, "dead", "#", 9);
     let args = [

@@ -20,7 +20,7 @@ pub(super) const END: Millis = Millis(START.0 + 600_000);
 /// The records, the same in every process.
 pub(super) fn records() -> &'static [Vec<u8>] {
     static RECORDS: OnceLock<Vec<Vec<u8>>> = OnceLock::new();
-    RECORDS.get_or_init(make)
+    RECORDS.get_or_init(build)
 }
 
 fn specs() -> Vec<QueueSpec> {
@@ -64,7 +64,7 @@ fn specs() -> Vec<QueueSpec> {
     specs.collect()
 }
 
-fn make() -> Vec<Vec<u8>> {
+fn build() -> Vec<Vec<u8>> {
     let config = EngineConfig {
         segment_shift: 12,
         page_messages: 3,
@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_of_a_running_log_is_there() {
+    fn the_base_log_has_every_record_kind() {
         let kinds: std::collections::BTreeSet<u8> = records()
             .iter()
             .filter_map(|record| record.first().copied())

@@ -133,7 +133,7 @@ fn known(which: u8) -> Vec<u8> {
 }
 
 /// Relabels malformed FireMQ messages as AMQP, because a FireMQ session validates what it stores.
-fn make_sound(batch: &mut DeliveryBatch) {
+fn make_valid(batch: &mut DeliveryBatch) {
     let is_broken = |item: &DeliveryItem| {
         let content = Content::new(item.form, batch.content(item));
         let message = FireMessage::decode(content.properties());
@@ -221,9 +221,9 @@ impl Dialect for Fire {
         self.reader.forget();
     }
 
-    fn make_sound(event: &mut Event) {
+    fn make_valid(event: &mut Event) {
         if let Event::Delivery { batch, .. } = event {
-            make_sound(batch);
+            make_valid(batch);
         } else if let Event::Got {
             result: Ok(Got {
                 batch: Some(batch), ..
@@ -231,7 +231,7 @@ impl Dialect for Fire {
             ..
         } = event
         {
-            make_sound(batch);
+            make_valid(batch);
         }
     }
 }

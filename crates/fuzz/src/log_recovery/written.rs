@@ -214,7 +214,12 @@ impl Written {
     }
 
     /// Checks that the recovered log can be read, appended to and reopened.
-    pub(super) fn check_going_on(&self, disk: &MemDisk, mut log: Log<MemDisk>, found: &Records) {
+    pub(super) fn check_still_usable(
+        &self,
+        disk: &MemDisk,
+        mut log: Log<MemDisk>,
+        found: &Records,
+    ) {
         for (at, bytes) in found {
             let len = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
             match log.read(*at, len) {

@@ -6,7 +6,7 @@ use crate::script_run::{OWN_WORD, WORDS};
 const TARGET: &str = "script_run";
 
 /// Hook bodies that exceed limits or return invalid results.
-const UNRULY: [&str; 36] = [
+const HOSTILE: [&str; 36] = [
     "while true do end",
     "pcall(function() while true do end end) return { fairness_key = 'survived' }",
     "local function again() while true do pcall(again) end end again()",
@@ -82,7 +82,7 @@ pub(super) fn all() -> Vec<Seed> {
             seeds.push(seed(TARGET, &name, input(hook, source)));
         }
     }
-    for (n, body) in UNRULY.into_iter().enumerate() {
+    for (n, body) in HOSTILE.into_iter().enumerate() {
         let hook = u8::from(body.contains("action"));
         let name = if hook == 0 {
             "on_enqueue"

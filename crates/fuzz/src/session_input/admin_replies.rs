@@ -19,13 +19,13 @@ use crate::script::Script;
 const LIST_MAX: usize = 40;
 
 /// Generates a reply of one kind.
-pub(super) type Make = fn(&mut Script<'_>) -> AdminReply;
+pub(super) type Generator = fn(&mut Script<'_>) -> AdminReply;
 
 /// Script bytes from this value on select a reply that matches the request.
 const FITTING: u8 = 64;
 
 /// All kinds. Stored inputs select them by index, so add new ones at the end.
-const ALL: [Make; 38] = [
+const ALL: [Generator; 38] = [
     CREATED,
     CREATE_REFUSED,
     UPDATE_REFUSED,
@@ -66,77 +66,77 @@ const ALL: [Make; 38] = [
     USER,
 ];
 
-const CREATED: Make = |script| AdminReply::Created(Ok(text(script)));
-const CREATE_REFUSED: Make = |script| AdminReply::Created(Err(create_refused(script)));
-const UPDATED: Make = |_| AdminReply::Updated(Ok(()));
-const UPDATE_REFUSED: Make = |script| AdminReply::Updated(Err(update_refused(script)));
-const SCRIPTS_CHECKED: Make = |script| {
+const CREATED: Generator = |script| AdminReply::Created(Ok(text(script)));
+const CREATE_REFUSED: Generator = |script| AdminReply::Created(Err(create_refused(script)));
+const UPDATED: Generator = |_| AdminReply::Updated(Ok(()));
+const UPDATE_REFUSED: Generator = |script| AdminReply::Updated(Err(update_refused(script)));
+const SCRIPTS_CHECKED: Generator = |script| {
     let problem = text(script);
     AdminReply::ScriptsChecked(Err(CheckScriptsError::Refused { problem }))
 };
-const DELETED: Make = |_| AdminReply::Deleted(Ok(()));
-const DELETE_REFUSED: Make = |_| AdminReply::Deleted(Err(DeleteQueueError::ReservedName));
-const PURGED: Make = |_| AdminReply::Purged(Ok(1));
-const STATS: Make = |script| AdminReply::Stats(Ok(stats(script)));
-const STATS_REFUSED: Make = |_| AdminReply::Stats(Err(QueueNotFound));
-const INSPECTED: Make = |script| AdminReply::Inspected(Ok(details(script)));
-const INSPECT_REFUSED: Make = |_| AdminReply::Inspected(Err(QueueNotFound));
-const EXPLAINED: Make = |script| AdminReply::Explained(Ok(explanation(script)));
-const QUEUES: Make = |script| {
+const DELETED: Generator = |_| AdminReply::Deleted(Ok(()));
+const DELETE_REFUSED: Generator = |_| AdminReply::Deleted(Err(DeleteQueueError::ReservedName));
+const PURGED: Generator = |_| AdminReply::Purged(Ok(1));
+const STATS: Generator = |script| AdminReply::Stats(Ok(stats(script)));
+const STATS_REFUSED: Generator = |_| AdminReply::Stats(Err(QueueNotFound));
+const INSPECTED: Generator = |script| AdminReply::Inspected(Ok(details(script)));
+const INSPECT_REFUSED: Generator = |_| AdminReply::Inspected(Err(QueueNotFound));
+const EXPLAINED: Generator = |script| AdminReply::Explained(Ok(explanation(script)));
+const QUEUES: Generator = |script| {
     let summary = QueueSummary {
         name: text(script),
         counts: counts(script),
     };
     AdminReply::Queues(vec![summary; script.pick(LIST_MAX)])
 };
-const REDRIVEN: Make = |script| {
+const REDRIVEN: Generator = |script| {
     AdminReply::Redriven(Ok(Redriven {
         redriven: script.u64(),
         left_unclassified: script.u64(),
         rejected_by_script: script.u64(),
     }))
 };
-const REDRIVE_REFUSED: Make = |_| AdminReply::Redriven(Err(RedriveError::NotDeadLetterQueue));
-const CONFIG_SET: Make = |_| AdminReply::ConfigSet(Ok(()));
-const CONFIG_REFUSED: Make = |_| AdminReply::ConfigSet(Err(RuntimeConfigError::Storage));
-const CONFIG: Make = |script| AdminReply::Config(Some(text(script)));
-const CONFIG_UNSET: Make = |_| AdminReply::Config(None);
-const CONFIG_LIST: Make = |script| {
+const REDRIVE_REFUSED: Generator = |_| AdminReply::Redriven(Err(RedriveError::NotDeadLetterQueue));
+const CONFIG_SET: Generator = |_| AdminReply::ConfigSet(Ok(()));
+const CONFIG_REFUSED: Generator = |_| AdminReply::ConfigSet(Err(RuntimeConfigError::Storage));
+const CONFIG: Generator = |script| AdminReply::Config(Some(text(script)));
+const CONFIG_UNSET: Generator = |_| AdminReply::Config(None);
+const CONFIG_LIST: Generator = |script| {
     let entry = (text(script), text(script));
     AdminReply::ConfigList(vec![entry; script.pick(4)])
 };
-const CLUSTER_STATUS: Make = |script| {
+const CLUSTER_STATUS: Generator = |script| {
     AdminReply::ClusterStatus(ClusterStatus {
         rebalancing: Rebalancing::Disabled,
         pause_ends_at: Millis(script.u64()),
         queue_leaderships: script.u32(),
     })
 };
-const REBALANCING_SET: Make = |_| AdminReply::RebalancingSet;
-const THROTTLE: Make = |script| AdminReply::Throttle(Ok(throttle_stats(script)));
-const THROTTLE_REFUSED: Make = |_| AdminReply::Throttle(Err(ThrottleNotFound));
-const THROTTLE_BUCKET: Make = |script| AdminReply::ThrottleBucket(Ok(bucket(script)));
-const BUCKET_REFUSED: Make = |_| AdminReply::ThrottleBucket(Err(ThrottleNotFound));
-const KEY_CREATED: Make = |script| AdminReply::ApiKeyCreated(Ok(key(script)));
-const KEY_REFUSED: Make = |script| AdminReply::ApiKeyCreated(Err(key_refused(script)));
-const BOOTSTRAPPED: Make = |script| {
+const REBALANCING_SET: Generator = |_| AdminReply::RebalancingSet;
+const THROTTLE: Generator = |script| AdminReply::Throttle(Ok(throttle_stats(script)));
+const THROTTLE_REFUSED: Generator = |_| AdminReply::Throttle(Err(ThrottleNotFound));
+const THROTTLE_BUCKET: Generator = |script| AdminReply::ThrottleBucket(Ok(bucket(script)));
+const BUCKET_REFUSED: Generator = |_| AdminReply::ThrottleBucket(Err(ThrottleNotFound));
+const KEY_CREATED: Generator = |script| AdminReply::ApiKeyCreated(Ok(key(script)));
+const KEY_REFUSED: Generator = |script| AdminReply::ApiKeyCreated(Err(key_refused(script)));
+const BOOTSTRAPPED: Generator = |script| {
     let (key, replaced) = (key(script), Some(ApiKeyId(script.u64())));
     AdminReply::Bootstrapped(Ok(Bootstrapped::Made { key, replaced }))
 };
-const KEY_REVOKED: Make = |script| AdminReply::ApiKeyRevoked(Ok(key(script)));
-const KEY_UNKNOWN: Make = |script| match script.pick(2) {
+const KEY_REVOKED: Generator = |script| AdminReply::ApiKeyRevoked(Ok(key(script)));
+const KEY_UNKNOWN: Generator = |script| match script.pick(2) {
     0 => AdminReply::ApiKeyRevoked(Err(ApiKeyNotFound)),
     _ => AdminReply::Acl(Err(ApiKeyNotFound)),
 };
-const KEYS: Make = |script| {
+const KEYS: Generator = |script| {
     let key = key(script);
     AdminReply::ApiKeys(vec![key; script.pick(LIST_MAX)])
 };
-const ACL_SET: Make = |script| AdminReply::AclSet(Ok(key(script)));
-const ACL_REFUSED: Make = |script| AdminReply::AclSet(Err(acl_refused(script)));
-const ACL: Make = |script| AdminReply::Acl(Ok(acl(script)));
+const ACL_SET: Generator = |script| AdminReply::AclSet(Ok(key(script)));
+const ACL_REFUSED: Generator = |script| AdminReply::AclSet(Err(acl_refused(script)));
+const ACL: Generator = |script| AdminReply::Acl(Ok(acl(script)));
 
-const USER: Make = |script| {
+const USER: Generator = |script| {
     AdminReply::User(match script.pick(8) {
         0 => UserReply::Put(Ok(true)),
         1 => UserReply::Put(Err(PutUserError::Storage)),
@@ -149,13 +149,13 @@ const USER: Make = |script| {
     })
 };
 
-const TOPOLOGY: Make = |script| {
+const TOPOLOGY: Generator = |script| {
     let byte = script.byte();
     drawn(script, &topology_replies::ALL, byte)
 };
 
 /// The replies that the engine may give to a request.
-fn fitting(request: &AdminRequest) -> &'static [Make] {
+fn fitting(request: &AdminRequest) -> &'static [Generator] {
     match request {
         AdminRequest::CreateQueue(_) => &[CREATED, CREATE_REFUSED],
         AdminRequest::UpdateQueue { .. } => &[UPDATED, UPDATE_REFUSED],
@@ -215,7 +215,7 @@ pub(super) fn to(script: &mut Script<'_>, request: &AdminRequest) -> AdminReply 
     }
 }
 
-fn drawn(script: &mut Script<'_>, kinds: &[Make], byte: u8) -> AdminReply {
+fn drawn(script: &mut Script<'_>, kinds: &[Generator], byte: u8) -> AdminReply {
     let at = usize::from(byte) % kinds.len().max(1);
     kinds.get(at).unwrap_or(&REBALANCING_SET)(script)
 }

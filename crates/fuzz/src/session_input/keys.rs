@@ -15,7 +15,7 @@ use crate::engine_replay::journal::MemJournal;
 /// secret is its name: `root` is a superadmin, `some` is limited and `late` expires.
 pub(crate) fn tables() -> &'static [Arc<KeyTable>] {
     static TABLES: OnceLock<Vec<Arc<KeyTable>>> = OnceLock::new();
-    TABLES.get_or_init(make)
+    TABLES.get_or_init(build)
 }
 
 /// Constant entropy, so that inputs are reproducible.
@@ -28,7 +28,7 @@ impl Entropy for Fixed {
     }
 }
 
-fn make() -> Vec<Arc<KeyTable>> {
+fn build() -> Vec<Arc<KeyTable>> {
     let mut journal = MemJournal::new(tanda_engine::Lsn(4096));
     let mut engine = Engine::new(EngineConfig::default());
     assert_eq!(engine.start(START, &mut journal), Ok(()));

@@ -32,12 +32,12 @@ pub(super) struct Peer {
     input: BytesMut,
     now: Millis,
     /// Requests that the engine has not answered.
-    owed: Vec<Request>,
+    pending: Vec<Request>,
     /// Tokens of subscriptions, live or not.
     subscriptions: Vec<u32>,
     refusals: u8,
     /// The connection's state as the engine sees it.
-    heard: Heard,
+    phase: ConnPhase,
     /// Output not yet decoded.
     written: Vec<u8>,
     joined: Reassembler,
@@ -47,7 +47,7 @@ pub(super) struct Peer {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Heard {
+enum ConnPhase {
     Nothing,
     Connect,
     Disconnect,
@@ -89,10 +89,10 @@ impl Peer {
             config,
             input: BytesMut::new(),
             now: START,
-            owed: Vec::new(),
+            pending: Vec::new(),
             subscriptions: Vec::new(),
             refusals: 0,
-            heard: Heard::Nothing,
+            phase: ConnPhase::Nothing,
             written: Vec::new(),
             joined: Reassembler::new(ReassemblyLimits::default()),
             is_closed: false,
@@ -152,24 +152,24 @@ impl Peer {
     }
 
     pub(super) fn answer(&mut self, script: &mut Script<'_>) {
-        let at = script.pick(self.owed.len().min(200));
-        if at >= self.owed.len() {
+        let at = script.pick(self.pending.len().min(200));
+        if at >= self.pending.len() {
             return;
         }
-        let request = self.owed.remove(at);
+        let request = self.pending.remove(at);
         if let Some(event) = answers::answer(script, &request) {
             self.event(event);
         }
     }
 
     pub(super) fn any_event(&mut self, script: &mut Script<'_>) {
-        let token = match (script.byte(), self.owed.first()) {
+        let token = match (script.byte(), self.pending.first()) {
             (0..128, Some(request)) => token(request).unwrap_or_default(),
             (0..200, _) => u32::from(script.byte()),
             _ => script.u32(),
         };
         self.event(answers::any_event(script, token));
-        self.owed
+        self.pending
             .retain(|request| self::token(request) != Some(token));
     }
 
@@ -183,7 +183,7 @@ impl Peer {
 
     /// The engine sends no events to a connection before its `Connect`.
     fn event(&mut self, event: Event) {
-        if self.heard == Heard::Nothing {
+        if self.phase == ConnPhase::Nothing {
             return;
         }
         self.session.on_event(self.now, event);
@@ -246,10 +246,10 @@ impl Peer {
                 self.session.on_refused(request);
                 continue;
             }
-            self.hear(request);
+            self.on_request(request);
         }
         self.session.assert_invariants();
-        let waiting = self.owed.iter().filter(|request| !is_unasked(request));
+        let waiting = self.pending.iter().filter(|request| !is_unasked(request));
         let (waiting, max) = (waiting.count(), self.config.requests_in_flight_max);
         assert!(
             waiting <= max,
@@ -271,19 +271,19 @@ impl Peer {
         );
     }
 
-    fn hear(&mut self, request: Request) {
-        match (&request, self.heard) {
-            (Request::Connect { conn, .. }, Heard::Nothing) => {
+    fn on_request(&mut self, request: Request) {
+        match (&request, self.phase) {
+            (Request::Connect { conn, .. }, ConnPhase::Nothing) => {
                 assert_eq!(*conn, CONN);
-                self.heard = Heard::Connect;
+                self.phase = ConnPhase::Connect;
             }
-            (Request::Disconnect { conn }, Heard::Connect) => {
+            (Request::Disconnect { conn }, ConnPhase::Connect) => {
                 assert_eq!(*conn, CONN);
                 assert!(self.is_closed, "Disconnect while the connection lives");
-                self.heard = Heard::Disconnect;
+                self.phase = ConnPhase::Disconnect;
             }
-            (_, Heard::Connect) => {}
-            (_, heard) => unreachable!("{request:?} after {heard:?}"),
+            (_, ConnPhase::Connect) => {}
+            (_, phase) => unreachable!("{request:?} after {phase:?}"),
         }
         if let Request::Subscribe { sub, .. } = &request {
             if self.subscriptions.len() == SUBSCRIPTIONS_MAX {
@@ -292,7 +292,7 @@ impl Peer {
             self.subscriptions.push(sub.token);
         }
         if token(&request).is_some() {
-            self.owed.push(request);
+            self.pending.push(request);
         }
     }
 
@@ -340,8 +340,8 @@ impl Peer {
         self.now = self.now.after_ms(1_000);
         self.session.on_timer(self.now);
         self.check();
-        let heard = self.heard;
-        assert_ne!(heard, Heard::Connect, "the session sent no Disconnect");
+        let phase = self.phase;
+        assert_ne!(phase, ConnPhase::Connect, "the session sent no Disconnect");
         assert!(self.session.output().is_empty(), "output after the end");
         assert!(self.session.is_closing() && !self.session.wants_read());
     }

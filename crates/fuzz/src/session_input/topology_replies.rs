@@ -6,11 +6,11 @@ use tanda_engine::{
     QueueKind, QueueOrigin, TopologyCode, TopologyError, VhostId, VhostInfo,
 };
 
-use super::admin_replies::{Make, counts, text};
+use super::admin_replies::{Generator, counts, text};
 use crate::script::Script;
 
 /// One of each kind.
-pub(super) const ALL: [Make; 14] = [
+pub(super) const ALL: [Generator; 14] = [
     |script| AdminReply::Vhost(either(script, VhostId(3))),
     |script| AdminReply::VhostChanged(either(script, ())),
     |script| {

@@ -101,7 +101,7 @@ fn pop_all(queue: &mut EffectQueue, durable: u64) -> Vec<String> {
 }
 
 #[test]
-fn an_effect_leaves_exactly_when_its_position_is_durable() {
+fn an_effect_is_released_exactly_when_its_position_is_durable() {
     let mut queue = EffectQueue::new();
     assert_eq!(offer(&mut queue, published(A, 100, 1), 99), None);
     assert_eq!(pop_all(&mut queue, 99), [""; 0]);
@@ -115,7 +115,7 @@ fn an_effect_leaves_exactly_when_its_position_is_durable() {
 }
 
 #[test]
-fn an_answer_overtakes_what_waits_for_its_connection() {
+fn a_response_overtakes_waiting_effects_of_its_connection() {
     let mut queue = EffectQueue::new();
     assert_eq!(offer(&mut queue, published(A, 200, 1), 100), None);
     assert_eq!(offer(&mut queue, delivery(A, 200, 5, 50), 100), None);
@@ -163,7 +163,7 @@ fn an_answer_that_waits_does_not_hold_back_deliveries() {
 }
 
 #[test]
-fn positions_that_fall_wait_with_the_one_before() {
+fn an_effect_with_a_lower_position_waits_with_its_predecessor() {
     let mut queue = EffectQueue::new();
     assert_eq!(offer(&mut queue, published(A, 300, 1), 100), None);
     assert_eq!(offer(&mut queue, published(B, 200, 2), 100), None);
@@ -232,7 +232,7 @@ fn an_unsubscribe_takes_the_deliveries_of_that_subscription_only() {
 }
 
 #[test]
-fn a_failed_log_answers_who_waits_and_discards_the_rest() {
+fn a_log_failure_fails_waiting_requests_and_discards_other_effects() {
     let mut queue = EffectQueue::new();
     for output in [
         published(A, 200, 1),
@@ -254,7 +254,7 @@ fn a_failed_log_answers_who_waits_and_discards_the_rest() {
 }
 
 #[test]
-fn bytes_follow_what_waits() {
+fn the_byte_count_tracks_waiting_effects() {
     let mut queue = EffectQueue::new();
     assert_eq!(offer(&mut queue, published(A, 200, 1), 100), None);
     let one = queue.bytes();
@@ -268,7 +268,7 @@ fn bytes_follow_what_waits() {
 }
 
 #[test]
-fn a_lock_for_who_is_gone_goes_back() {
+fn a_lock_granted_to_a_closed_connection_is_returned() {
     let locked = |token, waited| Output {
         conn: A,
         after: Lsn(200),

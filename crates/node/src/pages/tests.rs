@@ -32,7 +32,7 @@ fn pages_are_read_as_they_were_written() {
 }
 
 #[test]
-fn a_slot_is_used_again_at_once_when_no_snapshot_can_name_it() {
+fn a_slot_that_no_snapshot_references_is_reused_at_once() {
     let mut pages = open(&MemDisk::new(1), &[], 0).unwrap();
     let first = pages.write(&page(1)).unwrap();
     pages.free(first);
@@ -45,7 +45,7 @@ fn a_slot_is_used_again_at_once_when_no_snapshot_can_name_it() {
 }
 
 #[test]
-fn a_slot_that_a_snapshot_may_name_waits_for_the_next() {
+fn a_slot_that_a_snapshot_may_reference_waits_for_the_next_one() {
     let mut pages = open(&MemDisk::new(1), &[], 0).unwrap();
     let named = pages.write(&page(1)).unwrap();
     pages.on_begun(1);
@@ -82,7 +82,7 @@ fn a_snapshot_that_is_never_published_frees_nothing() {
 }
 
 #[test]
-fn after_a_start_only_what_the_snapshot_names_is_in_use() {
+fn after_recovery_only_the_slots_of_the_snapshot_are_in_use() {
     let disk = MemDisk::new(1);
     let mut pages = open(&disk, &[], 0).unwrap();
     for n in 0..5 {
@@ -126,7 +126,7 @@ fn a_flipped_bit_anywhere_in_a_page_is_seen() {
 }
 
 #[test]
-fn a_page_does_not_pass_for_that_of_another_slot() {
+fn a_page_in_the_wrong_slot_is_rejected() {
     let disk = MemDisk::new(1);
     let mut pages = open(&disk, &[], 0).unwrap();
     let slots = [
@@ -144,7 +144,7 @@ fn a_page_does_not_pass_for_that_of_another_slot() {
 }
 
 #[test]
-fn a_failing_disk_costs_a_page_and_is_told_of() {
+fn a_disk_error_fails_the_page_and_is_reported() {
     let disk = MemDisk::new(1);
     let mut pages = open(&disk, &[], 0).unwrap();
     let slot = pages.write(&page(1)).unwrap();
@@ -159,7 +159,7 @@ fn a_failing_disk_costs_a_page_and_is_told_of() {
 }
 
 #[test]
-fn a_full_disk_takes_no_page_and_says_nothing() {
+fn a_full_disk_rejects_pages_without_counting_an_error() {
     let disk = MemDisk::new(1);
     disk.set_capacity(Some(1000));
     let mut pages = open(&disk, &[], 0).unwrap();
@@ -170,7 +170,7 @@ fn a_full_disk_takes_no_page_and_says_nothing() {
 }
 
 #[test]
-fn the_free_end_of_the_file_is_given_back() {
+fn the_free_end_of_the_file_is_truncated() {
     let mut pages = open(&MemDisk::new(1), &[], 0).unwrap();
     let slots: Vec<_> = (0..3 * GROWTH_SLOTS)
         .map(|_| pages.write(&page(1)).unwrap())

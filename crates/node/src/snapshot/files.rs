@@ -10,12 +10,12 @@ use crate::stream::{StreamError, StreamHeader, StreamKind, StreamReader};
 /// The file names in the shard's directory, written alternately.
 pub(crate) const SNAPSHOT_FILES: [&str; 2] = ["snapshot-a", "snapshot-b"];
 
-const ROOM_BYTES_MIN: u64 = 1 << 20;
+const FILE_BYTES_MIN: u64 = 1 << 20;
 
 /// The file length for a snapshot of `bytes`: 50 % extra, so that a full disk does not stop the
 /// snapshots that free space.
-pub(super) fn room_for(bytes: u64) -> u64 {
-    (bytes + bytes / 2).max(ROOM_BYTES_MIN)
+pub(super) fn file_bytes_for(bytes: u64) -> u64 {
+    (bytes + bytes / 2).max(FILE_BYTES_MIN)
 }
 
 /// Files are truncated when they are this many times as long as needed.
@@ -75,27 +75,27 @@ impl<D: Disk> Opener<D> {
 }
 
 /// The contents of the two files.
-pub(crate) struct Look<D: Disk> {
+pub(crate) struct Scan<D: Disk> {
     /// The newest valid snapshot.
     pub(crate) found: Option<Found<D>>,
     /// The invalid files and their errors. One may be half written after a crash.
     pub(crate) invalid: Vec<(&'static str, StreamError)>,
 }
 
-impl<D: Disk> Look<D> {
+impl<D: Disk> Scan<D> {
     /// Permanently invalidates the unusable files. They could become readable again later, after
     /// this process has freed the segments and pages they reference.
     ///
     /// # Errors
     /// The first file that cannot be written.
-    pub(crate) fn spoil_invalid(&self, disk: &D) -> Result<(), DiskError> {
+    pub(crate) fn invalidate_damaged(&self, disk: &D) -> Result<(), DiskError> {
         for (name, _) in &self.invalid {
             let failed = |call| move |error| DiskError::new(call, name, error);
             let file = disk.open(name).map_err(failed(DiskCall::Open))?;
             if file.len_bytes().map_err(failed(DiskCall::Len))? == 0 {
                 continue;
             }
-            spoil(&file).map_err(failed(DiskCall::Write))?;
+            invalidate(&file).map_err(failed(DiskCall::Write))?;
             file.sync_data().map_err(failed(DiskCall::Sync))?;
         }
         Ok(())
@@ -103,7 +103,7 @@ impl<D: Disk> Look<D> {
 }
 
 /// Invalidates a snapshot by zeroing its header.
-fn spoil<F: DiskFile>(file: &F) -> io::Result<()> {
+fn invalidate<F: DiskFile>(file: &F) -> io::Result<()> {
     write_all_at(file, 0, &[0; 64])
 }
 
@@ -111,8 +111,8 @@ fn spoil<F: DiskFile>(file: &F) -> io::Result<()> {
 ///
 /// # Errors
 /// An I/O error on an existing file. Corruption is not an error here.
-pub(crate) fn look<D: Disk>(disk: &D, log_id: u128) -> Result<Look<D>, DiskError> {
-    let mut look = Look {
+pub(crate) fn scan<D: Disk>(disk: &D, log_id: u128) -> Result<Scan<D>, DiskError> {
+    let mut scan = Scan {
         found: None,
         invalid: Vec::new(),
     };
@@ -124,9 +124,9 @@ pub(crate) fn look<D: Disk>(disk: &D, log_id: u128) -> Result<Look<D>, DiskError
         };
         match verify(&file, log_id) {
             Ok(header) => {
-                let newest = look.found.as_ref().map(|found| found.header.sequence);
+                let newest = scan.found.as_ref().map(|found| found.header.sequence);
                 if newest.is_none_or(|newest| newest < header.sequence) {
-                    look.found = Some(Found {
+                    scan.found = Some(Found {
                         index,
                         header,
                         file,
@@ -136,10 +136,10 @@ pub(crate) fn look<D: Disk>(disk: &D, log_id: u128) -> Result<Look<D>, DiskError
             Err(StreamError::Io(error)) => {
                 return Err(DiskError::new(DiskCall::Read, name, error));
             }
-            Err(error) => look.invalid.push((name, error)),
+            Err(error) => scan.invalid.push((name, error)),
         }
     }
-    Ok(look)
+    Ok(scan)
 }
 
 fn verify<F: DiskFile>(file: &Arc<F>, log_id: u128) -> Result<StreamHeader, StreamError> {
@@ -233,9 +233,9 @@ impl<D: Disk> Target<D> {
         let file = self.file()?;
         let end = self.written + bytes.len() as u64;
         if end > self.allocated {
-            let room = room_for(end);
+            let file_bytes = file_bytes_for(end);
             // Fall back to allocating only what this snapshot needs.
-            let allocated = file.allocate(room).map(|()| room);
+            let allocated = file.allocate(file_bytes).map(|()| file_bytes);
             let allocated = allocated.or_else(|_| file.allocate(end).map(|()| end));
             self.allocated = allocated
                 .map_err(|error| DiskError::new(DiskCall::Allocate, self.name(), error))?;
@@ -269,16 +269,16 @@ impl<D: Disk> Target<D> {
     /// Truncates both files after the state has shrunk. This snapshot must be synced first, because
     /// truncation may destroy the older one.
     pub(crate) fn trim(&self) {
-        let room = room_for(self.written);
-        if self.allocated.max(self.other_bytes()) <= TRIM_FACTOR * room {
+        let file_bytes = file_bytes_for(self.written);
+        if self.allocated.max(self.other_bytes()) <= TRIM_FACTOR * file_bytes {
             return;
         }
         for name in SNAPSHOT_FILES {
             if let Ok(file) = self.disk.open(name)
-                && file.len_bytes().is_ok_and(|len| len > room)
+                && file.len_bytes().is_ok_and(|len| len > file_bytes)
             {
                 // A failed truncation only wastes space.
-                file.set_len(room).ok();
+                file.set_len(file_bytes).ok();
             }
         }
     }
@@ -323,9 +323,9 @@ impl<D: Disk> Target<D> {
 
     /// Invalidates a snapshot whose sync failed. It is still readable from the page cache but will
     /// never be durable, so recovery after a kill must not use it.
-    pub(crate) fn spoil(&mut self) {
+    pub(crate) fn invalidate(&mut self) {
         if let Ok(file) = self.file()
-            && spoil(&*file).is_err()
+            && invalidate(&*file).is_err()
         {
             // Nothing more can be done if even the write fails.
             self.file = None;

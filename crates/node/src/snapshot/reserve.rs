@@ -9,7 +9,7 @@ use tanda_engine::Millis;
 use tanda_wal::{Disk, DiskError};
 
 use super::RETRY_MS;
-use super::files::{SNAPSHOT_FILES, Target, room_for};
+use super::files::{SNAPSHOT_FILES, Target, file_bytes_for};
 
 /// Upper bound of what a stored message adds to a snapshot, apart from its keys.
 const MESSAGE_BYTES: u64 = 96;
@@ -70,7 +70,7 @@ impl<D: Disk> SnapshotReserve<D> {
         let estimate = estimate.min(size.memory_bytes.max(self.base_bytes));
         (estimate >= self.reserved_bytes && now >= self.retry_at).then(|| ReserveWork {
             disk: Arc::clone(&self.disk),
-            bytes: room_for(estimate),
+            bytes: file_bytes_for(estimate),
         })
     }
 
@@ -90,7 +90,7 @@ impl<D: Disk> SnapshotReserve<D> {
     pub(crate) fn on_published(&mut self, bytes: u64) {
         self.base_bytes = bytes;
         self.added_at_base = self.added_at_begin;
-        self.reserved_bytes = self.reserved_bytes.min(room_for(bytes));
+        self.reserved_bytes = self.reserved_bytes.min(file_bytes_for(bytes));
     }
 }
 

@@ -1,7 +1,7 @@
 use tanda_wal::DiskFile;
 use tanda_wal::mem_disk::{Fault, MemDisk};
 
-use super::files::look;
+use super::files::scan;
 use super::*;
 
 const LOG: u128 = 5;
@@ -14,8 +14,8 @@ const NOW: Millis = Millis(10_000);
 
 fn snapshots(disk: &MemDisk) -> Snapshots<MemDisk> {
     let disk = Arc::new(disk.clone());
-    let look = look(&*disk, LOG).unwrap();
-    let found = look.found.map(|found| {
+    let scan = scan(&*disk, LOG).unwrap();
+    let found = scan.found.map(|found| {
         let published = Published {
             sequence: found.header.sequence,
             at: found.header.at,
@@ -53,7 +53,7 @@ fn take(snapshots: &mut Snapshots<MemDisk>, at: u64) -> Option<Published> {
 
 /// Position and records of the snapshot that recovery would use.
 fn found(disk: &MemDisk) -> Option<(u64, Vec<Vec<u8>>)> {
-    let found = look(disk, LOG).unwrap().found?;
+    let found = scan(disk, LOG).unwrap().found?;
     let mut stream = found.read().unwrap();
     let mut records = Vec::new();
     while let Some(record) = stream.next_record().unwrap() {
@@ -63,7 +63,7 @@ fn found(disk: &MemDisk) -> Option<(u64, Vec<Vec<u8>>)> {
 }
 
 #[test]
-fn the_newest_snapshot_is_found_with_what_it_held() {
+fn the_newest_snapshot_is_found_with_its_records() {
     let disk = MemDisk::new(1);
     assert_eq!(found(&disk), None);
     let mut snapshots = snapshots(&disk);
@@ -103,7 +103,7 @@ fn a_crash_at_any_operation_leaves_the_old_or_the_new_one() {
 }
 
 #[test]
-fn a_damaged_snapshot_does_not_count() {
+fn a_damaged_snapshot_is_not_used() {
     let disk = MemDisk::new(1);
     let mut snapshots = snapshots(&disk);
     take(&mut snapshots, 100).unwrap();
@@ -111,17 +111,17 @@ fn a_damaged_snapshot_does_not_count() {
     let written = snapshots.published().unwrap().bytes;
     for offset in (0..usize::try_from(written).unwrap()).step_by(9973) {
         disk.damage("snapshot-b", offset);
-        let look = look(&disk, LOG).unwrap();
-        assert_eq!(look.found.unwrap().header.at, Lsn(100));
-        assert_eq!(look.invalid.first().unwrap().0, "snapshot-b");
+        let scan = scan(&disk, LOG).unwrap();
+        assert_eq!(scan.found.unwrap().header.at, Lsn(100));
+        assert_eq!(scan.invalid.first().unwrap().0, "snapshot-b");
         disk.damage("snapshot-b", offset);
     }
     assert_eq!(found(&disk).unwrap().0, 200);
-    assert!(look(&disk, LOG + 1).unwrap().found.is_none());
+    assert!(scan(&disk, LOG + 1).unwrap().found.is_none());
 }
 
 #[test]
-fn the_end_waits_for_what_the_snapshot_refers_to() {
+fn the_end_marker_waits_until_the_log_is_durable() {
     let disk = MemDisk::new(1);
     let mut snapshots = snapshots(&disk);
     snapshots.begin(NOW, LOG, Lsn(100), 0);
@@ -173,11 +173,11 @@ fn pages_whose_early_sync_failed_are_in_no_snapshot() {
     assert!(job.is_none(), "a later sync would not tell of it again");
     assert!(!snapshots.is_taking());
     assert!(!snapshots.is_due(Millis(u64::MAX), Lsn(9000), 0, 0));
-    assert!(snapshots.hopeless().unwrap().contains(PAGE_FILE));
+    assert!(snapshots.permanent_error().unwrap().contains(PAGE_FILE));
 }
 
 #[test]
-fn it_is_written_in_aligned_pieces_and_synced_now_and_then() {
+fn a_snapshot_is_written_in_aligned_pieces_and_synced_periodically() {
     let disk = MemDisk::new(1);
     let mut snapshots = snapshots(&disk);
     let bytes = take(&mut snapshots, 100).unwrap().bytes;
@@ -188,7 +188,7 @@ fn it_is_written_in_aligned_pieces_and_synced_now_and_then() {
 }
 
 #[test]
-fn a_failed_one_is_tried_again_later() {
+fn a_failed_snapshot_is_retried_later() {
     let disk = MemDisk::new(1);
     let mut snapshots = snapshots(&disk);
     disk.inject(DiskCall::Write, 1, Fault::Fail(std::io::ErrorKind::Other));
@@ -201,7 +201,7 @@ fn a_failed_one_is_tried_again_later() {
 }
 
 #[test]
-fn one_is_due_when_a_start_would_have_much_to_do() {
+fn a_snapshot_is_due_when_recovery_would_be_slow() {
     let disk = MemDisk::new(1);
     let mut snapshots = snapshots(&disk);
     assert!(!snapshots.is_due(NOW, Lsn(999), 99, 0));
@@ -217,7 +217,7 @@ fn one_is_due_when_a_start_would_have_much_to_do() {
 }
 
 #[test]
-fn a_snapshot_that_counts_has_its_page_file_after_a_crash_anywhere() {
+fn a_valid_snapshot_has_its_page_file_after_any_crash() {
     for operations in 0.. {
         for seed in 0..8 {
             let disk = MemDisk::new(operations * 8 + seed);

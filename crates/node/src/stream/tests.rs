@@ -42,7 +42,7 @@ fn read(bytes: &[u8]) -> (Vec<Vec<u8>>, Result<(), StreamError>) {
 }
 
 #[test]
-fn what_was_written_is_read() {
+fn a_stream_round_trips() {
     for count in 0..=records().len() {
         let records = &records()[..count];
         let (found, ended) = read(&stream(records));
@@ -52,14 +52,14 @@ fn what_was_written_is_read() {
 }
 
 #[test]
-fn its_first_bytes_are_as_documented() {
+fn the_header_has_the_documented_bytes() {
     let bytes = stream(&[b"ab".to_vec()]);
     assert_eq!(&bytes[..12], b"TANDARS\x02\0\x01\0\0");
     assert_eq!(bytes.len(), HEADER_BYTES + 8 + 4 + 2 + 8 + 8);
 }
 
 #[test]
-fn a_stream_cut_anywhere_says_so() {
+fn truncation_at_any_byte_is_detected() {
     let small: Vec<_> = records().into_iter().filter(|r| r.len() < 10).collect();
     let whole = stream(&small);
     for len in 0..whole.len() {
@@ -85,7 +85,7 @@ fn a_flipped_bit_anywhere_is_seen() {
 }
 
 #[test]
-fn what_follows_the_end_is_no_part_of_it() {
+fn trailing_data_after_a_backup_is_rejected() {
     let mut bytes = stream(&records());
     bytes.push(0);
     assert!(matches!(read(&bytes).1, Err(StreamError::Trailing { .. })));
@@ -108,7 +108,7 @@ fn chunks_of_two_streams_do_not_mix() {
 }
 
 #[test]
-fn a_snapshot_may_have_old_bytes_behind_its_end() {
+fn a_snapshot_may_have_stale_bytes_after_its_end() {
     let header = StreamHeader {
         kind: StreamKind::Snapshot,
         ..HEADER

@@ -58,7 +58,7 @@ fn run(crash_after: u64) -> Run {
     let payloads: Vec<_> = (0..MOVED).map(payload).collect();
     let token = world.publish("in", &payloads);
     world.subscribe(sub(CONSUMER, 9), "in", None);
-    world.settle_down();
+    world.run_until_idle();
     assert_eq!(world.published(token).unwrap().len(), MOVED);
     let received = world.received(sub(CONSUMER, 9));
     assert_eq!(received.len(), MOVED);
@@ -86,7 +86,7 @@ fn run(crash_after: u64) -> Run {
             publish,
             settle,
         });
-        world.settle_down();
+        world.run_until_idle();
         committed += take_committed(&mut world);
         if world.node.failed().is_some() {
             break;
@@ -128,7 +128,7 @@ fn contents(world: &mut World) -> BTreeMap<(usize, &'static str), usize> {
 }
 
 #[test]
-fn a_transaction_is_whole_after_a_crash_at_any_disk_call() {
+fn a_transaction_is_atomic_after_a_crash_at_any_disk_call() {
     let (mut halves, mut none) = (0, 0);
     for crash_after in 0.. {
         let Run { world, committed } = run(crash_after);
@@ -179,7 +179,7 @@ fn declare(world: &mut World, name: &str, args: &[(&str, &str)]) {
         ..DeclareQueue::default()
     };
     let token = world.admin(AdminRequest::DeclareQueue(Box::new(queue)));
-    world.settle_down();
+    world.run_until_idle();
     match world.admin_reply(token) {
         Some(AdminReply::QueueDeclared(Ok(_))) => {}
         other => panic!("not declared: {other:?}"),
@@ -235,7 +235,7 @@ fn run_dead_letters(crash_after: u64) -> (World, usize) {
         world.handle(Request::Publish { reply, batch });
     }
     hold(&mut world, 9, "in");
-    world.settle_down();
+    world.run_until_idle();
     let batches = world.deliveries(sub(CONSUMER, 9));
     let items = batches
         .iter()
@@ -259,7 +259,7 @@ fn run_dead_letters(crash_after: u64) -> (World, usize) {
             token: 600,
         };
         world.handle(Request::Settle { reply, batch });
-        world.settle_down();
+        world.run_until_idle();
         if world.node.failed().is_some() {
             break;
         }
@@ -279,7 +279,7 @@ fn a_dead_letter_is_in_one_queue_after_a_crash_at_any_disk_call() {
         for (token, name) in [(20, "in"), (21, "dead")] {
             hold(&mut world, token, name);
         }
-        world.settle_down();
+        world.run_until_idle();
         let mut found = BTreeMap::new();
         for (token, name) in [(20, "in"), (21, "dead")] {
             for batch in world.deliveries(sub(CONSUMER, token)) {
@@ -319,14 +319,14 @@ fn fan_out(world: &mut World, n: usize) {
 }
 
 #[test]
-fn a_body_that_two_queues_share_is_found_when_a_start_moves_it() {
+fn a_shared_body_is_found_after_recovery_moves_it() {
     let mut found_both = 0;
     for flushes in 0..4 {
         let mut world = World::reopened(MemDisk::new(9), START, config());
         for name in QUEUES {
             world.create(named(name));
         }
-        world.settle_down();
+        world.run_until_idle();
         for n in 0..flushes {
             fan_out(&mut world, n);
             world.run();

@@ -26,7 +26,7 @@ pub(crate) fn send(world: &mut World, range: std::ops::Range<usize>) -> Vec<Mess
     for number in range {
         let payload = body(number);
         let token = world.publish("q", std::slice::from_ref(&payload));
-        world.settle_down();
+        world.run_until_idle();
         ids.extend(stored(&world.published(token).unwrap()));
     }
     ids
@@ -40,11 +40,11 @@ fn body(number: usize) -> Vec<u8> {
 pub(crate) fn ack(world: &mut World, token: u32, count: u32) -> Vec<Vec<u8>> {
     let sub = sub(CONSUMER, token);
     world.subscribe(sub, "q", Some(count));
-    world.settle_down();
+    world.run_until_idle();
     let received = world.received(sub);
     let ids: Vec<_> = received.iter().map(|it| it.id).collect();
     world.settle("q", &ids, Settlement::Ack);
-    world.settle_down();
+    world.run_until_idle();
     received.into_iter().map(|it| it.payload).collect()
 }
 
@@ -84,7 +84,7 @@ pub(crate) fn numbers(bodies: &[Vec<u8>]) -> Vec<usize> {
 }
 
 #[test]
-fn a_backup_is_the_state_of_its_moment_whatever_happens_meanwhile() {
+fn a_backup_is_a_point_in_time_state() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..400);
@@ -115,7 +115,7 @@ fn a_backup_is_the_state_of_its_moment_whatever_happens_meanwhile() {
 }
 
 #[test]
-fn a_backup_comes_although_a_slow_flush_is_the_last_thing_that_happens() {
+fn a_backup_completes_when_a_slow_flush_is_the_last_activity() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     world.publish("q", &[body(1)]);
@@ -135,7 +135,7 @@ fn a_backup_comes_although_a_slow_flush_is_the_last_thing_that_happens() {
 }
 
 #[test]
-fn what_a_backup_keeps_goes_when_it_is_done() {
+fn data_pinned_by_a_backup_is_freed_when_it_ends() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..600);
@@ -156,7 +156,7 @@ fn what_a_backup_keeps_goes_when_it_is_done() {
 }
 
 #[test]
-fn a_node_that_waits_for_a_reader_comes_to_rest() {
+fn a_node_that_waits_for_a_backup_reader_becomes_idle() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..300);
@@ -180,7 +180,7 @@ fn a_full_disk_ends_a_backup_and_not_the_node() {
     world.disk.set_capacity(Some(world.disk.used_bytes()));
     for number in 0..2_000 {
         world.publish("q", &[body(number)]);
-        world.settle_down();
+        world.run_until_idle();
         if world.node.storage_full() {
             break;
         }
@@ -195,7 +195,7 @@ fn a_full_disk_ends_a_backup_and_not_the_node() {
 }
 
 #[test]
-fn a_snapshot_that_cannot_be_written_refuses_the_backup_and_the_next_one_works() {
+fn a_failed_snapshot_fails_the_backup_and_the_next_one_works() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..100);
@@ -206,7 +206,7 @@ fn a_snapshot_that_cannot_be_written_refuses_the_backup_and_the_next_one_works()
     world
         .disk
         .inject(DiskCall::Open, 1, Fault::Fail(std::io::ErrorKind::Other));
-    world.settle_down();
+    world.run_until_idle();
     world.pass(1_000, 100);
     let refused = world.node.take_backup();
     assert!(
@@ -266,7 +266,7 @@ fn a_node_that_fails_ends_its_backup() {
         .disk
         .inject(DiskCall::Sync, 1, Fault::Fail(std::io::ErrorKind::Other));
     world.publish("q", &[body(1)]);
-    world.settle_down();
+    world.run_until_idle();
     assert!(world.node.failed().is_some());
     let _idle = world.node.run(world.now);
     assert!(matches!(source.next_record(), Err(BackupError::Cancelled)));
@@ -276,7 +276,7 @@ fn a_node_that_fails_ends_its_backup() {
 }
 
 #[test]
-fn a_node_at_rest_is_backed_up_too() {
+fn an_idle_node_can_be_backed_up() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..50);

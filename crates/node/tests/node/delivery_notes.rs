@@ -23,14 +23,14 @@ impl World {
             durable: true,
             ..DeclareQueue::default()
         })));
-        self.settle_down();
+        self.run_until_idle();
     }
 
     /// Stores messages with these numbers.
     fn store(&mut self, queue: &str, numbers: std::ops::Range<u8>) {
         let payloads: Vec<Vec<u8>> = numbers.map(|number| vec![number; 30]).collect();
         self.publish(queue, &payloads);
-        self.settle_down();
+        self.run_until_idle();
     }
 
     fn consume(&mut self, conn: ConnId, queue: &str, lease: LeaseMode, credit: u32) {
@@ -83,7 +83,7 @@ impl World {
     /// Consumes all messages of a queue.
     fn drained(&mut self, queue: &str) -> Seen {
         self.consume(CONSUMER, queue, LeaseMode::Connection, 1_000);
-        self.settle_down();
+        self.run_until_idle();
         let mut seen = self.seen();
         seen.sort_unstable();
         seen
@@ -95,7 +95,7 @@ const HELD: Take = Take::Held {
 };
 
 #[test]
-fn what_was_delivered_before_a_kill_says_so() {
+fn deliveries_before_a_kill_are_marked_as_redelivered() {
     type Deliver = fn(&mut World);
     let ways: [Deliver; 4] = [
         |world| world.consume(CONSUMER, "jobs", LeaseMode::Connection, 2),
@@ -113,14 +113,14 @@ fn what_was_delivered_before_a_kill_says_so() {
         let world = world.killed();
         // Check both before and after the journal's entries are durable in the log.
         let mut world = world.killed();
-        world.settle_down();
+        world.run_until_idle();
         let mut world = world.killed();
         assert_eq!(world.drained("jobs"), [(0, 2), (1, 2), (2, 1), (3, 1)]);
     }
 }
 
 #[test]
-fn what_the_log_knows_is_not_counted_twice() {
+fn a_delivery_in_both_log_and_journal_counts_once() {
     let mut world = World::new();
     world.declare("jobs");
     world.store("jobs", 0..3);
@@ -133,7 +133,7 @@ fn what_the_log_knows_is_not_counted_twice() {
 }
 
 #[test]
-fn a_message_in_the_place_of_one_that_was_lost_is_new() {
+fn a_message_at_the_position_of_a_lost_one_is_not_redelivered() {
     let mut world = World::new();
     world.declare("jobs");
     world.consume(CONSUMER, "jobs", LeaseMode::Connection, 10);
@@ -141,7 +141,7 @@ fn a_message_in_the_place_of_one_that_was_lost_is_new() {
     world.publish("jobs", &[vec![1; 30], vec![2; 30], vec![3; 30]]);
     world.run();
     let mut world = world.killed();
-    world.settle_down();
+    world.run_until_idle();
     world.store("jobs", 7..8);
     world.take();
     let mut world = world.killed();
@@ -149,7 +149,7 @@ fn a_message_in_the_place_of_one_that_was_lost_is_new() {
 }
 
 #[test]
-fn notes_of_queues_that_are_gone_are_of_no_use() {
+fn journal_entries_of_deleted_queues_are_ignored() {
     let mut world = World::new();
     world.declare("jobs");
     world.declare("other");
@@ -176,7 +176,7 @@ fn notes_of_queues_that_are_gone_are_of_no_use() {
 }
 
 #[test]
-fn a_delivery_that_cannot_be_noted_waits_for_the_log() {
+fn a_delivery_that_cannot_be_journaled_waits_for_the_log() {
     let mut world = World::new();
     world.declare("jobs");
     world.store("jobs", 0..2);
@@ -196,7 +196,7 @@ fn a_delivery_that_cannot_be_noted_waits_for_the_log() {
 }
 
 #[test]
-fn notes_that_cannot_be_read_refuse_the_start() {
+fn an_unreadable_journal_fails_recovery() {
     let mut world = World::new();
     world.declare("jobs");
     world.store("jobs", 0..2);

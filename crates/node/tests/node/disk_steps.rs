@@ -57,7 +57,7 @@ fn restore(disk: &MemDisk, records: &[Vec<u8>]) -> Result<(), RestoreError> {
 }
 
 #[test]
-fn a_restore_that_has_ended_is_whole_and_one_that_has_not_passes_for_nothing() {
+fn a_finished_restore_is_complete_and_an_unfinished_one_is_not_used() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..120);
@@ -95,7 +95,7 @@ fn a_restore_that_has_ended_is_whole_and_one_that_has_not_passes_for_nothing() {
 }
 
 #[test]
-fn a_start_puts_the_snapshot_that_it_uses_on_disk_before_it_goes_on_from_it() {
+fn recovery_syncs_its_snapshot_before_depending_on_it() {
     let mut unsynced = 0;
     for seed in 0..16 {
         for operations in 0.. {
@@ -103,7 +103,7 @@ fn a_start_puts_the_snapshot_that_it_uses_on_disk_before_it_goes_on_from_it() {
             world.create(named("jobs"));
             for _ in 0..5 {
                 world.publish("jobs", &vec![vec![1; 1_000]; 10]);
-                world.settle_down();
+                world.run_until_idle();
             }
             world.node.want_snapshot();
             let job = loop {
@@ -125,7 +125,7 @@ fn a_start_puts_the_snapshot_that_it_uses_on_disk_before_it_goes_on_from_it() {
             unsynced += u32::from(was_down && used);
             // The log claims a start, then the power is lost.
             world.publish("jobs", &[vec![2; 1_000]]);
-            world.settle_down();
+            world.run_until_idle();
             let (disk, now) = (world.disk.crash(), world.now);
             drop(world);
             let mut world = World::reopened(disk, now, config());
@@ -142,11 +142,11 @@ fn a_start_puts_the_snapshot_that_it_uses_on_disk_before_it_goes_on_from_it() {
 }
 
 #[test]
-fn a_snapshot_that_a_start_could_not_read_never_counts_later() {
+fn a_snapshot_that_recovery_could_not_read_is_never_used_later() {
     let mut world = World::reopened(MemDisk::new(1), START, config());
     world.create(named("jobs"));
     world.publish("jobs", &vec![vec![1; 1_000]; 10]);
-    world.settle_down();
+    world.run_until_idle();
     world.node.want_snapshot();
     let job = loop {
         world.now = world.now.after_ms(100);
@@ -165,7 +165,7 @@ fn a_snapshot_that_a_start_could_not_read_never_counts_later() {
     assert!(world.node.published_snapshot().is_none());
     // This process frees data that the snapshot may reference.
     world.publish("jobs", &[vec![2; 1_000]]);
-    world.settle_down();
+    world.run_until_idle();
     world.disk.mend();
     let (disk, now) = (world.disk.kill(), world.now);
     drop(world);
@@ -175,13 +175,13 @@ fn a_snapshot_that_a_start_could_not_read_never_counts_later() {
 }
 
 #[test]
-fn a_snapshot_that_the_log_goes_on_from_must_be_there() {
+fn recovery_requires_the_snapshot_that_the_log_depends_on() {
     let mut world = World::reopened(MemDisk::new(1), START, config());
     world.create(named("jobs"));
     for round in 1..=2 {
         for _ in 0..30 {
             let token = world.publish("jobs", &vec![vec![1; 1_000]; 10]);
-            world.settle_down();
+            world.run_until_idle();
             assert_eq!(stored(&world.published(token).unwrap()).len(), 10);
         }
         world.node.want_snapshot();
@@ -213,7 +213,7 @@ fn a_snapshot_that_the_log_goes_on_from_must_be_there() {
 }
 
 #[test]
-fn a_start_on_a_disk_that_stops_blames_the_disk_and_not_what_is_on_it() {
+fn an_io_error_in_recovery_is_not_reported_as_corruption() {
     let mut world = World::reopened(MemDisk::new(1), START, small());
     world.create(named("q"));
     send(&mut world, 0..120);
@@ -253,7 +253,7 @@ fn with_unnamed_snapshot(seed: u64) -> (MemDisk, Millis) {
     world.create(named("q"));
     for _ in 0..30 {
         world.publish("q", &vec![vec![1; 1_000]; 10]);
-        world.settle_down();
+        world.run_until_idle();
     }
     world.node.want_snapshot();
     let job = loop {
@@ -269,7 +269,7 @@ fn with_unnamed_snapshot(seed: u64) -> (MemDisk, Millis) {
 }
 
 #[test]
-fn a_snapshot_that_a_start_found_is_needed_as_soon_as_anything_else_is_gone() {
+fn a_recovered_snapshot_is_required_once_segments_are_freed() {
     let (mut steps, mut refused) = (0, 0);
     for operations in 0.. {
         let (disk, now) = with_unnamed_snapshot(operations);
@@ -323,7 +323,7 @@ fn leased(world: &mut World) -> Vec<MessageId> {
     let mut ids = Vec::new();
     for _ in 0..12 {
         let token = world.publish("jobs", &vec![vec![7; 20_000]; 1]);
-        world.settle_down();
+        world.run_until_idle();
         ids.extend(stored(&world.published(token).unwrap()));
     }
     world.node.want_snapshot();
@@ -333,7 +333,7 @@ fn leased(world: &mut World) -> Vec<MessageId> {
 }
 
 #[test]
-fn a_segment_goes_only_when_what_emptied_it_is_on_disk() {
+fn a_segment_is_freed_only_after_its_last_ack_is_durable() {
     let (mut steps, mut kept) = (0, 0);
     for operations in 0.. {
         let mut world = World::reopened(MemDisk::new(operations), START, config());
@@ -347,7 +347,7 @@ fn a_segment_goes_only_when_what_emptied_it_is_on_disk() {
         let outcome = job.run();
         world.node.on_flushed(world.now, outcome);
         world.disk.crash_after(operations);
-        world.settle_down();
+        world.run_until_idle();
         let was_confirmed = world.settled(unflushed).is_some();
         let was_down = world.disk.is_down();
         let disk = world.disk.restart();

@@ -37,11 +37,11 @@ fn a_confirm_waits_for_its_flush() {
 }
 
 #[test]
-fn a_lease_is_on_disk_before_its_message_leaves() {
+fn a_lease_is_on_disk_before_its_message_is_delivered() {
     let mut world = World::new();
     world.create(named("jobs"));
     let token = world.publish("jobs", &payloads(3));
-    world.settle_down();
+    world.run_until_idle();
     let ids = stored(&world.published(token).unwrap());
 
     let consumer = sub(CONSUMER, 9);
@@ -63,10 +63,10 @@ fn subscribed_comes_before_the_first_delivery() {
     let mut world = World::new();
     world.create(named("jobs"));
     world.publish("jobs", &payloads(3));
-    world.settle_down();
+    world.run_until_idle();
     world.take();
     world.subscribe(sub(CONSUMER, 9), "jobs", None);
-    world.settle_down();
+    world.run_until_idle();
     let kinds: Vec<&str> = world
         .take()
         .iter()
@@ -90,7 +90,7 @@ fn an_ack_of_a_committed_queue_waits_for_the_disk() {
     world.publish("jobs", &payloads(1));
     let consumer = sub(CONSUMER, 9);
     world.subscribe(consumer, "jobs", None);
-    world.settle_down();
+    world.run_until_idle();
     let id = world.received(consumer)[0].id;
     let token = world.settle("jobs", &[id], Settlement::Ack);
     world.run();
@@ -98,12 +98,12 @@ fn an_ack_of_a_committed_queue_waits_for_the_disk() {
     assert!(world.flush());
     assert!(world.settled(token).unwrap()[0].is_ok());
     let again = world.settle("jobs", &[id], Settlement::Ack);
-    world.settle_down();
+    world.run_until_idle();
     assert!(world.settled(again).unwrap()[0].is_err());
 }
 
 #[test]
-fn an_ack_of_a_fast_queue_overtakes_what_waits() {
+fn an_ack_of_a_fast_queue_overtakes_waiting_effects() {
     let mut world = World::new();
     world.create(QueueSpec {
         durability: DeliveryDurability::Fast,
@@ -113,7 +113,7 @@ fn an_ack_of_a_fast_queue_overtakes_what_waits() {
     world.publish("fast", &payloads(1));
     let fast = sub(CONSUMER, 9);
     world.subscribe(fast, "fast", None);
-    world.settle_down();
+    world.run_until_idle();
     let id = world.received(fast)[0].id;
 
     // On the same connection a delivery of the committed queue waits for its lease.
@@ -133,7 +133,7 @@ fn deleting_a_queue_ends_its_subscriptions_after_their_deliveries() {
     let mut world = World::new();
     world.create(named("jobs"));
     world.subscribe(sub(CONSUMER, 9), "jobs", None);
-    world.settle_down();
+    world.run_until_idle();
     world.take();
     world.publish("jobs", &payloads(1));
     world.run();
@@ -142,7 +142,7 @@ fn deleting_a_queue_ends_its_subscriptions_after_their_deliveries() {
         vhost: VhostId::DEFAULT,
         name,
     });
-    world.settle_down();
+    world.run_until_idle();
     let events = world.take();
     let last = events
         .iter()

@@ -11,11 +11,11 @@ use tanda_wal::DiskCall;
 use tanda_wal::mem_disk::{Fault, MemDisk};
 
 #[test]
-fn a_failed_sync_confirms_nothing_and_answers_everybody() {
+fn a_failed_sync_confirms_nothing_and_fails_all_requests() {
     let mut world = World::new();
     world.create(named("jobs"));
     let kept = world.publish("jobs", &[b"kept".to_vec()]);
-    world.settle_down();
+    world.run_until_idle();
     let kept = stored(&world.published(kept).unwrap());
 
     let consumer = sub(CONSUMER, 9);
@@ -63,7 +63,7 @@ fn fill_up(world: &mut World) -> Vec<MessageId> {
     let mut ids = Vec::new();
     for _ in 0..200 {
         let token = world.publish("jobs", &[vec![7; 4_000]]);
-        world.settle_down();
+        world.run_until_idle();
         match world.published(token).unwrap()[0] {
             PublishResult::Stored(id) => ids.push(id),
             PublishResult::Refused(PublishError::Storage) => return ids,
@@ -84,29 +84,29 @@ fn a_full_disk_refuses_publishes_and_still_settles() {
 
     let consumer = sub(CONSUMER, 9);
     world.subscribe(consumer, "jobs", Some(3));
-    world.settle_down();
+    world.run_until_idle();
     let received = world.received(consumer);
     assert_eq!(received.len(), 3);
     let token = world.settle("jobs", &[received[0].id], Settlement::Ack);
-    world.settle_down();
+    world.run_until_idle();
     assert!(world.settled(token).unwrap()[0].is_ok());
 
     world.disk.set_capacity(None);
     world.pass(3_000, 100);
     assert!(!world.node.stats().storage_full);
     let token = world.publish("jobs", &[b"again".to_vec()]);
-    world.settle_down();
+    world.run_until_idle();
     assert_eq!(stored(&world.published(token).unwrap()).len(), 1);
 }
 
 #[test]
-fn acks_of_a_full_disk_make_room_again() {
+fn acks_free_space_on_a_full_disk() {
     let mut world = World::new();
     world.create(named("jobs"));
     let ids = fill_up(&mut world);
     let consumer = sub(CONSUMER, 9);
     world.subscribe(consumer, "jobs", None);
-    world.settle_down();
+    world.run_until_idle();
     let received: Vec<MessageId> = world.received(consumer).iter().map(|m| m.id).collect();
     assert_eq!(received, ids);
     let token = world.settle("jobs", &ids, Settlement::Ack);
@@ -114,7 +114,7 @@ fn acks_of_a_full_disk_make_room_again() {
     assert!(world.settled(token).unwrap().iter().all(Result::is_ok));
     assert!(!world.node.stats().storage_full);
     let token = world.publish("jobs", &[b"again".to_vec()]);
-    world.settle_down();
+    world.run_until_idle();
     assert_eq!(stored(&world.published(token).unwrap()).len(), 1);
 }
 
@@ -129,14 +129,14 @@ fn a_full_disk_is_drained_by_one_ack_after_the_other() {
     world.create(named("jobs"));
     // Their acks take a block each, many times the reserve, and free no segment before the last.
     let token = world.publish("jobs", &vec![vec![1]; 300]);
-    world.settle_down();
+    world.run_until_idle();
     let ids = stored(&world.published(token).unwrap());
     fill_up(&mut world);
     world.subscribe(sub(CONSUMER, 9), "jobs", None);
-    world.settle_down();
+    world.run_until_idle();
     for (count, id) in ids.into_iter().enumerate() {
         let token = world.settle("jobs", &[id], Settlement::Ack);
-        world.settle_down();
+        world.run_until_idle();
         assert!(world.settled(token).is_some(), "no answer to ack {count}");
     }
 }
@@ -152,7 +152,7 @@ fn an_unreadable_content_is_tried_again_later_and_does_not_count() {
     let mut ids = Vec::new();
     for n in 0..100_u8 {
         let token = world.publish("jobs", &[vec![n; 4_000]]);
-        world.settle_down();
+        world.run_until_idle();
         ids.extend(stored(&world.published(token).unwrap()));
     }
     world.take();
@@ -161,7 +161,7 @@ fn an_unreadable_content_is_tried_again_later_and_does_not_count() {
         .disk
         .inject(DiskCall::Read, 1, Fault::Fail(ErrorKind::Other));
     world.subscribe(consumer, "jobs", Some(2));
-    world.settle_down();
+    world.run_until_idle();
     let received = world.received(consumer);
     assert_eq!(received.len(), 1, "{:?}", world.node.stats());
     assert_eq!(received[0].payload, vec![1; 4_000]);
@@ -182,7 +182,7 @@ fn an_unreadable_content_is_tried_again_later_and_does_not_count() {
 }
 
 #[test]
-fn damaged_messages_do_not_hold_up_the_sound_ones() {
+fn damaged_messages_do_not_block_intact_ones() {
     let mut world = World::new();
     world.create(QueueSpec {
         max_attempts: 1,
@@ -192,7 +192,7 @@ fn damaged_messages_do_not_hold_up_the_sound_ones() {
     let mut ids = Vec::new();
     for n in 0..100_u8 {
         let token = world.publish("jobs", &[vec![n; 4_000]]);
-        world.settle_down();
+        world.run_until_idle();
         ids.extend(stored(&world.published(token).unwrap()));
     }
     for name in world.disk.names() {
@@ -207,7 +207,7 @@ fn damaged_messages_do_not_hold_up_the_sound_ones() {
     let consumer = sub(CONSUMER, 9);
     // The damaged messages would take most of the consumer's credit.
     world.subscribe(consumer, "jobs", Some(3));
-    world.settle_down();
+    world.run_until_idle();
     let received = world.received(consumer);
     let received: Vec<_> = received.iter().map(|message| message.id).collect();
     assert_eq!(received, [ids[0], ids[3], ids[4]]);
@@ -220,7 +220,7 @@ fn damaged_messages_do_not_hold_up_the_sound_ones() {
 }
 
 #[test]
-fn what_was_acked_is_given_back_to_the_disk() {
+fn the_space_of_acked_messages_is_freed() {
     let mut world = World::new();
     world.create(named("jobs"));
     let consumer = sub(CONSUMER, 9);
@@ -228,7 +228,7 @@ fn what_was_acked_is_given_back_to_the_disk() {
     let mut most = 0;
     for round in 0..300_u16 {
         world.publish("jobs", &vec![vec![1; 1_000]; 10]);
-        world.settle_down();
+        world.run_until_idle();
         let ids: Vec<MessageId> = world.received(consumer).iter().map(|m| m.id).collect();
         assert_eq!(ids.len(), 10, "round {round}");
         world.settle("jobs", &ids, Settlement::Ack);
@@ -239,7 +239,7 @@ fn what_was_acked_is_given_back_to_the_disk() {
     // 3 MB went through segments of 64 KiB.
     assert!(most <= 8, "{most} segments");
     let kept = world.publish("jobs", &[b"kept".to_vec()]);
-    world.settle_down();
+    world.run_until_idle();
     let kept = stored(&world.published(kept).unwrap());
     let mut world = crate::support::crash_and_reopen(world, 40_000);
     world.subscribe(consumer, "jobs", None);
@@ -250,12 +250,12 @@ fn what_was_acked_is_given_back_to_the_disk() {
 }
 
 #[test]
-fn a_drained_backlog_is_given_back_although_the_log_hardly_grows() {
+fn a_drained_backlog_is_freed_although_the_log_hardly_grows() {
     let mut world = World::new();
     world.create(named("jobs"));
     for _ in 0..50 {
         world.publish("jobs", &vec![vec![1; 1_000]; 20]);
-        world.settle_down();
+        world.run_until_idle();
     }
     world.take();
     let before = world.node.stats().log.segments;
@@ -264,7 +264,7 @@ fn a_drained_backlog_is_given_back_although_the_log_hardly_grows() {
     world.subscribe(consumer, "jobs", None);
     let mut acked = 0;
     while acked < 1_000 {
-        world.settle_down();
+        world.run_until_idle();
         let ids: Vec<MessageId> = world.received(consumer).iter().map(|m| m.id).collect();
         assert!(!ids.is_empty());
         acked += ids.len();
@@ -277,7 +277,7 @@ fn a_drained_backlog_is_given_back_although_the_log_hardly_grows() {
 }
 
 #[test]
-fn remembered_keys_keep_no_part_of_the_log() {
+fn deduplication_keys_pin_no_segments() {
     let mut world = World::new();
     world.create(QueueSpec {
         dedup_key: Some(vec![KeyPart {
@@ -293,10 +293,10 @@ fn remembered_keys_keep_no_part_of_the_log() {
         let mut payload = vec![1; 4_000];
         payload.extend_from_slice(&number.to_be_bytes());
         world.publish("jobs", &[payload]);
-        world.settle_down();
+        world.run_until_idle();
         let ids: Vec<MessageId> = world.received(consumer).iter().map(|m| m.id).collect();
         world.settle("jobs", &ids, Settlement::Ack);
-        world.settle_down();
+        world.run_until_idle();
     }
     world.pass(40_000, 500);
     let held = world.node.stats().log.segments;
@@ -313,7 +313,7 @@ fn remembered_keys_keep_no_part_of_the_log() {
 }
 
 #[test]
-fn a_failed_sync_of_pages_ahead_of_a_snapshot_is_told_of_and_costs_nothing() {
+fn a_failed_early_sync_of_pages_is_reported_and_loses_nothing() {
     let mut paged = config();
     (paged.engine.page_messages, paged.engine.lane_hot) = (8, 40);
     paged.snapshot_bytes = 1 << 40;
@@ -344,7 +344,7 @@ fn a_failed_sync_of_pages_ahead_of_a_snapshot_is_told_of_and_costs_nothing() {
     let mut world = World::reopened(world.disk.crash(), world.now, paged);
     let consumer = sub(CONSUMER, 9);
     world.subscribe(consumer, "jobs", None);
-    world.settle_down();
+    world.run_until_idle();
     let mut found = Vec::new();
     while found.len() < sent.len() {
         let received = world.received(consumer);
@@ -352,7 +352,7 @@ fn a_failed_sync_of_pages_ahead_of_a_snapshot_is_told_of_and_costs_nothing() {
         found.extend(received.iter().map(|message| message.id));
         let ids: Vec<_> = received.iter().map(|message| message.id).collect();
         world.settle("jobs", &ids, Settlement::Ack);
-        world.settle_down();
+        world.run_until_idle();
     }
     assert_eq!(found, sent);
 }

@@ -27,7 +27,7 @@ fn holder(world: &World, secret: &str) -> Option<ApiKeyId> {
 }
 
 #[test]
-fn a_key_counts_once_it_is_on_disk_and_before_its_answer() {
+fn a_key_is_valid_once_it_is_durable_and_before_its_response() {
     let mut world = World::new();
     let token = world.admin(create("one"));
     world.run();
@@ -45,10 +45,10 @@ fn a_key_counts_once_it_is_on_disk_and_before_its_answer() {
 }
 
 #[test]
-fn a_revoked_key_is_good_until_its_revocation_is_on_disk() {
+fn a_revoked_key_is_valid_until_its_revocation_is_durable() {
     let mut world = World::new();
     world.admin(create("one"));
-    world.settle_down();
+    world.run_until_idle();
     let before = Arc::clone(world.node.keys());
     world.admin(AdminRequest::RevokeApiKey {
         id: "k1".to_owned(),
@@ -66,18 +66,18 @@ fn leave_work_for_the_start(world: &mut World) {
         exclusive: true,
         ..DeclareQueue::default()
     })));
-    world.settle_down();
+    world.run_until_idle();
 }
 
 #[test]
-fn keys_are_there_from_the_start_also_from_a_snapshot() {
+fn keys_are_available_at_startup_from_log_and_snapshot() {
     let mut world = World::new();
     world.admin(create("one"));
     world.admin(create("two"));
     world.admin(AdminRequest::RevokeApiKey {
         id: "k2".to_owned(),
     });
-    world.settle_down();
+    world.run_until_idle();
     for snapshot in [false, true] {
         leave_work_for_the_start(&mut world);
         let (disk, now) = (world.disk.clone(), world.now);
@@ -91,12 +91,12 @@ fn keys_are_there_from_the_start_also_from_a_snapshot() {
             world.create(crate::support::named("jobs"));
             while world.node.stats().snapshot == taken {
                 world.publish("jobs", &[vec![0; 16 << 10]]);
-                world.settle_down();
+                world.run_until_idle();
             }
         }
     }
     let token = world.admin(create("three"));
-    world.settle_down();
+    world.run_until_idle();
     let Some(AdminReply::ApiKeyCreated(Ok(key))) = world.admin_reply(token) else {
         panic!("not made")
     };
@@ -112,7 +112,7 @@ fn put_user(name: &str) -> AdminRequest {
 }
 
 #[test]
-fn a_user_counts_once_it_is_on_disk_and_is_there_after_a_crash() {
+fn a_user_is_valid_once_durable_and_survives_a_crash() {
     let mut world = World::new();
     let token = world.admin(put_user("anna"));
     world.run();

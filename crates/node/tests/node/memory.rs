@@ -18,7 +18,7 @@ fn at_the_memory_limit_publishes_are_refused_until_messages_have_left() {
     let (mut count, mut was_short) = (0, false);
     while !world.node.stats().memory_full {
         let token = world.publish("jobs", &vec![vec![1; 10]; 100]);
-        world.settle_down();
+        world.run_until_idle();
         // Memory is measured periodically.
         world.pass(200, 100);
         count += stored(&world.published(token).unwrap()).len();
@@ -28,7 +28,7 @@ fn at_the_memory_limit_publishes_are_refused_until_messages_have_left() {
     assert!(was_short, "not told before it was full");
     assert!(world.node.memory_full());
     let refused = world.publish("jobs", &[b"too much".to_vec()]);
-    world.settle_down();
+    world.run_until_idle();
     let answer = world.published(refused).unwrap();
     assert_eq!(answer, [PublishResult::Refused(PublishError::Storage)]);
 
@@ -36,12 +36,12 @@ fn at_the_memory_limit_publishes_are_refused_until_messages_have_left() {
     world.subscribe(consumer, "jobs", None);
     let mut acked = 0;
     while acked < count {
-        world.settle_down();
+        world.run_until_idle();
         let ids: Vec<MessageId> = world.received(consumer).iter().map(|m| m.id).collect();
         assert!(!ids.is_empty(), "{acked} of {count}");
         acked += ids.len();
         let token = world.settle("jobs", &ids, Settlement::Ack);
-        world.settle_down();
+        world.run_until_idle();
         assert!(world.settled(token).unwrap().iter().all(Result::is_ok));
     }
     assert_eq!(acked, count, "the refused one is not there");
@@ -57,6 +57,6 @@ fn at_the_memory_limit_publishes_are_refused_until_messages_have_left() {
     assert!(!world.node.memory_full() && !world.node.memory_short());
     world.pass(1_000, 100);
     let token = world.publish("jobs", &[b"again".to_vec()]);
-    world.settle_down();
+    world.run_until_idle();
     assert_eq!(stored(&world.published(token).unwrap()).len(), 1);
 }

@@ -12,25 +12,25 @@ use tanda_wal::mem_disk::{Fault, MemDisk};
 use tanda_wal::{DiskCall, Log};
 
 #[test]
-fn what_was_confirmed_is_there_again_and_what_was_acked_is_not() {
+fn recovery_restores_confirmed_messages_but_not_acked_ones() {
     let mut world = World::new();
     world.create(named("jobs"));
     let token = world.publish("jobs", &[b"one".to_vec(), b"two".to_vec(), b"six".to_vec()]);
     let consumer = sub(CONSUMER, 9);
     world.subscribe(consumer, "jobs", Some(1));
-    world.settle_down();
+    world.run_until_idle();
     let ids = stored(&world.published(token).unwrap());
     let first = world.received(consumer);
     assert_eq!(first[0].id, ids[0]);
     let token = world.settle("jobs", &[ids[0]], Settlement::Ack);
-    world.settle_down();
+    world.run_until_idle();
     assert!(world.settled(token).unwrap()[0].is_ok());
     // Never flushed, so never confirmed.
     world.publish("jobs", &[b"never".to_vec()]);
 
     let mut world = crate::support::crash_and_reopen(world, 1);
     world.subscribe(consumer, "jobs", None);
-    world.settle_down();
+    world.run_until_idle();
     let payloads: Vec<Vec<u8>> = world
         .received(consumer)
         .into_iter()
@@ -46,13 +46,13 @@ fn the_clock_does_not_start_before_the_newest_record() {
     world.pass(50_000, 50_000);
     world.create(named("jobs"));
     let token = world.publish("jobs", &[b"one".to_vec()]);
-    world.settle_down();
+    world.run_until_idle();
     let id = stored(&world.published(token).unwrap())[0];
     let disk = world.disk.crash();
     let mut world = World::reopened(disk, START, config());
     assert!(world.node.clock_floor() > id.enqueued_at());
     let token = world.publish("jobs", &[b"two".to_vec()]);
-    world.settle_down();
+    world.run_until_idle();
     assert!(stored(&world.published(token).unwrap())[0] > id);
 }
 
@@ -60,7 +60,7 @@ fn the_clock_does_not_start_before_the_newest_record() {
 const SLOW_MS: u64 = 3_600_000;
 
 #[test]
-fn a_slow_recovery_takes_no_time_from_who_holds_a_lease() {
+fn a_slow_recovery_does_not_shorten_leases() {
     for durability in [DeliveryDurability::Fast, DeliveryDurability::Committed] {
         let mut world = World::new();
         let mut queue = named("jobs");
@@ -68,21 +68,21 @@ fn a_slow_recovery_takes_no_time_from_who_holds_a_lease() {
         world.create(queue);
         world.publish("jobs", &[b"one".to_vec()]);
         world.subscribe(sub(CONSUMER, 9), "jobs", Some(1));
-        world.settle_down();
+        world.run_until_idle();
         let (disk, now) = (world.disk.crash(), Cell::new(world.now));
         let slowly = &mut |_| now.set(now.get().after_ms(SLOW_MS));
         let node = Node::open_with_progress(Arc::new(disk.clone()), config(), || now.get(), slowly);
         let mut world = World::of(node.unwrap(), disk, now.get());
-        world.settle_down();
+        world.run_until_idle();
         assert_eq!(world.stats("jobs").counts.in_flight, 1, "{durability:?}");
     }
 }
 
 #[test]
-fn a_queue_counts_as_unused_only_while_somebody_could_use_it() {
+fn a_queue_counts_as_unused_only_while_the_node_is_serving() {
     let queues = |world: &mut World| {
         let token = world.admin(AdminRequest::ListQueues(VhostId::DEFAULT));
-        world.settle_down();
+        world.run_until_idle();
         match world.admin_reply(token) {
             Some(AdminReply::Queues(all)) => all.len(),
             other => panic!("no list: {other:?}"),
@@ -97,7 +97,7 @@ fn a_queue_counts_as_unused_only_while_somebody_could_use_it() {
             .into(),
         ..DeclareQueue::default()
     })));
-    world.settle_down();
+    world.run_until_idle();
     let mut world = crate::support::crash_and_reopen(world, SLOW_MS);
     world.now = world.now.after_ms(SLOW_MS);
     // Loading definitions takes longer than the queue's expiry.
@@ -111,11 +111,11 @@ fn a_queue_counts_as_unused_only_while_somebody_could_use_it() {
 }
 
 #[test]
-fn recovery_tells_how_far_it_is() {
+fn recovery_reports_its_progress() {
     let mut world = World::new();
     world.create(named("jobs"));
     world.publish("jobs", &[vec![1; 500]]);
-    world.settle_down();
+    world.run_until_idle();
     let disk = Arc::new(world.disk.crash());
     let mut told: Vec<RecoveryProgress> = Vec::new();
     let node = Node::open_with_progress(disk, config(), || START, &mut |p| told.push(p)).unwrap();
@@ -131,7 +131,7 @@ fn disk_with_messages() -> MemDisk {
     world.create(named("jobs"));
     for _ in 0..5 {
         world.publish("jobs", &[vec![0xAB; 3_000]]);
-        world.settle_down();
+        world.run_until_idle();
     }
     world.pass(2_000, 100);
     world.disk.crash()
@@ -174,7 +174,7 @@ fn a_log_of_a_newer_build_is_refused() {
 }
 
 #[test]
-fn a_record_without_sense_is_refused() {
+fn an_invalid_record_fails_recovery() {
     let disk = MemDisk::new(1);
     let mut log = Log::open(
         Arc::new(disk.clone()),
@@ -209,7 +209,7 @@ fn a_snapshot_whose_sync_failed_is_not_used_after_a_kill() {
     world.create(named("jobs"));
     for _ in 0..5 {
         world.publish("jobs", &vec![vec![1; 1_000]; 10]);
-        world.settle_down();
+        world.run_until_idle();
     }
     assert!(world.node.published_snapshot().is_none());
     world.node.want_snapshot();

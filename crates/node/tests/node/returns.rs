@@ -11,7 +11,7 @@ fn world_with(messages: u8) -> World {
     });
     let payloads: Vec<Vec<u8>> = (0..messages).map(|n| vec![n; 20]).collect();
     world.publish("jobs", &payloads);
-    world.settle_down();
+    world.run_until_idle();
     world.take();
     world
 }
@@ -20,7 +20,7 @@ fn world_with(messages: u8) -> World {
 fn assert_all_go_to_another(world: &mut World, messages: u8) {
     let other = sub(OTHER, 4);
     world.subscribe(other, "jobs", None);
-    world.settle_down();
+    world.run_until_idle();
     let received = world.received(other);
     let order: Vec<u8> = received.iter().map(|m| m.payload[0]).collect();
     assert_eq!(order, (0..messages).collect::<Vec<u8>>());
@@ -30,20 +30,20 @@ fn assert_all_go_to_another(world: &mut World, messages: u8) {
 }
 
 #[test]
-fn a_disconnect_returns_what_was_not_released() {
+fn a_disconnect_requeues_unreleased_deliveries() {
     let mut world = world_with(4);
     world.subscribe(sub(CONSUMER, 9), "jobs", None);
     world.run();
     assert!(world.node.stats().waiting_effects > 0);
     world.handle(Request::Disconnect { conn: CONSUMER });
-    world.settle_down();
+    world.run_until_idle();
     assert_eq!(world.received(sub(CONSUMER, 9)), []);
     assert_eq!(world.node.stats().returned_messages, 4);
     assert_all_go_to_another(&mut world, 4);
 }
 
 #[test]
-fn an_unsubscribe_returns_what_was_not_released() {
+fn an_unsubscribe_requeues_unreleased_deliveries() {
     let mut world = world_with(4);
     let consumer = sub(CONSUMER, 9);
     world.subscribe(consumer, "jobs", None);
@@ -52,14 +52,14 @@ fn an_unsubscribe_returns_what_was_not_released() {
         sub: consumer,
         held: tanda_engine::Held::Requeue,
     });
-    world.settle_down();
+    world.run_until_idle();
     assert_eq!(world.received(consumer), []);
     assert_eq!(world.node.stats().returned_messages, 4);
     assert_all_go_to_another(&mut world, 4);
 }
 
 #[test]
-fn what_was_released_but_not_taken_is_returned_too() {
+fn released_but_undrained_deliveries_are_requeued() {
     let mut world = world_with(4);
     world.subscribe(sub(CONSUMER, 9), "jobs", None);
     world.run();
@@ -72,14 +72,14 @@ fn what_was_released_but_not_taken_is_returned_too() {
 }
 
 #[test]
-fn what_has_left_is_not_returned() {
+fn sent_deliveries_are_not_requeued() {
     let mut world = world_with(4);
     let consumer = sub(CONSUMER, 9);
     world.subscribe(consumer, "jobs", Some(2));
-    world.settle_down();
+    world.run_until_idle();
     assert_eq!(world.received(consumer).len(), 2);
     world.handle(Request::Disconnect { conn: CONSUMER });
-    world.settle_down();
+    world.run_until_idle();
     assert_eq!(world.node.stats().returned_messages, 0);
     let stats = world.stats("jobs");
     assert_eq!((stats.counts.depth, stats.counts.in_flight), (2, 2));
@@ -91,13 +91,13 @@ fn a_return_survives_a_crash() {
     world.subscribe(sub(CONSUMER, 9), "jobs", None);
     world.run();
     world.handle(Request::Disconnect { conn: CONSUMER });
-    world.settle_down();
+    world.run_until_idle();
     let mut world = crate::support::crash_and_reopen(world, 1);
     assert_all_go_to_another(&mut world, 3);
 }
 
 #[test]
-fn returned_budget_and_credit_serve_again() {
+fn a_requeued_delivery_restores_budget_and_credit() {
     // The connection's budget holds one message, so the returned message must free it.
     let mut world = world_with(2);
     let first = sub(CONSUMER, 9);
@@ -109,7 +109,7 @@ fn returned_budget_and_credit_serve_again() {
     });
     let second = sub(CONSUMER, 10);
     world.subscribe(second, "jobs", None);
-    world.settle_down();
+    world.run_until_idle();
     let order: Vec<u8> = world
         .received(second)
         .iter()

@@ -35,7 +35,7 @@ fn running(config: &NodeConfig) -> (World, BTreeSet<Vec<u8>>) {
             let payload = format!("<{run}-{number}>{}", "x".repeat(number * 40)).into_bytes();
             let queue = if number % 3 == 0 { "b" } else { "a" };
             let token = world.publish(queue, std::slice::from_ref(&payload));
-            world.settle_down();
+            world.run_until_idle();
             stored(&world.published(token).unwrap());
             sent.insert(payload);
         }
@@ -57,7 +57,7 @@ pub(crate) fn copy_of(disk: &MemDisk, without: Option<&str>) -> MemDisk {
     copy
 }
 
-fn rescued(disk: &MemDisk, log_id: Option<u128>) -> (Salvaged, MemDisk) {
+fn salvage_of(disk: &MemDisk, log_id: Option<u128>) -> (Salvaged, MemDisk) {
     let to = MemDisk::new(5);
     let before = copy_of(disk, None);
     let salvaged = salvage(
@@ -82,7 +82,7 @@ fn rescued(disk: &MemDisk, log_id: Option<u128>) -> (Salvaged, MemDisk) {
 fn drained(disk: MemDisk) -> BTreeSet<Vec<u8>> {
     let mut world = World::reopened(disk, START.after_ms(100_000), config());
     let token = world.admin(AdminRequest::ListQueues(VhostId::DEFAULT));
-    world.settle_down();
+    world.run_until_idle();
     let Some(AdminReply::Queues(queues)) = world.admin_reply(token) else {
         panic!("no queues");
     };
@@ -91,7 +91,7 @@ fn drained(disk: MemDisk) -> BTreeSet<Vec<u8>> {
         let consumer = sub(CONSUMER, number);
         world.subscribe(consumer, &queue.name, None);
         loop {
-            world.settle_down();
+            world.run_until_idle();
             let received = world.received(consumer);
             if received.is_empty() {
                 break;
@@ -130,9 +130,9 @@ fn outside(disk: &MemDisk, file: &str, damaged: std::ops::Range<u64>) -> BTreeSe
 }
 
 #[test]
-fn a_healthy_directory_is_rescued_whole() {
+fn a_healthy_directory_is_salvaged_completely() {
     let (disk, sent) = world();
-    let (salvaged, to) = rescued(&disk, Some(LOG_ID));
+    let (salvaged, to) = salvage_of(&disk, Some(LOG_ID));
     assert_eq!(salvaged.faults, []);
     assert_eq!(salvaged.skipped, []);
     assert_eq!(salvaged.messages, sent.len() as u64);
@@ -154,7 +154,7 @@ fn at_most_the_messages_of_damaged_batches_are_lost() {
             let range = start..(start + 5_000).min(file.bytes);
             content[range.start as usize..range.end as usize].fill(0x5a);
             damaged.set_content(&file.name, &content);
-            let (salvaged, to) = rescued(&damaged, Some(LOG_ID));
+            let (salvaged, to) = salvage_of(&damaged, Some(LOG_ID));
             let found = drained(to);
             let expected = outside(&disk, &file.name, range.clone());
             let missing: Vec<_> = expected.difference(&found).collect();
@@ -184,7 +184,7 @@ fn a_missing_segment_costs_its_own_messages_only() {
             continue;
         }
         let damaged = copy_of(&disk, Some(&file.name));
-        let (_, to) = rescued(&damaged, None);
+        let (_, to) = salvage_of(&damaged, None);
         let found = drained(to);
         let expected = outside(&disk, &file.name, 0..u64::MAX);
         assert!(expected.is_subset(&found), "{}", file.name);
@@ -193,7 +193,7 @@ fn a_missing_segment_costs_its_own_messages_only() {
 }
 
 #[test]
-fn messages_of_a_queue_whose_record_is_lost_come_into_a_queue_of_their_own() {
+fn messages_of_a_lost_queue_are_salvaged_into_a_new_queue() {
     let (disk, sent) = world();
     let survey = Survey::of(&disk, Some(LOG_ID)).unwrap();
     let first = survey.files().iter().find(|file| {
@@ -205,7 +205,7 @@ fn messages_of_a_queue_whose_record_is_lost_come_into_a_queue_of_their_own() {
     // The first two batches hold the records of the queues.
     content[4096..12288].fill(0);
     disk.set_content(name, &content);
-    let (salvaged, to) = rescued(&disk, Some(LOG_ID));
+    let (salvaged, to) = salvage_of(&disk, Some(LOG_ID));
     assert_eq!(salvaged.lost_queues, ["lost-q1", "lost-q3"]);
     assert_eq!(drained(to), sent);
 }
@@ -234,17 +234,17 @@ fn random_damage_never_panics_and_never_invents_messages() {
             }
             damaged.set_content(name, &content);
         }
-        let (_, to) = rescued(&damaged, Some(LOG_ID));
+        let (_, to) = salvage_of(&damaged, Some(LOG_ID));
         assert!(drained(to).is_subset(&sent));
     }
 }
 
 #[test]
-fn a_snapshot_is_used_and_the_log_stands_in_for_one_that_is_damaged() {
+fn salvage_uses_the_snapshot_or_falls_back_to_the_log() {
     let (mut world, sent) = running(&config());
     world.pass(5_000, 100);
     let disk = world.disk.kill();
-    let (salvaged, to) = rescued(&disk, Some(LOG_ID));
+    let (salvaged, to) = salvage_of(&disk, Some(LOG_ID));
     assert!(salvaged.snapshot_at.is_some(), "no snapshot was taken");
     assert_eq!(salvaged.faults, []);
     assert_eq!(drained(to), sent);
@@ -262,7 +262,7 @@ fn a_snapshot_is_used_and_the_log_stands_in_for_one_that_is_damaged() {
             damaged.set_content(&name, &content);
             let opened = Node::open(Arc::new(copy_of(&damaged, None)), config(), START);
             let refused = opened.map(drop).is_err();
-            let (salvaged, to) = rescued(&damaged, Some(LOG_ID));
+            let (salvaged, to) = salvage_of(&damaged, Some(LOG_ID));
             assert_eq!(refused, !salvaged.faults.is_empty(), "{name} {at}");
             let found = drained(to);
             let (lost, whole) = (sent.difference(&found).count(), found.is_subset(&sent));
@@ -274,7 +274,7 @@ fn a_snapshot_is_used_and_the_log_stands_in_for_one_that_is_damaged() {
 }
 
 #[test]
-fn messages_in_pages_are_rescued_and_a_damaged_page_costs_its_own_only() {
+fn a_damaged_page_loses_only_its_own_messages() {
     let mut paged = config();
     (paged.engine.page_messages, paged.engine.lane_hot) = (16, 40);
     let mut world = World::reopened(MemDisk::new(2), START, paged.clone());
@@ -283,7 +283,7 @@ fn messages_in_pages_are_rescued_and_a_damaged_page_costs_its_own_only() {
     for number in 0..400 {
         let payload = format!("<{number}>{}", "y".repeat(900)).into_bytes();
         world.publish("long", std::slice::from_ref(&payload));
-        world.settle_down();
+        world.run_until_idle();
         sent.insert(payload);
     }
     world.pass(5_000, 100);

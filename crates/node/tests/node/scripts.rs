@@ -44,7 +44,7 @@ impl World {
         let job = self.script_job();
         assert!(matches!(job.task, ScriptTask::Check));
         self.done(job, ScriptOutcome::Checked(Ok(())));
-        self.settle_down();
+        self.run_until_idle();
     }
 }
 
@@ -70,7 +70,7 @@ fn a_parked_message_is_shown_to_the_next_script_after_a_restart() {
     let failed = ScriptFault::Failed("no".to_owned());
     world.done(job, ScriptOutcome::Enqueue(vec![Err(failed)]));
     assert!(world.published(token).is_none(), "not on disk");
-    world.settle_down();
+    world.run_until_idle();
     let ids = stored(&world.published(token).unwrap());
 
     let mut world = crash_and_reopen_with(world, 1, with_host());
@@ -93,11 +93,11 @@ fn a_parked_message_is_shown_to_the_next_script_after_a_restart() {
     };
     let outcome = ScriptOutcome::Enqueue(vec![Ok(classification)]);
     world.done(job, outcome);
-    world.settle_down();
+    world.run_until_idle();
     let mut world = crash_and_reopen_with(world, 2, with_host());
     let consumer = sub(CONSUMER, 9);
     world.subscribe(consumer, "jobs", None);
-    world.settle_down();
+    world.run_until_idle();
     let received = world.received(consumer);
     assert_eq!(received.len(), 1);
     assert_eq!(received[0].id, ids[0]);
@@ -106,7 +106,7 @@ fn a_parked_message_is_shown_to_the_next_script_after_a_restart() {
 }
 
 #[test]
-fn a_failed_log_answers_what_waits_for_scripts() {
+fn a_log_failure_fails_requests_that_wait_for_scripts() {
     let mut world = world();
     world.create_parking();
     world.create(named("other"));

@@ -27,7 +27,7 @@ fn world() -> World {
 
 fn publish(world: &mut World, queue: &str, payloads: &[Vec<u8>]) -> Vec<PublishResult> {
     let token = world.publish(queue, payloads);
-    world.settle_down();
+    world.run_until_idle();
     world.published(token).unwrap()
 }
 
@@ -41,7 +41,7 @@ fn delete(world: &mut World, queue: &str) {
         vhost: VhostId::DEFAULT,
         name: queue.to_owned(),
     });
-    world.settle_down();
+    world.run_until_idle();
     let reply = world.admin_reply(token);
     assert!(
         matches!(reply, Some(AdminReply::Deleted(Ok(_)))),
@@ -61,7 +61,7 @@ fn add_state(world: &mut World, bytes: usize) {
             key: format!("key-{number}"),
             value: "x".repeat(30_000),
         });
-        world.settle_down();
+        world.run_until_idle();
         world.admin_reply(token).unwrap();
     }
     assert!(world.node.stats().memory_bytes > bytes as u64 / 2);
@@ -73,20 +73,20 @@ fn lease_and_fill(world: &mut World) -> Vec<MessageId> {
     world.create(named("big"));
     let ids = stored(&publish(world, "jobs", &vec![vec![1]; 200]));
     world.subscribe(sub(CONSUMER, 9), "jobs", None);
-    world.settle_down();
+    world.run_until_idle();
     fill_disk(world);
     publish_until_refused(world, "big");
     ids
 }
 
 #[test]
-fn acks_go_on_when_the_disk_is_filled_after_the_state_outgrew_its_snapshot() {
+fn acks_continue_on_a_full_disk_after_the_state_outgrew_its_snapshot() {
     let mut world = world();
     add_state(&mut world, 1_500_000);
     // Each ack takes a block, and all of them several times the reserve.
     for (count, id) in lease_and_fill(&mut world).into_iter().enumerate() {
         let token = world.settle("jobs", &[id], Settlement::Ack);
-        world.settle_down();
+        world.run_until_idle();
         assert!(world.settled(token).is_some(), "no answer to ack {count}");
     }
     assert_eq!(world.node.snapshot_failures(), (0, None));
@@ -107,7 +107,7 @@ fn restarts_on_a_full_disk_do_not_use_up_the_reserve() {
         world.pass(2_000, 100);
         for id in ids {
             let token = world.settle("jobs", &[*id], Settlement::Ack);
-            world.settle_down();
+            world.run_until_idle();
             assert!(world.settled(token).unwrap()[0].is_ok(), "{restart}");
         }
     }
@@ -160,7 +160,7 @@ fn a_full_disk_recovers_although_every_segment_holds_a_live_message() {
 }
 
 #[test]
-fn a_low_disk_gets_back_what_a_deleted_queue_took() {
+fn a_deleted_queue_is_freed_when_disk_space_is_low() {
     let mut world = world();
     world.create(named("other"));
     let empty = world.disk.used_bytes();

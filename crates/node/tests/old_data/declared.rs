@@ -33,12 +33,12 @@ pub(crate) fn scene() -> MemDisk {
                 publish(&mut world, vhost, form, number);
             }
         }
-        world.settle_down();
+        world.run_until_idle();
         settle_some(&mut world, vhost);
     }
     let name = "gone".to_owned();
     ask(&mut world, AdminRequest::DeleteVhost { name });
-    make_users(&mut world);
+    create_users(&mut world);
     world.pass(5_000, 100);
     world.disk.kill()
 }
@@ -205,7 +205,7 @@ fn publish(world: &mut World, vhost: VhostId, form: Form, number: u8) {
     let (conn, token) = (PRODUCER, 88_888);
     let reply = ReplyTo { conn, token };
     world.handle(Request::Publish { reply, batch });
-    world.settle_down();
+    world.run_until_idle();
     assert_eq!(world.published(token).unwrap().len(), 5);
 }
 
@@ -284,7 +284,7 @@ fn settle_some(world: &mut World, vhost: VhostId) {
     let (conn, token) = (PRODUCER, 66_666);
     let reply = ReplyTo { conn, token };
     world.handle(Request::Settle { reply, batch });
-    world.settle_down();
+    world.run_until_idle();
     assert!(world.settled(token).unwrap().iter().all(Result::is_ok));
     assert!(get(world, vhost, "plain", false).is_some());
 }
@@ -299,7 +299,7 @@ fn get(world: &mut World, vhost: VhostId, queue: &str, no_ack: bool) -> Option<D
     };
     let reply = ReplyTo { conn, token };
     world.handle(Request::Get { reply, spec });
-    world.settle_down();
+    world.run_until_idle();
     let events = world.take();
     let got = events.into_iter().find_map(|(_, event)| match event {
         Event::Got { result, .. } => Some(result.unwrap()),
@@ -311,7 +311,7 @@ fn get(world: &mut World, vhost: VhostId, queue: &str, no_ack: bool) -> Option<D
     Some(batch)
 }
 
-fn make_users(world: &mut World) {
+fn create_users(world: &mut World) {
     for (name, hash) in [("anna", "$argon2id$fixture"), ("otto", "$argon2id$other")] {
         user(
             world,

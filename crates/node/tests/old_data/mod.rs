@@ -49,7 +49,7 @@ const DIRECTORIES: [(&str, Describe); 4] = [
 ];
 
 #[test]
-fn old_directories_hold_what_they_held() {
+fn old_directories_keep_their_contents() {
     for (name, describe) in DIRECTORIES {
         let disk = directory::load(name);
         let found = describe(World::reopened(disk, LATER, config()));

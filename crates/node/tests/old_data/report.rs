@@ -36,7 +36,7 @@ pub(crate) fn of(mut world: World) -> String {
 
 pub(crate) fn ask(world: &mut World, request: AdminRequest) -> AdminReply {
     let token = world.admin(request);
-    world.settle_down();
+    world.run_until_idle();
     world.admin_reply(token).unwrap()
 }
 
@@ -162,7 +162,7 @@ fn duplicates(world: &mut World, text: &mut String, names: &[String]) {
             ..Message::default()
         };
         send(world, "once", &[message]);
-        world.settle_down();
+        world.run_until_idle();
         let results = world.published(99_999).unwrap();
         writeln!(text, "sent again {once:?}: {results:?}").unwrap();
     }
@@ -172,13 +172,13 @@ fn duplicates(world: &mut World, text: &mut String, names: &[String]) {
 fn drain(world: &mut World, text: &mut String, queue: &str, consumer: SubId) {
     writeln!(text, "messages of {queue:?}").unwrap();
     world.subscribe(consumer, queue, None);
-    world.settle_down();
+    world.run_until_idle();
     let end = world.now.after_ms(3 * 3_600_000);
     loop {
         let ids = take(world, text, consumer);
         if !ids.is_empty() {
             world.settle(queue, &ids, Settlement::Ack);
-            world.settle_down();
+            world.run_until_idle();
             continue;
         }
         let counts = world.stats(queue).counts;

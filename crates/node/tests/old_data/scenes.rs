@@ -50,7 +50,7 @@ pub(crate) fn queues() -> MemDisk {
             send(&mut world, queue, &[message]);
         }
     }
-    world.settle_down();
+    world.run_until_idle();
     for once in ["x", "y", "x", "z"] {
         let message = Message {
             once: Some(once),
@@ -58,7 +58,7 @@ pub(crate) fn queues() -> MemDisk {
             ..Message::default()
         };
         send(&mut world, "once", &[message]);
-        world.settle_down();
+        world.run_until_idle();
     }
     fan_out(&mut world);
     settle_some(&mut world);
@@ -72,7 +72,7 @@ pub(crate) fn queues() -> MemDisk {
         vhost: VhostId::DEFAULT,
         name,
     });
-    world.settle_down();
+    world.run_until_idle();
     world.pass(2_000, 100);
     world.disk.kill()
 }
@@ -125,7 +125,7 @@ fn specs() -> Vec<QueueSpec> {
 fn settle_some(world: &mut World) {
     let consumer = sub(CONSUMER, 1);
     world.subscribe(consumer, "orders", Some(5));
-    world.settle_down();
+    world.run_until_idle();
     let received = world.received(consumer);
     let ids: Vec<_> = received.iter().map(|it| it.id).collect();
     assert_eq!(ids.len(), 5);
@@ -138,7 +138,7 @@ fn settle_some(world: &mut World) {
     world.settle("orders", &ids[2..3], failed);
     world.settle("orders", &ids[3..4], Settlement::Requeue);
     world.settle("orders", &ids[4..], Settlement::Reject);
-    world.settle_down();
+    world.run_until_idle();
     let name = "orders.dlq".to_owned();
     world.admin(AdminRequest::Redrive {
         vhost: VhostId::DEFAULT,
@@ -146,12 +146,12 @@ fn settle_some(world: &mut World) {
         count: 1,
         reclassify: tanda_engine::Reclassify::All,
     });
-    world.settle_down();
+    world.run_until_idle();
     world.handle(Request::Grant {
         sub: consumer,
         credit: 2,
     });
-    world.settle_down();
+    world.run_until_idle();
     let held = world.received(consumer);
     assert_eq!(held.len(), 2);
     world.settle(
@@ -166,16 +166,16 @@ fn settle_some(world: &mut World) {
     for queue in ["seq", "fast"] {
         let consumer = sub(CONSUMER, 2);
         world.subscribe(consumer, queue, Some(2));
-        world.settle_down();
+        world.run_until_idle();
         let received = world.received(consumer);
         world.settle(queue, &[received[0].id], Settlement::Ack);
-        world.settle_down();
+        world.run_until_idle();
         world.handle(Request::Unsubscribe {
             sub: consumer,
             held: tanda_engine::Held::Requeue,
         });
     }
-    world.settle_down();
+    world.run_until_idle();
 }
 
 /// One message in two queues.
@@ -195,7 +195,7 @@ fn fan_out(world: &mut World) {
         token: 77_777,
     };
     world.handle(Request::Publish { reply, batch });
-    world.settle_down();
+    world.run_until_idle();
     stored(&world.published(77_777).unwrap());
 }
 
@@ -205,7 +205,7 @@ fn id_of(world: &mut World, queue: &str) -> QueueId {
         vhost: VhostId::DEFAULT,
         name,
     });
-    world.settle_down();
+    world.run_until_idle();
     match world.admin_reply(token) {
         Some(tanda_engine::AdminReply::Inspected(Ok(details))) => {
             QueueId(details.id.trim_start_matches('q').parse().unwrap())
@@ -233,7 +233,7 @@ pub(crate) fn truncated() -> MemDisk {
                 }],
             );
         }
-        world.settle_down();
+        world.run_until_idle();
         drain(&mut world, "passes", 8);
         world.pass(20_000, 1_000);
         let (disk, now) = (world.disk.kill(), world.now.after_ms(1));
@@ -277,7 +277,7 @@ pub(crate) fn torn() -> MemDisk {
             ..Message::default()
         };
         send(&mut world, "tail", &[message]);
-        world.settle_down();
+        world.run_until_idle();
     }
     let before: Vec<_> = world
         .disk
@@ -293,7 +293,7 @@ pub(crate) fn torn() -> MemDisk {
         ..Message::default()
     };
     send(&mut world, "tail", &[message]);
-    world.settle_down();
+    world.run_until_idle();
     let disk = world.disk.kill();
     // The first block of the batch reached the disk, the second did not.
     for (name, old) in before {
@@ -311,7 +311,7 @@ pub(crate) fn torn() -> MemDisk {
 fn drain(world: &mut World, queue: &str, count: usize) {
     let consumer = sub(CONSUMER, 3);
     world.subscribe(consumer, queue, None);
-    world.settle_down();
+    world.run_until_idle();
     let ids: Vec<_> = world.received(consumer).iter().map(|it| it.id).collect();
     assert_eq!(ids.len(), count);
     world.settle(queue, &ids, Settlement::Ack);
@@ -319,7 +319,7 @@ fn drain(world: &mut World, queue: &str, count: usize) {
         sub: consumer,
         held: tanda_engine::Held::Requeue,
     });
-    world.settle_down();
+    world.run_until_idle();
 }
 
 fn payload(queue: &str, number: u8) -> Vec<u8> {

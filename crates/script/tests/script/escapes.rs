@@ -5,7 +5,7 @@ use tanda_script::{Host, Limits};
 use crate::support::{classify, content, failure_of, key_of, message};
 
 #[test]
-fn nothing_of_the_machine_can_be_reached() {
+fn the_host_system_is_unreachable() {
     for name in [
         "os",
         "io",
@@ -69,7 +69,7 @@ fn libraries_and_globals_cannot_be_changed() {
 }
 
 #[test]
-fn what_a_script_shadows_is_shadowed_for_itself_only() {
+fn shadowed_globals_affect_only_the_script() {
     let source = "
         type, error, pairs, tostring = nil, nil, nil, nil
         string, table, buffer, math = {}, {}, {}, {}
@@ -87,7 +87,7 @@ fn what_a_script_shadows_is_shadowed_for_itself_only() {
 }
 
 #[test]
-fn a_message_that_is_kept_never_shows_another() {
+fn a_retained_message_never_exposes_a_later_one() {
     let source = "
         local kept
         function on_enqueue(msg)
@@ -108,7 +108,7 @@ fn a_message_that_is_kept_never_shows_another() {
 }
 
 #[test]
-fn what_a_script_does_to_its_message_stays_in_the_call() {
+fn changes_to_the_message_do_not_outlive_the_call() {
     let source = "function on_enqueue(msg)
         local seen = msg.headers.tenant
         for name in pairs(msg.headers) do msg.headers[name] = nil end
@@ -127,7 +127,7 @@ fn what_a_script_does_to_its_message_stays_in_the_call() {
 }
 
 #[test]
-fn a_result_may_not_run_wild_while_it_is_read() {
+fn limits_apply_while_a_result_is_read() {
     let tricky = "function on_enqueue() return setmetatable({}, { __index = function(_, field)
         if field == 'weight' then while true do end end end }) end";
     let mut host = Host::new(Limits::default());

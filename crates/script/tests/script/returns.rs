@@ -79,7 +79,7 @@ fn an_absent_fairness_key_is_nil_and_an_empty_one_may_be_returned() {
 }
 
 #[test]
-fn headers_of_any_shape_come_whole() {
+fn headers_of_any_shape_arrive_intact() {
     let mut host = Host::new(Limits::default());
     let source = "function on_enqueue(msg)
         local count, bytes = 0, 0
@@ -158,7 +158,7 @@ fn an_invalid_return_is_named_with_its_value() {
 }
 
 #[test]
-fn what_is_returned_has_bounds() {
+fn return_values_have_size_limits() {
     let key = |bytes: usize| returning(&format!("{{ fairness_key = ('k'):rep({bytes}) }}"));
     let classified = enqueue(&key(KEY_BYTES_MAX), &[]).unwrap();
     assert_eq!(classified.fairness_key.unwrap().len(), KEY_BYTES_MAX);
@@ -287,7 +287,7 @@ fn an_invalid_decision_is_named_with_its_value() {
 }
 
 #[test]
-fn a_script_that_cannot_be_used_is_told_at_once() {
+fn an_unusable_script_is_rejected_by_the_check() {
     let host = Host::new(Limits::default());
     let check = |source: &str| host.check(HookKind::OnEnqueue, "orders", source);
     assert_eq!(check("function on_enqueue() end"), Ok(()));

@@ -7,7 +7,7 @@ use tanda_script::{Host, Limits, Script, ScriptError};
 use crate::support::{classify, content, message, script};
 
 #[test]
-fn a_state_that_broke_is_loaded_again() {
+fn a_discarded_state_is_reloaded() {
     let source = "
         local calls = 0
         function on_enqueue(msg)
@@ -37,7 +37,7 @@ fn a_state_that_broke_is_loaded_again() {
 }
 
 #[test]
-fn what_a_script_gathers_in_locals_fails_no_message() {
+fn data_accumulated_in_locals_fails_no_message() {
     let source = "
         local seen = {}
         function on_enqueue(msg)
@@ -68,7 +68,7 @@ fn garbage_of_many_messages_fits_into_the_limit() {
 }
 
 #[test]
-fn scripts_of_many_queues_share_what_memory_there_is() {
+fn scripts_of_many_queues_share_the_memory_limit() {
     let limits = Limits {
         states_bytes_max: 4 << 20,
         ..Limits::default()

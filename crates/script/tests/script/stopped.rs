@@ -111,7 +111,7 @@ fn pathological_patterns() {
 }
 
 #[test]
-fn functions_that_take_as_long_as_their_strings_are() {
+fn linear_time_string_functions_time_out() {
     for statement in ["_=string.sub(a,2) ", "_=tonumber(a) "] {
         let statements = statement.repeat(20_000);
         assert_timed_out(&format!(
@@ -123,7 +123,7 @@ fn functions_that_take_as_long_as_their_strings_are() {
 }
 
 #[test]
-fn statements_that_never_ask_for_the_time() {
+fn statements_without_interrupts_are_stopped() {
     let strings = "local a, b = ('a'):rep(100000) .. 'b', ('a'):rep(100000) .. 'c'";
     let statements = "_=a..b ".repeat(20_000);
     let body = format!("{strings} local _ {statements} return nil");
@@ -132,7 +132,7 @@ fn statements_that_never_ask_for_the_time() {
 }
 
 #[test]
-fn library_functions_that_never_ask_for_the_time_are_bounded() {
+fn library_functions_without_interrupts_are_bounded() {
     for (body, named) in [
         (
             "local s = ('a'):rep(200000) return s:find(('a'):rep(100000) .. 'b', 1, true)",

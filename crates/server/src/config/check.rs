@@ -13,7 +13,7 @@ const HTTP_TLS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 15
 
 /// An enabled listener.
 #[derive(Clone, Copy, Debug)]
-struct DoorAddress {
+struct ListenerAddress {
     /// The option's key.
     name: &'static str,
     tls: bool,
@@ -24,10 +24,10 @@ impl Config {
     /// Returns one message per conflict, with its fix.
     pub(super) fn contradictions(&self) -> Vec<String> {
         let mut problems = Vec::new();
-        let doors = self.doors();
-        problems.extend(doors.iter().filter_map(|door| self.exposed(*door)));
-        problems.extend(same_address(&doors));
-        if doors.is_empty() {
+        let listeners = self.listeners();
+        problems.extend(listeners.iter().filter_map(|door| self.exposed(*door)));
+        problems.extend(same_address(&listeners));
+        if listeners.is_empty() {
             problems.push(
                 "no_fila, no_amqp, no_firemq, no_amaquet and no_http are all set: no listener \
                  would be enabled"
@@ -102,10 +102,11 @@ impl Config {
     }
 
     /// The enabled listeners.
-    fn doors(&self) -> Vec<DoorAddress> {
-        let door =
-            |name, tls, addr: Option<SocketAddr>| addr.map(|addr| DoorAddress { name, tls, addr });
-        let doors = [
+    fn listeners(&self) -> Vec<ListenerAddress> {
+        let door = |name, tls, addr: Option<SocketAddr>| {
+            addr.map(|addr| ListenerAddress { name, tls, addr })
+        };
+        let listeners = [
             door("fila", false, (!self.no_fila).then_some(self.fila)),
             door("fila_tls", true, self.fila_tls_address()),
             door("amqp", false, (!self.no_amqp).then_some(self.amqp)),
@@ -117,19 +118,19 @@ impl Config {
             door("http", false, (!self.no_http).then_some(self.http)),
             door("http_tls", true, self.http_tls_address()),
         ];
-        doors.into_iter().flatten().collect()
+        listeners.into_iter().flatten().collect()
     }
 
-    fn exposed(&self, door: DoorAddress) -> Option<String> {
-        let DoorAddress { name, tls, addr } = door;
+    fn exposed(&self, door: ListenerAddress) -> Option<String> {
+        let ListenerAddress { name, tls, addr } = door;
         // Required client certificates count as authentication.
         let required = self.tls_client_auth == ClientAuth::Required;
         let certified = tls && required && self.tls_client_ca.is_some();
         // These protocols require a login, and guest cannot log in remotely.
         let has_logins = name.starts_with("amqp") || name.starts_with("firemq");
-        let logs_in = has_logins && self.is_guest_at_home();
-        let proved = certified || logs_in || self.wants_keys();
-        if addr.ip().is_loopback() || self.allow_unauthenticated || proved {
+        let logs_in = has_logins && self.is_guest_local_only();
+        let is_authenticated = certified || logs_in || self.requires_api_keys();
+        if addr.ip().is_loopback() || self.allow_unauthenticated || is_authenticated {
             return None;
         }
         Some(format!(
@@ -140,13 +141,13 @@ impl Config {
     }
 
     /// Whether the default guest login is unusable from other machines.
-    fn is_guest_at_home(&self) -> bool {
+    fn is_guest_local_only(&self) -> bool {
         let is_bound = self.auth_loopback_users.iter().any(|name| name == "guest");
         is_bound || self.auth_guest == Authenticate::False
     }
 
     /// Whether the configuration requires API keys, regardless of the data directory.
-    fn wants_keys(&self) -> bool {
+    fn requires_api_keys(&self) -> bool {
         match self.auth_enabled {
             Authenticate::True => true,
             Authenticate::False => false,
@@ -196,7 +197,7 @@ impl Config {
         if certificate && self.tls_key.is_none() {
             problems.push("tls.certificate is set but tls.key is not".to_owned());
         }
-        if certificate && !self.doors().iter().any(|door| door.tls) {
+        if certificate && !self.listeners().iter().any(|door| door.tls) {
             problems.push(
                 "tls.certificate is set but no listener uses it: remove no_fila_tls, \
                  no_amqp_tls, no_firemq_tls, no_amaquet_tls or no_http_tls"
@@ -207,10 +208,10 @@ impl Config {
     }
 }
 
-fn same_address(doors: &[DoorAddress]) -> Vec<String> {
+fn same_address(listeners: &[ListenerAddress]) -> Vec<String> {
     let mut problems = Vec::new();
-    for (index, door) in doors.iter().enumerate() {
-        let others = doors.iter().skip(index + 1);
+    for (index, door) in listeners.iter().enumerate() {
+        let others = listeners.iter().skip(index + 1);
         let same = others.filter(|other| other.addr == door.addr && door.addr.port() != 0);
         problems.extend(same.map(|other| {
             let (name, other, addr) = (door.name, other.name, door.addr);

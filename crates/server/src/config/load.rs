@@ -209,7 +209,7 @@ fn origins(layers: &mut Layers) -> Vec<(&'static str, String, Source)> {
 
 /// `TANDA_*` variables that are not broker options: the configuration file's path and the CLI's
 /// connection settings.
-const NO_OPTIONS: [&str; 13] = [
+const NON_OPTION_VARIABLES: [&str; 13] = [
     "TANDA_CONFIG",
     "TANDA_ADDR",
     "TANDA_API_KEY",
@@ -236,7 +236,7 @@ fn read_env(env: &[(String, String)], layers: &mut Layers, warnings: &mut Vec<St
                 spec.key.to_owned(),
                 (text.clone(), Source::Env(name.clone())),
             );
-        } else if !NO_OPTIONS.contains(&name.as_str()) {
+        } else if !NON_OPTION_VARIABLES.contains(&name.as_str()) {
             // Only a warning, because orchestrators set their own variables named after a service.
             let names: Vec<String> = OPTIONS.iter().map(OptionSpec::env).collect();
             let hint = nearest(name, names.iter().map(String::as_str))

@@ -85,7 +85,7 @@ fn user(mut table: Table) -> Result<ConfiguredUser, String> {
             return Err(problem.to_owned());
         }
     };
-    nothing_else(&table)?;
+    reject_unknown_keys(&table)?;
     Ok(ConfiguredUser {
         name,
         password,
@@ -144,7 +144,7 @@ fn permissions(user: &str, item: Value) -> Result<NewVhostPermissions, String> {
         write: pattern("write")?,
         read: pattern("read")?,
     };
-    nothing_else(&table).map_err(of)?;
+    reject_unknown_keys(&table).map_err(of)?;
     Ok(NewVhostPermissions {
         user: user.to_owned(),
         vhost,
@@ -161,7 +161,7 @@ fn text(table: &mut Table, key: &str) -> Result<Option<String>, String> {
     }
 }
 
-fn nothing_else(table: &Table) -> Result<(), String> {
+fn reject_unknown_keys(table: &Table) -> Result<(), String> {
     match table.keys().next() {
         None => Ok(()),
         Some(key) => Err(format!("unknown key `{key}`")),

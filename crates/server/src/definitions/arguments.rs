@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arguments_survive_the_way_there_and_back() {
+    fn arguments_round_trip() {
         let arguments = json!({
             "x-queue-type": "classic",
             "x-message-ttl": 60_000,
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_an_argument_is_refused() {
+    fn long_names_and_deep_nesting_are_rejected() {
         let long = json!({ "x".repeat(256): 1 });
         assert!(encode(long.as_object().unwrap()).is_err());
         for open in ["[", "{\"a\":"] {

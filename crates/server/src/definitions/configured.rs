@@ -6,7 +6,7 @@ use tanda_engine::{AdminReply, AdminRequest, NewUser, PasswordChange, VhostId};
 
 use super::{Broker, Definitions, Item, ReadUser, load, target::unanswered};
 use crate::{
-    ask::{AskError, Asker},
+    ask::{AdminError, AdminHandle},
     config::{ConfiguredPassword, ConfiguredUser},
     users::password,
 };
@@ -15,15 +15,15 @@ use crate::{
 ///
 /// # Errors
 /// If the broker rejects it.
-pub(crate) async fn make_vhost(name: &str, asker: &Asker) -> Result<VhostId, String> {
+pub(crate) async fn ensure_vhost(name: &str, admin: &AdminHandle) -> Result<VhostId, String> {
     let name = || name.to_owned();
-    let made = asker.ask(AdminRequest::CreateVhost { name: name() }).await;
+    let made = admin.ask(AdminRequest::CreateVhost { name: name() }).await;
     if let Ok(AdminReply::VhostChanged(Err(refusal))) = made {
         return Err(refusal.text);
     }
-    let opened = asker.ask(AdminRequest::OpenVhost { name: name() }).await;
+    let opened = admin.ask(AdminRequest::OpenVhost { name: name() }).await;
     let AdminReply::Vhost(found) = opened.map_err(unanswered)? else {
-        return Err(unanswered(AskError::Stopped));
+        return Err(unanswered(AdminError::Stopped));
     };
     found.map_err(|refusal| refusal.text)
 }
@@ -33,7 +33,10 @@ pub(crate) async fn make_vhost(name: &str, asker: &Asker) -> Result<VhostId, Str
 ///
 /// # Errors
 /// If a password file is unreadable, or the broker rejects an entry.
-pub(crate) async fn make_users(users: &[ConfiguredUser], broker: Broker<'_>) -> Result<(), String> {
+pub(crate) async fn ensure_users(
+    users: &[ConfiguredUser],
+    broker: Broker<'_>,
+) -> Result<(), String> {
     let mut definitions = Definitions::default();
     let newest = broker.authenticator.newest().users;
     for user in users {

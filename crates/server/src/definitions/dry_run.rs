@@ -12,7 +12,7 @@ use tanda_engine::{
 };
 
 use super::{Definitions, ReadUser, load::load_into, report::Report, target::Target};
-use crate::ask::AskError;
+use crate::ask::AdminError;
 
 const NOW: Millis = Millis(0);
 
@@ -56,7 +56,7 @@ impl DryRun {
         self.handle(AdminRequest::CreateVhost { name });
     }
 
-    pub(super) fn load(&mut self, definitions: Definitions) -> Result<Report, AskError> {
+    pub(super) fn load(&mut self, definitions: Definitions) -> Result<Report, AdminError> {
         // The import never blocks here, so it needs no runtime.
         let mut import = pin!(load_into(definitions, self));
         let mut cx = Context::from_waker(Waker::noop());
@@ -88,11 +88,11 @@ impl DryRun {
 }
 
 impl Target for DryRun {
-    async fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, AskError> {
-        self.handle(request).ok_or(AskError::Stopped)
+    async fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, AdminError> {
+        self.handle(request).ok_or(AdminError::Stopped)
     }
 
-    async fn prepare(&self, user: ReadUser) -> Result<NewUser, AskError> {
+    async fn prepare(&self, user: ReadUser) -> Result<NewUser, AdminError> {
         Ok(user.new)
     }
 

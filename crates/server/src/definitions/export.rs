@@ -9,7 +9,7 @@ use tanda_api::{
 use tanda_engine::{Destination, QueueOrigin, VhostInfo};
 
 use crate::{
-    ask::{AskError, Asker},
+    ask::{AdminError, AdminHandle},
     listing,
     users::{Principals, password},
 };
@@ -19,11 +19,11 @@ use crate::{
 ///
 /// # Errors
 /// If the broker does not reply.
-pub(crate) async fn export(asker: &Asker, newest: &Principals) -> Result<Export, AskError> {
-    let vhosts = listing::vhosts(asker).await?;
+pub(crate) async fn export(admin: &AdminHandle, newest: &Principals) -> Result<Export, AdminError> {
+    let vhosts = listing::vhosts(admin).await?;
     let mut document = empty();
     for vhost in &vhosts {
-        add_vhost(asker, vhost, &mut document).await?;
+        add_vhost(admin, vhost, &mut document).await?;
     }
     let permissions = newest
         .users
@@ -48,12 +48,15 @@ pub(crate) async fn export(asker: &Asker, newest: &Principals) -> Result<Export,
 ///
 /// # Errors
 /// When the broker does not answer.
-pub(crate) async fn export_vhost(asker: &Asker, vhost: &VhostInfo) -> Result<Export, AskError> {
+pub(crate) async fn export_vhost(
+    admin: &AdminHandle,
+    vhost: &VhostInfo,
+) -> Result<Export, AdminError> {
     let mut document = Export {
         original_vhost_name: Some(vhost.name.clone()),
         ..empty()
     };
-    add_vhost(asker, vhost, &mut document).await?;
+    add_vhost(admin, vhost, &mut document).await?;
     Ok(document)
 }
 
@@ -68,14 +71,14 @@ fn empty() -> Export {
 /// Adds the durable exchanges, the durable queues declared over AMQP or FireMQ, and the bindings
 /// between them, so that everything in the document can be imported again.
 async fn add_vhost(
-    asker: &Asker,
+    admin: &AdminHandle,
     vhost: &VhostInfo,
     document: &mut Export,
-) -> Result<(), AskError> {
+) -> Result<(), AdminError> {
     let is_single_vhost = document.original_vhost_name.is_some();
     let name = (!is_single_vhost).then_some(vhost.name.as_str());
     let mut ends = BTreeSet::new();
-    for it in listing::exchanges(asker, vhost.id).await? {
+    for it in listing::exchanges(admin, vhost.id).await? {
         let is_built_in = it.name.is_empty() || it.name.starts_with("amq.");
         if it.durable && !is_built_in {
             document.exchanges.push(listing::exchange_json(name, &it));
@@ -84,14 +87,14 @@ async fn add_vhost(
             ends.insert(Destination::Exchange(it.name));
         }
     }
-    for it in listing::queues(asker, vhost.id).await? {
+    for it in listing::queues(admin, vhost.id).await? {
         let is_declared = it.origin == QueueOrigin::Declared;
         if is_declared && it.durable && !it.exclusive {
             document.queues.push(listing::queue_definition(name, &it));
             ends.insert(Destination::Queue(it.name));
         }
     }
-    for it in listing::bindings(asker, vhost.id).await? {
+    for it in listing::bindings(admin, vhost.id).await? {
         let source = Destination::Exchange(it.source.clone());
         let is_default = it.source.is_empty();
         if !is_default && ends.contains(&source) && ends.contains(&it.destination) {

@@ -14,7 +14,7 @@ use super::{
     report::{Report, quote},
     target::Target,
 };
-use crate::ask::AskError;
+use crate::ask::AdminError;
 
 const USER_FAILED: &str = "not granted, because the user's own entry failed";
 const TOPIC_FAILED: &str = "not granted, because a topic permission that restricts it failed";
@@ -27,14 +27,14 @@ const TWIN_FAILED: &str = "not granted, because another entry for the same permi
 pub(crate) async fn load(
     definitions: Definitions,
     mut broker: Broker<'_>,
-) -> Result<Report, AskError> {
+) -> Result<Report, AdminError> {
     load_into(definitions, &mut broker).await
 }
 
 pub(super) async fn load_into(
     definitions: Definitions,
     target: &mut impl Target,
-) -> Result<Report, AskError> {
+) -> Result<Report, AdminError> {
     let mut import = Import {
         target,
         vhosts: BTreeMap::new(),
@@ -71,7 +71,7 @@ struct Import<'a, T> {
 }
 
 impl<T: Target> Import<'_, T> {
-    async fn vhosts(&mut self, items: Vec<Item<String>>) -> Result<(), AskError> {
+    async fn vhosts(&mut self, items: Vec<Item<String>>) -> Result<(), AdminError> {
         for Item { label, value: name } in items {
             let reply = self.target.ask(AdminRequest::CreateVhost { name }).await?;
             self.record("vhosts", &label, outcome(reply));
@@ -82,7 +82,7 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn users(&mut self, items: Vec<Item<ReadUser>>) -> Result<(), AskError> {
+    async fn users(&mut self, items: Vec<Item<ReadUser>>) -> Result<(), AdminError> {
         for Item { label, value } in items {
             let user = self.target.prepare(value).await?;
             let name = user.name.clone();
@@ -100,7 +100,7 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn restrict(&mut self, items: Vec<Item<NewTopicPermissions>>) -> Result<(), AskError> {
+    async fn restrict(&mut self, items: Vec<Item<NewTopicPermissions>>) -> Result<(), AdminError> {
         for Item { label, value } in items {
             let scope = (Some(value.user.clone()), Some(value.vhost.clone()));
             let outcome = if self.failed.users.contains(&value.user) {
@@ -120,10 +120,10 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn grant(&mut self, items: Vec<Item<NewVhostPermissions>>) -> Result<(), AskError> {
+    async fn grant(&mut self, items: Vec<Item<NewVhostPermissions>>) -> Result<(), AdminError> {
         for Item { label, value } in items {
             let scope = (value.user.clone(), value.vhost.clone());
-            let withheld = |why: &str| Err(Refusal::Invalid(why.to_owned()));
+            let withheld = |reason: &str| Err(Refusal::Invalid(reason.to_owned()));
             let outcome = if self.failed.users.contains(&value.user) {
                 withheld(USER_FAILED)
             } else if self.failed.has_topic(&value.user, &value.vhost) {
@@ -143,7 +143,7 @@ impl<T: Target> Import<'_, T> {
 
     /// Clears a user's earlier permissions in each virtual host where a permission or a topic
     /// permission failed, since they may allow more than the document intends.
-    async fn revoke_failed(&mut self) -> Result<(), AskError> {
+    async fn revoke_failed(&mut self) -> Result<(), AdminError> {
         let mut scopes = std::mem::take(&mut self.failed.permissions);
         let topics = self.failed.topics.iter().cloned();
         scopes.extend(topics.filter_map(|(user, vhost)| user.zip(vhost)));
@@ -158,17 +158,17 @@ impl<T: Target> Import<'_, T> {
                 quote(&vhost)
             );
             let request = UserRequest::ClearPermissions { user, vhost };
-            let why = match self.change(request).await? {
+            let reason = match self.change(request).await? {
                 Ok(()) => "the user now has none there, because an entry for them failed".into(),
                 Err(Refusal::Missing(_)) => continue,
-                Err(Refusal::Invalid(why)) => {
+                Err(Refusal::Invalid(reason)) => {
                     self.report
                         .stale_access
                         .add(&label, "they are still in force");
-                    format!("they could not be cleared: {why}")
+                    format!("they could not be cleared: {reason}")
                 }
             };
-            self.report.refused.add(&label, why);
+            self.report.refused.add(&label, reason);
         }
         Ok(())
     }
@@ -178,7 +178,7 @@ impl<T: Target> Import<'_, T> {
         list: &'static str,
         items: Vec<Item<InVhost<S>>>,
         request: fn(VhostId, S) -> AdminRequest,
-    ) -> Result<(), AskError> {
+    ) -> Result<(), AdminError> {
         for Item { label, value } in items {
             let (vhost, spec) = value;
             let outcome = match self.vhosts.get(&vhost) {
@@ -190,7 +190,7 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn report_policies(&mut self, mut policies: Vec<Policy>) -> Result<(), AskError> {
+    async fn report_policies(&mut self, mut policies: Vec<Policy>) -> Result<(), AdminError> {
         policies.sort_by(|a, b| a.vhost.cmp(&b.vhost));
         for policies in policies.chunk_by(|a, b| a.vhost == b.vhost) {
             let (mut queues, mut exchanges) = (Vec::new(), Vec::new());
@@ -221,7 +221,7 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn change(&mut self, request: UserRequest) -> Result<Outcome, AskError> {
+    async fn change(&mut self, request: UserRequest) -> Result<Outcome, AdminError> {
         self.target
             .ask(AdminRequest::User(request))
             .await
@@ -232,12 +232,13 @@ impl<T: Target> Import<'_, T> {
     fn record(&mut self, list: &'static str, label: &str, outcome: Outcome) -> bool {
         match outcome {
             Ok(()) => *self.report.imported.entry(list).or_default() += 1,
-            Err(Refusal::Missing(why)) if self.target.is_incomplete() => {
-                let why = format!("it fails unless the data directory has what it needs: {why}");
-                self.report.skipped.add(label, why);
+            Err(Refusal::Missing(reason)) if self.target.is_incomplete() => {
+                let reason =
+                    format!("it fails unless the data directory has what it needs: {reason}");
+                self.report.skipped.add(label, reason);
             }
-            Err(Refusal::Missing(why) | Refusal::Invalid(why)) => {
-                self.report.refused.add(label, why);
+            Err(Refusal::Missing(reason) | Refusal::Invalid(reason)) => {
+                self.report.refused.add(label, reason);
                 return false;
             }
         }
@@ -267,8 +268,8 @@ fn outcome(reply: AdminReply) -> Outcome {
     } else if let AdminReply::User(UserReply::PermissionsChanged(result)) = reply {
         Ok(result?)
     } else {
-        let why = "the broker's reply does not match the request, which is a bug";
-        Err(Refusal::Invalid(why.to_owned()))
+        let reason = "the broker's reply does not match the request, which is a bug";
+        Err(Refusal::Invalid(reason.to_owned()))
     }
 }
 

@@ -22,7 +22,7 @@ mod tests;
 mod unsupported;
 
 pub(crate) use arguments::decode as arguments_json;
-pub(crate) use configured::{make_users, make_vhost};
+pub(crate) use configured::{ensure_users, ensure_vhost};
 pub use document::parse_definitions;
 pub(crate) use export::{export, export_vhost};
 pub(crate) use file::load_file;

@@ -87,9 +87,9 @@ impl Reader<'_> {
                     }
                     items.push(Item { label, value });
                 }
-                Err(Rejection::Skipped(why)) => self.report.skipped.add(&label, why),
-                Err(Rejection::Invalid(why)) => {
-                    self.report.refused.add(&label, why);
+                Err(Rejection::Skipped(reason)) => self.report.skipped.add(&label, reason),
+                Err(Rejection::Invalid(reason)) => {
+                    self.report.refused.add(&label, reason);
                     if list == "users" {
                         self.failed.users.extend(name);
                     } else if list == "topic_permissions" {
@@ -127,21 +127,21 @@ impl Reader<'_> {
             let entry = Entry::new(fields);
             let label = entry.label(list, index);
             if self.vhost.is_some() && BROKER_LISTS.contains(&list) {
-                let why = "an import into one virtual host leaves this list out";
-                self.report.skipped.add(&label, why);
+                let reason = "an import into one virtual host leaves this list out";
+                self.report.skipped.add(&label, reason);
                 continue;
             }
             if let Some(Value::String(own)) = own.filter(|own| own.as_str() != target) {
-                let why = format!("its own virtual host {} is ignored", quote(&own));
-                self.report.skipped.add(&label, why);
+                let reason = format!("its own virtual host {} is ignored", quote(&own));
+                self.report.skipped.add(&label, reason);
             }
             entries.push((label, entry));
         }
         entries
     }
 
-    fn malformed(&mut self, list: &str, label: &str, why: &str) {
-        self.report.refused.add(label, format_args!("it {why}"));
+    fn malformed(&mut self, list: &str, label: &str, reason: &str) {
+        self.report.refused.add(label, format_args!("it {reason}"));
         if list == "topic_permissions" {
             self.failed.topics.insert((None, None));
         }
@@ -167,8 +167,8 @@ impl Reader<'_> {
             }
         }
         for (label, _) in self.entries("global_parameters") {
-            let why = "global parameters are not supported";
-            self.report.skipped.add(&label, why);
+            let reason = "global parameters are not supported";
+            self.report.skipped.add(&label, reason);
         }
         policies
     }
@@ -199,14 +199,14 @@ impl Reader<'_> {
             return Err(format!("nothing to import: unknown keys {keys}; {known}"));
         }
         for key in unknown.keys() {
-            let (label, why) = (quote(key), format!("unknown key; {known}"));
+            let (label, reason) = (quote(key), format!("unknown key; {known}"));
             // Ignoring a misspelled list of topic permissions would lift its restrictions.
             let letters = key.to_lowercase().replace(['_', '-', ' '], "");
             if letters.starts_with("topicperm") {
                 self.failed.topics.insert((None, None));
-                self.report.refused.add(&label, why);
+                self.report.refused.add(&label, reason);
             } else {
-                self.report.skipped.add(&label, why);
+                self.report.skipped.add(&label, reason);
             }
         }
         Ok(())

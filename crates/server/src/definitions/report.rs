@@ -53,8 +53,8 @@ impl Messages {
         self.count
     }
 
-    pub(super) fn add(&mut self, label: &str, why: impl Display) {
-        self.push(format_args!("{label}: {why}"));
+    pub(super) fn add(&mut self, label: &str, reason: impl Display) {
+        self.push(format_args!("{label}: {reason}"));
     }
 
     pub(super) fn push(&mut self, message: impl Display) {

@@ -6,16 +6,16 @@ use tanda_engine::{AdminReply, AdminRequest, NewUser, PasswordChange, User};
 
 use super::ReadUser;
 use crate::{
-    ask::{AskError, Asker},
+    ask::{AdminError, AdminHandle},
     users::Authenticator,
 };
 
 /// Receives the requests of an import.
 pub(super) trait Target {
-    async fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, AskError>;
+    async fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, AdminError>;
 
     /// Hashes the user's password.
-    async fn prepare(&self, user: ReadUser) -> Result<NewUser, AskError>;
+    async fn prepare(&self, user: ReadUser) -> Result<NewUser, AdminError>;
 
     fn user(&self, name: &str) -> Option<Arc<User>>;
 
@@ -26,17 +26,17 @@ pub(super) trait Target {
 /// The running broker.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Broker<'a> {
-    pub(crate) asker: &'a Asker,
+    pub(crate) admin: &'a AdminHandle,
     pub(crate) authenticator: &'a Authenticator,
 }
 
 impl Target for Broker<'_> {
-    async fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, AskError> {
-        self.asker.ask(request).await
+    async fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, AdminError> {
+        self.admin.ask(request).await
     }
 
     /// A password that the user already has is kept, so that its connections stay open.
-    async fn prepare(&self, user: ReadUser) -> Result<NewUser, AskError> {
+    async fn prepare(&self, user: ReadUser) -> Result<NewUser, AdminError> {
         let ReadUser { mut new, password } = user;
         let authenticator = self.authenticator;
         let newest = authenticator.newest();
@@ -44,10 +44,10 @@ impl Target for Broker<'_> {
         if let Some(password) = password {
             if !authenticator.is_right(&new.name, password.as_bytes()).await {
                 let hash = authenticator.hash(password.into_bytes()).await;
-                new.password = PasswordChange::Set(hash.ok_or(AskError::Busy)?);
+                new.password = PasswordChange::Set(hash.ok_or(AdminError::Busy)?);
             }
         } else if let (PasswordChange::Set(hash), Some(before)) = (&new.password, before)
-            && Authenticator::was_made_of(before, hash)
+            && Authenticator::is_rehash_of(before, hash)
         {
             new.password = PasswordChange::Keep;
         }
@@ -64,11 +64,11 @@ impl Target for Broker<'_> {
 }
 
 /// Describes a failed request, for a startup error.
-pub(super) fn unanswered(error: AskError) -> String {
-    let why = match error {
-        AskError::Busy => "the broker is overloaded",
-        AskError::Stopped => "the broker does not respond",
-        AskError::StorageFailed => "the broker cannot write its log",
+pub(super) fn unanswered(error: AdminError) -> String {
+    let reason = match error {
+        AdminError::Busy => "the broker is overloaded",
+        AdminError::Stopped => "the broker does not respond",
+        AdminError::StorageFailed => "the broker cannot write its log",
     };
-    why.to_owned()
+    reason.to_owned()
 }

@@ -298,7 +298,7 @@ fn a_check_only_warns_of_objects_that_the_data_directory_may_have() {
 
 #[test]
 fn a_document_that_defines_nothing_is_refused() {
-    for (text, why) in [
+    for (text, reason) in [
         ("", "not valid JSON"),
         ("[]", "not a JSON object"),
         (
@@ -308,7 +308,7 @@ fn a_document_that_defines_nothing_is_refused() {
         (r#"{"queues": [{}], "queues": []}"#, r#""queues" twice"#),
     ] {
         let error = read(text.as_bytes(), None).unwrap_err();
-        assert!(error.contains(why), "{error}");
+        assert!(error.contains(reason), "{error}");
     }
 }
 

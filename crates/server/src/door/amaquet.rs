@@ -6,7 +6,7 @@ use tanda_engine::{ConnId, Millis};
 use tanda_session::amaquet::{AmaquetConfig, AmaquetSession, NodeIdentity, ServerFacts};
 
 use super::protocol::Protocol;
-use crate::{clock::Clock, listen::Stream, node_key::NodeKey, process, tally::Tally};
+use crate::{clock::Clock, listen::Stream, node_key::NodeKey, process, tally::ConnectionLimit};
 
 #[derive(Debug)]
 pub(crate) struct Amaquet {
@@ -26,11 +26,11 @@ impl Protocol for Amaquet {
 pub(crate) struct Facts {
     clock: Clock,
     /// Counts the connections of all socket protocols.
-    connections: Arc<Tally>,
+    connections: Arc<ConnectionLimit>,
 }
 
 impl Facts {
-    pub(crate) fn new(clock: Clock, connections: &Arc<Tally>) -> Self {
+    pub(crate) fn new(clock: Clock, connections: &Arc<ConnectionLimit>) -> Self {
         let connections = Arc::clone(connections);
         Self { clock, connections }
     }

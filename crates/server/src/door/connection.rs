@@ -31,14 +31,14 @@ use super::{
     login::{self, LoginCheck},
     long::{LONG_INPUT_BYTES, is_long},
     memory::Share,
-    protocol::{Door, Protocol},
+    protocol::{Protocol, ProtocolService},
     registration::Registration,
 };
 use crate::{
     alarms::Alarms,
-    listen::{Busy, Guest, Stream},
-    shard::{Listener, Mailbox, VhostsGone},
-    users::{Admitted, Principals},
+    listen::{Busy, ConnectionSlot, Stream},
+    shard::{BroadcastGuard, DeletedVhosts, Mailbox},
+    users::{Authenticated, Principals},
 };
 
 /// How long to read and discard the peer's input after the last response, so that the OS does not
@@ -49,22 +49,22 @@ const LINGER: Duration = Duration::from_secs(1);
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) struct Connection<P: Protocol> {
-    door: Arc<Door<P>>,
+    door: Arc<ProtocolService<P>>,
     registration: Registration,
     stream: Stream,
-    guest: Arc<Guest>,
+    slot: Arc<ConnectionSlot>,
     /// Set once the handshake is complete, which protects the connection from eviction.
-    introduced: Option<Busy>,
+    handshake_done: Option<Busy>,
     session: P::Session,
     mailbox: Arc<Mailbox>,
     /// Wakes the task when one of the four watch channels below changes.
-    _listener: Listener,
+    _broadcasts: BroadcastGuard,
     /// The current API keys and users.
     principals: watch::Receiver<Principals>,
     /// Deleted virtual hosts.
-    vhosts_gone: watch::Receiver<VhostsGone>,
+    deleted_vhosts: watch::Receiver<DeletedVhosts>,
     /// The deleted virtual hosts that this task has already seen.
-    gone: VhostsGone,
+    gone: DeletedVhosts,
     alarms: watch::Receiver<Alarms>,
     /// Whether the process is shutting down.
     stop: watch::Receiver<bool>,
@@ -72,7 +72,7 @@ pub(super) struct Connection<P: Protocol> {
     /// The login check in progress.
     login: LoginCheck,
     /// The peer's identity, once it has logged in.
-    admitted: Option<Admitted>,
+    admitted: Option<Authenticated>,
     share: Share,
     woke_at: Instant,
     /// When bytes last arrived.
@@ -102,22 +102,22 @@ enum End {
 
 impl<P: Protocol> Connection<P> {
     pub(super) fn new(
-        door: Arc<Door<P>>,
+        door: Arc<ProtocolService<P>>,
         stream: Stream,
-        guest: Arc<Guest>,
+        slot: Arc<ConnectionSlot>,
         mut stop: watch::Receiver<bool>,
     ) -> Self {
         let conn = door.shard.new_conn();
         let mailbox = Arc::<Mailbox>::default();
         // Subscribe before reading any state that may change.
-        let listener = door.shard.crier().listen(conn, Arc::clone(&mailbox));
+        let listener = door.shard.broadcaster().listen(conn, Arc::clone(&mailbox));
         stop.mark_changed();
         let now = door.clock.now();
         let mut session = door.protocol.session(conn, now, &stream);
         let mut principals = door.shard.principals();
         session.on_keys(now, &principals.borrow_and_update().keys);
-        let mut vhosts_gone = door.shard.vhosts_gone();
-        let gone = Arc::clone(&vhosts_gone.borrow_and_update());
+        let mut deleted_vhosts = door.shard.deleted_vhosts();
+        let gone = Arc::clone(&deleted_vhosts.borrow_and_update());
         let mut alarms = door.shard.alarms().subscribe();
         if let Some(reason) = alarms.borrow_and_update().reason() {
             session.on_alarm(now, Some(&reason));
@@ -128,13 +128,13 @@ impl<P: Protocol> Connection<P> {
             door,
             registration,
             stream,
-            guest,
-            introduced: None,
+            slot,
+            handshake_done: None,
             session,
             mailbox,
-            _listener: listener,
+            _broadcasts: listener,
             principals,
-            vhosts_gone,
+            deleted_vhosts,
             gone,
             alarms,
             stop,
@@ -156,7 +156,7 @@ impl<P: Protocol> Connection<P> {
 
     pub(super) async fn run(mut self) {
         let mut timer = Box::pin(sleep_until(Instant::now()));
-        self.heed_news(self.door.clock.now());
+        self.check_broadcasts(self.door.clock.now());
         let end = self.serve(timer.as_mut()).await;
         self.session.close();
         self.send_requests();
@@ -167,7 +167,11 @@ impl<P: Protocol> Connection<P> {
 
     async fn serve(&mut self, mut timer: Pin<&mut Sleep>) -> End {
         loop {
-            if self.settle().and_then(|()| self.keep_to_memory()).is_err() {
+            if self
+                .settle()
+                .and_then(|()| self.enforce_memory_limit())
+                .is_err()
+            {
                 return End::Gone;
             }
             if self.session.is_closing() && self.is_written() {
@@ -237,7 +241,7 @@ impl<P: Protocol> Connection<P> {
     }
 
     fn on_mail(&mut self, now: Millis) {
-        self.heed_news(now);
+        self.check_broadcasts(now);
         self.mailbox.take(&mut self.events);
         for event in self.events.drain(..) {
             let session = &mut self.session;
@@ -249,16 +253,16 @@ impl<P: Protocol> Connection<P> {
             }
         }
         // An event may just have opened a virtual host that is already deleted.
-        self.heed_vhosts(now);
+        self.check_deleted_vhosts(now);
     }
 
     fn on_timer(&mut self, now: Millis) -> io::Result<()> {
         self.session.on_timer(now);
-        if self.admitted_until().is_some_and(|until| until <= now)
+        if self.credentials_expiry().is_some_and(|until| until <= now)
             && let Some(admitted) = &self.admitted
         {
-            let why = admitted.expiry();
-            self.dismiss(now, &why);
+            let reason = admitted.expiry();
+            self.dismiss(now, &reason);
         }
         if self.probe_at.take_if(|at| *at <= self.woke_at).is_some() {
             self.probe(now);
@@ -300,7 +304,7 @@ impl<P: Protocol> Connection<P> {
 
     /// Passes the buffered input to the session.
     fn decode(&mut self, now: Millis) {
-        self.heed_principals(now);
+        self.check_principals(now);
         if self.input.len() > LONG_INPUT_BYTES {
             block_in_place(|| self.session.on_bytes(now, self.input.bytes()));
         } else {
@@ -365,8 +369,8 @@ impl<P: Protocol> Connection<P> {
     /// first request.
     fn note(&mut self, request: &Request) {
         if self.registration.note(request, &self.mailbox) {
-            self.introduced = self.guest.begin();
-            self.stream.on_introduced();
+            self.handshake_done = self.slot.begin();
+            self.stream.on_handshake_done();
         }
     }
 
@@ -409,13 +413,13 @@ impl<P: Protocol> Connection<P> {
     }
 
     /// Records the connection's memory use, and closes the connection if it exceeds its share.
-    fn keep_to_memory(&mut self) -> io::Result<()> {
+    fn enforce_memory_limit(&mut self) -> io::Result<()> {
         let read = self.input.len() + self.stream.unfinished_bytes();
         let held = read + self.session.held_bytes();
         if self.share.note(held) {
             return Ok(());
         }
-        self.share.tell();
+        self.share.warn_closed();
         if !self.is_written() {
             return Err(io::ErrorKind::OutOfMemory.into());
         }
@@ -441,7 +445,7 @@ impl<P: Protocol> Connection<P> {
     /// Resets the timer only if it must fire earlier. Deadlines mostly move later, and one spurious
     /// wakeup is cheaper than a reset on every read.
     fn arm(&mut self, timer: Pin<&mut Sleep>) {
-        let session = earlier(self.session.next_deadline(), self.admitted_until());
+        let session = earlier(self.session.next_deadline(), self.credentials_expiry());
         let session = session.map(|at| Instant::from_std(self.door.clock.instant_of(at)));
         let next = earlier(
             earlier(session, self.probe_at),

@@ -13,9 +13,9 @@ const READ_BYTES_MAX: usize = 128 << 10;
 /// Space reserved for a large frame, as a multiple of the bytes received so far. Untouched space
 /// costs no memory, while each growth step copies the buffer: with doubling, a 1 MiB frame was
 /// copied once in full.
-const ROOM_FACTOR: usize = 16;
+const GROWTH_FACTOR: usize = 16;
 /// Above this size, the buffer only doubles.
-const ROOM_AHEAD_BYTES_MAX: usize = 1 << 20;
+const GROWTH_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes read but not yet decoded. Holds no memory while empty.
 #[derive(Debug)]
@@ -65,8 +65,8 @@ impl Input {
         stream: &mut Stream,
         announced: Option<usize>,
     ) -> std::io::Result<Option<usize>> {
-        let room = self.room(announced);
-        self.bytes.reserve(room);
+        let read_size = self.read_size(announced);
+        self.bytes.reserve(read_size);
         let offered = self.bytes.capacity() - self.bytes.len();
         let outcome = {
             // Poll once. Unlike `try_read`, this tells the runtime about a short read, which saves
@@ -95,14 +95,14 @@ impl Input {
 
     /// Space for the next read. A large frame gets a multiple of the bytes received so far, so that
     /// memory use follows the bytes sent, not the bytes announced.
-    fn room(&self, announced: Option<usize>) -> usize {
+    fn read_size(&self, announced: Option<usize>) -> usize {
         let Some(announced) = announced else {
             return self.read_bytes;
         };
         let missing = announced.saturating_sub(self.bytes.len());
-        let come = self.bytes.len();
-        let ahead = come.saturating_mul(ROOM_FACTOR).min(ROOM_AHEAD_BYTES_MAX);
-        missing.min(come.max(ahead)).max(self.read_bytes)
+        let received = self.bytes.len();
+        let ahead = received.saturating_mul(GROWTH_FACTOR).min(GROWTH_BYTES_MAX);
+        missing.min(received.max(ahead)).max(self.read_bytes)
     }
 }
 
@@ -110,30 +110,30 @@ impl Input {
 mod tests {
     use super::*;
 
-    fn room(come: usize, announced: usize) -> usize {
+    fn read_size(received: usize, announced: usize) -> usize {
         let mut input = Input::default();
-        input.bytes.resize(come, 0);
-        input.room(Some(announced))
+        input.bytes.resize(received, 0);
+        input.read_size(Some(announced))
     }
 
     #[test]
-    fn room_for_a_large_frame_grows_with_what_has_come() {
+    fn the_buffer_for_a_large_frame_grows_with_the_bytes_received() {
         let announced = (16 << 20) + 4;
-        assert_eq!(room(4, announced), READ_BYTES_MIN);
-        assert_eq!(room(32 << 10, announced), 512 << 10);
-        assert_eq!(room(2 << 20, announced), 2 << 20);
-        assert_eq!(room(15 << 20, announced), (1 << 20) + 4);
+        assert_eq!(read_size(4, announced), READ_BYTES_MIN);
+        assert_eq!(read_size(32 << 10, announced), 512 << 10);
+        assert_eq!(read_size(2 << 20, announced), 2 << 20);
+        assert_eq!(read_size(15 << 20, announced), (1 << 20) + 4);
     }
 
     #[test]
-    fn a_frame_that_is_not_announced_gets_no_room() {
+    fn an_unannounced_frame_gets_no_extra_space() {
         let mut input = Input::default();
         input.bytes.resize(4, 0xff);
-        assert_eq!(input.room(None), READ_BYTES_MIN);
+        assert_eq!(input.read_size(None), READ_BYTES_MIN);
     }
 
     #[test]
-    fn memory_goes_when_nothing_is_left() {
+    fn an_empty_buffer_is_released() {
         let mut input = Input::default();
         input.bytes.resize(1000, 0);
         input.bytes.clear();

@@ -10,9 +10,9 @@ use std::{
 use tanda_session::login::{Login, LoginError};
 use tokio::sync::oneshot;
 
-use crate::users::{Admitted, Authenticator};
+use crate::users::{Authenticated, Authenticator};
 
-pub(super) type Answer = Result<Admitted, LoginError>;
+pub(super) type Answer = Result<Authenticated, LoginError>;
 
 /// A connection's login check, if one is in progress.
 #[derive(Debug, Default)]
@@ -27,14 +27,14 @@ impl LoginCheck {
         login: Login,
         peer: Option<SocketAddr>,
     ) {
-        let (mut tell, answer) = oneshot::channel();
+        let (mut sender, answer) = oneshot::channel();
         tokio::spawn(async move {
             let admitted = tokio::select! {
                 admitted = authenticator.admit(&login, peer) => admitted,
                 // The connection has closed; make way for other waiting logins.
-                () = tell.closed() => return,
+                () = sender.closed() => return,
             };
-            drop(tell.send(admitted));
+            drop(sender.send(admitted));
         });
         self.answer = Some(answer);
     }

@@ -11,28 +11,28 @@ use std::sync::{
 
 use tokio::time::Instant;
 
-use crate::tally::Refusals;
+use crate::tally::RejectionCounter;
 
 /// A connection that holds less is never closed to free memory.
 const SMALL_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
-pub(crate) struct Memory {
+pub(crate) struct ConnectionMemory {
     bytes_max: usize,
     held: AtomicUsize,
     /// Connections that hold more than [`SMALL_BYTES`].
     large: AtomicUsize,
-    ended: Mutex<Refusals>,
+    ended: Mutex<RejectionCounter>,
 }
 
 /// One connection's share of the memory.
 #[derive(Debug)]
 pub(super) struct Share {
-    memory: Arc<Memory>,
+    memory: Arc<ConnectionMemory>,
     held: usize,
 }
 
-impl Memory {
+impl ConnectionMemory {
     pub(crate) fn new(bytes_max: usize) -> Arc<Self> {
         Arc::new(Self {
             bytes_max,
@@ -52,7 +52,7 @@ impl Memory {
 }
 
 impl Share {
-    pub(super) const fn new(memory: Arc<Memory>) -> Self {
+    pub(super) const fn new(memory: Arc<ConnectionMemory>) -> Self {
         Self { memory, held: 0 }
     }
 
@@ -75,7 +75,7 @@ impl Share {
     }
 
     /// Logs a rate-limited warning that connections are being closed.
-    pub(super) fn tell(&self) {
+    pub(super) fn warn_closed(&self) {
         let mut ended = self.memory.ended.lock();
         let ended = ended
             .as_mut()
@@ -104,8 +104,8 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     #[test]
-    fn who_holds_most_gives_it_up_and_others_go_on() {
-        let memory = Memory::new(10 * MIB);
+    fn only_connections_above_their_share_are_closed() {
+        let memory = ConnectionMemory::new(10 * MIB);
         let mut shares: Vec<Share> = (0..3).map(|_| Share::new(Arc::clone(&memory))).collect();
         assert!(shares[0].note(9 * MIB));
         assert!(shares[1].note(MIB));
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn many_that_fill_it_together_are_all_above_their_share() {
-        let memory = Memory::new(10 * MIB);
+        let memory = ConnectionMemory::new(10 * MIB);
         let mut shares: Vec<Share> = (0..20).map(|_| Share::new(Arc::clone(&memory))).collect();
         let kept = shares
             .iter_mut()

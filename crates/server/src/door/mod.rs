@@ -17,5 +17,5 @@ pub(crate) use amaquet::{Amaquet, Facts};
 pub(crate) use amqp::Amqp;
 pub(crate) use fila::Fila;
 pub(crate) use fire::{Fire, FireOverWeb};
-pub(crate) use memory::Memory;
-pub(crate) use protocol::{Commons, Protocol};
+pub(crate) use memory::ConnectionMemory;
+pub(crate) use protocol::{Protocol, SharedContext};

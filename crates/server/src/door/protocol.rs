@@ -6,11 +6,11 @@ use tanda_engine::{ConnId, Millis};
 use tanda_session::Session;
 use tokio::sync::watch;
 
-use super::{connection::Connection, memory::Memory};
+use super::{connection::Connection, memory::ConnectionMemory};
 use crate::{
     audit::Audit,
     clock::Clock,
-    listen::{Guest, Service, Socket, Stream},
+    listen::{ConnectionSlot, Service, Socket, Stream},
     shard::Shard,
     users::Authenticator,
 };
@@ -26,17 +26,17 @@ pub(crate) trait Protocol: fmt::Debug + Send + Sync + 'static {
 
 /// State shared by all connections of all protocols.
 #[derive(Clone, Debug)]
-pub(crate) struct Commons {
+pub(crate) struct SharedContext {
     pub(crate) shard: Shard,
     pub(crate) clock: Clock,
     /// How long a connection may stall in the middle of a frame.
     pub(crate) frame_timeout: Duration,
-    pub(crate) memory: Arc<Memory>,
+    pub(crate) memory: Arc<ConnectionMemory>,
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) audit: Arc<Audit>,
 }
 
-impl Commons {
+impl SharedContext {
     pub(crate) fn with_frame_timeout(&self, frame_timeout: Duration) -> Self {
         Self {
             frame_timeout,
@@ -45,8 +45,8 @@ impl Commons {
     }
 
     /// Creates the service for `protocol`.
-    pub(crate) fn door<P>(&self, protocol: P) -> Door<P> {
-        Door {
+    pub(crate) fn door<P>(&self, protocol: P) -> ProtocolService<P> {
+        ProtocolService {
             protocol,
             commons: self.clone(),
         }
@@ -55,38 +55,38 @@ impl Commons {
 
 /// Serves connections of one protocol.
 #[derive(Debug)]
-pub(crate) struct Door<P> {
+pub(crate) struct ProtocolService<P> {
     pub(super) protocol: P,
-    pub(super) commons: Commons,
+    pub(super) commons: SharedContext,
 }
 
-impl<P> Deref for Door<P> {
-    type Target = Commons;
+impl<P> Deref for ProtocolService<P> {
+    type Target = SharedContext;
 
-    fn deref(&self) -> &Commons {
+    fn deref(&self) -> &SharedContext {
         &self.commons
     }
 }
 
-impl<P: Protocol> Door<P> {
+impl<P: Protocol> ProtocolService<P> {
     /// Serves one connection over any transport until it closes.
-    pub(crate) async fn converse(
+    pub(crate) async fn serve_stream(
         self: Arc<Self>,
         stream: Stream,
-        guest: Arc<Guest>,
+        slot: Arc<ConnectionSlot>,
         stop: watch::Receiver<bool>,
     ) {
-        Connection::new(self, stream, guest, stop).run().await;
+        Connection::new(self, stream, slot, stop).run().await;
     }
 }
 
-impl<P: Protocol> Service for Door<P> {
+impl<P: Protocol> Service for ProtocolService<P> {
     async fn serve(
         self: Arc<Self>,
         socket: Socket,
-        guest: Arc<Guest>,
+        slot: Arc<ConnectionSlot>,
         stop: watch::Receiver<bool>,
     ) {
-        self.converse(Stream::Socket(socket), guest, stop).await;
+        self.serve_stream(Stream::Socket(socket), slot, stop).await;
     }
 }

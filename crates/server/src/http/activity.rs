@@ -14,7 +14,7 @@ use axum::body::{Body, Bytes};
 use hyper::body::{Body as _, Frame, Incoming, SizeHint};
 use tokio::time::{Instant, sleep_until};
 
-use crate::listen::{Busy, Guest};
+use crate::listen::{Busy, ConnectionSlot};
 
 /// How long a client may send nothing of a request body, or read nothing of a response.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -26,7 +26,7 @@ type Polled = Poll<Option<Result<Frame<Bytes>, axum::Error>>>;
 /// The state of one connection.
 #[derive(Debug)]
 pub(super) struct Activity {
-    guest: Arc<Guest>,
+    slot: Arc<ConnectionSlot>,
     state: Mutex<State>,
 }
 
@@ -39,9 +39,9 @@ struct State {
 }
 
 impl Activity {
-    pub(super) fn new(guest: Arc<Guest>) -> Arc<Self> {
+    pub(super) fn new(slot: Arc<ConnectionSlot>) -> Arc<Self> {
         let state = Mutex::default();
-        Arc::new(Self { guest, state })
+        Arc::new(Self { slot, state })
     }
 
     /// Marks the broker as working on a request. Returns false if the connection was already
@@ -50,7 +50,7 @@ impl Activity {
         let mut state = self.state();
         state.deadline = None;
         if state.busy.is_none() {
-            state.busy = self.guest.begin();
+            state.busy = self.slot.begin();
         }
         state.busy.is_some()
     }

@@ -18,8 +18,8 @@ use tanda_api::{
 use tanda_engine::{AdminReply, AdminRequest, CheckScriptsError};
 
 use super::{
-    Door,
-    auth::{Asking, OPEN_PATH, authenticate},
+    ApiState,
+    auth::{AuthContext, OPEN_PATH, authenticate},
     backup::backup,
     body::{Json, fields},
     definitions,
@@ -31,7 +31,7 @@ use super::{
 
 type Answer<T> = Result<Json<T>, Problem>;
 
-pub(super) fn router(door: Arc<Door>) -> Router {
+pub(super) fn router(door: Arc<ApiState>) -> Router {
     Router::new()
         .route(OPEN_PATH, get(health))
         .route("/api/tanda/node", get(node))
@@ -55,13 +55,13 @@ pub(super) fn router(door: Arc<Door>) -> Router {
         .with_state(door)
 }
 
-async fn health(State(door): State<Arc<Door>>) -> Answer<Health> {
+async fn health(State(door): State<Arc<ApiState>>) -> Answer<Health> {
     let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     Ok(Json(json::health(&door, &snapshot)))
 }
 
-async fn node(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Metrics> {
-    asking.needs_all("node")?;
+async fn node(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Metrics> {
+    auth.require_monitoring("node")?;
     let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     Ok(Json(json::node(&door, &snapshot)))
 }
@@ -69,8 +69,8 @@ async fn node(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Metrics> 
 /// Loads scripts as a queue would, and reports why one is invalid, which the messaging protocols
 /// cannot.
 async fn check_scripts(
-    State(door): State<Arc<Door>>,
-    _asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    _asking: AuthContext,
     axum::Json(scripts): axum::Json<Value>,
 ) -> Answer<ScriptsChecked> {
     let scripts: CheckScripts = fields(scripts);
@@ -78,7 +78,7 @@ async fn check_scripts(
         on_enqueue: scripts.on_enqueue.valid().cloned(),
         on_failure: scripts.on_failure.valid().cloned(),
     };
-    let reply = door.asker.ask(request).await?;
+    let reply = door.admin.ask(request).await?;
     let AdminReply::ScriptsChecked(outcome) = reply else {
         return Err(mismatch(&reply));
     };

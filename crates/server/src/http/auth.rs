@@ -20,7 +20,7 @@ use tanda_session::{
 };
 use tanda_wire::base64;
 
-use super::{Door, guard::UnknownHost, problem::Problem, who::Who};
+use super::{ApiState, guard::UnknownHost, problem::Problem, who::Principal};
 use crate::users::GUEST;
 
 /// The health endpoint, which process supervisors can call without credentials.
@@ -30,9 +30,9 @@ pub(super) const OPEN_PATH: &str = "/api/tanda/health";
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Peer(pub(super) Option<SocketAddr>);
 
-/// Adds an [`Asking`] to the request, or rejects it.
+/// Adds an [`AuthContext`] to the request, or rejects it.
 pub(super) async fn authenticate(
-    State(door): State<Arc<Door>>,
+    State(door): State<Arc<ApiState>>,
     Extension(Peer(peer)): Extension<Peer>,
     mut request: Request,
     next: Next,
@@ -42,41 +42,45 @@ pub(super) async fn authenticate(
     let is_unrestricted = door.authentication == Authentication::Off && unknown_host.is_none();
     let unknown_host = unknown_host.filter(|_| !is_health_check(path)).cloned();
     let is_open = door.authentication == Authentication::Off || path == OPEN_PATH;
-    let shown = shown(request.headers());
-    let anyone = || Who::Caller(Caller::Anyone, door.authenticator.grants_vhost());
-    let who = match &shown {
+    let presented = presented(request.headers());
+    let anyone = || Principal::Caller(Caller::Anyone, door.authenticator.grants_vhost());
+    let principal = match &presented {
         None if is_open && unknown_host.is_none() => Ok(anyone()),
-        None => Err(Turned::Away(CredentialError::Missing)),
-        Some(shown) if unknown_host.is_some() && shown.is_default_login() => {
-            Err(Turned::Away(CredentialError::Unknown))
+        None => Err(AuthError::Rejected(CredentialError::Missing)),
+        Some(presented) if unknown_host.is_some() && presented.is_default_login() => {
+            Err(AuthError::Rejected(CredentialError::Unknown))
         }
-        Some(shown) if is_unrestricted => {
-            let found = find(&door, peer, shown).await;
+        Some(presented) if is_unrestricted => {
+            let found = find(&door, peer, presented).await;
             found
                 .map(drop)
-                .or_else(Turned::unless_correct)
+                .or_else(AuthError::unless_correct)
                 .map(|()| anyone())
         }
-        Some(shown) => find(&door, peer, shown).await,
+        Some(presented) => find(&door, peer, presented).await,
     };
-    match who {
-        Ok(who) => {
-            let asking = Asking { door, peer, who };
-            request.extensions_mut().insert(asking);
+    match principal {
+        Ok(principal) => {
+            let auth = AuthContext {
+                door,
+                peer,
+                principal,
+            };
+            request.extensions_mut().insert(auth);
             next.run(request).await
         }
-        Err(Turned::Away(error) | Turned::LoopbackOnly(error)) => {
-            note_denial(&door, peer, &request, error);
+        Err(AuthError::Rejected(error) | AuthError::LoopbackOnly(error)) => {
+            audit_denial(&door, peer, &request, error);
             let mut response = match unknown_host {
                 Some(host) => host.problem().into_response(),
-                None => unauthorized(error, shown.as_ref()),
+                None => unauthorized(error, presented.as_ref()),
             };
             // Each guess costs a new connection.
             let close = HeaderValue::from_static("close");
             response.headers_mut().insert(header::CONNECTION, close);
             response
         }
-        Err(Turned::Overloaded) => Problem::busy().into_response(),
+        Err(AuthError::Overloaded) => Problem::busy().into_response(),
     }
 }
 
@@ -88,40 +92,44 @@ fn is_health_check(path: &str) -> bool {
 }
 
 /// Why authentication failed.
-enum Turned {
-    Away(CredentialError),
+enum AuthError {
+    Rejected(CredentialError),
     /// The password is correct, but the user may not log in from this address.
     LoopbackOnly(CredentialError),
     Overloaded,
 }
 
-impl Turned {
+impl AuthError {
     const fn unless_correct(self) -> Result<(), Self> {
         match self {
             Self::LoopbackOnly(_) => Ok(()),
-            Self::Away(_) | Self::Overloaded => Err(self),
+            Self::Rejected(_) | Self::Overloaded => Err(self),
         }
     }
 }
 
 /// The principal that the credentials belong to.
-async fn find(door: &Door, peer: Option<SocketAddr>, shown: &Shown) -> Result<Who, Turned> {
-    let Some(secret) = shown.secret.as_deref().filter(|it| !it.is_empty()) else {
-        return Err(Turned::Away(CredentialError::Unknown));
+async fn find(
+    door: &ApiState,
+    peer: Option<SocketAddr>,
+    presented: &Presented,
+) -> Result<Principal, AuthError> {
+    let Some(secret) = presented.secret.as_deref().filter(|it| !it.is_empty()) else {
+        return Err(AuthError::Rejected(CredentialError::Unknown));
     };
     let secret = secret.as_bytes();
     let keys = Arc::clone(&door.principals.borrow().keys);
     let error = match keys.authenticate(Some(secret), door.clock.now()).cloned() {
         Ok(key) => {
-            return Ok(Who::Caller(
+            return Ok(Principal::Caller(
                 Caller::Key(key),
                 door.authenticator.grants_vhost(),
             ));
         }
         Err(error) => error,
     };
-    let Some(user) = shown.user.clone() else {
-        return Err(Turned::Away(error));
+    let Some(user) = presented.user.clone() else {
+        return Err(AuthError::Rejected(error));
     };
     let login = Login {
         mechanism: "HTTP",
@@ -132,16 +140,21 @@ async fn find(door: &Door, peer: Option<SocketAddr>, shown: &Shown) -> Result<Wh
     };
     let admitted = match door.authenticator.admit(&login, peer).await {
         Ok(admitted) => admitted,
-        Err(LoginError::Overloaded) => return Err(Turned::Overloaded),
-        Err(LoginError::Refused) => return Err(Turned::Away(error)),
-        Err(LoginError::LoopbackOnly) => return Err(Turned::LoopbackOnly(error)),
+        Err(LoginError::Overloaded) => return Err(AuthError::Overloaded),
+        Err(LoginError::Refused) => return Err(AuthError::Rejected(error)),
+        Err(LoginError::LoopbackOnly) => return Err(AuthError::LoopbackOnly(error)),
     };
-    let user = admitted.user().cloned().ok_or(Turned::Away(error))?;
+    let user = admitted.user().cloned().ok_or(AuthError::Rejected(error))?;
     let identity = admitted.identity;
-    Ok(Who::User { user, identity })
+    Ok(Principal::User { user, identity })
 }
 
-fn note_denial(door: &Door, peer: Option<SocketAddr>, request: &Request, error: CredentialError) {
+fn audit_denial(
+    door: &ApiState,
+    peer: Option<SocketAddr>,
+    request: &Request,
+    error: CredentialError,
+) {
     let keys = Arc::clone(&door.principals.borrow().keys);
     let by = error.key().and_then(|key| keys.find(key));
     let action = format!("HTTP {}", request.method());
@@ -150,8 +163,8 @@ fn note_denial(door: &Door, peer: Option<SocketAddr>, request: &Request, error: 
     door.audit.note(peer, &event);
 }
 
-fn unauthorized(error: CredentialError, shown: Option<&Shown>) -> Response {
-    let has_user = shown.is_some_and(|shown| shown.user.is_some());
+fn unauthorized(error: CredentialError, presented: Option<&Presented>) -> Response {
+    let has_user = presented.is_some_and(|presented| presented.user.is_some());
     let message = if has_user && error == CredentialError::Unknown {
         "the user name or password is wrong, or the user may not log in from this address"
             .to_owned()
@@ -175,13 +188,13 @@ fn unauthorized(error: CredentialError, shown: Option<&Shown>) -> Response {
 
 /// An authenticated request. Each handler checks the permissions it needs.
 #[derive(Clone, Debug)]
-pub(super) struct Asking {
-    door: Arc<Door>,
+pub(super) struct AuthContext {
+    door: Arc<ApiState>,
     peer: Option<SocketAddr>,
-    pub(super) who: Who,
+    pub(super) principal: Principal,
 }
 
-impl<S: Sync> FromRequestParts<S> for Asking {
+impl<S: Sync> FromRequestParts<S> for AuthContext {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
@@ -194,30 +207,30 @@ impl<S: Sync> FromRequestParts<S> for Asking {
     }
 }
 
-impl Asking {
+impl AuthContext {
     /// Requires `permission` on a queue.
-    pub(super) fn needs_in(
+    pub(super) fn require_on_queue(
         &self,
         permission: Permission,
         vhost: &str,
         queue: &str,
         action: &str,
     ) -> Result<(), Problem> {
-        let may = self.who.may_in(permission, vhost, queue);
+        let may = self.principal.has_permission(permission, vhost, queue);
         self.check(may, action, queue)
     }
 
     /// Requires read access to the whole broker.
-    pub(super) fn needs_all(&self, action: &str) -> Result<(), Problem> {
-        self.check(self.who.may_look_at_all(), action, "")
+    pub(super) fn require_monitoring(&self, action: &str) -> Result<(), Problem> {
+        self.check(self.principal.can_monitor(), action, "")
     }
 
-    pub(super) fn needs_superadmin(&self, action: &str) -> Result<(), Problem> {
-        self.check(self.who.is_superadmin(), action, "")
+    pub(super) fn require_superadmin(&self, action: &str) -> Result<(), Problem> {
+        self.check(self.principal.is_superadmin(), action, "")
     }
 
     /// Writes a successful action to the audit log.
-    pub(super) fn note_done(&self, action: &str, object: &str) {
+    pub(super) fn audit_success(&self, action: &str, object: &str) {
         self.note(action, object, AuditOutcome::Done);
     }
 
@@ -225,14 +238,14 @@ impl Asking {
     /// streamed.
     pub(super) fn is_still_superadmin(&self) -> bool {
         let newest = self.door.principals.borrow();
-        match &self.who {
-            Who::Caller(Caller::Anyone, _) => true,
-            Who::Caller(Caller::Key(key), _) => {
+        match &self.principal {
+            Principal::Caller(Caller::Anyone, _) => true,
+            Principal::Caller(Caller::Key(key), _) => {
                 let now = self.door.clock.now();
                 let key = newest.keys.find(key.id);
                 key.is_some_and(|key| key.is_superadmin && !key.is_expired(now))
             }
-            Who::User { user, .. } => {
+            Principal::User { user, .. } => {
                 let now = newest.users.find(&user.name);
                 let now = now.filter(|now| now.password_version == user.password_version);
                 now.is_some_and(|now| now.has_tag("administrator"))
@@ -249,8 +262,8 @@ impl Asking {
     }
 
     fn note(&self, action: &str, object: &str, outcome: AuditOutcome) {
-        let event = AuditEvent::new(self.who.key(), action, object, outcome);
-        let event = event.by_user(self.who.user_name());
+        let event = AuditEvent::new(self.principal.key(), action, object, outcome);
+        let event = event.by_user(self.principal.user_name());
         self.door.audit.note(self.peer, &event);
     }
 }
@@ -267,13 +280,13 @@ fn forbidden(action: &str) -> Problem {
 
 /// The credentials of a request. Both are `None` when the header is malformed.
 #[derive(Default)]
-struct Shown {
+struct Presented {
     /// The user name of `Basic`, if any.
     user: Option<String>,
     secret: Option<String>,
 }
 
-impl Shown {
+impl Presented {
     /// Whether this is guest's default login, which any web page can know.
     fn is_default_login(&self) -> bool {
         self.user.as_deref() == Some(GUEST) && self.secret.as_deref() == Some(GUEST)
@@ -281,24 +294,24 @@ impl Shown {
 }
 
 /// `None` when the request has no credentials.
-fn shown(headers: &HeaderMap) -> Option<Shown> {
+fn presented(headers: &HeaderMap) -> Option<Presented> {
     let value = headers.get(header::AUTHORIZATION);
     let value = value.filter(|value| !value.is_empty())?;
     Some(read(value).unwrap_or_default())
 }
 
-fn read(value: &HeaderValue) -> Option<Shown> {
+fn read(value: &HeaderValue) -> Option<Presented> {
     let value = value.to_str().ok()?;
     let (scheme, rest) = value.split_once(' ')?;
     let rest = rest.trim();
     if scheme.eq_ignore_ascii_case("bearer") {
         let secret = Some(rest.to_owned());
-        return Some(Shown { user: None, secret });
+        return Some(Presented { user: None, secret });
     }
     if scheme.eq_ignore_ascii_case("basic") {
         let pair = String::from_utf8(base64::decode_leniently(rest)?).ok()?;
         let (user, secret) = pair.split_once(':')?;
-        return Some(Shown {
+        return Some(Presented {
             user: Some(user.to_owned()).filter(|user| !user.is_empty()),
             secret: Some(secret.to_owned()),
         });
@@ -315,7 +328,7 @@ mod tests {
         let secret = |value: &'static str| {
             let mut headers = HeaderMap::new();
             headers.insert(header::AUTHORIZATION, HeaderValue::from_static(value));
-            shown(&headers)?.secret
+            presented(&headers)?.secret
         };
         assert_eq!(secret("Bearer key").as_deref(), Some("key"));
         assert_eq!(secret("bearer  key ").as_deref(), Some("key"));
@@ -325,14 +338,14 @@ mod tests {
         for none in ["", "key", "Bearer", "Digest key", "Basic !", "Basic a2V5"] {
             assert_eq!(secret(none), None, "{none}");
         }
-        assert!(shown(&HeaderMap::new()).is_none());
+        assert!(presented(&HeaderMap::new()).is_none());
     }
 
     #[test]
     fn a_correct_password_from_another_machine_is_not_a_wrong_one() {
-        let passes = |turned: Turned| turned.unless_correct().is_ok();
-        assert!(passes(Turned::LoopbackOnly(CredentialError::Unknown)));
-        assert!(!passes(Turned::Away(CredentialError::Unknown)));
-        assert!(!passes(Turned::Overloaded));
+        let passes = |turned: AuthError| turned.unless_correct().is_ok();
+        assert!(passes(AuthError::LoopbackOnly(CredentialError::Unknown)));
+        assert!(!passes(AuthError::Rejected(CredentialError::Unknown)));
+        assert!(!passes(AuthError::Overloaded));
     }
 }

@@ -25,7 +25,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{Door, auth::Asking, problem::Problem};
+use super::{ApiState, auth::AuthContext, problem::Problem};
 use crate::disk::RealDisk;
 
 /// Number of chunks, about 1 MiB each, read ahead of the client.
@@ -34,10 +34,10 @@ const AHEAD: usize = 4;
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn backup(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
 ) -> Result<Response, Problem> {
-    asking.needs_superadmin("backup")?;
+    auth.require_superadmin("backup")?;
     let answer = door.shard.backup().await.ok_or_else(Problem::stopped)?;
     let source = answer.map_err(|refused| {
         Problem::new(
@@ -47,11 +47,11 @@ pub(super) async fn backup(
             "try again once that is resolved",
         )
     })?;
-    asking.note_done("backup", "");
-    let (pieces, coming) = channel(AHEAD);
+    auth.audit_success("backup", "");
+    let (pieces, receiver) = channel(AHEAD);
     let runtime = Handle::current();
     tokio::task::spawn_blocking(move || read(source, &pieces, &runtime));
-    let mut response = Body::new(Pieces { coming, asking }).into_response();
+    let mut response = Body::new(Pieces { receiver, auth }).into_response();
     response.headers_mut().insert(
         header::CONTENT_TYPE,
         HeaderValue::from_static("application/octet-stream"),
@@ -72,10 +72,10 @@ fn try_read(
     pieces: &Sender<Bytes>,
     runtime: &Handle,
 ) -> Result<(), String> {
-    let said = |error: tanda_node::BackupError| error.to_string();
+    let describe = |error: tanda_node::BackupError| error.to_string();
     let mut out = Vec::new();
-    let mut writer = StreamWriter::new(source.header().map_err(said)?, &mut out);
-    while let Some(record) = source.next_record().map_err(said)? {
+    let mut writer = StreamWriter::new(source.header().map_err(describe)?, &mut out);
+    while let Some(record) = source.next_record().map_err(describe)? {
         writer.push(&record, &mut out);
         send(&mut out, pieces, runtime)?;
     }
@@ -98,8 +98,8 @@ fn send(out: &mut Vec<u8>, pieces: &Sender<Bytes>, runtime: &Handle) -> Result<(
 /// The response body. If the client's credentials become invalid, it ends early, without the end
 /// marker.
 struct Pieces {
-    coming: Receiver<Bytes>,
-    asking: Asking,
+    receiver: Receiver<Bytes>,
+    auth: AuthContext,
 }
 
 impl hyper::body::Body for Pieces {
@@ -110,10 +110,10 @@ impl hyper::body::Body for Pieces {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        if !self.asking.is_still_superadmin() {
+        if !self.auth.is_still_superadmin() {
             return Poll::Ready(None);
         }
-        let next = self.coming.poll_recv(cx);
+        let next = self.receiver.poll_recv(cx);
         next.map(|piece| piece.map(|piece| Ok(Frame::data(piece))))
     }
 }

@@ -65,7 +65,7 @@ pub(super) fn bad(message: impl Into<String>) -> Problem {
 /// Converts an engine error. `not_found` builds the 404 response.
 pub(super) fn refused(error: TopologyError, not_found: impl FnOnce() -> Problem) -> Problem {
     match error.code {
-        TopologyCode::Storage => Problem::no_room(error.text),
+        TopologyCode::Storage => Problem::insufficient_storage(error.text),
         TopologyCode::NotFound => not_found(),
         TopologyCode::AccessRefused
         | TopologyCode::ResourceLocked

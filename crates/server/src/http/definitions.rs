@@ -14,8 +14,8 @@ use tanda_api::{Error, definitions::Export};
 use tanda_engine::VhostInfo;
 
 use super::{
-    Door,
-    auth::Asking,
+    ApiState,
+    auth::AuthContext,
     body::{Json, bad},
     problem::Problem,
     users::no_vhost,
@@ -27,7 +27,7 @@ use crate::{
 
 const DOCUMENT_BYTES_MAX: usize = 32 << 20;
 
-pub(super) fn routes() -> Router<Arc<Door>> {
+pub(super) fn routes() -> Router<Arc<ApiState>> {
     Router::new()
         .route("/api/definitions", get(export).post(import))
         .route("/api/definitions/{vhost}", get(export).post(import))
@@ -35,17 +35,17 @@ pub(super) fn routes() -> Router<Arc<Door>> {
 }
 
 async fn export(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     vhost: Option<Path<String>>,
 ) -> Result<Json<Export>, Problem> {
-    asking.needs_superadmin("ExportDefinitions")?;
+    auth.require_superadmin("ExportDefinitions")?;
     let vhost = find_vhost(&door, vhost).await?;
     let document = match &vhost {
-        Some(vhost) => definitions::export_vhost(&door.asker, vhost).await?,
-        None => definitions::export(&door.asker, &door.authenticator.newest()).await?,
+        Some(vhost) => definitions::export_vhost(&door.admin, vhost).await?,
+        None => definitions::export(&door.admin, &door.authenticator.newest()).await?,
     };
-    asking.note_done(
+    auth.audit_success(
         "ExportDefinitions",
         vhost.as_ref().map_or("", |it| &it.name),
     );
@@ -53,13 +53,13 @@ async fn export(
 }
 
 async fn import(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     vhost: Option<Path<String>>,
     request: Request,
 ) -> Result<Response, Problem> {
     // Check before reading the body, so that only an administrator can use that much memory.
-    asking.needs_superadmin("ImportDefinitions")?;
+    auth.require_superadmin("ImportDefinitions")?;
     let body = match Bytes::from_request(request, &()).await {
         Ok(body) => body,
         Err(rejection) => return Ok(rejection.into_response()),
@@ -70,11 +70,11 @@ async fn import(
     let read = tokio::task::spawn_blocking(move || definitions::read(&body, vhost.as_deref()));
     let read = read.await.map_err(|_cancelled| Problem::stopped())?;
     let broker = Broker {
-        asker: &door.asker,
+        admin: &door.admin,
         authenticator: &door.authenticator,
     };
     let report = definitions::load(read.map_err(bad)?, broker).await?;
-    asking.note_done("ImportDefinitions", &object);
+    auth.audit_success("ImportDefinitions", &object);
     let mut answer = report.json();
     if report.refused.count() == 0 {
         return Ok(Json(answer).into_response());
@@ -88,11 +88,14 @@ async fn import(
 }
 
 /// The virtual host that the path names, if it names one.
-async fn find_vhost(door: &Door, name: Option<Path<String>>) -> Result<Option<VhostInfo>, Problem> {
+async fn find_vhost(
+    door: &ApiState,
+    name: Option<Path<String>>,
+) -> Result<Option<VhostInfo>, Problem> {
     let Some(Path(name)) = name else {
         return Ok(None);
     };
-    let mut all = listing::vhosts(&door.asker).await?.into_iter();
+    let mut all = listing::vhosts(&door.admin).await?.into_iter();
     let found = all.find(|it| it.name == name);
     found.map(Some).ok_or_else(|| no_vhost(&name))
 }

@@ -23,9 +23,9 @@ use tungstenite::handshake::server::create_response_with_body;
 
 use super::{guard, problem::Problem};
 use crate::{
-    door::{Commons, FireOverWeb},
-    listen::{Guest, MessageLimits, Socket, Stream, WebSocket},
-    tally::{Place, Tally},
+    door::{FireOverWeb, SharedContext},
+    listen::{ConnectionSlot, MessageLimits, Socket, Stream, WebSocket},
+    tally::{ConnectionLimit, Permit},
 };
 
 pub(super) const PATH: &str = "/fire";
@@ -36,11 +36,11 @@ const SUBPROTOCOL: &str = "firemq.v1";
 /// Settings for WebSocket connections.
 #[derive(Debug)]
 pub(crate) struct Fire {
-    pub(crate) commons: Commons,
+    pub(crate) commons: SharedContext,
     pub(crate) config: Arc<FireConfig>,
     pub(crate) limits: MessageLimits,
     /// The connection limit shared with the other messaging listeners.
-    pub(crate) places: Arc<Tally>,
+    pub(crate) connection_limit: Arc<ConnectionLimit>,
     /// Allowed host names, in addition to IP addresses.
     pub(crate) hosts: Vec<String>,
     /// Origins trusted like those of this machine.
@@ -51,14 +51,14 @@ pub(crate) struct Fire {
 #[derive(Debug)]
 pub(super) struct Upgrade {
     upgraded: OnUpgrade,
-    place: Place,
+    permit: Permit,
     vhost: String,
     trusted: bool,
 }
 
 impl Fire {
     /// Accepts or rejects a WebSocket handshake.
-    pub(super) fn shake_hands(
+    pub(super) fn handshake(
         &self,
         request: &mut Request<Incoming>,
     ) -> Result<(Response<()>, Upgrade), Problem> {
@@ -81,7 +81,7 @@ impl Fire {
             let hint = "the virtual host is given as ?vhost=NAME, percent-encoded";
             Problem::new(StatusCode::BAD_REQUEST, "bad_query", message, hint)
         })?;
-        let Some(place) = self.places.enter() else {
+        let Some(permit) = self.connection_limit.try_acquire() else {
             return Err(Problem::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "connections_max",
@@ -91,7 +91,7 @@ impl Fire {
         };
         let upgrade = Upgrade {
             vhost,
-            place,
+            permit,
             trusted: is_trusted(request.headers(), &self.origins),
             upgraded: hyper::upgrade::on(request),
         };
@@ -99,15 +99,15 @@ impl Fire {
     }
 
     /// Serves the upgraded connection until it closes.
-    pub(super) async fn converse(
+    pub(super) async fn serve_stream(
         &self,
         upgrade: Upgrade,
-        guest: Arc<Guest>,
+        slot: Arc<ConnectionSlot>,
         stop: watch::Receiver<bool>,
     ) {
         let Upgrade {
             upgraded,
-            place,
+            permit,
             vhost,
             trusted,
         } = upgrade;
@@ -127,8 +127,9 @@ impl Fire {
             vhost,
         };
         let door = Arc::new(self.commons.door(protocol));
-        door.converse(Stream::Web(Box::new(web)), guest, stop).await;
-        drop(place);
+        door.serve_stream(Stream::Web(Box::new(web)), slot, stop)
+            .await;
+        drop(permit);
     }
 }
 
@@ -185,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_of_others_are_told_apart() {
+    fn foreign_origins_are_not_trusted() {
         let trusted = |origin: &'static str| {
             let mut headers = HeaderMap::new();
             headers.insert(header::HOST, HeaderValue::from_static("10.0.0.7:15672"));

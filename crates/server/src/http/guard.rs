@@ -16,7 +16,7 @@ use axum::{
     response::Response,
 };
 
-use super::{Door, problem::Problem};
+use super::{ApiState, problem::Problem};
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
@@ -35,7 +35,7 @@ impl UnknownHost {
 
 /// Refuses cross-site writes, and marks a request with an [`UnknownHost`].
 pub(super) async fn guard(
-    State(door): State<Arc<Door>>,
+    State(door): State<Arc<ApiState>>,
     mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {

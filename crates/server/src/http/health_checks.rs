@@ -12,12 +12,14 @@ use axum::{
 };
 use tanda_api::health::{Alarm, Check, CheckDetails, Status};
 
-use super::{Door, auth::Asking, body::Json, overview::NODE, pages::bad_query, problem::Problem};
+use super::{
+    ApiState, auth::AuthContext, body::Json, overview::NODE, pages::bad_query, problem::Problem,
+};
 use crate::listing;
 
 type Checked = Result<Response, Problem>;
 
-pub(super) fn routes() -> Router<Arc<Door>> {
+pub(super) fn routes() -> Router<Arc<ApiState>> {
     let path = |check: &str| format!("/api/health/checks/{check}");
     Router::new()
         .route(&path("alarms"), get(alarms))
@@ -50,8 +52,8 @@ fn failed(reason: &str, details: CheckDetails) -> Response {
 }
 
 /// With a single node, local and cluster-wide alarms are the same.
-async fn alarms(State(door): State<Arc<Door>>, asking: Asking) -> Checked {
-    asking.needs_all("health check")?;
+async fn alarms(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
+    auth.require_monitoring("health check")?;
     let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     let mut resources = snapshot.alarms.names();
     if snapshot.failed.is_some() {
@@ -70,11 +72,11 @@ async fn alarms(State(door): State<Arc<Door>>, asking: Asking) -> Checked {
 }
 
 async fn port_listener(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(port): Path<String>,
 ) -> Checked {
-    asking.needs_all("health check")?;
+    auth.require_monitoring("health check")?;
     let Ok(port) = port.parse::<u16>() else {
         return Err(bad_query(format!("{port:?} is not a port number")));
     };
@@ -90,11 +92,11 @@ async fn port_listener(
 }
 
 async fn protocol_listener(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(protocol): Path<String>,
 ) -> Checked {
-    asking.needs_all("health check")?;
+    auth.require_monitoring("health check")?;
     let wanted = match protocol.to_lowercase().as_str() {
         "amqp091" | "amqp0.9.1" | "amqp0-9-1" => "amqp".to_owned(),
         "amqps" | "amqp091s" => "amqp/ssl".to_owned(),
@@ -112,9 +114,9 @@ async fn protocol_listener(
 }
 
 /// One shard serves all virtual hosts, so they are up if it responds.
-async fn virtual_hosts(State(door): State<Arc<Door>>, asking: Asking) -> Checked {
-    asking.needs_all("health check")?;
-    let vhosts = listing::vhosts(&door.asker).await?;
+async fn virtual_hosts(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
+    auth.require_monitoring("health check")?;
+    let vhosts = listing::vhosts(&door.admin).await?;
     let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     if snapshot.failed.is_none() {
         return Ok(ok(None, None));
@@ -124,7 +126,7 @@ async fn virtual_hosts(State(door): State<Arc<Door>>, asking: Asking) -> Checked
     Ok(failed("Some virtual hosts are down", more))
 }
 
-async fn quorum_critical(asking: Asking) -> Checked {
-    asking.needs_all("health check")?;
+async fn quorum_critical(auth: AuthContext) -> Checked {
+    auth.require_monitoring("health check")?;
     Ok(ok(Some("single node cluster"), None))
 }

@@ -14,10 +14,10 @@ use tanda_engine::{
 };
 use tanda_node::NodeStats;
 
-use super::{Door, place::place};
-use crate::{alarms::Alarms, process, shard::Snapshot, users::open_listeners_warning};
+use super::{ApiState, place::place};
+use crate::{alarms::Alarms, process, shard::ShardStatus, users::open_listeners_warning};
 
-pub(super) fn health(door: &Door, snapshot: &Snapshot) -> Health {
+pub(super) fn health(door: &ApiState, snapshot: &ShardStatus) -> Health {
     let status = if snapshot.failed.is_some() {
         Status::Failed
     } else if snapshot.node.storage_full {
@@ -52,7 +52,7 @@ pub(super) fn health(door: &Door, snapshot: &Snapshot) -> Health {
     }
 }
 
-pub(super) fn node(door: &Door, snapshot: &Snapshot) -> node::Metrics {
+pub(super) fn node(door: &ApiState, snapshot: &ShardStatus) -> node::Metrics {
     let node = &snapshot.node;
     let log = &node.log;
     node::Metrics {
@@ -138,7 +138,7 @@ fn snapshot_of(node: &NodeStats) -> node::Snapshots {
     }
 }
 
-fn limits(door: &Door) -> node::Limits {
+fn limits(door: &ApiState) -> node::Limits {
     let config = &door.config;
     node::Limits {
         connections_max: config.limits_connections_max,

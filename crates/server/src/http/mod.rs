@@ -36,21 +36,21 @@ use tanda_session::fila::Authentication;
 use tokio::sync::watch;
 
 use crate::{
-    ask::Asker,
+    ask::AdminHandle,
     audit::Audit,
     clock::Clock,
     config::Config,
     disk::RealDisk,
     shard::Shard,
-    tally::Tally,
+    tally::ConnectionLimit,
     users::{Authenticator, Principals},
 };
 
 /// State shared by all handlers.
 #[derive(Debug)]
-pub(crate) struct Door {
+pub(crate) struct ApiState {
     pub(crate) shard: Shard,
-    pub(crate) asker: Asker,
+    pub(crate) admin: AdminHandle,
     pub(crate) clock: Clock,
     pub(crate) config: Arc<Config>,
     pub(crate) authentication: Authentication,
@@ -59,11 +59,11 @@ pub(crate) struct Door {
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) audit: Arc<Audit>,
     /// The connection limit of the messaging listeners.
-    pub(crate) fila: Arc<Tally>,
+    pub(crate) fila: Arc<ConnectionLimit>,
     /// The virtual host that Fila serves; the default for paths that name none.
     pub(crate) fila_vhost: VhostId,
     /// The connection limit of each HTTP listener.
-    pub(crate) connections: Vec<Arc<Tally>>,
+    pub(crate) connections: Vec<Arc<ConnectionLimit>>,
     pub(crate) listeners: Vec<Listener>,
     /// The log's directory.
     pub(crate) disk: Arc<RealDisk>,

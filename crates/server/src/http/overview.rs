@@ -16,7 +16,7 @@ use tanda_api::{
 use tanda_wal::Disk;
 use tokio::task::spawn_blocking;
 
-use super::{Door, Listener, auth::Asking, body::Json, problem::Problem, users::no_vhost};
+use super::{ApiState, Listener, auth::AuthContext, body::Json, problem::Problem, users::no_vhost};
 use crate::{listing, process};
 
 /// The name of the only node.
@@ -24,7 +24,7 @@ pub(super) const NODE: &str = "tanda";
 
 type Answer<T> = Result<Json<T>, Problem>;
 
-pub(super) fn routes() -> Router<Arc<Door>> {
+pub(super) fn routes() -> Router<Arc<ApiState>> {
     Router::new()
         .route("/api/overview", get(overview))
         .route("/api/nodes", get(nodes))
@@ -39,11 +39,11 @@ struct Totals {
     messages: QueueTotals,
 }
 
-async fn totals(door: &Door, asking: &Asking) -> Result<Totals, Problem> {
+async fn totals(door: &ApiState, auth: &AuthContext) -> Result<Totals, Problem> {
     let mut totals = Totals::default();
-    for vhost in listing::vhosts(&door.asker).await? {
-        for queue in listing::queues(&door.asker, vhost.id).await? {
-            if !asking.who.may_touch_in(&vhost.name, &queue.name) {
+    for vhost in listing::vhosts(&door.admin).await? {
+        for queue in listing::queues(&door.admin, vhost.id).await? {
+            if !auth.principal.has_any_permission(&vhost.name, &queue.name) {
                 continue;
             }
             let counts = &queue.counts;
@@ -54,18 +54,18 @@ async fn totals(door: &Door, asking: &Asking) -> Result<Totals, Problem> {
             totals.messages.messages_ready += counts.ready;
             totals.messages.messages_unacknowledged += counts.in_flight;
         }
-        let exchanges = listing::exchanges(&door.asker, vhost.id).await?;
-        let theirs = exchanges
+        let exchanges = listing::exchanges(&door.admin, vhost.id).await?;
+        let permitted = exchanges
             .iter()
-            .filter(|it| asking.who.may_touch_in(&vhost.name, &it.name));
-        totals.objects.exchanges += theirs.count() as u64;
+            .filter(|it| auth.principal.has_any_permission(&vhost.name, &it.name));
+        totals.objects.exchanges += permitted.count() as u64;
     }
     Ok(totals)
 }
 
-async fn overview(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Overview> {
-    let totals = totals(&door, &asking).await?;
-    let sees_all = asking.who.may_look_at_all();
+async fn overview(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Overview> {
+    let totals = totals(&door, &auth).await?;
+    let sees_all = auth.principal.can_monitor();
     let listeners = || door.listeners.iter().map(listener).collect();
     Ok(Json(Overview {
         product_name: "Tanda".to_owned(),
@@ -90,17 +90,17 @@ fn listener(it: &Listener) -> node::Listener {
     }
 }
 
-async fn nodes(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Vec<Node>> {
-    asking.needs_all("ListNodes")?;
-    Ok(Json(vec![figures(&door).await?]))
+async fn nodes(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Vec<Node>> {
+    auth.require_monitoring("ListNodes")?;
+    Ok(Json(vec![node_stats(&door).await?]))
 }
 
 async fn node(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<Node> {
-    asking.needs_all("GetNode")?;
+    auth.require_monitoring("GetNode")?;
     if name != NODE {
         return Err(Problem::new(
             StatusCode::NOT_FOUND,
@@ -109,10 +109,10 @@ async fn node(
             "GET /api/nodes lists the only node",
         ));
     }
-    Ok(Json(figures(&door).await?))
+    Ok(Json(node_stats(&door).await?))
 }
 
-async fn figures(door: &Door) -> Result<Node, Problem> {
+async fn node_stats(door: &ApiState) -> Result<Node, Problem> {
     let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     let disk = Arc::clone(&door.disk);
     // A network file system may block.
@@ -138,12 +138,12 @@ async fn figures(door: &Door) -> Result<Node, Problem> {
 /// Checks that the virtual host exists and that the broker responds, which includes waiting for the
 /// disk.
 async fn aliveness(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(vhost): Path<String>,
 ) -> Answer<Check> {
-    asking.needs_all("aliveness-test")?;
-    let vhosts = listing::vhosts(&door.asker).await?;
+    auth.require_monitoring("aliveness-test")?;
+    let vhosts = listing::vhosts(&door.admin).await?;
     if !vhosts.iter().any(|it| it.name == vhost) {
         return Err(no_vhost(&vhost));
     }

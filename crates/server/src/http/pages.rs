@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_said() {
+    fn invalid_queries_are_rejected() {
         for query in [
             "page=0",
             "page=x",

@@ -21,9 +21,9 @@ use tanda_engine::{
 };
 
 use super::{
-    Door,
+    ApiState,
     api::mismatch,
-    auth::Asking,
+    auth::AuthContext,
     body::{Json, bad, object, text},
     problem::Problem,
     users::{ask, find, no_user, no_vhost, users},
@@ -36,7 +36,7 @@ use crate::{
 type Answer<T> = Result<Json<T>, Problem>;
 type Done = Result<Response, Problem>;
 
-pub(super) fn routes() -> Router<Arc<Door>> {
+pub(super) fn routes() -> Router<Arc<ApiState>> {
     Router::new()
         .route("/api/users/{name}/permissions", get(permissions_of_user))
         .route("/api/users/{name}/topic-permissions", get(topics_of_user))
@@ -57,38 +57,41 @@ pub(super) fn routes() -> Router<Arc<Door>> {
         )
 }
 
-async fn permissions(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Vec<Permission>> {
-    let users = users(&door, &asking)?;
+async fn permissions(
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
+) -> Answer<Vec<Permission>> {
+    let users = users(&door, &auth)?;
     let all = users.iter().flat_map(|user| permissions_json(user));
     Ok(Json(all.collect()))
 }
 
 async fn permissions_of_user(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<Vec<Permission>> {
-    let user = find(&door, &asking, &name)?;
+    let user = find(&door, &auth, &name)?;
     Ok(Json(permissions_json(&user).collect()))
 }
 
 async fn permissions_of_vhost(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(vhost): Path<String>,
 ) -> Answer<Vec<Permission>> {
-    let users = users(&door, &asking)?;
+    let users = users(&door, &auth)?;
     let all = users.iter().flat_map(|user| permissions_json(user));
     let here = all.filter(|it| it.vhost == vhost);
     Ok(Json(here.collect()))
 }
 
 async fn permission(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
 ) -> Answer<Permission> {
-    let user = find(&door, &asking, &name)?;
+    let user = find(&door, &auth, &name)?;
     let found = permissions_json(&user).find(|it| it.vhost == vhost);
     let none = || {
         Problem::new(
@@ -102,12 +105,12 @@ async fn permission(
 }
 
 async fn set_permission(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
     body: Bytes,
 ) -> Done {
-    asking.needs_superadmin("SetPermissions")?;
+    auth.require_superadmin("SetPermissions")?;
     let body: PutPermission = object(&body)?;
     let new = NewVhostPermissions {
         permissions: VhostPermissions {
@@ -125,7 +128,7 @@ async fn set_permission(
         &vhost,
     )
     .await?;
-    asking.note_done("SetPermissions", &format!("{user} in {vhost}"));
+    auth.audit_success("SetPermissions", &format!("{user} in {vhost}"));
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -136,54 +139,57 @@ fn pattern(field: &Field<String>, key: &str, of: PatternOf) -> Result<Arc<str>, 
 }
 
 async fn clear_permission(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
 ) -> Done {
-    asking.needs_superadmin("ClearPermissions")?;
+    auth.require_superadmin("ClearPermissions")?;
     let request = UserRequest::ClearPermissions {
         user: user.clone(),
         vhost: vhost.clone(),
     };
     change(&door, request, &user, &vhost).await?;
-    asking.note_done("ClearPermissions", &format!("{user} in {vhost}"));
+    auth.audit_success("ClearPermissions", &format!("{user} in {vhost}"));
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-async fn topics(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Vec<TopicPermission>> {
-    let users = users(&door, &asking)?;
+async fn topics(
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
+) -> Answer<Vec<TopicPermission>> {
+    let users = users(&door, &auth)?;
     Ok(Json(
         users.iter().flat_map(|user| topics_json(user)).collect(),
     ))
 }
 
 async fn topics_of_user(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<Vec<TopicPermission>> {
-    let user = find(&door, &asking, &name)?;
+    let user = find(&door, &auth, &name)?;
     Ok(Json(topics_json(&user).collect()))
 }
 
 async fn topics_of_both(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
 ) -> Answer<Vec<TopicPermission>> {
-    let user = find(&door, &asking, &name)?;
+    let user = find(&door, &auth, &name)?;
     Ok(Json(
         topics_json(&user).filter(|it| it.vhost == vhost).collect(),
     ))
 }
 
 async fn set_topic(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
     body: Bytes,
 ) -> Done {
-    asking.needs_superadmin("SetTopicPermissions")?;
+    auth.require_superadmin("SetTopicPermissions")?;
     let body: PutTopicPermission = object(&body)?;
     let new = NewTopicPermissions {
         exchange: text(&body.exchange, "exchange")?.to_owned(),
@@ -201,45 +207,50 @@ async fn set_topic(
         &vhost,
     )
     .await?;
-    asking.note_done("SetTopicPermissions", &format!("{user} in {vhost}"));
+    auth.audit_success("SetTopicPermissions", &format!("{user} in {vhost}"));
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 async fn clear_topics(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
 ) -> Done {
-    clear(&door, &asking, user, vhost, None).await
+    clear(&door, &auth, user, vhost, None).await
 }
 
 async fn clear_topic(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, user, exchange)): Path<(String, String, String)>,
 ) -> Done {
-    clear(&door, &asking, user, vhost, Some(exchange)).await
+    clear(&door, &auth, user, vhost, Some(exchange)).await
 }
 
 async fn clear(
-    door: &Door,
-    asking: &Asking,
+    door: &ApiState,
+    auth: &AuthContext,
     user: String,
     vhost: String,
     exchange: Option<String>,
 ) -> Done {
-    asking.needs_superadmin("ClearTopicPermissions")?;
+    auth.require_superadmin("ClearTopicPermissions")?;
     let request = UserRequest::ClearTopicPermissions {
         user: user.clone(),
         vhost: vhost.clone(),
         exchange,
     };
     change(door, request, &user, &vhost).await?;
-    asking.note_done("ClearTopicPermissions", &format!("{user} in {vhost}"));
+    auth.audit_success("ClearTopicPermissions", &format!("{user} in {vhost}"));
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-async fn change(door: &Door, request: UserRequest, user: &str, vhost: &str) -> Result<(), Problem> {
+async fn change(
+    door: &ApiState,
+    request: UserRequest,
+    user: &str,
+    vhost: &str,
+) -> Result<(), Problem> {
     let reply = ask(door, request).await?;
     let UserReply::PermissionsChanged(result) = reply else {
         return Err(mismatch(&AdminReply::User(reply)));

@@ -7,7 +7,7 @@ use axum::{
 use tanda_api::{Error, ErrorResponse};
 
 use super::body::Json;
-use crate::ask::AskError;
+use crate::ask::AdminError;
 
 /// An error response: `{"error": {"code", "message", "hint"}}`.
 #[derive(Debug)]
@@ -62,10 +62,10 @@ impl Problem {
 
     /// For errors that do not carry their cause.
     pub(super) fn storage_full() -> Self {
-        Self::no_room("the broker is out of memory or storage".to_owned())
+        Self::insufficient_storage("the broker is out of memory or storage".to_owned())
     }
 
-    pub(super) fn no_room(cause: String) -> Self {
+    pub(super) fn insufficient_storage(cause: String) -> Self {
         Self::new(
             StatusCode::INSUFFICIENT_STORAGE,
             "storage_full",
@@ -84,12 +84,12 @@ impl Problem {
     }
 }
 
-impl From<AskError> for Problem {
-    fn from(error: AskError) -> Self {
+impl From<AdminError> for Problem {
+    fn from(error: AdminError) -> Self {
         match error {
-            AskError::Busy => Self::busy(),
-            AskError::Stopped => Self::stopped(),
-            AskError::StorageFailed => Self::storage_failed(),
+            AdminError::Busy => Self::busy(),
+            AdminError::Stopped => Self::stopped(),
+            AdminError::StorageFailed => Self::storage_failed(),
         }
     }
 }

@@ -21,9 +21,9 @@ use tanda_engine::{
 };
 
 use super::{
-    Door,
+    ApiState,
     api::mismatch,
-    auth::Asking,
+    auth::AuthContext,
     body::{Json, bad, refused},
     json,
     pages::Query,
@@ -36,7 +36,7 @@ type Answer<T> = Result<Json<T>, Problem>;
 /// A virtual host name and a queue name.
 type Names = (String, String);
 
-pub(super) fn routes() -> Router<Arc<Door>> {
+pub(super) fn routes() -> Router<Arc<ApiState>> {
     Router::new()
         .route("/api/tanda/queues", get(list))
         .route("/api/tanda/queues/{name}", get(inspect_root))
@@ -53,37 +53,37 @@ pub(super) fn routes() -> Router<Arc<Door>> {
 }
 
 /// A queue that the caller may access.
-struct Named<'a> {
-    door: &'a Door,
+struct QueueRef<'a> {
+    door: &'a ApiState,
     vhost: VhostId,
     name: &'a str,
     /// The queue's name in the audit log.
-    shown: String,
+    audit_name: String,
 }
 
-impl<'a> Named<'a> {
+impl<'a> QueueRef<'a> {
     /// Requires the admin permission. It is checked first, so that other callers cannot learn what
     /// exists.
     async fn find(
-        door: &'a Door,
-        asking: &Asking,
+        door: &'a ApiState,
+        auth: &AuthContext,
         vhost: &str,
         name: &'a str,
         action: &str,
     ) -> Result<Self, Problem> {
-        asking.needs_in(Permission::Admin, vhost, name, action)?;
+        auth.require_on_queue(Permission::Admin, vhost, name, action)?;
         Self::open(door, vhost, name).await
     }
 
-    async fn open(door: &'a Door, vhost: &str, name: &'a str) -> Result<Self, Problem> {
-        let shown = match vhost {
+    async fn open(door: &'a ApiState, vhost: &str, name: &'a str) -> Result<Self, Problem> {
+        let audit_name = match vhost {
             "/" => name.to_owned(),
             vhost => format!("{vhost}/{name}"),
         };
         let request = AdminRequest::OpenVhost {
             name: vhost.to_owned(),
         };
-        let reply = door.asker.ask(request).await?;
+        let reply = door.admin.ask(request).await?;
         let AdminReply::Vhost(found) = reply else {
             return Err(mismatch(&reply));
         };
@@ -92,7 +92,7 @@ impl<'a> Named<'a> {
             door,
             vhost,
             name,
-            shown,
+            audit_name,
         })
     }
 
@@ -101,7 +101,7 @@ impl<'a> Named<'a> {
             vhost: self.vhost,
             name: self.name.to_owned(),
         };
-        let reply = self.door.asker.ask(request).await?;
+        let reply = self.door.admin.ask(request).await?;
         let AdminReply::Inspected(outcome) = reply else {
             return Err(mismatch(&reply));
         };
@@ -113,72 +113,71 @@ impl<'a> Named<'a> {
     }
 }
 
-async fn list(State(door): State<Arc<Door>>, asking: Asking) -> Answer<List> {
+async fn list(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Answer<List> {
     let reply = door
-        .asker
+        .admin
         .ask(AdminRequest::ListQueues(door.fila_vhost))
         .await?;
     let AdminReply::Queues(mut queues) = reply else {
         return Err(mismatch(&reply));
     };
     queues.retain(|queue| {
-        asking
-            .who
-            .may_touch_in(&door.config.fila_vhost, &queue.name)
+        auth.principal
+            .has_any_permission(&door.config.fila_vhost, &queue.name)
     });
     Ok(Json(json::queues(&queues)))
 }
 
 async fn inspect_root(
-    door: State<Arc<Door>>,
-    asking: Asking,
+    door: State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<Details> {
     let vhost = door.config.fila_vhost.clone();
-    inspect(door, asking, Path((vhost, name))).await
+    inspect(door, auth, Path((vhost, name))).await
 }
 
 async fn explain_root(
-    door: State<Arc<Door>>,
-    asking: Asking,
+    door: State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(name): Path<String>,
     query: RawQuery,
 ) -> Answer<Explanation> {
     let vhost = door.config.fila_vhost.clone();
-    explain(door, asking, Path((vhost, name)), query).await
+    explain(door, auth, Path((vhost, name)), query).await
 }
 
 async fn purge_root(
-    door: State<Arc<Door>>,
-    asking: Asking,
+    door: State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<Purged> {
     let vhost = door.config.fila_vhost.clone();
-    purge(door, asking, Path((vhost, name))).await
+    purge(door, auth, Path((vhost, name))).await
 }
 
 async fn inspect(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, name)): Path<Names>,
 ) -> Answer<Details> {
-    let queue = Named::find(&door, &asking, &vhost, &name, "inspect").await?;
+    let queue = QueueRef::find(&door, &auth, &vhost, &name, "inspect").await?;
     let details = queue.details().await?;
     let alarms = *door.shard.alarms().borrow();
     Ok(Json(json::details(&vhost, &details, alarms)))
 }
 
 async fn stats(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, name)): Path<Names>,
 ) -> Answer<Stats> {
-    let queue = Named::find(&door, &asking, &vhost, &name, "stats").await?;
+    let queue = QueueRef::find(&door, &auth, &vhost, &name, "stats").await?;
     let request = AdminRequest::QueueStats {
         vhost: queue.vhost,
         name: name.clone(),
     };
-    let reply = door.asker.ask(request).await?;
+    let reply = door.admin.ask(request).await?;
     let AdminReply::Stats(outcome) = reply else {
         return Err(mismatch(&reply));
     };
@@ -187,18 +186,18 @@ async fn stats(
 }
 
 async fn explain(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, name)): Path<Names>,
     RawQuery(query): RawQuery,
 ) -> Answer<Explanation> {
-    let queue = Named::find(&door, &asking, &vhost, &name, "explain").await?;
+    let queue = QueueRef::find(&door, &auth, &vhost, &name, "explain").await?;
     let request = AdminRequest::Explain {
         vhost: queue.vhost,
         name: name.clone(),
         message: message_of(query.as_deref())?,
     };
-    let reply = door.asker.ask(request).await?;
+    let reply = door.admin.ask(request).await?;
     let AdminReply::Explained(outcome) = reply else {
         return Err(mismatch(&reply));
     };
@@ -207,16 +206,16 @@ async fn explain(
 }
 
 async fn purge(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, name)): Path<Names>,
 ) -> Answer<Purged> {
-    let queue = Named::find(&door, &asking, &vhost, &name, "purge").await?;
+    let queue = QueueRef::find(&door, &auth, &vhost, &name, "purge").await?;
     let request = AdminRequest::PurgeQueue {
         vhost: queue.vhost,
         name: name.clone(),
     };
-    let reply = door.asker.ask(request).await?;
+    let reply = door.admin.ask(request).await?;
     let AdminReply::Purged(outcome) = reply else {
         return Err(mismatch(&reply));
     };
@@ -229,31 +228,31 @@ async fn purge(
             "purge it on that connection; the queue is deleted when the connection closes",
         ),
     })?;
-    asking.note_done("purge", &queue.shown);
+    auth.audit_success("purge", &queue.audit_name);
     Ok(Json(Purged { purged: count }))
 }
 
 /// One queue, with the same fields as in the list.
 async fn one(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, name)): Path<Names>,
 ) -> Answer<Queue> {
-    if !asking.who.may_touch_in(&vhost, &name) {
+    if !auth.principal.has_any_permission(&vhost, &name) {
         return Err(Problem::queue_not_found(&name));
     }
-    let queue = Named::open(&door, &vhost, &name).await?;
+    let queue = QueueRef::open(&door, &vhost, &name).await?;
     let info = queue.details().await?.info();
     Ok(Json(listing::queue_json(&vhost, &info)))
 }
 
 async fn remove(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path((vhost, name)): Path<Names>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
-    let queue = Named::find(&door, &asking, &vhost, &name, "DeleteQueue").await?;
+    let queue = QueueRef::find(&door, &auth, &vhost, &name, "DeleteQueue").await?;
     let query = Query::read(query.as_deref())?;
     let details = queue.details().await?;
     if details.parent.is_some() {
@@ -267,12 +266,12 @@ async fn remove(
         if_unused: query.is("if-unused")?,
         if_empty: query.is("if-empty")?,
     };
-    let reply = door.asker.ask(request).await?;
+    let reply = door.admin.ask(request).await?;
     let AdminReply::QueueRemoved(outcome) = reply else {
         return Err(mismatch(&reply));
     };
     outcome.map_err(|error| refused(error, || queue.not_found()))?;
-    asking.note_done("DeleteQueue", &queue.shown);
+    auth.audit_success("DeleteQueue", &queue.audit_name);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -20,7 +20,7 @@ use hyper_util::{
 use tokio::sync::watch;
 
 use super::{
-    Door, Fire,
+    ApiState, Fire,
     activity::{Activity, RequestBody, ResponseBody},
     api,
     auth::Peer,
@@ -28,7 +28,7 @@ use super::{
     problem::Problem,
 };
 use crate::{
-    listen::{Guest, Service, Socket},
+    listen::{ConnectionSlot, Service, Socket},
     server::is_set,
 };
 
@@ -50,13 +50,13 @@ type Next = Mutex<Option<Upgrade>>;
 /// State shared by the requests of one connection.
 struct Client {
     peer: Peer,
-    guest: Arc<Guest>,
+    slot: Arc<ConnectionSlot>,
     activity: Arc<Activity>,
     next: Next,
 }
 
 impl Server {
-    pub(crate) fn new(door: Door, fire: Option<Fire>) -> Self {
+    pub(crate) fn new(door: ApiState, fire: Option<Fire>) -> Self {
         let router = TowerToHyperService::new(api::router(Arc::new(door)));
         Self { router, fire }
     }
@@ -68,7 +68,7 @@ impl Server {
         if let Some(fire) = &self.fire
             && request.uri().path() == fire::PATH
         {
-            return shake_hands(fire, &client.guest, &mut request, &client.next);
+            return handshake(fire, &client.slot, &mut request, &client.next);
         }
         request.extensions_mut().insert(client.peer);
         let activity = Arc::clone(&client.activity);
@@ -78,18 +78,18 @@ impl Server {
     }
 }
 
-fn shake_hands(
+fn handshake(
     fire: &Fire,
-    guest: &Guest,
+    slot: &ConnectionSlot,
     request: &mut Request<Incoming>,
     next: &Next,
 ) -> Response<Body> {
-    match fire.shake_hands(request) {
+    match fire.handshake(request) {
         Err(problem) => problem.into_response(),
         Ok((response, upgrade)) => {
             *next.lock().unwrap_or_else(PoisonError::into_inner) = Some(upgrade);
             // The connection now counts against the messaging limit instead.
-            drop(guest.leave_place());
+            drop(slot.take_permit());
             response.map(|()| Body::empty())
         }
     }
@@ -99,13 +99,13 @@ impl Service for Server {
     async fn serve(
         self: Arc<Self>,
         socket: Socket,
-        guest: Arc<Guest>,
+        slot: Arc<ConnectionSlot>,
         mut stop: watch::Receiver<bool>,
     ) {
         let client = Client {
             peer: Peer(socket.peer_addr()),
-            activity: Activity::new(Arc::clone(&guest)),
-            guest: Arc::clone(&guest),
+            activity: Activity::new(Arc::clone(&slot)),
+            slot: Arc::clone(&slot),
             next: Next::default(),
         };
         let service = hyper::service::service_fn(|request| async {
@@ -141,7 +141,7 @@ impl Service for Server {
             .unwrap_or_else(PoisonError::into_inner)
             .take();
         if let (Some(upgrade), Some(fire)) = (next, &self.fire) {
-            fire.converse(upgrade, guest, stop).await;
+            fire.serve_stream(upgrade, slot, stop).await;
         }
     }
 }

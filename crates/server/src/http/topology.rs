@@ -12,7 +12,8 @@ use tanda_api::topology::{Binding, Exchange, Listing, Queue};
 use tanda_engine::{BindingInfo, Destination, VhostInfo};
 
 use super::{
-    Door, auth::Asking, body::Json, pages::Pages, problem::Problem, users::no_vhost, who::Who,
+    ApiState, auth::AuthContext, body::Json, pages::Pages, problem::Problem, users::no_vhost,
+    who::Principal,
 };
 use crate::listing;
 
@@ -22,7 +23,7 @@ const DEFAULT_EXCHANGE: &str = "amq.default";
 type Answer<T> = Result<Json<T>, Problem>;
 type VhostPath = Option<Path<String>>;
 
-pub(super) fn routes() -> Router<Arc<Door>> {
+pub(super) fn routes() -> Router<Arc<ApiState>> {
     Router::new()
         .route("/api/queues", get(queues))
         .route("/api/queues/{vhost}", get(queues))
@@ -33,37 +34,38 @@ pub(super) fn routes() -> Router<Arc<Door>> {
 }
 
 async fn queues(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     vhost: VhostPath,
     query: RawQuery,
 ) -> Answer<Listing<Queue>> {
     let pages = Pages::read(query.0.as_deref())?;
     let mut visible = Vec::new();
     for VhostInfo { id, name } in vhosts(&door, vhost).await? {
-        let all = listing::queues(&door.asker, id).await?;
-        let theirs = all
+        let all = listing::queues(&door.admin, id).await?;
+        let permitted = all
             .iter()
-            .filter(|it| asking.who.may_touch_in(&name, &it.name));
-        visible.extend(theirs.map(|it| listing::queue_json(&name, it)));
+            .filter(|it| auth.principal.has_any_permission(&name, &it.name));
+        visible.extend(permitted.map(|it| listing::queue_json(&name, it)));
     }
     Ok(Json(pages.of(visible, |it| &it.name)?))
 }
 
 async fn exchanges(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     vhost: VhostPath,
     query: RawQuery,
 ) -> Answer<Listing<Exchange>> {
     let pages = Pages::read(query.0.as_deref())?;
     let mut visible = Vec::new();
     for VhostInfo { id, name } in vhosts(&door, vhost).await? {
-        let all = listing::exchanges(&door.asker, id).await?;
-        let theirs = all
-            .iter()
-            .filter(|it| asking.who.may_touch_in(&name, asked_for_as(&it.name)));
-        visible.extend(theirs.map(|it| Exchange {
+        let all = listing::exchanges(&door.admin, id).await?;
+        let permitted = all.iter().filter(|it| {
+            auth.principal
+                .has_any_permission(&name, permission_name(&it.name))
+        });
+        visible.extend(permitted.map(|it| Exchange {
             // Definitions omit this field, because watches belong to connections.
             watches: Some(it.watches),
             ..listing::exchange_json(Some(&name), it)
@@ -73,22 +75,22 @@ async fn exchanges(
 }
 
 async fn bindings(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     vhost: VhostPath,
 ) -> Answer<Vec<Binding>> {
     let mut visible = Vec::new();
     for VhostInfo { id, name } in vhosts(&door, vhost).await? {
-        let all = listing::bindings(&door.asker, id).await?;
-        let theirs = all.iter().filter(|it| may_see(&asking.who, &name, it));
-        visible.extend(theirs.map(|it| listing::binding_json(Some(&name), it)));
+        let all = listing::bindings(&door.admin, id).await?;
+        let permitted = all.iter().filter(|it| may_see(&auth.principal, &name, it));
+        visible.extend(permitted.map(|it| listing::binding_json(Some(&name), it)));
     }
     Ok(Json(visible))
 }
 
 /// The virtual host that the path names, or all of them.
-async fn vhosts(door: &Door, path: VhostPath) -> Result<Vec<VhostInfo>, Problem> {
-    let all = listing::vhosts(&door.asker).await?;
+async fn vhosts(door: &ApiState, path: VhostPath) -> Result<Vec<VhostInfo>, Problem> {
+    let all = listing::vhosts(&door.admin).await?;
     let Some(Path(name)) = path else {
         return Ok(all);
     };
@@ -97,14 +99,14 @@ async fn vhosts(door: &Door, path: VhostPath) -> Result<Vec<VhostInfo>, Problem>
 }
 
 /// A binding is visible only to callers with access to both its ends.
-fn may_see(who: &Who, vhost: &str, binding: &BindingInfo) -> bool {
+fn may_see(principal: &Principal, vhost: &str, binding: &BindingInfo) -> bool {
     let (Destination::Queue(to) | Destination::Exchange(to)) = &binding.destination;
     let ends = [binding.source.as_str(), to];
     ends.iter()
-        .all(|end| who.may_touch_in(vhost, asked_for_as(end)))
+        .all(|end| principal.has_any_permission(vhost, permission_name(end)))
 }
 
-const fn asked_for_as(name: &str) -> &str {
+const fn permission_name(name: &str) -> &str {
     if name.is_empty() {
         DEFAULT_EXCHANGE
     } else {

@@ -21,9 +21,9 @@ use tanda_engine::{
 use tanda_session::login::{Login, LoginError, Password, Proof};
 
 use super::{
-    Door,
+    ApiState,
     api::mismatch,
-    auth::Asking,
+    auth::AuthContext,
     body::{Json, bad, object, text},
     problem::Problem,
 };
@@ -32,7 +32,7 @@ use crate::users::{password, tag_warning};
 type Answer<T> = Result<Json<T>, Problem>;
 type Done = Result<Response, Problem>;
 
-pub(super) fn routes() -> Router<Arc<Door>> {
+pub(super) fn routes() -> Router<Arc<ApiState>> {
     Router::new()
         .route("/api/whoami", get(whoami))
         .route("/api/users", get(list))
@@ -40,20 +40,20 @@ pub(super) fn routes() -> Router<Arc<Door>> {
         .route("/api/tanda/users/{name}/authenticate", post(check))
 }
 
-async fn whoami(asking: Asking) -> Answer<Whoami> {
-    let (name, tags) = asking.who.name_and_tags();
+async fn whoami(auth: AuthContext) -> Answer<Whoami> {
+    let (name, tags) = auth.principal.name_and_tags();
     Ok(Json(Whoami { name, tags }))
 }
 
 /// All users, if the caller may list them.
-pub(super) fn users(door: &Door, asking: &Asking) -> Result<Vec<Arc<User>>, Problem> {
-    asking.needs_superadmin("ListUsers")?;
+pub(super) fn users(door: &ApiState, auth: &AuthContext) -> Result<Vec<Arc<User>>, Problem> {
+    auth.require_superadmin("ListUsers")?;
     let newest = Arc::clone(&door.principals.borrow().users);
     Ok(newest.iter().cloned().collect())
 }
 
-pub(super) fn find(door: &Door, asking: &Asking, name: &str) -> Result<Arc<User>, Problem> {
-    asking.needs_superadmin("GetUser")?;
+pub(super) fn find(door: &ApiState, auth: &AuthContext, name: &str) -> Result<Arc<User>, Problem> {
+    auth.require_superadmin("GetUser")?;
     let newest = Arc::clone(&door.principals.borrow().users);
     let user = newest.find(name).cloned();
     user.ok_or_else(|| no_user(name))
@@ -67,30 +67,30 @@ fn user_json(user: &User) -> user::User {
     }
 }
 
-async fn list(State(door): State<Arc<Door>>, asking: Asking) -> Answer<Vec<user::User>> {
-    let users = users(&door, &asking)?;
+async fn list(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Vec<user::User>> {
+    let users = users(&door, &auth)?;
     Ok(Json(users.iter().map(|user| user_json(user)).collect()))
 }
 
 async fn one(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<user::User> {
-    Ok(Json(user_json(&*find(&door, &asking, &name)?)))
+    Ok(Json(user_json(&*find(&door, &auth, &name)?)))
 }
 
 async fn put(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(name): Path<String>,
     body: Bytes,
 ) -> Done {
-    asking.needs_superadmin("PutUser")?;
+    auth.require_superadmin("PutUser")?;
     let body = object(&body)?;
     let password = password_of(&door, &body).await?;
-    let is_there = door.principals.borrow().users.find(&name).is_some();
-    if !is_there && password == PasswordChange::Keep {
+    let exists = door.principals.borrow().users.find(&name).is_some();
+    if !exists && password == PasswordChange::Keep {
         return Err(bad(
             "a new user needs a \"password\" or a \"password_hash\"; an empty hash disables \
              password login",
@@ -110,7 +110,7 @@ async fn put(
         return Err(mismatch(&AdminReply::User(reply)));
     };
     let is_new = result.map_err(put_refused)?;
-    asking.note_done("PutUser", &name);
+    auth.audit_success("PutUser", &name);
     let status = if is_new {
         StatusCode::CREATED
     } else {
@@ -119,7 +119,7 @@ async fn put(
     Ok(status.into_response())
 }
 
-async fn password_of(door: &Door, body: &PutUser) -> Result<PasswordChange, Problem> {
+async fn password_of(door: &ApiState, body: &PutUser) -> Result<PasswordChange, Problem> {
     if !body.password.is_absent() {
         let password = text(&body.password, "password")?;
         let max = password::PASSWORD_BYTES_MAX;
@@ -156,25 +156,29 @@ fn tags_of(body: &PutUser) -> Result<Option<Vec<String>>, Problem> {
     }
 }
 
-async fn remove(State(door): State<Arc<Door>>, asking: Asking, Path(name): Path<String>) -> Done {
-    asking.needs_superadmin("DeleteUser")?;
+async fn remove(
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
+    Path(name): Path<String>,
+) -> Done {
+    auth.require_superadmin("DeleteUser")?;
     let reply = ask(&door, UserRequest::Delete { name: name.clone() }).await?;
     let UserReply::Deleted(result) = reply else {
         return Err(mismatch(&AdminReply::User(reply)));
     };
     result.map_err(|UserNotFound| no_user(&name))?;
-    asking.note_done("DeleteUser", &name);
+    auth.audit_success("DeleteUser", &name);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 /// Checks a user's password.
 async fn check(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(name): Path<String>,
     body: Bytes,
 ) -> Answer<Authenticated> {
-    asking.needs_superadmin("AuthenticateUser")?;
+    auth.require_superadmin("AuthenticateUser")?;
     let body: Authenticate = object(&body)?;
     let login = Login {
         mechanism: "HTTP",
@@ -193,8 +197,8 @@ async fn check(
     Ok(Json(Authenticated { ok }))
 }
 
-pub(super) async fn ask(door: &Door, request: UserRequest) -> Result<UserReply, Problem> {
-    let reply = door.asker.ask(AdminRequest::User(request)).await?;
+pub(super) async fn ask(door: &ApiState, request: UserRequest) -> Result<UserReply, Problem> {
+    let reply = door.admin.ask(AdminRequest::User(request)).await?;
     let AdminReply::User(reply) = reply else {
         return Err(mismatch(&reply));
     };

@@ -13,40 +13,43 @@ use tanda_api::topology::Vhost;
 use tanda_engine::{AdminReply, AdminRequest, VhostId};
 
 use super::{
-    Door,
+    ApiState,
     api::mismatch,
-    auth::Asking,
+    auth::AuthContext,
     body::{Json, bad, refused},
     problem::Problem,
     users::no_vhost,
 };
 
-pub(super) fn routes() -> Router<Arc<Door>> {
+pub(super) fn routes() -> Router<Arc<ApiState>> {
     Router::new()
         .route("/api/vhosts", get(list))
         .route("/api/vhosts/{name}", get(one).put(put).delete(remove))
 }
 
-async fn names(door: &Door) -> Result<Vec<String>, Problem> {
-    let reply = door.asker.ask(AdminRequest::ListVhosts).await?;
+async fn names(door: &ApiState) -> Result<Vec<String>, Problem> {
+    let reply = door.admin.ask(AdminRequest::ListVhosts).await?;
     let AdminReply::Vhosts(vhosts) = reply else {
         return Err(mismatch(&reply));
     };
     Ok(vhosts.into_iter().map(|vhost| vhost.name).collect())
 }
 
-async fn list(State(door): State<Arc<Door>>, asking: Asking) -> Result<Json<Vec<Vhost>>, Problem> {
-    asking.needs_all("ListVhosts")?;
+async fn list(
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
+) -> Result<Json<Vec<Vhost>>, Problem> {
+    auth.require_monitoring("ListVhosts")?;
     let names = names(&door).await?;
     Ok(Json(names.into_iter().map(|name| Vhost { name }).collect()))
 }
 
 async fn one(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(name): Path<String>,
 ) -> Result<Json<Vhost>, Problem> {
-    asking.needs_all("GetVhost")?;
+    auth.require_monitoring("GetVhost")?;
     if names(&door).await?.contains(&name) {
         return Ok(Json(Vhost { name }));
     }
@@ -54,20 +57,20 @@ async fn one(
 }
 
 async fn put(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(name): Path<String>,
 ) -> Result<Response, Problem> {
-    asking.needs_superadmin("CreateVhost")?;
-    let is_there = names(&door).await?.contains(&name);
+    auth.require_superadmin("CreateVhost")?;
+    let exists = names(&door).await?.contains(&name);
     let request = AdminRequest::CreateVhost { name: name.clone() };
-    let reply = door.asker.ask(request).await?;
+    let reply = door.admin.ask(request).await?;
     let AdminReply::VhostChanged(result) = reply else {
         return Err(mismatch(&reply));
     };
     result.map_err(|error| refused(error, || no_vhost(&name)))?;
-    asking.note_done("CreateVhost", &name);
-    let status = if is_there {
+    auth.audit_success("CreateVhost", &name);
+    let status = if exists {
         StatusCode::NO_CONTENT
     } else {
         StatusCode::CREATED
@@ -76,11 +79,11 @@ async fn put(
 }
 
 async fn remove(
-    State(door): State<Arc<Door>>,
-    asking: Asking,
+    State(door): State<Arc<ApiState>>,
+    auth: AuthContext,
     Path(name): Path<String>,
 ) -> Result<Response, Problem> {
-    asking.needs_superadmin("DeleteVhost")?;
+    auth.require_superadmin("DeleteVhost")?;
     if !names(&door).await?.contains(&name) {
         return Err(no_vhost(&name));
     }
@@ -91,11 +94,11 @@ async fn remove(
         return Err(bad(text));
     }
     let request = AdminRequest::DeleteVhost { name: name.clone() };
-    let reply = door.asker.ask(request).await?;
+    let reply = door.admin.ask(request).await?;
     let AdminReply::VhostDeleted(result) = reply else {
         return Err(mismatch(&reply));
     };
     result.map_err(|error| refused(error, || no_vhost(&name)))?;
-    asking.note_done("DeleteVhost", &name);
+    auth.audit_success("DeleteVhost", &name);
     Ok(StatusCode::NO_CONTENT.into_response())
 }

@@ -6,7 +6,7 @@ use tanda_engine::{ApiKey, Caller, Permission, User};
 use tanda_session::login::{Identity, Permission as Wanted};
 
 #[derive(Clone, Debug)]
-pub(super) enum Who {
+pub(super) enum Principal {
     /// An anonymous caller or an API key, and the virtual host in which its grants apply.
     Caller(Caller, Arc<str>),
     /// A user who logged in with a password. Tags determine access: `administrator` may do
@@ -22,12 +22,12 @@ fn is_administrator(user: &User) -> bool {
     user.has_tag("administrator")
 }
 
-fn looks_at_all(user: &User) -> bool {
+fn has_monitoring_access(user: &User) -> bool {
     is_administrator(user) || user.has_tag("monitoring")
 }
 
-fn has_a_door(user: &User) -> bool {
-    looks_at_all(user) || user.has_tag("management") || user.has_tag("policymaker")
+fn can_use_http_api(user: &User) -> bool {
+    has_monitoring_access(user) || user.has_tag("management") || user.has_tag("policymaker")
 }
 
 const fn wanted(permission: Permission) -> Wanted {
@@ -38,22 +38,22 @@ const fn wanted(permission: Permission) -> Wanted {
     }
 }
 
-impl Who {
+impl Principal {
     /// Whether the principal has `permission` on a queue.
-    pub(super) fn may_in(&self, permission: Permission, vhost: &str, queue: &str) -> bool {
+    pub(super) fn has_permission(&self, permission: Permission, vhost: &str, queue: &str) -> bool {
         match self {
             Self::Caller(caller, granted) => {
                 caller.is_superadmin() || vhost == &**granted && caller.may(permission, queue)
             }
             Self::User { user, identity } => {
                 let may = identity.may(wanted(permission), vhost, queue);
-                is_administrator(user) || has_a_door(user) && may
+                is_administrator(user) || can_use_http_api(user) && may
             }
         }
     }
 
     /// Whether the principal has any permission on a queue or exchange.
-    pub(super) fn may_touch_in(&self, vhost: &str, name: &str) -> bool {
+    pub(super) fn has_any_permission(&self, vhost: &str, name: &str) -> bool {
         match self {
             Self::Caller(caller, granted) => {
                 caller.is_superadmin() || vhost == &**granted && caller.may_touch(name)
@@ -61,16 +61,16 @@ impl Who {
             Self::User { user, identity } => {
                 let mut all = Permission::ALL.into_iter();
                 let may = all.any(|it| identity.may(wanted(it), vhost, name));
-                looks_at_all(user) || has_a_door(user) && may
+                has_monitoring_access(user) || can_use_http_api(user) && may
             }
         }
     }
 
     /// Whether the principal may read broker-wide information.
-    pub(super) fn may_look_at_all(&self) -> bool {
+    pub(super) fn can_monitor(&self) -> bool {
         match self {
             Self::Caller(caller, _) => caller.may_administer_all(),
-            Self::User { user, .. } => looks_at_all(user),
+            Self::User { user, .. } => has_monitoring_access(user),
         }
     }
 

@@ -9,52 +9,52 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use crate::tally::Place;
+use crate::tally::Permit;
 
 /// The connection is active.
 const BUSY: u64 = 0;
 /// The connection was evicted.
-const OUT: u64 = u64::MAX;
+const EVICTED: u64 = u64::MAX;
 
 /// A logical clock that orders connections by when they became idle. It never yields `BUSY`, and
-/// cannot reach `OUT` in practice.
+/// cannot reach `EVICTED` in practice.
 #[derive(Debug, Default)]
-pub(super) struct Turnstile(Arc<AtomicU64>);
+pub(super) struct IdleClock(Arc<AtomicU64>);
 
-impl Turnstile {
+impl IdleClock {
     /// Creates the slot of a new connection, which starts idle.
-    pub(super) fn guest(&self, place: Place) -> Arc<Guest> {
-        let turns = Arc::clone(&self.0);
-        Arc::new(Guest {
-            since: AtomicU64::new(next(&turns)),
-            turns,
-            place: Mutex::new(Some(place)),
+    pub(super) fn slot(&self, permit: Permit) -> Arc<ConnectionSlot> {
+        let ticks = Arc::clone(&self.0);
+        Arc::new(ConnectionSlot {
+            since: AtomicU64::new(next(&ticks)),
+            ticks,
+            permit: Mutex::new(Some(permit)),
         })
     }
 }
 
-fn next(turns: &AtomicU64) -> u64 {
-    turns.fetch_add(1, Ordering::Relaxed) + 1
+fn next(ticks: &AtomicU64) -> u64 {
+    ticks.fetch_add(1, Ordering::Relaxed) + 1
 }
 
 /// A connection's permit and idle state.
 #[derive(Debug)]
-pub(crate) struct Guest {
-    turns: Arc<AtomicU64>,
-    /// `BUSY`, `OUT`, or the tick at which the connection became idle.
+pub(crate) struct ConnectionSlot {
+    ticks: Arc<AtomicU64>,
+    /// `BUSY`, `EVICTED`, or the tick at which the connection became idle.
     since: AtomicU64,
     /// Released when the connection closes, or passed to the connection that evicts it.
-    place: Mutex<Option<Place>>,
+    permit: Mutex<Option<Permit>>,
 }
 
 /// Protects the connection from eviction while it exists.
 #[derive(Debug)]
-pub(crate) struct Busy(Arc<Guest>);
+pub(crate) struct Busy(Arc<ConnectionSlot>);
 
-impl Guest {
+impl ConnectionSlot {
     /// Marks the connection as active. `None` if it has already been evicted.
     pub(crate) fn begin(self: &Arc<Self>) -> Option<Busy> {
-        let busy = |since: u64| (since != OUT).then_some(BUSY);
+        let busy = |since: u64| (since != EVICTED).then_some(BUSY);
         self.since
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, busy)
             .ok()
@@ -62,79 +62,79 @@ impl Guest {
     }
 
     /// Takes the connection's permit, because it is being evicted or has one from another limit.
-    pub(crate) fn leave_place(&self) -> Option<Place> {
-        let mut place = self.place.lock().unwrap_or_else(PoisonError::into_inner);
-        place.take()
+    pub(crate) fn take_permit(&self) -> Option<Permit> {
+        let mut permit = self.permit.lock().unwrap_or_else(PoisonError::into_inner);
+        permit.take()
     }
 
-    fn has_place(&self) -> bool {
-        let place = self.place.lock().unwrap_or_else(PoisonError::into_inner);
-        place.is_some()
+    fn has_permit(&self) -> bool {
+        let permit = self.permit.lock().unwrap_or_else(PoisonError::into_inner);
+        permit.is_some()
     }
 
     /// `None` if the connection is not idle or has no permit to take over.
-    pub(super) fn waiting_since(&self) -> Option<u64> {
-        if !self.has_place() {
+    pub(super) fn idle_since(&self) -> Option<u64> {
+        if !self.has_permit() {
             return None;
         }
         let since = self.since.load(Ordering::Relaxed);
-        (since != BUSY && since != OUT).then_some(since)
+        (since != BUSY && since != EVICTED).then_some(since)
     }
 
     /// Returns false if the connection has been active since `since` was read.
-    pub(super) fn turn_out(&self, since: u64) -> bool {
+    pub(super) fn evict(&self, since: u64) -> bool {
         self.since
-            .compare_exchange(since, OUT, Ordering::Relaxed, Ordering::Relaxed)
+            .compare_exchange(since, EVICTED, Ordering::Relaxed, Ordering::Relaxed)
             .is_ok()
     }
 }
 
 impl Drop for Busy {
     fn drop(&mut self) {
-        let Guest { turns, since, .. } = &*self.0;
-        since.store(next(turns), Ordering::Relaxed);
+        let ConnectionSlot { ticks, since, .. } = &*self.0;
+        since.store(next(ticks), Ordering::Relaxed);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tally::Tally;
+    use crate::tally::ConnectionLimit;
 
-    fn guest(turnstile: &Turnstile) -> Arc<Guest> {
-        turnstile.guest(Tally::new(1).enter().unwrap())
+    fn slot(idle_clock: &IdleClock) -> Arc<ConnectionSlot> {
+        idle_clock.slot(ConnectionLimit::new(1).try_acquire().unwrap())
     }
 
     #[test]
-    fn who_is_busy_is_not_turned_out_and_waits_anew_afterwards() {
-        let turnstile = Turnstile::default();
-        let first = guest(&turnstile);
-        let second = guest(&turnstile);
-        assert!(first.waiting_since() < second.waiting_since());
-        let asked = first.waiting_since().unwrap();
+    fn a_busy_connection_is_not_evicted_and_its_idle_time_restarts() {
+        let idle_clock = IdleClock::default();
+        let first = slot(&idle_clock);
+        let second = slot(&idle_clock);
+        assert!(first.idle_since() < second.idle_since());
+        let asked = first.idle_since().unwrap();
         let busy = first.begin().unwrap();
-        assert_eq!(first.waiting_since(), None);
-        assert!(!first.turn_out(asked));
+        assert_eq!(first.idle_since(), None);
+        assert!(!first.evict(asked));
         drop(busy);
-        assert!(first.waiting_since() > second.waiting_since());
+        assert!(first.idle_since() > second.idle_since());
     }
 
     #[test]
-    fn who_was_turned_out_begins_nothing() {
-        let guest = guest(&Turnstile::default());
-        assert!(guest.turn_out(guest.waiting_since().unwrap()));
-        assert!(guest.begin().is_none());
-        assert_eq!(guest.waiting_since(), None);
+    fn an_evicted_connection_cannot_become_busy() {
+        let slot = slot(&IdleClock::default());
+        assert!(slot.evict(slot.idle_since().unwrap()));
+        assert!(slot.begin().is_none());
+        assert_eq!(slot.idle_since(), None);
     }
 
     #[test]
-    fn who_has_no_place_is_not_turned_out_for_it() {
-        let places = Tally::new(1);
-        let guest = Turnstile::default().guest(places.enter().unwrap());
-        assert_eq!(places.now(), 1);
-        drop(guest.leave_place());
-        assert_eq!(places.now(), 0);
-        assert_eq!(guest.waiting_since(), None);
-        assert!(guest.begin().is_some());
+    fn a_connection_without_a_permit_is_not_evicted() {
+        let connection_limit = ConnectionLimit::new(1);
+        let slot = IdleClock::default().slot(connection_limit.try_acquire().unwrap());
+        assert_eq!(connection_limit.now(), 1);
+        drop(slot.take_permit());
+        assert_eq!(connection_limit.now(), 0);
+        assert_eq!(slot.idle_since(), None);
+        assert!(slot.begin().is_some());
     }
 }

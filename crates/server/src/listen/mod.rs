@@ -12,7 +12,7 @@ mod socket;
 mod stream;
 mod web_socket;
 
-pub(crate) use guest::{Busy, Guest};
+pub(crate) use guest::{Busy, ConnectionSlot};
 pub(crate) use socket::Socket;
 pub(crate) use stream::Stream;
 pub(crate) use web_socket::{MessageLimits, WebSocket};
@@ -30,11 +30,11 @@ use tokio_rustls::TlsAcceptor;
 use crate::{
     open_files,
     server::is_set,
-    tally::{Place, Refusals, Tally},
+    tally::{ConnectionLimit, Permit, RejectionCounter},
     tls::Certificates,
 };
 
-use guest::Turnstile;
+use guest::IdleClock;
 
 /// Pause after a failed accept, which usually means too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -46,33 +46,33 @@ pub(crate) trait Service: fmt::Debug + Send + Sync + 'static {
     fn serve(
         self: Arc<Self>,
         socket: Socket,
-        guest: Arc<Guest>,
+        slot: Arc<ConnectionSlot>,
         stop: watch::Receiver<bool>,
     ) -> impl Future<Output = ()> + Send;
 }
 
 /// The accept loop of one listener.
 #[derive(Debug)]
-pub(crate) struct Listening<S> {
-    door: Door,
+pub(crate) struct AcceptLoop<S> {
+    door: ListenerConfig,
     service: Arc<S>,
     listener: TcpListener,
-    turnstile: Turnstile,
+    idle_clock: IdleClock,
     tasks: JoinSet<()>,
-    seats: HashMap<Id, Seat>,
+    connections: HashMap<Id, OpenConnection>,
     /// An evicted connection whose socket is still open. Accepting waits for it, or a burst of
     /// connections would exceed the limit and take the log's file descriptors.
     evicted: Option<Id>,
-    refusals: Refusals,
+    refusals: RejectionCounter,
 }
 
 #[derive(Debug)]
-pub(crate) struct Door {
+pub(crate) struct ListenerConfig {
     /// The listener's name in the log.
     pub(crate) name: &'static str,
-    pub(crate) places: Arc<Tally>,
+    pub(crate) connection_limit: Arc<ConnectionLimit>,
     /// The option that sets the limit.
-    pub(crate) places_option: &'static str,
+    pub(crate) limit_option: &'static str,
     /// The certificates, if this is a TLS listener.
     pub(crate) tls: Option<Arc<Certificates>>,
     /// Timeout for the TLS handshake.
@@ -80,22 +80,22 @@ pub(crate) struct Door {
 }
 
 #[derive(Debug)]
-struct Seat {
+struct OpenConnection {
     task: AbortHandle,
-    guest: Arc<Guest>,
+    slot: Arc<ConnectionSlot>,
 }
 
-impl<S: Service> Listening<S> {
-    pub(crate) fn new(door: Door, service: Arc<S>, listener: TcpListener) -> Self {
+impl<S: Service> AcceptLoop<S> {
+    pub(crate) fn new(door: ListenerConfig, service: Arc<S>, listener: TcpListener) -> Self {
         Self {
             door,
             service,
             listener,
-            turnstile: Turnstile::default(),
+            idle_clock: IdleClock::default(),
             tasks: JoinSet::new(),
-            seats: HashMap::new(),
+            connections: HashMap::new(),
             evicted: None,
-            refusals: Refusals::default(),
+            refusals: RejectionCounter::default(),
         }
     }
 
@@ -123,7 +123,7 @@ impl<S: Service> Listening<S> {
         drop(listener);
         let until = Instant::now() + grace;
         while let Ok(Some(ended)) = timeout_at(until, tasks.join_next()).await {
-            tell_panic(ended.err());
+            log_panic(ended.err());
         }
         tasks.shutdown().await;
     }
@@ -137,8 +137,13 @@ impl<S: Service> Listening<S> {
             self.refuse(peer, "the limit of open files (ulimit -n)");
             return;
         }
-        let Some(place) = self.door.places.enter().or_else(|| self.turn_out()) else {
-            self.refuse(peer, self.door.places_option);
+        let Some(permit) = self
+            .door
+            .connection_limit
+            .try_acquire()
+            .or_else(|| self.evict())
+        else {
+            self.refuse(peer, self.door.limit_option);
             return;
         };
         // Responses are written whole, so Nagle's algorithm would only delay them.
@@ -146,48 +151,52 @@ impl<S: Service> Listening<S> {
             tracing::debug!(%peer, %error, "the connection closed right after it was accepted");
             return;
         }
-        let guest = self.turnstile.guest(place);
+        let slot = self.idle_clock.slot(permit);
         let service = Arc::clone(&self.service);
         let stop = stop.clone();
-        let seated = Arc::clone(&guest);
-        let greeting = self.door.greeting(peer);
+        let tracked = Arc::clone(&slot);
+        let handshake = self.door.handshake(peer);
         let task = self.tasks.spawn(async move {
-            if let Some(socket) = greeting.receive(stream).await {
-                service.serve(socket, guest, stop).await;
+            if let Some(socket) = handshake.receive(stream).await {
+                service.serve(socket, slot, stop).await;
             }
         });
-        let seat = Seat {
+        let connection = OpenConnection {
             task: task.clone(),
-            guest: seated,
+            slot: tracked,
         };
-        self.seats.insert(task.id(), seat);
+        self.connections.insert(task.id(), connection);
     }
 
     /// Evicts the connection that has been idle longest and returns its permit, so that half-open
     /// connections cannot lock others out.
-    fn turn_out(&mut self) -> Option<Place> {
+    fn evict(&mut self) -> Option<Permit> {
         let waiting = self
-            .seats
+            .connections
             .values()
-            .filter_map(|seat| Some((seat.guest.waiting_since()?, seat)));
-        let (since, seat) = waiting.min_by_key(|(since, _)| *since)?;
-        if !seat.guest.turn_out(since) {
+            .filter_map(|connection| Some((connection.slot.idle_since()?, connection)));
+        let (since, connection) = waiting.min_by_key(|(since, _)| *since)?;
+        if !connection.slot.evict(since) {
             return None;
         }
-        seat.task.abort();
-        self.evicted = Some(seat.task.id());
-        seat.guest.leave_place()
+        connection.task.abort();
+        self.evicted = Some(connection.task.id());
+        connection.slot.take_permit()
     }
 
     fn refuse(&mut self, peer: SocketAddr, limit: &str) {
         let Some(refused) = self.refusals.note(Instant::now()) else {
             return;
         };
-        let Door { name, places, .. } = &self.door;
+        let ListenerConfig {
+            name,
+            connection_limit,
+            ..
+        } = &self.door;
         tracing::warn!(
             %peer,
             refused,
-            max = places.max(),
+            max = connection_limit.max(),
             door = name,
             "refused connections: {limit} is reached"
         );
@@ -198,21 +207,21 @@ impl<S: Service> Listening<S> {
             Ok((id, ())) => *id,
             Err(error) => error.id(),
         };
-        self.seats.remove(&id);
+        self.connections.remove(&id);
         self.evicted.take_if(|evicted| *evicted == id);
-        tell_panic(ended.err());
+        log_panic(ended.err());
     }
 }
 
-fn tell_panic(error: Option<JoinError>) {
+fn log_panic(error: Option<JoinError>) {
     if let Some(error) = error.filter(JoinError::is_panic) {
         tracing::error!(%error, "bug: a connection task panicked; other connections are unaffected");
     }
 }
 
-impl Door {
-    fn greeting(&self, peer: SocketAddr) -> Greeting {
-        Greeting {
+impl ListenerConfig {
+    fn handshake(&self, peer: SocketAddr) -> Handshake {
+        Handshake {
             door: self.name,
             peer,
             tls: self
@@ -225,14 +234,14 @@ impl Door {
 }
 
 /// The TLS handshake, if any, that precedes the protocol.
-struct Greeting {
+struct Handshake {
     door: &'static str,
     peer: SocketAddr,
     tls: Option<TlsAcceptor>,
     timeout: Duration,
 }
 
-impl Greeting {
+impl Handshake {
     /// Returns the socket, ready for the protocol, or `None` if the handshake failed.
     async fn receive(self, stream: TcpStream) -> Option<Socket> {
         let Some(acceptor) = self.tls else {

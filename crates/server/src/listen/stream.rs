@@ -44,10 +44,10 @@ impl Stream {
     }
 
     /// Lifts the message size limit for unauthenticated peers.
-    pub(crate) fn on_introduced(&mut self) {
+    pub(crate) fn on_handshake_done(&mut self) {
         match self {
             Self::Socket(_) => {}
-            Self::Web(web) => web.on_introduced(),
+            Self::Web(web) => web.on_handshake_done(),
         }
     }
 

@@ -49,7 +49,7 @@ const CONTROL_HEAD_BYTES: usize = 6;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MessageLimits {
     /// Before the peer has logged in.
-    pub(crate) stranger_bytes_max: usize,
+    pub(crate) unauthenticated_bytes_max: usize,
     /// After it has logged in.
     pub(crate) bytes_max: usize,
 }
@@ -92,8 +92,8 @@ impl WebSocket {
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_BYTES)
             .write_buffer_size(0)
-            .max_message_size(Some(limits.stranger_bytes_max))
-            .max_frame_size(Some(limits.stranger_bytes_max));
+            .max_message_size(Some(limits.unauthenticated_bytes_max))
+            .max_frame_size(Some(limits.unauthenticated_bytes_max));
         let read = read.to_vec();
         Self {
             socket,
@@ -118,7 +118,7 @@ impl WebSocket {
         self.is_trusted.then(|| self.socket.peer_addr())?
     }
 
-    pub(super) fn on_introduced(&mut self) {
+    pub(super) fn on_handshake_done(&mut self) {
         let bytes_max = Some(self.limits.bytes_max);
         self.context.set_config(|config| {
             config.max_message_size = bytes_max;
@@ -178,7 +178,7 @@ impl WebSocket {
     fn receive(&mut self, cx: &mut Context<'_>) -> io::Result<Poll<()>> {
         let mut pipe = Pipe {
             source: Some((&mut self.socket, cx)),
-            came: &mut self.unfinished,
+            bytes_read: &mut self.unfinished,
             control: &mut self.control,
         };
         match self.context.read(&mut pipe) {
@@ -265,7 +265,7 @@ impl WebSocket {
 
     /// Sends a close frame, or replies to the peer's.
     pub(super) async fn shutdown(&mut self) -> io::Result<()> {
-        self.say_goodbye();
+        self.queue_close_frame();
         loop {
             match self.try_flush() {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -280,18 +280,18 @@ impl WebSocket {
         self.socket.shutdown().await
     }
 
-    fn say_goodbye(&mut self) {
+    fn queue_close_frame(&mut self) {
         let mut pipe = Pipe {
             source: None,
-            came: &mut self.unfinished,
+            bytes_read: &mut self.unfinished,
             control: &mut self.control,
         };
-        let goodbye = CloseFrame {
+        let close_frame = CloseFrame {
             code: self.end.unwrap_or(CloseCode::Normal),
             reason: "".into(),
         };
         // Replying to the peer's close frame returns an expected error.
-        drop(self.context.close(&mut pipe, Some(goodbye)));
+        drop(self.context.close(&mut pipe, Some(close_frame)));
     }
 }
 
@@ -367,7 +367,7 @@ impl Outgoing {
 /// The socket as `tungstenite` sees it: reads never block, and writes are buffered.
 struct Pipe<'a, 'b> {
     source: Option<(&'a mut Socket, &'a mut Context<'b>)>,
-    came: &'a mut usize,
+    bytes_read: &'a mut usize,
     control: &'a mut Vec<u8>,
 }
 
@@ -382,7 +382,7 @@ impl Read for Pipe<'_, '_> {
             Poll::Ready(outcome) => {
                 outcome?;
                 let count = buffer.filled().len();
-                *self.came += count;
+                *self.bytes_read += count;
                 Ok(count)
             }
         }
@@ -436,10 +436,10 @@ mod tests {
         let mut messages = vec![b"\x82\x02ab".to_vec(), b"\x82\x00".to_vec()];
         messages.push([&b"\x82\x7f\x00\x00\x00\x00\x00\x01\x11\x70"[..], &large].concat());
         let pong = b"\x8a\x00".to_vec();
-        for (piece, place) in [(1, 1), (3, 1), (5, 1), (8, 2), (12, 3), (100_000, 3)] {
+        for (piece, permit) in [(1, 1), (3, 1), (5, 1), (8, 2), (12, 3), (100_000, 3)] {
             let mut expected = messages.clone();
             if piece < frames.len() {
-                expected.insert(place, pong.clone());
+                expected.insert(permit, pong.clone());
             }
             assert!(
                 written(&frames, piece) == expected.concat(),

@@ -45,7 +45,7 @@ pub(super) enum Next {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Board {
+pub(super) struct Scheduler {
     state: Mutex<State>,
     quick: Condvar,
     slow: Condvar,
@@ -74,18 +74,18 @@ struct Jobs {
     running: bool,
 }
 
-impl Board {
+impl Scheduler {
     pub(super) fn add(&self, jobs: impl Iterator<Item = ScriptJob>) {
         let mut state = self.lock();
         for job in jobs {
             let work = Work::new(job);
             let version = work.version();
             let jobs = state.jobs.entry(version).or_default();
-            let stands = jobs.running || !jobs.waiting.is_empty();
+            let is_scheduled = jobs.running || !jobs.waiting.is_empty();
             jobs.waiting.push_back(work);
-            if !stands {
+            if !is_scheduled {
                 let lane = state.queue_up(version);
-                self.bell(lane).notify_one();
+                self.condvar(lane).notify_one();
                 if lane == Lane::Quick && state.all_quick_run() && !state.watching {
                     state.watching = true;
                     self.slow.notify_one();
@@ -122,20 +122,20 @@ impl Board {
                     rest = Some(rest.map_or(STUCK, |rest| rest.min(STUCK)));
                 }
             }
-            let bell = self.bell(lane);
+            let condvar = self.condvar(lane);
             state = match rest {
                 Some(rest) => {
-                    let woken = bell.wait_timeout(state, rest);
+                    let woken = condvar.wait_timeout(state, rest);
                     woken.unwrap_or_else(PoisonError::into_inner).0
                 }
-                None => bell.wait(state).unwrap_or_else(PoisonError::into_inner),
+                None => condvar.wait(state).unwrap_or_else(PoisonError::into_inner),
             };
         }
     }
 
     /// Ends a turn and requeues any `unfinished` work. Returns true if the thread must exit because
     /// another has replaced it.
-    pub(super) fn give_back(&self, version: u64, unfinished: Option<Work>, spent: Spent) -> bool {
+    pub(super) fn finish_turn(&self, version: u64, unfinished: Option<Work>, spent: Spent) -> bool {
         let mut state = self.lock();
         state.paces.note(version, spent);
         let since = state.running.remove(&version);
@@ -154,7 +154,7 @@ impl Board {
             return ends;
         }
         let lane = state.queue_up(version);
-        self.bell(lane).notify_one();
+        self.condvar(lane).notify_one();
         ends
     }
 
@@ -181,7 +181,7 @@ impl Board {
         self.slow.notify_all();
     }
 
-    const fn bell(&self, lane: Lane) -> &Condvar {
+    const fn condvar(&self, lane: Lane) -> &Condvar {
         match lane {
             Lane::Quick => &self.quick,
             Lane::Slow => &self.slow,

@@ -25,7 +25,7 @@ use std::{io, sync::Arc, thread::JoinHandle};
 use tanda_engine::{ScriptJob, ScriptOutcome};
 use tanda_script::Limits;
 
-use self::board::{Board, Lane};
+use self::board::{Lane, Scheduler};
 
 /// Receives finished jobs. Must not block.
 pub(crate) type Done = Arc<dyn Fn(ScriptJob, ScriptOutcome) + Send + Sync>;
@@ -33,7 +33,7 @@ pub(crate) type Done = Arc<dyn Fn(ScriptJob, ScriptOutcome) + Send + Sync>;
 /// A handle to the script threads. Dropping it stops them and abandons unfinished jobs.
 #[derive(Debug)]
 pub(crate) struct ScriptHost {
-    board: Arc<Board>,
+    scheduler: Arc<Scheduler>,
 }
 
 impl ScriptHost {
@@ -42,29 +42,29 @@ impl ScriptHost {
     /// # Errors
     /// If a thread cannot be spawned.
     pub(crate) fn start(limits: Limits, done: &Done) -> io::Result<(Self, [JoinHandle<()>; 2])> {
-        let board = Arc::new(Board::default());
+        let scheduler = Arc::new(Scheduler::default());
         let host = Self {
-            board: Arc::clone(&board),
+            scheduler: Arc::clone(&scheduler),
         };
-        let start = |lane| worker::start(Arc::clone(&board), lane, limits, Arc::clone(done));
+        let start = |lane| worker::start(Arc::clone(&scheduler), lane, limits, Arc::clone(done));
         Ok((host, [start(Lane::Quick)?, start(Lane::Slow)?]))
     }
 
     /// Total memory of all script states.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.board.memory_bytes()
+        self.scheduler.memory_bytes()
     }
 
     /// Submits and drains `jobs`.
     pub(crate) fn submit(&self, jobs: &mut Vec<ScriptJob>) {
         if !jobs.is_empty() {
-            self.board.add(jobs.drain(..));
+            self.scheduler.add(jobs.drain(..));
         }
     }
 }
 
 impl Drop for ScriptHost {
     fn drop(&mut self) {
-        self.board.stop();
+        self.scheduler.stop();
     }
 }

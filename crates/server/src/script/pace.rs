@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn one_long_turn_makes_nobody_slow() {
+    fn one_long_turn_does_not_mark_a_script_slow() {
         let mut paces = Paces::default();
         paces.note(1, turn(3000, 1));
         assert!(!paces.is_slow(1));
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded() {
+    fn the_number_of_tracked_scripts_is_bounded() {
         let mut paces = Paces::default();
         for version in 0..3 * SCRIPTS_MAX as u64 {
             paces.note(version, turn(9000, 1));

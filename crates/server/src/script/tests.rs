@@ -133,7 +133,7 @@ fn every_call_gets_its_result_in_order() {
 }
 
 #[test]
-fn what_cannot_be_read_is_said_in_its_place() {
+fn unreadable_content_fails_only_its_own_call() {
     let bench = Bench::start();
     let contents = [
         CallContent::Unreadable,
@@ -202,7 +202,7 @@ fn checks_name_the_script_and_the_line() {
 }
 
 #[test]
-fn a_script_without_end_delays_no_other_queue() {
+fn an_endless_script_delays_no_other_queue() {
     let bench = Bench::start();
     bench.submit(job(1, 1, [Some(ENDLESS), None], enqueue(100_000)));
     for ticket in 2..102 {
@@ -222,7 +222,7 @@ fn a_script_without_end_delays_no_other_queue() {
 }
 
 #[test]
-fn others_go_on_beside_a_call_that_holds_its_thread() {
+fn other_jobs_run_while_a_call_blocks_its_thread() {
     // Longer than the other jobs might wait for a CPU.
     let bench = Bench::start_with(Limits {
         time: Duration::from_secs(10),
@@ -257,7 +257,7 @@ fn a_slow_queue_still_gets_its_results() {
 }
 
 #[test]
-fn stopping_gives_up_what_waits() {
+fn stopping_abandons_pending_jobs() {
     let bench = Bench::start();
     for version in 1..20 {
         bench.submit(job(

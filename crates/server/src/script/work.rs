@@ -27,7 +27,7 @@ enum Results {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Ran {
+pub(super) struct TurnResult {
     /// Number of completed calls.
     pub(super) calls: usize,
     /// Whether any call timed out.
@@ -63,7 +63,7 @@ impl Work {
     }
 
     /// Runs calls until `budget` is used up, and at least one.
-    pub(super) fn run(&mut self, host: &mut Host, budget: Duration) -> Ran {
+    pub(super) fn run(&mut self, host: &mut Host, budget: Duration) -> TurnResult {
         host.set_runtime(self.job.runtime.clone());
         let scripts = &*self.job.scripts;
         let script = |source| Script {
@@ -88,18 +88,18 @@ impl Work {
             }
             (_, Results::Check(result)) => {
                 *result = Some(check(host, &self.job));
-                Ran {
+                TurnResult {
                     calls: 1,
                     timed_out: false,
                 }
             }
-            (_, Results::Enqueue(_) | Results::Failure(_)) => Ran::default(),
+            (_, Results::Enqueue(_) | Results::Failure(_)) => TurnResult::default(),
         }
     }
 
     /// Fails all remaining calls.
-    pub(super) fn give_up(&mut self, why: &str) {
-        let fault = || ScriptFault::Failed(why.to_owned());
+    pub(super) fn give_up(&mut self, reason: &str) {
+        let fault = || ScriptFault::Failed(reason.to_owned());
         match (&self.job.task, &mut self.results) {
             (ScriptTask::Enqueue(calls), Results::Enqueue(results)) => {
                 results.resize_with(calls.len(), || Err(fault()));
@@ -107,7 +107,7 @@ impl Work {
             (ScriptTask::Failure(calls), Results::Failure(results)) => {
                 results.resize_with(calls.len(), || Err(fault()));
             }
-            (_, Results::Check(result)) => *result = Some(Err(why.to_owned())),
+            (_, Results::Check(result)) => *result = Some(Err(reason.to_owned())),
             (_, Results::Enqueue(_) | Results::Failure(_)) => {}
         }
     }
@@ -141,9 +141,9 @@ fn enqueue(
     calls: &[EnqueueCall],
     budget: Duration,
     results: &mut Vec<Enqueued>,
-) -> Ran {
-    let readable = calls.iter().take_while(|call| is_here(&call.content));
-    if calls.first().is_some_and(|call| !is_here(&call.content)) {
+) -> TurnResult {
+    let readable = calls.iter().take_while(|call| is_loaded(&call.content));
+    if calls.first().is_some_and(|call| !is_loaded(&call.content)) {
         return fill(results, 1, || Err(ScriptFault::Unreadable));
     }
     let contents: Vec<_> = readable
@@ -166,9 +166,9 @@ fn failure(
     calls: &[FailureCall],
     budget: Duration,
     results: &mut Vec<Failed>,
-) -> Ran {
-    let readable = calls.iter().take_while(|call| is_here(&call.content));
-    if calls.first().is_some_and(|call| !is_here(&call.content)) {
+) -> TurnResult {
+    let readable = calls.iter().take_while(|call| is_loaded(&call.content));
+    if calls.first().is_some_and(|call| !is_loaded(&call.content)) {
         return fill(results, 1, || Err(ScriptFault::Unreadable));
     }
     let contents: Vec<_> = readable
@@ -186,7 +186,7 @@ fn failure(
     })
 }
 
-const fn is_here(content: &CallContent) -> bool {
+const fn is_loaded(content: &CallContent) -> bool {
     matches!(content, CallContent::Here(_))
 }
 
@@ -221,9 +221,9 @@ fn failure_call<'a>(call: &'a FailureCall, content: &'a [u8]) -> tanda_script::F
     }
 }
 
-fn fill<T>(results: &mut Vec<T>, count: usize, result: impl Fn() -> T) -> Ran {
+fn fill<T>(results: &mut Vec<T>, count: usize, result: impl Fn() -> T) -> TurnResult {
     results.extend((0..count).map(|_| result()));
-    Ran {
+    TurnResult {
         calls: count,
         timed_out: false,
     }
@@ -233,8 +233,8 @@ fn collect<G, T>(
     results: &mut Vec<Result<T, ScriptFault>>,
     given: Vec<Result<G, ScriptError>>,
     translate: impl Fn(G) -> T,
-) -> Ran {
-    let ran = Ran {
+) -> TurnResult {
+    let ran = TurnResult {
         calls: given.len(),
         timed_out: given
             .iter()

@@ -12,9 +12,9 @@ use tanda_script::{Host, Limits, thread_cpu_time};
 
 use super::{
     Done,
-    board::{Board, Lane, Next},
+    board::{Lane, Next, Scheduler},
     pace::Spent,
-    work::{Ran, Work},
+    work::{TurnResult, Work},
 };
 
 /// Length of one turn. A call in progress at its end runs to completion.
@@ -25,7 +25,7 @@ const REST_TIMES: u32 = 3;
 const STACK_BYTES: usize = 8 << 20;
 
 pub(super) fn start(
-    board: Arc<Board>,
+    scheduler: Arc<Scheduler>,
     lane: Lane,
     limits: Limits,
     done: Done,
@@ -37,17 +37,17 @@ pub(super) fn start(
     std::thread::Builder::new()
         .name(name.to_owned())
         .stack_size(STACK_BYTES)
-        .spawn(move || run(&board, lane, limits, &done))
+        .spawn(move || run(&scheduler, lane, limits, &done))
 }
 
-fn run(board: &Arc<Board>, lane: Lane, limits: Limits, done: &Done) {
+fn run(scheduler: &Arc<Scheduler>, lane: Lane, limits: Limits, done: &Done) {
     let mut host = Host::new(limits);
     let (mut rest_until, mut bytes) = (None, 0);
     loop {
-        let mut work = match board.take(lane, rest_until) {
+        let mut work = match scheduler.take(lane, rest_until) {
             Next::Work(work) => work,
             Next::Help => {
-                help(board, limits, done);
+                help(scheduler, limits, done);
                 continue;
             }
             Next::End => break,
@@ -56,7 +56,7 @@ fn run(board: &Arc<Board>, lane: Lane, limits: Limits, done: &Done) {
         let ran = turn(&mut work, &mut host, limits);
         let time = thread_cpu_time().saturating_sub(started);
         let before = std::mem::replace(&mut bytes, host.used_bytes());
-        board.note_memory(before, bytes);
+        scheduler.note_memory(before, bytes);
         if lane == Lane::Slow {
             rest_until = Some(Instant::now() + time * REST_TIMES);
         }
@@ -72,36 +72,36 @@ fn run(board: &Arc<Board>, lane: Lane, limits: Limits, done: &Done) {
             calls: u32::try_from(ran.calls).unwrap_or(u32::MAX),
             timed_out: ran.timed_out,
         };
-        if board.give_back(version, unfinished, spent) {
+        if scheduler.finish_turn(version, unfinished, spent) {
             break;
         }
     }
     drop(host);
-    board.note_memory(bytes, 0);
+    scheduler.note_memory(bytes, 0);
 }
 
 /// Starts another, detached, quick thread.
-fn help(board: &Arc<Board>, limits: Limits, done: &Done) {
+fn help(scheduler: &Arc<Scheduler>, limits: Limits, done: &Done) {
     tracing::warn!(
         "a script has been stuck in one statement for over 100 ms; starting another \
          thread for other scripts"
     );
-    let started = start(Arc::clone(board), Lane::Quick, limits, Arc::clone(done));
+    let started = start(Arc::clone(scheduler), Lane::Quick, limits, Arc::clone(done));
     if let Err(error) = started {
-        board.lost_helper();
+        scheduler.lost_helper();
         tracing::error!("cannot start a script thread: {error}");
     }
 }
 
 /// A panic loses only the job and the script states. A script must not crash the broker, whatever
 /// bug it triggers in the interpreter.
-fn turn(work: &mut Work, host: &mut Host, limits: Limits) -> Ran {
+fn turn(work: &mut Work, host: &mut Host, limits: Limits) -> TurnResult {
     let ran = catch_unwind(AssertUnwindSafe(|| work.run(host, TURN)));
     ran.unwrap_or_else(|_| {
         tracing::error!("bug: running a script panicked; its job is abandoned");
         work.give_up("broker bug: running the script panicked");
         *host = Host::new(limits);
-        Ran {
+        TurnResult {
             calls: 1,
             timed_out: true,
         }

@@ -55,7 +55,7 @@ impl Sockets {
     }
 
     /// In the order Fila, AMQP, FireMQ, Amaquet, HTTP.
-    pub(super) fn by_door(self) -> [SocketPair; 5] {
+    pub(super) fn by_protocol(self) -> [SocketPair; 5] {
         let Self {
             fila,
             amqp,

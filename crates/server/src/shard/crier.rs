@@ -19,23 +19,23 @@ use super::{
 
 /// The set of connections to wake. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Crier {
+pub(crate) struct Broadcaster {
     mailboxes: Arc<Mutex<BTreeMap<ConnId, Arc<Mailbox>>>>,
 }
 
 /// Keeps a connection subscribed until dropped.
 #[derive(Debug)]
-pub(crate) struct Listener {
-    crier: Crier,
+pub(crate) struct BroadcastGuard {
+    broadcaster: Broadcaster,
     conn: ConnId,
 }
 
-impl Crier {
+impl Broadcaster {
     /// Subscribes a connection. It must check for earlier changes itself.
-    pub(crate) fn listen(&self, conn: ConnId, mailbox: Arc<Mailbox>) -> Listener {
+    pub(crate) fn listen(&self, conn: ConnId, mailbox: Arc<Mailbox>) -> BroadcastGuard {
         lock(&self.mailboxes).insert(conn, mailbox);
-        Listener {
-            crier: self.clone(),
+        BroadcastGuard {
+            broadcaster: self.clone(),
             conn,
         }
     }
@@ -43,29 +43,29 @@ impl Crier {
     /// Wakes all connections on each change.
     pub(crate) async fn run(self, shard: Shard, mut stop: watch::Receiver<bool>) {
         let mut principals = shard.principals();
-        let mut vhosts_gone = shard.vhosts_gone();
+        let mut deleted_vhosts = shard.deleted_vhosts();
         let mut alarms = shard.alarms().subscribe();
         loop {
             tokio::select! {
                 Ok(()) = principals.changed() => {}
-                Ok(()) = vhosts_gone.changed() => {}
+                Ok(()) = deleted_vhosts.changed() => {}
                 Ok(()) = alarms.changed() => {}
                 Ok(()) = stop.changed() => {}
                 else => return,
             }
-            self.call_all();
+            self.wake_all();
         }
     }
 
-    fn call_all(&self) {
+    fn wake_all(&self) {
         for mailbox in lock(&self.mailboxes).values() {
             mailbox.call();
         }
     }
 }
 
-impl Drop for Listener {
+impl Drop for BroadcastGuard {
     fn drop(&mut self) {
-        lock(&self.crier.mailboxes).remove(&self.conn);
+        lock(&self.broadcaster.mailboxes).remove(&self.conn);
     }
 }

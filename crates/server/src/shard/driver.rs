@@ -17,7 +17,7 @@ use tanda_wal::{Disk, DiskError, FlushJob};
 use tokio::sync::watch;
 
 use super::{
-    BackupReply, Question, ShardInbox, ShardTaken, Snapshot,
+    BackupReply, Control, ShardInbox, ShardStatus, ShardTaken,
     dead_letter_log::DeadLetterLog,
     deferred::{Deferred, Handler},
     dispatch::Dispatch,
@@ -46,7 +46,7 @@ pub(super) struct Helpers<D: Disk> {
 
 /// State that the shard publishes to all connections.
 #[derive(Debug)]
-pub(super) struct Boards {
+pub(super) struct Watches {
     /// The durable API keys and users.
     pub(super) principals: watch::Sender<Principals>,
     pub(super) alarms: watch::Sender<Alarms>,
@@ -54,7 +54,7 @@ pub(super) struct Boards {
 
 pub(super) struct Driver<D: Disk> {
     node: Node<D>,
-    boards: Boards,
+    watches: Watches,
     clock: Clock,
     inbox: Arc<ShardInbox<D>>,
     helpers: Helpers<D>,
@@ -74,13 +74,13 @@ pub(super) struct Driver<D: Disk> {
     busy: bool,
     /// The last round committed its requests on this thread, so the next round only finishes them.
     follows_up: bool,
-    told: Told,
+    reported: Reported,
     dead_letter_log: DeadLetterLog,
 }
 
 /// The conditions already logged, so that each is logged once.
 #[derive(Debug, Default)]
-struct Told {
+struct Reported {
     failed: bool,
     /// Set while the log cannot create a file; true when it lacks file descriptors.
     storage_full: Option<bool>,
@@ -98,7 +98,7 @@ const READ_ERRORS_EVERY: Duration = Duration::from_secs(10);
 impl<D: Disk> Driver<D> {
     pub(super) fn new(
         node: Node<D>,
-        boards: Boards,
+        watches: Watches,
         clock: Clock,
         inbox: Arc<ShardInbox<D>>,
         helpers: Helpers<D>,
@@ -106,7 +106,7 @@ impl<D: Disk> Driver<D> {
     ) -> Self {
         Self {
             node,
-            boards,
+            watches,
             clock,
             inbox,
             helpers,
@@ -121,7 +121,7 @@ impl<D: Disk> Driver<D> {
             backup: None,
             busy: true,
             follows_up: false,
-            told: Told::default(),
+            reported: Reported::default(),
             dead_letter_log: DeadLetterLog::default(),
         }
     }
@@ -146,7 +146,7 @@ impl<D: Disk> Driver<D> {
         let scripts = self.helpers.scripts.memory_bytes();
         self.node.note_script_memory(scripts as u64);
         self.node
-            .note_disk_low(self.boards.alarms.borrow().disk_low);
+            .note_disk_low(self.watches.alarms.borrow().disk_low);
         let handled = self.handle_slice(now, began);
         self.busy = self.node.run(now) || !self.deferred.is_empty();
         self.node.take_script_jobs(&mut self.script_jobs);
@@ -155,11 +155,11 @@ impl<D: Disk> Driver<D> {
             let reports = self.node.take_dead_letter_reports();
             self.dead_letter_log.write(now, &reports);
         }
-        self.tell();
+        self.report_changes();
         let is_written = self.flush(if self.busy || self.flushing {
             Round::Unfinished
         } else if handled == 1 && self.inbox.is_empty() {
-            Round::Lonely
+            Round::Single
         } else {
             Round::Took(began.elapsed())
         });
@@ -186,7 +186,7 @@ impl<D: Disk> Driver<D> {
                     self.busy = true;
                 }
             }
-            self.tell();
+            self.report_changes();
         }
     }
 
@@ -226,7 +226,7 @@ impl<D: Disk> Driver<D> {
             Wait::Until(self.next_instant())
         };
         self.inbox
-            .take_beside(&mut self.taken, &self.deferred, want, wait);
+            .take_with_deferred(&mut self.taken, &self.deferred, want, wait);
         for (conn, mailbox) in self.taken.opened.drain(..) {
             self.outboxes.open(conn, mailbox);
         }
@@ -277,7 +277,7 @@ impl<D: Disk> Driver<D> {
         let Some(job) = self.node.take_flush() else {
             return false;
         };
-        if !self.pace.flushes_here(round, job.bytes()) {
+        if !self.pace.flushes_inline(round, job.bytes()) {
             self.flushing = true;
             self.helpers.flusher.begin(job);
             return false;
@@ -290,7 +290,7 @@ impl<D: Disk> Driver<D> {
         self.node.on_flushed(self.clock.now(), outcome);
         // Process the outcome immediately, as for a flush on the sync thread.
         self.busy = true;
-        self.tell();
+        self.report_changes();
         true
     }
 
@@ -298,8 +298,8 @@ impl<D: Disk> Driver<D> {
         self.publish_principals();
         self.node.drain_released(&mut self.released);
         self.deferred.join(&mut self.released);
-        if self.node.read_errors() != self.told.read_errors {
-            self.tell_of_read_errors();
+        if self.node.read_errors() != self.reported.read_errors {
+            self.report_read_errors();
         }
         if !self.released.is_empty() {
             self.outboxes.deliver(&mut self.released);
@@ -309,14 +309,14 @@ impl<D: Disk> Driver<D> {
     /// Must run before events are delivered, so that a revocation is in effect when its reply
     /// arrives.
     fn publish_principals(&self) {
-        let board = &self.boards.principals;
+        let sender = &self.watches.principals;
         let (keys, users) = (self.node.keys(), self.node.users());
         let is_known = {
-            let known = board.borrow();
+            let known = sender.borrow();
             Arc::ptr_eq(&known.keys, keys) && Arc::ptr_eq(&known.users, users)
         };
         if !is_known {
-            board.send_replace(Principals {
+            sender.send_replace(Principals {
                 keys: Arc::clone(keys),
                 users: Arc::clone(users),
             });
@@ -324,28 +324,28 @@ impl<D: Disk> Driver<D> {
     }
 
     /// Logs changes in the state of storage, memory and snapshots, once each.
-    fn tell(&mut self) {
-        if let Some(cause) = self.node.failed().filter(|_| !self.told.failed) {
-            self.told.failed = true;
+    fn report_changes(&mut self) {
+        if let Some(cause) = self.node.failed().filter(|_| !self.reported.failed) {
+            self.reported.failed = true;
             tracing::error!(
                 %cause,
                 "the log failed: nothing more is confirmed; what was confirmed is safe; free or \
                  repair the disk, then restart"
             );
         }
-        self.tell_of_storage();
-        self.tell_of_memory();
-        self.tell_of_snapshots();
+        self.report_storage();
+        self.report_memory();
+        self.report_snapshot_failures();
     }
 
-    fn tell_of_storage(&mut self) {
+    fn report_storage(&mut self) {
         let error = self.node.storage_error();
         let is_descriptors = error.map(DiskError::is_out_of_descriptors);
-        if is_descriptors == self.told.storage_full {
+        if is_descriptors == self.reported.storage_full {
             return;
         }
-        self.told.storage_full = is_descriptors;
-        self.boards.alarms.send_modify(|alarms| {
+        self.reported.storage_full = is_descriptors;
+        self.watches.alarms.send_modify(|alarms| {
             alarms.disk_full = is_descriptors == Some(false);
             alarms.descriptors = is_descriptors == Some(true);
         });
@@ -357,11 +357,11 @@ impl<D: Disk> Driver<D> {
         }
     }
 
-    fn tell_of_memory(&mut self) {
+    fn report_memory(&mut self) {
         let short = self.node.memory_short();
-        if short != self.told.memory_short {
-            self.told.memory_short = short;
-            self.boards
+        if short != self.reported.memory_short {
+            self.reported.memory_short = short;
+            self.watches
                 .alarms
                 .send_modify(|alarms| alarms.memory = short);
             if short {
@@ -374,10 +374,10 @@ impl<D: Disk> Driver<D> {
             }
         }
         let full = self.node.memory_full();
-        if full == self.told.memory_full {
+        if full == self.reported.memory_full {
             return;
         }
-        self.told.memory_full = full;
+        self.reported.memory_full = full;
         if full {
             tracing::warn!(
                 "memory.limit is reached: new messages are refused, settlements continue; \
@@ -389,10 +389,10 @@ impl<D: Disk> Driver<D> {
         }
     }
 
-    fn tell_of_snapshots(&mut self) {
+    fn report_snapshot_failures(&mut self) {
         let (failures, cause) = self.node.snapshot_failures();
-        if failures != self.told.snapshot_failures {
-            self.told.snapshot_failures = failures;
+        if failures != self.reported.snapshot_failures {
+            self.reported.snapshot_failures = failures;
             tracing::error!(
                 cause,
                 "cannot write a snapshot: the log grows until one succeeds; no data is lost"
@@ -401,35 +401,35 @@ impl<D: Disk> Driver<D> {
     }
 
     #[cold]
-    fn tell_of_read_errors(&mut self) {
+    fn report_read_errors(&mut self) {
         let recent = |at: Instant| at.elapsed() < READ_ERRORS_EVERY;
-        if self.told.read_errors_at.is_some_and(recent) {
+        if self.reported.read_errors_at.is_some_and(recent) {
             return;
         }
         let errors = self.node.read_errors();
         tracing::error!(
-            errors = errors - self.told.read_errors,
+            errors = errors - self.reported.read_errors,
             cause = self.node.last_read_error(),
             "messages cannot be read back from the log and are not delivered; check the disk"
         );
-        self.told.read_errors = errors;
-        self.told.read_errors_at = Some(Instant::now());
+        self.reported.read_errors = errors;
+        self.reported.read_errors_at = Some(Instant::now());
     }
 
     fn answer(&mut self) {
-        for question in std::mem::take(&mut self.taken.questions) {
-            match question {
-                Question::Snapshot(reply) => {
-                    let snapshot = Snapshot {
+        for control in std::mem::take(&mut self.taken.controls) {
+            match control {
+                Control::Status(reply) => {
+                    let snapshot = ShardStatus {
                         node: self.node.stats(),
                         failed: self.node.failed().map(str::to_owned),
-                        alarms: *self.boards.alarms.borrow(),
+                        alarms: *self.watches.alarms.borrow(),
                     };
                     // The caller may have timed out.
                     drop(reply.send(snapshot));
                 }
-                Question::Backup(reply) => self.begin_backup(reply),
-                Question::Serving => self.node.on_serving(self.clock.now()),
+                Control::Backup(reply) => self.begin_backup(reply),
+                Control::Serving => self.node.on_serving(self.clock.now()),
             }
         }
     }

@@ -15,7 +15,7 @@ const GATHERED_MAX: usize = 32;
 
 /// Like [`Inbox::try_send`], but leaves the wakeup for cheap requests to [`run`].
 pub(super) fn try_send<O, Q>(inbox: &Inbox<O, Q>, requests: &mut Vec<Request>) {
-    if requests.iter().all(is_slight) {
+    if requests.iter().all(is_cheap) {
         inbox.try_send_quietly(requests, GATHERED_MAX);
     } else {
         inbox.try_send(requests);
@@ -25,7 +25,7 @@ pub(super) fn try_send<O, Q>(inbox: &Inbox<O, Q>, requests: &mut Vec<Request>) {
 /// Wakes the shard for cheap requests. Never returns.
 pub(super) async fn run<O, Q>(inbox: &Inbox<O, Q>) {
     loop {
-        inbox.ring_is_owed().await;
+        inbox.wake_requested().await;
         behind_ready_tasks().await;
         // Each iteration finds more requests or is the last, so there are fewer than
         // `GATHERED_MAX`.
@@ -39,12 +39,12 @@ pub(super) async fn run<O, Q>(inbox: &Inbox<O, Q>) {
                 break;
             }
         }
-        inbox.ring();
+        inbox.wake_shard();
     }
 }
 
 /// Whether this is a key-value command or a pub/sub message.
-fn is_slight(request: &Request) -> bool {
+fn is_cheap(request: &Request) -> bool {
     if let Request::Publish { batch, .. } = request {
         return matches!(batch.items.as_slice(), [item] if item.target == PublishTarget::Topic);
     }

@@ -39,7 +39,7 @@ pub(crate) struct Inbox<O, Q> {
     state: Mutex<State<O, Q>>,
     wake: Condvar,
     /// Signalled when the thread sleeps, or is about to, while quietly sent requests wait.
-    ring_owed: Notify,
+    wake_request: Notify,
 }
 
 impl<O, Q> fmt::Debug for Inbox<O, Q> {
@@ -56,7 +56,7 @@ pub(crate) struct Taken<O, Q> {
     pub(crate) requests: VecDeque<Request>,
     /// New connections, each announced before its first request.
     pub(crate) opened: Vec<(ConnId, Arc<Mailbox>)>,
-    pub(crate) questions: Vec<Q>,
+    pub(crate) controls: Vec<Q>,
     /// Outcomes of jobs on other threads.
     pub(crate) finished: Vec<O>,
     /// The process is shutting down.
@@ -68,7 +68,7 @@ impl<O, Q> Default for Taken<O, Q> {
         Self {
             requests: VecDeque::new(),
             opened: Vec::new(),
-            questions: Vec::new(),
+            controls: Vec::new(),
             finished: Vec::new(),
             stop: false,
         }
@@ -124,8 +124,8 @@ const LARGE_SHARE: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Sleep {
     Awake,
-    Sound,
-    DeafToRequests,
+    WakeOnAny,
+    IgnoreRequests,
 }
 
 impl<O, Q> Inbox<O, Q> {
@@ -142,7 +142,7 @@ impl<O, Q> Inbox<O, Q> {
                 is_gathering: false,
             }),
             wake: Condvar::new(),
-            ring_owed: Notify::new(),
+            wake_request: Notify::new(),
         }
     }
 
@@ -158,7 +158,7 @@ impl<O, Q> Inbox<O, Q> {
     }
 
     /// Like `try_send`, but the thread keeps sleeping until `enough` requests wait or
-    /// [`Self::ring`] is called. If it wakes for another reason, it takes them.
+    /// [`Self::wake_shard`] is called. If it wakes for another reason, it takes them.
     pub(crate) fn try_send_quietly(&self, requests: &mut Vec<Request>, enough: usize) {
         if requests.is_empty() {
             return;
@@ -169,38 +169,38 @@ impl<O, Q> Inbox<O, Q> {
         let is_first = state.waiting.requests.is_empty();
         for request in requests.drain(..) {
             let bytes = request.weight_bytes();
-            let standing = standing(&request);
-            let fits = match standing {
-                Standing::Always => true,
-                Standing::Bookkeeping => state.load().bookkeeping < self.limits.requests_max,
-                Standing::Ordinary => {
-                    !full && state.load_for(&request).has_room(bytes, &self.limits)
+            let admission = admission(&request);
+            let fits = match admission {
+                Admission::Always => true,
+                Admission::Bookkeeping => state.load().bookkeeping < self.limits.requests_max,
+                Admission::Ordinary => {
+                    !full && state.load_for(&request).has_capacity(bytes, &self.limits)
                 }
             };
             if fits {
-                state.waiting_load.add(standing, bytes, &self.limits);
+                state.waiting_load.add(admission, bytes, &self.limits);
                 state.waiting.requests.push_back(request);
             } else {
-                full |= standing == Standing::Ordinary;
+                full |= admission == Admission::Ordinary;
                 refused.push(request);
             }
         }
         *requests = refused;
         let is_few = (1..enough).contains(&state.waiting.requests.len());
         state.is_gathering = is_few && (is_first || state.is_gathering);
-        let sleeps = state.sleep == Sleep::Sound;
-        let owes_a_ring = sleeps && is_first && state.is_gathering;
-        let rouse = sleeps && state.has(Want::All);
-        self.rouse(state, rouse);
-        if owes_a_ring {
-            self.ring_owed.notify_one();
+        let sleeps = state.sleep == Sleep::WakeOnAny;
+        let requests_wake = sleeps && is_first && state.is_gathering;
+        let notify = sleeps && state.has(Want::All);
+        self.notify(state, notify);
+        if requests_wake {
+            self.wake_request.notify_one();
         }
     }
 
     /// Returns when the thread is idle except for quietly sent requests. The caller must then call
-    /// [`Self::ring`] soon. Only one task may wait.
-    pub(crate) async fn ring_is_owed(&self) {
-        self.ring_owed.notified().await;
+    /// [`Self::wake_shard`] soon. Only one task may wait.
+    pub(crate) async fn wake_requested(&self) {
+        self.wake_request.notified().await;
     }
 
     /// The number of quietly sent requests that are waiting.
@@ -210,11 +210,11 @@ impl<O, Q> Inbox<O, Q> {
     }
 
     /// Wakes the thread if quietly sent requests are still waiting.
-    pub(crate) fn ring(&self) {
+    pub(crate) fn wake_shard(&self) {
         let mut state = lock(&self.state);
         state.is_gathering = false;
-        let rouse = state.sleep == Sleep::Sound && state.has(Want::All);
-        self.rouse(state, rouse);
+        let notify = state.sleep == Sleep::WakeOnAny && state.has(Want::All);
+        self.notify(state, notify);
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -223,43 +223,43 @@ impl<O, Q> Inbox<O, Q> {
     }
 
     /// Sends a control message.
-    pub(crate) fn ask(&self, question: Q) {
+    pub(crate) fn ask(&self, control: Q) {
         let mut state = lock(&self.state);
-        state.waiting.questions.push(question);
-        let rouse = state.sleep != Sleep::Awake;
-        self.rouse(state, rouse);
+        state.waiting.controls.push(control);
+        let notify = state.sleep != Sleep::Awake;
+        self.notify(state, notify);
     }
 
     /// Reports the outcome of work on another thread.
     pub(crate) fn finished(&self, outcome: O) {
         let mut state = lock(&self.state);
         state.waiting.finished.push(outcome);
-        let rouse = state.sleep != Sleep::Awake;
-        self.rouse(state, rouse);
+        let notify = state.sleep != Sleep::Awake;
+        self.notify(state, notify);
     }
 
     /// Asks the thread to finish the pending work and exit.
     pub(crate) fn stop(&self) {
         let mut state = lock(&self.state);
         state.waiting.stop = true;
-        let rouse = state.sleep != Sleep::Awake;
-        self.rouse(state, rouse);
+        let notify = state.sleep != Sleep::Awake;
+        self.notify(state, notify);
     }
 
     /// Signals after unlocking, so that the thread does not wake only to block on the mutex.
-    fn rouse(&self, mut state: MutexGuard<'_, State<O, Q>>, rouse: bool) {
-        if rouse {
+    fn notify(&self, mut state: MutexGuard<'_, State<O, Q>>, notify: bool) {
+        if notify {
             state.sleep = Sleep::Awake;
         }
         drop(state);
-        if rouse {
+        if notify {
             self.wake.notify_one();
         }
     }
 
     /// Takes what `want` selects, blocking as `wait` allows. When requests are wanted, `taken` must
     /// hold none: taking marks all earlier requests as finished, except those in `deferred`.
-    pub(crate) fn take_beside(
+    pub(crate) fn take_with_deferred(
         &self,
         taken: &mut Taken<O, Q>,
         deferred: &Deferred,
@@ -282,7 +282,7 @@ impl<O, Q> Inbox<O, Q> {
         if let Wait::Until(until) = wait {
             if want == Want::All && state.is_gathering {
                 drop(state);
-                self.ring_owed.notify_one();
+                self.wake_request.notify_one();
                 state = lock(&self.state);
             }
             state = self.sleep(state, want, until);
@@ -294,7 +294,7 @@ impl<O, Q> Inbox<O, Q> {
         }
         let waiting = &mut state.waiting;
         taken.opened.append(&mut waiting.opened);
-        taken.questions.append(&mut waiting.questions);
+        taken.controls.append(&mut waiting.controls);
         taken.finished.append(&mut waiting.finished);
         taken.stop |= std::mem::take(&mut waiting.stop);
     }
@@ -302,10 +302,10 @@ impl<O, Q> Inbox<O, Q> {
     fn load_of(&self, deferred: &Deferred) -> Load {
         let mut load = Load::default();
         for request in deferred.requests() {
-            load.add(standing(request), request.weight_bytes(), &self.limits);
+            load.add(admission(request), request.weight_bytes(), &self.limits);
         }
         for bytes in deferred.split_bytes() {
-            load.add(Standing::Ordinary, bytes, &self.limits);
+            load.add(Admission::Ordinary, bytes, &self.limits);
         }
         load
     }
@@ -322,8 +322,8 @@ impl<O, Q> Inbox<O, Q> {
                 break;
             }
             state.sleep = match want {
-                Want::All => Sleep::Sound,
-                Want::NoRequests => Sleep::DeafToRequests,
+                Want::All => Sleep::WakeOnAny,
+                Want::NoRequests => Sleep::IgnoreRequests,
             };
             state = match left {
                 None => self
@@ -359,7 +359,7 @@ impl<O, Q> State<O, Q> {
     fn has(&self, want: Want) -> bool {
         let waiting = &self.waiting;
         let requests = !waiting.requests.is_empty() && !self.is_gathering && want == Want::All;
-        requests || !waiting.finished.is_empty() || !waiting.questions.is_empty() || waiting.stop
+        requests || !waiting.finished.is_empty() || !waiting.controls.is_empty() || waiting.stop
     }
 }
 
@@ -382,10 +382,10 @@ impl Load {
         }
     }
 
-    fn add(&mut self, standing: Standing, bytes: usize, limits: &InboxLimits) {
-        match standing {
-            Standing::Ordinary => self.ordinary += 1,
-            Standing::Always | Standing::Bookkeeping => self.bookkeeping += 1,
+    fn add(&mut self, admission: Admission, bytes: usize, limits: &InboxLimits) {
+        match admission {
+            Admission::Ordinary => self.ordinary += 1,
+            Admission::Always | Admission::Bookkeeping => self.bookkeeping += 1,
         }
         if is_large(bytes, limits) {
             self.large_bytes += bytes;
@@ -397,7 +397,7 @@ impl Load {
     /// A large request of any size fits if no other large one is waiting; otherwise small requests
     /// could starve it. Half of the byte limit is reserved for small requests, so that large ones
     /// cannot starve them.
-    fn has_room(&self, bytes: usize, limits: &InboxLimits) -> bool {
+    fn has_capacity(&self, bytes: usize, limits: &InboxLimits) -> bool {
         let all = self.small_bytes.saturating_add(self.large_bytes);
         let in_all = all.saturating_add(bytes) <= limits.bytes_max;
         let in_its_part = if is_large(bytes, limits) {
@@ -415,7 +415,7 @@ const fn is_large(bytes: usize, limits: &InboxLimits) -> bool {
 
 /// How a request is treated when the inbox is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum Admission {
     /// Never rejected: there are at most two per connection, and a few per queue.
     Always,
     /// Rarely rejected: the connection merges rejected ones and sends them again.
@@ -424,20 +424,20 @@ enum Standing {
     Ordinary,
 }
 
-const fn standing(request: &Request) -> Standing {
+const fn admission(request: &Request) -> Admission {
     match request {
         Request::Connect { .. }
         | Request::Disconnect { .. }
         | Request::KeysUndelivered { .. }
         | Request::GotUndelivered { .. }
-        | Request::ScriptDone { .. } => Standing::Always,
+        | Request::ScriptDone { .. } => Admission::Always,
         Request::Drained { .. }
         | Request::Grant { .. }
         | Request::Pool { .. }
         | Request::CancelWait { .. }
         | Request::Unwatch { .. }
         | Request::WatchDrained { .. }
-        | Request::Unsubscribe { .. } => Standing::Bookkeeping,
+        | Request::Unsubscribe { .. } => Admission::Bookkeeping,
         Request::Publish { .. }
         | Request::Settle { .. }
         | Request::Subscribe { .. }
@@ -445,7 +445,7 @@ const fn standing(request: &Request) -> Standing {
         | Request::Transaction { .. }
         | Request::Keys { .. }
         | Request::Watch { .. }
-        | Request::Admin { .. } => Standing::Ordinary,
+        | Request::Admin { .. } => Admission::Ordinary,
     }
 }
 

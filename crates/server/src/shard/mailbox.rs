@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_wakes_once_and_is_there_until_it_is_taken() {
+    fn events_wake_once_and_stay_until_taken() {
         let wakes = Arc::<Wakes>::default();
         let waker = Waker::from(Arc::clone(&wakes));
         let cx = Context::from_waker(&waker);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_is_heard_once() {
+    fn a_broadcast_wakes_once() {
         let wakes = Arc::<Wakes>::default();
         let waker = Waker::from(Arc::clone(&wakes));
         let cx = Context::from_waker(&waker);

@@ -44,12 +44,12 @@ use tokio::{
 };
 
 pub(crate) use self::{
-    crier::{Crier, Listener},
+    crier::{BroadcastGuard, Broadcaster},
     inbox::InboxLimits,
     mailbox::Mailbox,
 };
 use self::{
-    driver::{Boards, Driver, Helpers},
+    driver::{Driver, Helpers, Watches},
     guard::abort_on_panic,
     inbox::{Inbox, Taken},
     sync::{Finished, Worker},
@@ -62,19 +62,19 @@ use crate::{
     users::Principals,
 };
 
-type ShardInbox<D> = Inbox<Finished<D>, Question<D>>;
-type ShardTaken<D> = Taken<Finished<D>, Question<D>>;
+type ShardInbox<D> = Inbox<Finished<D>, Control<D>>;
+type ShardTaken<D> = Taken<Finished<D>, Control<D>>;
 
 /// Longer than any call to a healthy disk.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Longer than a backup's snapshot takes, even on a very large broker.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A control message to the shard.
-enum Question<D: Disk> {
+enum Control<D: Disk> {
     /// Reports the shard's status.
-    Snapshot(oneshot::Sender<Snapshot>),
+    Status(oneshot::Sender<ShardStatus>),
     /// Starts a backup.
     Backup(BackupReply<D>),
     /// Announces that the listeners are opening.
@@ -82,14 +82,14 @@ enum Question<D: Disk> {
 }
 
 /// Virtual hosts deleted since startup.
-pub(crate) type VhostsGone = Arc<BTreeSet<VhostId>>;
+pub(crate) type DeletedVhosts = Arc<BTreeSet<VhostId>>;
 
 /// Receives a backup once it is readable.
 type BackupReply<D> = oneshot::Sender<Result<BackupSource<D>, BackupRefused>>;
 
 /// The shard's status.
 #[derive(Clone, Debug)]
-pub(crate) struct Snapshot {
+pub(crate) struct ShardStatus {
     pub(crate) node: NodeStats,
     /// Why the log failed, if it has.
     pub(crate) failed: Option<String>,
@@ -102,8 +102,8 @@ pub(crate) struct Shard {
     inbox: Arc<ShardInbox<RealDisk>>,
     principals: watch::Receiver<Principals>,
     alarms: watch::Sender<Alarms>,
-    vhosts_gone: watch::Sender<VhostsGone>,
-    crier: Crier,
+    deleted_vhosts: watch::Sender<DeletedVhosts>,
+    broadcaster: Broadcaster,
     next_conn: Arc<AtomicU64>,
 }
 
@@ -141,14 +141,14 @@ impl Shard {
             users: Arc::clone(node.users()),
         });
         let (alarms, _) = watch::channel(Alarms::default());
-        let (vhosts_gone, _) = watch::channel(VhostsGone::default());
-        let boards = Boards {
+        let (deleted_vhosts, _) = watch::channel(DeletedVhosts::default());
+        let watches = Watches {
             principals: publisher,
             alarms: alarms.clone(),
         };
         let driver = Driver::new(
             node,
-            boards,
+            watches,
             clock,
             Arc::clone(&inbox),
             helpers,
@@ -163,8 +163,8 @@ impl Shard {
                 inbox,
                 principals,
                 alarms,
-                vhosts_gone,
-                crier: Crier::default(),
+                deleted_vhosts,
+                broadcaster: Broadcaster::default(),
                 next_conn,
             },
             Threads {
@@ -186,20 +186,20 @@ impl Shard {
     }
 
     /// Watches the virtual hosts deleted since startup.
-    pub(crate) fn vhosts_gone(&self) -> watch::Receiver<VhostsGone> {
-        self.vhosts_gone.subscribe()
+    pub(crate) fn deleted_vhosts(&self) -> watch::Receiver<DeletedVhosts> {
+        self.deleted_vhosts.subscribe()
     }
 
     /// Announces that a virtual host's deletion is durable, so that its connections close.
-    pub(crate) fn note_vhost_gone(&self, id: VhostId) {
-        self.vhosts_gone.send_modify(|gone| {
+    pub(crate) fn mark_vhost_deleted(&self, id: VhostId) {
+        self.deleted_vhosts.send_modify(|gone| {
             Arc::make_mut(gone).insert(id);
         });
     }
 
     /// Wakes all connections when one of the watched values changes.
-    pub(crate) const fn crier(&self) -> &Crier {
-        &self.crier
+    pub(crate) const fn broadcaster(&self) -> &Broadcaster {
+        &self.broadcaster
     }
 
     /// Allocates a connection ID.
@@ -228,24 +228,24 @@ impl Shard {
         gather::run(&self.inbox).await;
     }
 
-    /// The shard's status; `None` if it does not reply within [`SNAPSHOT_TIMEOUT`].
-    pub(crate) async fn snapshot(&self) -> Option<Snapshot> {
+    /// The shard's status; `None` if it does not reply within [`STATUS_TIMEOUT`].
+    pub(crate) async fn snapshot(&self) -> Option<ShardStatus> {
         let (reply, answer) = oneshot::channel();
-        self.inbox.ask(Question::Snapshot(reply));
-        timeout(SNAPSHOT_TIMEOUT, answer).await.ok()?.ok()
+        self.inbox.ask(Control::Status(reply));
+        timeout(STATUS_TIMEOUT, answer).await.ok()?.ok()
     }
 
     /// A backup of everything confirmed so far, to be read on a thread that may block. `None` if
     /// the shard does not reply within [`BACKUP_TIMEOUT`].
     pub(crate) async fn backup(&self) -> Option<Result<BackupSource<RealDisk>, BackupRefused>> {
         let (reply, answer) = oneshot::channel();
-        self.inbox.ask(Question::Backup(reply));
+        self.inbox.ask(Control::Backup(reply));
         timeout(BACKUP_TIMEOUT, answer).await.ok()?.ok()
     }
 
     /// Tells the shard that startup is complete.
     pub(crate) fn note_serving(&self) {
-        self.inbox.ask(Question::Serving);
+        self.inbox.ask(Control::Serving);
     }
 
     /// Asks the shard to finish its pending work and exit.

@@ -49,7 +49,9 @@ impl Outboxes {
         }
         // Newest first.
         let events = left.into_iter().rev();
-        events.filter_map(|event| given_back(conn, event)).collect()
+        events
+            .filter_map(|event| undo_request(conn, event))
+            .collect()
     }
 
     /// Delivers all of `released`, in order per connection. Events of closed connections are
@@ -71,7 +73,7 @@ impl Outboxes {
     }
 }
 
-fn given_back(conn: ConnId, event: Event) -> Option<Request> {
+fn undo_request(conn: ConnId, event: Event) -> Option<Request> {
     if let Event::Keys {
         token,
         vhost,
@@ -116,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn keeps_order_per_connection_and_drops_what_nobody_hears() {
+    fn keeps_order_per_connection_and_drops_events_of_closed_ones() {
         let mut outboxes = Outboxes::default();
         let mailboxes = [Arc::new(Mailbox::default()), Arc::new(Mailbox::default())];
         outboxes.open(ConnId(1), Arc::clone(&mailboxes[0]));
@@ -137,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_taken_for_who_is_gone_goes_back_newest_first() {
+    fn unread_results_of_a_closed_connection_are_returned_newest_first() {
         let mut outboxes = Outboxes::default();
         let (conn, mailbox) = (ConnId(1), Arc::new(Mailbox::default()));
         outboxes.open(conn, Arc::clone(&mailbox));

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 /// Maximum size of an inline flush for a single request.
-const LONELY_BYTES_MAX: usize = 64 << 10;
+const SINGLE_BYTES_MAX: usize = 64 << 10;
 /// Maximum size of an inline flush for several requests.
 const SHARED_BYTES_MAX: usize = 16 << 10;
 /// A disk is quick if its flushes average less than this, which is about how long other requests
@@ -19,7 +19,7 @@ const SMOOTHING: u32 = 16;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Round {
     /// It handled one request, and no other is waiting.
-    Lonely,
+    Single,
     /// It handled requests for this long.
     Took(Duration),
     /// It has more work to do immediately.
@@ -49,9 +49,9 @@ impl Pace {
     }
 
     /// Whether the shard thread should flush `bytes` itself.
-    pub(super) fn flushes_here(&self, round: Round, bytes: usize) -> bool {
+    pub(super) fn flushes_inline(&self, round: Round, bytes: usize) -> bool {
         match round {
-            Round::Lonely => bytes <= LONELY_BYTES_MAX,
+            Round::Single => bytes <= SINGLE_BYTES_MAX,
             Round::Took(work) => self.is_quick_for(bytes) && work < self.average,
             Round::Unfinished => false,
         }
@@ -73,25 +73,25 @@ mod tests {
     #[test]
     fn others_never_wait_for_a_disk_that_is_slow_or_unknown() {
         for pace in [Pace::new(), of_flushes_of(600)] {
-            assert!(!pace.flushes_here(SHORT, 4096));
-            assert!(pace.flushes_here(Round::Lonely, 4096));
+            assert!(!pace.flushes_inline(SHORT, 4096));
+            assert!(pace.flushes_inline(Round::Single, 4096));
         }
     }
 
     #[test]
     fn a_quick_disk_is_waited_for_when_there_is_little_to_do_and_to_write() {
         let pace = of_flushes_of(100);
-        assert!(pace.flushes_here(SHORT, SHARED_BYTES_MAX));
-        assert!(!pace.flushes_here(SHORT, SHARED_BYTES_MAX + 1));
-        assert!(!pace.flushes_here(Round::Took(Duration::from_micros(200)), 4096));
-        assert!(!pace.flushes_here(Round::Unfinished, 4096));
-        assert!(!pace.flushes_here(Round::Lonely, LONELY_BYTES_MAX + 1));
+        assert!(pace.flushes_inline(SHORT, SHARED_BYTES_MAX));
+        assert!(!pace.flushes_inline(SHORT, SHARED_BYTES_MAX + 1));
+        assert!(!pace.flushes_inline(Round::Took(Duration::from_micros(200)), 4096));
+        assert!(!pace.flushes_inline(Round::Unfinished, 4096));
+        assert!(!pace.flushes_inline(Round::Single, SINGLE_BYTES_MAX + 1));
     }
 
     #[test]
-    fn one_long_flush_ends_that() {
+    fn one_slow_flush_stops_inline_flushing() {
         let mut pace = of_flushes_of(100);
         pace.note(Duration::from_millis(10));
-        assert!(!pace.flushes_here(SHORT, 4096));
+        assert!(!pace.flushes_inline(SHORT, 4096));
     }
 }

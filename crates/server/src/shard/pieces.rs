@@ -16,7 +16,7 @@ const PIECES: ConnId = ConnId(0);
 #[derive(Debug, Default)]
 pub(super) struct Pieces {
     /// Combined replies under construction.
-    owed: HashMap<u64, Owed>,
+    owed: HashMap<u64, PendingReply>,
     next_owed: u64,
     /// Unanswered pieces: the ID of their combined reply, and their index in it.
     out: HashMap<u32, (u64, usize)>,
@@ -37,7 +37,7 @@ enum Rest {
 }
 
 #[derive(Debug)]
-struct Owed {
+struct PendingReply {
     reply: ReplyTo,
     /// One per piece; `None` until its reply arrives.
     parts: Vec<Option<Part>>,
@@ -73,7 +73,7 @@ impl Pieces {
         };
         let owed = self.next_owed;
         self.next_owed += 1;
-        let answer = Owed {
+        let answer = PendingReply {
             reply,
             parts: Vec::new(),
             answered: 0,
@@ -191,7 +191,7 @@ impl Split {
     }
 }
 
-impl Owed {
+impl PendingReply {
     /// Combines the parts. A log failure in any part fails the whole batch, since the outcome of
     /// the others is then equally unknown.
     fn answer(self) -> Event {

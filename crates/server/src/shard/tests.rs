@@ -14,8 +14,8 @@ use tanda_wal::{
 };
 
 use super::{
-    InboxLimits, Mailbox, Question, ShardInbox, Snapshot,
-    driver::{Boards, Driver, Helpers},
+    Control, InboxLimits, Mailbox, ShardInbox, ShardStatus,
+    driver::{Driver, Helpers, Watches},
     sync::Worker,
 };
 use crate::{alarms::Alarms, clock::Clock, script::ScriptHost, users::Principals};
@@ -46,7 +46,7 @@ impl Bench {
         let (jobs, background) = Worker::background(Arc::clone(&inbox)).unwrap();
         let (principals, _) = tokio::sync::watch::channel(Principals::default());
         let (alarms, _) = tokio::sync::watch::channel(Alarms::default());
-        let boards = Boards { principals, alarms };
+        let watches = Watches { principals, alarms };
         let done = super::script_done(&inbox);
         let (scripts, _) = ScriptHost::start(tanda_script::Limits::default(), &done).unwrap();
         let helpers = Helpers {
@@ -54,7 +54,7 @@ impl Bench {
             background: jobs,
             scripts,
         };
-        let driver = Driver::new(node, boards, clock, Arc::clone(&inbox), helpers, 1 << 20);
+        let driver = Driver::new(node, watches, clock, Arc::clone(&inbox), helpers, 1 << 20);
         let shard = std::thread::spawn(move || driver.run());
         let mailbox = Arc::new(Mailbox::default());
         inbox.open(CONN, Arc::clone(&mailbox));
@@ -112,9 +112,9 @@ impl Bench {
         self.event()
     }
 
-    fn snapshot(&self) -> Snapshot {
+    fn snapshot(&self) -> ShardStatus {
         let (reply, answer) = tokio::sync::oneshot::channel();
-        self.inbox.ask(Question::Snapshot(reply));
+        self.inbox.ask(Control::Status(reply));
         self.runtime.block_on(answer).unwrap()
     }
 
@@ -303,7 +303,7 @@ fn a_failed_sync_confirms_nothing_more_and_the_shard_stays_up_for_diagnosis() {
 
 /// Holds however far the reply had got when the client disconnected.
 #[test]
-fn what_was_popped_for_who_is_gone_goes_back_at_once() {
+fn a_message_popped_for_a_closed_connection_is_requeued_at_once() {
     use DeliveryDurability::{Committed, Fast};
     let gone = ConnId(2);
     for (durability, together, waits) in [

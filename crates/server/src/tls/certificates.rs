@@ -18,7 +18,7 @@ use super::{
 pub(crate) struct Certificates {
     files: TlsFiles,
     current: RwLock<Arc<ServerConfig>>,
-    asked: Notify,
+    reload_requested: Notify,
 }
 
 impl Certificates {
@@ -32,7 +32,7 @@ impl Certificates {
         Ok(Arc::new(Self {
             files,
             current: RwLock::new(loaded.config),
-            asked: Notify::new(),
+            reload_requested: Notify::new(),
         }))
     }
 
@@ -42,7 +42,7 @@ impl Certificates {
 
     /// Schedules a reload, whether or not the files have changed.
     pub(crate) fn reload(&self) {
-        self.asked.notify_one();
+        self.reload_requested.notify_one();
     }
 
     /// Polls the files every `interval`. Reloads them once they have changed and then stayed the
@@ -51,10 +51,12 @@ impl Certificates {
         let mut used = self.stamps().await;
         let mut seen = used.clone();
         loop {
-            let asked = timeout(interval, self.asked.notified()).await.is_ok();
+            let reload_requested = timeout(interval, self.reload_requested.notified())
+                .await
+                .is_ok();
             let now = self.stamps().await;
-            let rests = now == seen;
-            if asked || (rests && now != used) {
+            let is_stable = now == seen;
+            if reload_requested || (is_stable && now != used) {
                 self.replace().await;
                 used = now.clone();
             }

@@ -21,7 +21,7 @@ use rustls::{
 
 use super::{
     error::{TlsFileError, TlsFileProblem},
-    validity::doubts,
+    validity::certificate_warning,
 };
 use crate::config::{ClientAuth, Config};
 
@@ -104,10 +104,10 @@ impl TlsFiles {
     ) -> Result<CertifiedKey, TlsFileError> {
         let chain = certificates(CERTIFICATE, &self.certificate)?;
         if let Some(own) = chain.first()
-            && let Some(doubt) = doubts(own, provider, UnixTime::now())
+            && let Some(warning) = certificate_warning(own, provider, UnixTime::now())
         {
             let path = self.certificate.display();
-            warnings.push(format!("the certificate {path}: {doubt}"));
+            warnings.push(format!("the certificate {path}: {warning}"));
         }
         warnings.extend(readable_by_others(&self.key));
         let key = private_key(&self.key)?;
@@ -193,7 +193,8 @@ fn certificates(
 ) -> Result<Vec<CertificateDer<'static>>, TlsFileError> {
     let bytes = read(option, path)?;
     let found: Result<Vec<_>, PemError> = CertificateDer::pem_slice_iter(&bytes).collect();
-    let found = found.map_err(|error| fault(option, path, TlsFileProblem::NotPem(why(&error))))?;
+    let found =
+        found.map_err(|error| fault(option, path, TlsFileProblem::NotPem(describe(&error))))?;
     if found.is_empty() {
         let problem = TlsFileProblem::Nothing("CERTIFICATE");
         return Err(fault(option, path, problem));
@@ -213,14 +214,14 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsFileError> {
         } else if matches!(error, PemError::NoItemsFound) {
             TlsFileProblem::Nothing("PRIVATE KEY")
         } else {
-            TlsFileProblem::NotPem(why(&error))
+            TlsFileProblem::NotPem(describe(&error))
         };
         fault(KEY, path, problem)
     })
 }
 
 /// Describes the error without quoting the file, which may contain a key.
-fn why(error: &PemError) -> &'static str {
+fn describe(error: &PemError) -> &'static str {
     match error {
         PemError::MissingSectionEnd { .. } => "a section has no end",
         PemError::IllegalSectionStart { .. } => "the first line of a section cannot be read",

@@ -13,7 +13,7 @@ const SOON: Duration = Duration::from_hours(14 * 24);
 const DAY_SECS: u64 = 24 * 60 * 60;
 
 /// A warning about a server certificate, if there is any.
-pub(super) fn doubts(
+pub(super) fn certificate_warning(
     certificate: &CertificateDer<'_>,
     provider: &CryptoProvider,
     now: UnixTime,
@@ -22,8 +22,8 @@ pub(super) fn doubts(
         Ok(certificate) => certificate,
         Err(error) => return Some(format!("clients may refuse it: {error}")),
     };
-    if let Some(doubt) = doubt_at(&certificate, provider, now) {
-        return Some(doubt);
+    if let Some(warning) = warning_at(&certificate, provider, now) {
+        return Some(warning);
     }
     let soon = UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs()) + SOON);
     let Error::CertExpired { not_after, .. } = verify(&certificate, provider, soon) else {
@@ -33,7 +33,7 @@ pub(super) fn doubts(
     Some(format!("it expires in {left} days"))
 }
 
-fn doubt_at(
+fn warning_at(
     certificate: &EndEntityCert<'_>,
     provider: &CryptoProvider,
     now: UnixTime,

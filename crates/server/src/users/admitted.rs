@@ -9,13 +9,13 @@ use super::{Authenticator, Principals, key_identity::KeyIdentity};
 
 /// A peer's identity and the credential that it logged in with.
 #[derive(Clone)]
-pub(crate) struct Admitted {
+pub(crate) struct Authenticated {
     pub(crate) identity: Arc<dyn Identity>,
-    pub(super) by: By,
+    pub(super) credential: Credential,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum By {
+pub(super) enum Credential {
     Password(Arc<User>),
     Certificate(Arc<User>),
     Key(Arc<ApiKey>),
@@ -26,39 +26,39 @@ pub(super) enum By {
 pub(crate) enum Renewal {
     Same,
     /// Its permissions may have changed.
-    Changed(Admitted),
+    Changed(Authenticated),
     /// It must be disconnected, for this reason.
     Gone(String),
 }
 
-impl fmt::Debug for Admitted {
+impl fmt::Debug for Authenticated {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.identity.name();
         f.debug_struct("Admitted").field("name", &name).finish()
     }
 }
 
-impl Admitted {
+impl Authenticated {
     pub(super) fn by_key(key: &Arc<ApiKey>, authenticator: &Authenticator) -> Self {
         Self {
             identity: Arc::new(KeyIdentity::new(key, authenticator.grants_vhost())),
-            by: By::Key(Arc::clone(key)),
+            credential: Credential::Key(Arc::clone(key)),
         }
     }
 
     /// `None` for an API key.
     pub(crate) const fn user(&self) -> Option<&Arc<User>> {
-        match &self.by {
-            By::Password(user) | By::Certificate(user) => Some(user),
-            By::Key(_) => None,
+        match &self.credential {
+            Credential::Password(user) | Credential::Certificate(user) => Some(user),
+            Credential::Key(_) => None,
         }
     }
 
     /// When the credentials expire.
     pub(crate) fn expires_at(&self) -> Option<Millis> {
-        match &self.by {
-            By::Password(_) | By::Certificate(_) => None,
-            By::Key(key) => key.expires_at,
+        match &self.credential {
+            Credential::Password(_) | Credential::Certificate(_) => None,
+            Credential::Key(key) => key.expires_at,
         }
     }
 
@@ -69,31 +69,36 @@ impl Admitted {
 
     /// Re-checks the login against the current users and keys.
     pub(crate) fn renew(&self, authenticator: &Authenticator, newest: &Principals) -> Renewal {
-        match &self.by {
-            By::Key(key) => match newest.keys.find(key.id) {
+        match &self.credential {
+            Credential::Key(key) => match newest.keys.find(key.id) {
                 Some(now) if Arc::ptr_eq(now, key) => Renewal::Same,
                 Some(now) => Renewal::Changed(Self::by_key(now, authenticator)),
                 None => Renewal::Gone(format!("the API key {} was revoked", key.id)),
             },
-            By::Password(user) | By::Certificate(user) => {
+            Credential::Password(user) | Credential::Certificate(user) => {
                 let name = &user.name;
                 let now = newest.users.find(name).filter(|now| now.id == user.id);
                 let Some(now) = now else {
                     return Renewal::Gone(format!("user '{name}' was deleted"));
                 };
-                let is_by_password = matches!(self.by, By::Password(_));
+                let is_by_password = matches!(self.credential, Credential::Password(_));
                 if is_by_password && now.password_version != user.password_version {
                     return Renewal::Gone(format!("the password of user '{name}' was changed"));
                 }
                 if Arc::ptr_eq(now, user) {
                     return Renewal::Same;
                 }
-                let by = match self.by {
-                    By::Certificate(_) => By::Certificate(Arc::clone(now)),
-                    By::Password(_) | By::Key(_) => By::Password(Arc::clone(now)),
+                let credential = match self.credential {
+                    Credential::Certificate(_) => Credential::Certificate(Arc::clone(now)),
+                    Credential::Password(_) | Credential::Key(_) => {
+                        Credential::Password(Arc::clone(now))
+                    }
                 };
                 let identity = authenticator.identity_of(now);
-                Renewal::Changed(Self { identity, by })
+                Renewal::Changed(Self {
+                    identity,
+                    credential,
+                })
             }
         }
     }

@@ -12,11 +12,11 @@ use tanda_session::login::{Identity, Login, LoginError, Proof};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::{
-    Admitted, GUEST, Principals,
-    admitted::By,
+    Authenticated, GUEST, Principals,
+    admitted::Credential,
     identity::UserIdentity,
     password::{self, Verdict},
-    seen::Seen,
+    seen::PasswordCache,
 };
 use crate::clock::Clock;
 
@@ -45,7 +45,7 @@ pub(crate) struct Authenticator {
     running: Semaphore,
     /// Limits the logins that wait for a check.
     waiting: Semaphore,
-    seen: Seen,
+    password_cache: PasswordCache,
     identities: Mutex<HashMap<UserId, Arc<UserIdentity>>>,
     /// Receives upgraded password hashes.
     rehash: mpsc::Sender<UserRequest>,
@@ -66,7 +66,7 @@ impl Authenticator {
             // Leave half of the cores for messaging during a burst of logins.
             running: Semaphore::new((cores / 2).max(1)),
             waiting: Semaphore::new(WAITING_MAX),
-            seen: Seen::new(Instant::now()),
+            password_cache: PasswordCache::new(Instant::now()),
             identities: Mutex::default(),
             rehash,
         }
@@ -83,38 +83,38 @@ impl Authenticator {
         &self,
         login: &Login,
         peer: Option<SocketAddr>,
-    ) -> Result<Admitted, LoginError> {
+    ) -> Result<Authenticated, LoginError> {
         let admitted = match &login.proof {
             Proof::Password { user, password } => self.by_password(user, password.reveal()).await?,
             Proof::Certificate { name } => {
                 let newest = self.newest();
                 let user = newest.users.find(name).ok_or(LoginError::Refused)?;
-                Admitted {
+                Authenticated {
                     identity: self.identity_of(user),
-                    by: By::Certificate(Arc::clone(user)),
+                    credential: Credential::Certificate(Arc::clone(user)),
                 }
             }
             Proof::Token(token) => self.by_key(token.reveal()).ok_or(LoginError::Refused)?,
         };
         if let Some(user) = admitted.user() {
-            self.check_place(user, peer)?;
+            self.check_loopback(user, peer)?;
         }
         Ok(admitted)
     }
 
-    fn check_place(&self, user: &User, peer: Option<SocketAddr>) -> Result<(), LoginError> {
-        let is_here = peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback());
+    fn check_loopback(&self, user: &User, peer: Option<SocketAddr>) -> Result<(), LoginError> {
+        let is_loopback = peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback());
         let mut bound = self.rules.loopback_users.iter();
-        if !is_here && bound.any(|name| **name == *user.name) {
+        if !is_loopback && bound.any(|name| **name == *user.name) {
             return Err(LoginError::LoopbackOnly);
         }
         Ok(())
     }
 
-    fn by_key(&self, secret: &[u8]) -> Option<Admitted> {
+    fn by_key(&self, secret: &[u8]) -> Option<Authenticated> {
         let newest = self.newest();
         let found = newest.keys.authenticate(Some(secret), self.clock.now());
-        found.ok().map(|key| Admitted::by_key(key, self))
+        found.ok().map(|key| Authenticated::by_key(key, self))
     }
 
     /// The virtual host in which API key grants apply.
@@ -122,7 +122,7 @@ impl Authenticator {
         Arc::clone(&self.rules.grants_vhost)
     }
 
-    async fn by_password(&self, name: &str, secret: &[u8]) -> Result<Admitted, LoginError> {
+    async fn by_password(&self, name: &str, secret: &[u8]) -> Result<Authenticated, LoginError> {
         // Keys are random and cannot be guessed, so they need no slow hash.
         if let Some(admitted) = self.by_key(secret) {
             return Ok(admitted);
@@ -132,9 +132,9 @@ impl Authenticator {
         if is_default && !self.rules.default_password {
             return Err(LoginError::Refused);
         }
-        Ok(Admitted {
+        Ok(Authenticated {
             identity: self.identity_of(&user),
-            by: By::Password(user),
+            credential: Credential::Password(user),
         })
     }
 
@@ -160,13 +160,13 @@ impl Authenticator {
         let checked = tokio::task::spawn_blocking(move || {
             let against = against.as_ref().map(PasswordHash::reveal);
             let verdict = password::verify(against, &password);
-            let anew = (verdict == Verdict::RightByOldHash).then(|| {
+            let upgraded = (verdict == Verdict::RightButOutdated).then(|| {
                 let old = against.unwrap_or_default();
-                password::hash_anew(&password, old)
+                password::upgrade_hash(&password, old)
             });
-            (verdict, anew.flatten())
+            (verdict, upgraded.flatten())
         });
-        let (verdict, anew) = checked.await.map_err(|_panic| LoginError::Overloaded)?;
+        let (verdict, upgraded) = checked.await.map_err(|_panic| LoginError::Overloaded)?;
         drop(running);
         let (Some(stored), Some(_)) = (stored, user) else {
             return Err(LoginError::Refused);
@@ -176,9 +176,9 @@ impl Authenticator {
         let user = user.filter(|user| user.password.as_ref() == Some(&stored));
         let user = user.filter(|_| verdict != Verdict::Wrong);
         let user = user.ok_or(LoginError::Refused)?;
-        self.seen.add(&user, secret, Instant::now());
-        if let Some(anew) = anew {
-            self.rehash(&user, stored, &anew);
+        self.password_cache.add(&user, secret, Instant::now());
+        if let Some(upgraded) = upgraded {
+            self.rehash(&user, stored, &upgraded);
         }
         Ok(user)
     }
@@ -186,7 +186,7 @@ impl Authenticator {
     /// Returns the user if this password was verified recently.
     fn known(&self, name: &str, secret: &[u8]) -> Option<Arc<User>> {
         let user = self.newest().users.find(name).cloned()?;
-        let is_known = self.seen.has(&user, secret, Instant::now());
+        let is_known = self.password_cache.has(&user, secret, Instant::now());
         is_known.then_some(user)
     }
 
@@ -207,9 +207,9 @@ impl Authenticator {
     }
 
     /// Whether the user's stored hash is `hash`, or an upgrade of it.
-    pub(crate) fn was_made_of(user: &User, hash: &PasswordHash) -> bool {
+    pub(crate) fn is_rehash_of(user: &User, hash: &PasswordHash) -> bool {
         let stored = user.password.as_ref();
-        stored.is_some_and(|stored| password::was_made_of(stored.reveal(), hash.reveal()))
+        stored.is_some_and(|stored| password::is_rehash_of(stored.reveal(), hash.reveal()))
     }
 
     /// Hashes a new password. `None` if it is too long, or too many checks are waiting.

@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn routing_keys_are_restricted_where_it_says_so() {
+    fn topic_permissions_restrict_only_their_exchange() {
         let anna = anna();
         let access = |permission, exchange, key| {
             anna.may_use_key(TopicAccess {

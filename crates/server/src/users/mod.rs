@@ -22,7 +22,7 @@ mod seed;
 mod seen;
 mod tags;
 
-pub(crate) use admitted::{Admitted, Renewal};
+pub(crate) use admitted::{Authenticated, Renewal};
 pub(crate) use authenticator::{Authenticator, Rules};
 pub(crate) use certificate::CertificateUsers;
 pub(crate) use open_listeners::open_listeners_warning;

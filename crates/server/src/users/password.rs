@@ -30,7 +30,7 @@ const PASSES_MAX: u32 = 16;
 const LANES_MAX: u32 = 16;
 
 /// A hash that matches no password and costs as much to check as a real one.
-const NOBODYS: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA\
+const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA\
                        $AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
 const RABBIT_SHA256: &str = "rabbit-sha256:";
@@ -42,7 +42,7 @@ pub(crate) enum Verdict {
     Wrong,
     Right,
     /// Correct, but the hash is outdated and should be upgraded.
-    RightByOldHash,
+    RightButOutdated,
 }
 
 /// Hashes a password. `None` when it is too long.
@@ -64,16 +64,16 @@ fn hasher() -> Argon2<'static> {
 pub(crate) fn verify(hash: Option<&str>, password: &[u8]) -> Verdict {
     let Some(hash) = hash.filter(|_| password.len() <= PASSWORD_BYTES_MAX) else {
         // Run only for its timing.
-        let _: Verdict = verify_argon2(NOBODYS, password);
+        let _: Verdict = verify_argon2(DUMMY_HASH, password);
         return Verdict::Wrong;
     };
     let Some(is_right) = verify_rabbit(hash, password) else {
         return verify_argon2(hash, password);
     };
     // Take as long as any other check, or timing would reveal which users have such hashes.
-    let unknown = verify_argon2(NOBODYS, password);
+    let unknown = verify_argon2(DUMMY_HASH, password);
     if is_right && unknown == Verdict::Wrong {
-        Verdict::RightByOldHash
+        Verdict::RightButOutdated
     } else {
         Verdict::Wrong
     }
@@ -91,7 +91,7 @@ fn verify_argon2(stored: &str, password: &[u8]) -> Verdict {
     if (params.m_cost(), params.t_cost(), params.p_cost()) == ours {
         Verdict::Right
     } else {
-        Verdict::RightByOldHash
+        Verdict::RightButOutdated
     }
 }
 
@@ -174,13 +174,13 @@ pub(crate) fn export(hash: &str) -> (&'static str, &str) {
 /// Replaces an outdated hash. The new hash keeps a 32-bit fingerprint of the old one, so that
 /// importing the old one again changes nothing. Without the old salt, the fingerprint reveals
 /// nothing about the password.
-pub(super) fn hash_anew(password: &[u8], old: &str) -> Option<String> {
+pub(super) fn upgrade_hash(password: &[u8], old: &str) -> Option<String> {
     let hash = hash(password)?;
     Some(format!("{hash}~{}", mark(old)))
 }
 
 /// Whether `stored` is `other`, or an upgrade of it.
-pub(super) fn was_made_of(stored: &str, other: &str) -> bool {
+pub(super) fn is_rehash_of(stored: &str, other: &str) -> bool {
     stored == other || split(stored).1.is_some_and(|marked| marked == mark(other))
 }
 
@@ -220,22 +220,22 @@ mod tests {
     }
 
     #[test]
-    fn nobodys_hash_can_be_checked_against() {
-        assert!(read_argon2(NOBODYS).is_some());
+    fn the_dummy_hash_is_valid() {
+        assert!(read_argon2(DUMMY_HASH).is_some());
     }
 
     #[test]
-    fn rabbitmqs_hashes_are_known_and_old() {
+    fn rabbitmq_hashes_verify_and_count_as_outdated() {
         let stored = import("rabbit_password_hashing_sha256", TEST12).unwrap();
-        assert_eq!(verify(Some(&stored), b"test12"), Verdict::RightByOldHash);
+        assert_eq!(verify(Some(&stored), b"test12"), Verdict::RightButOutdated);
         assert_eq!(verify(Some(&stored), b"test13"), Verdict::Wrong);
         assert_eq!(export(&stored), ("rabbit_password_hashing_sha256", TEST12));
         // The new hash recognizes the old one.
-        let anew = hash_anew(b"test12", &stored).unwrap();
-        assert_eq!(verify(Some(&anew), b"test12"), Verdict::Right);
-        assert!(was_made_of(&anew, &stored) && was_made_of(&stored, &stored));
-        assert!(!was_made_of(&anew, &stored[1..]) && !was_made_of(&stored, &anew));
-        let (algorithm, exported) = export(&anew);
+        let upgraded = upgrade_hash(b"test12", &stored).unwrap();
+        assert_eq!(verify(Some(&upgraded), b"test12"), Verdict::Right);
+        assert!(is_rehash_of(&upgraded, &stored) && is_rehash_of(&stored, &stored));
+        assert!(!is_rehash_of(&upgraded, &stored[1..]) && !is_rehash_of(&stored, &upgraded));
+        let (algorithm, exported) = export(&upgraded);
         assert_eq!(algorithm, "argon2id");
         assert!(import(algorithm, exported).is_ok());
         let salted = [&[1, 2, 3, 4], &Sha512::digest(b"\x01\x02\x03\x04pw")[..]].concat();
@@ -243,12 +243,12 @@ mod tests {
         base64::encode(&mut text, &salted);
         let text = String::from_utf8(text).unwrap();
         let stored = import("rabbit_password_hashing_sha512", &text).unwrap();
-        assert_eq!(verify(Some(&stored), b"pw"), Verdict::RightByOldHash);
+        assert_eq!(verify(Some(&stored), b"pw"), Verdict::RightButOutdated);
         assert_eq!(verify(Some(&stored), b""), Verdict::Wrong);
     }
 
     #[test]
-    fn hashes_that_cannot_be_checked_are_refused_without_being_said() {
+    fn invalid_hashes_are_rejected_without_being_quoted() {
         for (algorithm, hash) in [
             ("rabbit_password_hashing_md5", TEST12),
             ("rabbit_password_hashing_sha512", TEST12),

@@ -134,7 +134,7 @@ impl Pattern {
         };
         matcher
             .map(Self)
-            .map_err(|why| format!("cannot use the regular expression {text:?}: {why}"))
+            .map_err(|reason| format!("cannot use the regular expression {text:?}: {reason}"))
     }
 }
 

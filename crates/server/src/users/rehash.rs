@@ -3,15 +3,15 @@
 use tanda_engine::{AdminRequest, UserRequest};
 use tokio::sync::mpsc;
 
-use crate::ask::Asker;
+use crate::ask::AdminHandle;
 
 /// Maximum queued upgrades. Dropped ones are retried at a later login.
 pub(crate) const REHASHES_MAX: usize = 64;
 
 /// Stores upgraded hashes until the channel closes.
-pub(crate) async fn write_hashes(mut hashes: mpsc::Receiver<UserRequest>, asker: Asker) {
+pub(crate) async fn write_hashes(mut hashes: mpsc::Receiver<UserRequest>, admin: AdminHandle) {
     while let Some(request) = hashes.recv().await {
-        if let Err(error) = asker.ask(AdminRequest::User(request)).await {
+        if let Err(error) = admin.ask(AdminRequest::User(request)).await {
             tracing::debug!(
                 ?error,
                 "cannot upgrade a password hash; keeping the old one"

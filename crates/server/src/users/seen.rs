@@ -17,38 +17,38 @@ use tanda_engine::User;
 use crate::random;
 
 /// An entry lives at least this long after its last use, and at most twice as long.
-const KNOWN: Duration = Duration::from_secs(60);
+const TTL: Duration = Duration::from_secs(60);
 /// Maximum entries in each of the two generations.
-const KNOWN_MAX: usize = 5_000;
+const GENERATION_MAX: usize = 5_000;
 
-type Print = [u8; 32];
+type Fingerprint = [u8; 32];
 
 #[derive(Debug)]
-pub(super) struct Seen {
+pub(super) struct PasswordCache {
     salt: [u128; 2],
     state: Mutex<State>,
 }
 
 #[derive(Debug)]
 struct State {
-    young: HashSet<Print>,
-    old: HashSet<Print>,
-    turned_at: Instant,
+    young: HashSet<Fingerprint>,
+    old: HashSet<Fingerprint>,
+    rotated_at: Instant,
 }
 
-impl Seen {
+impl PasswordCache {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             salt: [random::u128(), random::u128()],
             state: Mutex::new(State {
                 young: HashSet::new(),
                 old: HashSet::new(),
-                turned_at: now,
+                rotated_at: now,
             }),
         }
     }
 
-    fn print(&self, user: &User, password: &[u8]) -> Option<Print> {
+    fn fingerprint(&self, user: &User, password: &[u8]) -> Option<Fingerprint> {
         let hash = user.password.as_ref()?.reveal().as_bytes();
         let mut digest = Sha256::new();
         for part in self.salt {
@@ -63,46 +63,46 @@ impl Seen {
 
     /// Whether this password was recently verified for the user.
     pub(super) fn has(&self, user: &User, password: &[u8], now: Instant) -> bool {
-        let Some(print) = self.print(user, password) else {
+        let Some(fingerprint) = self.fingerprint(user, password) else {
             return false;
         };
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        state.turn(now);
-        let is_old = state.old.remove(&print);
+        state.rotate(now);
+        let is_old = state.old.remove(&fingerprint);
         if is_old {
-            state.add(print, now);
+            state.add(fingerprint, now);
         }
-        is_old || state.young.contains(&print)
+        is_old || state.young.contains(&fingerprint)
     }
 
     /// Records a verified password.
     pub(super) fn add(&self, user: &User, password: &[u8], now: Instant) {
-        if let Some(print) = self.print(user, password) {
+        if let Some(fingerprint) = self.fingerprint(user, password) {
             let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-            state.turn(now);
-            state.add(print, now);
+            state.rotate(now);
+            state.add(fingerprint, now);
         }
     }
 }
 
 impl State {
-    fn turn(&mut self, now: Instant) {
-        let since = now.duration_since(self.turned_at);
-        if since >= KNOWN {
+    fn rotate(&mut self, now: Instant) {
+        let since = now.duration_since(self.rotated_at);
+        if since >= TTL {
             self.old = mem::take(&mut self.young);
-            if since >= KNOWN * 2 {
+            if since >= TTL * 2 {
                 self.old.clear();
             }
-            self.turned_at = now;
+            self.rotated_at = now;
         }
     }
 
-    fn add(&mut self, print: Print, now: Instant) {
-        if self.young.len() >= KNOWN_MAX {
+    fn add(&mut self, fingerprint: Fingerprint, now: Instant) {
+        if self.young.len() >= GENERATION_MAX {
             self.old = mem::take(&mut self.young);
-            self.turned_at = now;
+            self.rotated_at = now;
         }
-        self.young.insert(print);
+        self.young.insert(fingerprint);
     }
 }
 
@@ -127,36 +127,36 @@ mod tests {
     }
 
     #[test]
-    fn a_password_is_known_for_a_while_and_by_its_hash() {
+    fn cache_entries_expire_and_depend_on_the_stored_hash() {
         let start = Instant::now();
-        let seen = Seen::new(start);
+        let password_cache = PasswordCache::new(start);
         let anna = user("$1");
-        assert!(!seen.has(&anna, b"pw", start));
-        seen.add(&anna, b"pw", start);
-        assert!(seen.has(&anna, b"pw", start));
-        assert!(!seen.has(&anna, b"pw2", start));
-        assert!(!seen.has(&user("$2"), b"pw", start));
+        assert!(!password_cache.has(&anna, b"pw", start));
+        password_cache.add(&anna, b"pw", start);
+        assert!(password_cache.has(&anna, b"pw", start));
+        assert!(!password_cache.has(&anna, b"pw2", start));
+        assert!(!password_cache.has(&user("$2"), b"pw", start));
         let nobody = User {
             password: None,
             ..user("")
         };
-        seen.add(&nobody, b"pw", start);
-        assert!(!seen.has(&nobody, b"pw", start));
+        password_cache.add(&nobody, b"pw", start);
+        assert!(!password_cache.has(&nobody, b"pw", start));
         // A used entry stays, and an unused one expires.
-        let later = start + KNOWN + KNOWN / 2;
-        assert!(seen.has(&anna, b"pw", later));
-        assert!(seen.has(&anna, b"pw", later + KNOWN));
-        assert!(!seen.has(&anna, b"pw", later + KNOWN * 4));
+        let later = start + TTL + TTL / 2;
+        assert!(password_cache.has(&anna, b"pw", later));
+        assert!(password_cache.has(&anna, b"pw", later + TTL));
+        assert!(!password_cache.has(&anna, b"pw", later + TTL * 4));
     }
 
     #[test]
-    fn not_more_are_known_than_may_be() {
+    fn the_password_cache_is_bounded() {
         let start = Instant::now();
-        let seen = Seen::new(start);
-        for n in 0..KNOWN_MAX * 3 {
-            seen.add(&user("$1"), n.to_string().as_bytes(), start);
+        let password_cache = PasswordCache::new(start);
+        for n in 0..GENERATION_MAX * 3 {
+            password_cache.add(&user("$1"), n.to_string().as_bytes(), start);
         }
-        let state = seen.state.lock().unwrap();
-        assert!(state.young.len() + state.old.len() <= KNOWN_MAX * 2);
+        let state = password_cache.state.lock().unwrap();
+        assert!(state.young.len() + state.old.len() <= GENERATION_MAX * 2);
     }
 }

@@ -13,7 +13,7 @@ use crate::{
 const CONNECTIONS: usize = 400;
 
 #[test]
-fn half_frames_and_idle_connections_keep_nobody_out() {
+fn partial_frames_and_idle_connections_do_not_block_new_clients() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[("limits.connections_max", "500")]);
     let mut peer = Peer::of(&server);
@@ -37,7 +37,7 @@ fn half_frames_and_idle_connections_keep_nobody_out() {
 
 /// If the backlog overflowed, the OS would make the client retry after a second.
 #[test]
-fn many_connect_at_once_while_a_door_is_busy() {
+fn many_clients_connect_at_once_while_the_listener_is_busy() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     for door in ["fila", "amqp", "firemq", "amaquet", "http"] {
@@ -98,7 +98,7 @@ fn many_keys_are_scanned_while_they_are_written() {
 }
 
 #[test]
-fn who_uses_up_the_reservation_keeps_no_small_command_out() {
+fn an_exhausted_reservation_does_not_block_small_commands() {
     let dir = TempDir::new();
     let options = [
         ("amaquet.limits.max_payload", "1MiB"),
@@ -122,7 +122,7 @@ fn who_uses_up_the_reservation_keeps_no_small_command_out() {
 }
 
 #[test]
-fn no_name_is_of_any_length() {
+fn every_name_has_a_length_limit() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peer = Peer::of(&server);

@@ -317,7 +317,7 @@ fn of_absent(command: &str) -> Value {
 }
 
 #[test]
-fn what_is_not_there_is_told_or_made_as_each_command_says() {
+fn each_command_reports_or_creates_a_missing_key_as_documented() {
     with_peer(|peer, commands| {
         for command in commands {
             let name = text(&command["name"]);
@@ -354,7 +354,7 @@ fn family(command: &Value) -> &str {
 
 /// Creates one key of each type, named after the type, a queue "queue" and a topic "pubsub".
 /// Returns the lock's token.
-fn furnish(peer: &mut Peer) -> Value {
+fn create_fixtures(peer: &mut Peer) -> Value {
     for (kind, make, _) in KINDS {
         peer.run("key.delete", json!({"key": kind}));
         peer.run(make, made(kind, None));
@@ -375,7 +375,7 @@ fn results_have_the_declared_fields_and_no_others() {
     with_peer(|peer, commands| {
         for command in commands {
             let name = text(&command["name"]);
-            let token = furnish(peer);
+            let token = create_fixtures(peer);
             let target = match name {
                 "lock.acquire" | "queue.create" => "absent",
                 "queue.redrive" => "queue.dlq",
@@ -396,9 +396,9 @@ fn results_have_the_declared_fields_and_no_others() {
 }
 
 #[test]
-fn a_key_of_another_kind_is_told_by_every_command_and_stays_as_it_is() {
+fn every_command_rejects_a_key_of_another_type_unchanged() {
     with_peer(|peer, commands| {
-        furnish(peer);
+        create_fixtures(peer);
         let read = |peer: &mut Peer| -> Vec<Value> {
             let kinds = KINDS.iter().filter(|(kind, ..)| *kind != "lock");
             kinds
@@ -435,7 +435,7 @@ fn a_key_of_another_kind_is_told_by_every_command_and_stays_as_it_is() {
 }
 
 #[test]
-fn every_command_that_makes_a_key_takes_its_time_to_live() {
+fn every_command_that_creates_a_key_accepts_a_ttl() {
     with_peer(|peer, commands| {
         let mut tried = 0;
         for command in commands {

@@ -36,7 +36,7 @@ fn hello(server: &TestServer, payload: &Value) -> Value {
 }
 
 #[test]
-fn hello_tells_of_the_server() {
+fn hello_describes_the_server() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[("amaquet.limits.max_payload", "1MiB")]);
     let said = hello(&server, &json!({}));
@@ -112,7 +112,7 @@ fn key_file(dir: &Path) -> std::path::PathBuf {
 }
 
 #[test]
-fn the_identity_is_made_once_and_kept() {
+fn the_identity_is_generated_once_and_kept() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let first = hello(&server, &json!({}));
@@ -153,7 +153,7 @@ fn a_damaged_identity_is_refused_and_left_as_it_is() {
 }
 
 #[test]
-fn what_the_server_tells_of_itself() {
+fn server_info_reports_the_brokers_state() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peer = Peer::of(&server);
@@ -172,7 +172,7 @@ fn what_the_server_tells_of_itself() {
 }
 
 #[test]
-fn commands_are_told_with_their_arguments() {
+fn commands_are_listed_with_their_arguments() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let told = Peer::of(&server).run("server.commands", json!({}));
@@ -196,7 +196,7 @@ fn commands_are_told_with_their_arguments() {
 }
 
 #[test]
-fn the_virtual_host_is_an_option_and_must_be_there() {
+fn the_virtual_host_is_configurable_and_must_exist() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let (status, _) = server.http(
@@ -250,7 +250,7 @@ fn before_auth_everything_but_hello_and_auth_is_unauthenticated() {
 }
 
 #[test]
-fn without_authentication_everybody_is_anonymous() {
+fn without_authentication_every_client_is_anonymous() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peer = Peer::of(&server);

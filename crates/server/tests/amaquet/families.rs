@@ -328,7 +328,7 @@ fn locks_have_tokens_that_only_grow() {
 }
 
 #[test]
-fn a_lock_ends_by_itself() {
+fn a_lock_expires() {
     with_peer(|peer| {
         let first = peer.run("lock.acquire", json!({"key": "k", "ttl_ms": 1}));
         let again = json!({"key": "k", "ttl_ms": 1000, "wait_ms": 60_000});

@@ -23,7 +23,7 @@ fn refused(server: &TestServer, bytes: &[u8]) -> Vec<(u64, u16, String)> {
 }
 
 #[test]
-fn a_frame_that_cannot_be_trusted_is_answered_and_ends_the_connection() {
+fn a_framing_error_is_reported_and_closes_the_connection() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[("amaquet.limits.max_payload", "1MiB")]);
     let changed = |at: usize, byte: u8| {
@@ -80,7 +80,7 @@ fn flags_are_ignored_and_sent_as_0() {
 }
 
 #[test]
-fn an_unknown_opcode_is_told_and_the_connection_stays() {
+fn an_unknown_opcode_is_reported_and_the_connection_stays_open() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peer = Peer::of(&server);
@@ -132,7 +132,7 @@ fn bad_json_is_a_bad_request_and_the_connection_stays() {
 }
 
 #[test]
-fn what_is_missing_or_mistyped_is_named_and_what_is_unknown_ignored() {
+fn missing_or_mistyped_fields_are_named_and_unknown_ones_ignored() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peer = Peer::of(&server);
@@ -160,7 +160,7 @@ fn what_is_missing_or_mistyped_is_named_and_what_is_unknown_ignored() {
 }
 
 #[test]
-fn a_peer_that_ends_inside_a_payload_is_told_and_inside_a_header_not() {
+fn eof_in_a_payload_gets_an_error_and_eof_in_a_header_does_not() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let ping = ping();

@@ -54,7 +54,7 @@ fn scan(peer: &mut Peer, mut arguments: Value) -> BTreeSet<String> {
 }
 
 #[test]
-fn a_key_is_of_one_kind() {
+fn a_key_has_one_type() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peer = Peer::of(&server);
@@ -102,7 +102,7 @@ fn keys_of_every_kind_expire() {
 }
 
 #[test]
-fn a_time_to_live_is_set_told_and_taken_away() {
+fn a_ttl_is_set_read_and_removed() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peer = Peer::of(&server);

@@ -31,7 +31,7 @@ pub(crate) struct Frame {
 pub(crate) struct Peer<S = TcpStream> {
     pub(crate) stream: S,
     /// Frames received while waiting for another one.
-    aside: VecDeque<Frame>,
+    buffered: VecDeque<Frame>,
     last_id: u64,
 }
 
@@ -111,7 +111,7 @@ impl<S: Read + Write> Peer<S> {
     pub(crate) const fn over(stream: S) -> Self {
         Self {
             stream,
-            aside: VecDeque::new(),
+            buffered: VecDeque::new(),
             last_id: 1 << 32,
         }
     }
@@ -137,7 +137,7 @@ impl<S: Read + Write> Peer<S> {
 
     /// The next frame; `None` when the connection ended.
     pub(crate) fn try_receive(&mut self) -> Option<Frame> {
-        if let Some(frame) = self.aside.pop_front() {
+        if let Some(frame) = self.buffered.pop_front() {
             return Some(frame);
         }
         self.read_frame()
@@ -166,23 +166,23 @@ impl<S: Read + Write> Peer<S> {
     /// The response to request `id`. Events and other responses are buffered.
     pub(crate) fn answer(&mut self, id: u64) -> Frame {
         let is_it = |frame: &Frame| frame.id == id && frame.kind == RESPONSE;
-        if let Some(at) = self.aside.iter().position(is_it) {
-            return self.aside.remove(at).unwrap();
+        if let Some(at) = self.buffered.iter().position(is_it) {
+            return self.buffered.remove(at).unwrap();
         }
         loop {
             let frame = self.read_frame().expect("the connection ended");
             if is_it(&frame) {
                 return frame;
             }
-            self.aside.push_back(frame);
+            self.buffered.push_back(frame);
         }
     }
 
     /// The next event of subscription `id`.
     pub(crate) fn event(&mut self, id: u64) -> Value {
         let is_it = |frame: &Frame| frame.id == id && frame.kind == EVENT;
-        if let Some(at) = self.aside.iter().position(is_it) {
-            return self.aside.remove(at).unwrap().payload;
+        if let Some(at) = self.buffered.iter().position(is_it) {
+            return self.buffered.remove(at).unwrap().payload;
         }
         loop {
             let frame = self.read_frame().expect("the connection ended");
@@ -190,7 +190,7 @@ impl<S: Read + Write> Peer<S> {
                 assert_eq!(frame.opcode, SUBSCRIBE);
                 return frame.payload;
             }
-            self.aside.push_back(frame);
+            self.buffered.push_back(frame);
         }
     }
 

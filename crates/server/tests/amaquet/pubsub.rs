@@ -36,7 +36,7 @@ fn start(check: impl FnOnce(&TestServer)) {
 }
 
 #[test]
-fn what_is_published_comes_as_an_event_of_the_subscription_s_id() {
+fn published_messages_arrive_as_events_with_the_subscription_id() {
     start(|server| {
         let mut peer = Peer::of(server);
         let mut other = Peer::of(server);
@@ -202,7 +202,7 @@ fn wrong_subscriptions_are_refused() {
 }
 
 #[test]
-fn a_slow_subscriber_loses_events_is_told_how_many_and_slows_nobody() {
+fn a_slow_subscriber_gets_a_drop_count_and_delays_no_publisher() {
     start(|server| {
         let mut slow = Peer::of(server);
         let mut arguments = on("a");

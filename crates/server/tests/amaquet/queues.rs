@@ -55,7 +55,7 @@ fn a_command_with_an_empty_list_still_needs_its_queue() {
 }
 
 #[test]
-fn queues_are_made_and_deleted() {
+fn queues_are_created_and_deleted() {
     with_peer(|peer, _| {
         let all = json!({"queue": "q", "visibility_timeout_ms": 5000, "max_attempts": 4,
             "backoff": "fixed", "backoff_initial_ms": 10, "backoff_max_ms": 20,
@@ -177,7 +177,7 @@ fn settled_one_by_one(peer: &mut Peer, ids: &[&str]) {
 }
 
 #[test]
-fn a_message_says_what_is_known_of_it() {
+fn a_popped_message_carries_its_metadata() {
     with_peer(|peer, _| {
         peer.run(
             "queue.create",
@@ -222,7 +222,7 @@ fn a_message_says_what_is_known_of_it() {
 }
 
 #[test]
-fn failed_messages_come_again_and_then_to_the_dead_letters() {
+fn failed_messages_are_retried_and_then_dead_lettered() {
     with_peer(|peer, _| {
         peer.run(
             "queue.create",

@@ -120,7 +120,7 @@ fn waits_end_in_time_and_are_served_first_come_first_served() {
 }
 
 #[test]
-fn what_was_waited_for_by_one_that_is_gone_goes_to_others() {
+fn a_disconnected_waiter_leaves_its_item_to_others() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peer = Peer::of(&server);
@@ -145,7 +145,7 @@ fn what_was_waited_for_by_one_that_is_gone_goes_to_others() {
 
 /// The disconnect races with the response; either way the item ends up in exactly one place.
 #[test]
-fn what_a_wait_takes_as_its_peer_ends_is_answered_or_back() {
+fn an_item_popped_during_a_disconnect_is_delivered_or_returned() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
     let mut peer = Peer::of(&server);
@@ -177,7 +177,7 @@ fn what_a_wait_takes_as_its_peer_ends_is_answered_or_back() {
 }
 
 #[test]
-fn beyond_the_active_commands_of_a_connection_it_is_overloaded() {
+fn exceeding_a_connections_active_commands_returns_overloaded() {
     let dir = TempDir::new();
     let options = [("amaquet.limits.active_per_connection", "4")];
     let server = TestServer::start(dir.path(), &options);
@@ -202,7 +202,7 @@ fn beyond_the_active_commands_of_a_connection_it_is_overloaded() {
 }
 
 #[test]
-fn beyond_the_active_commands_of_all_everybody_is_overloaded() {
+fn exceeding_the_total_active_commands_overloads_all_connections() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[("amaquet.limits.active_total", "4")]);
     let mut peer = Peer::of(&server);

@@ -48,7 +48,7 @@ pub const ERROR: u8 = 0xFE;
 pub const INVALID_FRAME: u8 = 0x0E;
 
 /// Long enough that only a hang reaches it.
-const PATIENCE: Duration = Duration::from_secs(30);
+const HANG_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A directory that is removed when dropped.
 pub struct TempDir(PathBuf);
@@ -177,7 +177,7 @@ impl TestServer {
     /// Sends a request with a body. `head` must not set its length or content type.
     pub fn http_with(&self, head: &str, body: &str) -> (u16, serde_json::Value) {
         let mut stream = TcpStream::connect(self.address("http")).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
         let kind = match body.len() {
             0 => String::new(),
             len => format!("\r\nContent-Type: application/json\r\nContent-Length: {len}"),
@@ -218,8 +218,8 @@ pub struct Peer<S = TcpStream> {
 /// A socket with timeouts that only a hang reaches.
 pub fn dial(addr: SocketAddr) -> TcpStream {
     let stream = TcpStream::connect(addr).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    stream.set_write_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
+    stream.set_write_timeout(Some(HANG_TIMEOUT)).unwrap();
     stream.set_nodelay(true).unwrap();
     stream
 }

@@ -51,7 +51,7 @@ pub(super) enum Stop {
 #[derive(Debug, Default)]
 struct Slot {
     /// The slot's generation. It wraps too slowly for a late event to match.
-    uses: u16,
+    generation: u16,
     entry: Option<Entry>,
 }
 
@@ -72,7 +72,7 @@ impl Active {
         self.by_id.is_empty()
     }
 
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         !self.free.is_empty() || self.slots.len() < SLOTS_MAX
     }
 
@@ -97,7 +97,7 @@ impl Active {
             None => return None,
         };
         let slot = self.slots.get_mut(usize::from(index))?;
-        let token = (u32::from(slot.uses) << 16 | u32::from(index)) & !CONSUMER_BIT;
+        let token = (u32::from(slot.generation) << 16 | u32::from(index)) & !CONSUMER_BIT;
         self.by_id.insert(entry.request_id, token);
         self.large_reads += usize::from(entry.call.is_large_read());
         slot.entry = Some(entry);
@@ -112,7 +112,7 @@ impl Active {
     pub(super) fn remove(&mut self, token: u32) -> Option<Entry> {
         let slot = self.slot(token)?;
         let entry = slot.entry.take()?;
-        slot.uses = slot.uses.wrapping_add(1);
+        slot.generation = slot.generation.wrapping_add(1);
         let (_, index) = split(token);
         self.free.push(index);
         self.large_reads -= usize::from(entry.call.is_large_read());
@@ -138,10 +138,11 @@ impl Active {
     }
 
     fn slot(&mut self, token: u32) -> Option<&mut Slot> {
-        let (uses, index) = split(token);
+        let (generation, index) = split(token);
         let slot = self.slots.get_mut(usize::from(index))?;
         // The highest bit marks subscription tokens.
-        let is_same = token & CONSUMER_BIT == 0 && (slot.uses ^ uses) & (u16::MAX >> 1) == 0;
+        let is_same =
+            token & CONSUMER_BIT == 0 && (slot.generation ^ generation) & (u16::MAX >> 1) == 0;
         is_same.then_some(slot)
     }
 

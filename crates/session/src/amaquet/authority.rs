@@ -103,7 +103,7 @@ impl Link {
                 out.key("superadmin").bool(key.is_superadmin);
             });
         });
-        self.heed_caller();
+        self.enforce_permissions();
         Ok(())
     }
 
@@ -122,12 +122,12 @@ impl Link {
         };
         if !Arc::ptr_eq(newest, key) {
             self.authority.caller = Some(Caller::Key(Arc::clone(newest)));
-            self.heed_caller();
+            self.enforce_permissions();
         }
     }
 
     /// Ends the waits and subscriptions that the caller is no longer permitted.
-    fn heed_caller(&mut self) {
+    fn enforce_permissions(&mut self) {
         let authority = &self.authority;
         let tokens = self
             .active
@@ -142,7 +142,7 @@ impl Link {
     ///
     /// # Errors
     /// The caller lacks the permission.
-    pub(super) fn demand(&mut self, command: &Command<'_>) -> Result<(), Failure> {
+    pub(super) fn authorize(&mut self, command: &Command<'_>) -> Result<(), Failure> {
         let spec = command.spec();
         let permission = match spec.permission {
             command::Permission::Nothing => return Ok(()),

@@ -9,13 +9,13 @@ const SMALL_BYTES: u64 = 4 << 10;
 /// A small payload is also at most `1 / SMALL_SHARE` of the reservation.
 const SMALL_SHARE: u64 = 4_096;
 /// Unauthenticated peers may use only the first `1 / UNAUTHENTICATED_SHARE` of the reservation.
-const STRANGERS_SHARE: u64 = 4;
+const UNAUTHENTICATED_SHARE: u64 = 4;
 
 /// The kind of peer that declares a payload.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Declarer {
     Known,
-    Stranger,
+    Unauthenticated,
 }
 
 /// A payload's reservation; `None` if it needs none.
@@ -59,7 +59,7 @@ impl AmaquetShared {
         }
         let max = match by {
             Declarer::Known => max,
-            Declarer::Stranger => max / STRANGERS_SHARE,
+            Declarer::Unauthenticated => max / UNAUTHENTICATED_SHARE,
         };
         Claim::new(self, |shared| &shared.payload_bytes, bytes, max).map(Some)
     }
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_claimed_is_given_back() {
+    fn claims_are_released_on_drop() {
         let shared = Arc::new(AmaquetShared::default());
         let first = shared.begin(2);
         let second = shared.begin(2);
@@ -123,13 +123,13 @@ mod tests {
     }
 
     #[test]
-    fn strangers_leave_most_of_the_room_and_nobody_can_keep_small_payloads_out() {
+    fn unauthenticated_peers_are_capped_and_small_payloads_always_fit() {
         let shared = Arc::new(AmaquetShared::default());
         let reserve = |bytes, by| shared.reserve(bytes, by, 256 << 20);
         let all_of = |by| core::iter::from_fn(|| reserve(16 << 20, by)).collect::<Vec<_>>();
-        let (strangers, known) = (all_of(Declarer::Stranger), all_of(Declarer::Known));
-        assert_eq!((strangers.len(), known.len()), (4, 12));
-        for by in [Declarer::Stranger, Declarer::Known] {
+        let (unauthenticated, known) = (all_of(Declarer::Unauthenticated), all_of(Declarer::Known));
+        assert_eq!((unauthenticated.len(), known.len()), (4, 12));
+        for by in [Declarer::Unauthenticated, Declarer::Known] {
             assert!(reserve(4_096, by).is_some());
             assert!(reserve(4_097, by).is_none());
         }

@@ -70,12 +70,12 @@ impl Call {
 
 /// An admitted command with its permit and payload reservation.
 #[derive(Debug)]
-pub(super) struct Begun {
+pub(super) struct Admitted {
     pub(super) request_id: u64,
     pub(super) claims: (Claim, Reserved),
 }
 
-impl Begun {
+impl Admitted {
     /// Continues a command that needs another engine request.
     pub(super) fn again(entry: Entry) -> Self {
         Self {
@@ -101,33 +101,33 @@ impl Link {
             wait_ms_max: self.config.limits.max_wait_ms,
         };
         let command = Command::parse(payload, &limits).map_err(|error| refused(&error))?;
-        self.demand(&command)?;
-        let begun = Begun {
+        self.authorize(&command)?;
+        let admitted = Admitted {
             request_id,
             claims: (claim, reserved),
         };
-        self.run(begun, &command)
+        self.run(admitted, &command)
     }
 
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "most commands are about keys"
     )]
-    fn run(&mut self, begun: Begun, command: &Command<'_>) -> Result<(), Failure> {
+    fn run(&mut self, admitted: Admitted, command: &Command<'_>) -> Result<(), Failure> {
         match command {
             Command::ServerPing(_) => {
-                let asked = Asked::command(begun.request_id);
-                self.say_object(asked, |out| out.key("pong").bool(true));
+                let asked = Asked::command(admitted.request_id);
+                self.reply_object(asked, |out| out.key("pong").bool(true));
                 Ok(())
             }
             Command::ServerCommands(_) => {
-                let asked = Asked::command(begun.request_id);
+                let asked = Asked::command(admitted.request_id);
                 self.outbound.result(asked, write_commands);
                 Ok(())
             }
             Command::ServerInfo(_) => {
                 let vhost = self.vhost()?;
-                self.ask(begun, Call::Info, AdminRequest::CountVhost { vhost })
+                self.ask(admitted, Call::Info, AdminRequest::CountVhost { vhost })
             }
             Command::QueueCreate(_)
             | Command::QueuePush(_)
@@ -138,15 +138,15 @@ impl Link {
             | Command::QueueStats(_)
             | Command::QueuePeek(_)
             | Command::QueueRedrive(_)
-            | Command::QueueDelete(_) => self.on_queue(begun, command),
-            Command::PubsubPublish(it) => self.on_publish(begun, it),
-            Command::PubsubChannels(it) => self.on_channels(begun, it),
-            _ => self.on_keys(begun, command),
+            | Command::QueueDelete(_) => self.on_queue(admitted, command),
+            Command::PubsubPublish(it) => self.on_publish(admitted, it),
+            Command::PubsubChannels(it) => self.on_channels(admitted, it),
+            _ => self.on_keys(admitted, command),
         }
     }
 
     /// Starts a key-value command.
-    fn on_keys(&mut self, begun: Begun, command: &Command<'_>) -> Result<(), Failure> {
+    fn on_keys(&mut self, admitted: Admitted, command: &Command<'_>) -> Result<(), Failure> {
         let vhost = self.vhost()?;
         let caller = self.authority.caller.as_ref().unwrap_or(&Caller::Anyone);
         // Other commands were dispatched earlier.
@@ -180,7 +180,7 @@ impl Link {
         } else {
             Call::Keys
         };
-        let reply = self.begin(begun, call(command.spec()), wait)?;
+        let reply = self.begin(admitted, call(command.spec()), wait)?;
         self.requests.push(Request::Keys { reply, request });
         Ok(())
     }
@@ -188,11 +188,11 @@ impl Link {
     /// Sends an admin request to the engine.
     pub(super) fn ask(
         &mut self,
-        begun: Begun,
+        admitted: Admitted,
         call: Call,
         request: AdminRequest,
     ) -> Result<(), Failure> {
-        let reply = self.begin(begun, call, None)?;
+        let reply = self.begin(admitted, call, None)?;
         self.requests.push(Request::Admin { reply, request });
         Ok(())
     }
@@ -203,13 +203,13 @@ impl Link {
     /// All slots are in use.
     pub(super) fn begin(
         &mut self,
-        begun: Begun,
+        admitted: Admitted,
         call: Call,
         wait: Option<Wait>,
     ) -> Result<ReplyTo, Failure> {
-        let (request_id, (place, reserved)) = (begun.request_id, begun.claims);
+        let (request_id, (permit, reserved)) = (admitted.request_id, admitted.claims);
         // A command that may block for minutes releases its payload reservation.
-        let claims = (place, reserved.filter(|_| wait.is_none()));
+        let claims = (permit, reserved.filter(|_| wait.is_none()));
         let token = self.active.insert(Entry {
             request_id,
             call,
@@ -227,7 +227,7 @@ impl Link {
     fn begin_command(&self) -> Result<Claim, Failure> {
         let limits = &self.config.limits;
         let max = limits.active_per_connection;
-        if self.active.len() >= max || !self.active.has_room() {
+        if self.active.len() >= max || !self.active.has_capacity() {
             let text = format!("{max} commands of this connection are not answered yet");
             return Err(self.overloaded(text));
         }

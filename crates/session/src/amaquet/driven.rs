@@ -16,9 +16,9 @@ use crate::audit::AuditEvent;
 
 impl Session for AmaquetSession {
     fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
-        self.tell(now);
+        self.set_now(now);
         self.take_frames(input);
-        self.heed_reading();
+        self.update_frame_timer();
     }
 
     fn next_request(&mut self) -> Option<Request> {
@@ -37,18 +37,18 @@ impl Session for AmaquetSession {
             }
             None => self.link.requests.keep(self.link.now, request),
         }
-        self.heed_reading();
+        self.update_frame_timer();
     }
 
     fn on_event(&mut self, now: Millis, event: Event) {
-        self.tell(now);
+        self.set_now(now);
         match self.state {
             State::Open | State::Closing(_) => self.link.on_event(event),
-            State::Gone if self.link.was_connected => self.link.on_event_of_nobody(event),
+            State::Gone if self.link.was_connected => self.link.on_event_after_close(event),
             State::Gone => {}
         }
         self.link.report_drained();
-        self.heed_reading();
+        self.update_frame_timer();
     }
 
     fn output(&mut self) -> &mut BytesMut {
@@ -57,18 +57,18 @@ impl Session for AmaquetSession {
 
     fn on_written(&mut self, bytes: usize) {
         self.link.outbound.on_written(bytes);
-        self.link.count_left();
+        self.link.count_written();
         self.link.take_deferred();
         self.link.report_drained();
         self.link.outbound.on_idle();
-        self.heed_reading();
+        self.update_frame_timer();
     }
 
     fn on_timer(&mut self, now: Millis) {
-        self.tell(now);
+        self.set_now(now);
         self.cut_off_when_late();
-        self.link.report_left_when_due();
-        self.heed_reading();
+        self.link.report_written_when_due();
+        self.update_frame_timer();
     }
 
     fn next_deadline(&self) -> Option<Millis> {
@@ -87,7 +87,7 @@ impl Session for AmaquetSession {
 
     fn wants_read(&self) -> bool {
         match self.state {
-            State::Open => self.link.has_room(),
+            State::Open => self.link.has_capacity(),
             State::Closing(_) => true,
             State::Gone => false,
         }
@@ -117,14 +117,14 @@ impl Session for AmaquetSession {
     /// Starts a graceful close: stops reading requests, finishes those in flight and cancels
     /// blocking ones.
     fn begin_shutdown(&mut self, now: Millis) {
-        self.tell(now);
+        self.set_now(now);
         self.finish();
     }
 
     /// Handles end of input. The peer is usually gone, so blocking commands are cancelled: anything
     /// they took would be lost.
     fn on_end(&mut self, now: Millis) {
-        self.tell(now);
+        self.set_now(now);
         if !matches!(self.state, State::Open) {
             return;
         }
@@ -138,7 +138,7 @@ impl Session for AmaquetSession {
         self.partial = None;
         self.state = State::Gone;
         if self.link.is_connected {
-            self.link.give_all_back();
+            self.link.return_unwritten();
         }
         self.link.outbound.shut();
         self.link.active = Active::default();
@@ -161,7 +161,7 @@ impl Session for AmaquetSession {
     }
 
     fn on_keys(&mut self, now: Millis, keys: &Arc<KeyTable>) {
-        self.tell(now);
+        self.set_now(now);
         self.link.authority.keys = Arc::clone(keys);
         self.link.check_key();
     }

@@ -11,7 +11,7 @@ use super::active::Entry;
 use super::command::Call;
 use super::link::{Link, VHOST_TOKEN};
 use super::outbound::Asked;
-use super::undelivered::{Lot, is_look};
+use super::undelivered::{Lot, is_peek};
 use crate::convert::Unfit;
 
 impl Link {
@@ -42,7 +42,7 @@ impl Link {
             Event::Watching { token, result } => self.on_watching(token, result),
             Event::WatchEnded { token } => self.on_watch_ended(token),
             Event::Admin { token, reply } if token == VHOST_TOKEN => self.on_vhost(&reply),
-            Event::StorageFailed { token } => self.say_storage_failed(token),
+            Event::StorageFailed { token } => self.reply_storage_failed(token),
             Event::Keys { token, .. }
             | Event::Got { token, .. }
             | Event::Published { token, .. }
@@ -65,38 +65,38 @@ impl Link {
     fn on_answer(&mut self, token: u32, entry: Entry, event: Event) {
         match (&entry.call, event) {
             (Call::Keys(spec) | Call::ManyKeys(spec), Event::Keys { vhost, result, .. }) => {
-                self.say_keys(&entry, token, vhost, spec, result);
+                self.reply_keys(&entry, token, vhost, spec, result);
             }
             (Call::Push(queue), Event::Published { results, .. }) => {
-                self.say_pushed(&entry, queue, &results);
+                self.reply_pushed(&entry, queue, &results);
             }
             (Call::Publish, Event::Published { results, .. }) => {
-                self.say_published(&entry, &results);
+                self.reply_published(&entry, &results);
             }
             (Call::Pop(spec), Event::Got { result, .. }) => {
-                if self.say_popped(&entry, &spec.queue, result) == Err(Unfit) {
+                if self.reply_popped(&entry, &spec.queue, result) == Err(Unfit) {
                     let spec = (**spec).clone();
                     self.pop_again(entry, spec);
                 }
             }
             (Call::Peek(queue), Event::Got { result, .. }) => {
-                self.say_peeked(&entry, queue, result);
+                self.reply_peeked(&entry, queue, result);
             }
             (Call::Counted(counts), Event::Got { result, .. }) => {
-                self.say_stats(&entry, counts, result);
+                self.reply_stats(&entry, counts, result);
             }
             (Call::Settle { named, extends }, Event::Settled { results, .. }) => {
-                self.say_settled(&entry, named, *extends, &results);
+                self.reply_settled(&entry, named, *extends, &results);
             }
-            (Call::Info, Event::Admin { reply, .. }) => self.say_info(&entry, &reply),
-            (Call::Channels, Event::Admin { reply, .. }) => self.say_channels(&entry, *reply),
+            (Call::Info, Event::Admin { reply, .. }) => self.reply_info(&entry, &reply),
+            (Call::Channels, Event::Admin { reply, .. }) => self.reply_channels(&entry, *reply),
             (_, Event::Admin { reply, .. }) => self.on_queue_reply(entry, *reply),
-            _ => self.say_confused(&entry),
+            _ => self.reply_unexpected(&entry),
         }
     }
 
     /// Reports an engine reply of the wrong type, which is a broker bug.
-    pub(super) fn say_confused(&mut self, entry: &Entry) {
+    pub(super) fn reply_unexpected(&mut self, entry: &Entry) {
         let text = "internal error: unexpected reply from the engine";
         let failure = Failure::new(ErrorCode::Internal, text.to_owned());
         let asked = Asked::command(entry.request_id);
@@ -104,7 +104,7 @@ impl Link {
     }
 
     /// Reports that a storage failure left the command's outcome unknown.
-    fn say_storage_failed(&mut self, token: u32) {
+    fn reply_storage_failed(&mut self, token: u32) {
         if let Some(entry) = self.active.remove(token) {
             let text = "the log failed: the outcome of this command is unknown";
             let failure = Failure::new(ErrorCode::Internal, text.to_owned());
@@ -115,7 +115,7 @@ impl Link {
 
     /// Returns what an event acquired for a connection that has closed.
     #[expect(clippy::wildcard_enum_match_arm, reason = "others bring nothing")]
-    pub(super) fn on_event_of_nobody(&mut self, event: Event) {
+    pub(super) fn on_event_after_close(&mut self, event: Event) {
         match event {
             Event::Keys {
                 token,
@@ -126,7 +126,7 @@ impl Link {
                     && answer.is_taken()
                 {
                     let answer = Box::new(answer);
-                    self.give_back_of_gone(Lot::Keys {
+                    self.return_after_close(Lot::Keys {
                         token,
                         vhost,
                         answer,
@@ -136,9 +136,9 @@ impl Link {
             Event::Got { result, .. } => {
                 if let Ok(got) = result
                     && let Some(batch) = got.batch
-                    && !is_look(&batch)
+                    && !is_peek(&batch)
                 {
-                    self.give_back_of_gone(Lot::popped(&batch));
+                    self.return_after_close(Lot::popped(&batch));
                 }
             }
             _ => {}
@@ -146,13 +146,13 @@ impl Link {
     }
 
     /// Returns everything not yet written to the closed connection, newest first.
-    pub(super) fn give_all_back(&mut self) {
+    pub(super) fn return_unwritten(&mut self) {
         while let Some(event) = self.deferred.pop_back() {
-            self.on_event_of_nobody(event);
+            self.on_event_after_close(event);
         }
         self.deferred_bytes = 0;
         for lot in self.outbound.unwritten_lots() {
-            self.give_back_of_gone(lot);
+            self.return_after_close(lot);
         }
     }
 }

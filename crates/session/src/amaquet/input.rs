@@ -28,7 +28,7 @@ impl AmaquetSession {
     /// Consumes complete frames from `input` while there is capacity.
     pub(super) fn take_frames(&mut self, input: &mut BytesMut) {
         let mut at = 0;
-        while matches!(self.state, State::Open) && self.link.has_room() {
+        while matches!(self.state, State::Open) && self.link.has_capacity() {
             let rest = input.get(at..).unwrap_or_default();
             if rest.is_empty() {
                 self.partial = None;
@@ -82,7 +82,7 @@ impl AmaquetSession {
         let max = config.limits.payload_reservation;
         let by = match self.link.authority.caller {
             Some(_) => Declarer::Known,
-            None => Declarer::Stranger,
+            None => Declarer::Unauthenticated,
         };
         let claim = config.shared.reserve(header.payload_bytes, by, max);
         if claim.is_none() {
@@ -109,8 +109,8 @@ impl AmaquetSession {
     }
 
     /// Runs the partial frame's timer only while the socket is being read.
-    pub(super) fn heed_reading(&mut self) {
-        let reads = matches!(self.state, State::Open) && self.link.has_room();
+    pub(super) fn update_frame_timer(&mut self) {
+        let reads = matches!(self.state, State::Open) && self.link.has_capacity();
         let now = self.link.now;
         if let Some(partial) = &mut self.partial {
             partial.since = match partial.since {

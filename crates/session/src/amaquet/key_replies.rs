@@ -15,7 +15,7 @@ use super::outbound::{Asked, too_large};
 use super::undelivered::Lot;
 
 impl Link {
-    pub(super) fn say_keys(
+    pub(super) fn reply_keys(
         &mut self,
         entry: &Entry,
         token: u32,
@@ -26,7 +26,7 @@ impl Link {
         let asked = Asked::command(entry.request_id);
         let answer = match result {
             Ok(answer) => answer,
-            Err(KeyError::Cancelled) => return self.say_stopped(entry),
+            Err(KeyError::Cancelled) => return self.reply_stopped(entry),
             Err(error) => {
                 let failure = self.key_failure(spec, error);
                 return self.outbound.failure(asked, &failure);
@@ -43,8 +43,8 @@ impl Link {
             answer: Box::new(answer),
         };
         if entry.stopped == Some(Stop::Closing) {
-            self.give_back_of_gone(lot(answer));
-            return self.say_stopped(entry);
+            self.return_after_close(lot(answer));
+            return self.reply_stopped(entry);
         }
         let mut written = Ok(());
         self.outbound.deliveries(0, |out| {
@@ -57,14 +57,14 @@ impl Link {
             Err(error) => {
                 // The engine drops all waits of a connection that returns a result.
                 self.stop_all(Stop::Cancelled);
-                self.give_back_of_gone(lot(answer));
+                self.return_after_close(lot(answer));
                 self.outbound.failure(asked, &too_large(error));
             }
         }
     }
 
     /// Replies to a cancelled blocking command.
-    pub(super) fn say_stopped(&mut self, entry: &Entry) {
+    pub(super) fn reply_stopped(&mut self, entry: &Entry) {
         let (code, text) = match entry.stopped {
             Some(Stop::Forbidden) => (
                 ErrorCode::Forbidden,
@@ -130,7 +130,7 @@ impl Link {
             KeyError::TooManyKeys { max } => {
                 return self.overloaded(format!("the limit of {max} keys is reached"));
             }
-            KeyError::Storage => return self.no_room(),
+            KeyError::Storage => return self.shortage_failure(),
         };
         Failure::new(code, text)
     }

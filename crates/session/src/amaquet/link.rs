@@ -61,7 +61,7 @@ pub(super) enum Vhost {
 
 impl Link {
     /// Whether another frame may be read.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         self.vhost != Vhost::Asked
             && self.active.may_read()
             && !self.subs.are_starting()
@@ -184,26 +184,26 @@ impl Link {
     }
 
     /// Cancels a blocking command. Other commands are unaffected.
-    pub(super) fn stop(&mut self, token: u32, why: Stop) {
+    pub(super) fn stop(&mut self, token: u32, reason: Stop) {
         let Some(entry) = self.active.entry(token) else {
             return;
         };
         if entry.wait.is_some() && entry.stopped.is_none() {
-            entry.stopped = Some(why);
+            entry.stopped = Some(reason);
             let reply = self.reply_to(token);
             self.requests.push(Request::CancelWait { reply });
         }
     }
 
     /// Cancels all blocking commands.
-    pub(super) fn stop_all(&mut self, why: Stop) {
+    pub(super) fn stop_all(&mut self, reason: Stop) {
         for token in self.active.waiting(|_| true) {
-            self.stop(token, why);
+            self.stop(token, reason);
         }
     }
 
     /// Replies with a JSON object.
-    pub(super) fn say_object(&mut self, asked: Asked, write: impl FnOnce(&mut Writer<'_>)) {
+    pub(super) fn reply_object(&mut self, asked: Asked, write: impl FnOnce(&mut Writer<'_>)) {
         self.outbound.result(asked, |out| out.object(write));
     }
 
@@ -225,7 +225,7 @@ impl Link {
     }
 
     /// The error for a memory or storage shortage.
-    pub(super) fn no_room(&self) -> Failure {
+    pub(super) fn shortage_failure(&self) -> Failure {
         self.overloaded(crate::shortage::cause(self.alarm.as_deref()))
     }
 }

@@ -135,7 +135,7 @@ impl AmaquetSession {
         }
     }
 
-    fn tell(&mut self, now: Millis) {
+    fn set_now(&mut self, now: Millis) {
         self.link.now = self.link.now.max(now);
         let deadline = self.link.authority.deadline();
         if deadline.is_some_and(|at| at <= self.link.now) {
@@ -152,9 +152,9 @@ impl AmaquetSession {
         }
     }
 
-    fn close_after(&mut self, patience_ms: u64) {
+    fn close_after(&mut self, timeout_ms: u64) {
         self.partial = None;
-        let give_up_at = self.link.now.after_ms(patience_ms);
+        let give_up_at = self.link.now.after_ms(timeout_ms);
         self.state = State::Closing(Closing { give_up_at });
     }
 }

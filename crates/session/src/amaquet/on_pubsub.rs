@@ -9,7 +9,7 @@ use tanda_wire::amaquet::command::{PubsubChannels, PubsubPublish, TextFields};
 use tanda_wire::amaquet::envelope::Failure;
 
 use super::active::Entry;
-use super::command::{Begun, Call};
+use super::command::{Admitted, Call};
 use super::fields::refused;
 use super::link::Link;
 use super::message::{Address, write_message};
@@ -22,7 +22,7 @@ impl Link {
     /// The command is invalid or over a limit.
     pub(super) fn on_publish(
         &mut self,
-        begun: Begun,
+        admitted: Admitted,
         publish: &PubsubPublish<'_>,
     ) -> Result<(), Failure> {
         if publish.payload.len() as u64 > self.config.limits.max_message_bytes {
@@ -45,7 +45,7 @@ impl Link {
             }],
             ..PublishBatch::default()
         };
-        let reply = self.begin(begun, Call::Publish, None)?;
+        let reply = self.begin(admitted, Call::Publish, None)?;
         self.requests.push(Request::Publish { reply, batch });
         Ok(())
     }
@@ -56,7 +56,7 @@ impl Link {
     /// Too many commands are in flight.
     pub(super) fn on_channels(
         &mut self,
-        begun: Begun,
+        admitted: Admitted,
         channels: &PubsubChannels<'_>,
     ) -> Result<(), Failure> {
         let request = AdminRequest::ListChannels {
@@ -64,10 +64,10 @@ impl Link {
             exchange: channels.key.0.clone().into_owned(),
             answer_bytes_max: self.config.limits.max_payload as usize,
         };
-        self.ask(begun, Call::Channels, request)
+        self.ask(admitted, Call::Channels, request)
     }
 
-    pub(super) fn say_published(&mut self, entry: &Entry, results: &[PublishResult]) {
+    pub(super) fn reply_published(&mut self, entry: &Entry, results: &[PublishResult]) {
         let asked = Asked::command(entry.request_id);
         let result = results.first().copied();
         let result = result.unwrap_or(PublishResult::Unroutable);
@@ -82,16 +82,16 @@ impl Link {
                 return;
             }
         };
-        self.say_object(asked, |out| out.key("receivers").u64(receivers.into()));
+        self.reply_object(asked, |out| out.key("receivers").u64(receivers.into()));
     }
 
-    pub(super) fn say_channels(&mut self, entry: &Entry, reply: AdminReply) {
+    pub(super) fn reply_channels(&mut self, entry: &Entry, reply: AdminReply) {
         let AdminReply::Channels(result) = reply else {
-            return self.say_confused(entry);
+            return self.reply_unexpected(entry);
         };
         let asked = Asked::command(entry.request_id);
         match result {
-            Ok(channels) => self.say_object(asked, |out| {
+            Ok(channels) => self.reply_object(asked, |out| {
                 out.key("channels").array(|out| {
                     for channel in &channels {
                         out.str(channel);

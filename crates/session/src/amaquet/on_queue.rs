@@ -14,7 +14,7 @@ use tanda_wire::amaquet::command::{
 use tanda_wire::amaquet::envelope::Failure;
 
 use super::active::Wait;
-use super::command::{Begun, Call, wait_of};
+use super::command::{Admitted, Call, wait_of};
 use super::fields::refused_within;
 use super::link::Link;
 use super::message::{Address, append, write_message};
@@ -30,34 +30,38 @@ impl Link {
         clippy::wildcard_enum_match_arm,
         reason = "no other command is about queues"
     )]
-    pub(super) fn on_queue(&mut self, begun: Begun, command: &Command<'_>) -> Result<(), Failure> {
+    pub(super) fn on_queue(
+        &mut self,
+        admitted: Admitted,
+        command: &Command<'_>,
+    ) -> Result<(), Failure> {
         match command {
             Command::QueueCreate(it) => {
                 let spec = queue_settings::spec(self.vhost()?, it)?;
                 let request = AdminRequest::CreateQueue(Box::new(spec));
-                self.ask(begun, Call::Create(text(&it.queue.0)), request)
+                self.ask(admitted, Call::Create(text(&it.queue.0)), request)
             }
-            Command::QueuePush(it) => self.on_push(begun, it),
-            Command::QueuePop(it) => self.on_pop(begun, it),
+            Command::QueuePush(it) => self.on_push(admitted, it),
+            Command::QueuePop(it) => self.on_pop(admitted, it),
             Command::QueuePeek(it) => {
                 let max = u32::try_from(it.max.0).unwrap_or(u32::MAX);
                 self.get(
-                    begun,
+                    admitted,
                     Call::Peek(text(&it.queue.0)),
                     &it.queue.0,
                     Take::Look { max },
                 )
             }
             Command::QueueAck(it) => {
-                self.settle(begun, &it.queue.0, &it.ids, Settlement::Ack, Vec::new())
+                self.settle(admitted, &it.queue.0, &it.ids, Settlement::Ack, Vec::new())
             }
-            Command::QueueNack(it) => self.on_nack(begun, it),
+            Command::QueueNack(it) => self.on_nack(admitted, it),
             Command::QueueExtend(it) => {
                 let by_ms = it.extend_by_ms;
                 let extend = Settlement::Extend { by_ms };
-                self.settle(begun, &it.queue.0, &it.ids, extend, Vec::new())
+                self.settle(admitted, &it.queue.0, &it.ids, extend, Vec::new())
             }
-            Command::QueueStats(it) => self.inspect(begun, &it.queue.0, Call::Stats),
+            Command::QueueStats(it) => self.inspect(admitted, &it.queue.0, Call::Stats),
             Command::QueueRedrive(it) => {
                 let request = AdminRequest::Redrive {
                     vhost: self.vhost()?,
@@ -65,12 +69,12 @@ impl Link {
                     count: it.count,
                     reclassify: Reclassify::All,
                 };
-                self.ask(begun, Call::Redrive(text(&it.queue.0)), request)
+                self.ask(admitted, Call::Redrive(text(&it.queue.0)), request)
             }
             Command::QueueDelete(it) => {
                 let (vhost, name) = (self.vhost()?, it.queue.0.clone().into_owned());
                 let request = AdminRequest::DeleteQueue { vhost, name };
-                self.ask(begun, Call::Delete(text(&it.queue.0)), request)
+                self.ask(admitted, Call::Delete(text(&it.queue.0)), request)
             }
             _ => Ok(()),
         }
@@ -78,22 +82,22 @@ impl Link {
 
     fn inspect(
         &mut self,
-        begun: Begun,
+        admitted: Admitted,
         queue: &str,
         call: fn(Box<str>) -> Call,
     ) -> Result<(), Failure> {
         let (vhost, name) = (self.vhost()?, queue.to_owned());
         let request = AdminRequest::InspectQueue { vhost, name };
-        self.ask(begun, call(text(queue)), request)
+        self.ask(admitted, call(text(queue)), request)
     }
 
-    fn on_push(&mut self, begun: Begun, push: &QueuePush<'_>) -> Result<(), Failure> {
+    fn on_push(&mut self, admitted: Admitted, push: &QueuePush<'_>) -> Result<(), Failure> {
         // Only a dead-letter queue can have a longer name, which would not fit in an envelope.
         if push.queue.0.len() > NAME_BYTES_MAX {
             return Err(no_queue(&push.queue.0));
         }
         if push.messages.is_empty() {
-            return self.inspect(begun, &push.queue.0, Call::PushNothing);
+            return self.inspect(admitted, &push.queue.0, Call::PushNothing);
         }
         let mut data = Vec::new();
         let queue = append(&mut data, &push.queue.0);
@@ -113,7 +117,7 @@ impl Link {
             items,
             ..PublishBatch::default()
         };
-        let reply = self.begin(begun, Call::Push(text(&push.queue.0)), None)?;
+        let reply = self.begin(admitted, Call::Push(text(&push.queue.0)), None)?;
         self.requests.push(Request::Publish { reply, batch });
         Ok(())
     }
@@ -146,7 +150,7 @@ impl Link {
         }
     }
 
-    fn on_pop(&mut self, begun: Begun, pop: &QueuePop<'_>) -> Result<(), Failure> {
+    fn on_pop(&mut self, admitted: Admitted, pop: &QueuePop<'_>) -> Result<(), Failure> {
         let take = Take::Leased {
             max: u32::try_from(pop.max.0).unwrap_or(u32::MAX),
             lease_ms: pop.lease_ms,
@@ -159,54 +163,60 @@ impl Link {
             take,
         };
         let wait = wait_of(&pop.queue.0, Permission::Consume, pop.wait_ms.0);
-        self.ask_pop(begun, spec, wait)
+        self.ask_pop(admitted, spec, wait)
     }
 
     pub(super) fn ask_pop(
         &mut self,
-        begun: Begun,
+        admitted: Admitted,
         spec: GetSpec,
         wait: Option<Wait>,
     ) -> Result<(), Failure> {
-        let reply = self.begin(begun, Call::Pop(Box::new(spec.clone())), wait)?;
+        let reply = self.begin(admitted, Call::Pop(Box::new(spec.clone())), wait)?;
         self.requests.push(Request::Get { reply, spec });
         Ok(())
     }
 
-    fn get(&mut self, begun: Begun, call: Call, queue: &str, take: Take) -> Result<(), Failure> {
+    fn get(
+        &mut self,
+        admitted: Admitted,
+        call: Call,
+        queue: &str,
+        take: Take,
+    ) -> Result<(), Failure> {
         let spec = GetSpec {
             vhost: self.vhost()?,
             queue: queue.to_owned(),
             frame_limit: FrameLimit::None,
             take,
         };
-        let reply = self.begin(begun, call, None)?;
+        let reply = self.begin(admitted, call, None)?;
         self.requests.push(Request::Get { reply, spec });
         Ok(())
     }
 
-    fn on_nack(&mut self, begun: Begun, nack: &QueueNack<'_>) -> Result<(), Failure> {
+    fn on_nack(&mut self, admitted: Admitted, nack: &QueueNack<'_>) -> Result<(), Failure> {
         let mut data = Vec::new();
         let error = append(&mut data, nack.error.as_deref().unwrap_or_default());
         let fail = Settlement::Fail {
             error,
             retry_after_ms: nack.retry_after_ms,
         };
-        self.settle(begun, &nack.queue.0, &nack.ids, fail, data)
+        self.settle(admitted, &nack.queue.0, &nack.ids, fail, data)
     }
 
     /// Settles messages, skipping malformed ids. `data` holds the bytes that the settlement's span
     /// refers to.
     fn settle(
         &mut self,
-        begun: Begun,
+        admitted: Admitted,
         queue: &str,
         ids: &[Cow<'_, str>],
         settlement: Settlement,
         mut data: Vec<u8>,
     ) -> Result<(), Failure> {
         if ids.is_empty() {
-            return self.inspect(begun, queue, Call::SettleNothing);
+            return self.inspect(admitted, queue, Call::SettleNothing);
         }
         let queue = SettleQueue::Name(append(&mut data, queue));
         let (mut items, mut named) = (Vec::new(), Vec::with_capacity(ids.len()));
@@ -227,7 +237,7 @@ impl Link {
             items,
         };
         let extends = matches!(settlement, Settlement::Extend { .. });
-        let reply = self.begin(begun, Call::Settle { named, extends }, None)?;
+        let reply = self.begin(admitted, Call::Settle { named, extends }, None)?;
         self.requests.push(Request::Settle { reply, batch });
         Ok(())
     }

@@ -7,13 +7,13 @@ use super::link::Link;
 use super::outbound::Asked;
 
 impl Link {
-    pub(super) fn say_info(&mut self, entry: &Entry, reply: &AdminReply) {
+    pub(super) fn reply_info(&mut self, entry: &Entry, reply: &AdminReply) {
         let AdminReply::VhostCounts(counts) = reply else {
-            return self.say_confused(entry);
+            return self.reply_unexpected(entry);
         };
         let asked = Asked::command(entry.request_id);
         let facts = std::sync::Arc::clone(&self.config.facts);
-        self.say_object(asked, |out| {
+        self.reply_object(asked, |out| {
             out.key("version").str(facts.version());
             out.key("uptime_ms").u64(facts.uptime_ms());
             out.key("keys").u64(counts.keys);

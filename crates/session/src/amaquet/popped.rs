@@ -10,24 +10,24 @@ use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
 use tanda_wire::amaquet::json::Writer;
 
 use super::active::{Entry, Stop};
-use super::command::Begun;
+use super::command::Admitted;
 use super::link::Link;
 use super::outbound::{Asked, too_large};
 use super::queue_replies::no_queue;
-use super::undelivered::{Lot, is_look};
+use super::undelivered::{Lot, is_peek};
 use crate::convert::Unfit;
 use crate::convert::to_amaquet::{headers, payload};
 use crate::own_settlements::OwnSettlements;
 
 /// Upper bound of a reply's size without its messages.
-const AROUND_BYTES: usize = 64;
+const REPLY_OVERHEAD_BYTES: usize = 64;
 
 impl Link {
     /// Replies to `queue.pop`.
     ///
     /// # Errors
     /// No message fits in a reply, so none was written.
-    pub(super) fn say_popped(
+    pub(super) fn reply_popped(
         &mut self,
         entry: &Entry,
         queue: &str,
@@ -36,13 +36,13 @@ impl Link {
         let asked = Asked::command(entry.request_id);
         match got.map(|got| got.batch) {
             Ok(Some(batch)) if entry.stopped == Some(Stop::Closing) => {
-                self.give_back_of_gone(Lot::popped(&batch));
-                self.say_stopped(entry);
+                self.return_after_close(Lot::popped(&batch));
+                self.reply_stopped(entry);
             }
-            Ok(Some(batch)) => return self.say_leased(asked, &batch),
-            Ok(None) if entry.stopped.is_some() => self.say_stopped(entry),
+            Ok(Some(batch)) => return self.reply_leased(asked, &batch),
+            Ok(None) if entry.stopped.is_some() => self.reply_stopped(entry),
             Ok(None) => self.outbound.result(asked, |out| write_messages(out, &[])),
-            Err(error) => self.say_no_queue(asked, queue, error),
+            Err(error) => self.reply_no_queue(asked, queue, error),
         }
         Ok(())
     }
@@ -50,15 +50,15 @@ impl Link {
     /// Repeats a pop whose messages were all oversized.
     pub(super) fn pop_again(&mut self, mut entry: Entry, spec: GetSpec) {
         if entry.stopped.is_some() {
-            return self.say_stopped(&entry);
+            return self.reply_stopped(&entry);
         }
         let (asked, wait) = (Asked::command(entry.request_id), entry.wait.take());
-        if let Err(failure) = self.ask_pop(Begun::again(entry), spec, wait) {
+        if let Err(failure) = self.ask_pop(Admitted::again(entry), spec, wait) {
             self.outbound.failure(asked, &failure);
         }
     }
 
-    fn say_leased(&mut self, asked: Asked, batch: &DeliveryBatch) -> Result<(), Unfit> {
+    fn reply_leased(&mut self, asked: Asked, batch: &DeliveryBatch) -> Result<(), Unfit> {
         let mut taken = Vec::new();
         let mut written = Ok(());
         self.outbound.deliveries(batch.budget_bytes(), |out| {
@@ -80,7 +80,7 @@ impl Link {
         if written.is_err() {
             let mut own = OwnSettlements::default();
             for item in &batch.items {
-                own.unfit(batch, item, FrameLimit::Amaquet);
+                own.oversized(batch, item, FrameLimit::Amaquet);
             }
             self.settle_own(own.items);
             return Err(Unfit);
@@ -100,11 +100,11 @@ impl Link {
         }
     }
 
-    pub(super) fn say_peeked(&mut self, entry: &Entry, queue: &str, got: Result<Got, GetError>) {
+    pub(super) fn reply_peeked(&mut self, entry: &Entry, queue: &str, got: Result<Got, GetError>) {
         let asked = Asked::command(entry.request_id);
         let batch = match got {
             Ok(got) => got.batch.unwrap_or_default(),
-            Err(error) => return self.say_no_queue(asked, queue, error),
+            Err(error) => return self.reply_no_queue(asked, queue, error),
         };
         let all: Vec<_> = batch.items.iter().map(|item| (&batch, item)).collect();
         let mut written = Ok(());
@@ -123,7 +123,7 @@ impl Link {
         }
     }
 
-    fn say_no_queue(&mut self, asked: Asked, queue: &str, error: GetError) {
+    fn reply_no_queue(&mut self, asked: Asked, queue: &str, error: GetError) {
         let failure = match error {
             GetError::NotFound => no_queue(queue),
             GetError::Topology(error) => Failure::new(ErrorCode::Conflict, error.text),
@@ -136,15 +136,15 @@ impl Link {
 fn fitting<'a>(
     all: &[(&'a DeliveryBatch, &'a DeliveryItem)],
 ) -> Vec<(&'a DeliveryBatch, &'a DeliveryItem)> {
-    let mut room = (PAYLOAD_BYTES_HARD_MAX as usize).saturating_sub(AROUND_BYTES);
+    let mut remaining = (PAYLOAD_BYTES_HARD_MAX as usize).saturating_sub(REPLY_OVERHEAD_BYTES);
     let mut scratch = Vec::new();
     let mut fitting = Vec::new();
     for &(batch, item) in all {
         scratch.clear();
         write_message(&mut Writer::new(&mut scratch), batch, item);
         let bytes = scratch.len().saturating_add(1);
-        if bytes <= room {
-            room -= bytes;
+        if bytes <= remaining {
+            remaining -= bytes;
             fitting.push((batch, item));
         }
     }
@@ -179,7 +179,7 @@ fn write_message(out: &mut Writer<'_>, batch: &DeliveryBatch, item: &DeliveryIte
             key => out_key.str(key),
         }
         out.key("enqueued_at").u64(item.id.enqueued_at().0);
-        let expires_at = (!is_look(batch)).then_some(batch.lease_expires_at.0);
+        let expires_at = (!is_peek(batch)).then_some(batch.lease_expires_at.0);
         out.key("lease_expires_at").u64_or_null(expires_at);
     });
 }

@@ -10,7 +10,7 @@ use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::Writer;
 
 use super::active::Entry;
-use super::command::{Begun, Call};
+use super::command::{Admitted, Call};
 use super::link::Link;
 use super::outbound::Asked;
 
@@ -23,7 +23,7 @@ pub(super) struct Named {
 }
 
 impl Link {
-    pub(super) fn say_pushed(&mut self, entry: &Entry, queue: &str, results: &[PublishResult]) {
+    pub(super) fn reply_pushed(&mut self, entry: &Entry, queue: &str, results: &[PublishResult]) {
         let asked = Asked::command(entry.request_id);
         let of_all = results.iter().find_map(|result| match result {
             PublishResult::Refused(PublishError::Overloaded) => {
@@ -111,13 +111,13 @@ impl Link {
             PublishError::TooManyExchanges => {
                 return Some(self.overloaded("the exchange limit is reached"));
             }
-            PublishError::Storage => return Some(self.no_room()),
+            PublishError::Storage => return Some(self.shortage_failure()),
         };
         Some(Failure::new(code, text.to_owned()))
     }
 
     /// Replies to `queue.ack`, `queue.nack` and `queue.extend`.
-    pub(super) fn say_settled(
+    pub(super) fn reply_settled(
         &mut self,
         entry: &Entry,
         named: &[Named],
@@ -144,16 +144,16 @@ impl Link {
         let asked = Asked::command(entry.request_id);
         let failure = match (&entry.call, reply) {
             (Call::Create(queue), AdminReply::Created(Ok(_))) => {
-                return self.say_object(asked, |out| out.key("queue").str(queue));
+                return self.reply_object(asked, |out| out.key("queue").str(queue));
             }
             (Call::Create(queue), AdminReply::Created(Err(error))) => {
                 self.create_failure(queue, &error)
             }
             (Call::Delete(_), AdminReply::Deleted(Ok(()))) => {
-                return self.say_object(asked, |out| out.key("deleted").bool(true));
+                return self.reply_object(asked, |out| out.key("deleted").bool(true));
             }
             (Call::Delete(_), AdminReply::Deleted(Err(DeleteQueueError::NotFound))) => {
-                return self.say_object(asked, |out| out.key("deleted").bool(false));
+                return self.reply_object(asked, |out| out.key("deleted").bool(false));
             }
             (Call::Delete(queue), AdminReply::Deleted(Err(DeleteQueueError::ReservedName))) => {
                 let text =
@@ -170,10 +170,10 @@ impl Link {
             (Call::PushNothing(queue), AdminReply::Inspected(Ok(details))) => {
                 let refused = PublishResult::Refused(PublishError::ReservedQueueName);
                 let results = details.parent.is_some().then_some(refused);
-                return self.say_pushed(&entry, queue, results.as_slice());
+                return self.reply_pushed(&entry, queue, results.as_slice());
             }
             (Call::SettleNothing(_), AdminReply::Inspected(Ok(_))) => {
-                return self.say_settled(&entry, &[], false, &[]);
+                return self.reply_settled(&entry, &[], false, &[]);
             }
             (Call::Stats(_), AdminReply::Inspected(Ok(details))) => {
                 return self.ask_oldest(entry, details.counts);
@@ -188,7 +188,7 @@ impl Link {
             (Call::Left { redriven }, AdminReply::Inspected(found)) => {
                 let counts = found.map(|details| details.counts).unwrap_or_default();
                 let (redriven, left) = (*redriven, counts.depth + counts.in_flight);
-                return self.say_object(asked, |out| {
+                return self.reply_object(asked, |out| {
                     out.key("redriven").u64(redriven);
                     out.key("left").u64(left);
                 });
@@ -200,7 +200,7 @@ impl Link {
             | (Call::Redrive(queue), AdminReply::Redriven(Err(RedriveError::NotFound))) => {
                 no_queue(queue)
             }
-            _ => return self.say_confused(&entry),
+            _ => return self.reply_unexpected(&entry),
         };
         self.outbound.failure(asked, &failure);
     }
@@ -216,9 +216,9 @@ impl Link {
             frame_limit: FrameLimit::None,
             take: Take::Oldest,
         };
-        let begun = Begun::again(entry);
+        let admitted = Admitted::again(entry);
         let call = Call::Counted(Box::new(counts));
-        if let Ok(reply) = self.begin(begun, call, None) {
+        if let Ok(reply) = self.begin(admitted, call, None) {
             self.requests.push(Request::Get { reply, spec });
         }
     }
@@ -229,18 +229,18 @@ impl Link {
             return;
         };
         let name = String::from(queue.clone());
-        let begun = Begun::again(entry);
-        let asked = Asked::command(begun.request_id);
+        let admitted = Admitted::again(entry);
+        let asked = Asked::command(admitted.request_id);
         let request = AdminRequest::InspectQueue {
             vhost: self.vhost().unwrap_or_default(),
             name,
         };
-        if let Err(failure) = self.ask(begun, Call::Left { redriven }, request) {
+        if let Err(failure) = self.ask(admitted, Call::Left { redriven }, request) {
             self.outbound.failure(asked, &failure);
         }
     }
 
-    pub(super) fn say_stats(
+    pub(super) fn reply_stats(
         &mut self,
         entry: &Entry,
         counts: &QueueCounts,
@@ -251,7 +251,7 @@ impl Link {
         let oldest = batch.and_then(|batch| batch.items.first().map(|item| item.id));
         let now = self.now;
         let age_ms = oldest.map(|id| now.0.saturating_sub(id.enqueued_at().0));
-        self.say_object(asked, |out| {
+        self.reply_object(asked, |out| {
             out.key("depth").u64(counts.depth);
             out.key("in_flight").u64(counts.in_flight);
             out.key("delayed").u64(counts.delayed);

@@ -133,7 +133,7 @@ impl Link {
                 let text = format!("the virtual host {:?} was deleted", self.config.vhost);
                 (ErrorCode::NotFound, text)
             }
-            CreateQueueError::Storage => return self.no_room(),
+            CreateQueueError::Storage => return self.shortage_failure(),
         };
         Failure::new(code, text)
     }

@@ -24,7 +24,7 @@ const BUFFER_DEFAULT: u64 = 256;
 const BUFFER_MAX: u64 = 65_536;
 
 /// Maximum delay before written events are reported, if they are under a quarter of the buffer.
-const LEFT_HOLD_MS: u64 = 20;
+const REPORT_DELAY_MS: u64 = 20;
 
 /// Key and channel.
 type Name = (Box<str>, Box<str>);
@@ -46,13 +46,13 @@ pub(super) struct Subs {
     by_token: BTreeMap<u32, Sub>,
     by_name: BTreeMap<Name, u32>,
     by_id: BTreeMap<u64, u32>,
-    made: u32,
+    created: u32,
     /// The subscription that awaits the engine's reply.
     starting: Option<u32>,
     /// Unwritten events, as (end offset in the stream, subscription token).
-    under_way: VecDeque<(u64, u32)>,
+    in_flight: VecDeque<(u64, u32)>,
     /// When written events must be reported.
-    left_due: Option<Millis>,
+    report_due: Option<Millis>,
     time: TimeText,
 }
 
@@ -71,12 +71,12 @@ impl Subs {
 
     /// When written events must be reported.
     pub(super) const fn deadline(&self) -> Option<Millis> {
-        self.left_due
+        self.report_due
     }
 
     fn insert(&mut self, sub: Sub) -> u32 {
         let by_token = &self.by_token;
-        let token = consumer_token(&mut self.made, |token| {
+        let token = consumer_token(&mut self.created, |token| {
             token == VHOST_TOKEN || by_token.contains_key(&token)
         });
         self.by_name.insert(sub.name.clone(), token);
@@ -245,11 +245,11 @@ impl Link {
             Err(_) => sub.lost += message.dropped + 1,
         }
         let end = self.outbound.queued();
-        self.subs.under_way.push_back((end, token));
+        self.subs.in_flight.push_back((end, token));
         if written.is_err() {
             // Nothing was queued, so count the event as written.
             self.outbound.on_written(0);
-            self.count_left();
+            self.count_written();
         }
     }
 
@@ -299,38 +299,38 @@ impl Link {
     }
 
     /// Counts written events, and reports them immediately at a quarter of the buffer.
-    pub(super) fn count_left(&mut self) {
+    pub(super) fn count_written(&mut self) {
         let written = self.outbound.queued() - self.outbound.unwritten();
-        while let Some((end, token)) = self.subs.under_way.front().copied()
+        while let Some((end, token)) = self.subs.in_flight.front().copied()
             && end <= written
         {
-            self.subs.under_way.pop_front();
+            self.subs.in_flight.pop_front();
             let Some(sub) = self.subs.by_token.get_mut(&token) else {
                 continue;
             };
             sub.left += 1;
             if sub.left >= (sub.buffer / 4).max(1) {
-                self.report_left(token);
+                self.report_written(token);
             } else {
-                let due = self.now.after_ms(LEFT_HOLD_MS);
-                self.subs.left_due.get_or_insert(due);
+                let due = self.now.after_ms(REPORT_DELAY_MS);
+                self.subs.report_due.get_or_insert(due);
             }
         }
     }
 
     /// Reports all written events once the delay has passed.
-    pub(super) fn report_left_when_due(&mut self) {
-        if self.subs.left_due.is_none_or(|at| at > self.now) {
+    pub(super) fn report_written_when_due(&mut self) {
+        if self.subs.report_due.is_none_or(|at| at > self.now) {
             return;
         }
-        self.subs.left_due = None;
+        self.subs.report_due = None;
         let all: Vec<u32> = self.subs.by_token.keys().copied().collect();
         for token in all {
-            self.report_left(token);
+            self.report_written(token);
         }
     }
 
-    fn report_left(&mut self, token: u32) {
+    fn report_written(&mut self, token: u32) {
         let sub = self.sub_id(token);
         let known = self.subs.by_token.get_mut(&token);
         let events = known.map_or(0, |sub| core::mem::take(&mut sub.left));

@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_what_other_programs_say() {
+    fn timestamps_match_reference_values() {
         let mut time = TimeText::default();
         // Expected values from date(1).
         for (ms, text) in [

@@ -38,7 +38,7 @@ impl Lot {
 }
 
 /// Whether the batch was peeked rather than leased.
-pub(super) fn is_look(batch: &DeliveryBatch) -> bool {
+pub(super) fn is_peek(batch: &DeliveryBatch) -> bool {
     batch.lease_expires_at == Millis(0)
 }
 
@@ -54,7 +54,7 @@ impl Link {
     }
 
     /// Returns a reply's acquisition to the engine.
-    pub(super) fn give_back_of_gone(&mut self, lot: Lot) {
+    pub(super) fn return_after_close(&mut self, lot: Lot) {
         let request = match lot {
             Lot::Keys {
                 token,

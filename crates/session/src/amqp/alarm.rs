@@ -9,16 +9,16 @@ impl Open {
     /// Notifies a publisher once when an alarm starts and once when it clears.
     pub(super) fn report_alarm(&mut self, link: &mut Link) {
         match &link.alarm {
-            Some(reason) if self.is_publisher && !self.said_blocked => {
-                self.said_blocked = true;
+            Some(reason) if self.is_publisher && !self.sent_blocked => {
+                self.sent_blocked = true;
                 if link.protocol.capabilities.connection_blocked {
                     let text = format!("low on {reason}");
                     let reason = ShortStr::clip(&text);
                     link.outbound.method(0, connection::Blocked { reason });
                 }
             }
-            None if self.said_blocked => {
-                self.said_blocked = false;
+            None if self.sent_blocked => {
+                self.sent_blocked = false;
                 if link.protocol.capabilities.connection_blocked {
                     link.outbound.method(0, connection::Unblocked {});
                 }
@@ -38,7 +38,7 @@ impl Open {
 }
 
 /// Whether `input`, which starts at a frame boundary, contains `connection.close`.
-pub(super) fn holds_close(mut input: &[u8], frame_max: u32) -> bool {
+pub(super) fn contains_close(mut input: &[u8], frame_max: u32) -> bool {
     let close = const { connection::Close::ID.to_bytes() };
     while let Ok(Split::Frame(frame)) = split_frame(input, frame_max) {
         if frame.channel == 0

@@ -6,7 +6,7 @@ use tanda_engine::{PublishItem, Settlement, Span};
 
 use super::confirms::Confirms;
 use crate::batch;
-use crate::permits::Written;
+use crate::permits::WritableExchange;
 use crate::unacked::{HeldMessage, Unacked};
 
 /// A channel number and the epoch that distinguishes its reopenings.
@@ -52,7 +52,7 @@ pub(super) struct Channel {
     pub(super) mode: Mode,
     pub(super) partial: Partial,
     /// The last exchange that passed the write permission check.
-    pub(super) written: Option<Written>,
+    pub(super) written: Option<WritableExchange>,
 }
 
 #[derive(Debug)]

@@ -241,7 +241,8 @@ fn span_in(properties: Properties<'_>, part: &[u8]) -> Span {
 /// Parses `expiration`, a decimal number of milliseconds.
 fn check_expiration(expiration: ShortStr<'_>) -> Result<u64, Fault> {
     let shown = String::from_utf8_lossy(expiration.as_bytes());
-    let invalid = |why: &str| Fault::precondition(format!("invalid expiration '{shown}': {why}"));
+    let invalid =
+        |reason: &str| Fault::precondition(format!("invalid expiration '{shown}': {reason}"));
     let (negative, digits) = match expiration.as_bytes() {
         [b'-', digits @ ..] => (true, digits),
         [b'+', digits @ ..] | digits => (false, digits),

@@ -13,7 +13,7 @@ use super::outbound::Outbound;
 #[derive(Debug, Default)]
 pub(super) struct Confirms {
     /// The last tag assigned.
-    given: u64,
+    last_tag: u64,
     /// First and last tag of each unconfirmed batch, in order.
     open: VecDeque<(u64, u64)>,
     /// A tag was nacked.
@@ -24,12 +24,12 @@ impl Confirms {
     /// Assigns the next tag. `batch` is the first tag of the batch to extend, whose tags are
     /// consecutive.
     pub(super) fn give(&mut self, batch: Option<u64>) -> u64 {
-        self.given += 1;
+        self.last_tag += 1;
         match (batch, self.open.back_mut()) {
-            (Some(first), Some(last)) if last.0 == first => last.1 = self.given,
-            _ => self.open.push_back((self.given, self.given)),
+            (Some(first), Some(last)) if last.0 == first => last.1 = self.last_tag,
+            _ => self.open.push_back((self.last_tag, self.last_tag)),
         }
-        self.given
+        self.last_tag
     }
 
     /// Confirms the batch that starts at tag `first`. `stored` selects ack or nack for each
@@ -82,7 +82,7 @@ impl Writer<'_> {
             let first = self.run.map_or(tag, |(first, _)| first);
             self.run = Some((first, tag));
         } else {
-            self.say_ack(tag, false);
+            self.send_ack(tag, false);
         }
     }
 
@@ -99,7 +99,7 @@ impl Writer<'_> {
 
     fn flush(&mut self) {
         if let Some((first, last)) = self.run.take() {
-            self.say_ack(last, last > first);
+            self.send_ack(last, last > first);
         }
     }
 
@@ -107,7 +107,7 @@ impl Writer<'_> {
         self.flush();
     }
 
-    fn say_ack(&mut self, delivery_tag: u64, multiple: bool) {
+    fn send_ack(&mut self, delivery_tag: u64, multiple: bool) {
         let ack = basic::Ack {
             delivery_tag,
             multiple,
@@ -122,23 +122,23 @@ mod tests {
 
     use super::*;
 
-    fn said(outbound: &mut Outbound) -> Vec<(&'static str, u64, bool)> {
+    fn sent(outbound: &mut Outbound) -> Vec<(&'static str, u64, bool)> {
         let bytes = outbound.writing().split();
         outbound.on_written(bytes.len());
         let mut rest = &bytes[..];
-        let mut said = Vec::new();
+        let mut sent = Vec::new();
         while let Ok(Split::Frame(frame)) = split_frame(rest, 4096) {
             let method = Method::decode(frame.payload).unwrap();
             if let Method::Basic(basic::Method::Ack(it)) = method {
-                said.push(("ack", it.delivery_tag, it.multiple));
+                sent.push(("ack", it.delivery_tag, it.multiple));
             } else if let Method::Basic(basic::Method::Nack(it)) = method {
-                said.push(("nack", it.delivery_tag, it.multiple));
+                sent.push(("nack", it.delivery_tag, it.multiple));
             } else {
                 panic!("{method:?}");
             }
             rest = &rest[frame.consumed()..];
         }
-        said
+        sent
     }
 
     fn give(confirms: &mut Confirms, count: u64) -> u64 {
@@ -156,10 +156,10 @@ mod tests {
         let first = give(&mut confirms, 3);
         assert_eq!(first, 1);
         confirms.answer(1, first, [true; 3].into_iter(), &mut out);
-        assert_eq!(said(&mut out), [("ack", 3, true)]);
+        assert_eq!(sent(&mut out), [("ack", 3, true)]);
         let next = give(&mut confirms, 1);
         confirms.answer(1, next, [true].into_iter(), &mut out);
-        assert_eq!(said(&mut out), [("ack", 4, false)]);
+        assert_eq!(sent(&mut out), [("ack", 4, false)]);
         assert_eq!(confirms.unanswered(), 0);
     }
 
@@ -169,16 +169,16 @@ mod tests {
         let mut out = Outbound::default();
         let (first, second) = (give(&mut confirms, 2), give(&mut confirms, 2));
         confirms.answer(1, second, [true; 2].into_iter(), &mut out);
-        assert_eq!(said(&mut out), [("ack", 3, false), ("ack", 4, false)]);
+        assert_eq!(sent(&mut out), [("ack", 3, false), ("ack", 4, false)]);
         assert_eq!(confirms.unanswered(), 2);
         confirms.answer(1, first, [true; 2].into_iter(), &mut out);
-        assert_eq!(said(&mut out), [("ack", 2, true)]);
+        assert_eq!(sent(&mut out), [("ack", 2, true)]);
         confirms.answer(1, first, [true; 2].into_iter(), &mut out);
-        assert_eq!(said(&mut out), []);
+        assert_eq!(sent(&mut out), []);
     }
 
     #[test]
-    fn pitfall_52_a_cumulative_ack_never_covers_a_nacked_tag() {
+    fn a_cumulative_ack_never_covers_a_nacked_tag() {
         let mut confirms = Confirms::default();
         let mut out = Outbound::default();
         let first = give(&mut confirms, 6);
@@ -191,9 +191,9 @@ mod tests {
             ("ack", 5, false),
             ("ack", 6, false),
         ];
-        assert_eq!(said(&mut out), expected);
+        assert_eq!(sent(&mut out), expected);
         let next = give(&mut confirms, 2);
         confirms.answer(1, next, [true; 2].into_iter(), &mut out);
-        assert_eq!(said(&mut out), [("ack", 7, false), ("ack", 8, false)]);
+        assert_eq!(sent(&mut out), [("ack", 7, false), ("ack", 8, false)]);
     }
 }

@@ -48,19 +48,19 @@ pub(super) struct Consumer {
 #[derive(Debug, Default)]
 pub(super) struct Consumers {
     pub(super) by_token: BTreeMap<u32, Consumer>,
-    made: u32,
+    created: u32,
 }
 
 impl Consumers {
     /// Allocates a token that has not been used recently.
     fn token(&mut self) -> u32 {
-        let Self { by_token, made } = self;
-        consumer_token(made, |token| by_token.contains_key(&token))
+        let Self { by_token, created } = self;
+        consumer_token(created, |token| by_token.contains_key(&token))
     }
 }
 
 /// The requested consumer options.
-struct Wanted {
+struct ConsumerOptions {
     channel: u16,
     queue: String,
     tag: Box<str>,
@@ -141,7 +141,7 @@ impl Open {
             let has_one = channel.reply_queue.is_some();
             return self.on_consume_replies(link, number, consume, has_one);
         }
-        link.demand(Permission::Read, "queue", &queue)?;
+        link.authorize(Permission::Read, "queue", &queue)?;
         let arguments = consume.arguments;
         arguments
             .validate()
@@ -151,7 +151,7 @@ impl Open {
         let timeout_ms = consumer_args::timeout_ms(arguments, &of).map_err(Fault::of_argument)?;
         let throttles = consumer_args::throttles(arguments).map_err(Fault::of_argument)?;
         let tag = self.consumer_tag(link, tag);
-        let wanted = Wanted {
+        let options = ConsumerOptions {
             channel: number,
             queue,
             tag,
@@ -162,7 +162,7 @@ impl Open {
             timeout_ms,
             throttles,
         };
-        self.subscribe(link, wanted);
+        self.subscribe(link, options);
         Ok(())
     }
 
@@ -174,10 +174,10 @@ impl Open {
         }
     }
 
-    fn subscribe(&mut self, link: &mut Link, wanted: Wanted) {
+    fn subscribe(&mut self, link: &mut Link, options: ConsumerOptions) {
         self.flush(link);
         let token = self.consumers.token();
-        let Some(channel) = self.channels.find(wanted.channel) else {
+        let Some(channel) = self.channels.find(options.channel) else {
             return;
         };
         let prefetch = match channel.prefetch {
@@ -186,32 +186,32 @@ impl Open {
         };
         let spec = SubscribeSpec {
             vhost: link.vhost,
-            queue: wanted.queue.clone(),
-            credit: Some(prefetch).filter(|_| !wanted.no_ack),
-            pool: Some(u32::from(wanted.channel)).filter(|_| !wanted.no_ack),
-            lease: if wanted.no_ack {
+            queue: options.queue.clone(),
+            credit: Some(prefetch).filter(|_| !options.no_ack),
+            pool: Some(u32::from(options.channel)).filter(|_| !options.no_ack),
+            lease: if options.no_ack {
                 LeaseMode::NoAck
             } else {
                 LeaseMode::Connection
             },
-            ack_timeout_ms: link.config.ack_timeout_ms.filter(|_| !wanted.no_ack),
-            own_ack_timeout_ms: wanted.timeout_ms.filter(|_| !wanted.no_ack),
+            ack_timeout_ms: link.config.ack_timeout_ms.filter(|_| !options.no_ack),
+            own_ack_timeout_ms: options.timeout_ms.filter(|_| !options.no_ack),
             frame_limit: link.frame_limit(),
-            priority: wanted.priority,
-            exclusive: wanted.exclusive,
-            tag: wanted.tag.to_string(),
-            throttles: wanted.throttles,
+            priority: options.priority,
+            exclusive: options.exclusive,
+            tag: options.tag.to_string(),
+            throttles: options.throttles,
         };
-        channel.consumers.insert(wanted.tag.clone(), token);
+        channel.consumers.insert(options.tag.clone(), token);
         channel.is_busy = true;
         let consumer = Consumer {
-            channel: wanted.channel,
-            tag: wanted.tag,
-            queue: wanted.queue.into(),
-            no_ack: wanted.no_ack,
-            is_limited: !wanted.no_ack,
+            channel: options.channel,
+            tag: options.tag,
+            queue: options.queue.into(),
+            no_ack: options.no_ack,
+            is_limited: !options.no_ack,
             stage: Stage::Starting {
-                no_wait: wanted.no_wait,
+                no_wait: options.no_wait,
             },
         };
         self.consumers.by_token.insert(token, consumer);
@@ -247,7 +247,7 @@ impl Open {
         };
         let request = AdminRequest::DeclareQueue(Box::new(declare));
         let to = Caller::new(number, basic::Consume::ID, consume.no_wait);
-        self.call_for(link, to, Call::MakeReplyQueue { tag }, request);
+        self.call_for(link, to, Call::CreateReplyQueue { tag }, request);
         Ok(())
     }
 
@@ -260,7 +260,7 @@ impl Open {
         queue: String,
         tag: Box<str>,
     ) {
-        let wanted = Wanted {
+        let options = ConsumerOptions {
             channel,
             queue,
             tag,
@@ -271,11 +271,11 @@ impl Open {
             timeout_ms: None,
             throttles: Vec::new(),
         };
-        self.subscribe(link, wanted);
+        self.subscribe(link, options);
     }
 
     pub(super) fn remove_reply_queue(&mut self, link: &mut Link, name: String) {
-        link.tell(AdminRequest::RemoveQueue {
+        link.send_admin(AdminRequest::RemoveQueue {
             vhost: link.vhost,
             name,
             if_unused: false,
@@ -382,7 +382,7 @@ impl Open {
         get: &basic::Get<'_>,
     ) -> Result<(), Fault> {
         let queue = self.queue_name(number, get.queue)?;
-        link.demand(Permission::Read, "queue", &queue)?;
+        link.authorize(Permission::Read, "queue", &queue)?;
         let held = self.channels.peek(number).map_or(0, |it| it.unacked.len());
         let max = link.config.unacked_max;
         if !get.no_ack && held >= max as usize {

@@ -159,9 +159,9 @@ impl Open {
             Stage::Dropped => return self.on_dropped(token),
         }
         let number = consumer.channel;
-        let can_tell = link.protocol.capabilities.consumer_cancel_notify;
+        let can_notify = link.protocol.capabilities.consumer_cancel_notify;
         if let SubscriptionEnd::AckTimedOut { timeout_ms } = reason
-            && !can_tell
+            && !can_notify
         {
             let fault = Fault::precondition(format!(
                 "delivery acknowledgement on channel {number} timed out. \
@@ -184,7 +184,7 @@ impl Open {
                 channel.reply_queue = None;
             }
         }
-        if can_tell {
+        if can_notify {
             let cancel = basic::Cancel {
                 consumer_tag: ShortStr::clip(&consumer.tag),
                 no_wait: true,
@@ -196,13 +196,13 @@ impl Open {
     fn on_delivery(&mut self, link: &mut Link, token: u32, batch: &DeliveryBatch) {
         let consumer = self.consumers.by_token.get(&token);
         let Some(consumer) = consumer.filter(|consumer| consumer.stage != Stage::Dropped) else {
-            return give_back(link, batch);
+            return requeue_all(link, batch);
         };
         let number = consumer.channel;
         let no_ack = consumer.no_ack;
         let mut start = DeliverStart::new(&consumer.tag);
         let Some(channel) = self.channels.find(number) else {
-            return give_back(link, batch);
+            return requeue_all(link, batch);
         };
         let (frame_max, limit) = (link.frame_max, link.frame_limit());
         let mut own = OwnSettlements::default();
@@ -211,7 +211,7 @@ impl Open {
             for item in &batch.items {
                 let Ok(message) = deliver::message(batch, item, frame_max, no_ack, &mut scratch)
                 else {
-                    own.unfit(batch, item, limit);
+                    own.oversized(batch, item, limit);
                     continue;
                 };
                 channel.last_tag += 1;
@@ -271,17 +271,17 @@ impl Open {
             return Ok(());
         };
         if !answered.is_open {
-            give_back(link, batch);
+            requeue_all(link, batch);
             return Ok(());
         }
-        if self.say_got(link, number, no_ack, batch, got.remaining) == Err(Unfit) {
+        if self.send_get_ok(link, number, no_ack, batch, got.remaining) == Err(Unfit) {
             // The next one may fit.
             self.ask_get(link, number, no_ack, queue);
         }
         Ok(())
     }
 
-    fn say_got(
+    fn send_get_ok(
         &mut self,
         link: &mut Link,
         number: u16,
@@ -297,7 +297,7 @@ impl Open {
         let Ok(message) = deliver::message(batch, item, link.frame_max, no_ack, &mut scratch)
         else {
             link.outbound.count_drained(batch.budget_bytes());
-            own.unfit(batch, item, link.frame_limit());
+            own.oversized(batch, item, link.frame_limit());
             self.settle_own(link, number, None, own);
             return Err(Unfit);
         };
@@ -360,7 +360,7 @@ fn subscribe_fault(link: &Link, queue: &str, error: SubscribeError) -> Fault {
 }
 
 /// Requeues deliveries for a consumer that no longer exists.
-pub(super) fn give_back(link: &mut Link, batch: &DeliveryBatch) {
+pub(super) fn requeue_all(link: &mut Link, batch: &DeliveryBatch) {
     link.outbound.count_drained(batch.budget_bytes());
     let items = batch
         .items

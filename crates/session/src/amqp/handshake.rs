@@ -75,7 +75,7 @@ impl Handshake {
     }
 
     fn fail(&self, fault: Fault) -> Turn {
-        if self.says_why() {
+        if self.reports_errors() {
             Turn::Failed(fault)
         } else {
             Turn::Silent
@@ -95,10 +95,10 @@ impl Handshake {
                 self.account = login.account();
                 link.login = Some(login);
                 self.step = Step::Login;
-                Turn::Goes
+                Turn::Continue
             }
-            Err(sasl::NoLogin::UnknownMechanism) => Turn::Silent,
-            Err(sasl::NoLogin::BadResponse) => {
+            Err(sasl::SaslError::UnknownMechanism) => Turn::Silent,
+            Err(sasl::SaslError::BadResponse) => {
                 self.mechanism = "PLAIN";
                 self.refuse(link)
             }
@@ -142,7 +142,7 @@ impl Handshake {
         };
         self.heartbeat_ms = u64::from(tune_ok.heartbeat) * 1_000;
         self.step = Step::Open;
-        Turn::Goes
+        Turn::Continue
     }
 
     fn on_open(&mut self, link: &mut Link, open: connection::Open<'_>) -> Turn {
@@ -152,7 +152,7 @@ impl Handshake {
         };
         link.connect(Waiting::Vhost);
         self.step = Step::Vhost;
-        Turn::Goes
+        Turn::Continue
     }
 }
 
@@ -165,7 +165,7 @@ impl HandshakeState<Amqp> for Handshake {
     }
 
     /// Unauthenticated peers get no error details.
-    fn says_why(&self) -> bool {
+    fn reports_errors(&self) -> bool {
         match self.step {
             Step::StartOk | Step::Login => false,
             Step::TuneOk | Step::Open | Step::Vhost => true,
@@ -174,7 +174,7 @@ impl HandshakeState<Amqp> for Handshake {
 
     fn on_frame(&mut self, link: &mut Link, frame: Frame<'_>) -> Turn {
         if frame.frame_type == FrameType::Heartbeat && frame.channel == 0 {
-            return Turn::Goes;
+            return Turn::Continue;
         }
         if frame.frame_type != FrameType::Method || frame.channel != 0 {
             return self.fail(Fault::new(
@@ -190,7 +190,7 @@ impl HandshakeState<Amqp> for Handshake {
             return self.fail(unexpected(method.id()));
         };
         match (self.step, method) {
-            (_, connection::Method::Close(_)) => Turn::GivenUp,
+            (_, connection::Method::Close(_)) => Turn::ClosedByPeer,
             (Step::StartOk, connection::Method::StartOk(it)) => self.on_start_ok(link, &it),
             (Step::TuneOk, connection::Method::TuneOk(it)) => self.on_tune_ok(link, it),
             (Step::Open, connection::Method::Open(it)) => self.on_open(link, it),
@@ -200,7 +200,7 @@ impl HandshakeState<Amqp> for Handshake {
 
     fn on_login(&mut self, link: &mut Link, answer: Result<Arc<dyn Identity>, LoginError>) -> Turn {
         if self.step != Step::Login {
-            return Turn::Goes;
+            return Turn::Continue;
         }
         match answer {
             Ok(identity) => link.identity = identity,
@@ -216,14 +216,14 @@ impl HandshakeState<Amqp> for Handshake {
         };
         link.outbound.method(0, tune);
         self.step = Step::TuneOk;
-        Turn::Goes
+        Turn::Continue
     }
 
     fn on_event(&mut self, link: &mut Link, event: Event) -> Turn {
         let (token, vhost) = match event {
             Event::Admin { token, reply } => {
                 let AdminReply::Vhost(vhost) = *reply else {
-                    return Turn::Goes;
+                    return Turn::Continue;
                 };
                 (token, vhost)
             }
@@ -241,10 +241,10 @@ impl HandshakeState<Amqp> for Handshake {
             | Event::Keys { .. }
             | Event::Watching { .. }
             | Event::Watched { .. }
-            | Event::WatchEnded { .. } => return Turn::Goes,
+            | Event::WatchEnded { .. } => return Turn::Continue,
         };
         if !matches!(link.pending.remove(token), Some(Waiting::Vhost)) {
-            return Turn::Goes;
+            return Turn::Continue;
         }
         let result = vhost.map_err(|error| {
             let fault = Fault::of_topology(error);

@@ -17,8 +17,8 @@ pub(super) fn read_frames(
     let mut method = None;
     loop {
         let rest = input.get(*at..).unwrap_or_default();
-        if !link.has_room() {
-            return Ok(Stop::Stalled(Stall::Room));
+        if !link.has_capacity() {
+            return Ok(Stop::Stalled(Stall::Capacity));
         }
         let repeated = open.take_repeats(link, rest);
         if repeated > 0 {
@@ -33,7 +33,7 @@ pub(super) fn read_frames(
                 return Ok(Stop::Stalled(Stall::Engine(frame.channel)));
             }
             open.note_publisher(link);
-            if alarm::holds_close(rest, link.frame_max) {
+            if alarm::contains_close(rest, link.frame_max) {
                 *at = input.len();
                 return Ok(Stop::Closed);
             }

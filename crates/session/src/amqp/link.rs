@@ -19,7 +19,7 @@ pub struct Amqp {
     pub(super) capabilities: Capabilities,
     /// The negotiated channel limit.
     pub(super) channel_max: u16,
-    pub(super) names_made: u64,
+    pub(super) names_generated: u64,
 }
 
 /// The capabilities that the client advertised.
@@ -39,7 +39,7 @@ impl Link {
     }
 
     /// Sends an admin request whose reply is ignored.
-    pub(super) fn tell(&mut self, request: AdminRequest) {
+    pub(super) fn send_admin(&mut self, request: AdminRequest) {
         let reply = self.reply_to(NO_ANSWER);
         self.requests.push(Request::Admin { reply, request });
     }

@@ -51,13 +51,13 @@ impl Link {
         let bits = entropy.and_then(|entropy| entropy.draw());
         let bits = bits.unwrap_or_else(|| {
             // Predictable but unique, because connection ids are.
-            self.protocol.names_made += 1;
+            self.protocol.names_generated += 1;
             let mut bits = [0; 32];
-            let (conn, made) = (
+            let (conn, generated) = (
                 self.conn.0.to_be_bytes(),
-                self.protocol.names_made.to_be_bytes(),
+                self.protocol.names_generated.to_be_bytes(),
             );
-            for (bit, byte) in bits.iter_mut().zip(conn.iter().chain(&made)) {
+            for (bit, byte) in bits.iter_mut().zip(conn.iter().chain(&generated)) {
                 *bit = *byte;
             }
             bits

@@ -64,7 +64,7 @@ pub(crate) struct Open {
     pub(super) pool_freed: Vec<(u16, i64)>,
     pub(super) is_publisher: bool,
     /// The peer was notified of the current alarm.
-    pub(super) said_blocked: bool,
+    pub(super) sent_blocked: bool,
 }
 
 impl Open {
@@ -224,7 +224,7 @@ impl Open {
         let ended = core::mem::replace(channel, Channel::new(number, epoch));
         // An outstanding engine reply must still find the channel, and block its frames until then.
         channel.is_busy = is_busy;
-        self.give_back(link, ended);
+        self.requeue_all(link, ended);
     }
 
     /// Sends the current read's requests. Publishes go first, so that a forwarded message is stored

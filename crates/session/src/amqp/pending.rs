@@ -54,7 +54,7 @@ pub(crate) enum Call {
     /// `basic.cancel`, whose reply follows all deliveries.
     Cancel { token: u32, tag: Box<str> },
     /// `basic.consume` of direct reply-to, while its queue is created.
-    MakeReplyQueue { tag: Box<str> },
+    CreateReplyQueue { tag: Box<str> },
     /// `basic.publish` in a transaction, while its exchange is looked up.
     FindExchange { exchange: Vec<u8> },
     /// `tx.commit`.

@@ -44,8 +44,8 @@ impl Protocol for Amqp {
     fn take_preamble(link: &mut Link, input: &mut BytesMut) -> Turn<Self> {
         let is_old = input.starts_with(OLD_HEADER);
         match protocol_header(input) {
-            ProtocolHeader::Incomplete => Turn::Goes,
-            ProtocolHeader::Refused if OLD_HEADER.starts_with(input) && !is_old => Turn::Goes,
+            ProtocolHeader::Incomplete => Turn::Continue,
+            ProtocolHeader::Refused if OLD_HEADER.starts_with(input) && !is_old => Turn::Continue,
             ProtocolHeader::Refused if !is_old => {
                 // Reply to an unsupported protocol with the supported header.
                 link.outbound

@@ -22,11 +22,11 @@ pub(super) const BATCH_ITEMS_MAX: usize = 8 << 10;
 /// Largest separately buffered message that is copied into a batch.
 const COPY_BYTES_MAX: usize = 64 << 10;
 /// Most memory to preallocate for an announced body.
-const ROOM_AHEAD_MAX: u64 = 1 << 20;
+const PREALLOCATE_BYTES_MAX: u64 = 1 << 20;
 
 /// Checks topic permissions for the `CC` and `BCC` routing keys.
 #[inline]
-fn demand_more_keys(
+fn authorize_extra_keys(
     link: &Link,
     channel: &Channel,
     found: &Found,
@@ -40,8 +40,8 @@ fn demand_more_keys(
     let bcc = found.bcc.iter().map(Vec::as_slice);
     for key in cc.chain(bcc) {
         let permits = link.permits();
-        let demanded = permits.demand_key_of(channel.written.as_ref(), key);
-        demanded.map_err(Fault::refused)?;
+        let authorized = permits.authorize_extra_key(channel.written.as_ref(), key);
+        authorized.map_err(Fault::refused)?;
     }
     Ok(())
 }
@@ -63,7 +63,7 @@ impl Open {
         };
         let (exchange, key) = (publish.exchange, publish.routing_key);
         link.permits()
-            .demand_publish(&mut channel.written, exchange.as_bytes(), key.as_bytes())
+            .authorize_publish(&mut channel.written, exchange.as_bytes(), key.as_bytes())
             .map_err(Fault::refused)?;
         self.free_tail(number);
         let Some(channel) = self.channels.find(number) else {
@@ -110,7 +110,7 @@ impl Open {
             reply_queue: channel.reply_queue.as_deref(),
         };
         let found = checks::check(header.properties, &publisher)?;
-        demand_more_keys(link, channel, &found, header.properties.raw())?;
+        authorize_extra_keys(link, channel, &found, header.properties.raw())?;
         let partial = &mut channel.partial;
         let (envelope_at, data) = match partial.tail_at {
             Some(at) => (at, &mut self.batch.data),
@@ -126,7 +126,7 @@ impl Open {
         data.extend_from_slice(properties);
         let body_size = u32::try_from(header.body_size).unwrap_or(u32::MAX);
         data.extend_from_slice(&body_size.to_be_bytes());
-        let room = header.body_size.min(ROOM_AHEAD_MAX);
+        let room = header.body_size.min(PREALLOCATE_BYTES_MAX);
         data.reserve(usize::try_from(room).unwrap_or_default());
         if partial.tail_at.is_none() {
             self.partial_bytes += data.len() - before;

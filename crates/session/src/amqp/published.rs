@@ -41,16 +41,16 @@ impl Open {
         }
         if segment.mandatory {
             // Returns must precede confirms, which are final.
-            self.say_returned(link, published, segment, results);
+            self.send_returns(link, published, segment, results);
         }
         let fault = results.iter().enumerate().find_map(|(at, result)| {
             let PublishResult::Refused(error) = result else {
                 return None;
             };
             let envelope = published.envelopes(segment).nth(at)?;
-            let told = segment.first_tag.is_some();
+            let is_confirmed = segment.first_tag.is_some();
             publish_fault(link, *error, &envelope)
-                .or_else(|| silent_fault(*error, told, link.alarm.as_deref()))
+                .or_else(|| silent_fault(*error, is_confirmed, link.alarm.as_deref()))
         });
         if let Some(fault) = fault {
             return self.fail_channel(link, number, &fault.by(basic::Publish::ID));
@@ -74,7 +74,7 @@ impl Open {
     }
 
     /// Sends `basic.return` for a run's unroutable mandatory messages.
-    pub(super) fn say_returned(
+    pub(super) fn send_returns(
         &self,
         link: &mut Link,
         published: &Published,
@@ -103,9 +103,9 @@ impl Open {
 
 /// The channel error for a rejected message without confirms. An uninformed publisher would keep
 /// losing messages.
-fn silent_fault(error: PublishError, told: bool, alarm: Option<&str>) -> Option<Fault> {
+fn silent_fault(error: PublishError, is_confirmed: bool, alarm: Option<&str>) -> Option<Fault> {
     let reason = match error {
-        _ if told => return None,
+        _ if is_confirmed => return None,
         PublishError::Storage => &crate::shortage::cause(alarm),
         PublishError::Overloaded => "too many messages are waiting for its queue's script",
         PublishError::TooLarge => "with its keys it is too large for this many queues",

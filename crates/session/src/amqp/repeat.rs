@@ -47,12 +47,12 @@ impl Repeat {
 
     /// Reserves the estimated size, capped by the bytes received. Growing stepwise would copy
     /// repeatedly, and queued messages can pin excess capacity for long.
-    fn make_room(&self, batch: &mut Batch, come: usize) {
-        let bytes = (self.expected.0 + self.expected.0 / 8).min(come);
+    fn reserve_batch(&self, batch: &mut Batch, received: usize) {
+        let bytes = (self.expected.0 + self.expected.0 / 8).min(received);
         batch
             .data
             .reserve_exact(bytes.saturating_sub(batch.data.len()));
-        let items = self.expected.1.min(come / self.frames.len().max(1));
+        let items = self.expected.1.min(received / self.frames.len().max(1));
         batch.items.reserve(items.saturating_sub(batch.items.len()));
     }
 
@@ -149,7 +149,7 @@ impl Open {
             if is_full {
                 self.send_batch(link);
             }
-            if bytes == 0 || !is_full || !link.has_room() {
+            if bytes == 0 || !is_full || !link.has_capacity() {
                 return taken;
             }
         }
@@ -164,7 +164,7 @@ impl Open {
         if !may_repeat(channel, repeat.channel.1) {
             return 0;
         }
-        repeat.make_room(batch, input.len());
+        repeat.reserve_batch(batch, input.len());
         let mut at = 0;
         while batch.data.len() < BATCH_BYTES_MAX && batch.items.len() < BATCH_ITEMS_MAX {
             let rest = input.get(at..).unwrap_or_default();

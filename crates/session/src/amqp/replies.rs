@@ -9,7 +9,7 @@ use super::fault::Fault;
 use super::link::Link;
 use super::open::Open;
 use super::pending::Call;
-use super::topology::say_reply_queue;
+use super::topology::send_reply_queue_ok;
 use crate::answers::Answer;
 
 impl Open {
@@ -50,7 +50,7 @@ impl Open {
         let answer = match result {
             Ok(answer) => answer,
             Err(error) => {
-                if matches!(call, Call::MakeReplyQueue { .. })
+                if matches!(call, Call::CreateReplyQueue { .. })
                     && let Some(channel) = self.channels.find(number)
                 {
                     channel.reply_queue = None;
@@ -58,7 +58,7 @@ impl Open {
                 return self.fail(link, number, Fault::of_topology(error).by(method));
             }
         };
-        if let Call::MakeReplyQueue { tag } = call {
+        if let Call::CreateReplyQueue { tag } = call {
             let channel = self.channels.find(number);
             if let Some(queue) = channel.and_then(|channel| channel.reply_queue.clone()) {
                 self.consume_replies(link, number, no_wait, queue, tag);
@@ -72,7 +72,7 @@ impl Open {
         } else if let (Call::DeclareQueue, Answer::Queue(declared)) = (&call, &answer) {
             self.on_declared(link, number, no_wait, declared);
         } else if !no_wait {
-            say_done(link, number, &call, &answer);
+            send_ok(link, number, &call, &answer);
         }
         Ok(())
     }
@@ -102,7 +102,7 @@ impl Open {
                 Err(error) => error.code == TopologyCode::ResourceLocked,
             };
             if is_there {
-                say_reply_queue(link, number, no_wait, name);
+                send_reply_queue_ok(link, number, no_wait, name);
                 return None;
             }
         }
@@ -130,7 +130,7 @@ impl Open {
     }
 }
 
-fn say_done(link: &mut Link, number: u16, call: &Call, answer: &Answer) {
+fn send_ok(link: &mut Link, number: u16, call: &Call, answer: &Answer) {
     let message_count = match answer {
         Answer::Count(count) => u32::try_from(*count).unwrap_or(u32::MAX),
         Answer::Done | Answer::Queue(_) => 0,
@@ -149,7 +149,7 @@ fn say_done(link: &mut Link, number: u16, call: &Call, answer: &Answer) {
         | Call::FindReplyQueue { .. }
         | Call::Get { .. }
         | Call::Cancel { .. }
-        | Call::MakeReplyQueue { .. }
+        | Call::CreateReplyQueue { .. }
         | Call::FindExchange { .. }
         | Call::Commit { .. } => {}
     }

@@ -10,7 +10,7 @@ const PASSWORD_BYTES_MAX: usize = 4096;
 
 /// Why a response could not be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NoLogin {
+pub(super) enum SaslError {
     UnknownMechanism,
     BadResponse,
 }
@@ -30,18 +30,18 @@ pub(super) fn login(
     mechanism: ShortStr<'_>,
     response: LongStr<'_>,
     certificate: Option<&str>,
-) -> Result<Login, NoLogin> {
+) -> Result<Login, SaslError> {
     let response = response.as_bytes();
     let (mechanism, proof) = match mechanism.as_bytes() {
         b"PLAIN" => ("PLAIN", plain(response)),
         b"AMQPLAIN" => ("AMQPLAIN", amqplain(response)),
         b"EXTERNAL" => {
-            let name = certificate.ok_or(NoLogin::UnknownMechanism)?.to_owned();
+            let name = certificate.ok_or(SaslError::UnknownMechanism)?.to_owned();
             ("EXTERNAL", Some(Proof::Certificate { name }))
         }
-        _ => return Err(NoLogin::UnknownMechanism),
+        _ => return Err(SaslError::UnknownMechanism),
     };
-    let proof = proof.ok_or(NoLogin::BadResponse)?;
+    let proof = proof.ok_or(SaslError::BadResponse)?;
     Ok(Login { mechanism, proof })
 }
 
@@ -88,12 +88,16 @@ pub(super) fn renewal(user: &str, secret: LongStr<'_>) -> Login {
 mod tests {
     use super::*;
 
-    fn read(mechanism: &str, response: &[u8], certificate: Option<&str>) -> Result<Login, NoLogin> {
+    fn read(
+        mechanism: &str,
+        response: &[u8],
+        certificate: Option<&str>,
+    ) -> Result<Login, SaslError> {
         let response = LongStr::new(response).unwrap();
         login(ShortStr::clip(mechanism), response, certificate)
     }
 
-    fn user(login: Result<Login, NoLogin>) -> (String, Vec<u8>) {
+    fn user(login: Result<Login, SaslError>) -> (String, Vec<u8>) {
         let Ok(Login {
             proof: Proof::Password { user, password },
             ..
@@ -105,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn pitfall_3_plain_amqplain_and_external() {
+    fn plain_amqplain_and_external_responses_are_parsed() {
         let anna = ("anna".to_owned(), b"pw".to_vec());
         assert_eq!(user(read("PLAIN", b"\0anna\0pw", None)), anna);
         assert_eq!(user(read("PLAIN", b"anna\0anna\0pw", None)), anna);
@@ -114,14 +118,14 @@ mod tests {
         let external = read("EXTERNAL", b"", Some("CN=anna")).unwrap();
         let name = "CN=anna".to_owned();
         assert_eq!(external.proof, Proof::Certificate { name });
-        let unknown = Err(NoLogin::UnknownMechanism);
+        let unknown = Err(SaslError::UnknownMechanism);
         assert_eq!(read("EXTERNAL", b"", None), unknown);
         assert_eq!(read("SCRAM-SHA-256", b"", None), unknown);
     }
 
     #[test]
-    fn what_is_no_response_is_refused() {
-        let bad = Err(NoLogin::BadResponse);
+    fn a_malformed_sasl_response_is_rejected() {
+        let bad = Err(SaslError::BadResponse);
         for response in [
             &b""[..],
             b"anna",

@@ -15,7 +15,7 @@ const ITEMS_MAX: usize = 16 << 10;
 
 /// The delivery tags that a method covers.
 #[derive(Clone, Copy, Debug)]
-struct Which {
+struct TagRange {
     tag: u64,
     multiple: bool,
 }
@@ -28,11 +28,11 @@ impl Open {
         number: u16,
         ack: &basic::Ack,
     ) -> Result<(), Fault> {
-        let which = Which {
+        let tags = TagRange {
             tag: ack.delivery_tag,
             multiple: ack.multiple,
         };
-        self.settle(link, number, which, Settlement::Ack)
+        self.settle(link, number, tags, Settlement::Ack)
     }
 
     pub(super) fn on_nack(
@@ -41,12 +41,12 @@ impl Open {
         number: u16,
         nack: &basic::Nack,
     ) -> Result<(), Fault> {
-        let which = Which {
+        let tags = TagRange {
             tag: nack.delivery_tag,
             multiple: nack.multiple,
         };
         let requeue = nack.requeue;
-        self.settle(link, number, which, Settlement::Nack { requeue })
+        self.settle(link, number, tags, Settlement::Nack { requeue })
     }
 
     pub(super) fn on_reject(
@@ -55,12 +55,12 @@ impl Open {
         number: u16,
         reject: &basic::Reject,
     ) -> Result<(), Fault> {
-        let which = Which {
+        let tags = TagRange {
             tag: reject.delivery_tag,
             multiple: false,
         };
         let requeue = reject.requeue;
-        self.settle(link, number, which, Settlement::Nack { requeue })
+        self.settle(link, number, tags, Settlement::Nack { requeue })
     }
 
     /// Requeues all of the channel's unacked messages.
@@ -92,21 +92,21 @@ impl Open {
         &mut self,
         link: &mut Link,
         number: u16,
-        which: Which,
+        tags: TagRange,
         settlement: Settlement,
     ) -> Result<(), Fault> {
         let Some(channel) = self.channels.find(number) else {
             return Ok(());
         };
         if let Mode::Tx(_) = channel.mode {
-            return settle_in_tx(channel, which, settlement);
+            return settle_in_tx(channel, tags, settlement);
         }
-        if !which.multiple {
-            let message = channel.unacked.take(which.tag);
-            let message = message.ok_or_else(|| unknown_tag(which.tag))?;
+        if !tags.multiple {
+            let message = channel.unacked.take(tags.tag);
+            let message = message.ok_or_else(|| unknown_tag(tags.tag))?;
             self.settle_one(number, message, settlement);
         } else {
-            let upto = upto(channel, which)?;
+            let upto = upto(channel, tags)?;
             let mut taken = Vec::new();
             channel
                 .unacked
@@ -147,10 +147,10 @@ impl Open {
         }
         Self::settle_now(link, own.items);
         if let Some(consumer) = consumer
-            && own.unfit > 0
+            && own.oversized > 0
         {
-            add(&mut self.freed, consumer, own.unfit);
-            add(&mut self.pool_freed, number, i64::from(own.unfit));
+            add(&mut self.freed, consumer, own.oversized);
+            add(&mut self.pool_freed, number, i64::from(own.oversized));
             self.grant(link);
         }
     }
@@ -204,7 +204,7 @@ impl Open {
     }
 
     /// Requeues a closed channel's unacked messages and removes its shared limit and reply queue.
-    pub(super) fn give_back(&mut self, link: &mut Link, mut ended: Channel) {
+    pub(super) fn requeue_all(&mut self, link: &mut Link, mut ended: Channel) {
         // Unsubscribing requeued the live consumers' messages; those of cancelled consumers and
         // gets remain.
         let items = ended
@@ -227,27 +227,31 @@ impl Open {
 }
 
 /// The highest tag covered; tag 0 means all.
-fn upto(channel: &Channel, which: Which) -> Result<u64, Fault> {
-    if which.tag == 0 {
+fn upto(channel: &Channel, tags: TagRange) -> Result<u64, Fault> {
+    if tags.tag == 0 {
         return Ok(u64::MAX);
     }
-    if !channel.unacked.contains(which.tag) {
-        return Err(unknown_tag(which.tag));
+    if !channel.unacked.contains(tags.tag) {
+        return Err(unknown_tag(tags.tag));
     }
-    Ok(which.tag)
+    Ok(tags.tag)
 }
 
-fn settle_in_tx(channel: &mut Channel, which: Which, settlement: Settlement) -> Result<(), Fault> {
+fn settle_in_tx(
+    channel: &mut Channel,
+    tags: TagRange,
+    settlement: Settlement,
+) -> Result<(), Fault> {
     let mut taken = Vec::new();
-    if which.multiple {
-        let upto = upto(channel, which)?;
+    if tags.multiple {
+        let upto = upto(channel, tags)?;
         channel
             .unacked
             .take_upto(upto, |tag, message| taken.push((tag, message, settlement)));
     } else {
-        let message = channel.unacked.take(which.tag);
-        let message = message.ok_or_else(|| unknown_tag(which.tag))?;
-        taken.push((which.tag, message, settlement));
+        let message = channel.unacked.take(tags.tag);
+        let message = message.ok_or_else(|| unknown_tag(tags.tag))?;
+        taken.push((tags.tag, message, settlement));
     }
     taken.retain(|(_, message, _)| message.consumer != HeldMessage::LOST);
     if let Mode::Tx(tx) = &mut channel.mode {

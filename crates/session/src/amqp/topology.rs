@@ -23,8 +23,8 @@ impl Open {
         let kind = names::text(declare.exchange_type)?.to_owned();
         let args = names::arguments(declare.arguments)?;
         if !declare.passive {
-            let demanded = link.permits().demand_exchange(&name, declare.arguments);
-            demanded.map_err(Fault::refused)?;
+            let authorized = link.permits().authorize_exchange(&name, declare.arguments);
+            authorized.map_err(Fault::refused)?;
         }
         let spec = ExchangeSpec {
             vhost: link.vhost,
@@ -49,7 +49,7 @@ impl Open {
         delete: &exchange::Delete<'_>,
     ) -> Result<(), Fault> {
         let name = names::name(delete.exchange)?;
-        link.demand(Permission::Configure, "exchange", &name)?;
+        link.authorize(Permission::Configure, "exchange", &name)?;
         let request = AdminRequest::DeleteExchange {
             vhost: link.vhost,
             name,
@@ -109,8 +109,8 @@ impl Open {
         }
         let args = names::arguments(declare.arguments)?;
         if !declare.passive {
-            let demanded = link.permits().demand_queue(&name, declare.arguments);
-            demanded.map_err(Fault::refused)?;
+            let authorized = link.permits().authorize_queue(&name, declare.arguments);
+            authorized.map_err(Fault::refused)?;
         }
         let spec = DeclareQueue {
             vhost: link.vhost,
@@ -121,7 +121,7 @@ impl Open {
             passive: declare.passive,
             args,
         };
-        link.has_own_queues |= declare.exclusive && !declare.passive;
+        link.has_exclusive_queues |= declare.exclusive && !declare.passive;
         let to = Caller::new(number, queue::Declare::ID, declare.no_wait);
         let request = AdminRequest::DeclareQueue(Box::new(spec));
         self.call_for(link, to, Call::DeclareQueue, request);
@@ -137,7 +137,7 @@ impl Open {
         name: String,
     ) -> Result<(), Fault> {
         if name == REPLY_TO {
-            say_reply_queue(link, number, declare.no_wait, &name);
+            send_reply_queue_ok(link, number, declare.no_wait, &name);
             return Ok(());
         }
         let spec = DeclareQueue {
@@ -185,7 +185,7 @@ impl Open {
         purge: &queue::Purge<'_>,
     ) -> Result<(), Fault> {
         let name = self.queue_name(number, purge.queue)?;
-        link.demand(Permission::Read, "queue", &name)?;
+        link.authorize(Permission::Read, "queue", &name)?;
         let vhost = link.vhost;
         let to = Caller::new(number, queue::Purge::ID, purge.no_wait);
         let request = AdminRequest::Purge { vhost, name };
@@ -200,7 +200,7 @@ impl Open {
         delete: &queue::Delete<'_>,
     ) -> Result<(), Fault> {
         let name = self.queue_name(number, delete.queue)?;
-        link.demand(Permission::Configure, "queue", &name)?;
+        link.authorize(Permission::Configure, "queue", &name)?;
         let request = AdminRequest::RemoveQueue {
             vhost: link.vhost,
             name,
@@ -246,7 +246,7 @@ impl Open {
 }
 
 /// Sends `declare-ok` for a reply address.
-pub(super) fn say_reply_queue(link: &mut Link, number: u16, no_wait: bool, name: &str) {
+pub(super) fn send_reply_queue_ok(link: &mut Link, number: u16, no_wait: bool, name: &str) {
     if !no_wait {
         let declare_ok = queue::DeclareOk {
             queue: ShortStr::clip(name),
@@ -274,8 +274,8 @@ impl Ends {
             key: self.key,
             args,
         };
-        let demanded = link.permits().demand_binding(&spec);
-        demanded.map_err(Fault::refused)?;
+        let authorized = link.permits().authorize_binding(&spec);
+        authorized.map_err(Fault::refused)?;
         Ok(Box::new(spec))
     }
 }

@@ -133,7 +133,7 @@ impl Open {
         for segment in &published.segments {
             let (mine, others) = rest.split_at_checked(segment.count).unwrap_or((rest, &[]));
             rest = others;
-            self.say_returned(link, published, segment, mine);
+            self.send_returns(link, published, segment, mine);
         }
         link.outbound.method(number, tx::CommitOk {});
     }

@@ -277,11 +277,11 @@ fn at_amaquet(form: Form, content: &[u8]) -> Vec<String> {
 }
 
 /// Renders a message as one protocol delivers it.
-type Door = fn(Form, &[u8]) -> Vec<String>;
+type Render = fn(Form, &[u8]) -> Vec<String>;
 
 #[test]
-fn every_pair_of_doors_converts_as_written_down() {
-    let doors: [(&str, Door); 4] = [
+fn every_pair_of_protocols_converts_as_documented() {
+    let doors: [(&str, Render); 4] = [
         ("Fila", at_fila),
         ("AMQP", at_amqp),
         ("FireMQ", at_fire),
@@ -310,7 +310,7 @@ fn every_pair_of_doors_converts_as_written_down() {
 }
 
 #[test]
-fn what_is_cut_short_is_a_message_without_anything() {
+fn truncated_content_converts_to_an_empty_message() {
     for (form, whole) in [
         (Form::Fila, by_fila()),
         (Form::Amqp, by_amqp()),
@@ -331,7 +331,7 @@ fn what_is_cut_short_is_a_message_without_anything() {
 }
 
 #[test]
-fn headers_that_do_not_fit_the_frame_make_a_message_unfit() {
+fn headers_over_the_frame_size_make_a_message_oversized() {
     for (form, content) in [(Form::Fila, by_fila()), (Form::Amqp, by_amqp())] {
         let (batch, item) = delivered(form, &content);
         let mut scratch = FireScratch::default();
@@ -352,7 +352,7 @@ fn headers_that_do_not_fit_the_frame_make_a_message_unfit() {
 }
 
 /// An AMQP or FireMQ message with this content type.
-fn said(form: Form, content_type: &str, body: &[u8]) -> Vec<u8> {
+fn with_content_type(form: Form, content_type: &str, body: &[u8]) -> Vec<u8> {
     let mut properties = Vec::new();
     if form == Form::Amqp {
         PropertyValues {
@@ -384,7 +384,7 @@ fn said(form: Form, content_type: &str, body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn amaquet_shows_a_body_as_its_content_type_says_if_it_is_that() {
+fn amaquet_uses_the_content_type_only_if_the_body_matches() {
     let json = |text: &'static str| Payload::Json(text.into());
     let text = |text: &'static str| Payload::Text(text.into());
     let bytes = |bytes: &'static [u8]| Payload::Bytes(bytes.into());
@@ -405,7 +405,7 @@ fn amaquet_shows_a_body_as_its_content_type_says_if_it_is_that() {
         ("", b"1", bytes(b"1")),
     ] {
         for form in [Form::Amqp, Form::Fire] {
-            let content = said(form, content_type, body);
+            let content = with_content_type(form, content_type, body);
             let found = to_amaquet::payload(form, &content);
             assert_eq!(found, expected, "{form:?} {content_type}");
             // The content type is omitted only if the payload type implies it.

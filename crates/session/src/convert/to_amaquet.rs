@@ -35,8 +35,8 @@ pub(crate) const fn content_type(payload: &Payload<'_>) -> &'static str {
 
 pub(crate) fn payload(form: Form, content: &[u8]) -> Payload<'_> {
     let body = Content::new(form, content).payload().unwrap_or_default();
-    let said = said_type(form, content);
-    let media = said.split(';').next().unwrap_or_default().trim();
+    let declared = declared_type(form, content);
+    let media = declared.split(';').next().unwrap_or_default().trim();
     let starts = |prefix: &str| {
         let start = media.get(..prefix.len());
         start.is_some_and(|start| start.eq_ignore_ascii_case(prefix))
@@ -59,7 +59,7 @@ pub(crate) fn payload(form: Form, content: &[u8]) -> Payload<'_> {
 }
 
 /// The message's content type.
-fn said_type(form: Form, content: &[u8]) -> &str {
+fn declared_type(form: Form, content: &[u8]) -> &str {
     let properties = Content::new(form, content).properties();
     match form {
         Form::Fila => "",

@@ -147,9 +147,9 @@ impl Link {
         for request_id in self.slots.subscribed_ids() {
             self.end_subscription(request_id, ErrorCode::Unauthorized, &error.to_string());
         }
-        let lots = self.outbound.take_back(|_| false);
+        let lots = self.outbound.withdraw(|_| false);
         for lot in &lots {
-            self.give_back(lot);
+            self.requeue_lot(lot);
         }
     }
 
@@ -165,9 +165,9 @@ impl Link {
             self.end_subscription(request_id, ErrorCode::Forbidden, &text);
         }
         let caller = &self.authority.caller;
-        let may_leave = |lot: &Lot| caller.may(Permission::Consume, &lot.queue);
-        for lot in &self.outbound.take_back(may_leave) {
-            self.give_back(lot);
+        let may_send = |lot: &Lot| caller.may(Permission::Consume, &lot.queue);
+        for lot in &self.outbound.withdraw(may_send) {
+            self.requeue_lot(lot);
         }
     }
 
@@ -190,15 +190,15 @@ impl Link {
         if self.authority.is_unrestricted() {
             return;
         }
-        let mut gate = Gate::new(&self.authority.caller, Permission::Produce);
+        let mut check = PermissionCheck::new(&self.authority.caller, Permission::Produce);
         for item in items {
             if let PublishTarget::Name(queue) = item.target
-                && !gate.admits(queue.text(&call.body))
+                && !check.admits(queue.text(&call.body))
             {
                 item.target = PublishTarget::Refused(PublishError::Forbidden);
             }
         }
-        if let Some(queue) = gate.refused {
+        if let Some(queue) = check.refused {
             self.note_denial(call.opcode.name(), queue);
         }
     }
@@ -208,16 +208,16 @@ impl Link {
         if self.authority.is_unrestricted() {
             return;
         }
-        let mut gate = Gate::new(&self.authority.caller, Permission::Consume);
+        let mut check = PermissionCheck::new(&self.authority.caller, Permission::Consume);
         for item in items {
             let SettleQueue::Name(queue) = item.queue else {
                 continue;
             };
-            if !gate.admits(queue.text(&call.body)) {
+            if !check.admits(queue.text(&call.body)) {
                 item.settlement = Settlement::Refused(SettleError::Forbidden);
             }
         }
-        if let Some(queue) = gate.refused {
+        if let Some(queue) = check.refused {
             self.note_denial(call.opcode.name(), queue);
         }
     }
@@ -236,7 +236,7 @@ impl Link {
 }
 
 /// Checks one permission for many queue names, caching the last result.
-struct Gate<'caller, 'name> {
+struct PermissionCheck<'caller, 'name> {
     caller: &'caller Caller,
     permission: Permission,
     last: Option<(&'name str, bool)>,
@@ -244,7 +244,7 @@ struct Gate<'caller, 'name> {
     refused: Option<&'name str>,
 }
 
-impl<'caller, 'name> Gate<'caller, 'name> {
+impl<'caller, 'name> PermissionCheck<'caller, 'name> {
     const fn new(caller: &'caller Caller, permission: Permission) -> Self {
         Self {
             caller,

@@ -18,13 +18,13 @@ impl Session for FilaSession {
     /// The driver may only append to `input` between calls. Bodies are not copied, except once to
     /// join continuation frames.
     fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
-        self.tell(now);
+        self.set_now(now);
         if input.len() > self.seen_bytes
             && let State::Open(open) = &mut self.state
         {
-            open.keepalive.on_heard(self.link.now);
+            open.keepalive.on_received(self.link.now);
         }
-        while self.is_receiving() && self.link.has_room() {
+        while self.is_receiving() && self.link.has_capacity() {
             let Some((header, part)) = self.take_frame(input) else {
                 break;
             };
@@ -70,7 +70,7 @@ impl Session for FilaSession {
 
     /// Handles an engine event and encodes its frames.
     fn on_event(&mut self, now: Millis, event: Event) {
-        self.tell(now);
+        self.set_now(now);
         if !matches!(self.state, State::Gone) {
             events::on_event(&mut self.link, event);
         }
@@ -89,7 +89,7 @@ impl Session for FilaSession {
     }
 
     fn on_timer(&mut self, now: Millis) {
-        self.tell(now);
+        self.set_now(now);
         let now = self.link.now;
         if let Some((since, error)) = self.lone_length
             && since.after_ms(LONE_LENGTH_MS) <= now
@@ -152,7 +152,7 @@ impl Session for FilaSession {
     /// session reads and discards.
     fn wants_read(&self) -> bool {
         match self.state {
-            State::AwaitHandshake(_) | State::Open(_) => self.link.has_room(),
+            State::AwaitHandshake(_) | State::Open(_) => self.link.has_capacity(),
             State::Closing(_) => true,
             State::Gone => false,
         }
@@ -185,7 +185,7 @@ impl Session for FilaSession {
     /// Starts a graceful close: notifies the peer, stops reading requests and finishes those in
     /// flight. [`FilaSession::is_closing`] reports completion.
     fn begin_shutdown(&mut self, now: Millis) {
-        self.tell(now);
+        self.set_now(now);
         match &mut self.state {
             State::AwaitHandshake(_) => self.begin_closing(),
             State::Open(open) => {
@@ -199,7 +199,7 @@ impl Session for FilaSession {
     /// Closes gracefully to free the connection's memory. No request caused it, so the error has
     /// request ID 0.
     fn on_overload(&mut self, now: Millis) {
-        self.tell(now);
+        self.set_now(now);
         if self.is_receiving() {
             self.link.channel_full(0);
             self.begin_closing();
@@ -209,7 +209,7 @@ impl Session for FilaSession {
     /// Handles end of input like a `Disconnect`: finishes the requests in flight, since the peer
     /// may still read. A partial frame is discarded.
     fn on_end(&mut self, now: Millis) {
-        self.tell(now);
+        self.set_now(now);
         if self.is_receiving() {
             self.begin_closing();
         }
@@ -232,7 +232,7 @@ impl Session for FilaSession {
     /// Updates the API key table when authentication is on. Revocations take effect before this
     /// returns; call it before passing later bytes and events.
     fn on_keys(&mut self, now: Millis, keys: &Arc<KeyTable>) {
-        self.tell(now);
+        self.set_now(now);
         self.link.authority.keys = Arc::clone(keys);
         self.check_key();
         self.after_output();

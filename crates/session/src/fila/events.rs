@@ -184,7 +184,7 @@ fn delivery(link: &mut Link, token: u32, batch: &DeliveryBatch) {
     else {
         // The subscription was cancelled in the meantime.
         link.outbound.count_drained(batch.budget_bytes());
-        return link.give_back(&Lot::of(batch, &batch.items));
+        return link.requeue_lot(&Lot::of(batch, &batch.items));
     };
     let may_lose_key = link.authority.caller.key().is_some();
     let body_bytes_max = DELIVERY_BYTES_MAX.min(link.outbound.frame_bytes_max() - HEADER_BYTES);

@@ -22,11 +22,11 @@ struct Ping {
 
 #[derive(Debug)]
 pub(super) struct Keepalive {
-    heard_at: Millis,
+    received_at: Millis,
     ping: Option<Ping>,
     last_id: u32,
     /// The socket is not being read, so a pong could not arrive.
-    deaf: bool,
+    is_paused: bool,
 }
 
 /// Marks server-originated request IDs.
@@ -35,10 +35,10 @@ const SERVER_ID_BIT: u32 = 1 << 31;
 impl Keepalive {
     pub(super) const fn new(now: Millis) -> Self {
         Self {
-            heard_at: now,
+            received_at: now,
             ping: None,
             last_id: SERVER_ID_BIT,
-            deaf: false,
+            is_paused: false,
         }
     }
 
@@ -53,8 +53,8 @@ impl Keepalive {
     }
 
     /// Records received bytes.
-    pub(super) const fn on_heard(&mut self, now: Millis) {
-        self.heard_at = now;
+    pub(super) const fn on_received(&mut self, now: Millis) {
+        self.received_at = now;
     }
 
     /// Handles a pong, ignoring those for other pings.
@@ -66,23 +66,23 @@ impl Keepalive {
 
     /// Pauses the timer while the socket is not read, and restarts it afterwards.
     pub(super) fn on_reading(&mut self, now: Millis, reading: bool) {
-        if self.deaf && reading {
-            self.heard_at = now;
+        if self.is_paused && reading {
+            self.received_at = now;
             if let Some(ping) = &mut self.ping {
                 ping.sent_at = now;
             }
         }
-        self.deaf = !reading;
+        self.is_paused = !reading;
     }
 
     /// When to call [`Keepalive::due`].
     pub(super) fn deadline(&self, config: &SessionConfig) -> Option<Millis> {
-        if self.deaf {
+        if self.is_paused {
             return None;
         }
         Some(match self.ping {
             Some(ping) => ping.sent_at.after_ms(config.pong_timeout_ms),
-            None => self.heard_at.after_ms(config.ping_idle_ms),
+            None => self.received_at.after_ms(config.ping_idle_ms),
         })
     }
 

@@ -38,7 +38,7 @@ pub(super) struct Link {
 
 impl Link {
     /// Whether another frame may be decoded.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         self.slots.waiting() < self.config.requests_in_flight_max
             && self.slots.admin_waiting() < self.config.admin_in_flight_max
             && self.outbound.unwritten_replies() <= self.config.reply_bytes_max

@@ -59,7 +59,7 @@ use crate::Session;
 use authority::Authority;
 pub use config::{Authentication, SessionConfig};
 use handshake::AwaitHandshake;
-use input_room::make_room;
+use input_room::reserve_for_frame;
 use link::{Call, Link};
 use open::{Next, Open};
 use outbound::Outbound;
@@ -130,7 +130,7 @@ impl FilaSession {
         }
     }
 
-    fn tell(&mut self, now: Millis) {
+    fn set_now(&mut self, now: Millis) {
         self.link.now = self.link.now.max(now);
         let deadline = self.link.authority.deadline();
         if deadline.is_some_and(|at| at <= self.link.now) {
@@ -174,7 +174,7 @@ impl FilaSession {
             return None;
         }
         let (Ok(Some(consumed)), Some(header)) = (found, header) else {
-            make_room(input);
+            reserve_for_frame(input);
             return None;
         };
         let mut frame = input.split_to(consumed);

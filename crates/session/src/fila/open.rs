@@ -109,7 +109,7 @@ impl Open {
             Opcode::Ack => on_settle::on_ack(link, call),
             Opcode::Nack => on_settle::on_nack(link, call),
             Opcode::ExtendLease => on_settle::on_extend(link, call),
-            _ => on_rare(link, call),
+            _ => on_admin_call(link, call),
         }
         Next::Stay
     }
@@ -137,7 +137,7 @@ fn on_lost_key(link: &mut Link, header: FrameHeader, lost: Lost) -> Next {
     clippy::wildcard_enum_match_arm,
     reason = "the rest are replies, which problem_of rejects"
 )]
-fn on_rare(link: &mut Link, call: Call) {
+fn on_admin_call(link: &mut Link, call: Call) {
     if permissions::refuses(link, &call) {
         return;
     }

@@ -32,8 +32,8 @@ impl Requests {
                 while let Some(request) = self.kept.pop_back() {
                     self.queue.push_front(request);
                 }
-            } else if self.kept.front().is_some_and(holds_all_back)
-                || self.queue.front().is_some_and(waits_for_all)
+            } else if self.kept.front().is_some_and(must_go_first)
+                || self.queue.front().is_some_and(must_go_last)
             {
                 return None;
             }
@@ -80,12 +80,12 @@ impl Requests {
 }
 
 /// Nothing may overtake the first request of a connection.
-const fn holds_all_back(request: &Request) -> bool {
+const fn must_go_first(request: &Request) -> bool {
     matches!(request, Request::Connect { .. })
 }
 
 /// The last request of a connection may overtake nothing.
-const fn waits_for_all(request: &Request) -> bool {
+const fn must_go_last(request: &Request) -> bool {
     matches!(request, Request::Disconnect { .. })
 }
 

@@ -63,7 +63,7 @@ impl Kind {
 #[derive(Debug, Default)]
 struct Slot {
     /// The slot's generation. It wraps too slowly for a late event to match.
-    uses: u16,
+    generation: u16,
     entry: Option<Entry>,
 }
 
@@ -111,7 +111,7 @@ impl Slots {
             kind,
             queue: None,
         });
-        let token = u32::from(slot.uses) << 16 | u32::from(index);
+        let token = u32::from(slot.generation) << 16 | u32::from(index);
         if subscribing {
             self.subscriptions.insert(request_id, token);
         }
@@ -121,16 +121,18 @@ impl Slots {
     /// A token's entry, unless the slot was reused.
     pub(super) fn entry(&self, token: u32) -> Option<&Entry> {
         let slot = self.slots.get(index_of(token))?;
-        slot.entry.as_ref().filter(|_| slot.uses == uses_of(token))
+        slot.entry
+            .as_ref()
+            .filter(|_| slot.generation == generation_of(token))
     }
 
     pub(super) fn remove(&mut self, token: u32) -> Option<Entry> {
         let slot = self.slots.get_mut(index_of(token))?;
-        if slot.uses != uses_of(token) {
+        if slot.generation != generation_of(token) {
             return None;
         }
         let entry = slot.entry.take()?;
-        slot.uses = slot.uses.wrapping_add(1);
+        slot.generation = slot.generation.wrapping_add(1);
         self.free.push(low_half(token));
         self.waiting -= usize::from(entry.kind.is_waiting());
         self.admin_waiting -= usize::from(entry.kind.is_admin());
@@ -146,7 +148,7 @@ impl Slots {
         let entry = slot
             .entry
             .as_mut()
-            .filter(|_| slot.uses == uses_of(token))?;
+            .filter(|_| slot.generation == generation_of(token))?;
         if !matches!(entry.kind, Kind::Subscribing) {
             // It was cancelled in the meantime, so this reply completes it.
             return self.remove(token).map(|entry| entry.request_id);
@@ -199,7 +201,9 @@ impl Slots {
 
     fn entry_mut(&mut self, token: u32) -> Option<&mut Entry> {
         let slot = self.slots.get_mut(index_of(token))?;
-        slot.entry.as_mut().filter(|_| slot.uses == uses_of(token))
+        slot.entry
+            .as_mut()
+            .filter(|_| slot.generation == generation_of(token))
     }
 
     /// The request IDs of all live and pending subscriptions.
@@ -236,7 +240,7 @@ const fn low_half(token: u32) -> u16 {
     u16::from_be_bytes([high, low])
 }
 
-const fn uses_of(token: u32) -> u16 {
+const fn generation_of(token: u32) -> u16 {
     let [high, low, _, _] = token.to_be_bytes();
     u16::from_be_bytes([high, low])
 }
@@ -246,7 +250,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_of_the_past_finds_nothing() {
+    fn a_stale_token_finds_nothing() {
         let mut slots = Slots::default();
         let old = slots.insert(7, Kind::Subscribing).unwrap();
         assert_eq!(slots.on_subscribed(old), Some(7));

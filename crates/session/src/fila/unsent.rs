@@ -11,7 +11,7 @@ use super::link::Link;
 use super::slots::Slots;
 
 /// Leases with less time left are not requeued, since they expire before the request would help.
-const GIVE_BACK_MARGIN_MS: u64 = 1_000;
+const REQUEUE_MARGIN_MS: u64 = 1_000;
 
 /// Messages that were leased together.
 #[derive(Debug)]
@@ -49,8 +49,8 @@ impl Lot {
 
 impl Link {
     /// Requeues messages whose subscription or permission has ended.
-    pub(super) fn give_back(&mut self, lot: &Lot) {
-        if self.now.after_ms(GIVE_BACK_MARGIN_MS) >= lot.lease_expires_at {
+    pub(super) fn requeue_lot(&mut self, lot: &Lot) {
+        if self.now.after_ms(REQUEUE_MARGIN_MS) >= lot.lease_expires_at {
             return;
         }
         let items = lot.items.iter().map(|item| SettleItem {

@@ -12,13 +12,13 @@ impl Open {
         if !self.is_paused || self.is_leaving {
             return false;
         }
-        self.is_leaving = holds_close(input, frame_max);
+        self.is_leaving = contains_close(input, frame_max);
         !self.is_leaving
     }
 }
 
 /// Whether `input`, which starts at a frame boundary, contains `close`.
-fn holds_close(mut input: &[u8], frame_max: u32) -> bool {
+fn contains_close(mut input: &[u8], frame_max: u32) -> bool {
     while let Ok(Split::Frame(frame)) = split_frame(input, frame_max) {
         if frame.op == Op::Close {
             return true;

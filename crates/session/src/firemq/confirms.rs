@@ -17,19 +17,19 @@ struct Run {
     last: u64,
     is_answered: bool,
     /// The highest accepted sequence number in the run; 0 = none.
-    taken: u64,
+    accepted: u64,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Confirms {
     /// The last sequence number assigned.
-    given: u64,
+    last_seq: u64,
     /// Runs in order, starting at the first unanswered one.
     runs: VecDeque<Run>,
     /// The highest accepted number whose predecessors all have a result.
-    taken: u64,
+    accepted: u64,
     /// The last number confirmed to the peer.
-    said: u64,
+    sent: u64,
 }
 
 /// Why a publish is rejected.
@@ -42,26 +42,26 @@ pub(super) struct Rejection<'a> {
 impl Confirms {
     /// The sequence number that the next publish must have.
     pub(super) const fn next(&self) -> u64 {
-        self.given.saturating_add(1)
+        self.last_seq.saturating_add(1)
     }
 
     /// Registers the next publish, extending the run that starts at `run` if possible. Returns its
     /// run's first number.
     pub(super) fn give(&mut self, run: Option<u64>) -> u64 {
-        self.given = self.next();
+        self.last_seq = self.next();
         match (run, self.runs.back_mut()) {
             (Some(first), Some(last)) if last.first == first && !last.is_answered => {
-                last.last = self.given;
+                last.last = self.last_seq;
                 first
             }
             _ => {
                 self.runs.push_back(Run {
-                    first: self.given,
-                    last: self.given,
+                    first: self.last_seq,
+                    last: self.last_seq,
                     is_answered: false,
-                    taken: 0,
+                    accepted: 0,
                 });
-                self.given
+                self.last_seq
             }
         }
     }
@@ -83,23 +83,23 @@ impl Confirms {
         run.is_answered = true;
         for (seq, outcome) in (run.first..=run.last).zip(outcomes) {
             match outcome {
-                Ok(()) => run.taken = seq,
+                Ok(()) => run.accepted = seq,
                 Err(Rejection { code, text }) => {
                     outbound.frame(&Confirm::rejected(seq, code, clip(text)));
                 }
             }
         }
         while let Some(run) = self.runs.front().filter(|run| run.is_answered) {
-            self.taken = self.taken.max(run.taken);
+            self.accepted = self.accepted.max(run.accepted);
             self.runs.pop_front();
         }
     }
 
     /// Sends a cumulative confirm if there is anything new.
     pub(super) fn say(&mut self, outbound: &mut Outbound) {
-        if self.taken > self.said {
-            self.said = self.taken;
-            outbound.frame(&Confirm::upto(self.said));
+        if self.accepted > self.sent {
+            self.sent = self.accepted;
+            outbound.frame(&Confirm::upto(self.sent));
         }
     }
 
@@ -122,8 +122,8 @@ impl Confirms {
             self.next(),
             "the last run ends at the last assigned number"
         );
-        assert!(self.said <= self.taken, "{} confirmed", self.said);
-        assert!(self.taken <= self.given, "{} accepted", self.taken);
+        assert!(self.sent <= self.accepted, "{} confirmed", self.sent);
+        assert!(self.accepted <= self.last_seq, "{} accepted", self.accepted);
     }
 }
 
@@ -133,21 +133,21 @@ mod tests {
 
     use super::*;
 
-    fn said(outbound: &mut Outbound) -> Vec<(&'static str, u64)> {
+    fn sent(outbound: &mut Outbound) -> Vec<(&'static str, u64)> {
         let bytes = outbound.writing().split();
         outbound.on_written(bytes.len());
         let mut rest = &bytes[..];
-        let mut said = Vec::new();
+        let mut sent = Vec::new();
         while let Ok(Split::Frame(frame)) = split_frame(rest, 4096) {
             let confirm = Confirm::decode(frame.header).unwrap();
-            said.push(if confirm.nack {
+            sent.push(if confirm.nack {
                 ("nack", confirm.seq)
             } else {
                 ("upto", confirm.upto)
             });
             rest = &rest[frame.consumed..];
         }
-        said
+        sent
     }
 
     fn give(confirms: &mut Confirms, count: u64) -> u64 {
@@ -158,9 +158,9 @@ mod tests {
         first
     }
 
-    fn answer(confirms: &mut Confirms, first: u64, taken: &[bool], out: &mut Outbound) {
-        let outcomes = taken.iter().map(|taken| {
-            taken.then_some(()).ok_or(Rejection {
+    fn answer(confirms: &mut Confirms, first: u64, accepted: &[bool], out: &mut Outbound) {
+        let outcomes = accepted.iter().map(|accepted| {
+            accepted.then_some(()).ok_or(Rejection {
                 code: ReplyCode::ResourceError,
                 text: "full",
             })
@@ -171,39 +171,39 @@ mod tests {
     }
 
     #[test]
-    fn one_confirm_says_all_that_was_taken() {
+    fn one_confirm_covers_all_accepted_publishes() {
         let (mut confirms, mut out) = (Confirms::default(), Outbound::default());
         let first = give(&mut confirms, 3);
         let second = give(&mut confirms, 1);
         assert_eq!((first, second), (1, 4));
         answer(&mut confirms, first, &[true; 3], &mut out);
-        assert_eq!(said(&mut out), [("upto", 3)]);
+        assert_eq!(sent(&mut out), [("upto", 3)]);
         answer(&mut confirms, second, &[true], &mut out);
-        assert_eq!(said(&mut out), [("upto", 4)]);
+        assert_eq!(sent(&mut out), [("upto", 4)]);
         // A duplicate answer sends nothing.
         answer(&mut confirms, second, &[true], &mut out);
-        assert_eq!(said(&mut out), []);
+        assert_eq!(sent(&mut out), []);
     }
 
     #[test]
-    fn what_is_answered_early_waits_for_what_came_before() {
+    fn an_early_result_waits_for_earlier_publishes() {
         let (mut confirms, mut out) = (Confirms::default(), Outbound::default());
         let (first, second) = (give(&mut confirms, 2), give(&mut confirms, 2));
         answer(&mut confirms, second, &[true, false], &mut out);
-        assert_eq!(said(&mut out), [("nack", 4)]);
+        assert_eq!(sent(&mut out), [("nack", 4)]);
         answer(&mut confirms, first, &[true; 2], &mut out);
-        assert_eq!(said(&mut out), [("upto", 3)]);
+        assert_eq!(sent(&mut out), [("upto", 3)]);
     }
 
     #[test]
-    fn nothing_is_said_to_be_taken_when_nothing_was() {
+    fn no_cumulative_confirm_is_sent_when_all_are_rejected() {
         let (mut confirms, mut out) = (Confirms::default(), Outbound::default());
         let first = give(&mut confirms, 2);
         answer(&mut confirms, first, &[false; 2], &mut out);
-        assert_eq!(said(&mut out), [("nack", 1), ("nack", 2)]);
+        assert_eq!(sent(&mut out), [("nack", 1), ("nack", 2)]);
         let next = give(&mut confirms, 3);
         answer(&mut confirms, next, &[true, false, false], &mut out);
-        assert_eq!(said(&mut out), [("nack", 4), ("nack", 5), ("upto", 3)]);
+        assert_eq!(sent(&mut out), [("nack", 4), ("nack", 5), ("upto", 3)]);
         assert_eq!(confirms.held_bytes(), 0);
     }
 }

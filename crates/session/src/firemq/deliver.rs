@@ -29,7 +29,7 @@ struct To {
 impl Open {
     pub(super) fn on_delivery(&mut self, link: &mut Link, token: u32, batch: &DeliveryBatch) {
         let Some(sub) = self.subs.by_token.get(&token) else {
-            self.give_back(link, batch, &batch.items);
+            self.requeue_unsent(link, batch, &batch.items);
             return link.outbound.count_drained(batch.budget_bytes());
         };
         let (id, no_ack) = (sub.id, sub.no_ack);
@@ -46,7 +46,7 @@ impl Open {
                 let message = to_fire(batch, item, to.frame_max as usize, &mut scratch);
                 let written = message.and_then(|it| write_deliver(out, to, item, &it));
                 if written.is_err() {
-                    own.unfit(batch, item, limit);
+                    own.oversized(batch, item, limit);
                     continue;
                 }
                 self.last_tag = to.tag;
@@ -58,14 +58,14 @@ impl Open {
                 }
             }
         });
-        let unfit = own.unfit;
+        let oversized = own.oversized;
         Self::settle_now(link, own.items);
-        if unfit > 0 {
+        if oversized > 0 {
             // Refund the credit of the oversized deliveries.
-            self.pool_freed += i64::from(unfit) * i64::from(!no_ack);
+            self.pool_freed += i64::from(oversized) * i64::from(!no_ack);
             link.requests.push(Request::Grant {
                 sub: link.sub_id(token),
-                credit: unfit,
+                credit: oversized,
             });
         }
     }
@@ -95,7 +95,7 @@ impl Open {
     ///
     /// # Errors
     /// The message exceeds the frame size and was requeued.
-    pub(super) fn say_got(
+    pub(super) fn send_get_ok(
         &mut self,
         link: &mut Link,
         rid: u64,
@@ -128,14 +128,14 @@ impl Open {
                     self.unacked.push(to.tag, held);
                 }
             }
-            Err(Unfit) => own.unfit(batch, item, link.frame_limit()),
+            Err(Unfit) => own.oversized(batch, item, link.frame_limit()),
         }
         Self::settle_now(link, own.items);
         written
     }
 
     /// Requeues deliveries that the peer will not receive.
-    pub(super) fn give_back(
+    pub(super) fn requeue_unsent(
         &mut self,
         link: &mut Link,
         batch: &DeliveryBatch,

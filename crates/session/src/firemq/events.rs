@@ -100,7 +100,7 @@ impl Open {
         };
         match got.batch.as_ref().filter(|batch| !batch.items.is_empty()) {
             Some(batch) => {
-                if self.say_got(link, rid, no_ack, batch, got.remaining) == Err(Unfit) {
+                if self.send_get_ok(link, rid, no_ack, batch, got.remaining) == Err(Unfit) {
                     // The next one may fit.
                     Self::ask_get(link, rid, no_ack, queue);
                 }

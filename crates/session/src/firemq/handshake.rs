@@ -105,7 +105,7 @@ impl HandshakeState<Fire> for Handshake {
     /// Handles a frame. Requests before `hello` fail with 503.
     fn on_frame(&mut self, link: &mut Link, frame: Frame<'_>) -> Turn {
         if frame.op == Op::Close {
-            return Turn::GivenUp;
+            return Turn::ClosedByPeer;
         }
         if frame.op != Op::Hello {
             let text = format!("{} before hello", frame.op.name());
@@ -116,19 +116,19 @@ impl HandshakeState<Fire> for Handshake {
             Ok(hello) => self.on_hello(link, &hello),
             Err(error) => Err(Fault::of_header(&error)),
         };
-        done.map_or_else(Turn::Failed, |()| Turn::Goes)
+        done.map_or_else(Turn::Failed, |()| Turn::Continue)
     }
 
     fn on_login(&mut self, link: &mut Link, answer: Result<Arc<dyn Identity>, LoginError>) -> Turn {
         if self.step != Step::Login {
-            return Turn::Goes;
+            return Turn::Continue;
         }
         match answer {
             Ok(identity) => {
                 link.identity = identity;
                 link.connect(Waiting::Vhost);
                 self.step = Step::Vhost;
-                Turn::Goes
+                Turn::Continue
             }
             Err(error) => {
                 link.on_login_error(&self.account, error);
@@ -154,13 +154,13 @@ impl HandshakeState<Fire> for Handshake {
             | Event::Watching { .. }
             | Event::Watched { .. }
             | Event::WatchEnded { .. }
-            | Event::Got { .. } => return Turn::Goes,
+            | Event::Got { .. } => return Turn::Continue,
         };
         let AdminReply::Vhost(vhost) = *reply else {
-            return Turn::Goes;
+            return Turn::Continue;
         };
         if !matches!(link.pending.remove(token), Some(Waiting::Vhost)) {
-            return Turn::Goes;
+            return Turn::Continue;
         }
         // Every failure to open a virtual host is reported as NOT_ALLOWED.
         let vhost = vhost.map_err(|error| Fault::new(ReplyCode::NotAllowed, error.text));
@@ -229,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_heartbeat_is_the_smaller_one_and_none_for_who_wants_none() {
+    fn the_smaller_heartbeat_wins_and_the_client_can_disable_it() {
         let all = [(0, 60), (0, 0), (30, 60), (90, 60), (90, 0)];
         let agreed = all.map(|(client, server)| heartbeat_s(client, server));
         assert_eq!(agreed, [0, 0, 30, 60, 90]);

@@ -12,7 +12,7 @@ use super::fault::Fault;
 use super::link::Link;
 use super::pending::Batch;
 use super::subscribe::Subs;
-use crate::permits::Written;
+use crate::permits::WritableExchange;
 use crate::unacked::Unacked;
 
 /// A frame's effect on the connection.
@@ -42,7 +42,7 @@ pub(crate) struct Open {
     /// The unacked limit was sent to the engine.
     pub(super) has_pool: bool,
     /// The last exchange that passed the write permission check.
-    pub(super) written: Option<Written>,
+    pub(super) written: Option<WritableExchange>,
     /// The peer was asked to pause publishing.
     pub(super) is_paused: bool,
     /// The input contains the peer's `close`.
@@ -64,10 +64,10 @@ impl Open {
             let ack = Ack::decode(frame.header).map_err(|error| Fault::of_header(&error))?;
             return self.on_ack(link, &ack).map(|()| Next::Stay);
         }
-        self.on_rare_frame(link, frame)
+        self.on_other_frame(link, frame)
     }
 
-    fn on_rare_frame(&mut self, link: &mut Link, frame: &Frame<'_>) -> Result<Next, Fault> {
+    fn on_other_frame(&mut self, link: &mut Link, frame: &Frame<'_>) -> Result<Next, Fault> {
         if frame.op == Op::Close {
             // Honour a `close` even if its header is malformed.
             return Ok(Next::Closed);

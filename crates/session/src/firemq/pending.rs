@@ -36,7 +36,7 @@ pub(crate) enum Waiting {
 #[derive(Debug)]
 pub(crate) enum Call {
     /// `declare_exchange`, `bind`.
-    Make,
+    Create,
     /// `declare_queue`.
     DeclareQueue,
     /// `delete_exchange`.

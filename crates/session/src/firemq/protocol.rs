@@ -37,7 +37,7 @@ impl Protocol for Fire {
     /// Reads the four-byte preamble.
     fn take_preamble(_link: &mut Link, input: &mut BytesMut) -> Turn<Self> {
         match check_preamble(input) {
-            Ok(false) => Turn::Goes,
+            Ok(false) => Turn::Continue,
             Ok(true) => {
                 input.advance(PREAMBLE.len());
                 Turn::Started(Handshake::new())
@@ -97,8 +97,8 @@ impl OpenState<Fire> for Open {
     fn read_frames(&mut self, link: &mut Link, input: &[u8], at: &mut usize) -> Stop<Fire> {
         loop {
             let rest = input.get(*at..).unwrap_or_default();
-            if !link.has_room() {
-                return Stop::Stalled(Stall::Room);
+            if !link.has_capacity() {
+                return Stop::Stalled(Stall::Capacity);
             }
             let (frame, consumed) = match Fire::split(rest, link.frame_max) {
                 Ok(Some(found)) => found,

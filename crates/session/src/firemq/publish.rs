@@ -69,10 +69,10 @@ impl Open {
             return Err(Fault::precondition(text));
         }
         let (exchange, key) = (publish.exchange.as_bytes(), publish.key.as_bytes());
-        let demanded = link
+        let authorized = link
             .permits()
-            .demand_publish(&mut self.written, exchange, key);
-        demanded.map_err(Fault::refused)?;
+            .authorize_publish(&mut self.written, exchange, key);
+        authorized.map_err(Fault::refused)?;
         let max = link.config.max_message_bytes;
         if body_bytes as u64 > max {
             return Err(Fault::precondition(format!(
@@ -123,8 +123,8 @@ impl Open {
         data.extend_from_slice(&[0; 4]);
         message.encode(data);
         let properties = position(data.len() - length_at - 4).to_be_bytes();
-        if let Some(place) = data.get_mut(length_at..length_at + 4) {
-            place.copy_from_slice(&properties);
+        if let Some(field) = data.get_mut(length_at..length_at + 4) {
+            field.copy_from_slice(&properties);
         }
         let headers_at = data.len() - publish.headers.as_bytes().len();
         data.reserve(4 + body.len());

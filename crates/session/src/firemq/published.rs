@@ -25,11 +25,11 @@ impl Open {
             rest = others;
             if segment.mandatory && mine.contains(&PublishResult::Unroutable) {
                 // Returns must precede confirms, which are final.
-                say_returned(link, &published, segment, mine);
+                send_returns(link, &published, segment, mine);
             }
             match segment.first_tag {
                 Some(first) => self.confirm(link, &published, segment, first, mine),
-                None => say_refused(link, &published, segment, mine),
+                None => send_rejections(link, &published, segment, mine),
             }
         }
         self.confirms.say(&mut link.outbound);
@@ -63,7 +63,7 @@ impl Open {
 }
 
 /// Returns a run's unroutable messages.
-fn say_returned(
+fn send_returns(
     link: &mut Link,
     published: &Published,
     segment: &Segment,
@@ -96,7 +96,7 @@ fn say_returned(
 
 /// Reports errors for messages without confirms. A full queue drops them silently, which such a
 /// publisher accepts.
-fn say_refused(
+fn send_rejections(
     link: &mut Link,
     published: &Published,
     segment: &Segment,

@@ -23,13 +23,13 @@ impl Open {
             });
         }
         match Answer::of(reply).unwrap_or(Ok(Answer::Done)) {
-            Ok(answer) => say_done(link, rid, &answer),
-            Err(error) => say_failed(link, rid, &call, error),
+            Ok(answer) => send_ok(link, rid, &answer),
+            Err(error) => send_failure(link, rid, &call, error),
         }
     }
 }
 
-fn say_done(link: &mut Link, rid: u64, answer: &Answer) {
+fn send_ok(link: &mut Link, rid: u64, answer: &Answer) {
     let mut ok = OkReply {
         rid,
         ..OkReply::default()
@@ -47,7 +47,7 @@ fn say_done(link: &mut Link, rid: u64, answer: &Answer) {
 }
 
 /// Removing a missing object succeeds; removing a built-in exchange is NOT_ALLOWED.
-fn say_failed(link: &mut Link, rid: u64, call: &Call, error: TopologyError) {
+fn send_failure(link: &mut Link, rid: u64, call: &Call, error: TopologyError) {
     let is_missing = error.code == TopologyCode::NotFound;
     let is_built_in = error.code == TopologyCode::AccessRefused;
     let mut fault = Fault::of_topology(error).of(rid);
@@ -59,7 +59,7 @@ fn say_failed(link: &mut Link, rid: u64, call: &Call, error: TopologyError) {
             });
         }
         Call::DeleteExchange if is_built_in => fault.code = ReplyCode::NotAllowed,
-        Call::Make
+        Call::Create
         | Call::DeclareQueue
         | Call::DeleteExchange
         | Call::DeleteQueue

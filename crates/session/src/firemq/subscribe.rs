@@ -40,7 +40,7 @@ pub(super) struct Subs {
     pub(super) by_token: BTreeMap<u32, Sub>,
     /// Tokens by client-assigned id.
     by_id: BTreeMap<u64, u32>,
-    made: u32,
+    created: u32,
     ending: usize,
 }
 
@@ -64,10 +64,10 @@ impl Subs {
         let Self {
             by_token,
             by_id,
-            made,
+            created,
             ..
         } = self;
-        let token = consumer_token(made, |token| by_token.contains_key(&token));
+        let token = consumer_token(created, |token| by_token.contains_key(&token));
         by_id.insert(sub.id, token);
         by_token.insert(token, sub);
         token
@@ -135,7 +135,7 @@ impl Open {
             tag => tag.to_owned(),
         };
         let queue = name(subscribe.queue)?;
-        link.demand(Permission::Read, "queue", &queue)?;
+        link.authorize(Permission::Read, "queue", &queue)?;
         let args = arguments(subscribe.args)?;
         let args = Table::new(&args).unwrap_or_default();
         let of = format!("queue '{queue}' in vhost '{}'", link.vhost_name);
@@ -234,7 +234,7 @@ impl Open {
 
     pub(super) fn on_get(&mut self, link: &mut Link, get: &Get<'_>) -> Result<(), Fault> {
         let queue = name(get.queue)?;
-        link.demand(Permission::Read, "queue", &queue)?;
+        link.authorize(Permission::Read, "queue", &queue)?;
         let max = link.config.unacked_max;
         if !get.no_ack && self.unacked.len() >= max as usize {
             let text = format!("the connection holds {max} unacknowledged messages");

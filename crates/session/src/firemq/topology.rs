@@ -33,8 +33,8 @@ impl Open {
         let args = arguments(declare.args)?;
         if !declare.passive {
             let table = Table::new(&args).unwrap_or_default();
-            let demanded = link.permits().demand_exchange(&name, table);
-            demanded.map_err(Fault::refused)?;
+            let authorized = link.permits().authorize_exchange(&name, table);
+            authorized.map_err(Fault::refused)?;
         }
         let kind = match declare.kind {
             "" => ExchangeKind::Direct.name(),
@@ -51,7 +51,7 @@ impl Open {
             args,
         };
         let request = AdminRequest::DeclareExchange(Box::new(spec));
-        self.call(link, declare.rid, Call::Make, request);
+        self.call(link, declare.rid, Call::Create, request);
         Ok(())
     }
 
@@ -61,7 +61,7 @@ impl Open {
         delete: &DeleteExchange<'_>,
     ) -> Result<(), Fault> {
         let name = name(delete.name)?;
-        link.demand(Permission::Configure, "exchange", &name)?;
+        link.authorize(Permission::Configure, "exchange", &name)?;
         let request = AdminRequest::DeleteExchange {
             vhost: link.vhost,
             name,
@@ -83,8 +83,8 @@ impl Open {
         }
         if !declare.passive {
             let table = Table::new(&args).unwrap_or_default();
-            let demanded = link.permits().demand_queue(&name, table);
-            demanded.map_err(Fault::refused)?;
+            let authorized = link.permits().authorize_queue(&name, table);
+            authorized.map_err(Fault::refused)?;
         }
         let spec = DeclareQueue {
             vhost: link.vhost,
@@ -95,7 +95,7 @@ impl Open {
             passive: declare.passive,
             args,
         };
-        link.has_own_queues |= declare.exclusive && !declare.passive;
+        link.has_exclusive_queues |= declare.exclusive && !declare.passive;
         let request = AdminRequest::DeclareQueue(Box::new(spec));
         self.call(link, declare.rid, Call::DeclareQueue, request);
         Ok(())
@@ -107,7 +107,7 @@ impl Open {
         delete: &DeleteQueue<'_>,
     ) -> Result<(), Fault> {
         let name = name(delete.name)?;
-        link.demand(Permission::Configure, "queue", &name)?;
+        link.authorize(Permission::Configure, "queue", &name)?;
         let request = AdminRequest::RemoveQueue {
             vhost: link.vhost,
             name,
@@ -124,7 +124,7 @@ impl Open {
         purge: &PurgeQueue<'_>,
     ) -> Result<(), Fault> {
         let name = name(purge.name)?;
-        link.demand(Permission::Read, "queue", &name)?;
+        link.authorize(Permission::Read, "queue", &name)?;
         let vhost = link.vhost;
         self.call(
             link,
@@ -143,7 +143,7 @@ impl Open {
             key: bind.key,
         };
         let request = AdminRequest::Bind(ends.check(link, bind.args)?);
-        self.call(link, bind.rid, Call::Make, request);
+        self.call(link, bind.rid, Call::Create, request);
         Ok(())
     }
 
@@ -194,8 +194,8 @@ impl Ends<'_> {
             key: self.key.to_owned(),
             args: arguments(args)?,
         };
-        let demanded = link.permits().demand_binding(&spec);
-        demanded.map_err(Fault::refused)?;
+        let authorized = link.permits().authorize_binding(&spec);
+        authorized.map_err(Fault::refused)?;
         Ok(Box::new(spec))
     }
 }

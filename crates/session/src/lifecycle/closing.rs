@@ -36,7 +36,7 @@ impl Closing {
 
     /// Deletes the peer's exclusive queues before replying to its `close`.
     pub(super) fn by_peer<P: Protocol>(link: &mut Link<P>) -> Self {
-        if core::mem::take(&mut link.has_own_queues) {
+        if core::mem::take(&mut link.has_exclusive_queues) {
             link.ask(P::CLOSING, AdminRequest::RemoveOwnQueues);
         }
         let mut closing = Self {

@@ -55,7 +55,7 @@ pub(crate) struct Link<P: Protocol> {
     /// The connection is, or is about to be, registered with the engine.
     is_connected: bool,
     /// The peer declared exclusive queues, which must be deleted on close.
-    pub(crate) has_own_queues: bool,
+    pub(crate) has_exclusive_queues: bool,
 }
 
 impl<P: Protocol> Link<P> {
@@ -83,7 +83,7 @@ impl<P: Protocol> Link<P> {
             frame_max: limits.handshake_frame_max,
             audit: Vec::new(),
             is_connected: false,
-            has_own_queues: false,
+            has_exclusive_queues: false,
         }
     }
 
@@ -146,7 +146,7 @@ impl<P: Protocol> Link<P> {
     }
 
     /// Whether another frame may be decoded.
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_capacity(&self) -> bool {
         self.pending.len() < self.limits.requests_in_flight_max
             && self.pending.may_read()
             && self.pending.published_bytes() < self.limits.publish_bytes_in_flight_max
@@ -195,13 +195,13 @@ impl<P: Protocol> Link<P> {
     ///
     /// # Errors
     /// The user lacks the permission.
-    pub(crate) fn demand(
+    pub(crate) fn authorize(
         &self,
         permission: Permission,
         kind: &str,
         name: &str,
     ) -> Result<(), P::Fault> {
-        let demanded = self.permits().demand(permission, kind, name);
-        demanded.map_err(P::access_refused)
+        let authorized = self.permits().authorize(permission, kind, name);
+        authorized.map_err(P::access_refused)
     }
 }

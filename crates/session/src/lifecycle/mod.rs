@@ -64,7 +64,7 @@ impl<P: Protocol> Session for Lifecycle<P> {
     fn on_bytes(&mut self, now: Millis, input: &mut BytesMut) {
         self.tell(now);
         if input.len() > self.seen_bytes && self.is_open() {
-            self.heartbeat.on_heard(self.link.now);
+            self.heartbeat.on_received(self.link.now);
         }
         if matches!(self.state, State::Preamble) {
             let turn = P::take_preamble(&mut self.link, input);
@@ -148,9 +148,9 @@ impl<P: Protocol> Session for Lifecycle<P> {
             // Input after a `close` is discarded.
             State::Open(_) if self.closes_at.is_some() => true,
             State::Open(open) => {
-                self.link.has_room()
+                self.link.has_capacity()
                     && match self.stall {
-                        Stall::None | Stall::Room => true,
+                        Stall::None | Stall::Capacity => true,
                         Stall::Engine(blocker) => !open.is_blocked_by(blocker),
                         Stall::Alarm => self.link.alarm.is_none(),
                     }
@@ -254,14 +254,14 @@ impl<P: Protocol> Session for Lifecycle<P> {
         }
     }
 
-    fn on_dismissed(&mut self, now: Millis, why: &str) {
+    fn on_dismissed(&mut self, now: Millis, reason: &str) {
         self.tell(now);
         match &self.state {
             State::Preamble | State::Handshake(_) => self.end(),
             State::Open(_) if self.closes_at.is_some() => self.finish_close(),
             State::Open(_) => {
                 self.send_rest();
-                P::write_forced_close(&mut self.link, why);
+                P::write_forced_close(&mut self.link, reason);
                 self.state = State::Closing(Closing::by_server(self.link.close_deadline()));
             }
             State::Closing(_) | State::Gone => {}
@@ -357,7 +357,8 @@ impl<P: Protocol> Lifecycle<P> {
             Ok(None) => false,
             // Nothing after bytes that are no frame can be understood.
             Err(fault) => {
-                if matches!(&self.state, State::Handshake(handshake) if handshake.says_why()) {
+                if matches!(&self.state, State::Handshake(handshake) if handshake.reports_errors())
+                {
                     P::write_fault(&mut self.link, &fault);
                 }
                 self.end();
@@ -382,7 +383,7 @@ impl<P: Protocol> Lifecycle<P> {
 
     fn on_turn(&mut self, turn: Turn<P>) {
         match turn {
-            Turn::Goes => {}
+            Turn::Continue => {}
             Turn::Started(handshake) => self.state = State::Handshake(handshake),
             Turn::Opened(heartbeat_ms) => {
                 self.heartbeat = Heartbeat::new(self.link.now, heartbeat_ms);
@@ -390,7 +391,7 @@ impl<P: Protocol> Lifecycle<P> {
                 open.on_alarm(&mut self.link);
                 self.state = State::Open(open);
             }
-            Turn::GivenUp => self.finish_close(),
+            Turn::ClosedByPeer => self.finish_close(),
             Turn::Silent => self.end(),
             Turn::Failed(fault) => self.fail(&fault),
         }
@@ -441,7 +442,7 @@ impl<P: Protocol> Lifecycle<P> {
             return self.finish_close();
         }
         if P::TRACKS_OUTPUT_TIME {
-            self.heartbeat.on_said(now, self.link.outbound.queued());
+            self.heartbeat.on_output(now, self.link.outbound.queued());
         }
         let reading = self.wants_read();
         self.heartbeat.on_reading(now, reading);

@@ -37,7 +37,7 @@ pub(crate) trait Protocol: Debug + Sized {
     /// Whether heartbeats are timed from the last output, not from the next timer.
     const TRACKS_OUTPUT_TIME: bool;
 
-    /// Consumes the bytes that identify the protocol. [`Turn::Goes`] if they are incomplete.
+    /// Consumes the bytes that identify the protocol. [`Turn::Continue`] if they are incomplete.
     fn take_preamble(link: &mut Link<Self>, input: &mut BytesMut) -> Turn<Self>;
 
     /// The first frame of `input` and its length in bytes, if it is complete.
@@ -74,7 +74,7 @@ pub(crate) trait HandshakeState<P: Protocol>: Debug {
     fn takes_frames(&self) -> bool;
 
     /// Whether the peer is told of a framing error.
-    fn says_why(&self) -> bool {
+    fn reports_errors(&self) -> bool {
         true
     }
 
@@ -134,12 +134,12 @@ pub(crate) trait OpenState<P: Protocol>: Debug + Default {
 /// The outcome of a handshake step.
 #[derive(Debug)]
 pub(crate) enum Turn<P: Protocol> {
-    Goes,
+    Continue,
     /// The preamble is valid, and the handshake begins.
     Started(P::Handshake),
     /// The connection is open, with this heartbeat interval in milliseconds.
     Opened(u64),
-    GivenUp,
+    ClosedByPeer,
     /// Close the socket without sending anything.
     Silent,
     Failed(P::Fault),
@@ -169,5 +169,5 @@ pub(crate) enum Stall<B> {
     /// The end of an alarm.
     Alarm,
     /// Request or output capacity.
-    Room,
+    Capacity,
 }

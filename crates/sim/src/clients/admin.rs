@@ -26,7 +26,7 @@ pub(crate) const SCRIPT: &str = "-- as the simulator has it";
 
 #[derive(Default)]
 pub(crate) struct Admin {
-    open: BTreeMap<u32, Asked>,
+    open: BTreeMap<u32, PendingRequest>,
     keys: KeyAdmin,
     /// The last counters received, by queue name.
     pub(crate) stats: BTreeMap<String, Counters>,
@@ -35,15 +35,15 @@ pub(crate) struct Admin {
 }
 
 /// A pending request.
-struct Asked {
-    what: What,
+struct PendingRequest {
+    detail: RequestKind,
     queue: String,
     /// Queues that were known to exist when the request was sent.
     found: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum What {
+enum RequestKind {
     Create,
     Update,
     Delete,
@@ -76,7 +76,7 @@ impl Admin {
             .history
             .queues
             .iter()
-            .find(|(_, facts)| !facts.is_there && !facts.is_scratch);
+            .find(|(_, facts)| !facts.exists && !facts.is_scratch);
         if let Some((name, facts)) = missing {
             let (name, draw) = (name.clone(), facts.draw.clone());
             return self.create(peer, name, &draw);
@@ -104,7 +104,7 @@ impl Admin {
     pub(crate) fn ask(&mut self, peer: &mut Peer, queue: String) {
         let id = peer.request(&GetStats { queue: &queue });
         self.stats.remove(&queue);
-        self.note(id, What::Stats, queue);
+        self.note(id, RequestKind::Stats, queue);
     }
 
     fn create(&mut self, peer: &mut Peer, name: String, draw: &QueueDraw) {
@@ -140,7 +140,7 @@ impl Admin {
                 0
             },
         });
-        self.note(id, What::Create, name);
+        self.note(id, RequestKind::Create, name);
     }
 
     fn update(
@@ -179,7 +179,7 @@ impl Admin {
             delivery_durability: durability.map(|number| u8::from(number == 1)),
             ..UpdateQueue::default()
         });
-        self.note(id, What::Update, name);
+        self.note(id, RequestKind::Update, name);
     }
 
     fn redrive(
@@ -197,57 +197,66 @@ impl Admin {
             count,
             reclassify: u8::try_from(random.below(3)).unwrap_or(0),
         });
-        self.note(id, What::Redrive, queue);
+        self.note(id, RequestKind::Redrive, queue);
     }
 
     fn delete(&mut self, peer: &mut Peer, name: String) {
         let id = peer.request(&DeleteQueue { queue: &name });
-        self.note(id, What::Delete, name);
+        self.note(id, RequestKind::Delete, name);
     }
 
-    fn note(&mut self, id: u32, what: What, queue: String) {
+    fn note(&mut self, id: u32, detail: RequestKind, queue: String) {
         let found = self.found.clone();
-        self.open.insert(id, Asked { what, queue, found });
+        self.open.insert(
+            id,
+            PendingRequest {
+                detail,
+                queue,
+                found,
+            },
+        );
     }
 
     pub(crate) fn on_frame(&mut self, frame: &Incoming, cx: &mut Cx<'_>) -> Check {
         if let Some(checked) = self.keys.on_frame(frame, cx) {
             return checked;
         }
-        let Some(asked) = self.open.remove(&frame.request_id) else {
+        let Some(pending) = self.open.remove(&frame.request_id) else {
             return Err(protocol::stray(frame.opcode, frame.request_id));
         };
         let body = frame.body.as_slice();
-        let decoded = match (asked.what, frame.opcode) {
-            (What::Create, Opcode::CreateQueueResult) => {
+        let decoded = match (pending.detail, frame.opcode) {
+            (RequestKind::Create, Opcode::CreateQueueResult) => {
                 CreateQueueResult::decode(body).map(|answer| answer.error_code)
             }
-            (What::Update, Opcode::UpdateQueueResult) => {
+            (RequestKind::Update, Opcode::UpdateQueueResult) => {
                 UpdateQueueResult::decode(body).map(|answer| answer.error_code)
             }
-            (What::Delete, Opcode::DeleteQueueResult) => {
+            (RequestKind::Delete, Opcode::DeleteQueueResult) => {
                 DeleteQueueResult::decode(body).map(|answer| answer.error_code)
             }
-            (What::Redrive, Opcode::RedriveResult) => {
+            (RequestKind::Redrive, Opcode::RedriveResult) => {
                 RedriveResult::decode(body).map(|answer| answer.error_code)
             }
-            (What::Stats, Opcode::GetStatsResult) => GetStatsResult::decode(body).map(|answer| {
-                let counters = Counters {
-                    depth: answer.depth,
-                    in_flight: answer.in_flight,
-                    delayed: answer.delayed,
-                    keys: answer.active_fairness_keys,
-                };
-                self.stats.insert(asked.queue.clone(), counters);
-                answer.error_code
-            }),
+            (RequestKind::Stats, Opcode::GetStatsResult) => {
+                GetStatsResult::decode(body).map(|answer| {
+                    let counters = Counters {
+                        depth: answer.depth,
+                        in_flight: answer.in_flight,
+                        delayed: answer.delayed,
+                        keys: answer.active_fairness_keys,
+                    };
+                    self.stats.insert(pending.queue.clone(), counters);
+                    answer.error_code
+                })
+            }
             _ => return Err(protocol::stray(frame.opcode, frame.request_id)),
         };
         let code = decoded.map_err(|error| protocol::bad_body(frame.opcode, error))?;
         cx.trace.note(cx.now, || {
-            format!("  {} of {:?}: {code:?}", frame.opcode, asked.queue)
+            format!("  {} of {:?}: {code:?}", frame.opcode, pending.queue)
         });
-        judge(cx.history, &asked, code)
+        judge(cx.history, &pending, code)
     }
 
     /// Handles an error response, which matters only for API key requests.
@@ -264,31 +273,32 @@ impl Admin {
 }
 
 /// Checks that an existing queue is found and is not created twice.
-fn judge(history: &mut History, asked: &Asked, code: ErrorCode) -> Check {
-    let name = main_of(&asked.queue).0;
+fn judge(history: &mut History, pending: &PendingRequest, code: ErrorCode) -> Check {
+    let name = main_of(&pending.queue).0;
     let Some(facts) = history.queues.get_mut(name) else {
         return Ok(());
     };
-    let was_there = asked.found.iter().any(|found| found == name);
-    let is_expected = match (asked.what, code) {
-        (What::Create, ErrorCode::Ok) => {
-            facts.is_there = !facts.is_scratch;
-            !was_there
+    let existed = pending.found.iter().any(|found| found == name);
+    let is_expected = match (pending.detail, code) {
+        (RequestKind::Create, ErrorCode::Ok) => {
+            facts.exists = !facts.is_scratch;
+            !existed
         }
-        (What::Create, ErrorCode::QueueAlreadyExists) => {
+        (RequestKind::Create, ErrorCode::QueueAlreadyExists) => {
             // An earlier request created the queue, but its response was lost.
-            facts.is_there = !facts.is_scratch;
+            facts.exists = !facts.is_scratch;
             true
         }
-        (What::Create | What::Update, ErrorCode::StorageError) | (_, ErrorCode::Ok) => true,
-        (_, ErrorCode::QueueNotFound) => !was_there,
+        (RequestKind::Create | RequestKind::Update, ErrorCode::StorageError)
+        | (_, ErrorCode::Ok) => true,
+        (_, ErrorCode::QueueNotFound) => !existed,
         _ => false,
     };
     if is_expected {
         return Ok(());
     }
     Err(Violation {
-        what: format!("{:?}: {code:?}", asked.queue),
+        detail: format!("{:?}: {code:?}", pending.queue),
         ..protocol::unexpected("admin", code)
     })
 }

@@ -21,10 +21,10 @@ const LIVE_MIN: usize = 3;
 
 #[derive(Default)]
 pub(super) struct KeyAdmin {
-    open: BTreeMap<u32, Asked>,
+    open: BTreeMap<u32, Pending>,
 }
 
-enum Asked {
+enum Pending {
     /// Creates a key with this name and expiry.
     Create(String, Option<Millis>),
     Change(usize, Change),
@@ -39,7 +39,7 @@ impl KeyAdmin {
     pub(super) fn wants_to_act(&self, random: &mut Random, cx: &Cx<'_>) -> bool {
         let keys = &cx.history.keys;
         let of = if live(keys, cx.now) < LIVE_MIN { 2 } else { 6 };
-        keys.are_asked_for && self.open.len() < 2 && random.one_in(of)
+        keys.are_required && self.open.len() < 2 && random.one_in(of)
     }
 
     /// Sends one key request, if there is one to send.
@@ -77,7 +77,7 @@ impl KeyAdmin {
             expires_at_ms: expires_at.map_or(0, |at| at.0),
             is_superadmin: false,
         });
-        self.open.insert(id, Asked::Create(name, expires_at));
+        self.open.insert(id, Pending::Create(name, expires_at));
     }
 
     fn change(&mut self, peer: &mut Peer, cx: &mut Cx<'_>, number: usize, change: Change) {
@@ -102,7 +102,7 @@ impl KeyAdmin {
         cx.trace
             .note(cx.now, || format!("  {key_id}: {change:?} as {id}"));
         cx.history.keys.on_change_sent(number, &change);
-        self.open.insert(id, Asked::Change(number, change));
+        self.open.insert(id, Pending::Change(number, change));
     }
 
     /// Returns `None` if the frame is not a response to a key request.
@@ -112,7 +112,7 @@ impl KeyAdmin {
         let keys = &mut cx.history.keys;
         let body = frame.body.as_slice();
         let code = match (&asked, frame.opcode) {
-            (Asked::Create(name, expires_at), Opcode::CreateApiKeyResult) => {
+            (Pending::Create(name, expires_at), Opcode::CreateApiKeyResult) => {
                 CreateApiKeyResult::decode(body).map(|it| {
                     if it.error_code == ErrorCode::Ok {
                         keys.on_created(name.clone(), it.key_id, it.key, *expires_at);
@@ -120,13 +120,13 @@ impl KeyAdmin {
                     it.error_code
                 })
             }
-            (Asked::Change(_, Change::Revocation), Opcode::RevokeApiKeyResult) => {
+            (Pending::Change(_, Change::Revocation), Opcode::RevokeApiKeyResult) => {
                 RevokeApiKeyResult::decode(body).map(|it| it.error_code)
             }
-            (Asked::Change(_, Change::Acl(_)), Opcode::SetAclResult) => {
+            (Pending::Change(_, Change::Acl(_)), Opcode::SetAclResult) => {
                 SetAclResult::decode(body).map(|it| it.error_code)
             }
-            (Asked::Create(..) | Asked::Change(..), _) => {
+            (Pending::Create(..) | Pending::Change(..), _) => {
                 return Some(Err(protocol::stray(frame.opcode, frame.request_id)));
             }
         };
@@ -167,47 +167,49 @@ fn live(keys: &Keys, now: Millis) -> usize {
     live.count()
 }
 
-fn judge(asked: &Asked, code: ErrorCode, cx: &mut Cx<'_>) -> Check {
+fn judge(asked: &Pending, code: ErrorCode, cx: &mut Cx<'_>) -> Check {
     let keys = &mut cx.history.keys;
     match (asked, code) {
-        (Asked::Create(..), ErrorCode::Ok) => Ok(()),
-        (Asked::Change(number, change), ErrorCode::Ok) => {
+        (Pending::Create(..), ErrorCode::Ok) => Ok(()),
+        (Pending::Change(number, change), ErrorCode::Ok) => {
             keys.on_changed(*number, change);
             Ok(())
         }
         // The disk is full.
-        (Asked::Create(..), ErrorCode::StorageError) => {
+        (Pending::Create(..), ErrorCode::StorageError) => {
             refused(asked, cx);
             Ok(())
         }
-        (Asked::Change(number, change), ErrorCode::ApiKeyNotFound) => {
+        (Pending::Change(number, change), ErrorCode::ApiKeyNotFound) => {
             let key = keys.known.get(*number);
             let revocations = u32::from(*change == Change::Revocation);
             if key.is_some_and(|key| key.revocations() <= revocations) {
                 return Err(Violation {
                     invariant: authority::NAME,
-                    what: format!("{key:?} is not found, but was never revoked"),
+                    detail: format!("{key:?} is not found, but was never revoked"),
                 });
             }
             // An earlier revocation took effect.
             keys.on_changed(*number, &Change::Revocation);
             Ok(())
         }
-        (Asked::Create(..) | Asked::Change(..), code) => Err(protocol::unexpected("keys", code)),
+        (Pending::Create(..) | Pending::Change(..), code) => {
+            Err(protocol::unexpected("keys", code))
+        }
     }
 }
 
-fn refused(asked: &Asked, cx: &mut Cx<'_>) {
+fn refused(asked: &Pending, cx: &mut Cx<'_>) {
     match asked {
-        Asked::Create(name, _) => {
+        Pending::Create(name, _) => {
             cx.history.keys.unanswered.remove(name);
         }
-        Asked::Change(number, change) => cx.history.keys.on_change_refused(*number, change),
+        Pending::Change(number, change) => cx.history.keys.on_change_refused(*number, change),
     }
 }
 
-fn unknown(asked: &Asked, cx: &mut Cx<'_>) {
-    if let Asked::Change(number, _) = asked {
+fn unknown(asked: &Pending, cx: &mut Cx<'_>) {
+    if let Pending::Change(number, _) = asked {
         cx.history.keys.on_change_unknown(*number);
     }
 }

@@ -24,8 +24,8 @@ use crate::trace::Trace;
 
 pub(crate) use admin::{Admin, Counters, SCRIPT};
 pub(crate) use amaquet::AmaquetClient;
-pub(crate) use amqp::{AmqpClient, Job, Taking};
-pub(crate) use consumer::{Consumer, Manner};
+pub(crate) use amqp::{AmqpClient, ConsumerBehavior, Job};
+pub(crate) use consumer::{Behavior, Consumer};
 pub(crate) use peer::{Hello, Incoming, Peer};
 pub(crate) use producer::Producer;
 
@@ -55,7 +55,7 @@ impl Role {
             .note(cx.now, || format!("  {error:?} for {request_id}"));
         if error.error_code == ErrorCode::Unauthorized {
             authority::on_unauthorized(&cx.history.keys, peer.holder, cx.now)?;
-            cx.history.counts.turned_away += u64::from(request_id == 0 || !peer.is_open);
+            cx.history.counts.unauthorized += u64::from(request_id == 0 || !peer.is_open);
         }
         // A connection-level error, such as a rejected or late handshake. The broker closes the
         // connection.
@@ -215,7 +215,7 @@ impl Client {
                 Role::Amqp(_) | Role::Amaquet(_) => {}
             }
         }
-        if peer.is_open && cx.history.keys.are_asked_for {
+        if peer.is_open && cx.history.keys.are_required {
             authority::on_allowed(&cx.history.keys, &peer.right, "to connect")?;
         }
         Ok(())

@@ -116,7 +116,7 @@ impl Peer {
             let most = effective_max_frame(self.max_frame_size);
             let frame = split_frame(&self.inbox, most).map_err(|error| Violation {
                 invariant: protocol::NAME,
-                what: error.to_string(),
+                detail: error.to_string(),
             })?;
             let Some(frame) = frame else {
                 return Ok(None);
@@ -129,7 +129,7 @@ impl Peer {
             let whole = self.reassembler.push(header, frame.body);
             let whole = whole.map_err(|error| Violation {
                 invariant: protocol::NAME,
-                what: error.to_string(),
+                detail: error.to_string(),
             })?;
             let body = whole.map(std::borrow::Cow::into_owned);
             self.inbox.advance(consumed);

@@ -69,7 +69,7 @@ impl Producer {
         cx.trace
             .note(cx.now, || format!("  c{conn} enqueues {tags:?} as {id}"));
         let sent_at = cx.now;
-        let found = cx.history.queues_that_are_there();
+        let found = cx.history.existing_queues();
         self.open.insert(
             id,
             Batch {
@@ -211,7 +211,7 @@ fn judge(cx: &mut Cx<'_>, right: &Right, code: ErrorCode) -> Check {
 /// Checks that an error code is legitimate, as for a full disk or a queue that may not exist.
 fn allowed(history: &History, batch: &Batch, tag: usize, code: ErrorCode) -> Check {
     let name = &history.sent(tag)?.queue;
-    let was_there = batch.found.contains(name);
+    let existed = batch.found.contains(name);
     let script = history.queue(name)?.draw.script;
     let rejects = script.classifies && !script.parks;
     let is_script = matches!(code, ErrorCode::ScriptError | ErrorCode::ScriptTimeout);
@@ -220,7 +220,7 @@ fn allowed(history: &History, batch: &Batch, tag: usize, code: ErrorCode) -> Che
         ErrorCode::StorageError | ErrorCode::ChannelFull | ErrorCode::Forbidden
     );
     let is_allowed =
-        is_refusal || (code == ErrorCode::QueueNotFound && !was_there) || (is_script && rejects);
+        is_refusal || (code == ErrorCode::QueueNotFound && !existed) || (is_script && rejects);
     if is_allowed {
         return Ok(());
     }

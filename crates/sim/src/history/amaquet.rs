@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tanda_engine::Millis;
 
 use crate::failure::Check;
-use crate::invariants::amaquet as promise;
+use crate::invariants::amaquet as invariant;
 use crate::random::Random;
 
 /// Keys that all clients share.
@@ -65,7 +65,7 @@ pub(crate) struct Added {
 
 /// Whether an item or message exists, as far as clients know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum There {
+pub(crate) enum Presence {
     /// Sent but not confirmed.
     Maybe,
     Yes,
@@ -75,7 +75,7 @@ pub(crate) enum There {
 /// A list of unique text items.
 #[derive(Debug, Default)]
 pub(crate) struct Listed {
-    pub(crate) items: BTreeMap<String, There>,
+    pub(crate) items: BTreeMap<String, Presence>,
     /// Pops without a response. Each may have removed an item.
     pub(crate) lost_pops: u64,
 }
@@ -93,7 +93,7 @@ pub(crate) struct Granted {
 /// A message of the queue.
 #[derive(Debug)]
 pub(crate) struct Queued {
-    pub(crate) there: There,
+    pub(crate) presence: Presence,
     pub(crate) id: Option<String>,
     /// The expiry times of the observed leases, in any order.
     pub(crate) leased_until: Vec<Millis>,
@@ -105,7 +105,7 @@ pub(crate) struct Queued {
 
 #[derive(Debug, Default)]
 pub(crate) struct Amaquet {
-    pub(crate) is_there: bool,
+    pub(crate) exists: bool,
     pub(crate) written: BTreeMap<String, Written>,
     pub(crate) added: BTreeMap<&'static str, Added>,
     pub(crate) lists: BTreeMap<&'static str, Listed>,
@@ -125,9 +125,9 @@ impl Amaquet {
     /// A quarter of the runs without AMQP have Amaquet clients. The stream name is chosen so that
     /// no regression seed has them.
     pub(crate) fn draw(seed: u64, is_free: bool) -> Self {
-        let is_there = is_free && Random::stream(seed, "amaquet?").one_in(4);
+        let exists = is_free && Random::stream(seed, "amaquet?").one_in(4);
         Self {
-            is_there,
+            exists,
             ..Self::default()
         }
     }
@@ -135,8 +135,8 @@ impl Amaquet {
     /// Records a confirmed addition that was sent when the counter was at least `floor`.
     pub(crate) fn on_added(&mut self, key: &'static str, floor: u64, value: u64) -> Check {
         let added = self.added.entry(key).or_default();
-        promise::in_bounds(key, value, floor + 1, added.issued)?;
-        promise::once(key, value, added.seen.insert(value))?;
+        invariant::in_bounds(key, value, floor + 1, added.issued)?;
+        invariant::once(key, value, added.seen.insert(value))?;
         added.answered += 1;
         added.floor = added.floor.max(value);
         Ok(())
@@ -145,9 +145,9 @@ impl Amaquet {
     /// Records a popped item.
     pub(crate) fn on_popped(&mut self, list: &'static str, item: &str) -> Check {
         let listed = self.lists.entry(list).or_default();
-        let before = listed.items.insert(item.to_owned(), There::No);
+        let before = listed.items.insert(item.to_owned(), Presence::No);
         self.counts.popped += 1;
-        promise::popped(list, item, before)
+        invariant::popped(list, item, before)
     }
 
     /// Records a granted lock. `newest` is the newest token known when it was requested.
@@ -158,7 +158,7 @@ impl Amaquet {
         granted: Granted,
     ) -> Check {
         let grants = self.locks.entry(lock).or_default();
-        promise::granted(lock, newest, grants, granted)?;
+        invariant::granted(lock, newest, grants, granted)?;
         grants.push(granted);
         self.newest_token = self.newest_token.max(granted.token);
         self.counts.granted += 1;
@@ -182,12 +182,12 @@ impl Amaquet {
         acked: u64,
     ) -> Check {
         let known = self.queued.get(text);
-        promise::taken(text, id, known, leased_until, acked)?;
+        invariant::taken(text, id, known, leased_until, acked)?;
         if let Some(queued) = self.queued.get_mut(text) {
             queued.id = Some(id.to_owned());
             queued.leased_until.push(leased_until);
-            if queued.there == There::Maybe {
-                queued.there = There::Yes;
+            if queued.presence == Presence::Maybe {
+                queued.presence = Presence::Yes;
             }
         }
         Ok(())
@@ -207,8 +207,8 @@ impl Amaquet {
         self.counts.acked += u64::from(is_ok);
         if let Some(queued) = self.queued.get_mut(text) {
             queued.acks_open -= 1;
-            if is_ok && queued.there != There::No {
-                (queued.there, queued.gone_at) = (There::No, self.counts.acked);
+            if is_ok && queued.presence != Presence::No {
+                (queued.presence, queued.gone_at) = (Presence::No, self.counts.acked);
             }
         }
     }

@@ -122,7 +122,7 @@ pub(crate) enum Need<'a> {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keys {
     /// Whether authentication is required.
-    pub(crate) are_asked_for: bool,
+    pub(crate) are_required: bool,
     pub(crate) known: Vec<KeyFacts>,
     /// Names of keys that may exist but whose secret no client received.
     pub(crate) unanswered: BTreeSet<String>,
@@ -132,9 +132,9 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    pub(crate) fn new(are_asked_for: bool) -> Self {
+    pub(crate) fn new(are_required: bool) -> Self {
         Self {
-            are_asked_for,
+            are_required,
             ..Self::default()
         }
     }

@@ -70,7 +70,7 @@ pub struct Counts {
     /// Forbidden publishes, settlements and subscriptions.
     pub forbidden: u64,
     /// Connections rejected or closed because of an invalid API key.
-    pub turned_away: u64,
+    pub unauthorized: u64,
     /// Redeliveries of messages whose holder's key was revoked.
     pub inherited: u64,
 }
@@ -122,7 +122,7 @@ impl History {
     pub(crate) fn queue(&self, name: &str) -> Result<&QueueFacts, Violation> {
         self.queues.get(main_of(name).0).ok_or_else(|| Violation {
             invariant: invariants::delivered_was_sent::NAME,
-            what: format!("queue {name:?} was never created"),
+            detail: format!("queue {name:?} was never created"),
         })
     }
 
@@ -133,14 +133,14 @@ impl History {
     pub(crate) fn message(&self, id: u128) -> Result<&MessageFacts, Violation> {
         self.messages.get(&id).ok_or_else(|| Violation {
             invariant: invariants::delivered_was_sent::NAME,
-            what: format!("message {id:032x} was never seen before"),
+            detail: format!("message {id:032x} was never seen before"),
         })
     }
 
     /// Names of the queues that a request sent now must find.
-    pub(crate) fn queues_that_are_there(&self) -> Vec<String> {
-        let there = self.queues.iter().filter(|(_, facts)| facts.is_there);
-        there.map(|(name, _)| name.clone()).collect()
+    pub(crate) fn existing_queues(&self) -> Vec<String> {
+        let presence = self.queues.iter().filter(|(_, facts)| facts.exists);
+        presence.map(|(name, _)| name.clone()).collect()
     }
 
     /// Records one send of a message.
@@ -298,6 +298,6 @@ impl History {
 fn unsent(tag: usize) -> Violation {
     Violation {
         invariant: invariants::delivered_was_sent::NAME,
-        what: format!("message {tag} was never sent"),
+        detail: format!("message {tag} was never sent"),
     }
 }

@@ -42,7 +42,7 @@ impl History {
     }
 
     /// Whether the message was confirmed and nothing known may have removed it.
-    pub(crate) fn must_be_there(&self, id: u128) -> bool {
+    pub(crate) fn must_exist(&self, id: u128) -> bool {
         self.messages.get(&id).is_some_and(|message| {
             message.is_confirmed && message.ack_sent.is_none() && self.purged_at_min(id).is_none()
         })

@@ -151,7 +151,7 @@ pub(crate) fn attempts_max(random: &mut Random) -> u32 {
 pub(crate) struct QueueFacts {
     pub(crate) draw: QueueDraw,
     /// The creation was confirmed, and the queue is never deleted.
-    pub(crate) is_there: bool,
+    pub(crate) exists: bool,
     /// The queue is deleted occasionally, so its messages may vanish.
     pub(crate) is_scratch: bool,
     pub(crate) was_fast: bool,
@@ -167,7 +167,7 @@ pub(crate) struct QueueFacts {
 impl QueueFacts {
     pub(crate) fn new(draw: QueueDraw, is_scratch: bool) -> Self {
         Self {
-            is_there: false,
+            exists: false,
             is_scratch,
             was_fast: draw.is_fast,
             lease_ms: BTreeSet::from([draw.lease_ms]),

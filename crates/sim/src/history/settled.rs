@@ -110,15 +110,15 @@ impl History {
         now: Millis,
         sent_at: Millis,
         held: Held,
-        what: Forbidden,
+        kind: Forbidden,
     ) {
         self.counts.forbidden += 1;
-        let settled = match what {
+        let settled = match kind {
             Forbidden::Extension => Settled::RefusedExtension,
             Forbidden::Ack | Forbidden::Nack => Settled::RefusedSettle,
         };
         self.on_settled(now, sent_at, &held, settled);
-        if what == Forbidden::Ack
+        if kind == Forbidden::Ack
             && let Some(message) = self.messages.get_mut(&held.id)
         {
             message.forget_ack();

@@ -64,7 +64,7 @@ impl Host {
         if let Some(conn) = self.conns.get_mut(&number) {
             conn.hears_alarms = true;
         }
-        self.heed_alarm(number, now);
+        self.sync_alarm(number, now);
         Some(number)
     }
 
@@ -96,18 +96,18 @@ impl Host {
         let (session, bounds) = session(ConnId(self.next_conn));
         let conn = Conn::new(client, self.window_bytes, session, bounds, now);
         self.conns.insert(self.next_conn, conn);
-        self.heed_keys(self.next_conn, now);
+        self.sync_keys(self.next_conn, now);
         Some(self.next_conn)
     }
 
     /// Accepts any pending login.
-    pub(super) fn let_in(&mut self, number: u64) {
+    pub(super) fn accept_login(&mut self, number: u64) {
         let Some(conn) = self.conns.get_mut(&number) else {
             return;
         };
         if conn.session.take_login().is_some() {
-            let who = Arc::new(Unrestricted::new("guest"));
-            conn.session.on_login(conn.read_at, Ok(who));
+            let identity = Arc::new(Unrestricted::new("guest"));
+            conn.session.on_login(conn.read_at, Ok(identity));
         }
     }
 }

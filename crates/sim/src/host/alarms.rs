@@ -20,7 +20,7 @@ impl Host {
     }
 
     /// Notifies a session if the alarm has changed.
-    pub(super) fn heed_alarm(&mut self, number: u64, now: Millis) {
+    pub(super) fn sync_alarm(&mut self, number: u64, now: Millis) {
         let reason = self.shortage();
         let Some(conn) = self.conns.get_mut(&number) else {
             return;

@@ -73,12 +73,12 @@ impl Host {
                 self.backup = Backup::Asked;
                 BackupStep::Asked
             }
-            Err(_why) => BackupStep::Refused,
+            Err(_reason) => BackupStep::Refused,
         }
     }
 
     /// Runs the next step of the backup.
-    pub(crate) fn go_on_with_backup(&mut self, random: &mut Random) -> BackupStep {
+    pub(crate) fn continue_backup(&mut self, random: &mut Random) -> BackupStep {
         match core::mem::take(&mut self.backup) {
             Backup::None => BackupStep::Nothing,
             Backup::Asked => {
@@ -88,7 +88,7 @@ impl Host {
                         self.backup = Backup::Asked;
                         BackupStep::Nothing
                     }
-                    Some(Err(_why)) => BackupStep::Refused,
+                    Some(Err(_reason)) => BackupStep::Refused,
                     Some(Ok(source)) => self.begin_reading(source),
                 }
             }
@@ -102,7 +102,7 @@ impl Host {
                     Some(_dropped) => BackupStep::Refused,
                 }
             }
-            Backup::Read(mut reading) => match reading.go_on(self.canary, random) {
+            Backup::Read(mut reading) => match reading.read_some(self.canary, random) {
                 Ok(true) => {
                     reading.writer.finish(&mut reading.bytes);
                     BackupStep::Done(reading.bytes)
@@ -135,7 +135,7 @@ impl Host {
 
 impl Reading {
     /// Reads some records. Returns `true` after the last.
-    fn go_on(&mut self, canary: Canary, random: &mut Random) -> Result<bool, BackupError> {
+    fn read_some(&mut self, canary: Canary, random: &mut Random) -> Result<bool, BackupError> {
         for _ in 0..random.length(8) {
             let Some(record) = self.source.next_record()? else {
                 return Ok(true);

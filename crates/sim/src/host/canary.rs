@@ -12,12 +12,12 @@ const FORGOTTEN_OF: u64 = 20;
 
 /// Counts the requests and deliveries that a canary could affect.
 #[derive(Default)]
-pub(super) struct Toll {
+pub(super) struct CanaryCounters {
     requests: u64,
     deliveries: u64,
 }
 
-impl Toll {
+impl CanaryCounters {
     /// Returns a fake response if the request is to be dropped.
     pub(super) fn forget(
         &mut self,

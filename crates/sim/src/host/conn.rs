@@ -71,7 +71,7 @@ pub(crate) struct Load {
 }
 
 /// The server's timeout for an incomplete frame and for a peer that does not read.
-pub(crate) const PATIENCE_MS: u64 = 60_000;
+pub(crate) const SOCKET_TIMEOUT_MS: u64 = 60_000;
 
 impl Conn {
     pub(crate) fn new(
@@ -186,8 +186,8 @@ impl Conn {
     /// The deadline for a peer that stopped mid-frame or does not read.
     pub(crate) fn socket_deadline(&self) -> Option<Millis> {
         let in_a_frame = !self.input.is_empty() && self.session.wants_read();
-        let read = in_a_frame.then(|| self.read_at.after_ms(PATIENCE_MS));
-        let written = self.blocked_at.map(|at| at.after_ms(PATIENCE_MS));
+        let read = in_a_frame.then(|| self.read_at.after_ms(SOCKET_TIMEOUT_MS));
+        let written = self.blocked_at.map(|at| at.after_ms(SOCKET_TIMEOUT_MS));
         read.into_iter().chain(written).min()
     }
 

@@ -120,7 +120,7 @@ impl Host {
 
     /// Removes disk latency and script faults.
     pub(crate) fn hurry(&mut self) {
-        self.scripts.be_kind();
+        self.scripts.disable_faults();
         self.pace = Pace::default();
         self.work.flush_until = Millis(0);
         self.work.background_until = Millis(0);

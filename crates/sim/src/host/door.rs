@@ -5,11 +5,11 @@ use tanda_engine::{AdminReply, AdminRequest, ConnId, Event, ReplyTo, Request};
 use super::{CHANNEL_MAX, Host};
 
 /// The connection ID of the HTTP API, above all others.
-pub(super) const DOOR: ConnId = ConnId(u64::MAX);
+pub(super) const HTTP_CONN: ConnId = ConnId(u64::MAX);
 
 /// The pending request and its response.
 #[derive(Default)]
-pub(super) struct Door {
+pub(super) struct HttpApi {
     is_asked: bool,
     answer: Option<Answer>,
 }
@@ -23,14 +23,14 @@ pub(crate) enum Answer {
 
 impl Host {
     /// Sends a request. Returns `false` if one is pending or the channel is full.
-    pub(crate) fn ask_door(&mut self, request: AdminRequest) -> bool {
-        let is_free = !self.door.is_asked && self.door.answer.is_none();
+    pub(crate) fn send_http(&mut self, request: AdminRequest) -> bool {
+        let is_free = !self.http.is_asked && self.http.answer.is_none();
         if !is_free || self.node.is_none() || self.channel.len() >= CHANNEL_MAX {
             return false;
         }
-        self.door.is_asked = true;
+        self.http.is_asked = true;
         let reply = ReplyTo {
-            conn: DOOR,
+            conn: HTTP_CONN,
             token: 0,
         };
         self.channel.push_back(Request::Admin { reply, request });
@@ -38,13 +38,13 @@ impl Host {
     }
 
     /// Takes the response, if it has arrived.
-    pub(crate) const fn door_answer(&mut self) -> Option<Answer> {
-        self.door.answer.take()
+    pub(crate) const fn take_http_response(&mut self) -> Option<Answer> {
+        self.http.answer.take()
     }
 
-    pub(super) fn on_door_event(&mut self, event: Event) {
-        self.door.is_asked = false;
-        self.door.answer = match event {
+    pub(super) fn on_http_event(&mut self, event: Event) {
+        self.http.is_asked = false;
+        self.http.answer = match event {
             Event::Admin { reply, .. } => Some(Answer::Said(reply)),
             Event::StorageFailed { .. }
             | Event::Published { .. }
@@ -63,9 +63,9 @@ impl Host {
     }
 
     /// Marks a pending request as unknown after a crash.
-    pub(super) fn lose_door(&mut self) {
-        if core::mem::take(&mut self.door.is_asked) {
-            self.door.answer = Some(Answer::Unknown);
+    pub(super) fn lose_http(&mut self) {
+        if core::mem::take(&mut self.http.is_asked) {
+            self.http.answer = Some(Answer::Unknown);
         }
     }
 }

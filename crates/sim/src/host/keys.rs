@@ -89,14 +89,14 @@ pub(super) fn bootstrap(node: &mut Node<SimDisk>) -> Result<(), StartError> {
 
 impl Host {
     /// Whether clients must present a key.
-    pub(crate) fn asks_for_keys(&self) -> bool {
+    pub(crate) fn requires_keys(&self) -> bool {
         self.session_config.authentication == Authentication::On
     }
 
     /// Passes the newest key table to a session that lacks it. Must precede anything that a change
     /// may forbid.
-    pub(super) fn heed_keys(&mut self, number: u64, now: Millis) -> bool {
-        if !self.asks_for_keys() {
+    pub(super) fn sync_keys(&mut self, number: u64, now: Millis) -> bool {
+        if !self.requires_keys() {
             return false;
         }
         let (Some(node), Some(conn)) = (&self.node, self.conns.get_mut(&number)) else {
@@ -118,7 +118,7 @@ impl Host {
         let numbers: Vec<u64> = self.conns.keys().copied().collect();
         let told = numbers
             .into_iter()
-            .filter(|number| self.heed_keys(*number, now));
+            .filter(|number| self.sync_keys(*number, now));
         told.take(most).count()
     }
 }

@@ -36,12 +36,12 @@ use crate::trace::Trace;
 
 use backup::Backup;
 pub(crate) use backup::BackupStep;
-use canary::Toll;
-pub(crate) use conn::{Conn, FarEnd, Load, PATIENCE_MS};
+use canary::CanaryCounters;
+pub(crate) use conn::{Conn, FarEnd, Load, SOCKET_TIMEOUT_MS};
 use disk_work::DiskWork;
 pub(crate) use disk_work::Pace;
 pub(crate) use door::Answer;
-use door::{DOOR, Door};
+use door::{HTTP_CONN, HttpApi};
 pub(crate) use keys::{ROOT_SECRET, StartError};
 use scripts::Scripts;
 use settings::Settings;
@@ -74,14 +74,14 @@ pub(crate) struct Host {
     /// The current disk latencies.
     pub(crate) pace: Pace,
     work: DiskWork,
-    door: Door,
+    http: HttpApi,
     scripts: Scripts,
     backup: Backup,
     /// The network's buffer size per connection.
     window_bytes: usize,
     released: Vec<(ConnId, Event)>,
     next_conn: u64,
-    toll: Toll,
+    canary_counters: CanaryCounters,
 }
 
 impl Host {
@@ -107,13 +107,13 @@ impl Host {
             conns: BTreeMap::new(),
             pace: Pace::default(),
             work: DiskWork::default(),
-            door: Door::default(),
+            http: HttpApi::default(),
             scripts: Scripts::new(seed),
             backup: Backup::None,
             window_bytes,
             released: Vec::new(),
             next_conn: 0,
-            toll: Toll::default(),
+            canary_counters: CanaryCounters::default(),
         }
     }
 
@@ -122,7 +122,7 @@ impl Host {
         self.config.engine.seed = [random.draw(), random.draw(), random.draw(), random.draw()];
         let disk = Arc::new(SimDisk::new(self.disk.clone(), self.canary));
         let mut node = Node::open(disk, self.config.clone(), wall).map_err(StartError::Open)?;
-        if self.asks_for_keys() {
+        if self.requires_keys() {
             keys::bootstrap(&mut node)?;
         }
         self.node = Some(node);
@@ -134,7 +134,7 @@ impl Host {
         self.node = None;
         self.work = DiskWork::default();
         self.released.clear();
-        self.lose_door();
+        self.lose_http();
         self.scripts.lose();
         self.lose_backup();
         self.channel.clear();
@@ -178,8 +178,8 @@ impl Host {
 
     /// Passes up to `most` bytes from the network to the session.
     pub(crate) fn receive(&mut self, number: u64, most: usize, now: Millis) -> usize {
-        self.heed_keys(number, now);
-        self.heed_alarm(number, now);
+        self.sync_keys(number, now);
+        self.sync_alarm(number, now);
         let Some(conn) = self.conns.get_mut(&number) else {
             return 0;
         };
@@ -197,8 +197,8 @@ impl Host {
 
     /// Passes up to `most` bytes from the session to the network.
     pub(crate) fn transmit(&mut self, number: u64, most: usize, now: Millis) -> usize {
-        self.heed_keys(number, now);
-        self.heed_alarm(number, now);
+        self.sync_keys(number, now);
+        self.sync_alarm(number, now);
         let Some(conn) = self.conns.get_mut(&number) else {
             return 0;
         };
@@ -219,8 +219,8 @@ impl Host {
 
     /// Passes up to `most` events from the node to the session.
     pub(crate) fn deliver_mail(&mut self, number: u64, most: usize, now: Millis) -> usize {
-        self.heed_keys(number, now);
-        self.heed_alarm(number, now);
+        self.sync_keys(number, now);
+        self.sync_alarm(number, now);
         let Some(conn) = self.conns.get_mut(&number) else {
             return 0;
         };
@@ -245,7 +245,7 @@ impl Host {
             .map(|(number, _)| *number)
             .collect();
         for number in &due {
-            self.heed_keys(*number, now);
+            self.sync_keys(*number, now);
             let Some(conn) = self.conns.get_mut(number) else {
                 continue;
             };
@@ -264,7 +264,7 @@ impl Host {
 
     /// Moves the session's requests into the channel, and rejects those that do not fit.
     fn pump(&mut self, number: u64) {
-        self.let_in(number);
+        self.accept_login(number);
         let Some(conn) = self.conns.get_mut(&number) else {
             return;
         };
@@ -305,8 +305,9 @@ impl Host {
                 break;
             };
             canary::strip(self.canary, &mut request);
-            let binding = self.toll.forget_binding(self.canary, &request);
-            let forgotten = binding.or_else(|| self.toll.forget(self.canary, now, &request));
+            let binding = self.canary_counters.forget_binding(self.canary, &request);
+            let forgotten =
+                binding.or_else(|| self.canary_counters.forget(self.canary, now, &request));
             match forgotten {
                 None => {
                     if let Some(node) = &mut self.node {
@@ -314,7 +315,7 @@ impl Host {
                         node.handle(now, request);
                     }
                 }
-                Some((conn, event)) if conn == DOOR.0 => self.on_door_event(event),
+                Some((conn, event)) if conn == HTTP_CONN.0 => self.on_http_event(event),
                 Some((conn, event)) => {
                     if let Some(conn) = self.conns.get_mut(&conn) {
                         conn.mail.push_back(event);
@@ -352,8 +353,8 @@ impl Host {
             {
                 trace.note(now, || format!("  {published:?}, {settled:?}"));
             }
-            if conn == DOOR {
-                self.on_door_event(event);
+            if conn == HTTP_CONN {
+                self.on_http_event(event);
                 continue;
             }
             let conn_number = conn.0;
@@ -371,7 +372,7 @@ impl Host {
             if let Some(request) = canary::taken_back(self.canary, conn_number, &event) {
                 self.channel.push_back(request);
             }
-            if self.toll.repeats(self.canary, &event) {
+            if self.canary_counters.repeats(self.canary, &event) {
                 conn.mail.push_back(event.clone());
             }
             conn.mail.push_back(event);

@@ -19,7 +19,7 @@ pub(super) struct Scripts {
     times_out: u64,
     takes_ms_max: u64,
     /// Scripts succeed without delay.
-    is_kind: bool,
+    is_reliable: bool,
     /// Pending jobs with their completion times.
     jobs: Vec<(Millis, ScriptJob)>,
     /// Decisions about failed messages that were sent to the engine.
@@ -33,15 +33,15 @@ impl Scripts {
             fails: random.below(30),
             times_out: random.below(30),
             takes_ms_max: *random.pick(&[1, 50, 3_000]).unwrap_or(&1),
-            is_kind: false,
+            is_reliable: false,
             jobs: Vec::new(),
             decided: Vec::new(),
             random,
         }
     }
 
-    pub(super) fn be_kind(&mut self) {
-        self.is_kind = true;
+    pub(super) fn disable_faults(&mut self) {
+        self.is_reliable = true;
         for (due, _) in &mut self.jobs {
             *due = Millis(0);
         }
@@ -54,7 +54,7 @@ impl Scripts {
     }
 
     fn fault(&mut self) -> Option<ScriptFault> {
-        if self.is_kind {
+        if self.is_reliable {
             return None;
         }
         let draw = self.random.below(100);
@@ -132,7 +132,7 @@ impl Host {
         let mut jobs = Vec::new();
         node.take_script_jobs(&mut jobs);
         for job in jobs {
-            let takes_ms = if self.scripts.is_kind {
+            let takes_ms = if self.scripts.is_reliable {
                 0
             } else {
                 self.scripts.random.below(self.scripts.takes_ms_max)

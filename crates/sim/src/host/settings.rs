@@ -135,8 +135,8 @@ impl Settings {
             config.memory_limit_bytes = caches as u64 + EMPTY_BYTES + random.below(300_000);
         }
         let mut keys = Random::stream(seed, "keys");
-        let asks_for_keys = keys.one_in(3);
-        if asks_for_keys && config.memory_limit_bytes > 0 {
+        let requires_keys = keys.one_in(3);
+        if requires_keys && config.memory_limit_bytes > 0 {
             config.memory_limit_bytes += KEYS_BYTES;
         }
         config.engine.quantum = u32::try_from(random.between(1, 3)).unwrap_or(1);
@@ -146,7 +146,7 @@ impl Settings {
             outbound_bytes_max: *random.pick(&[1, 4096, 8 << 20]).unwrap_or(&0),
             reply_bytes_max: *random.pick(&[1, 2048, 4 << 20]).unwrap_or(&0),
             requests_in_flight_max: random.length(64),
-            authentication: if asks_for_keys {
+            authentication: if requires_keys {
                 Authentication::On
             } else {
                 Authentication::Off

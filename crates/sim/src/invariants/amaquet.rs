@@ -7,15 +7,15 @@
 use tanda_engine::Millis;
 
 use crate::failure::{Check, Violation, ensure};
-use crate::history::amaquet::{Amaquet, Granted, LEASE_MS, Queued, There};
+use crate::history::amaquet::{Amaquet, Granted, LEASE_MS, Presence, Queued};
 
 pub(crate) const NAME: &str = "Amaquet's keys, queues and topics are as answered";
 
 /// Creates a violation of this invariant.
-pub(crate) fn of(what: String) -> Violation {
+pub(crate) fn of(detail: String) -> Violation {
     Violation {
         invariant: NAME,
-        what,
+        detail,
     }
 }
 
@@ -34,8 +34,8 @@ pub(crate) fn once(key: &str, value: u64, is_new: bool) -> Check {
 }
 
 /// A popped item was pushed and not popped before.
-pub(crate) fn popped(list: &str, item: &str, before: Option<There>) -> Check {
-    let is_fine = matches!(before, Some(There::Maybe | There::Yes));
+pub(crate) fn popped(list: &str, item: &str, before: Option<Presence>) -> Check {
+    let is_fine = matches!(before, Some(Presence::Maybe | Presence::Yes));
     ensure(is_fine, NAME, || {
         format!("{item} was popped from {list}, where its state was {before:?}")
     })
@@ -75,7 +75,7 @@ pub(crate) fn taken(
     let Some(known) = known else {
         return Err(of(format!("{text:?} was never sent")));
     };
-    let is_gone = known.there == There::No && known.gone_at <= acked;
+    let is_gone = known.presence == Presence::No && known.gone_at <= acked;
     ensure(!is_gone, NAME, || {
         format!("{text} was redelivered after its acknowledgement")
     })?;
@@ -97,7 +97,7 @@ pub(crate) fn event(from: &str, number: u64, last: u64, issued: u64) -> Check {
 /// Checks after the drain that no confirmed item or message is missing.
 pub(crate) fn when_drained(amaquet: &Amaquet) -> Check {
     for (list, listed) in &amaquet.lists {
-        let left = listed.items.iter().filter(|(_, it)| **it == There::Yes);
+        let left = listed.items.iter().filter(|(_, it)| **it == Presence::Yes);
         let left: Vec<_> = left.map(|(item, _)| item).collect();
         ensure(left.len() as u64 <= listed.lost_pops, NAME, || {
             let pops = listed.lost_pops;
@@ -105,7 +105,7 @@ pub(crate) fn when_drained(amaquet: &Amaquet) -> Check {
         })?;
     }
     let mut queued = amaquet.queued.iter();
-    let lost = queued.find(|(_, it)| it.there == There::Yes && it.acks_open == 0);
+    let lost = queued.find(|(_, it)| it.presence == Presence::Yes && it.acks_open == 0);
     ensure(lost.is_none(), NAME, || {
         format!("a message is missing from the queue: {lost:?}")
     })

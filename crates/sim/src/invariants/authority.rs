@@ -15,15 +15,15 @@ use crate::history::{History, Holder, KeyFacts, Keys, Right};
 pub(crate) const NAME: &str = "keys decide who does what";
 
 /// Checks that an accepted operation was not forbidden.
-pub(crate) fn on_allowed(keys: &Keys, right: &Right, what: &str) -> Check {
+pub(crate) fn on_allowed(keys: &Keys, right: &Right, detail: &str) -> Check {
     ensure(!keys.must_be_refused(right), NAME, || {
-        format!("{what}: allowed despite {right:?}")
+        format!("{detail}: allowed despite {right:?}")
     })
 }
 
 /// Checks that a forbidden operation was not certain to be allowed.
 pub(crate) fn on_forbidden(keys: &Keys, right: &Right, now: Millis) -> Check {
-    let is_right = keys.are_asked_for && !keys.must_be_allowed(right, now);
+    let is_right = keys.are_required && !keys.must_be_allowed(right, now);
     ensure(is_right, NAME, || {
         format!("forbidden at {now:?}, although {right:?} is unchanged")
     })
@@ -46,7 +46,7 @@ pub(crate) fn on_unauthorized(keys: &Keys, holder: Holder, now: Millis) -> Check
 
 /// The point from which a subscription must receive no deliveries.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Deaf {
+pub(crate) struct Cutoff {
     /// Bytes sent to the connection by then.
     pub(crate) from: u64,
     /// The subscription's right at that point.
@@ -54,13 +54,15 @@ pub(crate) struct Deaf {
 }
 
 /// Checks a delivery whose frame begins at stream offset `begins_at`.
-pub(crate) fn on_delivery(keys: &Keys, deaf: Option<Deaf>, begins_at: u64) -> Check {
-    let Some(deaf) = deaf else {
+pub(crate) fn on_delivery(keys: &Keys, cutoff: Option<Cutoff>, begins_at: u64) -> Check {
+    let Some(cutoff) = cutoff else {
         return Ok(());
     };
-    let is_late = begins_at >= deaf.from && keys.must_be_refused(&deaf.right);
+    let is_late = begins_at >= cutoff.from && keys.must_be_refused(&cutoff.right);
     ensure(!is_late, NAME, || {
-        format!("a delivery began at byte {begins_at}, after its permission was removed: {deaf:?}")
+        format!(
+            "a delivery began at byte {begins_at}, after its permission was removed: {cutoff:?}"
+        )
     })
 }
 
@@ -95,7 +97,7 @@ pub(crate) fn when_started(keys: &Keys, table: &KeyTable) -> Check {
             format!("{key:?} exists, but was never created")
         })?;
     }
-    let is_ready = !keys.are_asked_for || table.was_bootstrapped();
+    let is_ready = !keys.are_required || table.was_bootstrapped();
     ensure(is_ready, NAME, || "the configured key is gone".to_owned())
 }
 

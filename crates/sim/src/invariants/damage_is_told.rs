@@ -8,8 +8,8 @@ use tanda_node::OpenError;
 
 use crate::failure::{Check, ensure};
 use crate::history::History;
-use crate::invariants::one_place::must_be_there;
-use crate::world::Places;
+use crate::invariants::one_place::must_exist;
+use crate::world::Locations;
 
 pub(crate) const NAME: &str = "damage is told";
 
@@ -22,11 +22,16 @@ pub(crate) fn on_refused(error: &OpenError) -> Check {
 }
 
 /// If the node opens despite the damage, no message may be missing.
-pub(crate) fn when_opened(history: &History, places: &Places, file: &str, offset: usize) -> Check {
-    for (id, [main, dead_letters]) in places {
-        let is_there = *main != MessagePlace::Unknown || *dead_letters != MessagePlace::Unknown;
+pub(crate) fn when_opened(
+    history: &History,
+    locations: &Locations,
+    file: &str,
+    offset: usize,
+) -> Check {
+    for (id, [main, dead_letters]) in locations {
+        let exists = *main != MessagePlace::Unknown || *dead_letters != MessagePlace::Unknown;
         let message = history.message(*id)?;
-        ensure(is_there || !must_be_there(history, *id), NAME, || {
+        ensure(exists || !must_exist(history, *id), NAME, || {
             format!(
                 "a bit of {file} flipped at {offset}; the node started without an error, and \
                  {id:032x} (message {}) is missing",

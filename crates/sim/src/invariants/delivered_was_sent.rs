@@ -16,7 +16,7 @@ pub(crate) fn tag_of(history: &History, message: &DeliveryMessage<'_>) -> Result
     let tag = tag.and_then(|tag| tag.parse::<usize>().ok());
     let tag = tag.ok_or_else(|| Violation {
         invariant: NAME,
-        what: format!("{id:032x} has no tag: {:02x?}", message.content),
+        detail: format!("{id:032x} has no tag: {:02x?}", message.content),
     })?;
     let sent = history.sent(tag)?;
     ensure(message.content == sent.content, NAME, || {
@@ -75,7 +75,7 @@ pub(crate) fn when_restored(history: &History, stored: &Stored<'_>) -> Check {
     };
     let sent = sent.ok_or_else(|| Violation {
         invariant: NAME,
-        what: format!("{id:032x} of {queue:?} was restored, but matches no sent message"),
+        detail: format!("{id:032x} of {queue:?} was restored, but matches no sent message"),
     })?;
     let key = sent.fairness_key.as_deref().unwrap_or_default();
     let weight = sent.weight.unwrap_or(1).max(1);

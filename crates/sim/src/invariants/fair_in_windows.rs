@@ -31,8 +31,8 @@ pub(crate) fn when_drained(history: &History, quantum: u32) -> Check {
             .take_while(|it| Some(it.leased_at) == first)
             .collect();
         let keys = keys_of(history, &sequence)?;
-        for (a, (weight, places)) in &keys {
-            for (b, (other_weight, other_places)) in &keys {
+        for (a, (weight, positions)) in &keys {
+            for (b, (other_weight, other_positions)) in &keys {
                 if a == b {
                     continue;
                 }
@@ -40,11 +40,11 @@ pub(crate) fn when_drained(history: &History, quantum: u32) -> Check {
                     weight * u64::from(quantum),
                     other_weight * u64::from(quantum),
                 );
-                compare(turns, (places, other_places)).map_err(|what| Violation {
+                compare(turns, (positions, other_positions)).map_err(|detail| Violation {
                     invariant: NAME,
-                    what: format!(
+                    detail: format!(
                         "in {name:?} key {a:?} of weight {weight} got too much compared to key \
-                         {b:?} of weight {other_weight}, quantum {quantum}: {what}"
+                         {b:?} of weight {other_weight}, quantum {quantum}: {detail}"
                     ),
                 })?;
             }
@@ -57,7 +57,7 @@ pub(crate) fn when_drained(history: &History, quantum: u32) -> Check {
 fn keys_of<'a>(history: &'a History, sequence: &[&'a Drained]) -> Result<Keys<'a>, Violation> {
     let mut keys = Keys::new();
     let mut unclear = BTreeSet::new();
-    for (place, drained) in sequence.iter().enumerate() {
+    for (position, drained) in sequence.iter().enumerate() {
         let message = history.message(drained.id)?;
         let sent = history.sent(message.tag)?;
         let key = sent.fairness_key.as_deref().unwrap_or_default();
@@ -77,29 +77,29 @@ fn keys_of<'a>(history: &'a History, sequence: &[&'a Drained]) -> Result<Keys<'a
         keys.entry(key)
             .or_insert_with(|| (weight, Vec::new()))
             .1
-            .push(place);
+            .push(position);
     }
     Ok(keys)
 }
 
 /// While both keys are backlogged, the first may be at most one turn ahead of the second in any
 /// window.
-fn compare(turns: (u64, u64), places: (&[usize], &[usize])) -> Result<(), String> {
-    let (a, b) = places;
+fn compare(turns: (u64, u64), positions: (&[usize], &[usize])) -> Result<(), String> {
+    let (a, b) = positions;
     let both_until = a.last().min(b.last()).copied().unwrap_or(0);
     let mut worst = (0_i128, 0, 0);
     // The first key's excess, scaled by both turn sizes. One pass finds its maximum over all
     // windows.
     let (mut excess, mut from) = (0_i128, 0);
-    let mut all: Vec<(usize, bool)> = a.iter().map(|place| (*place, true)).collect();
-    all.extend(b.iter().map(|place| (*place, false)));
+    let mut all: Vec<(usize, bool)> = a.iter().map(|position| (*position, true)).collect();
+    all.extend(b.iter().map(|position| (*position, false)));
     all.sort_unstable();
-    for (place, is_a) in all {
-        if place > both_until {
+    for (position, is_a) in all {
+        if position > both_until {
             break;
         }
         if excess <= 0 {
-            (excess, from) = (0, place);
+            (excess, from) = (0, position);
         }
         excess += if is_a {
             i128::from(turns.1)
@@ -107,7 +107,7 @@ fn compare(turns: (u64, u64), places: (&[usize], &[usize])) -> Result<(), String
             -i128::from(turns.0)
         };
         if excess > worst.0 {
-            worst = (excess, from, place);
+            worst = (excess, from, position);
         }
     }
     let most = i128::from(turns.0) * i128::from(turns.1);

@@ -6,12 +6,12 @@
 use tanda_engine::Millis;
 
 use crate::failure::{Check, ensure};
-use crate::host::PATIENCE_MS;
+use crate::host::SOCKET_TIMEOUT_MS;
 
 pub(crate) const NAME: &str = "a peer that is gone is noticed";
 
 /// The frame timeout, the ping interval, the Pong timeout and the wait of a closing session.
-const NOTICED_MS: u64 = PATIENCE_MS + 15_000 + 30_000 + 30_000;
+const NOTICED_MS: u64 = SOCKET_TIMEOUT_MS + 15_000 + 30_000 + 30_000;
 
 /// Checks a connection that is still open although its peer vanished at `since`.
 pub(crate) fn when_there(now: Millis, since: Millis) -> Check {

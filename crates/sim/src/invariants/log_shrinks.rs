@@ -15,7 +15,7 @@ const SEGMENTS_MAX: usize = 3;
 /// The page file keeps at most two growth steps of 64 slots.
 const PAGE_FILE_BYTES_MAX: u64 = 2 * 64 * 4096;
 /// The two areas of the delivery journal.
-const NOTES_FILE_BYTES_MAX: u64 = 512 << 10;
+const JOURNAL_FILE_BYTES_MAX: u64 = 512 << 10;
 /// A snapshot's file is preallocated.
 const SNAPSHOT_FILE_BYTES_MAX: u64 = 1 << 20;
 /// Snapshot overhead, and the settings of one queue with its dead-letter queue.
@@ -55,7 +55,7 @@ pub(crate) fn when_empty(fixed: Fixed<'_>, stats: &NodeStats, files: &[(String, 
     for (name, bytes) in files {
         let most = match name.as_str() {
             "index.pages" => PAGE_FILE_BYTES_MAX,
-            "deliveries.notes" => NOTES_FILE_BYTES_MAX,
+            "deliveries.notes" => JOURNAL_FILE_BYTES_MAX,
             "snapshot-a" | "snapshot-b" => SNAPSHOT_FILE_BYTES_MAX,
             name if name.ends_with(".seg") => fixed.log.segment_bytes,
             _ => 0,

@@ -15,7 +15,7 @@ pub(crate) fn when_drained(history: &History) -> Check {
         if history.queue(&sent.queue)?.is_scratch {
             continue;
         }
-        ensure(!history.must_be_there(*id), NAME, || {
+        ensure(!history.must_exist(*id), NAME, || {
             format!(
                 "{id:032x} (message {}) was confirmed in {:?} and is missing; delivered {} \
                  times before",

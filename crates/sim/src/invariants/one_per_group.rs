@@ -26,9 +26,9 @@ pub(crate) fn on_delivery(history: &History, id: u128) -> Check {
         }
         for holding in other.holdings.iter().filter(|holding| holding.is_main) {
             let newest = (id, message, newest);
-            compare(newest, (*other_id, other, holding)).map_err(|what| Violation {
+            compare(newest, (*other_id, other, holding)).map_err(|detail| Violation {
                 invariant: NAME,
-                what: format!("group {group:?}: {what}"),
+                detail: format!("group {group:?}: {detail}"),
             })?;
         }
     }

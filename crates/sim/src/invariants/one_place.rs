@@ -6,23 +6,23 @@ use tanda_engine::MessagePlace;
 
 use crate::failure::{Check, ensure};
 use crate::history::History;
-use crate::world::Places;
+use crate::world::Locations;
 
 pub(crate) const NAME: &str = "one message, one place";
 
 /// Whether the message was confirmed and not acked or purged.
-pub(crate) fn must_be_there(history: &History, id: u128) -> bool {
+pub(crate) fn must_exist(history: &History, id: u128) -> bool {
     let Ok(message) = history.message(id) else {
         return false;
     };
     let sent = history.sent(message.tag);
     let queue = sent.and_then(|sent| history.queue(&sent.queue));
-    history.must_be_there(id) && queue.is_ok_and(|it| !it.is_scratch)
+    history.must_exist(id) && queue.is_ok_and(|it| !it.is_scratch)
 }
 
 /// Checks the message locations that the broker reports after crash recovery.
-pub(crate) fn when_opened(history: &History, places: &Places) -> Check {
-    for (id, [of_main, of_dead_letters]) in places {
+pub(crate) fn when_opened(history: &History, locations: &Locations) -> Check {
+    for (id, [of_main, of_dead_letters]) in locations {
         let message = history.message(*id)?;
         let queue = history.queue(&history.sent(message.tag)?.queue)?;
         let is_dead_letter = matches!(of_main, MessagePlace::DeadLettered { .. });
@@ -40,15 +40,15 @@ pub(crate) fn when_opened(history: &History, places: &Places) -> Check {
         ensure(!(is_in_main && is_in_dead_letters), NAME, || {
             format!("{id:032x} is in two places: {of_main:?} and {of_dead_letters:?}")
         })?;
-        let is_there = is_in_main || is_in_dead_letters;
-        ensure(is_there || !must_be_there(history, *id), NAME, || {
+        let exists = is_in_main || is_in_dead_letters;
+        ensure(exists || !must_exist(history, *id), NAME, || {
             format!(
                 "{id:032x} (message {}) is missing after a crash",
                 message.tag
             )
         })?;
         let must_be_gone = message.ack_ok.is_some() && queue.is_committed();
-        ensure(!(is_there && must_be_gone), NAME, || {
+        ensure(!(exists && must_be_gone), NAME, || {
             format!("{id:032x} was acked and is still there: {of_main:?}, {of_dead_letters:?}")
         })?;
     }

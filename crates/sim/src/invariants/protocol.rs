@@ -13,20 +13,20 @@ pub(crate) const NAME: &str = "the broker speaks Fila";
 pub(crate) fn bad_body(opcode: Opcode, error: DecodeError) -> Violation {
     Violation {
         invariant: NAME,
-        what: format!("{opcode}: {error}"),
+        detail: format!("{opcode}: {error}"),
     }
 }
 
-pub(crate) fn unexpected(what: &str, code: ErrorCode) -> Violation {
+pub(crate) fn unexpected(detail: &str, code: ErrorCode) -> Violation {
     Violation {
         invariant: NAME,
-        what: format!("{what}: {code:?}"),
+        detail: format!("{detail}: {code:?}"),
     }
 }
 
 pub(crate) fn stray(opcode: Opcode, request_id: u32) -> Violation {
     Violation {
         invariant: NAME,
-        what: format!("{opcode} matches no request: {request_id}"),
+        detail: format!("{opcode} matches no request: {request_id}"),
     }
 }

@@ -23,7 +23,7 @@ pub(crate) fn on_start_failed(error: &StartError, disk_is_sound: bool) -> Result
     }
     Err(Violation {
         invariant: NAME,
-        what: format!("the node does not open: {error}"),
+        detail: format!("the node does not open: {error}"),
     })
 }
 
@@ -34,13 +34,13 @@ pub(crate) fn has_room(stats: &NodeStats) -> Result<(), Violation> {
     }
     Err(Violation {
         invariant: NAME,
-        what: format!("an empty broker refuses publishes: {stats:?}"),
+        detail: format!("an empty broker refuses publishes: {stats:?}"),
     })
 }
 
-pub(crate) fn stuck(what: &str) -> Violation {
+pub(crate) fn stuck(detail: &str) -> Violation {
     Violation {
         invariant: NAME,
-        what: what.to_owned(),
+        detail: detail.to_owned(),
     }
 }

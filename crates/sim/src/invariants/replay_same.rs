@@ -9,12 +9,12 @@ use tanda_engine::MessagePlace;
 
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Amqp, origin_of};
-use crate::world::{Emptied, Places};
+use crate::world::{Emptied, Locations};
 
 pub(crate) const NAME: &str = "replay gives the same state";
 
 /// Two copies of one disk, opened at the same time.
-pub(crate) fn equal(first: &Places, second: &Places) -> Check {
+pub(crate) fn equal(first: &Locations, second: &Locations) -> Check {
     for ((id, first), second) in first.iter().zip(second.values()) {
         ensure(first == second, NAME, || {
             format!("{id:032x} is {first:?} in one copy and {second:?} in the other")
@@ -27,13 +27,13 @@ pub(crate) fn equal(first: &Places, second: &Places) -> Check {
 
 /// One copy, opened, killed and reopened. Message states may differ because time has passed, but
 /// the set of messages may not.
-pub(crate) fn as_many(first: &Places, again: &Places) -> Check {
-    let is_there = |places: &[MessagePlace; 2]| {
-        let [main, dead_letters] = places;
+pub(crate) fn as_many(first: &Locations, again: &Locations) -> Check {
+    let exists = |locations: &[MessagePlace; 2]| {
+        let [main, dead_letters] = locations;
         *main != MessagePlace::Unknown || *dead_letters != MessagePlace::Unknown
     };
     for ((id, first), again) in first.iter().zip(again.values()) {
-        ensure(is_there(first) == is_there(again), NAME, || {
+        ensure(exists(first) == exists(again), NAME, || {
             format!("{id:032x} is {first:?}, and after one more start {again:?}")
         })?;
     }

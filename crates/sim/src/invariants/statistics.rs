@@ -28,7 +28,7 @@ pub(crate) fn before_drain(history: &History, queue: &str, counted: Counted) -> 
     let (mut low, mut high) = (0_u64, 0_u64);
     for (id, message) in &history.messages {
         if history.sent(message.tag)?.queue == queue {
-            low += u64::from(history.must_be_there(*id));
+            low += u64::from(history.must_exist(*id));
             high += u64::from(message.ack_ok.is_none() || !is_committed);
         }
     }

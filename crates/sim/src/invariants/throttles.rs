@@ -29,10 +29,10 @@ pub(crate) fn on_delivery(history: &mut History, message: &DeliveryMessage<'_>) 
     let leased_at = message.meta.leased_at_ms;
     let leases = history.throttled.entry(bucket).or_default();
     // Deliveries arrive out of lease order.
-    let place = leases.partition_point(|at| *at <= leased_at);
-    leases.insert(place, leased_at);
+    let position = leases.partition_point(|at| *at <= leased_at);
+    leases.insert(position, leased_at);
     let limit = usize::try_from(throttle.deliveries).unwrap_or(usize::MAX);
-    let from = place.saturating_sub(limit);
+    let from = position.saturating_sub(limit);
     let around = leases.get(from..).unwrap_or_default();
     let of_window = around.windows(limit + 1).find(|window| {
         let (first, last) = (window.first(), window.last());

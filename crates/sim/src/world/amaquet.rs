@@ -6,7 +6,7 @@ use super::World;
 use crate::clients::{AmaquetClient, Client, Role};
 use crate::failure::{Check, ensure};
 use crate::history::amaquet::TOPIC;
-use crate::invariants::amaquet as promise;
+use crate::invariants::amaquet as invariant;
 use crate::random::Random;
 
 /// Simulated time limit for the drain: several times the longest lease.
@@ -28,7 +28,7 @@ impl World {
 
     /// Reads every key, drains the lists and the queue, checks the results and deletes everything.
     pub(super) fn drain_amaquet(&mut self) -> Check {
-        if !self.history.amaquet.is_there {
+        if !self.history.amaquet.exists {
             return Ok(());
         }
         let drainer = Box::new(AmaquetClient::drainer(&self.history.amaquet));
@@ -37,32 +37,32 @@ impl World {
         self.clients.push(client);
         let until = self.now.after_ms(DRAIN_MS_MAX);
         loop {
-            self.calm()?;
+            self.run_until_idle()?;
             let last = self.clients.last().map(|client| &client.role);
             if let Some(Role::Amaquet(client)) = last
                 && client.has_drained()
             {
                 break;
             }
-            ensure(self.now < until, promise::NAME, || {
+            ensure(self.now < until, invariant::NAME, || {
                 "the Amaquet data does not drain".to_owned()
             })?;
             self.wait()?;
         }
-        promise::when_drained(&self.history.amaquet)?;
+        invariant::when_drained(&self.history.amaquet)?;
         if let Some(client) = self.clients.last_mut() {
             client.is_resting = true;
         }
         if !self.history.amaquet.has_topic {
             return Ok(());
         }
-        let answer = self.ask_at_rest(AdminRequest::DeleteExchange {
+        let answer = self.admin_request(AdminRequest::DeleteExchange {
             vhost: VhostId::DEFAULT,
             name: TOPIC.to_owned(),
             if_unused: false,
         })?;
         let is_done = matches!(answer, AdminReply::ExchangeDeleted(Ok(())));
-        ensure(is_done, promise::NAME, || {
+        ensure(is_done, invariant::NAME, || {
             "a topic cannot be removed".to_owned()
         })
     }

@@ -6,7 +6,7 @@ use tanda_engine::{AdminReply, AdminRequest, VhostId};
 
 use crate::clients::{AmqpClient, Client, Job, Role};
 use crate::failure::{Check, Violation, ensure};
-use crate::history::amqp::{Door, There};
+use crate::history::amqp::{Presence, Protocol};
 use crate::host::Answer;
 use crate::invariants::amqp::{
     ack_timeouts, all_or_nothing, counts, in_order, nothing_lost, refused, unexpected,
@@ -33,9 +33,9 @@ impl World {
         else {
             return;
         };
-        let conn = match client.door {
-            Door::Amqp => self.host.accept_amqp(index, self.now),
-            Door::Fire => self.host.accept_fire(index, self.now),
+        let conn = match client.protocol {
+            Protocol::Amqp => self.host.accept_amqp(index, self.now),
+            Protocol::Fire => self.host.accept_fire(index, self.now),
         };
         if let Some(conn) = conn {
             client.connect(conn);
@@ -59,7 +59,7 @@ impl World {
                 "a client's request gets no response".to_owned()
             })?;
             self.wait()?;
-            self.calm()?;
+            self.run_until_idle()?;
         }
         Ok(())
     }
@@ -67,7 +67,7 @@ impl World {
     /// Waits until acknowledgement timeouts have requeued the messages of idle consumers.
     pub(super) fn time_out_amqp(&mut self) -> Check {
         let queues = self.history.amqp.queues.iter();
-        let queues = queues.filter(|(_, it)| it.known.there == There::Yes);
+        let queues = queues.filter(|(_, it)| it.known.presence == Presence::Yes);
         let timed = queues.filter_map(|(name, it)| Some((name.clone(), it.draw.ack_timeout_ms?)));
         let timed: Vec<(String, u64)> = timed.collect();
         let Some(timeout_ms) = timed.iter().map(|(_, ms)| *ms).max() else {
@@ -78,7 +78,7 @@ impl World {
             let counted = self.count_amqp()?;
             let held = timed.iter().filter_map(|(name, _)| counted.get(name));
             let held = held.map(|(_, held)| *held).sum();
-            ack_timeouts::at_rest(since, self.now, timeout_ms, held)?;
+            ack_timeouts::when_idle(since, self.now, timeout_ms, held)?;
             if held == 0 {
                 return Ok(());
             }
@@ -89,9 +89,9 @@ impl World {
     /// Gets the counters of the AMQP queues through the administrator.
     fn count_amqp(&mut self) -> Result<Counted, Violation> {
         let queues = self.history.amqp.queues.iter();
-        let names = queues.filter(|(_, it)| it.known.there == There::Yes);
+        let names = queues.filter(|(_, it)| it.known.presence == Presence::Yes);
         let names: Vec<String> = names.map(|(name, _)| name.clone()).collect();
-        self.calm()?;
+        self.run_until_idle()?;
         if let Some(Client {
             role: Role::Admin(admin),
             peer: Some(peer),
@@ -103,7 +103,7 @@ impl World {
             }
         }
         self.collect(0);
-        self.calm()?;
+        self.run_until_idle()?;
         let mut counted = Counted::new();
         for name in names {
             let counters = self.counters(&name)?;
@@ -118,7 +118,7 @@ impl World {
         let mut all = 0;
         for name in self.history.amqp.queues.keys().cloned().collect::<Vec<_>>() {
             let message = None;
-            let answer = self.ask_at_rest(AdminRequest::Explain {
+            let answer = self.admin_request(AdminRequest::Explain {
                 vhost: VhostId::DEFAULT,
                 name,
                 message,
@@ -132,10 +132,10 @@ impl World {
 
     /// Drains the AMQP queues, checks the results and deletes the queues.
     pub(super) fn drain_amqp(&mut self) -> Check {
-        if !self.history.amqp.is_there() {
+        if !self.history.amqp.exists() {
             return Ok(());
         }
-        self.look_at_lives()?;
+        self.check_ephemeral()?;
         let until = self.now.after_ms(DRAIN_MS_MAX);
         while self.departing()? > 0 {
             ensure(self.now < until, recovers::NAME, || {
@@ -152,7 +152,7 @@ impl World {
         let random = Random::stream(0, "amqp drainer");
         let is_by_fire = self.history.amqp.is_mixed && self.looks.one_in(2);
         let drainer = if is_by_fire {
-            AmqpClient::by(Job::Drainer, Door::Fire, random.clone())
+            AmqpClient::by(Job::Drainer, Protocol::Fire, random.clone())
         } else {
             AmqpClient::new(Job::Drainer)
         };
@@ -160,7 +160,7 @@ impl World {
         self.clients.push(Client::new(drainer, random));
         let until = self.now.after_ms(DRAIN_MS_MAX);
         loop {
-            self.calm()?;
+            self.run_until_idle()?;
             self.finish_amqp()?;
             let counted = self.count_amqp()?;
             if counted.values().all(|counted| *counted == (0, 0)) && self.departing()? == 0 {
@@ -187,7 +187,7 @@ impl World {
             return Ok(());
         };
         let (vhost, queue) = (VhostId::DEFAULT, name.clone());
-        let answer = self.ask_at_rest(AdminRequest::Purge { vhost, name: queue })?;
+        let answer = self.admin_request(AdminRequest::Purge { vhost, name: queue })?;
         let AdminReply::QueuePurged(Ok(deleted)) = answer else {
             return Err(unexpected::of(format!("a purge returned {answer:?}")));
         };
@@ -197,17 +197,17 @@ impl World {
             .event(self.now, "purged", deleted, name.as_bytes());
         self.history.amqp.on_purged(&name);
         // No time has passed between the count and the purge.
-        purge_is_exact::at_rest(&name, pending, deleted)
+        purge_is_exact::when_idle(&name, pending, deleted)
     }
 
     /// Sends an administrative request to the idle broker and waits for the reply.
-    pub(super) fn ask_at_rest(&mut self, request: AdminRequest) -> Result<AdminReply, Violation> {
-        drop(self.host.door_answer());
-        ensure(self.host.ask_door(request), unexpected::NAME, || {
+    pub(super) fn admin_request(&mut self, request: AdminRequest) -> Result<AdminReply, Violation> {
+        drop(self.host.take_http_response());
+        ensure(self.host.send_http(request), unexpected::NAME, || {
             "an administrative request is already pending".to_owned()
         })?;
-        self.calm()?;
-        match self.host.door_answer() {
+        self.run_until_idle()?;
+        match self.host.take_http_response() {
             Some(Answer::Said(reply)) => Ok(*reply),
             Some(Answer::Unknown) | None => Err(unexpected::of(
                 "an administrative request got no response".to_owned(),
@@ -220,7 +220,7 @@ impl World {
         if let Some(client) = self.clients.last_mut() {
             client.is_resting = true;
         }
-        self.end_lives()?;
+        self.end_ephemeral()?;
         let vhost = VhostId::DEFAULT;
         let queues: Vec<String> = self.history.amqp.queues.keys().cloned().collect();
         let mut requests = Vec::new();
@@ -240,7 +240,7 @@ impl World {
             });
         }
         for request in requests {
-            let answer = self.ask_at_rest(request)?;
+            let answer = self.admin_request(request)?;
             let is_done = matches!(
                 answer,
                 AdminReply::QueueRemoved(Ok(_)) | AdminReply::ExchangeDeleted(Ok(()))

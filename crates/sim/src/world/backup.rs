@@ -37,7 +37,7 @@ impl World {
                 self.host.drop_backup();
                 return Ok(1);
             }
-            return self.go_on_with_backup();
+            return self.continue_backup();
         }
         if !self.process.one_in(BEGIN_OF) {
             return Ok(0);
@@ -59,8 +59,8 @@ impl World {
         }
     }
 
-    fn go_on_with_backup(&mut self) -> Result<usize, Violation> {
-        match self.host.go_on_with_backup(&mut self.process) {
+    fn continue_backup(&mut self) -> Result<usize, Violation> {
+        match self.host.continue_backup(&mut self.process) {
             BackupStep::Nothing => return Ok(0),
             BackupStep::Ready => self.backup_span.ready = self.history.tick(),
             BackupStep::Asked | BackupStep::Read | BackupStep::Refused => {}
@@ -82,7 +82,7 @@ impl World {
     }
 
     /// Takes a backup of the idle broker, which must succeed despite earlier faults.
-    pub(super) fn back_up_at_rest(&mut self) -> Check {
+    pub(super) fn back_up_when_idle(&mut self) -> Check {
         self.begin_backup();
         ensure(self.host.is_backing_up(), recovers::NAME, || {
             "an idle broker rejects a backup".to_owned()
@@ -94,8 +94,8 @@ impl World {
     pub(super) fn end_backup(&mut self) -> Check {
         let until = self.now.after_ms(READY_MS_MAX);
         while self.host.is_backing_up() {
-            self.calm()?;
-            if self.go_on_with_backup()? == 0 {
+            self.run_until_idle()?;
+            if self.continue_backup()? == 0 {
                 self.wait()?;
             }
             ensure(self.now < until, recovers::NAME, || {
@@ -104,7 +104,7 @@ impl World {
         }
         // The node notices at its next poll that the reader is done.
         self.now = self.now.after_ms(1_000);
-        self.calm()
+        self.run_until_idle()
     }
 
     /// Restores a backup to a new disk, sometimes after an interrupted attempt, and drains it.
@@ -117,9 +117,9 @@ impl World {
                 bytes.len()
             )
         })?;
-        let records = records_of(bytes).map_err(|what| Violation {
+        let records = records_of(bytes).map_err(|detail| Violation {
             invariant: one_moment::NAME,
-            what: format!("a backup cannot be read: {what}"),
+            detail: format!("a backup cannot be read: {detail}"),
         })?;
         if self.looks.one_in(3) {
             let interrupted = MemDisk::new(self.looks.draw());
@@ -128,9 +128,9 @@ impl World {
             drop(self.restore(&interrupted, &records));
         }
         let disk = MemDisk::new(self.looks.draw());
-        self.restore(&disk, &records).map_err(|what| Violation {
+        self.restore(&disk, &records).map_err(|detail| Violation {
             invariant: one_moment::NAME,
-            what: format!("a backup cannot be restored: {what}"),
+            detail: format!("a backup cannot be restored: {detail}"),
         })?;
         // Lose power at once: the restore must be durable.
         let disk = disk.crash();
@@ -150,7 +150,7 @@ impl World {
 
     /// Drains and checks the AMQP queues of a restored disk.
     fn empty_restored(&self, disk: &MemDisk) -> Check {
-        if !self.history.amqp.is_there() {
+        if !self.history.amqp.exists() {
             return Ok(());
         }
         let mut node = self.open_restored(disk)?;
@@ -174,7 +174,7 @@ impl World {
             .open_copy(disk, self.now)
             .map_err(|error| Violation {
                 invariant: one_moment::NAME,
-                what: format!("a restored directory does not open: {error}"),
+                detail: format!("a restored directory does not open: {error}"),
             })
     }
 }

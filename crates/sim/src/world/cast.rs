@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::clients::{
-    Admin, AmaquetClient, AmqpClient, Client, Consumer, Job, Manner, Producer, Role, Taking,
+    Admin, AmaquetClient, AmqpClient, Behavior, Client, Consumer, ConsumerBehavior, Job, Producer,
+    Role,
 };
 use crate::history::amaquet::Amaquet;
-use crate::history::amqp::{Amqp, Door};
+use crate::history::amqp::{Amqp, Protocol};
 use crate::history::{QueueDraw, QueueFacts, ThrottleDraw};
 use crate::random::Random;
 
@@ -49,13 +50,13 @@ pub(super) fn clients(seed: u64, of_amqp: &Amqp, of_amaquet: &Amaquet) -> Vec<Cl
         Role::Admin(Admin::default()),
         Random::stream(seed, "admin"),
     )];
-    if of_amqp.is_there() {
+    if of_amqp.exists() {
         clients.extend(amqp_clients(seed, of_amqp));
         if random.one_in(2) {
             return clients;
         }
     }
-    if of_amaquet.is_there {
+    if of_amaquet.exists {
         let mut random = Random::stream(seed, "amaquet");
         for number in 0..random.between(2, 5) {
             let client = Role::Amaquet(Box::new(AmaquetClient::new()));
@@ -73,7 +74,7 @@ pub(super) fn clients(seed: u64, of_amqp: &Amqp, of_amaquet: &Amaquet) -> Vec<Cl
     }
     for number in 0..random.between(1, 5) {
         let mut own = Random::stream(seed, &format!("consumer {number}"));
-        let consumer = Consumer::new(Manner::draw(&mut own));
+        let consumer = Consumer::new(Behavior::draw(&mut own));
         clients.push(Client::new(Role::Consumer(consumer), own));
     }
     clients
@@ -83,14 +84,14 @@ pub(super) fn clients(seed: u64, of_amqp: &Amqp, of_amaquet: &Amaquet) -> Vec<Cl
 /// its protocol.
 fn amqp_clients(seed: u64, amqp: &Amqp) -> Vec<Client> {
     let mut random = Random::stream(seed, "amqp clients");
-    let mut doors = Random::stream(seed, "doors");
+    let mut protocols = Random::stream(seed, "doors");
     let mut clients = Vec::new();
     let mut add = |name: String, job: &dyn Fn(&mut Random) -> Job| {
         let mut own = Random::stream(seed, &name);
         let job = job(&mut own);
         let client = if amqp.is_mixed {
             let more = Random::stream(seed, &format!("more of {name}"));
-            AmqpClient::by(job, door(&mut doors, job), more)
+            AmqpClient::by(job, protocol(&mut protocols, job), more)
         } else {
             AmqpClient::new(job)
         };
@@ -105,30 +106,38 @@ fn amqp_clients(seed: u64, amqp: &Amqp) -> Vec<Client> {
     }
     for number in 0..random.between(1, 4) {
         add(format!("amqp consumer {number}"), &|own| {
-            Job::Consumer(Taking::draw(own))
+            Job::Consumer(ConsumerBehavior::draw(own))
         });
     }
     for number in 0..random.below(3) {
         add(format!("amqp worker {number}"), &|_| Job::Worker);
     }
-    let guests = Random::stream(seed, "guests").between(2, 4);
-    for number in 0..if amqp.has_lives { guests } else { 0 } {
+    let ephemeral_users = Random::stream(seed, "guests").between(2, 4);
+    for number in 0..if amqp.has_ephemeral {
+        ephemeral_users
+    } else {
+        0
+    } {
         add(format!("guest {number}"), &|own| {
-            Job::Guest(Taking::draw(own))
+            Job::EphemeralUser(ConsumerBehavior::draw(own))
         });
     }
     clients
 }
 
 /// Picks a client's protocol. FireMQ has no transactions.
-fn door(random: &mut Random, job: Job) -> Door {
+fn protocol(random: &mut Random, job: Job) -> Protocol {
     match job {
-        Job::Worker => Door::Amqp,
-        Job::Producer(_) | Job::Consumer(_) | Job::Declarer | Job::Guest(_) | Job::Drainer => {
+        Job::Worker => Protocol::Amqp,
+        Job::Producer(_)
+        | Job::Consumer(_)
+        | Job::Declarer
+        | Job::EphemeralUser(_)
+        | Job::Drainer => {
             if random.percent(60) {
-                Door::Fire
+                Protocol::Fire
             } else {
-                Door::Amqp
+                Protocol::Amqp
             }
         }
     }

@@ -84,7 +84,7 @@ impl Emptying<'_> {
         }
         let until = self.now.after_ms(DRAIN_MS_MAX);
         for _ in 0..STEPS_MAX {
-            if self.move_on() {
+            if self.make_progress() {
                 continue;
             }
             if self.is_empty(&names) {
@@ -100,7 +100,7 @@ impl Emptying<'_> {
     }
 
     /// Runs all pending work. Returns `true` on progress.
-    fn move_on(&mut self) -> bool {
+    fn make_progress(&mut self) -> bool {
         let mut moved = self.node.run(self.now);
         if let Some(job) = self.node.take_flush() {
             self.node.on_flushed(self.now, job.run());

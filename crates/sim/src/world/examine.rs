@@ -24,7 +24,7 @@ const LATER_MS: u64 = 10;
 const PASSES_MAX: usize = 100_000;
 
 /// The location of each message, as reported by its queue and by its dead-letter queue.
-pub(crate) type Places = BTreeMap<u128, [MessagePlace; 2]>;
+pub(crate) type Locations = BTreeMap<u128, [MessagePlace; 2]>;
 
 impl World {
     /// Runs between a crash and the restart.
@@ -42,19 +42,19 @@ impl World {
         let ids = self.sample();
         let first = copy_of(&self.host.disk);
         let second = copy_of(&self.host.disk);
-        let places = self.places_on(&first, &ids)?;
-        one_place::when_opened(&self.history, &places)?;
-        replay_same::equal(&places, &self.places_on(&second, &ids)?)?;
+        let locations = self.locations_on(&first, &ids)?;
+        one_place::when_opened(&self.history, &locations)?;
+        replay_same::equal(&locations, &self.locations_on(&second, &ids)?)?;
         // Kill the node during startup and reopen it.
-        let again = self.places_on(&first.kill(), &ids)?;
-        replay_same::as_many(&places, &again)?;
+        let again = self.locations_on(&first.kill(), &ids)?;
+        replay_same::as_many(&locations, &again)?;
         self.compare_topology(&copy_of(&self.host.disk))?;
         self.empty_copies()
     }
 
     /// Checks that the AMQP queues hold what was confirmed, identically in every copy.
     fn empty_copies(&self) -> Check {
-        if !self.history.amqp.is_there() {
+        if !self.history.amqp.exists() {
             return Ok(());
         }
         let first = self.emptied_on(&copy_of(&self.host.disk))?;
@@ -93,13 +93,13 @@ impl World {
             // At the end of the log, damage is indistinguishable from a torn write.
             return Ok(());
         }
-        let places = self.ask(&mut node, &ids)?;
+        let locations = self.ask(&mut node, &ids)?;
         if node.stats().page_errors > 0 {
             // Pages are read on demand. The error is reported, and the messages of a damaged page
             // cannot be looked up.
             return Ok(());
         }
-        damage_is_told::when_opened(&self.history, &places, &name, offset)
+        damage_is_told::when_opened(&self.history, &locations, &name, offset)
     }
 
     /// Samples known messages evenly across the run.
@@ -111,7 +111,7 @@ impl World {
         ids.skip(from).step_by(step).collect()
     }
 
-    fn places_on(&self, disk: &MemDisk, ids: &[u128]) -> Result<Places, Violation> {
+    fn locations_on(&self, disk: &MemDisk, ids: &[u128]) -> Result<Locations, Violation> {
         let mut node = self.opened(disk)?;
         self.ask(&mut node, ids)
     }
@@ -120,11 +120,11 @@ impl World {
         let opened = self.host.open_copy(disk, self.now);
         opened.map_err(|error| Violation {
             invariant: recovers::NAME,
-            what: format!("a copy of the disk does not open: {error}"),
+            detail: format!("a copy of the disk does not open: {error}"),
         })
     }
 
-    fn ask(&self, node: &mut Node<SimDisk>, ids: &[u128]) -> Result<Places, Violation> {
+    fn ask(&self, node: &mut Node<SimDisk>, ids: &[u128]) -> Result<Locations, Violation> {
         node.assert_invariants();
         let now = node.clock_floor().max(self.now).after_ms(LATER_MS);
         // Let the node become idle first, or a search could miss messages that move between memory
@@ -148,18 +148,18 @@ impl World {
                 asked.push(*id);
             }
         }
-        let mut places = Places::new();
+        let mut locations = Locations::new();
         for (token, place) in answers(node, now, asked.len())? {
             let Some(id) = asked.get(token as usize) else {
                 continue;
             };
-            let both = places
+            let both = locations
                 .entry(*id)
                 .or_insert([MessagePlace::Unknown, MessagePlace::Unknown]);
             let [main, dead_letters] = both;
             *(if token % 2 == 0 { main } else { dead_letters }) = place;
         }
-        Ok(places)
+        Ok(locations)
     }
 }
 

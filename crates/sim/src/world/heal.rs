@@ -2,7 +2,7 @@
 
 use tanda_engine::Millis;
 
-use crate::clients::{Client, Consumer, Manner, Role};
+use crate::clients::{Behavior, Client, Consumer, Role};
 use crate::failure::{Check, Violation, ensure};
 use crate::host::{Conn, FarEnd};
 use crate::invariants::log_shrinks::{self, Fixed};
@@ -46,10 +46,10 @@ impl World {
         for client in &mut self.clients {
             client.is_resting = true;
         }
-        self.calm()?;
+        self.run_until_idle()?;
         self.end_backup()?;
         self.renew_scripts()?;
-        self.notice_the_gone()?;
+        self.await_dead_peers()?;
         self.finish_amqp()?;
         self.time_out_amqp()?;
         self.finish_requests()?;
@@ -59,10 +59,10 @@ impl World {
             statistics::before_drain(&self.history, queue, *counted)?;
         }
         if self.process.one_in(3) {
-            self.purge_at_rest(&mut counted)?;
+            self.purge_when_idle(&mut counted)?;
         }
         if self.process.one_in(4) {
-            self.back_up_at_rest()?;
+            self.back_up_when_idle()?;
         }
         self.drain()?;
         self.drain_amqp()?;
@@ -74,7 +74,7 @@ impl World {
         fair_in_windows::when_drained(&self.history, self.host.config.engine.quantum)?;
         self.shrink()?;
         self.restart()?;
-        self.calm()?;
+        self.run_until_idle()?;
         self.check_zero()
     }
 
@@ -86,12 +86,12 @@ impl World {
     }
 
     /// Checks that the broker closes the connections of vanished clients.
-    fn notice_the_gone(&mut self) -> Check {
+    fn await_dead_peers(&mut self) -> Check {
         let last = self.clients.len().saturating_sub(1);
         if self.process.one_in(3) && self.clients.get(last).is_some_and(Client::is_away) {
             // Add a client that only completes its handshake.
             self.act_as(last);
-            self.calm()?;
+            self.run_until_idle()?;
         }
         if self.process.one_in(2) {
             self.lose_one_silently()?;
@@ -100,12 +100,12 @@ impl World {
         loop {
             let is_gone = |conn: &Conn| conn.far_end == FarEnd::Vanished;
             if !self.host.conns.values().any(is_gone) {
-                return self.calm();
+                return self.run_until_idle();
             }
             self.note_conns();
             gone_peers::when_there(self.now, since)?;
             self.wait()?;
-            self.calm()?;
+            self.run_until_idle()?;
         }
     }
 
@@ -152,7 +152,7 @@ impl World {
                 self.cut(number)?;
             }
         }
-        self.calm()
+        self.run_until_idle()
     }
 
     /// Waits until all leases have expired. No consumer is connected.
@@ -173,12 +173,12 @@ impl World {
 
     fn drain(&mut self) -> Check {
         self.history.is_draining = true;
-        let drainer = Role::Consumer(Consumer::new(Manner::DRAINER));
+        let drainer = Role::Consumer(Consumer::new(Behavior::DRAINER));
         self.clients
             .push(Client::new(drainer, Random::stream(0, "drainer")));
         let until = self.now.after_ms(DRAIN_MS_MAX);
         for _ in 0..DEADLINES_MAX {
-            self.calm()?;
+            self.run_until_idle()?;
             let counted = self.count()?;
             if counted.iter().all(|(_, counted)| counted.total() == 0) {
                 return self.check_zero();
@@ -201,7 +201,7 @@ impl World {
         let until = self.now.after_ms(windows.max().unwrap_or(0) + SETTLE_MS);
         while self.now < until {
             self.wait()?;
-            self.calm()?;
+            self.run_until_idle()?;
         }
         self.renew_snapshot()?;
         let Some(node) = &self.host.node else {
@@ -236,15 +236,15 @@ impl World {
             ensure(self.now < until, recovers::NAME, || {
                 format!("a requested snapshot is not published: {before} is the newest")
             })?;
-            self.calm()?;
+            self.run_until_idle()?;
             self.wait()?;
         }
         // The next flushes free what only the previous snapshot needed.
         for _ in 0..4 {
-            self.calm()?;
+            self.run_until_idle()?;
             self.wait()?;
         }
-        self.calm()
+        self.run_until_idle()
     }
 
     /// Gets the counters of every queue and its dead-letter queue.
@@ -285,7 +285,7 @@ impl World {
     }
 
     pub(super) fn ask_all(&mut self) -> Check {
-        self.calm()?;
+        self.run_until_idle()?;
         let names: Vec<String> = self.history.queues.keys().cloned().collect();
         if let Some(Client {
             role: Role::Admin(admin),
@@ -299,7 +299,7 @@ impl World {
             }
         }
         self.collect(0);
-        self.calm()
+        self.run_until_idle()
     }
 
     pub(super) fn counters(&self, queue: &str) -> Result<crate::clients::Counters, Violation> {
@@ -309,7 +309,7 @@ impl World {
         };
         found.ok_or_else(|| Violation {
             invariant: protocol::NAME,
-            what: format!("GetStats of {queue:?} was not answered"),
+            detail: format!("GetStats of {queue:?} was not answered"),
         })
     }
 
@@ -327,7 +327,7 @@ impl World {
     }
 
     /// Runs all components until they are idle, without advancing time.
-    pub(super) fn calm(&mut self) -> Check {
+    pub(super) fn run_until_idle(&mut self) -> Check {
         for _ in 0..ROUNDS_MAX {
             self.step += 1;
             let before = self.now;

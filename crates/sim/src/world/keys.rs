@@ -12,7 +12,7 @@ use super::World;
 
 /// Chooses a client's credentials; `None` while no key is available.
 pub(super) fn hello(keys: &Keys, client: &mut Client, now: Millis) -> Option<Hello> {
-    let (holder, secret) = if !keys.are_asked_for {
+    let (holder, secret) = if !keys.are_required {
         (Holder::Anyone, None)
     } else if client.role.is_root() {
         (Holder::Anyone, Some(ROOT_SECRET.to_owned()))
@@ -47,7 +47,7 @@ fn show(keys: &Keys, client: &mut Client, now: Millis) -> Option<(Holder, Option
 
 impl World {
     /// Notifies the clients whose key has a newly confirmed change.
-    pub(super) fn tell_of_keys(&mut self) {
+    pub(super) fn notify_key_changes(&mut self) {
         for number in core::mem::take(&mut self.history.keys.changed) {
             let holder = Holder::Key(number);
             for client in &mut self.clients {

@@ -9,20 +9,20 @@ use crate::invariants::amqp::{lives, unexpected};
 
 impl World {
     /// Checks which ephemeral queues remain while only the administrator is connected.
-    pub(super) fn look_at_lives(&mut self) -> Check {
-        if !self.history.amqp.has_lives {
+    pub(super) fn check_ephemeral(&mut self) -> Check {
+        if !self.history.amqp.has_ephemeral {
             return Ok(());
         }
         if self.looks.one_in(3) {
             self.wait_for_expiry()?;
         }
         let found = self.queues_of_amqp()?;
-        self.history.amqp.on_found_at_rest(&found)
+        self.history.amqp.on_found_when_idle(&found)
     }
 
     /// Disconnects the draining client and checks that the ephemeral queues are deleted.
-    pub(super) fn end_lives(&mut self) -> Check {
-        if !self.history.amqp.has_lives {
+    pub(super) fn end_ephemeral(&mut self) -> Check {
+        if !self.history.amqp.has_ephemeral {
             return Ok(());
         }
         let last = self.clients.len().saturating_sub(1);
@@ -39,18 +39,18 @@ impl World {
     fn wait_for_expiry(&mut self) -> Check {
         let queues = self.history.amqp.queues.values();
         let longest = queues.filter_map(|it| it.draw.expires_ms).max();
-        self.calm()?;
+        self.run_until_idle()?;
         let until = self.now.after_ms(longest.unwrap_or(0) + 1);
         while self.now < until {
             self.wait()?;
-            self.calm()?;
+            self.run_until_idle()?;
         }
         Ok(())
     }
 
     /// Lists the queues that are not Fila queues.
     fn queues_of_amqp(&mut self) -> Result<Vec<String>, Violation> {
-        let answer = self.ask_at_rest(AdminRequest::ListQueues(VhostId::DEFAULT))?;
+        let answer = self.admin_request(AdminRequest::ListQueues(VhostId::DEFAULT))?;
         let AdminReply::Queues(all) = answer else {
             return Err(unexpected::of(format!(
                 "listing the queues returned {answer:?}"

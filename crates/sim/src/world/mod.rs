@@ -23,7 +23,7 @@ use tanda_engine::Millis;
 use crate::Options;
 use crate::clients::{Client, Cx, Role};
 use crate::failure::{Check, Failure, Violation, ensure};
-use crate::faults::{Plan, Strike};
+use crate::faults::{FaultKind, Plan};
 use crate::history::amaquet::{Amaquet, AmaquetCounts};
 use crate::history::amqp::{Amqp, AmqpCounts};
 use crate::history::{Counts, History, Keys};
@@ -35,7 +35,7 @@ use crate::trace::Trace;
 
 use cast::{clients, queues};
 pub(crate) use emptied::Emptied;
-pub(crate) use examine::Places;
+pub(crate) use examine::Locations;
 use step::{DRAWS_MAX, STEPS, Step};
 
 /// The result of a successful run.
@@ -66,16 +66,16 @@ pub struct Report {
 pub fn run(seed: u64, options: &Options) -> Result<Report, Box<Failure>> {
     let mut world = World::new(seed, options);
     let outcome = catch_unwind(AssertUnwindSafe(|| world.live(options.steps)));
-    let (invariant, what) = match outcome {
+    let (invariant, detail) = match outcome {
         Ok(Ok(())) => return Ok(world.report(seed)),
-        Ok(Err(violation)) => (violation.invariant, violation.what),
+        Ok(Err(violation)) => (violation.invariant, violation.detail),
         Err(panic) => ("panic", text_of(panic.as_ref())),
     };
     Err(Box::new(Failure {
         seed,
         step: world.step,
         invariant,
-        what,
+        detail,
         log: world.trace.into_lines(),
     }))
 }
@@ -132,11 +132,11 @@ impl World {
             .collect();
         let host = Host::new(seed, options.canary);
         let is_small = host.config.memory_limit_bytes > 0;
-        let keys = Keys::new(host.asks_for_keys());
+        let keys = Keys::new(host.requires_keys());
         let mut amqp = Amqp::draw(seed);
-        let amaquet = Amaquet::draw(seed, !amqp.is_there());
+        let amaquet = Amaquet::draw(seed, !amqp.exists());
         // The checks of restored backups do not cover Amaquet keys.
-        let has_keys = amaquet.is_there;
+        let has_keys = amaquet.exists;
         let plan = Plan::draw(seed);
         amqp.may_be_full = is_small || plan.has_disk_faults();
         Self {
@@ -249,7 +249,7 @@ impl World {
             Step::Release => self.host.release(now, &mut self.trace),
             Step::Timers => self.host.session_timers(now),
             Step::Clock => self.pass_time(),
-            Step::Door => self.at_door()?,
+            Step::Http => self.step_http()?,
             Step::Backup => self.back_up()?,
             Step::Script => self.finish_script(),
             Step::Keys => {
@@ -312,31 +312,31 @@ impl World {
         self.collect(index)
     }
 
-    fn strike(&mut self, strike: Strike) -> Check {
+    fn strike(&mut self, strike: FaultKind) -> Check {
         self.trace.event(self.now, "strike", strike as u64, &[]);
         self.trace.note(self.now, || format!("  {strike:?}"));
         match strike {
-            Strike::PowerLoss => self.die(Death::PowerLoss),
-            Strike::Kill => self.die(Death::Kill),
-            Strike::Cut => self.cut_one(),
-            Strike::Vanish => self.lose_one_silently(),
-            Strike::HalfClose => {
+            FaultKind::PowerLoss => self.die(Death::PowerLoss),
+            FaultKind::Kill => self.die(Death::Kill),
+            FaultKind::Cut => self.cut_one(),
+            FaultKind::Vanish => self.lose_one_silently(),
+            FaultKind::HalfClose => {
                 self.half_close_one();
                 Ok(())
             }
-            Strike::Stall => {
+            FaultKind::Stall => {
                 self.stall_one();
                 Ok(())
             }
-            Strike::PowerLossSoon
-            | Strike::DiskError
-            | Strike::ShortCall
-            | Strike::Full
-            | Strike::Room
-            | Strike::Slow
-            | Strike::Quick
-            | Strike::Rot
-            | Strike::Mend => {
+            FaultKind::PowerLossSoon
+            | FaultKind::DiskError
+            | FaultKind::ShortCall
+            | FaultKind::Full
+            | FaultKind::Room
+            | FaultKind::Slow
+            | FaultKind::Quick
+            | FaultKind::Rot
+            | FaultKind::Mend => {
                 self.plan.prepare(strike, &mut self.host);
                 Ok(())
             }

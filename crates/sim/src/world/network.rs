@@ -143,7 +143,7 @@ impl World {
             )?;
         }
         self.collect(index);
-        self.tell_of_keys();
+        self.notify_key_changes();
         Ok(())
     }
 

@@ -14,8 +14,8 @@ const PURGE_OF: u64 = 12;
 
 impl World {
     /// Reads the pending response or sends a purge. Returns 0 if there was nothing to do.
-    pub(super) fn at_door(&mut self) -> Result<usize, Violation> {
-        if let Some(answer) = self.host.door_answer() {
+    pub(super) fn step_http(&mut self) -> Result<usize, Violation> {
+        if let Some(answer) = self.host.take_http_response() {
             self.history.on_purge_ended(self.now);
             let deleted = deleted(&answer)?;
             self.trace
@@ -46,7 +46,7 @@ impl World {
             vhost: VhostId::DEFAULT,
             name: name.to_owned(),
         };
-        let is_asked = self.host.ask_door(request);
+        let is_asked = self.host.send_http(request);
         if is_asked {
             self.history.on_purge_sent(self.now, name);
         }
@@ -54,7 +54,7 @@ impl World {
     }
 
     /// Purges an idle queue and checks that exactly its pending messages were deleted.
-    pub(super) fn purge_at_rest(&mut self, counted: &mut [(String, Counted)]) -> Check {
+    pub(super) fn purge_when_idle(&mut self, counted: &mut [(String, Counted)]) -> Check {
         let index = self.process.index(counted.len());
         let Some((name, counted)) = counted.get_mut(index) else {
             return Ok(());
@@ -62,21 +62,21 @@ impl World {
         let name = name.clone();
         let pending = self.counters(&name)?.depth;
         // Discard any earlier response.
-        drop(self.host.door_answer());
+        drop(self.host.take_http_response());
         self.history.on_purge_ended(self.now);
         if !self.purge(&name) {
             return Ok(());
         }
-        self.calm()?;
+        self.run_until_idle()?;
         self.history.on_purge_ended(self.now);
-        let answer = self.host.door_answer().ok_or_else(|| Violation {
+        let answer = self.host.take_http_response().ok_or_else(|| Violation {
             invariant: protocol::NAME,
-            what: format!("the purge of {name:?} was not answered"),
+            detail: format!("the purge of {name:?} was not answered"),
         })?;
         // A scratch queue may not exist.
         let deleted = deleted(&answer)?.unwrap_or(0);
         counted.depth -= deleted.min(counted.depth);
-        purge_is_exact::at_rest(&name, pending, deleted)
+        purge_is_exact::when_idle(&name, pending, deleted)
     }
 }
 
@@ -90,6 +90,6 @@ fn deleted(answer: &Answer) -> Result<Option<u64>, Violation> {
     }
     Err(Violation {
         invariant: protocol::NAME,
-        what: format!("a purge was answered with {reply:?}"),
+        detail: format!("a purge was answered with {reply:?}"),
     })
 }

@@ -72,7 +72,7 @@ impl Drain<'_> {
         }
         let until = self.now.after_ms(DRAIN_MS_MAX);
         for _ in 0..STEPS_MAX {
-            if self.move_on()? {
+            if self.make_progress()? {
                 continue;
             }
             if self.is_empty(queues.clone())? {
@@ -93,7 +93,7 @@ impl Drain<'_> {
     }
 
     /// Runs all pending work. Returns `true` on progress.
-    fn move_on(&mut self) -> Result<bool, Violation> {
+    fn make_progress(&mut self) -> Result<bool, Violation> {
         let mut moved = self.node.run(self.now);
         if let Some(job) = self.node.take_flush() {
             self.node.on_flushed(self.now, job.run());

@@ -26,7 +26,7 @@ impl World {
     /// Replaces every `on_enqueue` script so that parked messages are classified again.
     pub(super) fn renew_scripts(&mut self) -> Check {
         // Discard any earlier response.
-        drop(self.host.door_answer());
+        drop(self.host.take_http_response());
         self.history.on_purge_ended(self.now);
         let queues = self.history.queues.iter();
         let scripted = queues.filter(|(_, facts)| facts.draw.script.classifies);
@@ -41,7 +41,7 @@ impl World {
                     )
                 })?;
                 self.wait()?;
-                self.calm()?;
+                self.run_until_idle()?;
             }
         }
         Ok(())
@@ -58,11 +58,11 @@ impl World {
             name: name.to_owned(),
             changes: Box::new(changes),
         };
-        ensure(self.host.ask_door(request), protocol::NAME, || {
+        ensure(self.host.send_http(request), protocol::NAME, || {
             "an administrative request is already pending".to_owned()
         })?;
-        self.calm()?;
-        let said = match self.host.door_answer() {
+        self.run_until_idle()?;
+        let said = match self.host.take_http_response() {
             Some(Answer::Said(reply)) => Some(*reply),
             Some(Answer::Unknown) | None => None,
         };
@@ -71,7 +71,7 @@ impl World {
             Some(AdminReply::Updated(Err(UpdateQueueError::Storage))) => Ok(false),
             other => Err(Violation {
                 invariant: protocol::NAME,
-                what: format!("an update of a script was answered with {other:?}"),
+                detail: format!("an update of a script was answered with {other:?}"),
             }),
         }
     }

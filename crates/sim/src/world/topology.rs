@@ -17,13 +17,13 @@ const PASSES_MAX: usize = 10_000;
 impl World {
     /// Opens the disk and compares what it holds with what was declared.
     pub(super) fn compare_topology(&self, disk: &MemDisk) -> Check {
-        if !self.history.amqp.is_there() {
+        if !self.history.amqp.exists() {
             return Ok(());
         }
         let opened = self.host.open_copy(disk, self.now);
         let mut node = opened.map_err(|error| Violation {
             invariant: recovers::NAME,
-            what: format!("a copy of the disk does not open: {error}"),
+            detail: format!("a copy of the disk does not open: {error}"),
         })?;
         let now = node.clock_floor().max(self.now).after_ms(1);
         let found = find(&mut node, now)?;

@@ -7,7 +7,7 @@ use crate::format::BLOCK_BYTES;
 use crate::lsn::Geometry;
 
 /// A segment and the batches found in it.
-pub(super) struct Seen {
+pub(super) struct ScannedSegment {
     /// Index of the file in the survey.
     pub(super) number: usize,
     pub(super) name: String,
@@ -26,8 +26,13 @@ pub(super) struct Verdict {
     pub(super) states: Vec<(usize, FileState)>,
 }
 
-pub(super) fn assess(geometry: Geometry, seen: Vec<Seen>, faults: &mut Vec<Fault>) -> Verdict {
-    let (cold, mut own): (Vec<Seen>, Vec<Seen>) = seen.into_iter().partition(|it| it.is_cold);
+pub(super) fn assess(
+    geometry: Geometry,
+    seen: Vec<ScannedSegment>,
+    faults: &mut Vec<Fault>,
+) -> Verdict {
+    let (cold, mut own): (Vec<ScannedSegment>, Vec<ScannedSegment>) =
+        seen.into_iter().partition(|it| it.is_cold);
     let mut states = Vec::new();
     for it in cold {
         it.gaps_until(u64::MAX, faults);
@@ -50,12 +55,12 @@ pub(super) fn assess(geometry: Geometry, seen: Vec<Seen>, faults: &mut Vec<Fault
     let names: Vec<String> = own.iter().map(|it| it.name.clone()).collect();
     let parts = chain::walk(&links, &names, start, faults);
     let count = own.len();
-    for (place, (mut it, part)) in own.into_iter().zip(parts).enumerate() {
+    for (ordinal, (mut it, part)) in own.into_iter().zip(parts).enumerate() {
         let is_kept = it.report.base < start;
         let state = match part {
             Part::PassedOver => FileState::PassedOver,
             Part::In(end) => {
-                it.report.end = if place + 1 == count {
+                it.report.end = if ordinal + 1 == count {
                     it.tail(faults)
                 } else {
                     it.gaps_until(end.unwrap_or(u64::MAX), faults);
@@ -75,7 +80,7 @@ pub(super) fn assess(geometry: Geometry, seen: Vec<Seen>, faults: &mut Vec<Fault
 
 /// Infers `previous_end` for segments with a lost header. The first batch of a new epoch records
 /// where the log ended before.
-fn guess_previous_ends(own: &mut [Seen]) {
+fn guess_previous_ends(own: &mut [ScannedSegment]) {
     let mut epoch_before = 0;
     for it in own {
         let first = it.content.batches.first();
@@ -90,7 +95,7 @@ fn guess_previous_ends(own: &mut [Seen]) {
 }
 
 /// The highest start claimed by any header or batch.
-fn start_of(own: &[Seen]) -> u64 {
+fn start_of(own: &[ScannedSegment]) -> u64 {
     let claims = own.iter().map(|it| {
         let batches = it.content.batches.iter().map(|batch| batch.start).max();
         it.report.start.max(batches.unwrap_or(0))
@@ -98,7 +103,7 @@ fn start_of(own: &[Seen]) -> u64 {
     claims.max().unwrap_or(0)
 }
 
-impl Seen {
+impl ScannedSegment {
     fn link(&self, geometry: Geometry) -> Link {
         let bytes = u64::from(self.report.windows).saturating_mul(geometry.segment_bytes());
         Link {

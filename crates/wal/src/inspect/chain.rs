@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn what_recovery_passed_over_is_told_from_what_is_missing() {
+    fn skipped_segments_are_distinguished_from_missing_ones() {
         let links = [link(1, Some(0)), link(2, Some(180)), link(3, Some(180))];
         let parts = vec![Part::In(Some(180)), Part::PassedOver, Part::In(None)];
         assert_eq!(walked(&links, 0), (parts, 0));

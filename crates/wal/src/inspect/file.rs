@@ -10,13 +10,13 @@ const WINDOW_BYTES: usize = 1 << 20;
 
 /// The log, epoch and base position that a file's batches belong to.
 #[derive(Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct Placement {
     pub(super) log_id: u128,
     pub(super) epoch: u64,
     pub(super) base: u64,
 }
 
-impl Place {
+impl Placement {
     pub(super) fn seed(self) -> Seed {
         Seed::new(self.log_id, self.epoch)
     }
@@ -88,12 +88,12 @@ impl<'a, F: DiskFile> Reader<'a, F> {
     }
 
     /// Reads and verifies the batch expected at `offset`.
-    pub(super) fn batch(&mut self, place: Place, offset: u64) -> Result<BatchReport, Bad> {
-        let position = place.base + offset;
-        let seed = place.seed();
+    pub(super) fn batch(&mut self, placement: Placement, offset: u64) -> Result<BatchReport, Bad> {
+        let position = placement.base + offset;
+        let seed = placement.seed();
         let bytes = self.bytes(offset, BATCH_HEADER_BYTES);
         let header =
-            BatchHeader::decode(bytes, seed, place.epoch, position).map_err(|bad| Bad {
+            BatchHeader::decode(bytes, seed, placement.epoch, position).map_err(|bad| Bad {
                 bad,
                 end: None,
                 synced: 0,
@@ -147,17 +147,17 @@ pub(super) struct Content {
 }
 
 /// Finds all intact batches of a file.
-pub(super) fn read<F: DiskFile>(reader: &mut Reader<'_, F>, place: Place) -> Content {
+pub(super) fn read<F: DiskFile>(reader: &mut Reader<'_, F>, placement: Placement) -> Content {
     let mut content = Content::default();
     let mut offset = BLOCK_BYTES;
     let mut gap: Option<Gap> = None;
     while offset < reader.bytes {
-        match reader.batch(place, offset) {
+        match reader.batch(placement, offset) {
             Ok(batch) => {
                 content.gaps.extend(gap.take());
                 content.synced = content.synced.max(batch.synced);
                 content.batches.push(batch);
-                offset = batch.end - place.base;
+                offset = batch.end - placement.base;
             }
             Err(bad) => {
                 content.synced = content.synced.max(bad.synced);
@@ -182,8 +182,8 @@ pub(super) fn guess<F: DiskFile>(
     reader: &mut Reader<'_, F>,
     log_id: u128,
     segment_bytes: u64,
-) -> Option<Place> {
-    let mut found: Option<Place> = None;
+) -> Option<Placement> {
+    let mut found: Option<Placement> = None;
     let mut offset = BLOCK_BYTES;
     while offset < reader.bytes {
         let bytes = reader.bytes(offset, BATCH_HEADER_BYTES);
@@ -197,7 +197,7 @@ pub(super) fn guess<F: DiskFile>(
             && BatchHeader::decode(bytes, Seed::new(log_id, epoch), epoch, position).is_ok()
             && found.is_none_or(|best| (best.epoch, best.base) < (epoch, base))
         {
-            found = Some(Place {
+            found = Some(Placement {
                 log_id,
                 epoch,
                 base,

@@ -129,7 +129,7 @@ impl<D: Disk> Disk for Overlay<D> {
 
 impl<F: DiskFile> OverlayFile<F> {
     /// Reads from the underlying file, padding with zeros.
-    fn below(&self, state: &State, offset: u64, into: &mut [u8]) -> io::Result<()> {
+    fn read_underlying(&self, state: &State, offset: u64, into: &mut [u8]) -> io::Result<()> {
         into.fill(0);
         let there = state.under_bytes.saturating_sub(offset);
         let len = in_memory(there.min(into.len() as u64));
@@ -146,7 +146,7 @@ impl<F: DiskFile> DiskFile for OverlayFile<F> {
         let there = state.bytes.saturating_sub(offset);
         let len = in_memory(there.min(into.len() as u64).min(READ_BYTES_MAX));
         let into = into.get_mut(..len).unwrap_or_default();
-        self.below(&state, offset, into)?;
+        self.read_underlying(&state, offset, into)?;
         let end = offset + len as u64;
         let first = offset / BLOCK_BYTES;
         for (block, bytes) in state.blocks.range(first..end.div_ceil(BLOCK_BYTES)) {
@@ -170,7 +170,7 @@ impl<F: DiskFile> DiskFile for OverlayFile<F> {
             Some(content) => content,
             None => {
                 let mut content = vec![0; in_memory(BLOCK_BYTES)];
-                self.below(&state, block * BLOCK_BYTES, &mut content)?;
+                self.read_underlying(&state, block * BLOCK_BYTES, &mut content)?;
                 content
             }
         };
@@ -220,7 +220,7 @@ mod tests {
     use crate::mem_disk::MemDisk;
 
     #[test]
-    fn what_is_written_is_read_and_never_reaches_the_disk() {
+    fn writes_are_readable_and_never_reach_the_underlying_disk() {
         let under = MemDisk::new(1);
         under.set_content("a", &[7; 10_000]);
         let disk = Overlay::new(under.clone()).unwrap();

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::assess::{self, Seen};
-use super::file::{self, Place, Reader};
+use super::assess::{self, ScannedSegment};
+use super::file::{self, Placement, Reader};
 use super::inventory::{Raw, open_all};
 use super::report::{BatchReport, Fault, FileReport, FileState, SegmentReport};
 use crate::disk::{Disk, DiskError, read_up_to};
@@ -33,8 +33,9 @@ impl<D: Disk> Survey<D> {
         let mut faults = Vec::new();
         let raw = open_all(disk, &mut faults)?;
         let headers = || raw.iter().filter_map(|it| it.header.as_ref());
-        let log_id = log_id.or_else(|| most(headers().map(|it| it.log_id)));
-        let shift = most(headers().map(|it| it.segment_shift)).filter(|it| SHIFTS.contains(it));
+        let log_id = log_id.or_else(|| most_frequent(headers().map(|it| it.log_id)));
+        let shift =
+            most_frequent(headers().map(|it| it.segment_shift)).filter(|it| SHIFTS.contains(it));
         let mut survey = Self {
             log_id: log_id.unwrap_or(0),
             geometry: Geometry::new(1 << shift.unwrap_or(DEFAULT_SHIFT)),
@@ -46,9 +47,9 @@ impl<D: Disk> Survey<D> {
         };
         let mut seen = Vec::new();
         for raw in raw {
-            seen.extend(survey.look_at(raw));
+            seen.extend(survey.scan_file(raw));
         }
-        survey.put_together(seen);
+        survey.assemble(seen);
         Ok(survey)
     }
 
@@ -157,7 +158,7 @@ impl<D: Disk> Survey<D> {
     }
 
     /// Scans one file and classifies it without regard to the others.
-    fn look_at(&mut self, raw: Raw<D::File>) -> Option<Seen> {
+    fn scan_file(&mut self, raw: Raw<D::File>) -> Option<ScannedSegment> {
         let number = self.files.len();
         let mut report = FileReport {
             name: raw.name.clone(),
@@ -186,7 +187,12 @@ impl<D: Disk> Survey<D> {
         seen
     }
 
-    fn segment(&mut self, raw: &Raw<D::File>, file: &D::File, number: usize) -> Option<Seen> {
+    fn segment(
+        &mut self,
+        raw: &Raw<D::File>,
+        file: &D::File,
+        number: usize,
+    ) -> Option<ScannedSegment> {
         let mut reader = Reader::new(file, raw.bytes);
         let report = match &raw.header {
             Some(header) => {
@@ -204,15 +210,15 @@ impl<D: Disk> Survey<D> {
             }
             None => self.batches_report(&mut reader)?,
         };
-        let place = Place {
+        let placement = Placement {
             log_id: self.log_id,
             epoch: report.epoch,
             base: report.base,
         };
-        let content = file::read(&mut reader, place);
+        let content = file::read(&mut reader, placement);
         self.faults
             .extend(file::refused(&raw.name, &reader.refused));
-        Some(Seen {
+        Some(ScannedSegment {
             number,
             name: raw.name.clone(),
             bytes: raw.bytes,
@@ -248,13 +254,13 @@ impl<D: Disk> Survey<D> {
     }
 
     fn batches_report(&self, reader: &mut Reader<'_, D::File>) -> Option<SegmentReport> {
-        let place = file::guess(reader, self.log_id, self.segment_bytes())?;
+        let placement = file::guess(reader, self.log_id, self.segment_bytes())?;
         let windows = self.geometry.windows(reader.len_bytes()).max(1);
         Some(SegmentReport {
-            index: self.geometry.index_of(place.base).0,
+            index: self.geometry.index_of(placement.base).0,
             windows: u32::try_from(windows).ok()?,
-            epoch: place.epoch,
-            base: place.base,
+            epoch: placement.epoch,
+            base: placement.base,
             previous_end: None,
             start: 0,
             end: None,
@@ -262,7 +268,7 @@ impl<D: Disk> Survey<D> {
         })
     }
 
-    fn put_together(&mut self, seen: Vec<Seen>) {
+    fn assemble(&mut self, seen: Vec<ScannedSegment>) {
         let verdict = assess::assess(self.geometry, seen, &mut self.faults);
         self.start = verdict.start;
         for (number, state) in verdict.states {
@@ -313,7 +319,7 @@ impl<D: Disk> SurveyReader<'_, D> {
 }
 
 /// Returns the most frequent value.
-fn most<T: Ord + Copy>(values: impl Iterator<Item = T>) -> Option<T> {
+fn most_frequent<T: Ord + Copy>(values: impl Iterator<Item = T>) -> Option<T> {
     let mut counts: BTreeMap<T, u64> = BTreeMap::new();
     for value in values {
         *counts.entry(value).or_default() += 1;

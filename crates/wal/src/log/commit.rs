@@ -78,7 +78,7 @@ impl<D: Disk> Log<D> {
             spare_count: slots.spare_count(),
             spare_bytes: slots.spare_bytes(),
         };
-        self.note_written(&written, opened.into());
+        self.record_written(&written, opened.into());
         self.tail.put_back(unwritten);
         self.slots = Some(slots);
         self.collect_free();
@@ -109,7 +109,7 @@ impl<D: Disk> Log<D> {
         self.marks.wanted = self.marks.wanted.max(at.0);
     }
 
-    fn note_written(&mut self, written: &[SealedBatch], mut opened: VecDeque<Opened<D::File>>) {
+    fn record_written(&mut self, written: &[SealedBatch], mut opened: VecDeque<Opened<D::File>>) {
         for batch in written {
             let is_known = self
                 .segments

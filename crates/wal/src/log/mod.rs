@@ -24,7 +24,7 @@ use crate::lsn::{Geometry, Lsn, SegmentIndex};
 use crate::recover;
 use crate::segments::Segments;
 use crate::slots::{Slot, Slots};
-use crate::tail::{Place, ReadBy, Tail};
+use crate::tail::{Cursor, ReadBy, Tail};
 
 /// The write-ahead log of one shard. See the crate documentation for an overview.
 pub struct Log<D: Disk> {
@@ -97,7 +97,7 @@ pub(crate) struct Recovered<D: Disk> {
     pub(crate) slots: Slots<D>,
     pub(crate) segments: Segments<D::File>,
     pub(crate) epoch: u64,
-    pub(crate) place: Place,
+    pub(crate) cursor: Cursor,
     /// The claims already on disk.
     pub(crate) claims: Claims,
     /// End of the newest batch that holds records.
@@ -171,12 +171,12 @@ impl<D: Disk> Log<D> {
             slots,
             segments,
             epoch,
-            place,
+            cursor,
             claims,
             records_end,
             next_cold,
         } = recovered;
-        let durable = place.position;
+        let durable = cursor.position;
         let seed = Seed::new(config.log_id, epoch);
         let chunks_max = config.cache_bytes / config.chunk_bytes + CHUNKS_BEYOND_CACHE;
         let tail_claims = Claims {
@@ -190,7 +190,7 @@ impl<D: Disk> Log<D> {
                 epoch,
                 (config.chunk_bytes, chunks_max),
                 tail_claims,
-                place,
+                cursor,
             ),
             cache: WriteCache::new(config.cache_bytes),
             read_cache: ReadCache::new(config.read_cache_bytes),
@@ -238,7 +238,7 @@ impl<D: Disk> Log<D> {
     /// `TooLarge` (nothing was appended) or `Poisoned` (reopen the log).
     #[inline]
     pub fn append(&mut self, record: &[u8]) -> Result<Lsn, AppendError> {
-        self.append_for(record, ReadBy::Anybody)
+        self.append_for(record, ReadBy::Any)
     }
 
     /// Like [`Self::append`], for a record that only recovery is expected to read. It does not keep

@@ -94,7 +94,7 @@ impl<F: DiskFile> Search<'_, F> {
     /// Reads the batch at `position` and the following ones, if it covers the requested bytes.
     fn try_batch(&self, position: u64) -> Result<Tried, ReadError> {
         let mut bytes = Vec::new();
-        self.read_on(
+        self.extend_to(
             position,
             &mut bytes,
             self.run_bytes.max(in_memory(BLOCK_BYTES)),
@@ -105,7 +105,7 @@ impl<F: DiskFile> Search<'_, F> {
         if !self.holds(&header) {
             return Ok(Tried::Elsewhere);
         }
-        self.read_on(position, &mut bytes, in_memory(header.total_bytes()))?;
+        self.extend_to(position, &mut bytes, in_memory(header.total_bytes()))?;
         if let Err(bad) = header.body(self.seed, &bytes) {
             return Ok(Tried::Bad(bad));
         }
@@ -151,13 +151,18 @@ impl<F: DiskFile> Search<'_, F> {
         if !in_file || header.end() > self.segment.end || total > self.run_bytes.saturating_mul(2) {
             return Ok(None);
         }
-        self.read_on(position, bytes, skip + total)?;
+        self.extend_to(position, bytes, skip + total)?;
         let rest = bytes.get(skip..).unwrap_or_default();
         Ok(header.body(self.seed, rest).is_ok().then(|| header.end()))
     }
 
     /// Extends `bytes` to `wanted` bytes from `position`, or to the end of the file.
-    fn read_on(&self, position: u64, bytes: &mut Vec<u8>, wanted: usize) -> Result<(), ReadError> {
+    fn extend_to(
+        &self,
+        position: u64,
+        bytes: &mut Vec<u8>,
+        wanted: usize,
+    ) -> Result<(), ReadError> {
         let have = bytes.len();
         if have < wanted {
             let offset = position - self.segment.base;

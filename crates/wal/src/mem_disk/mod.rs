@@ -28,7 +28,7 @@ use state::State;
 #[derive(Clone)]
 pub struct MemDisk {
     state: Arc<Mutex<State>>,
-    life: u64,
+    generation: u64,
 }
 
 impl MemDisk {
@@ -37,7 +37,7 @@ impl MemDisk {
     pub fn new(seed: u64) -> Self {
         Self {
             state: Arc::new(Mutex::new(State::new(seed))),
-            life: 0,
+            generation: 0,
         }
     }
 
@@ -45,13 +45,13 @@ impl MemDisk {
     /// pending faults and [`Self::crash_after`], and returns a new handle.
     #[must_use = "older handles no longer work"]
     pub fn crash(&self) -> Self {
-        self.next_life(State::lose_unsynced)
+        self.next_generation(State::lose_unsynced)
     }
 
     /// Simulates killing the process: all writes stay readable but unsynced. Returns a new handle.
     #[must_use = "older handles no longer work"]
     pub fn kill(&self) -> Self {
-        self.next_life(|_| {})
+        self.next_generation(|_| {})
     }
 
     /// After this many more operations every operation fails, as if the machine had stopped, until
@@ -149,13 +149,13 @@ impl MemDisk {
         self.lock_state().mend();
     }
 
-    fn next_life(&self, change: impl FnOnce(&mut State)) -> Self {
+    fn next_generation(&self, change: impl FnOnce(&mut State)) -> Self {
         let mut state = self.lock_state();
         change(&mut state);
-        let life = state.begin_life();
+        let generation = state.begin_generation();
         Self {
             state: Arc::clone(&self.state),
-            life,
+            generation,
         }
     }
 
@@ -178,7 +178,7 @@ pub struct MemLock {
 
 impl Drop for MemLock {
     fn drop(&mut self) {
-        self.disk.lock_state().unlock(self.disk.life);
+        self.disk.lock_state().unlock(self.disk.generation);
     }
 }
 
@@ -188,46 +188,46 @@ impl Disk for MemDisk {
 
     fn lock(&self) -> io::Result<MemLock> {
         let mut state = self.lock_state();
-        state.begin(self.life, DiskCall::Lock)?;
+        state.begin(self.generation, DiskCall::Lock)?;
         state.lock()?;
         Ok(MemLock { disk: self.clone() })
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
         let mut state = self.lock_state();
-        state.begin(self.life, DiskCall::List)?;
+        state.begin(self.generation, DiskCall::List)?;
         Ok(state.names())
     }
 
     fn create(&self, name: &str) -> io::Result<MemFile> {
         let mut state = self.lock_state();
-        state.begin(self.life, DiskCall::Create)?;
+        state.begin(self.generation, DiskCall::Create)?;
         let inode = state.create(name)?;
         Ok(self.file(inode))
     }
 
     fn open(&self, name: &str) -> io::Result<MemFile> {
         let mut state = self.lock_state();
-        state.begin(self.life, DiskCall::Open)?;
+        state.begin(self.generation, DiskCall::Open)?;
         let inode = state.find(name)?;
         Ok(self.file(inode))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
         let mut state = self.lock_state();
-        state.begin(self.life, DiskCall::Remove)?;
+        state.begin(self.generation, DiskCall::Remove)?;
         state.remove(name)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut state = self.lock_state();
-        state.begin(self.life, DiskCall::Rename)?;
+        state.begin(self.generation, DiskCall::Rename)?;
         state.rename(from, to)
     }
 
     fn sync_dir(&self) -> io::Result<()> {
         let mut state = self.lock_state();
-        state.begin(self.life, DiskCall::SyncDir)?;
+        state.begin(self.generation, DiskCall::SyncDir)?;
         state.sync_dir();
         Ok(())
     }
@@ -257,7 +257,7 @@ impl MemDisk {
 impl DiskFile for MemFile {
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
         let mut state = self.disk.lock_state();
-        let len = state.begin_sized(self.disk.life, DiskCall::Read, into.len())?;
+        let len = state.begin_sized(self.disk.generation, DiskCall::Read, into.len())?;
         let into = into.get_mut(..len).unwrap_or_default();
         let count = state.inode(self.inode)?.read(offset, into);
         state.bytes_read += count as u64;
@@ -266,7 +266,7 @@ impl DiskFile for MemFile {
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<usize> {
         let mut state = self.disk.lock_state();
-        let len = state.begin_sized(self.disk.life, DiskCall::Write, bytes.len())?;
+        let len = state.begin_sized(self.disk.generation, DiskCall::Write, bytes.len())?;
         let bytes = bytes.get(..len).unwrap_or_default();
         state.reserve(self.inode, offset + len as u64)?;
         state.inode(self.inode)?.write(offset, bytes);
@@ -275,8 +275,8 @@ impl DiskFile for MemFile {
 
     fn sync_data(&self) -> io::Result<()> {
         let mut state = self.disk.lock_state();
-        let is_working = state.is_working(self.disk.life);
-        match state.begin(self.disk.life, DiskCall::Sync) {
+        let is_working = state.is_working(self.disk.generation);
+        match state.begin(self.disk.generation, DiskCall::Sync) {
             Ok(()) if state.is_lying => Ok(()),
             Ok(()) => {
                 state.inode(self.inode)?.sync();
@@ -294,13 +294,13 @@ impl DiskFile for MemFile {
 
     fn len_bytes(&self) -> io::Result<u64> {
         let mut state = self.disk.lock_state();
-        state.begin(self.disk.life, DiskCall::Len)?;
+        state.begin(self.disk.generation, DiskCall::Len)?;
         Ok(state.inode(self.inode)?.len_bytes())
     }
 
     fn allocate(&self, len_bytes: u64) -> io::Result<()> {
         let mut state = self.disk.lock_state();
-        state.begin(self.disk.life, DiskCall::Allocate)?;
+        state.begin(self.disk.generation, DiskCall::Allocate)?;
         state.reserve(self.inode, len_bytes)?;
         state.inode(self.inode)?.allocate(len_bytes);
         Ok(())
@@ -308,7 +308,7 @@ impl DiskFile for MemFile {
 
     fn set_len(&self, len_bytes: u64) -> io::Result<()> {
         let mut state = self.disk.lock_state();
-        state.begin(self.disk.life, DiskCall::SetLen)?;
+        state.begin(self.disk.generation, DiskCall::SetLen)?;
         state.inode(self.inode)?.set_len(len_bytes);
         Ok(())
     }

@@ -25,7 +25,7 @@ pub(super) struct State {
     pub(super) bytes_read: u64,
     operations_left: Option<u64>,
     /// Incremented on each crash or kill to invalidate older handles.
-    life: u64,
+    generation: u64,
     is_locked: bool,
 }
 
@@ -57,24 +57,24 @@ impl State {
             files_max: None,
             bytes_read: 0,
             operations_left: None,
-            life: 0,
+            generation: 0,
             is_locked: false,
         }
     }
 
     /// Counts a call and applies its planned fault.
-    pub(super) fn begin(&mut self, life: u64, call: DiskCall) -> io::Result<()> {
-        self.begin_sized(life, call, 0).map(|_| ())
+    pub(super) fn begin(&mut self, generation: u64, call: DiskCall) -> io::Result<()> {
+        self.begin_sized(generation, call, 0).map(|_| ())
     }
 
     /// Like `begin`, for a call on `len` bytes. Returns how many bytes it may transfer.
     pub(super) fn begin_sized(
         &mut self,
-        life: u64,
+        generation: u64,
         call: DiskCall,
         len: usize,
     ) -> io::Result<usize> {
-        if life != self.life {
+        if generation != self.generation {
             return Err(io::Error::other("the process of this handle is gone"));
         }
         match &mut self.operations_left {
@@ -98,16 +98,16 @@ impl State {
     }
 
     /// Whether a call on a handle of this generation reaches the disk.
-    pub(super) fn is_working(&self, life: u64) -> bool {
-        life == self.life && !self.is_down()
+    pub(super) fn is_working(&self, generation: u64) -> bool {
+        generation == self.generation && !self.is_down()
     }
 
-    pub(super) fn begin_life(&mut self) -> u64 {
-        self.life += 1;
+    pub(super) fn begin_generation(&mut self) -> u64 {
+        self.generation += 1;
         self.operations_left = None;
         self.is_locked = false;
         self.faults.forget_planned();
-        self.life
+        self.generation
     }
 
     /// Power loss.
@@ -132,8 +132,8 @@ impl State {
         Ok(())
     }
 
-    pub(super) const fn unlock(&mut self, life: u64) {
-        if life == self.life {
+    pub(super) const fn unlock(&mut self, generation: u64) {
+        if generation == self.generation {
             self.is_locked = false;
         }
     }

@@ -16,7 +16,7 @@ fn disk_with_file(seed: u64) -> (MemDisk, super::MemFile) {
 }
 
 #[test]
-fn what_was_synced_survives_and_the_rest_in_sectors() {
+fn synced_data_survives_and_unsynced_data_tears_by_sector() {
     let (mut kept, mut lost, mut torn) = (0, 0, 0);
     for seed in 0..100 {
         let (disk, file) = disk_with_file(seed);
@@ -145,7 +145,7 @@ fn the_lock_is_exclusive_until_it_is_dropped_or_its_process_gone() {
 }
 
 #[test]
-fn a_bit_that_turned_is_read_so_until_it_is_mended_or_written() {
+fn a_flipped_bit_persists_until_mended_or_rewritten() {
     let (disk, file) = disk_with_file(1);
     let read = |offset| {
         let mut byte = [0; 3];

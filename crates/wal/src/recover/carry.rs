@@ -13,7 +13,7 @@ use crate::error::OpenError;
 use crate::format::{BatchHeader, Body, Claims, Seed, SlotState};
 use crate::lsn::{Geometry, SegmentIndex, in_memory};
 use crate::slots::{Slot, Slots, sync};
-use crate::tail::Place;
+use crate::tail::Cursor;
 
 /// The segment and epoch in which the log continues.
 pub(super) struct Move {
@@ -27,7 +27,7 @@ pub(super) struct Move {
 pub(super) struct Carried<F> {
     pub(super) live: Live<F>,
     /// Where the next batch goes.
-    pub(super) place: Place,
+    pub(super) cursor: Cursor,
     /// Whether anything was copied.
     pub(super) carried: bool,
 }
@@ -48,31 +48,31 @@ pub(super) fn carry<D: Disk>(
     } else {
         0
     };
-    let mut place = Place::for_batch(to.geometry, to.index, tail_bytes);
-    let file_bytes = place.segment_end - to.geometry.base(to.index);
+    let mut cursor = Cursor::for_batch(to.geometry, to.index, tail_bytes);
+    let file_bytes = cursor.segment_end - to.geometry.base(to.index);
     let slot = slots
-        .take_slot(place.segment, file_bytes)
+        .take_slot(cursor.segment, file_bytes)
         .map_err(no_slot)?;
     if tail_bytes > 0 {
         slots.write_header(&slot, SlotState::Spare)?;
-        place.position = copy_batches(&slot, config, old, to, place.position)?;
+        cursor.position = copy_batches(&slot, config, old, to, cursor.position)?;
         sync(&slot)?;
     }
     Ok(Carried {
         live: Live {
-            window: place.segment,
+            window: cursor.segment,
             base: to.geometry.base(to.index),
             previous_end: to.claims.synced,
             start: to.claims.start,
             header: slots.begin(
                 slot.clone(),
-                place.segment,
+                cursor.segment,
                 to.claims.synced,
                 to.claims.start,
             )?,
             slot,
         },
-        place,
+        cursor,
         carried: tail_bytes > 0,
     })
 }

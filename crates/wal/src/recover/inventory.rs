@@ -44,13 +44,13 @@ pub(super) fn read<D: Disk>(disk: &D, config: &Config) -> Result<Files<D::File>,
                 .map_err(|e| DiskError::new(DiskCall::Remove, &name, e))?;
         } else if let Some(number) = slot_number(&name) {
             let found = read_file(disk, name, config)?;
-            check_place(&found, None, config)?;
+            check_file_name(&found, None, config)?;
             files.next_number = files.next_number.max(number.saturating_add(1));
             files.epoch_max = files.epoch_max.max(found.header.epoch);
             files.files.push(found);
         } else if let Some(number) = cold::cold_number(&name) {
             let found = read_file(disk, name, config)?;
-            check_place(&found, Some(number), config)?;
+            check_file_name(&found, Some(number), config)?;
             files.epoch_max = files.epoch_max.max(found.header.epoch);
             files.cold.push(found);
         }
@@ -78,7 +78,7 @@ pub fn stored_segment_bytes<D: Disk>(disk: &D, log_id: u128) -> Option<u64> {
 
 /// Checks that a cold file holds the segment its name implies, and that other files hold no cold
 /// segment.
-fn check_place<F>(
+fn check_file_name<F>(
     found: &Found<F>,
     cold_number: Option<u64>,
     config: &Config,

@@ -21,7 +21,7 @@ use crate::log::{Recovered, Replay};
 use crate::lsn::{Geometry, Lsn, SegmentIndex};
 use crate::segments::{Segment, Segments};
 use crate::slots::{Inventory, NoSlot, Slot, Slots, sync};
-use crate::tail::{Place, Window};
+use crate::tail::{Cursor, Window};
 use chain::Live;
 use inventory::Found;
 pub use inventory::stored_segment_bytes;
@@ -52,7 +52,7 @@ pub(crate) fn open<D: Disk>(
         None => begin_log(disk, config, next)?,
         Some(_) => {
             let old = OldLog::read(config, live, from, replay)?;
-            go_on(disk, config, next, old, replay)?
+            continue_log(disk, config, next, old, replay)?
         }
     };
     hold_cold(config, &mut recovered, found.cold);
@@ -99,26 +99,26 @@ fn begin_log<D: Disk>(
         });
     }
     let mut slots = Slots::new(disk, config, found);
-    let place = Place::for_batch(geometry, SegmentIndex(1), 0);
+    let cursor = Cursor::for_batch(geometry, SegmentIndex(1), 0);
     let claims = Claims {
-        synced: place.position,
+        synced: cursor.position,
         start: geometry.base(SegmentIndex(1)),
     };
     let slot = slots
-        .take_slot(place.segment, geometry.segment_bytes())
+        .take_slot(cursor.segment, geometry.segment_bytes())
         .map_err(no_slot)?;
     slots.set_epoch(FIRST_EPOCH);
-    slots.begin(slot.clone(), place.segment, 0, claims.start)?;
-    slots.make_spares()?;
+    slots.begin(slot.clone(), cursor.segment, 0, claims.start)?;
+    slots.create_spares()?;
     let mut segments = Segments::new(geometry);
-    segments.push(Segment::new(geometry, place.segment, FIRST_EPOCH, slot));
+    segments.push(Segment::new(geometry, cursor.segment, FIRST_EPOCH, slot));
     Ok(Recovered {
         slots,
         segments,
         epoch: FIRST_EPOCH,
-        place,
+        cursor,
         claims,
-        records_end: place.position,
+        records_end: cursor.position,
         next_cold: 1,
     })
 }
@@ -178,7 +178,7 @@ impl<F: DiskFile> OldLog<F> {
         for live in chain.held {
             segments.push(live.into_unread(geometry));
         }
-        let mut replay = from_on(from, replay);
+        let mut replay = skip_before(from, replay);
         let mut start = None;
         for (link, end) in chain.links {
             start = start.or(Some(link.base));
@@ -206,7 +206,7 @@ impl<F: DiskFile> OldLog<F> {
 }
 
 /// Wraps `replay` to skip the records before `from`.
-fn from_on(
+fn skip_before(
     from: Lsn,
     replay: &mut Replay<'_>,
 ) -> impl FnMut(Lsn, &[u8]) -> Result<(), ReplayError> {
@@ -219,7 +219,7 @@ fn from_on(
 }
 
 /// Begins a new epoch after the old log and copies the unproven tail into it.
-fn go_on<D: Disk>(
+fn continue_log<D: Disk>(
     disk: Arc<D>,
     config: &Config,
     mut found: Inventory<D>,
@@ -252,27 +252,27 @@ fn go_on<D: Disk>(
         old.scan.proven,
         geometry,
     );
-    slots.take_back(later);
-    slots.make_spares()?;
+    slots.recycle(later);
+    slots.create_spares()?;
 
-    let place = new.place;
+    let cursor = new.cursor;
     let records_end = if new.carried {
-        place.position
+        cursor.position
     } else {
         old.proven_end
     };
     segments.push(reader::replay_segment(
         &new.live,
-        place.position,
+        cursor.position,
         config,
         replay,
     )?);
-    slots.resume_at(place.position);
+    slots.resume_at(cursor.position);
     Ok(Recovered {
         slots,
         segments,
         epoch,
-        place,
+        cursor,
         claims,
         records_end,
         next_cold: index.0,
@@ -324,7 +324,7 @@ fn retire<D: Disk>(
                 last.slot.bytes = needed;
             }
         }
-        Some(_) | None => slots.take_back(vec![newest.slot]),
+        Some(_) | None => slots.recycle(vec![newest.slot]),
     }
 }
 

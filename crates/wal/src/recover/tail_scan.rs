@@ -59,7 +59,7 @@ pub(super) fn scan<F: DiskFile>(newest: &Live<F>, config: &Config) -> Result<Tai
         }
     }
     if let Some(bad) = bad {
-        claimed = claimed.max(scan_on(newest, &mut reader, end, bad)?);
+        claimed = claimed.max(scan_past_hole(newest, &mut reader, end, bad)?);
     }
     conclude(newest, &seen, end, claimed)
 }
@@ -78,7 +78,7 @@ fn check_length<F>(newest: &Live<F>) -> Result<(), OpenError> {
 
 /// Fails if a batch after the bad one at `hole` was written after `hole` was synced. Returns the
 /// highest claim found.
-fn scan_on<F: DiskFile>(
+fn scan_past_hole<F: DiskFile>(
     newest: &Live<F>,
     reader: &mut SegmentReader<'_, F>,
     hole: u64,

@@ -9,7 +9,7 @@ use tanda_wal::{AppendError, Config, DiskCall, Log, Lsn, OpenError, RECORD_BYTES
 use tanda_wal::{ReadError, ReplayError};
 
 #[test]
-fn records_come_back_after_reopening() {
+fn records_are_replayed_after_reopening() {
     let disk = MemDisk::new(1);
     let (mut log, replayed) = open(&disk, &config()).unwrap();
     assert!(replayed.is_empty());
@@ -35,7 +35,7 @@ fn records_come_back_after_reopening() {
 }
 
 #[test]
-fn a_chunk_holds_the_neighbours_of_what_was_asked_for() {
+fn a_chunk_holds_the_neighbouring_records() {
     let disk = MemDisk::new(3);
     let (mut log, _) = open(&disk, &config()).unwrap();
     let mut written = Vec::new();
@@ -95,7 +95,7 @@ fn many_records_cross_segments_and_can_be_read_everywhere() {
 }
 
 #[test]
-fn appends_go_on_while_a_flush_is_out() {
+fn appends_continue_while_a_flush_is_in_flight() {
     let disk = MemDisk::new(3);
     let (mut log, _) = open(&disk, &config()).unwrap();
     log.append(b"first").unwrap();
@@ -316,7 +316,7 @@ fn slices_of_the_cache_share_its_memory_and_outlive_eviction() {
 }
 
 #[test]
-fn what_only_recovery_reads_leaves_the_cache_once_it_is_durable() {
+fn uncached_records_are_evicted_once_durable() {
     let disk = MemDisk::new(10);
     let (mut log, _) = open(&disk, &config()).unwrap();
     let alone = log.append_uncached(b"alone").unwrap();

@@ -16,13 +16,13 @@ fn records(numbers: std::ops::Range<usize>, len: usize) -> Vec<Bytes> {
 /// Writes the records to cold segments and finishes the writer.
 fn write_cold(log: &mut Log<MemDisk>, records: &[Bytes]) -> Vec<Lsn> {
     let mut writer = log.cold_writer().unwrap();
-    let places = writer.append(records).unwrap();
+    let positions = writer.append(records).unwrap();
     log.add_cold(writer.finish().unwrap());
-    places
+    positions
 }
 
-fn windows_of(log: &Log<MemDisk>, places: &[Lsn]) -> BTreeSet<u64> {
-    places.iter().map(|at| log.segment_of(*at).0).collect()
+fn windows_of(log: &Log<MemDisk>, positions: &[Lsn]) -> BTreeSet<u64> {
+    positions.iter().map(|at| log.segment_of(*at).0).collect()
 }
 
 fn cold_files(disk: &MemDisk) -> Vec<String> {
@@ -37,14 +37,14 @@ fn copies_are_read_also_after_a_restart_and_never_replayed() {
         let (mut log, _) = open(&disk, &tiny()).unwrap();
         commit(&mut log, b"in the log");
         let all = records(0..20, len);
-        let places = write_cold(&mut log, &all);
-        assert!(places.iter().all(|at| at.is_cold()));
-        assert!(places.windows(2).all(|pair| pair[0] < pair[1]));
+        let positions = write_cold(&mut log, &all);
+        assert!(positions.iter().all(|at| at.is_cold()));
+        assert!(positions.windows(2).all(|pair| pair[0] < pair[1]));
         let len = u32::try_from(all[0].len()).unwrap();
-        for (at, bytes) in places.iter().zip(&all) {
+        for (at, bytes) in positions.iter().zip(&all) {
             assert_eq!(log.read(*at, len).unwrap(), bytes);
         }
-        let windows = windows_of(&log, &places);
+        let windows = windows_of(&log, &positions);
         let cold = log.segment_files().filter(|file| file.is_cold);
         let cold: BTreeSet<u64> = cold
             .flat_map(|it| it.index..it.index + it.windows)
@@ -55,17 +55,17 @@ fn copies_are_read_also_after_a_restart_and_never_replayed() {
         let disk = disk.crash();
         let (mut log, replayed) = open_from(&disk, &tiny(), Lsn(0), &windows).unwrap();
         assert_eq!(contents(&replayed), [b"in the log"]);
-        for (at, bytes) in places.iter().zip(&all).rev() {
+        for (at, bytes) in positions.iter().zip(&all).rev() {
             assert_eq!(log.read(*at, len).unwrap(), bytes);
         }
         // Later copies get new positions.
         let more = write_cold(&mut log, &all);
-        assert!(more[0] > *places.last().unwrap());
+        assert!(more[0] > *positions.last().unwrap());
     }
 }
 
 #[test]
-fn a_writer_goes_on_in_its_file_and_the_file_stays_until_it_does_not() {
+fn an_open_cold_segment_is_not_freed_until_it_is_closed() {
     let disk = MemDisk::new(2);
     let (mut log, _) = open(&disk, &tiny()).unwrap();
     let mut writer = log.cold_writer().unwrap();
@@ -103,7 +103,7 @@ fn a_writer_goes_on_in_its_file_and_the_file_stays_until_it_does_not() {
 }
 
 #[test]
-fn what_is_not_needed_goes_at_the_start_and_what_is_missing_is_refused() {
+fn unneeded_cold_segments_are_freed_and_missing_ones_are_an_error() {
     let disk = MemDisk::new(3);
     let (mut log, _) = open(&disk, &tiny()).unwrap();
     let kept = write_cold(&mut log, &records(0..3, 30));
@@ -165,13 +165,13 @@ fn a_failed_call_leaves_nothing_behind_and_can_be_tried_again() {
             disk.inject(call, nth, Fault::Fail(ErrorKind::StorageFull));
             let mut written = Vec::new();
             // Retry until it succeeds.
-            let places = loop {
-                let places = writer.append(&records(1..9, 3000));
-                let synced = places.and_then(|places| Ok((places, writer.sync()?)));
+            let positions = loop {
+                let positions = writer.append(&records(1..9, 3000));
+                let synced = positions.and_then(|positions| Ok((positions, writer.sync()?)));
                 match synced {
-                    Ok((places, synced)) => {
+                    Ok((positions, synced)) => {
                         written.push(synced);
-                        break places;
+                        break positions;
                     }
                     Err(ColdError::NoSpace(e)) => assert_eq!(e.call, call),
                     Err(e) => panic!("{e}"),
@@ -180,11 +180,11 @@ fn a_failed_call_leaves_nothing_behind_and_can_be_tried_again() {
             for synced in written {
                 log.add_cold(synced);
             }
-            let windows = windows_of(&log, &places);
+            let windows = windows_of(&log, &positions);
             let mut expected = windows;
             expected.insert(log.segment_of(first).0);
             assert_eq!(cold_files(&disk).len(), expected.len(), "{call:?} {nth}");
-            for (number, at) in (1..9).zip(&places) {
+            for (number, at) in (1..9).zip(&positions) {
                 assert_eq!(log.read(*at, 3000).unwrap(), record(number, 3000));
             }
             assert_eq!(log.read(first, 30).unwrap(), record(0, 30));

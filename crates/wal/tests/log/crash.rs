@@ -12,7 +12,7 @@ use tanda_wal::{Config, DiskCall, FlushJob, Log, Lsn};
 use crate::support::{Draw, Records, config, number_of, open, record, tiny, truncate};
 
 #[test]
-fn what_was_durable_survives_any_crash() {
+fn durable_records_survive_any_crash() {
     for seed in 0..1000 {
         if let Err(broken) = Run::new(seed).play() {
             panic!("seed {seed}: {broken}");
@@ -34,7 +34,7 @@ fn the_check_notices_a_disk_that_does_not_sync() {
 fn the_same_seed_gives_the_same_bytes() {
     let bytes_after = |seed| {
         let mut run = Run::new(seed);
-        run.play_lives().unwrap();
+        run.play_processes().unwrap();
         let disk = run.disk;
         let names = disk.names();
         let files = names.iter().map(|name| disk.content(name));
@@ -89,21 +89,21 @@ impl Run {
     }
 
     fn play(mut self) -> Result<(), String> {
-        self.play_lives()
+        self.play_processes()
     }
 
-    fn play_lives(&mut self) -> Result<(), String> {
+    fn play_processes(&mut self) -> Result<(), String> {
         for _ in 0..6 {
-            let log = self.begin_life()?;
+            let log = self.start_process()?;
             self.live(log)?;
-            self.end_life();
+            self.stop_process();
             self.life += 1;
         }
-        self.begin_life().map(drop)
+        self.start_process().map(drop)
     }
 
     /// Opens the log, with crashes during recovery, and checks the replayed records.
-    fn begin_life(&mut self) -> Result<Log<MemDisk>, String> {
+    fn start_process(&mut self) -> Result<Log<MemDisk>, String> {
         while self.draw.below(3) == 0 {
             self.disk.crash_after(self.draw.below(60));
             let opened = open(&self.disk, &self.config);
@@ -116,7 +116,7 @@ impl Run {
                 self.check(&replayed)?;
                 self.proven = log.proven();
             }
-            self.end_life();
+            self.stop_process();
         }
         let (log, replayed) = open(&self.disk, &self.config).map_err(|e| format!("open: {e}"))?;
         self.check(&replayed)?;
@@ -186,7 +186,7 @@ impl Run {
                 15 => _ = log.on_idle(),
                 16 => self.truncate(&mut log),
                 17 | 18 => self.read(&mut log)?,
-                _ => self.trouble(),
+                _ => self.inject_fault(),
             }
             log.assert_invariants();
         }
@@ -244,7 +244,7 @@ impl Run {
         }
     }
 
-    fn trouble(&mut self) {
+    fn inject_fault(&mut self) {
         let nth = 1 + self.draw.below(6);
         match self.draw.below(8) {
             0 => self
@@ -265,7 +265,7 @@ impl Run {
         }
     }
 
-    fn end_life(&mut self) {
+    fn stop_process(&mut self) {
         self.disk = if self.draw.below(3) == 0 && !self.disk.is_down() {
             self.disk.kill()
         } else {

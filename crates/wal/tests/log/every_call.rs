@@ -51,8 +51,8 @@ fn run(plan: Plan, nth: u64, is_power_lost: bool) -> bool {
         let disk = disk.clone();
         if let Some((log, records)) = try_to_open(&disk, plan, &ledger) {
             // Unproven records have new positions now.
-            let places = records.iter().map(|(at, bytes)| (number_of(bytes), *at));
-            read_all(log, plan, places.filter(|(number, _)| *number >= NEEDED));
+            let positions = records.iter().map(|(at, bytes)| (number_of(bytes), *at));
+            read_all(log, plan, positions.filter(|(number, _)| *number >= NEEDED));
         }
     }
     let struck = disk.calls(plan.call) >= nth;
@@ -103,8 +103,8 @@ fn write(mut log: Log<MemDisk>, plan: Plan, ledger: &mut Ledger) {
             truncate(&mut log, ledger.appended[NEEDED]);
         }
     }
-    let places = (0..ledger.confirmed).map(|number| (number, ledger.appended[number]));
-    read_all(log, plan, places.skip(NEEDED));
+    let positions = (0..ledger.confirmed).map(|number| (number, ledger.appended[number]));
+    read_all(log, plan, positions.skip(NEEDED));
 }
 
 /// Writes what is pending; `None` when that failed.
@@ -120,9 +120,9 @@ fn flush(log: &mut Log<MemDisk>, plan: Plan) -> Option<Lsn> {
 }
 
 /// Reads the confirmed records. A failed read must report the error and succeed on retry.
-fn read_all(mut log: Log<MemDisk>, plan: Plan, places: impl Iterator<Item = (usize, Lsn)>) {
+fn read_all(mut log: Log<MemDisk>, plan: Plan, positions: impl Iterator<Item = (usize, Lsn)>) {
     let len = u32::try_from(RECORD_BYTES).unwrap();
-    for (number, at) in places {
+    for (number, at) in positions {
         let bytes = log.read(at, len).or_else(|error| match error {
             ReadError::Disk(error) => {
                 plan.check(error.call, &error.to_string());
@@ -262,6 +262,6 @@ fn a_length_that_cannot_be_read() {
 }
 
 #[test]
-fn a_cut_that_fails() {
+fn a_truncation_that_fails() {
     everywhere(DiskCall::SetLen, EIO, 1);
 }

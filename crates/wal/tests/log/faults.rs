@@ -43,7 +43,7 @@ fn a_failed_write_or_sync_poisons_until_the_log_is_opened_again() {
 }
 
 #[test]
-fn what_a_restart_finds_after_a_failed_sync_is_made_durable() {
+fn records_recovered_after_a_failed_sync_are_made_durable() {
     // The page cache still has the record, the disk does not, and syncing again would not help.
     let disk = MemDisk::new(2);
     let (mut log, _) = open(&disk, &config()).unwrap();

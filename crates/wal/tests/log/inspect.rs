@@ -92,7 +92,7 @@ fn a_flipped_bit_is_found_where_the_log_finds_it() {
 }
 
 #[test]
-fn a_missing_segment_is_named_by_the_one_behind_it() {
+fn a_missing_segment_is_reported_by_its_successor() {
     let (disk, _) = written();
     let live = live_segments(&disk);
     for (number, (_, name)) in live.iter().enumerate().take(live.len() - 1) {
@@ -115,7 +115,7 @@ fn a_missing_segment_is_named_by_the_one_behind_it() {
 }
 
 #[test]
-fn a_cut_file_loses_what_was_cut_off() {
+fn a_truncated_file_loses_only_its_tail() {
     let (disk, written) = written();
     let (_, name) = &live_segments(&disk)[0];
     let damaged = changed(&disk, name, |content| content.truncate(8192 + 50));
@@ -130,7 +130,7 @@ fn a_cut_file_loses_what_was_cut_off() {
 }
 
 #[test]
-fn files_of_another_log_and_of_a_newer_build_are_told() {
+fn files_of_another_log_or_a_newer_build_are_reported() {
     let (disk, written) = written();
     let foreign = MemDisk::new(9);
     let other = tanda_wal::Config {
@@ -157,7 +157,7 @@ fn files_of_another_log_and_of_a_newer_build_are_told() {
 }
 
 #[test]
-fn names_of_slots_mean_nothing_and_other_files_are_none_of_the_logs() {
+fn slot_names_are_irrelevant_and_unrelated_files_are_ignored() {
     let (disk, written) = written();
     let live = live_segments(&disk);
     let swapped = copy_of(&disk);
@@ -177,7 +177,7 @@ fn names_of_slots_mean_nothing_and_other_files_are_none_of_the_logs() {
 }
 
 #[test]
-fn whatever_the_log_refuses_the_survey_finds_too() {
+fn the_survey_finds_all_damage_that_recovery_rejects() {
     let (disk, written) = written();
     let names = disk.names();
     for seed in 0..600 {

@@ -21,7 +21,7 @@ fn twenty() -> (MemDisk, Log<MemDisk>, Vec<Lsn>) {
 }
 
 /// Like `twenty`, but recovery needs only the last record.
-fn twenty_of_which_one() -> (MemDisk, Vec<Lsn>) {
+fn twenty_with_one_needed() -> (MemDisk, Vec<Lsn>) {
     let (disk, mut log, written) = twenty();
     log.set_start(written[19]);
     idle(&mut log).unwrap();
@@ -62,7 +62,7 @@ fn replay_begins_at_the_position_and_older_segments_stay_readable() {
 }
 
 #[test]
-fn a_log_opened_from_a_position_can_be_opened_from_its_start_until_it_says_otherwise() {
+fn opening_from_a_position_does_not_move_the_start() {
     let (disk, log, written) = twenty();
     let start = log.claimed_start();
     drop(log);
@@ -118,8 +118,8 @@ fn kept_segments_are_named_by_any_of_their_windows() {
 }
 
 #[test]
-fn what_is_not_kept_becomes_spare_and_what_is_missing_is_refused() {
-    let (disk, written) = twenty_of_which_one();
+fn unkept_segments_become_spares_and_missing_ones_are_an_error() {
+    let (disk, written) = twenty_with_one_needed();
     let before = disk.used_bytes();
     let from = written[19];
     let kept = written[0].0 >> 14;
@@ -163,7 +163,7 @@ fn a_log_that_ends_before_the_position_is_refused() {
 }
 
 #[test]
-fn a_log_that_starts_behind_the_position_is_refused_and_left_alone() {
+fn a_log_that_starts_after_the_position_is_rejected_unchanged() {
     let (disk, mut log, written) = twenty();
     log.set_start(written[12]);
     for at in &written[..12] {
@@ -186,8 +186,8 @@ fn a_log_that_starts_behind_the_position_is_refused_and_left_alone() {
 }
 
 #[test]
-fn nothing_becomes_spare_before_the_caller_has_said_what_it_keeps() {
-    let (disk, written) = twenty_of_which_one();
+fn no_segment_is_recycled_before_keep_segments() {
+    let (disk, written) = twenty_with_one_needed();
     let mut log = Log::open(
         std::sync::Arc::new(disk),
         tiny(),

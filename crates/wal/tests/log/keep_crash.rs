@@ -142,7 +142,7 @@ impl World {
 
     fn play(mut self) -> Result<(), String> {
         for _ in 0..6 {
-            let mut broker = self.begin_life()?;
+            let mut broker = self.start_process()?;
             if self.draw.below(3) > 0 {
                 self.disk.crash_after(self.draw.below(400));
             }
@@ -153,12 +153,12 @@ impl World {
                 broker.log.assert_invariants();
             }
             drop(broker);
-            self.end_life();
+            self.stop_process();
         }
-        self.begin_life().map(drop)
+        self.start_process().map(drop)
     }
 
-    fn begin_life(&mut self) -> Result<Broker, String> {
+    fn start_process(&mut self) -> Result<Broker, String> {
         while self.draw.below(4) == 0 {
             self.disk.crash_after(self.draw.below(60));
             let opened = self.open();
@@ -167,7 +167,7 @@ impl World {
             {
                 return Err(e);
             }
-            self.end_life();
+            self.stop_process();
         }
         self.open()
     }
@@ -237,14 +237,14 @@ impl World {
             7..=10 => self.settle(broker)?,
             11..=15 => return Ok(self.flush(broker)),
             16 => _ = broker.log.on_idle(),
-            17 => self.begin_capture(broker),
+            17 => self.begin_snapshot(broker),
             18..=20 => self.copy(broker)?,
             21 | 22 => {
                 if let Some(number) = self.any(broker) {
                     self.read(broker, number)?;
                 }
             }
-            _ => self.trouble(),
+            _ => self.inject_fault(),
         }
         Ok(true)
     }
@@ -328,7 +328,7 @@ impl World {
         }
     }
 
-    fn begin_capture(&mut self, broker: &mut Broker) {
+    fn begin_snapshot(&mut self, broker: &mut Broker) {
         self.snapshots += 1;
         broker.capture = Some(Snapshot {
             number: self.snapshots,
@@ -351,7 +351,7 @@ impl World {
         let Some(mut writer) = broker.writer.take().or_else(|| broker.log.cold_writer()) else {
             return Err("two writers".to_owned());
         };
-        let Ok(places) = writer.append(&bytes) else {
+        let Ok(positions) = writer.append(&bytes) else {
             broker.writer = Some(writer);
             return Ok(());
         };
@@ -366,7 +366,7 @@ impl World {
             return Ok(());
         };
         broker.log.add_cold(written);
-        for (number, at) in chosen.into_iter().zip(places) {
+        for (number, at) in chosen.into_iter().zip(positions) {
             let before = broker.messages.insert(number, at).unwrap();
             let window = broker.log.segment_of(before).0;
             let wait = Wait::SnapshotAfter(self.snapshots);
@@ -400,7 +400,7 @@ impl World {
         broker.messages.keys().nth(skip).copied()
     }
 
-    fn trouble(&mut self) {
+    fn inject_fault(&mut self) {
         let nth = 1 + self.draw.below(6);
         match self.draw.below(10) {
             0 => self
@@ -421,7 +421,7 @@ impl World {
         }
     }
 
-    fn end_life(&mut self) {
+    fn stop_process(&mut self) {
         self.disk = if self.draw.below(3) == 0 && !self.disk.is_down() {
             self.disk.kill()
         } else {

@@ -41,11 +41,11 @@ fn any_flipped_byte_is_refused_or_harmless() {
     let (disk, windows, from, files) = world();
     let (mut log, _) = open_from(&disk, &tiny(), from, &windows).unwrap();
     let mut harmful = 0;
-    for (name, places) in &files {
+    for (name, positions) in &files {
         for offset in (4096..16384).filter(|offset| offset % 4096 < 160 || offset % 97 == 0) {
             disk.damage(name, offset);
             let mut fresh = Fresh::of(&mut log, &disk, &windows, from);
-            for (number, at) in places.iter().enumerate() {
+            for (number, at) in positions.iter().enumerate() {
                 let batch = 4096 * (number + 1);
                 let is_hit = (batch..batch + 98).contains(&offset);
                 match fresh.log.read(*at, 30) {
@@ -86,14 +86,14 @@ impl Fresh {
 #[test]
 fn a_file_that_ends_early_is_damage() {
     let (disk, windows, from, files) = world();
-    for (name, places) in &files {
+    for (name, positions) in &files {
         for len in [4096, 8192, 12288, 12288 + 97] {
             let copy = crate::support::copy_of(&disk);
             let mut content = copy.content(name).unwrap();
             content.truncate(len);
             copy.set_content(name, &content);
             let (mut log, _) = open_from(&copy, &tiny(), from, &windows).unwrap();
-            for (number, at) in places.iter().enumerate() {
+            for (number, at) in positions.iter().enumerate() {
                 let is_there = 4096 * (number + 2) <= len;
                 match log.read(*at, 30) {
                     Ok(bytes) => {

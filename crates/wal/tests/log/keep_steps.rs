@@ -22,7 +22,7 @@ impl Snapshot {
 }
 
 #[test]
-fn a_crash_at_any_disk_call_leaves_what_the_snapshot_needs() {
+fn a_crash_at_any_disk_call_keeps_the_data_of_the_snapshot() {
     let mut steps = 0;
     for seed in 0..12 {
         for operations in 0.. {
@@ -66,10 +66,10 @@ fn play(
     let mut writer = log.cold_writer()?;
     let copied = [1, 4];
     let bytes = copied.map(|number| Bytes::from(record(number, 30)));
-    let places = writer.append(&bytes).ok()?;
+    let positions = writer.append(&bytes).ok()?;
     log.add_cold(writer.finish().ok()?);
     snapshot.messages.retain(|number, _| *number >= 6);
-    snapshot.messages.extend(copied.into_iter().zip(places));
+    snapshot.messages.extend(copied.into_iter().zip(positions));
     free_others(&mut log, snapshot);
     flush(&mut log).ok()?;
     // Freed files are used again.

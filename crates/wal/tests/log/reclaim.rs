@@ -43,7 +43,7 @@ fn truncated_segments_are_freed_once_that_is_durable() {
 }
 
 #[test]
-fn nothing_is_given_up_before_the_records_that_justify_it() {
+fn no_segment_is_freed_before_the_records_that_justify_it_are_durable() {
     let mut seen = [0, 0];
     for seed in 0..20 {
         for operations in 0..12 {
@@ -136,7 +136,7 @@ fn everything_can_be_truncated() {
 }
 
 #[test]
-fn a_large_record_gives_its_space_back() {
+fn the_space_of_a_large_record_is_freed() {
     let disk = MemDisk::new(4);
     let (mut log, _) = open(&disk, &tiny()).unwrap();
     commit(&mut log, &record(0, 1 << 20));
@@ -151,7 +151,7 @@ fn a_large_record_gives_its_space_back() {
 }
 
 #[test]
-fn old_batches_in_a_reused_file_stay_dead() {
+fn stale_batches_in_a_reused_file_are_not_replayed() {
     // Equal batches everywhere, so that old ones lie exactly where new ones would.
     for seed in 0..60 {
         let disk = MemDisk::new(seed);

@@ -59,7 +59,7 @@ fn with_torn_tail(seed: u64) -> (MemDisk, usize) {
 }
 
 #[test]
-fn a_half_made_copy_does_not_come_alive_behind_newer_batches() {
+fn a_partial_tail_copy_is_not_replayed_after_newer_batches() {
     // The first attempt copies three batches, and the second finds only some of them. Later batches
     // have the same size, so the stale copies line up right after them.
     let one_batch_each = Config {
@@ -102,7 +102,7 @@ fn a_half_made_copy_does_not_come_alive_behind_newer_batches() {
 }
 
 #[test]
-fn a_start_that_may_yet_be_lost_overwrites_nothing() {
+fn an_unsynced_log_start_frees_no_segment() {
     let mut both = [0, 0];
     for seed in 0..20 {
         for operations in 0.. {
@@ -142,7 +142,7 @@ fn a_start_that_may_yet_be_lost_overwrites_nothing() {
 }
 
 #[test]
-fn a_takeover_that_may_yet_be_lost_overwrites_nothing() {
+fn an_unsynced_new_segment_frees_no_older_one() {
     // The first attempt creates a new segment but fails to sync it. The second still sees it.
     for older in [0, 3, 5] {
         for nth in 1..8 {

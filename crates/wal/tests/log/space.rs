@@ -6,7 +6,7 @@ use tanda_wal::{DiskCall, Lsn, OpenError, Room, stored_segment_bytes};
 use crate::support::{commit, config, contents, flush, idle, open, record, tiny, truncate};
 
 #[test]
-fn a_full_disk_refuses_publishes_and_lets_acks_and_reclaim_go_on() {
+fn a_full_disk_rejects_publishes_but_allows_acks_and_reclaim() {
     let disk = MemDisk::new(1);
     disk.set_capacity(Some(8 * config().segment_bytes));
     let (mut log, _) = open(&disk, &config()).unwrap();
@@ -33,7 +33,7 @@ fn a_full_disk_refuses_publishes_and_lets_acks_and_reclaim_go_on() {
 }
 
 #[test]
-fn a_log_without_any_space_left_waits_and_goes_on() {
+fn a_log_without_space_waits_and_then_resumes() {
     let disk = MemDisk::new(2);
     disk.set_capacity(Some(3 * tiny().segment_bytes));
     let (mut log, _) = open(&disk, &tiny()).unwrap();
@@ -87,7 +87,7 @@ fn a_large_record_waits_for_space_of_its_own() {
 }
 
 #[test]
-fn other_trouble_with_making_files_ahead_is_an_alarm_too() {
+fn other_preallocation_errors_also_raise_the_alarm() {
     for call in [DiskCall::Create, DiskCall::Allocate, DiskCall::Rename] {
         let disk = MemDisk::new(4);
         let (mut log, _) = open(&disk, &tiny()).unwrap();
@@ -105,7 +105,7 @@ fn other_trouble_with_making_files_ahead_is_an_alarm_too() {
 }
 
 #[test]
-fn an_open_without_space_for_anything_says_so() {
+fn opening_on_a_full_disk_reports_no_space() {
     let disk = MemDisk::new(5);
     disk.set_capacity(Some(1000));
     let Err(OpenError::Disk(e)) = open(&disk, &tiny()).map(drop) else {
@@ -164,7 +164,7 @@ fn a_lack_of_file_descriptors_is_named_and_ends_when_segments_are_freed() {
 }
 
 #[test]
-fn there_is_room_for_a_jumbo_record_only_if_a_start_could_copy_it() {
+fn a_jumbo_record_needs_space_for_its_recovery_copy() {
     let disk = MemDisk::new(8);
     let (mut log, _) = open(&disk, &config()).unwrap();
     disk.set_capacity(Some(disk.used_bytes()));

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_lead_back() {
+    fn error_code_names_round_trip() {
         assert_eq!(ErrorCode::ALL.len(), 17);
         for code in ErrorCode::ALL {
             assert_eq!(ErrorCode::from_name(code.name()), Some(*code));

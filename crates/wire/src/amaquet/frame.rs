@@ -147,8 +147,8 @@ impl Header {
             (20, &self.payload_bytes.to_be_bytes()),
         ];
         for (at, part) in parts {
-            if let Some(place) = bytes.get_mut(at..at + part.len()) {
-                place.copy_from_slice(part);
+            if let Some(target) = bytes.get_mut(at..at + part.len()) {
+                target.copy_from_slice(part);
             }
         }
         bytes
@@ -439,8 +439,8 @@ pub fn write_frame(
         payload_bytes: fitting,
         ..header
     };
-    if let Some(place) = out.get_mut(at..at + HEADER_BYTES) {
-        place.copy_from_slice(&header.encode());
+    if let Some(target) = out.get_mut(at..at + HEADER_BYTES) {
+        target.copy_from_slice(&header.encode());
     }
     Ok(())
 }

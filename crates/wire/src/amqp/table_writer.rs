@@ -179,8 +179,8 @@ fn write_nested(out: &mut Vec<u8>, tag: u8, inner: impl FnOnce(&mut Vec<u8>)) {
     let len = out.len().saturating_sub(length_at + 4);
     // If this saturates, `Table::new` rejects the enclosing table anyway.
     let len = u32::try_from(len).unwrap_or(u32::MAX);
-    let place = out.get_mut(length_at..length_at + 4);
-    if let Some(place) = place {
-        place.copy_from_slice(&len.to_be_bytes());
+    let prefix = out.get_mut(length_at..length_at + 4);
+    if let Some(prefix) = prefix {
+        prefix.copy_from_slice(&len.to_be_bytes());
     }
 }

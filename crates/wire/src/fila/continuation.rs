@@ -13,8 +13,8 @@ use super::opcode::Opcode;
 /// The body bytes one frame can carry. At least 1, so that the sender always makes progress; the
 /// peer enforces its own limit.
 const fn chunk_bytes(max_frame_size: u32) -> usize {
-    let room = (effective_max_frame(max_frame_size) as usize).saturating_sub(HEADER_BYTES);
-    if room == 0 { 1 } else { room }
+    let capacity = (effective_max_frame(max_frame_size) as usize).saturating_sub(HEADER_BYTES);
+    if capacity == 0 { 1 } else { capacity }
 }
 
 /// Splits the oversized frame at the end of `out` into continuation frames.

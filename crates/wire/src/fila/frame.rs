@@ -338,15 +338,15 @@ pub fn write_body<'a, B: Body<'a>>(
 /// Overwrites bytes that are already in `out`.
 #[inline]
 pub(super) fn write_at(out: &mut [u8], at: usize, bytes: &[u8]) {
-    let place = at
+    let target = at
         .checked_add(bytes.len())
         .and_then(|end| out.get_mut(at..end));
     debug_assert!(
-        place.is_some(),
+        target.is_some(),
         "{} bytes at {at} were reserved earlier",
         bytes.len()
     );
-    if let Some(place) = place {
-        place.copy_from_slice(bytes);
+    if let Some(target) = target {
+        target.copy_from_slice(bytes);
     }
 }

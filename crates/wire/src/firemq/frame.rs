@@ -318,10 +318,10 @@ pub fn end_frame(
 /// Overwrites four bytes that are already in `out`.
 #[inline]
 fn write_at(out: &mut [u8], at: usize, value: u32) {
-    let place = out.get_mut(at..at + 4);
-    debug_assert!(place.is_some(), "4 bytes at {at} were reserved earlier");
-    if let Some(place) = place {
-        place.copy_from_slice(&value.to_be_bytes());
+    let target = out.get_mut(at..at + 4);
+    debug_assert!(target.is_some(), "4 bytes at {at} were reserved earlier");
+    if let Some(target) = target {
+        target.copy_from_slice(&value.to_be_bytes());
     }
 }
 

@@ -163,12 +163,12 @@ impl FromStr for Url {
         let scheme = parse_scheme(scheme)?;
         let authority_end = rest.find(['/', '?']).unwrap_or(rest.len());
         let (authority, target) = rest.split_at(authority_end);
-        let (userinfo, place) = match authority.rsplit_once('@') {
-            Some((userinfo, place)) => (Some(userinfo), place),
+        let (userinfo, host_port) = match authority.rsplit_once('@') {
+            Some((userinfo, host_port)) => (Some(userinfo), host_port),
             None => (None, authority),
         };
         let (user, password) = parse_user(userinfo)?;
-        let (host, port) = parse_place(place)?;
+        let (host, port) = parse_host_port(host_port)?;
         let (path, query) = match target.split_once('?') {
             Some((path, query)) => (path, Some(query)),
             None => (target, None),
@@ -237,8 +237,8 @@ fn parse_user(userinfo: Option<&str>) -> Result<(String, String), UrlError> {
     ))
 }
 
-fn parse_place(place: &str) -> Result<(String, Option<u16>), UrlError> {
-    let (host, port) = if let Some(rest) = place.strip_prefix('[') {
+fn parse_host_port(host_port: &str) -> Result<(String, Option<u16>), UrlError> {
+    let (host, port) = if let Some(rest) = host_port.strip_prefix('[') {
         let (address, rest) = rest.split_once(']').ok_or(UrlError::Brackets)?;
         match rest.strip_prefix(':') {
             Some(port) => (address, Some(port)),
@@ -246,10 +246,10 @@ fn parse_place(place: &str) -> Result<(String, Option<u16>), UrlError> {
             None => return Err(UrlError::Brackets),
         }
     } else {
-        match place.split_once(':') {
+        match host_port.split_once(':') {
             Some((_, port)) if port.contains(':') => return Err(UrlError::Brackets),
             Some((host, port)) => (host, Some(port)),
-            None => (place, None),
+            None => (host_port, None),
         }
     };
     if host.is_empty() {

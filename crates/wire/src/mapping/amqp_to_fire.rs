@@ -21,7 +21,7 @@ pub fn write_fire_map(
     let limit = Limit::new(out.len(), bytes_max);
     limit.check_input(table.as_bytes())?;
     let result = write_entries(out, table, limit);
-    limit.or_take_back(out, result)
+    limit.or_roll_back(out, result)
 }
 
 fn write_entries(out: &mut Vec<u8>, table: Table<'_>, limit: Limit) -> Result<(), MapError> {

@@ -52,7 +52,7 @@ impl FilaMessage<'_> {
             ..PropertyValues::default()
         };
         values.encode(out);
-        limit.or_take_back(out, Ok(()))
+        limit.or_roll_back(out, Ok(()))
     }
 
     /// Appends the FireMQ `props`: the bytes of a [`firemq::Props`].
@@ -78,7 +78,7 @@ impl FilaMessage<'_> {
             map.entry(name, &Value::Str(value));
         }
         map.finish();
-        limit.or_take_back(out, Ok(()))
+        limit.or_roll_back(out, Ok(()))
     }
 
     /// The headers, keeping only the first of each name.

@@ -21,7 +21,7 @@ pub fn write_amqp_table(
     let limit = Limit::new(out.len(), bytes_max);
     limit.check_input(map.as_bytes())?;
     let result = write_entries(out, map, limit);
-    limit.or_take_back(out, result)
+    limit.or_roll_back(out, result)
 }
 
 fn write_entries(out: &mut Vec<u8>, map: RawMap<'_>, limit: Limit) -> Result<(), MapError> {
@@ -63,8 +63,8 @@ fn write_nested(
     inner(out)?;
     let len = out.len().saturating_sub(length_at + 4);
     let len = u32::try_from(len).unwrap_or(u32::MAX);
-    if let Some(place) = out.get_mut(length_at..length_at + 4) {
-        place.copy_from_slice(&len.to_be_bytes());
+    if let Some(prefix) = out.get_mut(length_at..length_at + 4) {
+        prefix.copy_from_slice(&len.to_be_bytes());
     }
     Ok(())
 }

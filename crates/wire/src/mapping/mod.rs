@@ -129,7 +129,7 @@ impl Limit {
     }
 
     /// Checks the output size, and truncates the output on any error.
-    fn or_take_back(
+    fn or_roll_back(
         &self,
         out: &mut Vec<u8>,
         result: Result<(), MapError>,

@@ -46,8 +46,8 @@ impl<'a> FireMessage<'a> {
     /// yields a transient message without properties.
     #[inline]
     #[must_use]
-    pub fn decode(kept: &'a [u8]) -> Self {
-        let parts = kept.split_first_chunk::<4>().and_then(|(head, rest)| {
+    pub fn decode(stored: &'a [u8]) -> Self {
+        let parts = stored.split_first_chunk::<4>().and_then(|(head, rest)| {
             let head = u32::from_be_bytes(*head);
             let (props, headers) = rest.split_at_checked((head & !PERSISTENT) as usize)?;
             Some((head & PERSISTENT != 0, props, headers))
@@ -96,7 +96,7 @@ pub fn write_amqp_properties(
         cluster_id: None,
     };
     values.encode(out);
-    limit.or_take_back(out, Ok(()))
+    limit.or_roll_back(out, Ok(()))
 }
 
 /// `None` if the property is empty or too long.

@@ -156,7 +156,7 @@ fn the_table_is_that_of_the_specification() {
 }
 
 #[test]
-fn everything_is_said_of_everything() {
+fn every_command_argument_and_result_has_a_summary() {
     for spec in COMMANDS {
         assert!(spec.summary.ends_with('.'), "{}", spec.name);
         let arguments = spec.arguments.iter().map(|it| (it.name, it.summary));
@@ -171,7 +171,7 @@ fn everything_is_said_of_everything() {
 }
 
 #[test]
-fn server_commands_tells_the_table() {
+fn server_commands_returns_the_table() {
     let mut out = Vec::new();
     write_commands(&mut Writer::new(&mut out));
     let told: Value = serde_json::from_slice(&out).unwrap();

@@ -105,7 +105,7 @@ fn messages_of_refused_frames() {
 }
 
 #[test]
-fn an_answer_over_the_limit_leaves_nothing() {
+fn an_oversized_response_leaves_the_buffer_unchanged() {
     let mut out = b"x".to_vec();
     let header = Header::response(Opcode::Command, 1);
     let error = write_result(&mut out, header, 24, |out| out.str("0123456789")).unwrap_err();
@@ -119,7 +119,7 @@ fn an_answer_over_the_limit_leaves_nothing() {
 }
 
 #[test]
-fn envelopes_are_these_texts() {
+fn envelopes_have_the_expected_json() {
     let mut out = Vec::new();
     let header = Header::response(Opcode::Command, 1);
     write_result(&mut out, header, MAX, |out| out.object(|_| {})).unwrap();

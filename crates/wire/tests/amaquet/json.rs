@@ -74,7 +74,7 @@ fn any_json() -> impl Strategy<Value = Value> {
 
 proptest! {
     #[test]
-    fn reads_what_others_write(value in any_json(), pretty: bool) {
+    fn parses_what_serde_json_writes(value in any_json(), pretty: bool) {
         let text = if pretty {
             serde_json::to_string_pretty(&value).unwrap()
         } else {
@@ -86,7 +86,7 @@ proptest! {
     }
 
     #[test]
-    fn others_read_what_is_written(value in any_json()) {
+    fn serde_json_parses_what_is_written(value in any_json()) {
         let mut out = Vec::new();
         write(&mut Writer::new(&mut out), &value);
         let read: Value = serde_json::from_slice(&out).unwrap();
@@ -95,7 +95,7 @@ proptest! {
     }
 
     #[test]
-    fn takes_and_refuses_as_others_do(text in "[\\[\\]{},:\"\\\\u0-9aedbn tru.+-]{0,14}") {
+    fn accepts_and_rejects_like_serde_json(text in "[\\[\\]{},:\"\\\\u0-9aedbn tru.+-]{0,14}") {
         let ours = Json::parse(text.as_bytes()).map(walked);
         let theirs = serde_json::from_str::<Value>(&text);
         match (ours, theirs) {
@@ -109,7 +109,7 @@ proptest! {
 }
 
 #[test]
-fn refused_texts_are_told() {
+fn invalid_json_gives_precise_errors() {
     let deep = "[".repeat(129) + &"]".repeat(129);
     let long = format!("0.{}", "1".repeat(511));
     for (text, told) in [
@@ -149,7 +149,7 @@ fn refused_texts_are_told() {
 }
 
 #[test]
-fn the_deepest_and_the_widest_numbers_are_taken() {
+fn maximum_depth_and_widest_numbers_are_accepted() {
     let deep = "[".repeat(128) + &"]".repeat(128);
     assert_eq!(Json::parse(deep.as_bytes()).unwrap().text(), deep);
     let mixed = "{\"a\":[".repeat(64) + "1" + &"]}".repeat(64);
@@ -167,7 +167,7 @@ fn the_deepest_and_the_widest_numbers_are_taken() {
 }
 
 #[test]
-fn an_integer_is_a_double_where_nothing_is_lost() {
+fn an_integer_converts_to_a_double_only_if_exact() {
     let double = |text: &str| {
         let json = Json::parse(text.as_bytes()).unwrap();
         json.as_number().unwrap().double()
@@ -193,7 +193,7 @@ fn an_integer_is_a_double_where_nothing_is_lost() {
 }
 
 #[test]
-fn of_a_repeated_key_all_come() {
+fn duplicate_keys_are_all_yielded() {
     let json = Json::parse(b" { \"a\" : 1 , \"\\u0061\" : [ 2 , { } ] } ").unwrap();
     let fields: Vec<_> = json.as_object().unwrap().collect();
     let fields: Vec<_> = fields.iter().map(|(key, it)| (&**key, it.text())).collect();

@@ -15,7 +15,7 @@ fn written(payload: &Payload<'_>) -> String {
 }
 
 #[test]
-fn json_is_given_back_as_it_came() {
+fn json_payloads_are_preserved_verbatim() {
     for text in [
         "null",
         "1.50",
@@ -36,7 +36,7 @@ fn json_is_given_back_as_it_came() {
 }
 
 #[test]
-fn types_say_what_data_is() {
+fn the_payload_type_determines_how_data_is_read() {
     let text = parsed(r#"{"type":"text","data":"a\nb","other":1}"#).unwrap();
     assert_eq!(text, Payload::Text("a\nb".into()));
     assert_eq!(written(&text), r#"{"type":"text","data":"a\nb"}"#);
@@ -47,7 +47,7 @@ fn types_say_what_data_is() {
 }
 
 #[test]
-fn types_that_do_not_fit_are_told() {
+fn mismatched_payload_types_are_reported() {
     for (text, told) in [
         (
             r#"{"type":"xml","data":"a"}"#,

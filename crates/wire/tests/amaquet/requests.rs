@@ -233,14 +233,14 @@ const REFUSED: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn requests_that_make_no_sense_are_told() {
+fn invalid_requests_are_reported() {
     for (request, told) in REFUSED {
         assert_eq!(refused(request), *told, "{request}");
     }
 }
 
 #[test]
-fn requests_that_are_too_long_are_told() {
+fn oversized_arguments_are_reported() {
     let key = format!(r#"{{"command":"value.get","key":"{}"}}"#, "k".repeat(1025));
     assert_eq!(
         refused(&key),
@@ -261,7 +261,7 @@ fn requests_that_are_too_long_are_told() {
 }
 
 #[test]
-fn an_unknown_command_is_told_shortened() {
+fn an_unknown_command_name_is_truncated_in_the_error() {
     let name = "x".repeat(100);
     let request = format!(r#"{{"command":"{name}"}}"#);
     let error = Command::parse(request.as_bytes(), &ArgumentLimits::default()).unwrap_err();
@@ -342,7 +342,7 @@ fn arguments_have_these_values() {
 }
 
 #[test]
-fn permissions_are_wanted_on_all_names() {
+fn permissions_are_required_on_all_names() {
     let rename = parsed(r#"{"command":"key.rename","key":"a","to":"b"}"#);
     assert_eq!(names(&rename), ["a", "b"]);
     let many = parsed(r#"{"command":"value.get_many","keys":["a","b","a"]}"#);

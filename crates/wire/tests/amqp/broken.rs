@@ -7,7 +7,7 @@ use crate::amqp::vectors::{bytes, section, whole_frame};
 use crate::unhex;
 
 #[test]
-fn listed_malformed_methods_are_refused_at_the_right_place() {
+fn malformed_method_vectors_are_rejected_at_the_right_offset() {
     for entry in section("malformed_methods") {
         let name = &entry["name"];
         let payload = bytes(&entry, "payload");
@@ -31,7 +31,7 @@ fn listed_malformed_methods_are_refused_at_the_right_place() {
 }
 
 #[test]
-fn listed_malformed_content_headers_are_refused_at_the_right_place() {
+fn malformed_content_header_vectors_are_rejected_at_the_right_offset() {
     for entry in section("malformed_content_headers") {
         let name = &entry["name"];
         let payload = bytes(&entry, "payload");
@@ -41,7 +41,7 @@ fn listed_malformed_content_headers_are_refused_at_the_right_place() {
 }
 
 #[test]
-fn listed_malformed_tables_are_refused_at_the_right_place() {
+fn malformed_table_vectors_are_rejected_at_the_right_offset() {
     for entry in section("malformed_tables") {
         let name = &entry["name"];
         let entries = bytes(&entry, "entries");
@@ -85,7 +85,7 @@ fn a_method_with_a_byte_more_is_refused() {
 }
 
 #[test]
-fn bits_that_name_nothing_are_ignored() {
+fn unused_bits_are_ignored() {
     let plain = unhex("003c005000000000000000010100");
     let ack = Method::decode(&plain[..13]).unwrap();
     let odd = unhex("003c00500000000000000001ff");
@@ -175,7 +175,7 @@ fn only_64_levels_are_read() {
 }
 
 #[test]
-fn further_words_of_flags_are_read_when_they_are_empty() {
+fn empty_continuation_flag_words_are_accepted() {
     let header = |properties: &str| Properties::decode(unhex(properties).leak());
     let plain = header("100002").unwrap();
     let longer = header("1001000002").unwrap();

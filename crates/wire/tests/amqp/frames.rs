@@ -79,7 +79,7 @@ fn the_whole_frame_may_be_as_large_as_the_limit() {
 }
 
 #[test]
-fn another_end_is_refused() {
+fn a_wrong_frame_end_is_rejected() {
     let mut buffer = HEARTBEAT_FRAME;
     for found in (0..=u8::MAX).filter(|byte| *byte != FRAME_END) {
         buffer[7] = found;

@@ -147,7 +147,7 @@ proptest! {
 }
 
 #[test]
-fn the_last_of_a_kind_counts() {
+fn the_last_value_of_a_property_wins() {
     let mut out = Vec::new();
     let set = [Property::DeliveryMode(1), Property::DeliveryMode(2)];
     Properties::EMPTY.edited(&mut out, &set, &[PropertyKind::DeliveryMode]);
@@ -155,7 +155,7 @@ fn the_last_of_a_kind_counts() {
 }
 
 #[test]
-fn flags_that_name_nothing_are_kept_raw_and_lost_in_edits() {
+fn unused_flags_are_kept_raw_and_dropped_by_edits() {
     let bytes = unhex("1003000002");
     let properties = Properties::decode(&bytes).unwrap();
     assert_eq!(properties.raw(), bytes);

@@ -171,7 +171,7 @@ fn an_entry_of_x_death_is_counted_up_in_place() {
 }
 
 #[test]
-fn values_say_their_type() {
+fn values_report_their_type() {
     let names: Vec<&str> = section("tables")
         .iter()
         .filter(|entry| entry["name"] == "every tag")

@@ -11,7 +11,7 @@ use crate::fila::vectors::{file, opcode_named, vectors};
 use crate::unhex;
 
 #[test]
-fn listed_malformed_bodies_are_refused_at_the_right_place() {
+fn malformed_body_vectors_are_rejected_at_the_right_offset() {
     for entry in file()["malformed"].as_array().unwrap() {
         let opcode = opcode_named(entry["opcode"].as_str().unwrap());
         let body = unhex(entry["body"].as_str().unwrap());

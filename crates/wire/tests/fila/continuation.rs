@@ -60,7 +60,7 @@ proptest! {
     }
 
     #[test]
-    fn interleaved_requests_join_apart(
+    fn interleaved_requests_are_reassembled_separately(
         first in vec(any::<u8>(), 1..60),
         second in vec(any::<u8>(), 1..60),
         order in vec(any::<bool>(), 0..130),

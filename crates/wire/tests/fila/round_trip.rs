@@ -257,7 +257,7 @@ fn an_error_arrives_even_when_its_text_is_too_long() {
 }
 
 #[test]
-fn tables_agree_with_themselves() {
+fn code_tables_round_trip() {
     for opcode in Opcode::ALL {
         assert_eq!(Opcode::from_wire(opcode.to_wire()), *opcode);
         assert_ne!(opcode.direction(), Direction::Unknown);
@@ -280,7 +280,7 @@ fn tables_agree_with_themselves() {
 }
 
 #[test]
-fn request_ids_tell_who_made_them() {
+fn request_ids_are_classified_by_origin() {
     assert_eq!(request_id_class(0), RequestIdClass::Handshake);
     assert_eq!(request_id_class(1), RequestIdClass::Client);
     assert_eq!(request_id_class(0x7FFF_FFFF), RequestIdClass::Client);

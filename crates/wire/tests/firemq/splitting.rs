@@ -11,7 +11,7 @@ use tanda_wire::firemq::{Op, Props, RawMap};
 use crate::firemq::vectors::{vectors, whole};
 
 #[test]
-fn a_cut_frame_says_how_much_it_needs() {
+fn a_partial_frame_reports_the_bytes_needed() {
     for vector in vectors() {
         for cut in 0..vector.frame.len() {
             let part = &vector.frame[..cut];

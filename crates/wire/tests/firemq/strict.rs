@@ -57,7 +57,7 @@ fn other_types_are_refused_by_name() {
 }
 
 #[test]
-fn nil_is_absent_and_the_last_counts() {
+fn nil_is_absent_and_the_last_duplicate_wins() {
     assert_eq!(Ack::decode(&tag(&[0xc0])).unwrap(), Ack::default());
     let mut twice = tag(&[1]);
     twice[0] = 0x82;
@@ -163,7 +163,7 @@ fn codes_survive() {
 }
 
 #[test]
-fn requests_and_payloads_are_told_by_the_op() {
+fn the_op_determines_requests_and_payloads() {
     for op in Op::ALL {
         let fields = op.is_request() || op.has_payload();
         assert!(!fields || op.direction() != Direction::Either, "{op}");

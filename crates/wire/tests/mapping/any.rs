@@ -101,7 +101,7 @@ proptest! {
     })]
 
     #[test]
-    fn shared_types_come_back(entries in entries(both())) {
+    fn shared_types_round_trip(entries in entries(both())) {
         let mut map = Vec::new();
         write_map(&mut map, &entries);
         let mut table = Vec::new();

@@ -112,7 +112,7 @@ fn properties_come_first_under_their_names() {
 }
 
 #[test]
-fn nothing_becomes_no_headers() {
+fn no_properties_map_to_no_headers() {
     assert_eq!(pairs(&of_fire(&FireMessage::default())), []);
     assert_eq!(pairs(&of_amqp(&PropertyValues::default())), []);
 }

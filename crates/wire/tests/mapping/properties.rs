@@ -44,7 +44,7 @@ const ALL: Properties<'_> = Properties {
 };
 
 #[test]
-fn every_property_has_its_place() {
+fn every_property_is_mapped() {
     let props = fire_bytes(&ALL);
     let raw = to_amqp(&FireMessage {
         persistent: true,
@@ -78,13 +78,13 @@ fn every_property_has_its_place() {
 }
 
 #[test]
-fn nothing_becomes_nothing() {
+fn no_properties_map_to_no_properties() {
     assert_eq!(to_amqp(&FireMessage::default()), [0, 0]);
     assert_eq!(to_fire(&PropertyValues::default()), [0x80]);
 }
 
 #[test]
-fn what_has_no_place() {
+fn unrepresentable_properties_are_omitted_or_encoded() {
     let short = ShortStr::clip;
     let values = PropertyValues {
         delivery_mode: Some(2),

@@ -47,7 +47,7 @@ fn bytes(value: &[u8]) -> LongStr<'_> {
 
 /// Values that are the same on both sides, in both directions.
 #[test]
-fn types_with_a_place_on_both_sides() {
+fn types_shared_by_both_protocols_map_both_ways() {
     let cases = [
         (Fire::Nil, Amqp::Void),
         (Fire::Bool(true), Amqp::Bool(true)),
@@ -101,7 +101,7 @@ fn arrays_and_maps_keep_their_order() {
 }
 
 #[test]
-fn what_only_fire_has() {
+fn firemq_only_types_are_converted() {
     let timestamp = |data| Fire::Ext {
         kind: TIMESTAMP_EXT,
         data,
@@ -133,7 +133,7 @@ fn what_only_fire_has() {
 }
 
 #[test]
-fn what_only_amqp_has() {
+fn amqp_only_types_are_converted() {
     let decimal = |scale, value| Amqp::Decimal { scale, value };
     let cases = [
         (Amqp::I8(-1), Fire::Int(-1)),
@@ -213,7 +213,7 @@ fn keys() {
 }
 
 #[test]
-fn limits_hold_and_leave_nothing() {
+fn exceeding_a_limit_leaves_the_output_unchanged() {
     // An array of 100 small numbers takes 102 bytes in FireMQ and 900 in AMQP.
     let mut map = Vec::new();
     let mut writer = MapWriter::begin(&mut map);

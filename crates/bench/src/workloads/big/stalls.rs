@@ -95,9 +95,9 @@ fn measure(lab: &Lab, snapshot_bytes: &str) -> Result<Latencies, BenchError> {
     };
     paced(&server, &mut pump, &small, RATE)?;
     pump.run(lab.scale.warm_up * 2, Goal::Time)?;
-    pump.tally.end_to_end.clear();
+    pump.counters.end_to_end.clear();
     pump.run(lab.scale.measure * 3, Goal::Time)?;
-    let latencies = pump.tally.end_to_end.clone();
+    let latencies = pump.counters.end_to_end.clone();
     settle(lab, &mut pump)?;
     Ok(latencies)
 }

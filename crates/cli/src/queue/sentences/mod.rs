@@ -27,9 +27,9 @@ pub(super) fn of(
         now_ms,
     };
     match (message, &answer.message) {
-        (Some(id), Some(place)) => {
-            let mut sentences = view.message(&format!("Message {id}"), place);
-            if matches!(place, Location::Ready(_)) {
+        (Some(id), Some(state)) => {
+            let mut sentences = view.message(&format!("Message {id}"), state);
+            if matches!(state, Location::Ready(_)) {
                 sentences.extend(view.delivery());
             }
             sentences
@@ -156,10 +156,10 @@ impl View<'_> {
                 self.name()
             )];
         }
-        let who = counted(consumers, "consumer");
+        let total = counted(consumers, "consumer");
         if ready > 0 {
             return vec![format!(
-                "It is being delivered: {who}, {} able to accept more.",
+                "It is being delivered: {total}, {} able to accept more.",
                 grouped(ready)
             )];
         }
@@ -171,13 +171,13 @@ impl View<'_> {
                 format!("{} without credit", grouped(without_credit))
             };
             sentences.push(format!(
-                "{who}, {how_many}: they have reached their prefetch limit. Settle some \
+                "{total}, {how_many}: they have reached their prefetch limit. Settle some \
                  messages, raise the prefetch, or start more consumers."
             ));
         }
         if full > 0 {
             sentences.push(format!(
-                "{who}, {} reading too slowly: their connection's buffer is full. Deliveries \
+                "{total}, {} reading too slowly: their connection's buffer is full. Deliveries \
                  resume when they catch up.",
                 grouped(full)
             ));

@@ -10,113 +10,113 @@ use crate::{
 
 impl View<'_> {
     /// Describes a message's state. `subject` is how the sentences refer to the message.
-    pub(super) fn message(&self, who: &str, place: &Location) -> Vec<String> {
-        let sentence = match place {
+    pub(super) fn message(&self, subject: &str, state: &Location) -> Vec<String> {
+        let sentence = match state {
             Location::Unknown => format!(
-                "{who} is not in queue {}: it was acknowledged or purged, or was never in this \
+                "{subject} is not in queue {}: it was acknowledged or purged, or was never in this \
                  queue.",
                 self.name()
             ),
-            Location::Ready(fields) => ready(who, fields),
+            Location::Ready(fields) => ready(subject, fields),
             Location::Delayed {
                 due_at_ms,
                 attempts,
-            } => self.delayed(who, *due_at_ms, *attempts),
-            Location::Throttled(fields) => return self.throttled(who, fields),
+            } => self.delayed(subject, *due_at_ms, *attempts),
+            Location::Throttled(fields) => return self.throttled(subject, fields),
             Location::Behind {
                 head,
                 head_location,
-            } => return self.behind(who, head, head_location),
+            } => return self.behind(subject, head, head_location),
             Location::Stopped {
                 first_unclassified,
                 first_location,
-            } => return self.stopped(who, first_unclassified, first_location),
-            Location::Leased(fields) => self.leased(who, fields),
-            Location::Parked(fields) => self.parked(who, fields),
+            } => return self.stopped(subject, first_unclassified, first_location),
+            Location::Leased(fields) => self.leased(subject, fields),
+            Location::Parked(fields) => self.parked(subject, fields),
             Location::Deciding { attempts } => format!(
-                "{who} failed {}, and the queue's on_failure script is deciding how to handle it.",
+                "{subject} failed {}, and the queue's on_failure script is deciding how to handle it.",
                 counted(u64::from(*attempts), "time")
             ),
             Location::Redriving => format!(
-                "{who} is being redriven to its queue: the on_enqueue script is classifying it."
+                "{subject} is being redriven to its queue: the on_enqueue script is classifying it."
             ),
             Location::DeadLettering { reason } => format!(
-                "{who} is being dead-lettered ({reason}) to the queue's dead-letter exchange: \
+                "{subject} is being dead-lettered ({reason}) to the queue's dead-letter exchange: \
                  it waits until it can be read and its target queues accept it.",
                 reason = printable(reason.as_bytes())
             ),
             Location::DeadLettered { queue } => format!(
-                "{who} used all its attempts and is in {queue}: `tanda redrive {queue}` moves \
+                "{subject} used all its attempts and is in {queue}: `tanda redrive {queue}` moves \
                  dead letters back.",
                 queue = printable(queue.as_bytes())
             ),
             Location::Other { name } => {
                 let other = printable(name.as_bytes());
-                format!("{who} is in a state that this version does not know: {other}.")
+                format!("{subject} is in a state that this version does not know: {other}.")
             }
         };
         vec![sentence]
     }
 
-    fn behind(&self, who: &str, head: &str, place: &Location) -> Vec<String> {
+    fn behind(&self, subject: &str, head: &str, state: &Location) -> Vec<String> {
         let head = printable(head.as_bytes());
         let sentence = format!(
-            "{who} waits behind message {head} of its ordering group: it is delivered after \
+            "{subject} waits behind message {head} of its ordering group: it is delivered after \
              that one is acknowledged or dead-lettered."
         );
-        self.and_then(sentence, &head, place)
+        self.and_then(sentence, &head, state)
     }
 
-    fn stopped(&self, who: &str, first: &str, place: &Location) -> Vec<String> {
+    fn stopped(&self, subject: &str, first: &str, state: &Location) -> Vec<String> {
         let first = printable(first.as_bytes());
         let sentence = format!(
-            "{who} waits behind message {first}, which the on_enqueue script has not \
+            "{subject} waits behind message {first}, which the on_enqueue script has not \
              classified: its ordering group is unknown, so no later message can be delivered."
         );
-        self.and_then(sentence, &first, place)
+        self.and_then(sentence, &first, state)
     }
 
     /// Returns `sentence` followed by the description of the message it refers to.
-    fn and_then(&self, sentence: String, id: &str, place: &Location) -> Vec<String> {
+    fn and_then(&self, sentence: String, id: &str, state: &Location) -> Vec<String> {
         let mut sentences = vec![sentence];
-        sentences.extend(self.message(&format!("Message {id}"), place));
+        sentences.extend(self.message(&format!("Message {id}"), state));
         sentences
     }
 
-    fn delayed(&self, who: &str, due_at_ms: u64, attempts: u32) -> String {
+    fn delayed(&self, subject: &str, due_at_ms: u64, attempts: u32) -> String {
         let due = self.ahead(due_at_ms);
         match attempts {
-            0 => format!("{who} was sent with a delay: it is due {due}."),
+            0 => format!("{subject} was sent with a delay: it is due {due}."),
             attempts => format!(
-                "{who} failed {} and waits for its retry, which is due {due}.",
+                "{subject} failed {} and waits for its retry, which is due {due}.",
                 counted(attempts.into(), "time")
             ),
         }
     }
 
-    fn leased(&self, who: &str, place: &Leased) -> String {
-        let holder = place.consumer.map_or_else(
+    fn leased(&self, subject: &str, state: &Leased) -> String {
+        let holder = state.consumer.map_or_else(
             || {
                 "a consumer that has disconnected, or that held it before the broker restarted"
                     .to_owned()
             },
             |consumer| format!("consumer {consumer}"),
         );
-        let end = place.expires_at_ms.map_or_else(
+        let end = state.expires_at_ms.map_or_else(
             || "ends with its connection".to_owned(),
             |at| format!("ends {}, unless it is settled or extended", self.ahead(at)),
         );
-        let attempt = place.attempts;
-        format!("{who} is leased to {holder} (delivery {attempt}); the lease {end}.")
+        let attempt = state.attempts;
+        format!("{subject} is leased to {holder} (delivery {attempt}); the lease {end}.")
     }
 
-    fn parked(&self, who: &str, place: &Parked) -> String {
-        let tries = counted(place.tries.into(), "time");
-        let error = match printable(place.error.as_deref().unwrap_or_default().as_bytes()) {
+    fn parked(&self, subject: &str, state: &Parked) -> String {
+        let tries = counted(state.tries.into(), "time");
+        let error = match printable(state.error.as_deref().unwrap_or_default().as_bytes()) {
             error if error.is_empty() => String::new(),
             error => format!(" ({error})"),
         };
-        let next = place.next_try_at_ms.map_or_else(
+        let next = state.next_try_at_ms.map_or_else(
             || "it is tried again when the script changes".to_owned(),
             |at| {
                 format!(
@@ -125,25 +125,27 @@ impl View<'_> {
                 )
             },
         );
-        format!("{who} is parked: the on_enqueue script failed on it {tries}{error}. Next, {next}.")
+        format!(
+            "{subject} is parked: the on_enqueue script failed on it {tries}{error}. Next, {next}."
+        )
     }
 }
 
-fn ready(who: &str, place: &Ready) -> String {
-    let group = match printable(place.fairness_key.as_bytes()).as_str() {
+fn ready(subject: &str, state: &Ready) -> String {
+    let group = match printable(state.fairness_key.as_bytes()).as_str() {
         "" => "messages without a fairness key".to_owned(),
         key => format!("fairness key {key:?}"),
     };
-    let ahead = place.ahead_in_key;
+    let ahead = state.ahead_in_key;
     let verb = if ahead == 1 { "goes" } else { "go" };
-    let turns = match place.keys_in_ring {
+    let turns = match state.keys_in_ring {
         0 | 1 => "no other fairness key takes turns with it".to_owned(),
         keys => format!(
             "{} fairness keys take turns, this one included",
             grouped(keys)
         ),
     };
-    let unfit = match place.oversized {
+    let oversized = match state.oversized {
         true => {
             " It exceeds the frame size of every consumer of the queue, and waits for a \
              consumer with larger frames."
@@ -151,7 +153,7 @@ fn ready(who: &str, place: &Ready) -> String {
         false => "",
     };
     format!(
-        "{who} is ready: {} of {group} {verb} before it, and {turns}.{unfit}",
+        "{subject} is ready: {} of {group} {verb} before it, and {turns}.{oversized}",
         counted(ahead, "message")
     )
 }

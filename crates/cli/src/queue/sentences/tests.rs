@@ -86,7 +86,7 @@ fn delays_and_groups_are_told_apart() {
 }
 
 #[test]
-fn a_message_behind_another_tells_where_that_one_is() {
+fn a_blocked_message_describes_the_head_of_its_group() {
     let id: MessageId = "0190163d-8694-739b-aea5-966c26f8ad91".parse().unwrap();
     let answer = json!({
         "name": "q",
@@ -166,7 +166,7 @@ fn a_throttle_is_named_with_its_buckets() {
 }
 
 #[test]
-fn parked_messages_tell_why_and_what_helps() {
+fn parked_messages_report_the_cause_and_the_fix() {
     let counts = json!({
         "depth": 3, "ready": 0, "unclassified": 2, "stopped": 1,
         "oldest_unclassified_at_ms": 0,
@@ -182,7 +182,7 @@ fn parked_messages_tell_why_and_what_helps() {
 }
 
 #[test]
-fn a_message_that_a_door_cannot_carry_is_named() {
+fn oversized_messages_are_reported() {
     let counts = json!({"depth": 1, "ready": 0, "delayed": 1});
     let unfit = json!({"unfit_messages": 2, "first_unfit_message": "0190a1b2"});
     let sentences = queue(counts, unfit);
@@ -192,7 +192,7 @@ fn a_message_that_a_door_cannot_carry_is_named() {
 }
 
 #[test]
-fn every_place_of_a_message_is_told() {
+fn every_message_state_is_described() {
     let id: MessageId = "0190163d-8694-739b-aea5-966c26f8ad91".parse().unwrap();
     let parked = json!({
         "place": "parked", "tries": 3, "error": "took too long", "next_try_at_ms": 5_000,
@@ -229,9 +229,9 @@ fn every_place_of_a_message_is_told() {
         ),
         (json!({"place": "elsewhere"}), "does not know: elsewhere"),
     ];
-    for (place, said) in cases {
+    for (state, said) in cases {
         let sentences = of(
-            &json!({"name": "q", "message": place}),
+            &json!({"name": "q", "message": state}),
             &[],
             Some(id),
             1_000,

@@ -22,7 +22,7 @@ impl View<'_> {
             self.throttles(),
             self.order(),
             self.parking(),
-            self.passed_over().into_iter().collect(),
+            self.oversized().into_iter().collect(),
         ];
         reasons.into_iter().flatten().collect()
     }
@@ -121,20 +121,20 @@ impl View<'_> {
     }
 
     /// Describes one throttled message.
-    pub(super) fn throttled(&self, who: &str, place: &Throttled) -> Vec<String> {
-        let values = place.values.iter();
+    pub(super) fn throttled(&self, subject: &str, state: &Throttled) -> Vec<String> {
+        let values = state.values.iter();
         let values: Vec<String> = values.map(|value| printable(value.as_bytes())).collect();
-        let bucket = if place.shared {
+        let bucket = if state.shared {
             " in the bucket of messages without its key".to_owned()
         } else if values.is_empty() {
             String::new()
         } else {
             format!(" in its bucket {}", values.join(" "))
         };
-        let room = self.ahead(place.next_capacity_at_ms);
+        let room = self.ahead(state.next_capacity_at_ms);
         vec![format!(
-            "{who} waits for throttle {}{bucket}: capacity is available {room}.",
-            printable(place.throttle.as_bytes())
+            "{subject} waits for throttle {}{bucket}: capacity is available {room}.",
+            printable(state.throttle.as_bytes())
         )]
     }
 
@@ -160,7 +160,7 @@ impl View<'_> {
         )]
     }
 
-    fn passed_over(&self) -> Option<String> {
+    fn oversized(&self) -> Option<String> {
         let count = self.answer.oversized_messages;
         if count == 0 {
             return None;

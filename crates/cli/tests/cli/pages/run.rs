@@ -19,9 +19,9 @@ use crate::cli::broker::{Broker, TANDA};
 
 /// How long a read-only command is retried until its output matches the page, since background
 /// workers take time.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Read-only commands.
-const LOOKS: [&str; 6] = [
+const READ_ONLY_COMMANDS: [&str; 6] = [
     "tanda queue explain",
     "tanda queue inspect",
     "tanda queue list",
@@ -92,7 +92,9 @@ impl Shell {
     }
 
     fn run(&self, page: &str, command: &Command) {
-        let is_look = LOOKS.iter().any(|look| command.line.starts_with(look));
+        let is_look = READ_ONLY_COMMANDS
+            .iter()
+            .any(|look| command.line.starts_with(look));
         let begun = Instant::now();
         loop {
             let (is_success, shown) = self.show(&command.line);
@@ -105,7 +107,7 @@ impl Shell {
                 return;
             }
             assert!(
-                is_look && begun.elapsed() < PATIENCE,
+                is_look && begun.elapsed() < RETRY_TIMEOUT,
                 "{page}: $ {}\n--- the page shows\n{}--- the command shows\n{shown}---",
                 command.line,
                 command.shown,
@@ -146,7 +148,7 @@ impl Shell {
                     break;
                 }
                 assert!(
-                    begun.elapsed() < PATIENCE,
+                    begun.elapsed() < RETRY_TIMEOUT,
                     "{page}: $ {}\n--- the page shows\n{}--- the worker shows\n{shown}---",
                     worker.line,
                     worker.expected,

@@ -80,7 +80,7 @@ fn spans(words: &[String]) -> Vec<String> {
 }
 
 #[test]
-fn what_changes_from_run_to_run_does_not_matter() {
+fn ids_times_and_durations_are_ignored() {
     let page = "01a22a53-c0dd-7000-80be-05007a535015  big  1\n\
                 due in 1 min 5 s (at 2026-11-30 02:17:20.123 UTC): x\n...\nend, in 3.2 s.\n";
     let shown = "01a22a53-0000-7000-80be-05007a535019  big     1\n\

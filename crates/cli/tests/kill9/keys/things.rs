@@ -17,7 +17,7 @@ const KINDS: [(&str, &str); 6] = [
 
 /// One key and its expected state.
 #[derive(Debug)]
-pub(crate) struct Thing {
+pub(crate) struct TrackedKey {
     kind: &'static str,
     read: &'static str,
     key: String,
@@ -32,7 +32,7 @@ pub(crate) struct Thing {
 /// A command, its arguments, and the expected result of a read afterwards.
 type Change = (&'static str, Value, Option<Value>);
 
-impl Thing {
+impl TrackedKey {
     pub(crate) fn one_of_each(owner: u64) -> Vec<Self> {
         let thing = |(kind, read)| Self {
             kind,
@@ -88,7 +88,7 @@ impl Thing {
         let n = self.steps;
         // Members are added and updated; every third step removes one.
         let name = format!("m{}", n * 7 % 20);
-        let goes = n.is_multiple_of(3);
+        let is_removal = n.is_multiple_of(3);
         match self.kind {
             "value" if n.is_multiple_of(10) && self.state.is_some() => {
                 ("value.delete", json!({}), None)
@@ -109,18 +109,18 @@ impl Thing {
                     Some(json!({"value": before + 1})),
                 )
             }
-            "map" => self.change_map(&name, goes),
-            "list" => self.change_list(goes),
-            "set" => self.change_members(&name, goes, ["set.add", "set.remove"]),
-            _ => self.change_members(&name, goes, ["ranking.add", "ranking.remove"]),
+            "map" => self.change_map(&name, is_removal),
+            "list" => self.change_list(is_removal),
+            "set" => self.change_members(&name, is_removal, ["set.add", "set.remove"]),
+            _ => self.change_members(&name, is_removal, ["ranking.add", "ranking.remove"]),
         }
     }
 
-    fn change_map(&self, field: &str, goes: bool) -> Change {
+    fn change_map(&self, field: &str, is_removal: bool) -> Change {
         let mut state = self.state.clone().unwrap_or_else(|| json!({"fields": {}}));
         let fields = state["fields"].as_object_mut().unwrap();
         let had = fields.remove(field).is_some();
-        if goes && had {
+        if is_removal && had {
             let after = (!fields.is_empty()).then_some(state);
             return ("map.remove", json!({"field": field}), after);
         }
@@ -134,10 +134,10 @@ impl Thing {
     }
 
     /// Pushes at both ends, pops at the front.
-    fn change_list(&self, goes: bool) -> Change {
+    fn change_list(&self, is_removal: bool) -> Change {
         let mut state = self.state.clone().unwrap_or_else(|| json!({"values": []}));
         let values = state["values"].as_array_mut().unwrap();
-        if goes && !values.is_empty() {
+        if is_removal && !values.is_empty() {
             values.remove(0);
             let after = (!values.is_empty()).then_some(state);
             return ("list.pop", json!({}), after);
@@ -155,7 +155,12 @@ impl Thing {
         ("list.push", json!({"values": [value]}), Some(state))
     }
 
-    fn change_members(&self, member: &str, goes: bool, [add, remove]: [&'static str; 2]) -> Change {
+    fn change_members(
+        &self,
+        member: &str,
+        is_removal: bool,
+        [add, remove]: [&'static str; 2],
+    ) -> Change {
         let is_set = self.kind == "set";
         let mut state = self.state.clone().unwrap_or_else(|| json!({"members": []}));
         let members = state["members"].as_array_mut().unwrap();
@@ -171,7 +176,7 @@ impl Thing {
             members.remove(at);
         }
         let mut arguments = json!({"member": member, "members": [member]});
-        if goes && at.is_some() {
+        if is_removal && at.is_some() {
             let after = (!members.is_empty()).then_some(state);
             return (remove, arguments, after);
         }

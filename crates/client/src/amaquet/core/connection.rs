@@ -200,7 +200,7 @@ impl<C> Connection<C> {
             let mut whole = input.split_to(frame.consumed()).freeze();
             whole.advance(tanda_wire::amaquet::frame::HEADER_BYTES);
             match header.kind {
-                Kind::Event => self.events.push_back(Event::Told {
+                Kind::Event => self.events.push_back(Event::Published {
                     subscription: header.request_id,
                     payload: whole,
                 }),
@@ -251,7 +251,7 @@ impl<C> Connection<C> {
                 Ok(())
             }
             Err(refusal) => Err(ProtocolError::Refused(refusal)),
-            Ok(_) => Err(ProtocolError::Unasked {
+            Ok(_) => Err(ProtocolError::Unsolicited {
                 kind: header.kind,
                 opcode: header.opcode,
                 request_id,
@@ -274,7 +274,7 @@ impl<C> Connection<C> {
         let hello = match greeting {
             Ok(hello) => hello,
             Err(problem) => {
-                self.refused = Some(distrusted(problem));
+                self.refused = Some(greeting_error(problem));
                 return;
             }
         };
@@ -303,13 +303,13 @@ impl<C> Connection<C> {
                 let login = Some(login);
                 self.state = State::Open { hello, login };
             }
-            Ok(Err(problem)) => self.refused = Some(distrusted(problem)),
+            Ok(Err(problem)) => self.refused = Some(greeting_error(problem)),
             Err(refusal) => self.refused = Some(ConnectError::Refused(refusal)),
         }
     }
 }
 
-fn distrusted(problem: GreetingProblem) -> ConnectError {
+fn greeting_error(problem: GreetingProblem) -> ConnectError {
     let reason = problem.to_string();
     match problem {
         GreetingProblem::Field(_) => ConnectError::NotAmaquet { reason },

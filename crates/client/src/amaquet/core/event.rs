@@ -14,7 +14,7 @@ pub(crate) enum Event<C> {
         answer: Result<Bytes, Refusal>,
     },
     /// An event of a subscription.
-    Told {
+    Published {
         /// The id of the subscribe request.
         subscription: u64,
         payload: Bytes,
@@ -38,7 +38,7 @@ pub(crate) enum ProtocolError {
     Envelope { request_id: u64 },
     /// A response to an unknown request.
     #[error("received a frame ({}, {opcode}) for unknown request {request_id}", kind.name())]
-    Unasked {
+    Unsolicited {
         kind: Kind,
         opcode: Opcode,
         request_id: u64,

@@ -29,7 +29,7 @@ impl Maps<'_> {
         field: &str,
         value: impl Into<Payload>,
     ) -> Result<bool, RequestError> {
-        let command = self.making("map.set", key).arg("field", field);
+        let command = self.creating("map.set", key).arg("field", field);
         let command = command.arg("value", value.into());
         self.run(command).await?.bool("created")
     }
@@ -83,7 +83,7 @@ impl Maps<'_> {
     /// # Errors
     /// `WRONG_TYPE` if the field is not an integer, `CONFLICT` on overflow.
     pub async fn add(self, key: &str, field: &str, by: i64) -> Result<i64, RequestError> {
-        let command = self.making("map.add", key).arg("field", field);
+        let command = self.creating("map.add", key).arg("field", field);
         self.run(command.arg("by", by)).await?.i64("value")
     }
 }
@@ -94,7 +94,7 @@ impl Sets<'_> {
     /// # Errors
     /// `WRONG_TYPE` if the key is not a set.
     pub async fn add(self, key: &str, members: &[&str]) -> Result<u64, RequestError> {
-        let command = self.making("set.add", key).arg("members", members);
+        let command = self.creating("set.add", key).arg("members", members);
         self.run(command).await?.u64("added")
     }
 

@@ -52,7 +52,7 @@ impl Lists<'_> {
         key: &str,
         values: Vec<Payload>,
     ) -> Result<u64, RequestError> {
-        let command = self.making("list.push", key).arg("values", values);
+        let command = self.creating("list.push", key).arg("values", values);
         let command = command.arg("side", side.name());
         self.run(command).await?.u64("length")
     }

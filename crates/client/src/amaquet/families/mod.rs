@@ -68,7 +68,7 @@ macro_rules! family {
             }
 
             /// Builds a command that creates the key if it does not exist.
-            fn making(self, name: &str, key: &str) -> Command {
+            fn creating(self, name: &str, key: &str) -> Command {
                 on(name, key).ms("ttl_ms", self.ttl)
             }
         }

@@ -28,7 +28,7 @@ impl Rankings<'_> {
     /// # Errors
     /// `WRONG_TYPE` if the key is not a ranking.
     pub async fn add(self, key: &str, member: &str, score: f64) -> Result<bool, RequestError> {
-        let command = self.making("ranking.add", key).arg("member", member);
+        let command = self.creating("ranking.add", key).arg("member", member);
         self.run(command.arg("score", score)).await?.bool("created")
     }
 

@@ -99,7 +99,7 @@ impl Values<'_> {
         value: impl Into<Payload>,
         condition: SetCondition,
     ) -> Result<u64, RequestError> {
-        let command = self.making("value.set", key).arg("value", value.into());
+        let command = self.creating("value.set", key).arg("value", value.into());
         let command = match condition {
             SetCondition::Always => command,
             SetCondition::IfAbsent => command.arg("if_absent", true),
@@ -117,7 +117,7 @@ impl Values<'_> {
         key: &str,
         value: impl Into<Payload>,
     ) -> Result<(Option<Payload>, u64), RequestError> {
-        let command = self.making("value.swap", key).arg("value", value.into());
+        let command = self.creating("value.swap", key).arg("value", value.into());
         let reply = self.run(command).await?;
         let previous = match reply.field("previous").map(Json::text) {
             None | Some("null") => None,
@@ -150,7 +150,7 @@ impl Counters<'_> {
     /// # Errors
     /// `CONFLICT` on overflow; the counter is unchanged.
     pub async fn add(self, key: &str, by: i64) -> Result<i64, RequestError> {
-        let command = self.making("counter.add", key).arg("by", by);
+        let command = self.creating("counter.add", key).arg("by", by);
         self.run(command).await?.i64("value")
     }
 
@@ -168,7 +168,7 @@ impl Counters<'_> {
     /// # Errors
     /// `WRONG_TYPE` if the key is not a counter.
     pub async fn set(self, key: &str, value: i64) -> Result<(), RequestError> {
-        let command = self.making("counter.set", key).arg("value", value);
+        let command = self.creating("counter.set", key).arg("value", value);
         self.run(command).await.map(drop)
     }
 }

@@ -9,7 +9,7 @@ use tanda_wire::amaquet::json::Writer;
 use tokio::sync::oneshot;
 
 use super::handle::{Call, Command, RequestIds, Shared};
-use super::subscriptions::{Place, Subscriptions};
+use super::subscriptions::{Subscriptions, Topic};
 use crate::amaquet::core::{Connection, Event};
 use crate::amaquet::error::{Refusal, RequestError, SubscriptionError};
 use crate::amaquet::link::Link;
@@ -34,7 +34,7 @@ pub(crate) enum Context {
 enum Job {
     Call(Box<Call>),
     Subscribe(u64),
-    Unsubscribe(Place),
+    Unsubscribe(Topic),
 }
 
 /// A client's requests, subscriptions and current connection.
@@ -124,8 +124,8 @@ impl Drive for Driver {
                 }
             }
             Command::Unsubscribe(slot) => {
-                if let Some(place) = self.subscriptions.leave(slot) {
-                    self.ready.push_back(Job::Unsubscribe(place));
+                if let Some(topic) = self.subscriptions.leave(slot) {
+                    self.ready.push_back(Job::Unsubscribe(topic));
                 }
             }
             Command::Close(closer) => {
@@ -148,7 +148,7 @@ impl Drive for Driver {
             match job {
                 Job::Call(call) => self.call(call),
                 Job::Subscribe(slot) => self.subscribe(slot),
-                Job::Unsubscribe(place) => self.unsubscribe(&place),
+                Job::Unsubscribe(topic) => self.unsubscribe(&topic),
             }
         }
         if self.is_closing
@@ -171,7 +171,7 @@ impl Drive for Driver {
                         drop(call.reply.send(answer));
                     }
                     Context::Subscribe(slot) => match answer {
-                        Ok(_) => self.subscriptions.on_made(slot),
+                        Ok(_) => self.subscriptions.on_subscribed(slot),
                         Err(refusal) => {
                             let error = RequestError::Refused(refusal);
                             self.subscriptions.on_refused(slot, error);
@@ -179,7 +179,7 @@ impl Drive for Driver {
                     },
                     Context::Unwatched => {}
                 },
-                Event::Told {
+                Event::Published {
                     subscription,
                     payload,
                 } => self.subscriptions.on_event(subscription, &payload),
@@ -241,12 +241,12 @@ impl Driver {
         call.was_sent = true;
         let (opcode, request_id) = (call.opcode, call.request_id);
         let context = Context::Call(call);
-        let asked = connection.request(opcode, request_id, context, |context, out| {
+        let sent_request = connection.request(opcode, request_id, context, |context, out| {
             if let Context::Call(call) = context {
                 out.extend_from_slice(&call.payload);
             }
         });
-        match asked {
+        match sent_request {
             // The payload is kept only for a retry after a reconnect.
             Ok(()) => {}
             Err((Context::Call(call), error)) => drop(call.reply.send(Err(error.into()))),
@@ -271,37 +271,41 @@ impl Driver {
         let connection = self.connection.as_ref();
         if connection.is_some_and(|it| it.is_waiting(request_id)) {
             // Too small to exceed the payload limit.
-            drop(self.ask(Opcode::Cancel, Context::Unwatched, |out| {
-                out.key("request_id").u64(request_id);
-            }));
+            drop(
+                self.send_request(Opcode::Cancel, Context::Unwatched, |out| {
+                    out.key("request_id").u64(request_id);
+                }),
+            );
         }
     }
 
     fn subscribe(&mut self, slot: u64) {
-        let Some(place) = self.subscriptions.place(slot) else {
+        let Some(topic) = self.subscriptions.topic(slot) else {
             return;
         };
-        let asked = self.ask(Opcode::Subscribe, Context::Subscribe(slot), |out| {
-            out.key("key").str(&place.key);
-            out.key("channel").str(&place.channel);
-            out.key("buffer").u64(u64::from(place.buffer));
+        let sent_request = self.send_request(Opcode::Subscribe, Context::Subscribe(slot), |out| {
+            out.key("key").str(&topic.key);
+            out.key("channel").str(&topic.channel);
+            out.key("buffer").u64(u64::from(topic.buffer));
         });
-        match asked {
-            Ok(request_id) => self.subscriptions.on_asked(slot, request_id),
+        match sent_request {
+            Ok(request_id) => self.subscriptions.on_requested(slot, request_id),
             Err(error) => self.subscriptions.on_refused(slot, error),
         }
     }
 
-    fn unsubscribe(&mut self, place: &Place) {
+    fn unsubscribe(&mut self, topic: &Topic) {
         // Cannot exceed the limit: no larger than the subscribe request.
-        drop(self.ask(Opcode::Unsubscribe, Context::Unwatched, |out| {
-            out.key("key").str(&place.key);
-            out.key("channel").str(&place.channel);
-        }));
+        drop(
+            self.send_request(Opcode::Unsubscribe, Context::Unwatched, |out| {
+                out.key("key").str(&topic.key);
+                out.key("channel").str(&topic.channel);
+            }),
+        );
     }
 
     /// Sends a client-generated request.
-    fn ask(
+    fn send_request(
         &mut self,
         opcode: Opcode,
         context: Context,
@@ -311,10 +315,10 @@ impl Driver {
         let Some(connection) = &mut self.connection else {
             return Err(RequestError::closed(false));
         };
-        let asked = connection.request(opcode, request_id, context, |_, out| {
+        let sent_request = connection.request(opcode, request_id, context, |_, out| {
             Writer::new(out).object(write);
         });
-        match asked {
+        match sent_request {
             Ok(()) => Ok(request_id),
             Err((_, error)) => Err(error.into()),
         }

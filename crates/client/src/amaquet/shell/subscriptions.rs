@@ -47,7 +47,7 @@ pub(crate) struct Subscriptions {
 
 /// A channel or pattern of a key.
 #[derive(Debug, Clone)]
-pub(crate) struct Place {
+pub(crate) struct Topic {
     pub(crate) key: Arc<str>,
     pub(crate) channel: Arc<str>,
     pub(crate) buffer: u32,
@@ -77,16 +77,16 @@ impl Subscriptions {
     }
 
     /// `None` if the subscription has ended.
-    pub(crate) fn place(&self, slot: u64) -> Option<Place> {
+    pub(crate) fn topic(&self, slot: u64) -> Option<Topic> {
         let found = self.by_slot.get(&slot)?;
-        Some(Place {
+        Some(Topic {
             key: Arc::clone(&found.key),
             channel: Arc::clone(&found.channel),
             buffer: found.buffer,
         })
     }
 
-    pub(crate) fn on_asked(&mut self, slot: u64, request_id: u64) {
+    pub(crate) fn on_requested(&mut self, slot: u64, request_id: u64) {
         if let Some(found) = self.by_slot.get_mut(&slot) {
             found.request_id = Some(request_id);
             self.by_request.insert(request_id, slot);
@@ -94,7 +94,7 @@ impl Subscriptions {
     }
 
     /// Confirms a subscription, which replaces older ones to the same key and channel.
-    pub(crate) fn on_made(&mut self, slot: u64) {
+    pub(crate) fn on_subscribed(&mut self, slot: u64) {
         let Some(found) = self.by_slot.get_mut(&slot) else {
             return;
         };
@@ -139,14 +139,14 @@ impl Subscriptions {
 
     /// Removes a dropped subscription. Returns the topic to unsubscribe from, if it was sent to the
     /// server and no other subscription uses it.
-    pub(crate) fn leave(&mut self, slot: u64) -> Option<Place> {
-        let place = self.place(slot)?;
+    pub(crate) fn leave(&mut self, slot: u64) -> Option<Topic> {
+        let topic = self.topic(slot)?;
         let left = self.remove(slot)?;
         let has_other = self
             .by_slot
             .values()
-            .any(|it| it.key == place.key && it.channel == place.channel);
-        (left.request_id.is_some() && !has_other).then_some(place)
+            .any(|it| it.key == topic.key && it.channel == topic.channel);
+        (left.request_id.is_some() && !has_other).then_some(topic)
     }
 
     fn remove(&mut self, slot: u64) -> Option<Subscription> {

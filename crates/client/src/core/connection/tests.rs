@@ -124,7 +124,7 @@ fn the_handshake_comes_first() {
 }
 
 #[test]
-fn a_key_that_does_not_fit_is_refused() {
+fn an_oversized_api_key_is_rejected() {
     let config = ConnectionConfig {
         api_key: Some("k".repeat(65_536)),
         ..Default::default()
@@ -133,7 +133,7 @@ fn a_key_that_does_not_fit_is_refused() {
 }
 
 #[test]
-fn a_refused_handshake_says_why() {
+fn a_rejected_handshake_reports_the_reason() {
     let mut connection = new();
     feed(&mut connection, &error_frame(0)).unwrap();
     match events(&mut connection).as_slice() {
@@ -144,7 +144,7 @@ fn a_refused_handshake_says_why() {
 }
 
 #[test]
-fn only_an_answer_to_the_handshake_may_come_first() {
+fn the_first_frame_must_be_the_handshake_response() {
     let error = feed(&mut new(), &frame(0x14, 0, 1, NO_MESSAGES)).unwrap_err();
     assert_eq!(
         error,
@@ -167,7 +167,7 @@ fn only_an_answer_to_the_handshake_may_come_first() {
 }
 
 #[test]
-fn a_request_is_framed_and_its_answer_comes_back_with_its_context() {
+fn a_response_is_returned_with_its_request_context() {
     let mut connection = open();
     let id = request(&mut connection, Opcode::Ack, "first");
     assert_eq!(id, 1);
@@ -218,7 +218,7 @@ fn a_body_that_does_not_encode_leaves_nothing_behind() {
 }
 
 #[test]
-fn what_cannot_answer_a_request_fails_it() {
+fn an_unexpected_opcode_fails_the_request() {
     for wrong in [0x1D, 0xFF, 0x1A, 0x14, 0x17] {
         let mut connection = open();
         let id = request(&mut connection, Opcode::Ack, "ack");
@@ -241,7 +241,7 @@ fn what_cannot_answer_a_request_fails_it() {
 }
 
 #[test]
-fn what_answers_nothing_is_ignored() {
+fn frames_for_unknown_requests_are_ignored() {
     let (mut connection, id) = subscribed();
     for (opcode, request_id) in [
         (0x1D, 99),
@@ -376,7 +376,7 @@ fn a_ping_is_answered_with_its_id() {
 }
 
 #[test]
-fn silence_is_asked_about_and_then_ends_the_connection() {
+fn an_idle_peer_is_pinged_and_then_times_out() {
     let mut connection = open();
     assert_eq!(connection.next_deadline_ms(), 15_000);
     connection.on_timer(14_999).unwrap();
@@ -397,7 +397,7 @@ fn silence_is_asked_about_and_then_ends_the_connection() {
 }
 
 #[test]
-fn a_disconnect_lets_answers_come_and_no_more_requests_go() {
+fn a_disconnect_allows_responses_but_no_new_requests() {
     let (mut connection, id) = subscribed();
     let ack = request(&mut connection, Opcode::Ack, "ack");
     take_output(&mut connection);
@@ -414,7 +414,7 @@ fn a_disconnect_lets_answers_come_and_no_more_requests_go() {
 }
 
 #[test]
-fn a_disconnect_of_the_server_is_told() {
+fn a_server_disconnect_is_reported() {
     let mut connection = open();
     let _id = request(&mut connection, Opcode::Ack, "owed");
     feed(&mut connection, &frame(0x05, 0, 0x8000_0001, &[])).unwrap();
@@ -424,7 +424,7 @@ fn a_disconnect_of_the_server_is_told() {
 }
 
 #[test]
-fn unanswered_requests_come_back_oldest_first() {
+fn pending_requests_are_returned_oldest_first() {
     let (mut connection, _) = subscribed();
     for context in ["a", "b", "c", "d", "e"] {
         request(&mut connection, Opcode::Ack, context);
@@ -433,7 +433,7 @@ fn unanswered_requests_come_back_oldest_first() {
 }
 
 #[test]
-fn ids_start_again_and_leave_out_those_in_use() {
+fn request_ids_wrap_and_skip_those_in_use() {
     let (mut connection, id) = subscribed();
     assert_eq!(id, 1);
     connection.newest_id = REQUEST_ID_MAX - 1;
@@ -445,7 +445,7 @@ fn ids_start_again_and_leave_out_those_in_use() {
 }
 
 #[test]
-fn a_large_body_is_cut_as_the_server_asked() {
+fn a_large_body_is_split_at_the_server_frame_size() {
     let mut connection = new();
     take_output(&mut connection);
     let mut small = HANDSHAKE_OK.to_vec();
@@ -466,7 +466,7 @@ fn a_large_body_is_cut_as_the_server_asked() {
 }
 
 #[test]
-fn answers_in_parts_are_joined_also_when_interleaved() {
+fn interleaved_continuation_frames_are_reassembled() {
     let mut connection = open();
     let first = request(&mut connection, Opcode::GetStats, "first");
     let second = request(&mut connection, Opcode::GetStats, "second");
@@ -491,7 +491,7 @@ fn answers_in_parts_are_joined_also_when_interleaved() {
 }
 
 #[test]
-fn parts_over_the_bounds_end_the_connection() {
+fn exceeding_reassembly_limits_closes_the_connection() {
     let reassembly = ReassemblyLimits {
         total_bytes_max: 10,
         unfinished_max: 2,
@@ -523,7 +523,7 @@ fn parts_over_the_bounds_end_the_connection() {
 }
 
 #[test]
-fn what_version_1_does_not_have_ends_the_connection() {
+fn frames_invalid_in_version_1_close_the_connection() {
     let error = feed(&mut open(), &frame(0x14, 0x02, 1, &[])).unwrap_err();
     assert_eq!(error, ProtocolError::ReservedFlags { flags: 2 });
     let mut too_long = frame(0x14, 0, 1, &[]);
@@ -533,7 +533,7 @@ fn what_version_1_does_not_have_ends_the_connection() {
 }
 
 #[test]
-fn room_is_made_for_a_frame_but_not_for_a_false_length() {
+fn buffer_space_is_not_reserved_for_an_invalid_length() {
     let connection = open();
     assert_eq!(connection.missing_bytes(&[0, 0, 1]), 0);
     assert_eq!(connection.missing_bytes(&[0, 0, 1, 0, 0x14]), 255);
@@ -596,7 +596,7 @@ fn run_script<'p>(parts: impl Iterator<Item = &'p [u8]>) -> (Vec<Event<&'static 
 }
 
 #[test]
-fn a_stream_means_the_same_wherever_it_is_cut() {
+fn events_do_not_depend_on_read_boundaries() {
     let script = script();
     let (after_handshake, rest) = script.split_at(HANDSHAKE_OK.len());
     let whole = run_script([after_handshake, rest].into_iter());

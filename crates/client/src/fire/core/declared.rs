@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_comes_back_in_the_order_it_was_made() {
+    fn topology_is_listed_in_declaration_order() {
         let mut declared = Declared::default();
         declared.add_exchange(exchange("z"));
         declared.add_exchange(exchange("a"));
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_server_deletes_with_something_goes_with_it() {
+    fn auto_delete_cascades_as_on_the_server() {
         let mut declared = Declared::default();
         declared.add_exchange(exchange("keeps"));
         declared.add_exchange(exchange("goes").auto_delete());
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_exchange_takes_bindings_of_both_sides() {
+    fn deleting_an_exchange_removes_bindings_from_and_to_it() {
         let mut declared = Declared::default();
         declared.add_exchange(exchange("a"));
         declared.add_exchange(exchange("b"));
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_name_of_a_server_named_queue_stays_good() {
+    fn the_first_name_of_a_server_named_queue_stays_valid() {
         let mut declared = Declared::default();
         declared.add_queue(Queue::server_named().exclusive(), "amq.gen-1");
         assert_eq!(declared.current("amq.gen-1"), "amq.gen-1");

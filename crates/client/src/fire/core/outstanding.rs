@@ -61,7 +61,7 @@ impl<C> Outstanding<C> {
     }
 
     /// Whether `seq` has been assigned.
-    pub(super) fn was_given(&self, seq: u64) -> bool {
+    pub(super) fn was_assigned(&self, seq: u64) -> bool {
         seq < self.next_seq()
     }
 

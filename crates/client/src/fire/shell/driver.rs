@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use super::handle::{Command, Shared};
 use super::job::{CallJob, Context, Job, PublishJob, SettleKind, Settling};
 use super::restore::Restore;
-use super::subscriptions::{Begun, Subscriptions};
+use super::subscriptions::{CancelAction, Subscriptions};
 use crate::fire::core::declared::{DECLARED_MAX, Declared};
 use crate::fire::core::{Connection, Request, Unanswered};
 use crate::fire::error::{Refusal, RequestError, SubscriptionError};
@@ -306,9 +306,9 @@ impl Driver {
     /// Cancels a subscription at its reader's request.
     fn unsubscribe(&mut self, slot: u64, waiting: Option<oneshot::Sender<()>>) {
         match self.subscriptions.begin_end(slot, waiting) {
-            Begun::Ask => self.ask_to_end(slot),
-            Begun::Ending => {}
-            Begun::Over(queue) => {
+            CancelAction::Ask => self.send_unsubscribe(slot),
+            CancelAction::Ending => {}
+            CancelAction::Over(queue) => {
                 if let Some(queue) = queue {
                     self.on_unused(&queue);
                 }
@@ -316,7 +316,7 @@ impl Driver {
         }
     }
 
-    fn ask_to_end(&mut self, slot: u64) {
+    fn send_unsubscribe(&mut self, slot: u64) {
         if let Some(connection) = &mut self.connection
             && connection.is_open()
         {

@@ -109,7 +109,7 @@ impl Restore {
         }
     }
 
-    pub(super) const fn on_asked(&mut self) {
+    pub(super) const fn on_requested(&mut self) {
         self.waiting += 1;
     }
 

@@ -65,7 +65,7 @@ impl NewSubscription {
 }
 
 #[derive(Debug)]
-enum Standing {
+enum SlotState {
     /// Not open on the current connection, or disconnected.
     Down,
     /// Receiving deliveries.
@@ -77,7 +77,7 @@ enum Standing {
 #[derive(Debug)]
 struct Slot {
     subscription: NewSubscription,
-    standing: Standing,
+    state: SlotState,
     /// Messages received across all connections.
     delivered: u64,
 }
@@ -105,7 +105,7 @@ impl Subscriptions {
         let slot = subscription.slot;
         let entry = Slot {
             subscription,
-            standing: Standing::Up,
+            state: SlotState::Up,
             delivered: 0,
         };
         self.slots.insert(slot, entry);
@@ -116,11 +116,11 @@ impl Subscriptions {
     pub(crate) fn detach(&mut self) -> Vec<Arc<str>> {
         let ended = self
             .slots
-            .extract_if(.., |_, slot| matches!(slot.standing, Standing::Ending(_)));
+            .extract_if(.., |_, slot| matches!(slot.state, SlotState::Ending(_)));
         let queues = ended.map(|(_, slot)| slot.subscription.queue).collect();
         self.slots
             .values_mut()
-            .for_each(|slot| slot.standing = Standing::Down);
+            .for_each(|slot| slot.state = SlotState::Down);
         queues
     }
 
@@ -159,7 +159,7 @@ impl Subscriptions {
         let Some(entry) = self.slots.get_mut(&slot) else {
             return false;
         };
-        entry.standing = Standing::Up;
+        entry.state = SlotState::Up;
         true
     }
 
@@ -167,7 +167,7 @@ impl Subscriptions {
     pub(crate) fn take_grant(&self, slot: u64) -> Option<u32> {
         let entry = self.slots.get(&slot)?;
         // While it is down, reopening grants the due credit.
-        if !matches!(entry.standing, Standing::Up) {
+        if !matches!(entry.state, SlotState::Up) {
             return None;
         }
         entry.subscription.window.take_grant()
@@ -180,7 +180,7 @@ impl Subscriptions {
         };
         let subscription = &entry.subscription;
         let no_ack = subscription.no_ack;
-        if !matches!(entry.standing, Standing::Up) {
+        if !matches!(entry.state, SlotState::Up) {
             return Delivered::Unread { no_ack };
         }
         entry.delivered += 1;
@@ -214,27 +214,31 @@ impl Subscriptions {
 
     /// Starts cancelling a subscription. Deliveries that arrive before the server confirms are
     /// requeued.
-    pub(crate) fn begin_end(&mut self, slot: u64, waiting: Option<oneshot::Sender<()>>) -> Begun {
+    pub(crate) fn begin_end(
+        &mut self,
+        slot: u64,
+        waiting: Option<oneshot::Sender<()>>,
+    ) -> CancelAction {
         let Some(entry) = self.slots.get_mut(&slot) else {
-            return Begun::Over(None);
+            return CancelAction::Over(None);
         };
-        match &mut entry.standing {
-            Standing::Down => {
+        match &mut entry.state {
+            SlotState::Down => {
                 let ended = self.slots.remove(&slot);
-                Begun::Over(ended.map(|slot| slot.subscription.queue))
+                CancelAction::Over(ended.map(|slot| slot.subscription.queue))
             }
-            Standing::Up => {
+            SlotState::Up => {
                 // Close the channel, so the reader sees the end after the buffered deliveries.
                 let (closed, _) = mpsc::unbounded_channel();
                 entry.subscription.incoming = closed;
-                entry.standing = Standing::Ending(waiting);
-                Begun::Ask
+                entry.state = SlotState::Ending(waiting);
+                CancelAction::Ask
             }
-            Standing::Ending(known) => {
+            SlotState::Ending(known) => {
                 if waiting.is_some() {
                     *known = waiting;
                 }
-                Begun::Ending
+                CancelAction::Ending
             }
         }
     }
@@ -247,7 +251,7 @@ impl Subscriptions {
 
 /// The next step in cancelling a subscription.
 #[derive(Debug)]
-pub(crate) enum Begun {
+pub(crate) enum CancelAction {
     /// Send an unsubscribe request.
     Ask,
     /// The request was already sent.

@@ -54,7 +54,7 @@ where
 }
 
 #[tokio::test]
-async fn queues_are_made() {
+async fn queues_are_created() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
     let settings = QueueSettings::new("orders")
@@ -313,7 +313,7 @@ async fn configuration_is_set_and_read() {
 }
 
 #[tokio::test]
-async fn keys_are_made_and_granted() {
+async fn api_keys_are_created_and_granted_permissions() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
     let create = async |admin: Admin| {
@@ -412,7 +412,7 @@ async fn keys_are_listed_and_revoked() {
 }
 
 #[tokio::test]
-async fn throttles_are_looked_into() {
+async fn throttle_stats_are_read() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
     let bucket = |kind| BucketStats {
@@ -471,7 +471,7 @@ async fn throttles_are_looked_into() {
 }
 
 #[tokio::test]
-async fn the_cluster_is_looked_at() {
+async fn cluster_status_is_read() {
     let (client, mut peer, _network) = connect().await;
     let admin = &client.admin();
     let routes = async |admin: Admin| admin.routes(&["orders"]).await;
@@ -589,7 +589,7 @@ async fn leaders_are_moved() {
 }
 
 #[tokio::test]
-async fn an_answer_that_cannot_be_read_leaves_the_outcome_open() {
+async fn an_undecodable_response_leaves_the_outcome_unknown() {
     let (client, mut peer, _network) = connect().await;
     let admin = client.admin();
     let answering = async {
@@ -612,7 +612,7 @@ async fn an_answer_that_cannot_be_read_leaves_the_outcome_open() {
 }
 
 #[tokio::test]
-async fn a_value_that_does_not_fit_is_not_sent() {
+async fn an_oversized_value_is_not_sent() {
     let (client, _peer, _network) = connect().await;
     let error = client
         .admin()

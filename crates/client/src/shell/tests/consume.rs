@@ -67,7 +67,7 @@ async fn a_delivery_is_read_as_it_was_sent() {
 }
 
 #[tokio::test]
-async fn acks_made_together_share_a_frame_and_credit_comes_in_one_grant() {
+async fn concurrent_acks_share_a_frame_and_one_credit_grant() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 4).await;
     peer.deliver(request_id, 0..4).await;
@@ -110,7 +110,7 @@ async fn a_batch_is_acked_in_one_frame() {
 }
 
 #[tokio::test]
-async fn a_reader_that_waits_with_all_credit_spent_gets_what_is_due() {
+async fn a_starved_reader_triggers_a_grant_of_due_credit() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 10).await;
     peer.deliver(request_id, 0..10).await;
@@ -128,7 +128,7 @@ async fn a_reader_that_waits_with_all_credit_spent_gets_what_is_due() {
 }
 
 #[tokio::test]
-async fn nacks_and_extensions_carry_what_was_asked() {
+async fn nacks_and_extensions_carry_their_arguments() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 10).await;
     peer.deliver(request_id, 0..1).await;
@@ -246,7 +246,7 @@ async fn throttles_are_declared_and_refusals_reach_the_caller() {
 }
 
 #[tokio::test]
-async fn a_throttle_that_no_server_takes_is_not_sent() {
+async fn an_invalid_throttle_is_not_sent() {
     let (client, mut peer, _network) = connect().await;
     let subscribing = client.consumer().subscribe("q");
     let error = subscribing
@@ -290,7 +290,7 @@ async fn a_dropped_subscription_is_cancelled() {
 }
 
 #[tokio::test]
-async fn a_subscription_ended_by_the_server_says_why() {
+async fn a_subscription_ended_by_the_server_reports_the_reason() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, request_id) = subscribe(&client, &mut peer, 10).await;
     peer.deliver(request_id, 0..1).await;

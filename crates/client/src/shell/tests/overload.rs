@@ -23,7 +23,7 @@ async fn refuse(peer: &mut Peer, opcode: Opcode, retry_after_ms: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_message_is_sent_again_after_the_time_asked() {
+async fn a_rejected_message_is_retried_after_the_requested_delay() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer();
     let begun = Instant::now();
@@ -39,7 +39,7 @@ async fn a_refused_message_is_sent_again_after_the_time_asked() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn messages_that_shared_a_refused_frame_are_all_sent_again() {
+async fn all_messages_of_a_rejected_frame_are_retried() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer();
     let careful = client.producer().overload_retry(OverloadRetry::off());
@@ -63,7 +63,7 @@ async fn messages_that_shared_a_refused_frame_are_all_sent_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_the_last_try_the_caller_is_told() {
+async fn the_error_is_returned_after_the_last_retry() {
     let (client, mut peer, _network) = connect().await;
     let producer = client
         .producer()
@@ -77,7 +77,7 @@ async fn after_the_last_try_the_caller_is_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn other_requests_are_made_again_too() {
+async fn other_requests_are_retried_too() {
     let (client, mut peer, _network) = connect().await;
     let admin = client.admin();
     let listing = tokio::spawn(async move { admin.list_queues().await });

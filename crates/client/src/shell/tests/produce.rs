@@ -9,7 +9,7 @@ use super::{connect, id};
 use crate::{Message, MessageId, RequestError};
 
 #[tokio::test]
-async fn a_message_arrives_as_it_was_made() {
+async fn a_message_is_sent_with_all_its_fields() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer();
     let message = Message::to("q")
@@ -127,7 +127,7 @@ async fn a_batch_has_a_result_for_each_message_in_order() {
 }
 
 #[tokio::test]
-async fn a_result_of_another_length_answers_nobody() {
+async fn a_result_with_the_wrong_item_count_fails_all_items() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer();
     let sending = tokio::spawn(async move { producer.send(Message::to("q")).await });

@@ -16,7 +16,7 @@ fn message(payload: &'static str) -> Message {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_whose_answer_was_lost_fails_and_the_next_one_goes() {
+async fn a_send_fails_if_its_response_is_lost_and_the_next_succeeds() {
     let (client, mut peer, network) = connect().await;
     let producer = client.producer();
     let confirm = producer.submit(message("lost")).await.unwrap();
@@ -41,7 +41,7 @@ async fn a_message_whose_answer_was_lost_fails_and_the_next_one_goes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_what_carries_a_key_is_sent_again_and_only_when_asked() {
+async fn resending_requires_an_idempotency_key_and_opting_in() {
     let (client, mut peer, network) = connect().await;
     let plain = client.producer();
     let resending = client.producer().resend_after_loss(true);
@@ -65,7 +65,7 @@ async fn only_what_carries_a_key_is_sent_again_and_only_when_asked() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_are_made_again_and_changes_are_not() {
+async fn reads_are_retried_and_changes_are_not() {
     let (client, mut peer, network) = connect().await;
     let (reader, writer) = (client.admin(), client.admin());
     let reading = tokio::spawn(async move { reader.list_queues().await });
@@ -82,7 +82,7 @@ async fn reads_are_made_again_and_changes_are_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscription_is_opened_again_with_the_credit_that_is_left() {
+async fn a_subscription_is_reopened_with_its_remaining_credit() {
     let (client, mut peer, network) = connect().await;
     let opening = tokio::spawn(client.consumer().subscribe("q").prefetch(10).open());
     let first_id = peer.expect(Opcode::Consume).await.id();
@@ -182,7 +182,7 @@ async fn requests_wait_for_a_connection_but_not_for_ever() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_client_gives_up_after_so_many_tries() {
+async fn the_client_gives_up_after_the_maximum_attempts() {
     let policy = ReconnectPolicy::default().attempts_max(2);
     let (client, mut peer, network) = connect_with(Client::builder().reconnect(policy)).await;
     let opening = tokio::spawn(client.consumer().subscribe("q").open());
@@ -202,7 +202,7 @@ async fn the_client_gives_up_after_so_many_tries() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_revoked_key_ends_the_client_and_says_why() {
+async fn a_revoked_key_closes_the_client_with_the_reason() {
     let (client, mut peer, network) = connect().await;
     let producer = client.producer();
     let confirm = producer.submit(message("m")).await.unwrap();
@@ -248,7 +248,7 @@ async fn a_client_that_never_reconnects_ends_with_its_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_server_is_left() {
+async fn the_client_disconnects_from_a_silent_server() {
     let (client, mut peer, network) = connect().await;
     let producer = client.producer();
     let confirm = producer.submit(message("m")).await.unwrap();
@@ -263,7 +263,7 @@ async fn a_silent_server_is_left() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_says_goodbye_gets_no_more_requests() {
+async fn no_requests_are_sent_after_a_server_disconnect() {
     let (client, mut peer, network) = connect().await;
     let producer = client.producer();
     peer.send(0x8000_0001, &Disconnect {}).await;
@@ -278,7 +278,7 @@ async fn a_server_that_says_goodbye_gets_no_more_requests() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn closing_waits_for_what_is_under_way() {
+async fn closing_waits_for_in_flight_requests() {
     let (client, mut peer, _network) = connect().await;
     let producer = client.producer();
     let confirm = producer.submit(message("m")).await.unwrap();
@@ -306,7 +306,7 @@ async fn closing_waits_for_what_is_under_way() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_first_connection_that_fails_says_why() {
+async fn a_failed_first_connection_reports_the_reason() {
     let (network, dial) = Network::new();
     network.refuse();
     let error = Client::builder().connect_through(dial).await.unwrap_err();

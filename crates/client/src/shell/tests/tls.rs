@@ -101,7 +101,7 @@ impl Server {
 }
 
 #[tokio::test]
-async fn a_server_proves_its_name_or_address() {
+async fn the_server_name_or_address_is_verified() {
     let authority = Authority::new();
     let trusting = || Tls::builder().ca_pem(authority.pem());
 
@@ -119,7 +119,7 @@ async fn a_server_proves_its_name_or_address() {
 }
 
 #[tokio::test]
-async fn a_server_of_another_authority_is_refused() {
+async fn a_server_signed_by_another_ca_is_rejected() {
     let server = Server::start(&Authority::new(), "127.0.0.1", None).await;
     let other = Tls::builder().ca_pem(Authority::new().pem()).build();
     let error = server.meet(other.unwrap()).await.unwrap_err();
@@ -132,7 +132,7 @@ async fn a_server_of_another_authority_is_refused() {
 }
 
 #[tokio::test]
-async fn a_client_shows_its_certificate() {
+async fn a_client_presents_its_certificate() {
     let authority = Authority::new();
     let server = Server::start(&authority, "127.0.0.1", Some(&authority)).await;
     let (certificate, key) = authority.sign("client");
@@ -149,7 +149,7 @@ async fn a_client_shows_its_certificate() {
 }
 
 #[tokio::test]
-async fn a_server_without_tls_is_told_apart() {
+async fn a_server_without_tls_is_detected() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let tls = Tls::builder().ca_pem(Authority::new().pem()).build();
@@ -165,7 +165,7 @@ async fn a_server_without_tls_is_told_apart() {
 }
 
 #[test]
-fn what_cannot_be_used_is_named() {
+fn the_error_names_the_invalid_tls_setting() {
     let authority = Authority::new();
     let pem = authority.pem();
     let (certificate, _) = authority.sign("client");

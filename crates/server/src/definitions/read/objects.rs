@@ -144,8 +144,8 @@ pub(super) fn queue(entry: &mut Entry) -> Result<InVhost<DeclareQueue>, Rejectio
         return Err("\"name\" is empty".to_owned().into());
     }
     if name.starts_with(RESERVED) {
-        let why = "the prefix amq. is reserved for server-named queues";
-        return Err(Rejection::Skipped(why));
+        let reason = "the prefix amq. is reserved for server-named queues";
+        return Err(Rejection::Skipped(reason));
     }
     let mut args = entry.arguments()?;
     args.values_mut().for_each(whole_float_to_integer);
@@ -194,12 +194,12 @@ pub(super) fn binding(entry: &mut Entry) -> Result<InVhost<BindingSpec>, Rejecti
     let key = entry.text_or("routing_key", "")?;
     let is_skipped = |it: &str| it.starts_with(RESERVED) && !PREDECLARED.contains(&it);
     if source.is_empty() {
-        let why = "the default exchange routes to every queue by its name and takes no bindings";
-        return Err(Rejection::Skipped(why));
+        let reason = "the default exchange routes to every queue by its name and takes no bindings";
+        return Err(Rejection::Skipped(reason));
     }
     if is_skipped(&source) || is_skipped(&name) {
-        let why = "its source or destination has the reserved prefix amq. and is not imported";
-        return Err(Rejection::Skipped(why));
+        let reason = "its source or destination has the reserved prefix amq. and is not imported";
+        return Err(Rejection::Skipped(reason));
     }
     let kind = entry.text_or("destination_type", "queue")?;
     let destination = match kind.to_ascii_lowercase().as_str() {

@@ -8,16 +8,16 @@ use tanda_session::Session;
 use super::Connection;
 use crate::{
     door::protocol::Protocol,
-    users::{Admitted, Renewal},
+    users::{Authenticated, Renewal},
 };
 
 impl<P: Protocol> Connection<P> {
     /// Applies the changes that are broadcast to all connections.
-    pub(super) fn heed_news(&mut self, now: Millis) {
-        self.heed_principals(now);
-        if self.vhosts_gone.has_changed().unwrap_or(false) {
-            self.gone = Arc::clone(&self.vhosts_gone.borrow_and_update());
-            self.heed_vhosts(now);
+    pub(super) fn check_broadcasts(&mut self, now: Millis) {
+        self.check_principals(now);
+        if self.deleted_vhosts.has_changed().unwrap_or(false) {
+            self.gone = Arc::clone(&self.deleted_vhosts.borrow_and_update());
+            self.check_deleted_vhosts(now);
         }
         if self.alarms.has_changed().unwrap_or(false) {
             let reason = self.alarms.borrow_and_update().reason();
@@ -34,7 +34,7 @@ impl<P: Protocol> Connection<P> {
 
     /// Call this before any action that a key change could forbid: the change may have happened
     /// before the event that woke the task.
-    pub(super) fn heed_principals(&mut self, now: Millis) {
+    pub(super) fn check_principals(&mut self, now: Millis) {
         if self.principals.has_changed().unwrap_or(false) {
             self.on_principals(now);
         }
@@ -53,31 +53,31 @@ impl<P: Protocol> Connection<P> {
                 self.admitted = Some(admitted);
                 self.session.on_identity(now, identity);
             }
-            Renewal::Gone(why) => self.dismiss(now, &why),
+            Renewal::Gone(reason) => self.dismiss(now, &reason),
         }
     }
 
     /// Closes the session because its login is no longer valid.
-    pub(super) fn dismiss(&mut self, now: Millis, why: &str) {
+    pub(super) fn dismiss(&mut self, now: Millis, reason: &str) {
         self.admitted = None;
-        self.session.on_dismissed(now, why);
+        self.session.on_dismissed(now, reason);
     }
 
     /// When the credentials expire.
-    pub(super) fn admitted_until(&self) -> Option<Millis> {
-        self.admitted.as_ref().and_then(Admitted::expires_at)
+    pub(super) fn credentials_expiry(&self) -> Option<Millis> {
+        self.admitted.as_ref().and_then(Authenticated::expires_at)
     }
 
     /// Closes the connection if its virtual host was deleted.
-    pub(super) fn heed_vhosts(&mut self, now: Millis) {
+    pub(super) fn check_deleted_vhosts(&mut self, now: Millis) {
         if self.gone.is_empty() {
             return;
         }
         if let Some((id, name)) = self.session.vhost()
             && self.gone.contains(&id)
         {
-            let why = format!("vhost '{name}' is deleted");
-            self.dismiss(now, &why);
+            let reason = format!("vhost '{name}' is deleted");
+            self.dismiss(now, &reason);
         }
     }
 }

@@ -160,7 +160,7 @@ fn a_costly_transaction_waits_for_a_turn_stays_whole_and_is_paid_for() {
 }
 
 #[test]
-fn one_answer_in_order_though_pieces_are_answered_in_any() {
+fn replies_to_pieces_are_joined_in_order() {
     let mut shard = Shard::default();
     shard.send(publish(1, 5, TURN_STEPS / 2));
     // Every piece so far has its reply, but the batch has more pieces.
@@ -182,7 +182,7 @@ fn one_answer_in_order_though_pieces_are_answered_in_any() {
 }
 
 #[test]
-fn when_the_log_failed_for_a_piece_it_failed_for_the_batch() {
+fn a_log_failure_in_one_piece_fails_the_batch() {
     let mut shard = Shard::default();
     shard.send(publish(1, 2, TURN_STEPS));
     let first = shard.turn().remove(0);

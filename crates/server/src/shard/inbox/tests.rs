@@ -11,7 +11,7 @@ type TestInbox = Inbox<u32, u32>;
 
 impl TestInbox {
     fn take(&self, taken: &mut Taken<u32, u32>, want: Want, wait: Wait) {
-        self.take_beside(taken, &Deferred::default(), want, wait);
+        self.take_with_deferred(taken, &Deferred::default(), want, wait);
     }
 }
 
@@ -86,7 +86,7 @@ fn one_request_over_the_byte_limit_passes_alone() {
 }
 
 #[test]
-fn what_is_finished_takes_no_room_while_the_thread_sleeps() {
+fn finished_requests_do_not_count_while_the_thread_sleeps() {
     let inbox = Arc::new(inbox(100, 1000));
     let thread = std::thread::spawn({
         let inbox = Arc::clone(&inbox);
@@ -101,7 +101,7 @@ fn what_is_finished_takes_no_room_while_the_thread_sleeps() {
     inbox.try_send(&mut vec![publish(1, 0)]);
     while {
         let state = lock(&inbox.state);
-        !state.waiting.requests.is_empty() || state.sleep != Sleep::Sound
+        !state.waiting.requests.is_empty() || state.sleep != Sleep::WakeOnAny
     } {
         std::thread::yield_now();
     }
@@ -212,44 +212,44 @@ fn requests_do_not_wake_a_thread_that_waits_for_the_disk() {
 }
 
 /// Whether a wakeup has been requested since the last call.
-fn is_ring_owed(inbox: &TestInbox) -> bool {
-    let owed = std::pin::pin!(inbox.ring_is_owed());
+fn is_wake_requested(inbox: &TestInbox) -> bool {
+    let owed = std::pin::pin!(inbox.wake_requested());
     owed.poll(&mut Context::from_waker(Waker::noop()))
         .is_ready()
 }
 
 #[test]
-fn who_first_lets_the_thread_sleep_asks_for_a_ring() {
+fn the_first_quiet_request_requests_a_wakeup() {
     let inbox = inbox(9, 1 << 20);
     let sleep = || lock(&inbox.state).sleep;
     let take_and_sleep = || {
         inbox.take(&mut Taken::default(), Want::All, Wait::No);
-        lock(&inbox.state).sleep = Sleep::Sound;
+        lock(&inbox.state).sleep = Sleep::WakeOnAny;
     };
     let send = |enough| {
         inbox.try_send_quietly(&mut vec![publish(1, 0)], enough);
-        (is_ring_owed(&inbox), inbox.gathered(), sleep())
+        (is_wake_requested(&inbox), inbox.gathered(), sleep())
     };
     assert_eq!(send(3), (false, 1, Sleep::Awake));
     assert!(!inbox.is_empty());
     take_and_sleep();
-    assert_eq!(send(3), (true, 1, Sleep::Sound));
-    assert_eq!(send(3), (false, 2, Sleep::Sound));
+    assert_eq!(send(3), (true, 1, Sleep::WakeOnAny));
+    assert_eq!(send(3), (false, 2, Sleep::WakeOnAny));
     assert_eq!(send(3), (false, 0, Sleep::Awake));
     take_and_sleep();
-    inbox.ring();
-    assert_eq!(send(3), (true, 1, Sleep::Sound));
-    inbox.ring();
+    inbox.wake_shard();
+    assert_eq!(send(3), (true, 1, Sleep::WakeOnAny));
+    inbox.wake_shard();
     assert_eq!((inbox.gathered(), sleep()), (0, Sleep::Awake));
     // An urgent request wakes the thread for the quiet ones too, including later ones.
     take_and_sleep();
-    assert_eq!(send(9), (true, 1, Sleep::Sound));
+    assert_eq!(send(9), (true, 1, Sleep::WakeOnAny));
     assert_eq!(send(1), (false, 0, Sleep::Awake));
     assert_eq!(send(9), (false, 0, Sleep::Awake));
 }
 
 #[test]
-fn a_thread_that_goes_to_sleep_beside_quiet_requests_asks_for_a_ring() {
+fn sleeping_with_quiet_requests_pending_requests_a_wakeup() {
     let inbox = Arc::new(inbox(9, 1 << 20));
     inbox.try_send_quietly(&mut vec![publish(1, 0)], 9);
     let thread = std::thread::spawn({
@@ -261,9 +261,9 @@ fn a_thread_that_goes_to_sleep_beside_quiet_requests_asks_for_a_ring() {
         }
     });
     let runtime = tokio::runtime::Builder::new_current_thread().build();
-    runtime.unwrap().block_on(inbox.ring_is_owed());
+    runtime.unwrap().block_on(inbox.wake_requested());
     inbox.try_send_quietly(&mut vec![publish(2, 0)], 9);
-    inbox.ring();
+    inbox.wake_shard();
     assert_eq!(thread.join().unwrap(), 2);
 }
 
@@ -302,7 +302,7 @@ fn deferred_requests_of_one_virtual_host_leave_room_for_others() {
     for token in 1..=4 {
         deferred.handle_or_defer(to(1, token), &mut Slow);
     }
-    inbox.take_beside(&mut Taken::default(), &deferred, Want::All, Wait::No);
+    inbox.take_with_deferred(&mut Taken::default(), &deferred, Want::All, Wait::No);
     let mut requests = vec![to(1, 5)];
     inbox.try_send(&mut requests);
     assert_eq!(tokens(requests), [5]);

@@ -7,18 +7,18 @@ use super::*;
 use crate::users::Renewal;
 
 /// An authenticator and the tables that a test can change.
-struct Office {
+struct Fixture {
     authenticator: Arc<Authenticator>,
     publish: watch::Sender<Principals>,
     rehashed: mpsc::Receiver<UserRequest>,
     users: Vec<User>,
 }
 
-fn here() -> Option<SocketAddr> {
+fn local() -> Option<SocketAddr> {
     "[::ffff:127.0.0.1]:9".parse().ok()
 }
 
-fn there() -> Option<SocketAddr> {
+fn remote() -> Option<SocketAddr> {
     "10.0.0.1:9".parse().ok()
 }
 
@@ -39,7 +39,7 @@ fn user(id: u64, name: &str, hash: &str) -> User {
     }
 }
 
-fn office(default_password: bool, users: Vec<User>) -> Office {
+fn fixture(default_password: bool, users: Vec<User>) -> Fixture {
     let (publish, principals) = watch::channel(Principals::default());
     let (rehash, rehashed) = mpsc::channel(4);
     let rules = Rules {
@@ -49,17 +49,17 @@ fn office(default_password: bool, users: Vec<User>) -> Office {
     };
     let clock = Clock::start(Millis(0));
     let authenticator = Authenticator::new(principals, clock, rules, rehash);
-    let office = Office {
+    let fixture = Fixture {
         authenticator: Arc::new(authenticator),
         publish,
         rehashed,
         users,
     };
-    office.publish();
-    office
+    fixture.publish();
+    fixture
 }
 
-impl Office {
+impl Fixture {
     fn publish(&self) {
         let users = Arc::new(UserTable::from_iter(self.users.clone()));
         let keys = Arc::default();
@@ -71,7 +71,7 @@ impl Office {
         name: &str,
         password: &str,
         peer: Option<SocketAddr>,
-    ) -> Result<Admitted, LoginError> {
+    ) -> Result<Authenticated, LoginError> {
         let login = Login {
             mechanism: "PLAIN",
             proof: Proof::Password {
@@ -83,7 +83,7 @@ impl Office {
     }
 
     async fn refusal(&self, name: &str, password: &str) -> LoginError {
-        self.admit(name, password, here()).await.unwrap_err()
+        self.admit(name, password, local()).await.unwrap_err()
     }
 }
 
@@ -92,63 +92,63 @@ fn hash(password: &str) -> String {
 }
 
 #[tokio::test]
-async fn passwords_let_in_who_has_them() {
+async fn only_the_correct_password_logs_in() {
     let users = vec![user(1, "anna", &hash("pw")), user(2, "robot", "")];
-    let office = office(false, users);
+    let fixture = fixture(false, users);
     for _ in 0..2 {
         // The second login is served from the cache.
-        let anna = office.admit("anna", "pw", there()).await.unwrap();
+        let anna = fixture.admit("anna", "pw", remote()).await.unwrap();
         assert_eq!(anna.identity.name(), "anna");
         assert!(anna.identity.may(Permission::Read, "/", "q"));
-        assert_eq!(office.refusal("anna", "Pw").await, LoginError::Refused);
+        assert_eq!(fixture.refusal("anna", "Pw").await, LoginError::Refused);
     }
     for (name, password) in [("berta", "pw"), ("robot", ""), ("robot", "pw"), ("", "")] {
-        assert_eq!(office.refusal(name, password).await, LoginError::Refused);
+        assert_eq!(fixture.refusal(name, password).await, LoginError::Refused);
     }
 }
 
 #[tokio::test]
-async fn guest_comes_from_this_machine_only() {
-    let office = office(true, vec![user(1, GUEST, &hash(GUEST))]);
-    assert!(office.admit(GUEST, GUEST, here()).await.is_ok());
-    for peer in [there(), None] {
-        let refused = office.admit(GUEST, GUEST, peer).await.unwrap_err();
+async fn guest_logs_in_only_from_loopback() {
+    let fixture = fixture(true, vec![user(1, GUEST, &hash(GUEST))]);
+    assert!(fixture.admit(GUEST, GUEST, local()).await.is_ok());
+    for peer in [remote(), None] {
+        let refused = fixture.admit(GUEST, GUEST, peer).await.unwrap_err();
         assert_eq!(refused, LoginError::LoopbackOnly);
     }
 }
 
 #[tokio::test]
-async fn the_first_password_of_guest_can_be_refused_and_others_not() {
-    let mut office = office(false, vec![user(1, GUEST, &hash(GUEST))]);
-    assert_eq!(office.refusal(GUEST, GUEST).await, LoginError::Refused);
-    office.users = vec![user(1, GUEST, &hash("own"))];
-    office.publish();
-    assert!(office.admit(GUEST, "own", here()).await.is_ok());
+async fn only_the_default_guest_password_can_be_disabled() {
+    let mut fixture = fixture(false, vec![user(1, GUEST, &hash(GUEST))]);
+    assert_eq!(fixture.refusal(GUEST, GUEST).await, LoginError::Refused);
+    fixture.users = vec![user(1, GUEST, &hash("own"))];
+    fixture.publish();
+    assert!(fixture.admit(GUEST, "own", local()).await.is_ok());
 }
 
 #[tokio::test]
-async fn a_certificate_lets_in_the_user_of_its_name() {
-    let office = office(false, vec![user(1, "anna", "")]);
+async fn a_certificate_logs_in_the_user_it_names() {
+    let fixture = fixture(false, vec![user(1, "anna", "")]);
     let login = |name: &str| Login {
         mechanism: "EXTERNAL",
         proof: Proof::Certificate {
             name: name.to_owned(),
         },
     };
-    let admitted = office.authenticator.admit(&login("anna"), there()).await;
+    let admitted = fixture.authenticator.admit(&login("anna"), remote()).await;
     assert_eq!(admitted.unwrap().identity.name(), "anna");
-    let refused = office.authenticator.admit(&login("berta"), there()).await;
+    let refused = fixture.authenticator.admit(&login("berta"), remote()).await;
     assert_eq!(refused.unwrap_err(), LoginError::Refused);
 }
 
 #[tokio::test]
-async fn an_old_hash_is_made_anew_at_a_login() {
+async fn an_outdated_hash_is_upgraded_at_login() {
     let old = "rabbit-sha256:kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
-    let mut office = office(false, vec![user(1, "anna", old)]);
-    assert_eq!(office.refusal("anna", "test13").await, LoginError::Refused);
-    assert!(office.rehashed.try_recv().is_err());
-    office.admit("anna", "test12", here()).await.unwrap();
-    let UserRequest::Rehash { user, from, to } = office.rehashed.try_recv().unwrap() else {
+    let mut fixture = fixture(false, vec![user(1, "anna", old)]);
+    assert_eq!(fixture.refusal("anna", "test13").await, LoginError::Refused);
+    assert!(fixture.rehashed.try_recv().is_err());
+    fixture.admit("anna", "test12", local()).await.unwrap();
+    let UserRequest::Rehash { user, from, to } = fixture.rehashed.try_recv().unwrap() else {
         panic!("something else")
     };
     assert_eq!((user.as_str(), from.reveal()), ("anna", old));
@@ -157,21 +157,21 @@ async fn an_old_hash_is_made_anew_at_a_login() {
 }
 
 #[tokio::test]
-async fn changes_reach_who_is_in() {
-    let mut office = office(false, vec![user(1, "anna", &hash("pw"))]);
-    let anna = office.admit("anna", "pw", here()).await.unwrap();
-    let newest = office.authenticator.newest();
+async fn user_changes_apply_to_existing_logins() {
+    let mut fixture = fixture(false, vec![user(1, "anna", &hash("pw"))]);
+    let anna = fixture.admit("anna", "pw", local()).await.unwrap();
+    let newest = fixture.authenticator.newest();
     assert!(matches!(
-        anna.renew(&office.authenticator, &newest),
+        anna.renew(&fixture.authenticator, &newest),
         Renewal::Same
     ));
     // Changed permissions.
     let mut changed = user(1, "anna", &hash("pw"));
     changed.permissions.clear();
-    office.users = vec![changed];
-    office.publish();
-    let newest = office.authenticator.newest();
-    let Renewal::Changed(anna) = anna.renew(&office.authenticator, &newest) else {
+    fixture.users = vec![changed];
+    fixture.publish();
+    let newest = fixture.authenticator.newest();
+    let Renewal::Changed(anna) = anna.renew(&fixture.authenticator, &newest) else {
         panic!("the permissions are the same")
     };
     assert!(!anna.identity.may_open("/"));
@@ -184,10 +184,10 @@ async fn changes_reach_who_is_in() {
         (vec![user(9, "anna", &hash("pw"))], gone),
         (vec![], gone),
     ] {
-        office.users = users;
-        office.publish();
-        let newest = office.authenticator.newest();
-        let Renewal::Gone(why) = anna.renew(&office.authenticator, &newest) else {
+        fixture.users = users;
+        fixture.publish();
+        let newest = fixture.authenticator.newest();
+        let Renewal::Gone(why) = anna.renew(&fixture.authenticator, &newest) else {
             panic!("it may stay")
         };
         assert_eq!(why, expected);
@@ -196,12 +196,12 @@ async fn changes_reach_who_is_in() {
 
 #[tokio::test]
 async fn a_thousand_logins_of_one_user_take_one_check() {
-    let office = office(false, vec![user(1, "anna", &hash("pw"))]);
-    let office = Arc::new(office);
+    let fixture = fixture(false, vec![user(1, "anna", &hash("pw"))]);
+    let fixture = Arc::new(fixture);
     let mut all = tokio::task::JoinSet::new();
     for _ in 0..1_000 {
-        let office = Arc::clone(&office);
-        all.spawn(async move { office.admit("anna", "pw", here()).await.is_ok() });
+        let fixture = Arc::clone(&fixture);
+        all.spawn(async move { fixture.admit("anna", "pw", local()).await.is_ok() });
     }
     let results = all.join_all().await;
     assert_eq!(results.iter().filter(|is_in| **is_in).count(), 1_000);

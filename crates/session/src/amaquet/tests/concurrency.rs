@@ -43,7 +43,7 @@ fn taken(text: &str) -> KeyAnswer {
 }
 
 #[test]
-fn answers_come_as_the_engine_gives_them() {
+fn replies_are_sent_in_the_engines_order() {
     let mut peer = Peer::open();
     for id in [u64::MAX, 0, 7] {
         peer.ask(id, GET);
@@ -83,7 +83,7 @@ fn a_request_id_is_free_when_its_command_is_answered() {
 }
 
 #[test]
-fn commands_over_the_limit_are_told_to_come_again() {
+fn commands_over_the_limit_get_overloaded() {
     let mut config = config();
     config.limits.active_per_connection = 1;
     let shared = Arc::clone(&config.shared);
@@ -121,7 +121,7 @@ fn commands_of_all_connections_have_a_limit_too() {
 }
 
 #[test]
-fn what_the_engine_has_no_room_for_is_told_to_come_again() {
+fn commands_rejected_by_a_full_inbox_get_overloaded() {
     let mut peer = Peer::open();
     peer.ask(7, GET);
     let request = peer.session.next_request().unwrap();
@@ -148,7 +148,7 @@ fn what_the_engine_has_no_room_for_is_told_to_come_again() {
 }
 
 #[test]
-fn a_cancel_finds_what_is_not_answered_once() {
+fn cancel_finds_an_in_flight_command_once() {
     let mut peer = Peer::open();
     peer.ask(7, POP);
     let token = tokens(&mut peer)[0];
@@ -182,7 +182,7 @@ fn a_cancel_finds_what_is_not_answered_once() {
 }
 
 #[test]
-fn what_was_taken_and_not_written_goes_back_newest_first() {
+fn unwritten_results_are_returned_newest_first() {
     let mut peer = Peer::open();
     for id in 2..6 {
         peer.ask(id, POP);
@@ -209,7 +209,7 @@ fn what_was_taken_and_not_written_goes_back_newest_first() {
 }
 
 #[test]
-fn a_taken_item_that_fits_no_frame_goes_back() {
+fn an_oversized_popped_item_is_returned() {
     let mut peer = Peer::open();
     peer.ask(7, POP);
     peer.ask(8, POP);
@@ -225,7 +225,7 @@ fn a_taken_item_that_fits_no_frame_goes_back() {
 }
 
 #[test]
-fn answers_wait_in_their_short_form_for_a_peer_that_does_not_read() {
+fn replies_stay_unencoded_while_the_peer_is_not_reading() {
     let mut config = config();
     config.limits.reply_bytes_max = 100;
     let mut peer = Peer::with(config);
@@ -247,7 +247,7 @@ fn answers_wait_in_their_short_form_for_a_peer_that_does_not_read() {
 }
 
 #[test]
-fn a_shutdown_cancels_what_waits_and_answers_the_rest() {
+fn a_shutdown_cancels_blocking_commands_and_answers_the_rest() {
     let mut peer = Peer::open();
     peer.ask(7, POP);
     peer.ask(8, GET);
@@ -271,7 +271,7 @@ fn a_shutdown_cancels_what_waits_and_answers_the_rest() {
 
 /// A closed connection looks the same, and anything taken for its peer would be lost.
 #[test]
-fn a_half_close_cancels_what_waits_and_answers_the_rest() {
+fn a_half_close_cancels_blocking_commands_and_answers_the_rest() {
     let mut peer = Peer::open();
     peer.ask(7, POP);
     peer.ask(8, GET);
@@ -287,7 +287,7 @@ fn a_half_close_cancels_what_waits_and_answers_the_rest() {
 }
 
 #[test]
-fn a_failed_log_is_told_of() {
+fn a_log_failure_is_reported() {
     let mut peer = Peer::open();
     peer.ask(7, GET);
     let token = tokens(&mut peer)[0];
@@ -297,7 +297,7 @@ fn a_failed_log_is_told_of() {
 }
 
 #[test]
-fn what_a_wait_took_goes_back_when_the_peer_has_ended_meanwhile() {
+fn a_blocking_result_is_returned_after_end_of_input() {
     let mut peer = Peer::open();
     peer.ask(7, POP);
     let token = tokens(&mut peer)[0];
@@ -314,7 +314,7 @@ fn what_a_wait_took_goes_back_when_the_peer_has_ended_meanwhile() {
 }
 
 #[test]
-fn a_command_that_waits_holds_nothing_of_the_reservation() {
+fn a_blocking_command_releases_its_reservation() {
     let config = config();
     let shared = Arc::clone(&config.shared);
     let mut peer = Peer::with(config);

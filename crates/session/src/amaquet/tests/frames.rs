@@ -29,7 +29,7 @@ fn error(opcode: &str, id: u64, code: &str, message: &str) -> String {
 }
 
 #[test]
-fn a_frame_is_taken_in_whatever_pieces_it_comes() {
+fn a_frame_is_parsed_regardless_of_fragmentation() {
     let mut peer = Peer::open();
     for byte in frame(Opcode::Command, 7, PING.as_bytes()) {
         assert_eq!(peer.read(), [""; 0]);
@@ -49,7 +49,7 @@ fn flags_are_ignored() {
 }
 
 #[test]
-fn a_frame_that_cannot_be_trusted_is_answered_and_ends_the_connection() {
+fn a_framing_error_is_reported_and_closes_the_connection() {
     let version = error(
         "COMMAND",
         7,
@@ -71,7 +71,7 @@ fn a_frame_that_cannot_be_trusted_is_answered_and_ends_the_connection() {
 }
 
 #[test]
-fn what_stands_before_a_bad_frame_is_answered() {
+fn requests_before_a_bad_frame_are_answered() {
     let mut peer = Peer::open();
     let good = frame(Opcode::Command, 7, PING.as_bytes());
     peer.send(&[good, changed(5, 9)].concat());
@@ -111,7 +111,7 @@ fn bad_json_is_answered_and_the_connection_stays() {
 }
 
 #[test]
-fn hello_tells_of_the_server_and_signs_a_nonce() {
+fn hello_describes_the_server_and_signs_a_nonce() {
     let public = "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
     let told = |id: u64, signature: &str| {
         format!(
@@ -151,7 +151,7 @@ fn a_nonce_must_be_base64_of_16_to_64_bytes() {
 }
 
 #[test]
-fn auth_without_authentication_is_anybody() {
+fn auth_is_anonymous_when_authentication_is_off() {
     let mut peer = Peer::open();
     peer.say(Opcode::Auth, 2, r#"{"api_key":"x"}"#);
     peer.say(Opcode::Auth, 3, "{}");
@@ -167,7 +167,7 @@ fn auth_without_authentication_is_anybody() {
 }
 
 #[test]
-fn nothing_but_hello_and_auth_before_a_key() {
+fn only_hello_and_auth_are_allowed_before_authentication() {
     let mut peer = Peer::with(AmaquetConfig {
         authentication: Authentication::On,
         ..config()
@@ -186,7 +186,7 @@ fn nothing_but_hello_and_auth_before_a_key() {
 }
 
 #[test]
-fn a_payload_that_does_not_come_is_told_of() {
+fn a_payload_timeout_is_reported() {
     let mut peer = Peer::open();
     let bytes = frame(Opcode::Command, 7, PING.as_bytes());
     peer.send(&bytes[..bytes.len() - 1]);
@@ -200,7 +200,7 @@ fn a_payload_that_does_not_come_is_told_of() {
 }
 
 #[test]
-fn a_header_that_does_not_come_ends_the_connection() {
+fn a_header_timeout_closes_the_connection() {
     let mut peer = Peer::open();
     peer.send(b"AMQT\x01");
     peer.wait(10_000);
@@ -209,7 +209,7 @@ fn a_header_that_does_not_come_ends_the_connection() {
 }
 
 #[test]
-fn a_frame_may_take_longer_while_much_of_it_comes() {
+fn the_frame_timeout_grows_with_the_bytes_received() {
     let mut peer = Peer::open();
     let bytes = frame(Opcode::Command, 7, &vec![b' '; 1 << 20]);
     peer.send(&bytes[..128 << 10]);
@@ -220,7 +220,7 @@ fn a_frame_may_take_longer_while_much_of_it_comes() {
 }
 
 #[test]
-fn a_half_close_inside_a_frame_is_told_of() {
+fn a_half_close_inside_a_frame_is_reported() {
     let mut peer = Peer::open();
     let bytes = frame(Opcode::Hello, 7, b"{}");
     peer.send(&bytes[..25]);
@@ -237,7 +237,7 @@ fn a_half_close_inside_a_frame_is_told_of() {
 }
 
 #[test]
-fn a_payload_without_room_closes_before_it_is_read() {
+fn a_payload_over_the_reservation_closes_before_it_is_read() {
     let config = AmaquetConfig {
         limits: AmaquetLimits {
             payload_reservation: 24,
@@ -255,7 +255,7 @@ fn a_payload_without_room_closes_before_it_is_read() {
 }
 
 #[test]
-fn who_has_not_logged_in_gets_a_quarter_of_the_reservation() {
+fn unauthenticated_peers_get_a_quarter_of_the_reservation() {
     let config = AmaquetConfig {
         authentication: Authentication::On,
         ..config()
@@ -337,7 +337,7 @@ fn the_virtual_host_is_found_by_its_name_first() {
 }
 
 #[test]
-fn commands_on_queues_are_about_those_of_the_virtual_host_that_the_door_serves() {
+fn queue_commands_use_the_listeners_virtual_host() {
     let mut peer = Peer::with(AmaquetConfig {
         vhost: "other".to_owned(),
         ..config()
@@ -364,7 +364,7 @@ fn commands_on_queues_are_about_those_of_the_virtual_host_that_the_door_serves()
 }
 
 #[test]
-fn what_follows_a_redrive_is_about_the_same_virtual_host() {
+fn the_follow_up_of_a_redrive_uses_the_same_virtual_host() {
     let mut peer = Peer::with(AmaquetConfig {
         vhost: "other".to_owned(),
         ..config()

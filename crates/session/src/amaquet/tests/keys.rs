@@ -25,8 +25,8 @@ fn check(cases: &[Case]) {
         let (token, asked) = peer.key_request();
         assert_eq!(format!("{asked:?}"), *op, "{command}");
         peer.answer_keys(token, Ok(answer.clone()));
-        let told = format!(r#"COMMAND 5 {{"ok":true,"result":{result}}}"#);
-        assert_eq!(peer.read(), [told], "{command}");
+        let error_reply = format!(r#"COMMAND 5 {{"ok":true,"result":{result}}}"#);
+        assert_eq!(peer.read(), [error_reply], "{command}");
         assert!(peer.session.link.active.is_empty());
     }
 }
@@ -379,7 +379,7 @@ fn rankings_and_locks() {
 }
 
 /// The output for an engine error.
-fn told(command: &str, error: KeyError) -> String {
+fn error_reply(command: &str, error: KeyError) -> String {
     let mut peer = Peer::open();
     peer.ask(5, command);
     let (token, _) = peer.key_request();
@@ -401,7 +401,7 @@ const RENEW: &str = r#"{"command":"lock.renew","key":"a","token":1,"ttl_ms":9}"#
 const RANK: &str = r#"{"command":"ranking.rank","key":"a","member":"m"}"#;
 
 #[test]
-fn what_is_not_there_or_of_another_kind_is_told() {
+fn missing_keys_and_wrong_types_are_reported() {
     for (command, error, expected) in [
         (
             GET,
@@ -450,12 +450,12 @@ fn what_is_not_there_or_of_another_kind_is_told() {
             r#"WRONG_TYPE","message":"a lock cannot be renamed"}}"#,
         ),
     ] {
-        assert_eq!(told(command, error), expected, "{command}");
+        assert_eq!(error_reply(command, error), expected, "{command}");
     }
 }
 
 #[test]
-fn what_is_in_another_state_is_told() {
+fn conflicts_are_reported() {
     for (command, error, expected) in [
         (
             RENAME,
@@ -498,12 +498,12 @@ fn what_is_in_another_state_is_told() {
             r#"TIMEOUT","message":"no item arrived within wait_ms"}}"#,
         ),
     ] {
-        assert_eq!(told(command, error), expected, "{command}");
+        assert_eq!(error_reply(command, error), expected, "{command}");
     }
 }
 
 #[test]
-fn what_does_not_fit_is_told() {
+fn exceeded_limits_are_reported() {
     for (command, error, expected) in [
         (
             GET,
@@ -531,7 +531,7 @@ fn what_does_not_fit_is_told() {
             r#"NOT_FOUND","message":"the virtual host was deleted"}}"#,
         ),
     ] {
-        assert_eq!(told(command, error), expected, "{command}");
+        assert_eq!(error_reply(command, error), expected, "{command}");
     }
 }
 
@@ -551,7 +551,7 @@ fn an_answer_over_the_hard_limit_says_so() {
 }
 
 #[test]
-fn a_refusal_for_lack_of_room_names_the_resource() {
+fn a_shortage_error_names_the_resource() {
     let mut peer = Peer::open();
     peer.session.on_alarm(peer.now, Some("memory"));
     peer.ask(5, ADD);

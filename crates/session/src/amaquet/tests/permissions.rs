@@ -32,7 +32,7 @@ fn open_as(name: &str, table: &Arc<KeyTable>) -> Peer {
 }
 
 #[test]
-fn a_key_says_who_it_is() {
+fn auth_reports_the_keys_identity() {
     let mut keys = Keys::new();
     keys.create("root", None);
     keys.create("some", None);
@@ -189,7 +189,7 @@ fn cancelled(token: u32) -> Event {
 const ALL: [(Permission, &str); 2] = [(Permission::Produce, "*"), (Permission::Consume, "*")];
 
 #[test]
-fn who_loses_its_key_loses_waits_and_subscriptions() {
+fn revoking_a_key_ends_waits_and_subscriptions() {
     let mut keys = Keys::new();
     let id = keys.create("some", None);
     keys.create("root", None);
@@ -219,7 +219,7 @@ fn who_loses_its_key_loses_waits_and_subscriptions() {
 }
 
 #[test]
-fn who_loses_a_permission_loses_what_it_was_for() {
+fn revoking_a_permission_ends_the_operations_that_need_it() {
     let mut keys = Keys::new();
     let id = keys.create("some", None);
     keys.set_acl(&id, &ALL);

@@ -61,12 +61,12 @@ fn content(payload: &Payload<'_>, headers: &[(&'static str, &'static str)]) -> V
 
 impl Peer {
     /// Sends a command and checks the resulting admin request.
-    fn ask_rare(&mut self, command: &str, expected: &AdminRequest) -> u32 {
+    fn ask_admin(&mut self, command: &str, expected: &AdminRequest) -> u32 {
         self.ask(5, command);
-        self.rare(expected)
+        self.expect_admin(expected)
     }
 
-    fn rare(&mut self, expected: &AdminRequest) -> u32 {
+    fn expect_admin(&mut self, expected: &AdminRequest) -> u32 {
         let request = self.session.next_request();
         let Some(Request::Admin { reply, request }) = request else {
             panic!("{request:?}, {:?}", self.read())
@@ -102,13 +102,13 @@ impl Peer {
 
 fn create_one(command: &str, spec: QueueSpec) {
     let mut peer = Peer::open();
-    let token = peer.ask_rare(command, &AdminRequest::CreateQueue(Box::new(spec)));
+    let token = peer.ask_admin(command, &AdminRequest::CreateQueue(Box::new(spec)));
     let created = AdminReply::Created(Ok("q1".to_owned()));
     assert_eq!(peer.answer(token, created), [ok(r#"{"queue":"a"}"#)]);
 }
 
 #[test]
-fn queues_are_made() {
+fn queues_are_created() {
     let name = || "a".to_owned();
     create_one(
         r#"{"command":"queue.create","queue":"a"}"#,
@@ -155,7 +155,7 @@ fn queues_are_made() {
 }
 
 #[test]
-fn queues_are_not_made() {
+fn queue_creation_errors_are_reported() {
     let mut peer = Peer::open();
     peer.ask(
         5,
@@ -195,14 +195,14 @@ fn queues_are_not_made() {
             ..QueueSpec::default()
         };
         let request = AdminRequest::CreateQueue(Box::new(spec));
-        let token = peer.ask_rare(r#"{"command":"queue.create","queue":"a"}"#, &request);
+        let token = peer.ask_admin(r#"{"command":"queue.create","queue":"a"}"#, &request);
         let told = peer.answer(token, AdminReply::Created(Err(error)));
         assert_eq!(told, [failed(code, text)]);
     }
 }
 
 #[test]
-fn pushed_messages_are_those_of_every_door() {
+fn pushed_messages_use_the_shared_envelope() {
     let mut peer = Peer::open();
     peer.ask(
         5,
@@ -261,7 +261,7 @@ fn pushed_messages_are_those_of_every_door() {
 }
 
 #[test]
-fn pushes_to_where_nothing_can_be_pushed_fail_as_a_whole() {
+fn a_push_to_an_invalid_queue_fails_as_a_whole() {
     let push = r#"{"command":"queue.push","queue":"q","messages":[{"payload":1},{"payload":2}]}"#;
     for (error, code, text) in [
         (
@@ -291,7 +291,7 @@ fn pushes_to_where_nothing_can_be_pushed_fail_as_a_whole() {
         name: "q".to_owned(),
     };
     let nothing = r#"{"command":"queue.push","queue":"q","messages":[]}"#;
-    let token = peer.ask_rare(nothing, &inspect);
+    let token = peer.ask_admin(nothing, &inspect);
     let told = peer.answer(token, inspected(QueueCounts::default()));
     assert_eq!(told, [ok(r#"{"messages":[]}"#)]);
     let long = "x".repeat(256);
@@ -309,7 +309,7 @@ fn pushes_to_where_nothing_can_be_pushed_fail_as_a_whole() {
 }
 
 #[test]
-fn popped_messages_of_this_door_are_as_they_were_pushed() {
+fn amaquet_messages_are_popped_as_they_were_pushed() {
     for (payload, headers, shown, shown_headers) in [
         (
             Payload::Json("[1]".into()),
@@ -377,7 +377,7 @@ fn a_message_of_fila_is_bytes_with_its_headers() {
 }
 
 #[test]
-fn a_pop_of_nothing_is_empty_and_of_no_queue_an_error() {
+fn a_pop_is_empty_on_an_empty_queue_and_fails_on_a_missing_one() {
     let mut peer = Peer::open();
     peer.ask(5, r#"{"command":"queue.pop","queue":"q","wait_ms":9}"#);
     let (token, _) = peer.get_request();
@@ -396,7 +396,7 @@ fn a_pop_of_nothing_is_empty_and_of_no_queue_an_error() {
 }
 
 #[test]
-fn popped_messages_go_back_when_they_do_not_reach_the_peer() {
+fn unwritten_popped_messages_are_requeued() {
     let mut peer = Peer::open();
     peer.ask(5, r#"{"command":"queue.pop","queue":"q"}"#);
     let (token, _) = peer.get_request();
@@ -418,7 +418,7 @@ fn popped_messages_go_back_when_they_do_not_reach_the_peer() {
 }
 
 #[test]
-fn messages_that_fit_no_answer_go_back_and_the_others_come() {
+fn oversized_messages_are_requeued_and_the_rest_delivered() {
     let small = popped(Form::Amqp, content(&Payload::Text("t".into()), &[]));
     let mut batch = popped(
         Form::Amqp,
@@ -453,7 +453,7 @@ fn messages_that_fit_no_answer_go_back_and_the_others_come() {
 }
 
 #[test]
-fn few_reads_with_large_answers_are_under_way_at_a_time() {
+fn concurrent_large_reads_are_limited() {
     for read in [
         "queue.peek",
         "queue.stats",
@@ -548,7 +548,7 @@ fn queues_are_counted() {
         name: name(),
     };
     let mut peer = Peer::open();
-    let token = peer.ask_rare(r#"{"command":"queue.stats","queue":"q"}"#, &inspect);
+    let token = peer.ask_admin(r#"{"command":"queue.stats","queue":"q"}"#, &inspect);
     assert_eq!(peer.answer(token, inspected(counts)), [""; 0]);
     let (token, take) = peer.get_request();
     assert_eq!(take, "Oldest");
@@ -557,7 +557,7 @@ fn queues_are_counted() {
         \"consumers\":6,\"fairness_keys\":7,\"oldest_message_age_ms\":998500}";
     assert_eq!(peer.got(token, Ok(Some(batch))), [ok(told)]);
     let none = failed("NOT_FOUND", r#"there is no queue \"q\""#);
-    let token = peer.ask_rare(r#"{"command":"queue.stats","queue":"q"}"#, &inspect);
+    let token = peer.ask_admin(r#"{"command":"queue.stats","queue":"q"}"#, &inspect);
     let told = peer.answer(token, AdminReply::Inspected(Err(QueueNotFound)));
     assert_eq!(told, [none]);
 }
@@ -580,7 +580,7 @@ fn queues_are_deleted() {
             failed("BAD_REQUEST", text),
         ),
     ] {
-        let token = peer.ask_rare(command, &delete);
+        let token = peer.ask_admin(command, &delete);
         assert_eq!(peer.answer(token, AdminReply::Deleted(result)), [told]);
     }
 }
@@ -605,13 +605,13 @@ fn dead_letters_are_redriven() {
         reclassify: tanda_engine::Reclassify::All,
     };
     let command = r#"{"command":"queue.redrive","queue":"q","count":2}"#;
-    let token = peer.ask_rare(command, &redrive);
+    let token = peer.ask_admin(command, &redrive);
     let done = Redriven {
         redriven: 2,
         ..Redriven::default()
     };
     assert_eq!(peer.answer(token, AdminReply::Redriven(Ok(done))), [""; 0]);
-    let token = peer.rare(&inspect);
+    let token = peer.expect_admin(&inspect);
     let told = ok(r#"{"redriven":2,"left":3}"#);
     assert_eq!(peer.answer(token, inspected(counts)), [told]);
     let text = r#"queue is \"q\"; it must be a dead-letter queue"#;
@@ -625,16 +625,16 @@ fn dead_letters_are_redriven() {
             failed("NOT_FOUND", r#"there is no queue \"q\""#),
         ),
     ] {
-        let token = peer.ask_rare(command, &redrive);
+        let token = peer.ask_admin(command, &redrive);
         assert_eq!(peer.answer(token, AdminReply::Redriven(Err(error))), [told]);
     }
 }
 
 #[test]
-fn the_server_tells_of_itself() {
+fn server_info_is_reported() {
     let mut peer = Peer::open();
     let vhost = VhostId::DEFAULT;
-    let token = peer.ask_rare(
+    let token = peer.ask_admin(
         r#"{"command":"server.info"}"#,
         &AdminRequest::CountVhost { vhost },
     );
@@ -646,7 +646,7 @@ fn the_server_tells_of_itself() {
         [ok(told)]
     );
     // A reply of the wrong type.
-    let token = peer.ask_rare(
+    let token = peer.ask_admin(
         r#"{"command":"server.info"}"#,
         &AdminRequest::CountVhost { vhost },
     );

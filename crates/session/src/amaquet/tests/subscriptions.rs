@@ -98,7 +98,7 @@ fn a_subscription_brings_events() {
 }
 
 #[test]
-fn what_has_left_of_a_large_buffer_is_told_after_a_moment() {
+fn written_events_of_a_large_buffer_are_reported_after_a_delay() {
     let mut peer = Peer::open();
     peer.say(Opcode::Subscribe, 7, r#"{"key":"bus","channel":"a"}"#);
     let (token, spec) = peer.watch_request();
@@ -120,7 +120,7 @@ fn what_has_left_of_a_large_buffer_is_told_after_a_moment() {
 }
 
 #[test]
-fn what_follows_a_subscribe_waits_for_its_answer() {
+fn frames_after_a_subscribe_wait_for_its_reply() {
     let mut peer = Peer::open();
     let ping = frame(Opcode::Command, 8, br#"{"command":"server.ping"}"#);
     peer.send(&[frame(Opcode::Subscribe, 7, BUS.as_bytes()), ping].concat());
@@ -177,7 +177,7 @@ fn a_subscription_is_refused() {
 }
 
 #[test]
-fn a_connection_has_so_many_subscriptions() {
+fn subscriptions_per_connection_are_limited() {
     let mut config = config();
     config.limits.subscriptions_max = 1;
     let mut peer = Peer::with(config);
@@ -230,7 +230,7 @@ fn the_id_of_a_subscription_is_in_use_until_it_ends() {
 }
 
 #[test]
-fn a_second_subscription_to_the_same_replaces_the_first() {
+fn a_duplicate_subscription_replaces_the_first() {
     for id in [7, 8] {
         let (mut peer, first) = Peer::subscribed();
         peer.say(Opcode::Subscribe, id, BUS);
@@ -270,7 +270,7 @@ fn a_subscription_ends_with_its_exchange() {
 }
 
 #[test]
-fn an_event_that_fits_no_frame_counts_as_dropped() {
+fn an_oversized_event_counts_as_dropped() {
     let (mut peer, token) = Peer::subscribed();
     let large = "\u{1}".repeat(12 << 20);
     peer.watched(token, message(&Payload::Text(large.into()), 2));
@@ -287,7 +287,7 @@ fn an_event_that_fits_no_frame_counts_as_dropped() {
 }
 
 #[test]
-fn what_is_published_goes_to_a_topic_exchange() {
+fn a_publish_goes_to_a_topic_exchange() {
     let publish = r#"{"command":"pubsub.publish","key":"bus","channel":"a.b","payload":"x"}"#;
     let text = "key is the name of an exchange of another type";
     for (result, told) in [

@@ -19,7 +19,7 @@ fn blocked() -> String {
 }
 
 #[test]
-fn pitfall_18_who_has_published_is_told_once_and_waits() {
+fn a_publisher_is_notified_once_and_blocked() {
     let mut peer = Peer::open();
     peer.send(&plain(1, "q", b"before"));
     peer.published();
@@ -40,7 +40,7 @@ fn pitfall_18_who_has_published_is_told_once_and_waits() {
 }
 
 #[test]
-fn pitfall_18_who_only_consumes_goes_on() {
+fn an_alarm_does_not_block_a_consumer() {
     let mut peer = Peer::open();
     peer.session.on_alarm(peer.now, Some("memory"));
     assert_eq!(peer.bytes(), b"");
@@ -61,7 +61,7 @@ fn pitfall_18_who_only_consumes_goes_on() {
 }
 
 #[test]
-fn pitfall_18_clients_that_cannot_hear_it_only_wait() {
+fn clients_without_the_capability_are_blocked_silently() {
     let identity = Arc::new(Unrestricted::new("guest"));
     let mut peer = Peer::open_as(AmqpConfig::default(), &[], identity);
     peer.open_channel(1);
@@ -76,7 +76,7 @@ fn pitfall_18_clients_that_cannot_hear_it_only_wait() {
 }
 
 #[test]
-fn pitfall_18_heartbeats_and_close_work_meanwhile() {
+fn heartbeats_and_close_work_while_blocked() {
     let mut peer = Peer::open();
     peer.session.on_alarm(peer.now, Some("memory"));
     peer.send(&plain(1, "q", b"x"));
@@ -98,7 +98,7 @@ fn pitfall_18_heartbeats_and_close_work_meanwhile() {
 }
 
 #[test]
-fn what_waits_is_read_ahead_only_so_far() {
+fn read_ahead_is_bounded_while_blocked() {
     let mut peer = Peer::open();
     peer.session.on_alarm(peer.now, Some("memory"));
     for _ in 0..3 {
@@ -147,7 +147,7 @@ fn an_alarm_from_before_the_connection_counts() {
 }
 
 #[test]
-fn a_message_that_the_alarm_overtook_is_refused_with_its_cause() {
+fn a_message_overtaken_by_an_alarm_is_rejected_with_the_cause() {
     let mut peer = Peer::open();
     peer.send(&plain(1, "q", b"x"));
     let (token, _) = peer.published();

@@ -10,7 +10,7 @@ use crate::Session;
 use tanda_wire::amqp::PropertyValues;
 
 #[test]
-fn pitfall_7_a_heartbeat_of_a_channel_is_505() {
+fn a_heartbeat_on_a_nonzero_channel_is_505() {
     let mut peer = Peer::open();
     peer.send(&raw_frame(8, 0, b""));
     assert_eq!(peer.bytes(), b"");
@@ -20,7 +20,7 @@ fn pitfall_7_a_heartbeat_of_a_channel_is_505() {
 }
 
 #[test]
-fn pitfall_8_a_bad_end_and_a_frame_over_the_limit_are_501() {
+fn a_bad_frame_end_and_an_oversized_frame_are_501() {
     let mut peer = Peer::open();
     let mut bad = frame(1, channel::Flow { active: true });
     *bad.last_mut().unwrap() = 0x55;
@@ -45,7 +45,7 @@ fn pitfall_8_a_bad_end_and_a_frame_over_the_limit_are_501() {
 }
 
 #[test]
-fn pitfall_12_content_without_its_method_and_a_method_in_content_are_505() {
+fn content_without_a_method_and_a_method_within_content_are_505() {
     for (frame_type, text) in [
         (2, "expected method frame, got non method frame instead"),
         (3, "expected method frame, got non method frame instead"),
@@ -73,7 +73,7 @@ fn pitfall_12_content_without_its_method_and_a_method_in_content_are_505() {
 }
 
 #[test]
-fn pitfall_13_a_channel_is_opened_once_and_before_it_is_used() {
+fn a_channel_must_be_opened_exactly_once_before_use() {
     let mut peer = Peer::open();
     peer.say(2, basic::Qos::default());
     let text = "CHANNEL_ERROR - expected 'channel.open'";
@@ -88,7 +88,7 @@ fn pitfall_13_a_channel_is_opened_once_and_before_it_is_used() {
 }
 
 #[test]
-fn pitfall_14_channels_over_the_agreed_maximum_are_refused() {
+fn channels_over_the_negotiated_maximum_are_rejected() {
     let mut peer = Peer::open();
     for number in 2..=2047 {
         peer.open_channel(number);
@@ -110,7 +110,7 @@ fn a_channel_may_have_any_number() {
 }
 
 #[test]
-fn pitfall_15_after_a_channel_error_all_is_dropped_until_close_ok() {
+fn frames_after_a_channel_error_are_dropped_until_close_ok() {
     let mut peer = Peer::open();
     let ack = basic::Ack {
         delivery_tag: 1,
@@ -130,7 +130,7 @@ fn pitfall_15_after_a_channel_error_all_is_dropped_until_close_ok() {
 }
 
 #[test]
-fn pitfall_15_both_sides_may_close_at_once() {
+fn both_sides_may_close_a_channel_simultaneously() {
     let mut peer = Peer::open();
     peer.say(1, basic::Reject::default());
     peer.bytes();
@@ -143,7 +143,7 @@ fn pitfall_15_both_sides_may_close_at_once() {
 }
 
 #[test]
-fn pitfall_15_an_error_of_a_pipelined_method_drops_those_behind_it() {
+fn a_channel_error_drops_the_methods_pipelined_after_it() {
     let mut peer = Peer::open();
     let declare = queue::Declare {
         queue: short("q"),
@@ -163,7 +163,7 @@ fn pitfall_15_an_error_of_a_pipelined_method_drops_those_behind_it() {
 }
 
 #[test]
-fn other_channels_do_not_wait_for_a_method_of_one() {
+fn a_pending_method_does_not_block_other_channels() {
     let mut peer = Peer::open();
     peer.open_channel(2);
     let purge = queue::Purge {
@@ -181,7 +181,7 @@ fn other_channels_do_not_wait_for_a_method_of_one() {
 }
 
 #[test]
-fn pitfall_19_unknown_methods_are_540_and_those_of_servers_503() {
+fn unknown_methods_are_540_and_server_methods_503() {
     let mut peer = Peer::open();
     peer.send(&raw_frame(1, 1, &[0, 60, 0, 99]));
     peer.expect_connection_close(540, "NOT_IMPLEMENTED - unknown method (60,99)", (60, 99));
@@ -202,7 +202,7 @@ fn pitfall_19_unknown_methods_are_540_and_those_of_servers_503() {
 }
 
 #[test]
-fn pitfall_20_a_tag_nobody_knows_is_541_and_other_broken_tables_502() {
+fn an_unknown_field_type_is_541_and_other_malformed_tables_502() {
     let mut arguments = frame(1, queue::Declare::default());
     // The length of the table, then an entry of type `U`.
     let at = arguments.len() - 5;
@@ -223,7 +223,7 @@ fn pitfall_20_a_tag_nobody_knows_is_541_and_other_broken_tables_502() {
 }
 
 #[test]
-fn pitfall_45_flow_off_is_540() {
+fn channel_flow_off_is_540() {
     let mut peer = Peer::open();
     peer.say(1, channel::Flow { active: true });
     assert_eq!(peer.lines(), [line(1, channel::FlowOk { active: true })]);
@@ -232,14 +232,14 @@ fn pitfall_45_flow_off_is_540() {
 }
 
 #[test]
-fn a_ticket_is_given_to_whoever_asks() {
+fn access_request_always_succeeds() {
     let mut peer = Peer::open();
     peer.say(1, access::Request::default());
     assert_eq!(peer.lines(), [line(1, access::RequestOk { ticket: 1 })]);
 }
 
 #[test]
-fn a_channel_that_closes_gives_back_what_it_held() {
+fn closing_a_channel_requeues_its_unacked_messages() {
     let mut peer = Peer::open();
     let token = peer.consume_q();
     peer.deliver(token, 2);
@@ -280,7 +280,7 @@ fn a_channel_that_closes_gives_back_what_it_held() {
 }
 
 #[test]
-fn a_message_of_which_not_all_has_come_goes_with_its_channel() {
+fn a_partial_message_is_dropped_with_its_channel() {
     let mut peer = Peer::open();
     let whole = message(
         1,

@@ -33,7 +33,7 @@ fn confirming() -> Peer {
 }
 
 #[test]
-fn pitfall_52_tags_start_at_1_and_go_on_after_a_second_select() {
+fn confirm_tags_start_at_1_and_continue_after_a_second_select() {
     let mut peer = Peer::open();
     // A publish before `confirm.select` gets no tag.
     peer.send(
@@ -71,7 +71,7 @@ fn pitfall_52_tags_start_at_1_and_go_on_after_a_second_select() {
 }
 
 #[test]
-fn pitfall_53_a_full_queue_nacks_and_without_confirms_drops() {
+fn a_full_queue_nacks_with_confirms_and_drops_without() {
     let mut peer = confirming();
     peer.send(&plain(1, "q", b"x").repeat(3));
     let (token, _) = peer.published();
@@ -91,7 +91,7 @@ fn pitfall_53_a_full_queue_nacks_and_without_confirms_drops() {
 }
 
 #[test]
-fn pitfall_51_a_return_comes_before_the_ack_of_its_message() {
+fn a_return_precedes_the_ack_of_its_message() {
     let mut peer = confirming();
     let publish = basic::Publish {
         exchange: short("ex"),
@@ -145,7 +145,7 @@ fn a_return_needs_no_confirms() {
 }
 
 #[test]
-fn pitfall_36_a_missing_exchange_ends_the_channel_when_the_answer_comes() {
+fn publishing_to_a_missing_exchange_closes_the_channel() {
     let mut peer = confirming();
     let publish = basic::Publish {
         exchange: short("no\u{e9}"),
@@ -174,7 +174,7 @@ fn pitfall_36_a_missing_exchange_ends_the_channel_when_the_answer_comes() {
 }
 
 #[test]
-fn a_publisher_without_confirms_hears_of_messages_that_cannot_be_taken_now() {
+fn a_rejected_publish_without_confirms_closes_the_channel() {
     for (error, reason) in [
         (PublishError::Storage, "storage is full or failed"),
         (
@@ -205,7 +205,7 @@ fn a_publisher_without_confirms_hears_of_messages_that_cannot_be_taken_now() {
 }
 
 #[test]
-fn confirms_of_a_channel_that_was_opened_again_are_not_its_own() {
+fn a_reopened_channel_ignores_earlier_confirms() {
     let mut peer = confirming();
     peer.send(&plain(1, "q", b"x"));
     let (token, _) = peer.published();
@@ -218,7 +218,7 @@ fn confirms_of_a_channel_that_was_opened_again_are_not_its_own() {
 }
 
 #[test]
-fn each_channel_counts_its_own() {
+fn confirm_tags_are_per_channel() {
     let mut peer = confirming();
     peer.open_channel(2);
     peer.confirm_select(2);

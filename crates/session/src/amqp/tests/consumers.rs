@@ -32,7 +32,7 @@ fn spec(peer: &mut Peer, consume: basic::Consume<'_>) -> SubscribeSpec {
 }
 
 #[test]
-fn a_consumers_terms_are_what_it_asked_for() {
+fn consumer_options_are_passed_to_the_engine() {
     let mut peer = Peer::open();
     let expected = SubscribeSpec {
         vhost: VHOST,
@@ -72,7 +72,7 @@ fn a_consumers_terms_are_what_it_asked_for() {
 }
 
 #[test]
-fn pitfall_44_a_prefetch_is_of_consumers_that_start_after_it() {
+fn prefetch_applies_to_consumers_started_afterwards() {
     let mut peer = Peer::open();
     peer.say(
         1,
@@ -110,7 +110,7 @@ fn pitfall_44_a_prefetch_is_of_consumers_that_start_after_it() {
 }
 
 #[test]
-fn pitfall_44_a_new_prefetch_leaves_consumers_and_gets_alone() {
+fn a_new_prefetch_does_not_affect_existing_consumers_or_gets() {
     let prefetch = |prefetch_count| basic::Qos {
         prefetch_count,
         ..basic::Qos::default()
@@ -145,7 +145,7 @@ fn pitfall_44_a_new_prefetch_leaves_consumers_and_gets_alone() {
 }
 
 #[test]
-fn pitfall_30_a_consumer_without_a_tag_gets_one() {
+fn an_empty_consumer_tag_is_generated_by_the_server() {
     let mut peer = Peer::open();
     peer.say(1, consume(""));
     let request = peer.request();
@@ -174,7 +174,7 @@ fn pitfall_30_a_consumer_without_a_tag_gets_one() {
 }
 
 #[test]
-fn pitfall_40_a_tag_is_used_once_on_a_channel() {
+fn consumer_tags_are_unique_per_channel() {
     let mut peer = Peer::open();
     peer.consume_q();
     peer.say(1, consume("c"));
@@ -187,7 +187,7 @@ fn pitfall_40_a_tag_is_used_once_on_a_channel() {
 }
 
 #[test]
-fn pitfall_40_why_a_consumer_cannot_start() {
+fn consume_errors_have_their_reply_codes() {
     let vhost = "in vhost '/'";
     let cases = [
         (
@@ -232,7 +232,7 @@ fn pitfall_40_why_a_consumer_cannot_start() {
 }
 
 #[test]
-fn pitfall_39_cancelling_keeps_what_is_held_and_answers_after_what_is_under_way() {
+fn cancel_keeps_unacked_messages_and_replies_after_deliveries() {
     let mut peer = Peer::open();
     let token = peer.consume_q();
     peer.deliver(token, 1);
@@ -287,7 +287,7 @@ fn pitfall_39_cancelling_keeps_what_is_held_and_answers_after_what_is_under_way(
 }
 
 #[test]
-fn pitfall_39_cancelling_nobody_is_answered() {
+fn cancelling_an_unknown_consumer_succeeds() {
     let mut peer = Peer::open();
     let cancel = basic::Cancel {
         consumer_tag: short("nobody"),
@@ -309,7 +309,7 @@ fn pitfall_39_cancelling_nobody_is_answered() {
 }
 
 #[test]
-fn pitfall_46_the_end_of_a_queue_is_told_to_clients_that_can_hear_it() {
+fn queue_deletion_sends_cancel_to_clients_that_support_it() {
     let mut peer = Peer::open();
     let token = peer.consume_q();
     let gone = Event::SubscriptionEnded {
@@ -342,7 +342,7 @@ fn pitfall_46_the_end_of_a_queue_is_told_to_clients_that_can_hear_it() {
 }
 
 #[test]
-fn pitfall_48_an_ack_that_is_too_late_ends_the_consumer_or_the_channel() {
+fn an_ack_timeout_cancels_the_consumer_or_closes_the_channel() {
     let late = |token| Event::SubscriptionEnded {
         token,
         reason: SubscriptionEnd::AckTimedOut {
@@ -479,7 +479,7 @@ fn consumers_of_a_connection_are_bounded() {
 }
 
 #[test]
-fn a_consumer_whose_channel_ends_before_it_started_is_no_more() {
+fn a_starting_consumer_is_dropped_when_its_channel_closes() {
     let mut peer = Peer::open();
     let lost = super::plain(1, "q", b"x");
     peer.send(&[lost, frame(1, consume("c"))].concat());

@@ -56,7 +56,7 @@ fn deliveries_are_method_header_and_bodies() {
 }
 
 #[test]
-fn a_body_is_cut_to_the_agreed_frames() {
+fn a_body_is_split_by_the_negotiated_frame_size() {
     let mut peer = Peer::open();
     let token = peer.consume_q();
     let body = vec![b'y'; 300_000];
@@ -81,7 +81,7 @@ fn a_body_is_cut_to_the_agreed_frames() {
 }
 
 #[test]
-fn what_leaves_is_reported_and_what_cannot_be_delivered_goes_back() {
+fn written_bytes_are_reported_and_undeliverable_messages_requeued() {
     let mut peer = Peer::open();
     let token = peer.consume_q();
     let batch = deliveries(1, 2);
@@ -125,7 +125,7 @@ fn got(peer: &mut Peer, result: Result<Got, GetError>) {
 }
 
 #[test]
-fn pitfall_41_get_says_what_it_got_or_that_there_is_nothing() {
+fn get_replies_with_get_ok_or_get_empty() {
     let mut peer = Peer::open();
     peer.say(1, get(false));
     let one = Got {
@@ -186,7 +186,7 @@ fn pitfall_41_get_says_what_it_got_or_that_there_is_nothing() {
 }
 
 #[test]
-fn a_get_from_nowhere_or_somebody_elses_queue_is_refused() {
+fn a_get_from_a_missing_or_locked_queue_is_rejected() {
     let mut peer = Peer::open();
     peer.say(1, get(false));
     got(&mut peer, Err(GetError::NotFound));
@@ -198,7 +198,7 @@ fn a_get_from_nowhere_or_somebody_elses_queue_is_refused() {
 }
 
 #[test]
-fn what_a_channel_holds_is_bounded() {
+fn unacked_messages_per_channel_are_bounded() {
     let config = AmqpConfig {
         unacked_max: 2,
         ..AmqpConfig::default()
@@ -250,7 +250,7 @@ fn delivered(form: Form, content: Vec<u8>) -> (String, Vec<String>) {
 }
 
 #[test]
-fn a_message_of_fila_comes_from_the_default_exchange_with_its_headers_as_texts() {
+fn a_fila_message_has_the_default_exchange_and_string_headers() {
     let mut content = b"\0\x01\0\x01h\0\x02vv".to_vec();
     content.extend_from_slice(b"\0\0\0\x03abc");
     let (properties, lines) = delivered(Form::Fila, content);
@@ -262,7 +262,7 @@ fn a_message_of_fila_comes_from_the_default_exchange_with_its_headers_as_texts()
 }
 
 #[test]
-fn a_message_of_firemq_keeps_exchange_key_and_what_has_a_place() {
+fn a_firemq_message_keeps_its_exchange_key_and_mapped_properties() {
     let mut props = Vec::new();
     let properties = firemq::Properties {
         content_type: "text/plain",
@@ -290,21 +290,21 @@ fn a_message_of_firemq_keeps_exchange_key_and_what_has_a_place() {
 }
 
 /// The ids that a settlement batch returns as oversized for `limit`.
-fn unfit(batch: &SettleBatch, limit: FrameLimit) -> Vec<MessageId> {
-    let is_unfit = |item: &&SettleItem| {
+fn oversized(batch: &SettleBatch, limit: FrameLimit) -> Vec<MessageId> {
+    let is_oversized = |item: &&SettleItem| {
         let settlement = item.settlement;
         matches!(settlement, Settlement::Unfit { frame_limit, .. } if frame_limit == limit)
     };
     batch
         .items
         .iter()
-        .filter(is_unfit)
+        .filter(is_oversized)
         .map(|it| it.id)
         .collect()
 }
 
 #[test]
-fn a_message_whose_headers_fit_no_frame_is_for_others() {
+fn a_message_with_oversized_headers_is_left_for_other_consumers() {
     let mut content = b"\0\x03".to_vec();
     for name in ["a", "b", "c"] {
         content.extend_from_slice(b"\0\x01");
@@ -319,7 +319,7 @@ fn a_message_whose_headers_fit_no_frame_is_for_others() {
     peer.event(Event::Delivery { token, batch });
     assert_eq!(peer.lines(), [""; 0]);
     let (_, batch) = peer.settled();
-    assert_eq!(unfit(&batch, FrameLimit::Amqp(131_072)), [id(1)]);
+    assert_eq!(oversized(&batch, FrameLimit::Amqp(131_072)), [id(1)]);
 }
 
 /// Properties with a content type and these headers.
@@ -360,7 +360,7 @@ fn of_properties(bytes: usize) -> Vec<u8> {
 }
 
 #[test]
-fn pitfall_9_headers_that_outgrew_the_frames_of_a_client_keep_the_message_from_it() {
+fn headers_over_a_clients_frame_max_are_not_delivered_to_it() {
     let mut peer = with_small_frames();
     let token = peer.consume_q();
     // The frame adds 8 bytes and the content header 12.
@@ -379,12 +379,12 @@ fn pitfall_9_headers_that_outgrew_the_frames_of_a_client_keep_the_message_from_i
     else {
         panic!("{requests:?}")
     };
-    assert_eq!(unfit(batch, SMALLEST), [id(2)]);
+    assert_eq!(oversized(batch, SMALLEST), [id(2)]);
     assert_eq!(batch.items.len(), 1);
 }
 
 #[test]
-fn pitfall_9_what_a_delivery_adds_counts_too() {
+fn headers_added_on_delivery_count_against_frame_max() {
     let mut peer = with_small_frames();
     let token = peer.consume_q();
     let mut batch = deliveries_of(1, Form::Amqp, &[of_properties(4076)]);
@@ -393,11 +393,11 @@ fn pitfall_9_what_a_delivery_adds_counts_too() {
     peer.event(Event::Delivery { token, batch });
     assert_eq!(peer.lines(), [""; 0]);
     let (_, batch) = peer.settled();
-    assert_eq!(unfit(&batch, SMALLEST), [id(1)]);
+    assert_eq!(oversized(&batch, SMALLEST), [id(1)]);
 }
 
 #[test]
-fn pitfall_9_a_get_is_answered_with_the_next_message_that_fits() {
+fn get_skips_messages_over_frame_max() {
     for no_ack in [false, true] {
         let mut peer = with_small_frames();
         let get = basic::Get {
@@ -421,7 +421,7 @@ fn pitfall_9_a_get_is_answered_with_the_next_message_that_fits() {
         let [Request::Settle { batch, .. }, Request::Get { reply, spec }] = &requests[..] else {
             panic!("{requests:?}")
         };
-        assert_eq!(unfit(batch, SMALLEST), [id(1)]);
+        assert_eq!(oversized(batch, SMALLEST), [id(1)]);
         assert_eq!(spec.frame_limit, SMALLEST);
         assert_eq!(spec.take == Take::NoAck, no_ack);
         let token = reply.token;
@@ -432,7 +432,7 @@ fn pitfall_9_a_get_is_answered_with_the_next_message_that_fits() {
 }
 
 #[test]
-fn pitfall_9_without_acks_what_may_not_fit_is_settled_when_it_was_sent_or_not() {
+fn the_session_settles_possibly_oversized_no_ack_deliveries() {
     let mut peer = with_small_frames();
     let consume = basic::Consume {
         queue: short("q"),
@@ -451,7 +451,7 @@ fn pitfall_9_without_acks_what_may_not_fit_is_settled_when_it_was_sent_or_not() 
     let [Request::Settle { batch, .. }] = &requests[..] else {
         panic!("{requests:?}")
     };
-    assert_eq!(unfit(batch, SMALLEST), [id(2)]);
+    assert_eq!(oversized(batch, SMALLEST), [id(2)]);
     let [sent, _] = &batch.items[..] else {
         panic!("{batch:?}")
     };
@@ -459,7 +459,7 @@ fn pitfall_9_without_acks_what_may_not_fit_is_settled_when_it_was_sent_or_not() 
 }
 
 #[test]
-fn pitfall_64_a_message_that_came_back_says_how_often() {
+fn a_requeued_message_carries_x_delivery_count() {
     let mut peer = Peer::open();
     let token = peer.consume_q();
     let count = |out: &mut TableWriter<'_>, number| {
@@ -510,7 +510,7 @@ fn pitfall_64_a_message_that_came_back_says_how_often() {
 }
 
 #[test]
-fn who_does_not_read_what_it_got_is_not_heard() {
+fn input_pauses_while_get_replies_are_unread() {
     let mut peer = Peer::open_with(AmqpConfig {
         reply_bytes_max: 2_000,
         ..AmqpConfig::default()

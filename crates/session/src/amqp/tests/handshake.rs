@@ -53,7 +53,7 @@ fn a_connection_opens_step_by_step() {
 }
 
 #[test]
-fn pitfall_1_a_wrong_protocol_header_is_answered_with_the_right_one() {
+fn a_wrong_protocol_header_is_answered_with_the_supported_one() {
     for header in [
         &b"GET / HTTP/1.1\r\n\r\n"[..],
         b"AMQP\x03\x01\0\0",
@@ -73,7 +73,7 @@ fn pitfall_1_a_wrong_protocol_header_is_answered_with_the_right_one() {
 }
 
 #[test]
-fn pitfall_2_a_refused_login_is_told_only_to_clients_that_can_hear_it() {
+fn a_rejected_login_is_reported_only_to_clients_that_support_it() {
     let mut peer = Peer::logging_in(AmqpConfig::default(), &client_properties());
     peer.session.on_login(START, Err(LoginError::Refused));
     let text = "ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN. \
@@ -92,7 +92,7 @@ fn pitfall_2_a_refused_login_is_told_only_to_clients_that_can_hear_it() {
 }
 
 #[test]
-fn pitfall_3_the_mechanism_is_the_clients_choice_of_those_offered() {
+fn the_client_chooses_among_the_offered_mechanisms() {
     let config = AmqpConfig {
         external: true,
         ..AmqpConfig::default()
@@ -144,7 +144,7 @@ fn tuned(tune_ok: connection::TuneOk) -> Peer {
 }
 
 #[test]
-fn pitfall_4_an_unknown_vhost_and_one_without_permission_are_530() {
+fn an_unknown_or_forbidden_vhost_is_530() {
     let mut peer = tuned(TUNE_OK);
     let open = connection::Open {
         virtual_host: short("x"),
@@ -168,7 +168,7 @@ fn pitfall_4_an_unknown_vhost_and_one_without_permission_are_530() {
 }
 
 #[test]
-fn pitfall_5_what_is_agreed_on_must_be_within_the_offer() {
+fn tune_ok_must_be_within_the_offered_limits() {
     let tune = |channel_max, frame_max| connection::TuneOk {
         channel_max,
         frame_max,
@@ -209,7 +209,7 @@ fn pitfall_5_what_is_agreed_on_must_be_within_the_offer() {
 }
 
 #[test]
-fn a_handshake_that_takes_too_long_ends_without_a_word() {
+fn a_handshake_timeout_closes_silently() {
     let mut peer = Peer::accepted(AmqpConfig::default());
     assert_eq!(peer.session.next_deadline(), Some(START.after_ms(10_000)));
     peer.pass_ms(10_000);
@@ -221,7 +221,7 @@ fn a_handshake_that_takes_too_long_ends_without_a_word() {
 }
 
 #[test]
-fn a_client_may_give_up_in_the_middle() {
+fn a_client_may_close_during_the_handshake() {
     let mut peer = tuned(TUNE_OK);
     let close = connection::Close::default();
     peer.say(0, close);

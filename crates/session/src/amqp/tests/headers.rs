@@ -36,7 +36,7 @@ fn refused(properties: &PropertyValues<'_>, text: &str) {
 }
 
 #[test]
-fn pitfall_37_an_expiration_is_a_number_of_milliseconds() {
+fn expiration_must_be_a_number_of_milliseconds() {
     let with = |text: &'static str| PropertyValues {
         expiration: Some(short(text)),
         ..PropertyValues::default()
@@ -91,7 +91,7 @@ impl Identity for Impersonator {
 }
 
 #[test]
-fn pitfall_37_a_user_id_is_the_own_name() {
+fn user_id_must_match_the_authenticated_user() {
     let with = |user: &'static str| PropertyValues {
         user_id: Some(short(user)),
         ..PropertyValues::default()
@@ -137,7 +137,7 @@ fn header_names(batch: &PublishBatch, item: &PublishItem) -> Vec<String> {
 }
 
 #[test]
-fn pitfall_37_cc_and_bcc_are_more_keys_and_bcc_is_not_passed_on() {
+fn cc_and_bcc_add_routing_keys_and_bcc_is_stripped() {
     let headers = arrays(&[("CC", &["a", "b"]), ("BCC", &["c"]), ("other", &[])]);
     let (item, batch) = taken(&with_headers(&headers));
     assert_eq!(keys(&batch, &item), ["a", "b", "c"]);
@@ -174,22 +174,23 @@ fn pitfall_37_cc_and_bcc_are_more_keys_and_bcc_is_not_passed_on() {
 }
 
 #[test]
-fn pitfall_37_cc_and_bcc_of_another_type_are_406() {
+fn cc_and_bcc_of_the_wrong_type_are_406() {
     for name in ["CC", "BCC"] {
         let text = table(&[(name, Value::text("a"))]);
-        let why = format!("invalid message: {{unacceptable_type_in_header,\"{name}\",longstr}}");
-        refused(&with_headers(&text), &why);
+        let reason = format!("invalid message: {{unacceptable_type_in_header,\"{name}\",longstr}}");
+        refused(&with_headers(&text), &reason);
         let mut numbers = Vec::new();
         TableWriter::new(&mut numbers).array(short(name), |array| {
             array.value(&Value::I32(5));
         });
-        let why = format!("invalid message: {{unacceptable_type_in_header,\"{name}\",signedint}}");
-        refused(&with_headers(&numbers), &why);
+        let reason =
+            format!("invalid message: {{unacceptable_type_in_header,\"{name}\",signedint}}");
+        refused(&with_headers(&numbers), &reason);
     }
 }
 
 #[test]
-fn cc_and_bcc_have_a_largest_number_of_keys_together() {
+fn cc_and_bcc_share_a_key_limit() {
     let mut headers = Vec::new();
     for name in ["CC", "BCC"] {
         TableWriter::new(&mut headers).array(short(name), |array| {
@@ -205,7 +206,7 @@ fn cc_and_bcc_have_a_largest_number_of_keys_together() {
 }
 
 #[test]
-fn headers_ask_for_what_fila_has() {
+fn extension_headers_set_scheduling_metadata() {
     let headers = table(&[
         ("x-fairness-key", Value::text("tenant")),
         ("x-weight", Value::I32(3)),
@@ -242,7 +243,7 @@ fn a_republished_delivery_is_neither_delayed_nor_a_duplicate_unless_its_key_is_n
 }
 
 #[test]
-fn headers_that_mean_nothing_to_the_broker_are_nobodys_error() {
+fn invalid_extension_headers_are_ignored() {
     let headers = table(&[
         ("x-fairness-key", Value::Bool(true)),
         ("x-weight", Value::I32(-3)),
@@ -258,7 +259,7 @@ fn headers_that_mean_nothing_to_the_broker_are_nobodys_error() {
 }
 
 #[test]
-fn pitfall_20_headers_are_passed_on_as_they_came_or_refused() {
+fn headers_are_forwarded_unchanged_or_rejected() {
     let mut all = Vec::new();
     let values = [
         ("b", Value::I8(-1)),
@@ -304,7 +305,7 @@ fn pitfall_20_headers_are_passed_on_as_they_came_or_refused() {
 }
 
 #[test]
-fn a_pseudo_address_for_replies_needs_their_consumer() {
+fn direct_reply_to_needs_a_reply_consumer() {
     let with = PropertyValues {
         reply_to: Some(ShortStr::clip("amq.rabbitmq.reply-to")),
         ..PropertyValues::default()

@@ -282,7 +282,7 @@ fn by_channel(said: &[u8]) -> Vec<Vec<String>> {
 }
 
 #[test]
-fn a_conversation_cut_anywhere_is_the_same_conversation() {
+fn fragmentation_does_not_change_a_conversation() {
     let whole = conversation().concat();
     let bytes: Vec<&[u8]> = whole.chunks(1).collect();
     let expected = by_channel(&transcript(&bytes));
@@ -409,7 +409,7 @@ fn token_of(request: &Request) -> Option<u32> {
 }
 
 /// Applies a random input other than bytes or an event.
-fn befall(random: &mut Random, peer: &mut Peer) {
+fn disturb(random: &mut Random, peer: &mut Peer) {
     match random.below(8) {
         0 => {
             let ms = random.below(40_000) as u64;
@@ -436,7 +436,7 @@ fn befall(random: &mut Random, peer: &mut Peer) {
 }
 
 /// Runs a session with random bytes, events, rejections and clock changes.
-fn torment(seed: u64, frames: &[Vec<u8>]) {
+fn fuzz_session(seed: u64, frames: &[Vec<u8>]) {
     let mut random = Random::new(seed);
     let mut peer = Peer::accepted(LIMITS());
     if random.below(8) > 0 {
@@ -464,7 +464,7 @@ fn torment(seed: u64, frames: &[Vec<u8>]) {
                 let event = any_event(&mut random, token);
                 peer.event(event);
             }
-            _ => befall(&mut random, &mut peer),
+            _ => disturb(&mut random, &mut peer),
         }
         if peer.session.take_login().is_some() {
             let answer = if random.below(20) == 0 {
@@ -517,12 +517,12 @@ fn mutated(random: &mut Random, frames: &[Vec<u8>]) -> Vec<u8> {
 fn no_bytes_and_no_events_make_a_session_panic() {
     let frames = frames();
     for seed in 0..4_000 {
-        torment(seed, &frames);
+        fuzz_session(seed, &frames);
     }
 }
 
 #[test]
-fn every_method_bears_every_short_payload() {
+fn every_method_tolerates_every_short_payload() {
     let mut random = Random::new(5);
     for id in MethodId::all() {
         for len in 0..24 {

@@ -18,7 +18,7 @@ fn close() -> connection::Close<'static> {
 }
 
 #[test]
-fn pitfall_6_heartbeats_are_sent_and_missed() {
+fn heartbeats_are_sent_and_missed_ones_close_the_connection() {
     let mut peer = Peer::open();
     peer.pass_ms(30_000);
     // The handshake counted as output for the first interval.
@@ -43,7 +43,7 @@ fn pitfall_6_heartbeats_are_sent_and_missed() {
 }
 
 #[test]
-fn pitfall_6_the_client_has_the_last_word_on_the_interval() {
+fn the_client_chooses_the_heartbeat_interval() {
     let quiet = Peer::tuned(connection::TuneOk {
         heartbeat: 0,
         ..super::TUNE_OK
@@ -68,7 +68,7 @@ fn pitfall_6_the_client_has_the_last_word_on_the_interval() {
 }
 
 #[test]
-fn pitfall_16_a_close_is_answered_once_the_connections_queues_are_gone() {
+fn close_ok_waits_until_exclusive_queues_are_deleted() {
     let mut peer = Peer::open();
     let declare = queue::Declare {
         queue: short("mine"),
@@ -96,7 +96,7 @@ fn pitfall_16_a_close_is_answered_once_the_connections_queues_are_gone() {
 }
 
 #[test]
-fn pitfall_16_a_close_without_such_queues_is_answered_at_once() {
+fn close_ok_is_immediate_without_exclusive_queues() {
     let mut peer = Peer::open();
     peer.confirm_select(1);
     peer.send(&[plain(1, "q", b"x"), frame(0, close())].concat());
@@ -108,7 +108,7 @@ fn pitfall_16_a_close_without_such_queues_is_answered_at_once() {
 }
 
 #[test]
-fn a_close_waits_no_longer_than_it_may() {
+fn a_close_times_out() {
     let mut peer = Peer::open();
     let declare = queue::Declare {
         queue: short("mine"),
@@ -126,7 +126,7 @@ fn a_close_waits_no_longer_than_it_may() {
 }
 
 #[test]
-fn pitfall_17_a_secret_may_be_replaced() {
+fn update_secret_replaces_the_identity() {
     let mut peer = Peer::open();
     let update = connection::UpdateSecret {
         new_secret: LongStr::clip("new"),
@@ -175,7 +175,7 @@ impl crate::login::Identity for User {
 }
 
 #[test]
-fn a_user_who_shows_an_unknown_secret_stays_that_user() {
+fn an_internal_user_keeps_its_identity_after_an_unknown_secret() {
     let mut peer = Peer::open();
     peer.session.on_identity(peer.now, Arc::new(User));
     let update = connection::UpdateSecret {
@@ -207,7 +207,7 @@ fn one_secret_is_checked_at_a_time() {
 }
 
 #[test]
-fn who_is_gone_is_told_so() {
+fn a_removed_user_is_disconnected_with_the_reason() {
     let mut peer = Peer::open();
     Session::on_dismissed(&mut peer.session, peer.now, "user 'guest' was deleted");
     let text = "CONNECTION_FORCED - user 'guest' was deleted";
@@ -241,7 +241,7 @@ fn the_server_stops_with_320() {
 }
 
 #[test]
-fn a_connection_that_holds_too_much_is_ended_with_506() {
+fn a_connection_over_the_memory_limit_is_closed_with_506() {
     let mut peer = Peer::open();
     peer.session.on_overload(peer.now);
     let lines = peer.lines();
@@ -249,7 +249,7 @@ fn a_connection_that_holds_too_much_is_ended_with_506() {
 }
 
 #[test]
-fn a_peer_that_sends_no_more_is_gone() {
+fn end_of_input_closes_the_connection() {
     let mut peer = Peer::open();
     peer.send(&plain(1, "q", b"x"));
     peer.session.on_end(peer.now);
@@ -270,7 +270,7 @@ fn a_failed_log_ends_the_connection() {
 }
 
 #[test]
-fn a_gone_session_is_quiet() {
+fn a_closed_session_produces_no_output() {
     let mut peer = Peer::open();
     let token = peer.consume_q();
     peer.session.close();

@@ -204,7 +204,7 @@ fn every_method_of_queues_has_its_permissions() {
 }
 
 #[test]
-fn publishing_is_asked_for_once_for_many_messages() {
+fn the_publish_permission_is_checked_once_for_many_messages() {
     let clerk = Arc::new(Clerk {
         may: vec![(Permission::Write, "x")],
         ..Clerk::default()
@@ -273,7 +273,7 @@ fn routing_keys_of_topic_exchanges_may_be_restricted() {
 }
 
 #[test]
-fn pitfall_4_a_vhost_may_be_closed_to_somebody() {
+fn a_user_without_vhost_access_cannot_open_it() {
     let mut peer = Peer::logging_in(AmqpConfig::default(), &client_properties());
     peer.session
         .on_login(peer.now, Ok(Arc::new(Clerk::default())));
@@ -292,7 +292,7 @@ fn pitfall_4_a_vhost_may_be_closed_to_somebody() {
 }
 
 #[test]
-fn keys_in_headers_are_asked_for_like_the_routing_key() {
+fn cc_and_bcc_keys_are_authorized_like_the_routing_key() {
     let may = vec![(Permission::Write, "topics"), (Permission::Write, "x")];
     let mut peer = peer_of(Clerk {
         may,

@@ -65,7 +65,7 @@ fn many_messages_of_one_read_are_one_request() {
 }
 
 #[test]
-fn pitfall_10_an_empty_body_has_no_frame() {
+fn an_empty_body_has_no_body_frame() {
     let mut peer = Peer::open();
     let whole = plain(1, "q", b"");
     assert!(!whole.windows(3).any(|it| it == [3, 0, 1]), "no body frame");
@@ -74,7 +74,7 @@ fn pitfall_10_an_empty_body_has_no_frame() {
 }
 
 #[test]
-fn pitfall_11_more_body_than_announced_is_501() {
+fn a_body_longer_than_announced_is_501() {
     let mut peer = Peer::open();
     let publish = frame(1, basic::Publish::default());
     let header = raw_frame(2, 1, b"\0\x3C\0\0\0\0\0\0\0\0\0\x05\0\0");
@@ -139,7 +139,7 @@ fn halves(number: u16, body: &[u8]) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn channels_may_interrupt_each_other_anywhere() {
+fn channels_may_interleave_frames_anywhere() {
     let (one, two) = (
         halves(1, b"of channel one"),
         halves(2, b"of channel two, longer"),
@@ -238,7 +238,7 @@ fn immediate_is_540() {
 }
 
 #[test]
-fn what_was_complete_before_an_error_counts() {
+fn messages_completed_before_an_error_are_published() {
     let mut peer = Peer::open();
     let bad = frame(1, basic::Ack::default());
     peer.send(&[plain(1, "q", b"kept"), bad, plain(1, "q", b"dropped")].concat());
@@ -265,7 +265,7 @@ fn a_large_read_is_sent_in_pieces() {
 }
 
 #[test]
-fn no_more_is_taken_while_much_waits_for_the_engine() {
+fn input_pauses_while_many_publishes_are_in_flight() {
     let config = AmqpConfig {
         publish_bytes_in_flight_max: 10_000,
         ..AmqpConfig::default()
@@ -289,7 +289,7 @@ fn no_more_is_taken_while_much_waits_for_the_engine() {
 }
 
 #[test]
-fn what_the_engine_has_no_room_for_is_offered_again_in_order() {
+fn requests_rejected_by_a_full_inbox_are_retried_in_order() {
     let mut peer = Peer::open();
     peer.send(&plain(1, "q", b"1"));
     let first = peer.request();

@@ -117,7 +117,7 @@ fn one_frame(bytes: &[u8]) -> usize {
 }
 
 #[test]
-fn messages_that_repeat_become_what_they_are() {
+fn the_repeat_fast_path_matches_the_regular_path() {
     for seed in 0..60 {
         let mut draw = Random::new(seed);
         let all: Vec<u8> = (0..12).flat_map(|_| drawn(&mut draw)).collect();
@@ -133,7 +133,7 @@ fn messages_that_repeat_become_what_they_are() {
 }
 
 #[test]
-fn a_method_of_another_channel_in_between_is_not_repeated() {
+fn an_interleaved_method_of_another_channel_is_not_cached() {
     let publish = |channel, key| {
         let publish = basic::Publish {
             routing_key: short(key),
@@ -152,7 +152,7 @@ fn a_method_of_another_channel_in_between_is_not_repeated() {
 }
 
 #[test]
-fn a_repeated_message_must_end_as_frames_do() {
+fn the_repeat_fast_path_checks_the_frame_end() {
     let plain = |body: &[u8]| super::plain(1, "q", body);
     let mut bad = plain(b"12345");
     let at = bad.len() - 1;

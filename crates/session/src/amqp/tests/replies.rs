@@ -57,7 +57,7 @@ fn consuming() -> (Peer, String, u32) {
 }
 
 #[test]
-fn pitfall_50_replies_come_to_a_queue_of_the_channel() {
+fn direct_replies_use_a_per_channel_queue() {
     let (mut peer, address, token) = consuming();
     let properties = PropertyValues {
         reply_to: Some(short(REPLY_TO)),
@@ -87,7 +87,7 @@ fn pitfall_50_replies_come_to_a_queue_of_the_channel() {
 }
 
 #[test]
-fn pitfall_50_replies_are_not_acknowledged_and_have_one_consumer() {
+fn direct_reply_to_requires_a_single_no_ack_consumer() {
     let mut peer = Peer::open();
     peer.say(
         1,
@@ -117,7 +117,7 @@ fn pitfall_50_replies_are_not_acknowledged_and_have_one_consumer() {
 }
 
 #[test]
-fn pitfall_50_another_channel_has_no_part_in_it() {
+fn another_channel_cannot_use_the_reply_consumer() {
     let (mut peer, _, _) = consuming();
     peer.open_channel(2);
     let properties = PropertyValues {
@@ -135,7 +135,7 @@ fn pitfall_50_another_channel_has_no_part_in_it() {
 }
 
 #[test]
-fn pitfall_50_a_passive_declare_says_whether_somebody_waits() {
+fn declaring_a_reply_address_reports_whether_it_has_a_consumer() {
     let (mut peer, address, _) = consuming();
     let declare = |name| queue::Declare {
         queue: short(name),
@@ -177,7 +177,7 @@ fn pitfall_50_a_passive_declare_says_whether_somebody_waits() {
 }
 
 #[test]
-fn the_queue_for_replies_goes_with_its_consumer() {
+fn the_reply_queue_is_deleted_with_its_consumer() {
     let (mut peer, address, _) = consuming();
     peer.say(
         1,

@@ -31,7 +31,7 @@ fn numbers(batch: &tanda_engine::SettleBatch) -> Vec<u64> {
 }
 
 #[test]
-fn acks_of_one_read_are_one_request_and_their_credit_comes_back() {
+fn acks_of_one_read_are_one_request_and_restore_credit() {
     let mut peer = holding(5);
     let acks = [
         frame(1, ack(1, false)),
@@ -59,7 +59,7 @@ fn acks_of_one_read_are_one_request_and_their_credit_comes_back() {
 }
 
 #[test]
-fn pitfall_38_a_tag_is_settled_once_by_whatever_method() {
+fn a_delivery_tag_can_be_settled_only_once() {
     let unknown = |tag: u64| format!("PRECONDITION_FAILED - unknown delivery tag {tag}");
     let mut peer = holding(2);
     peer.say(1, ack(3, false));
@@ -93,7 +93,7 @@ fn pitfall_38_a_tag_is_settled_once_by_whatever_method() {
 }
 
 #[test]
-fn pitfall_38_tag_0_with_multiple_is_all() {
+fn tag_0_with_multiple_settles_everything() {
     let mut peer = holding(3);
     peer.say(1, ack(0, true));
     assert_eq!(numbers(&peer.settled().1), [1, 2, 3]);
@@ -111,7 +111,7 @@ fn tags_belong_to_their_channel() {
 }
 
 #[test]
-fn pitfall_42_nack_and_reject_say_whether_to_requeue() {
+fn nack_and_reject_honour_the_requeue_flag() {
     let mut peer = holding(4);
     let reject = basic::Reject {
         delivery_tag: 2,
@@ -134,7 +134,7 @@ fn pitfall_42_nack_and_reject_say_whether_to_requeue() {
 }
 
 #[test]
-fn pitfall_43_recover_gives_back_all_or_is_540() {
+fn recover_requeues_everything_and_is_540_without_requeue() {
     let mut peer = holding(2);
     peer.say(1, basic::Recover { requeue: true });
     assert_eq!(peer.lines(), [line(1, basic::RecoverOk {})]);
@@ -148,7 +148,7 @@ fn pitfall_43_recover_gives_back_all_or_is_540() {
 }
 
 #[test]
-fn pitfall_43_recover_gives_back_what_a_get_took() {
+fn recover_requeues_messages_from_get() {
     let mut peer = holding(1);
     let get = basic::Get {
         queue: short("q"),
@@ -179,7 +179,7 @@ fn pitfall_43_recover_gives_back_what_a_get_took() {
 }
 
 #[test]
-fn a_channels_limit_comes_back_too_once_it_is_set() {
+fn acks_restore_the_shared_channel_prefetch() {
     let mut peer = holding(3);
     let qos = basic::Qos {
         prefetch_count: 10,
@@ -221,7 +221,7 @@ fn a_channels_limit_comes_back_too_once_it_is_set() {
 }
 
 #[test]
-fn messages_that_are_passed_on_are_sent_before_their_originals_go() {
+fn publishes_of_a_read_reach_the_engine_before_its_acks() {
     let mut peer = holding(1);
     peer.send(
         &[

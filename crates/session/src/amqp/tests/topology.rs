@@ -192,7 +192,7 @@ fn queues_are_bound_purged_and_deleted() {
 }
 
 #[test]
-fn every_refusal_has_its_code_and_reach() {
+fn every_topology_error_has_its_code_and_scope() {
     let cases = [
         (TopologyCode::AccessRefused, 403, "ACCESS_REFUSED", true),
         (TopologyCode::NotFound, 404, "NOT_FOUND", true),
@@ -228,7 +228,7 @@ fn every_refusal_has_its_code_and_reach() {
 }
 
 #[test]
-fn pitfall_21_a_passive_declare_asks_only_for_the_name() {
+fn a_passive_declare_is_forwarded_as_passive() {
     let declare = queue::Declare {
         queue: short("q"),
         passive: true,
@@ -244,7 +244,7 @@ fn pitfall_21_a_passive_declare_asks_only_for_the_name() {
 }
 
 #[test]
-fn pitfall_29_line_breaks_are_taken_out_of_names_and_other_bytes_are_no_name() {
+fn names_lose_line_breaks_and_must_be_utf8() {
     let declare = queue::Declare {
         queue: short("ab\r\ncd"),
         ..queue::Declare::default()
@@ -276,7 +276,7 @@ fn pitfall_29_line_breaks_are_taken_out_of_names_and_other_bytes_are_no_name() {
 }
 
 #[test]
-fn pitfall_30_an_empty_name_is_the_queue_declared_last() {
+fn an_empty_name_means_the_last_declared_queue() {
     let mut peer = Peer::open();
     let purge = queue::Purge::default();
     peer.say(1, purge);
@@ -316,7 +316,7 @@ fn pitfall_30_an_empty_name_is_the_queue_declared_last() {
 }
 
 #[test]
-fn pitfall_30_every_method_knows_the_queue_declared_last() {
+fn every_queue_method_accepts_an_empty_name() {
     let mut peer = Peer::open();
     for method in [
         frame(1, basic::Consume::default()),
@@ -359,7 +359,7 @@ fn pitfall_30_every_method_knows_the_queue_declared_last() {
 }
 
 #[test]
-fn pitfall_65_no_wait_says_nothing_but_errors() {
+fn no_wait_suppresses_replies_but_not_errors() {
     let declare = queue::Declare {
         queue: short("q"),
         no_wait: true,

@@ -27,7 +27,7 @@ fn ack(delivery_tag: u64) -> Vec<u8> {
 }
 
 #[test]
-fn pitfall_54_confirms_and_transactions_exclude_each_other() {
+fn confirms_and_transactions_are_mutually_exclusive() {
     let mut peer = transactional();
     peer.say(1, confirm::Select { no_wait: false });
     let text = "PRECONDITION_FAILED - cannot switch from tx to confirm mode";
@@ -44,7 +44,7 @@ fn pitfall_54_confirms_and_transactions_exclude_each_other() {
 }
 
 #[test]
-fn pitfall_55_publishes_and_acks_wait_for_the_commit() {
+fn publishes_and_acks_wait_for_the_commit() {
     let mut peer = transactional();
     let token = peer.consume_q();
     peer.deliver(token, 3);
@@ -105,7 +105,7 @@ fn pitfall_55_publishes_and_acks_wait_for_the_commit() {
 }
 
 #[test]
-fn pitfall_55_a_rollback_forgets_both_and_keeps_the_messages_held() {
+fn a_rollback_discards_publishes_and_acks_without_requeueing() {
     let mut peer = transactional();
     let token = peer.consume_q();
     peer.deliver(token, 2);
@@ -127,7 +127,7 @@ fn pitfall_55_a_rollback_forgets_both_and_keeps_the_messages_held() {
 }
 
 #[test]
-fn pitfall_55_returns_come_before_the_commit_is_answered() {
+fn returns_precede_commit_ok() {
     let mut peer = transactional();
     let publish = basic::Publish {
         mandatory: true,
@@ -152,7 +152,7 @@ fn pitfall_55_returns_come_before_the_commit_is_answered() {
 }
 
 #[test]
-fn each_message_of_a_transaction_comes_back_for_its_own_result() {
+fn a_transaction_returns_exactly_its_unroutable_messages() {
     let mut peer = transactional();
     for mandatory in [false, true, true] {
         let publish = basic::Publish {
@@ -184,7 +184,7 @@ fn each_message_of_a_transaction_comes_back_for_its_own_result() {
 }
 
 #[test]
-fn pitfall_55_a_missing_exchange_is_found_when_publishing() {
+fn a_transaction_detects_a_missing_exchange_on_publish() {
     let mut peer = transactional();
     let publish = basic::Publish {
         exchange: short("ex"),
@@ -213,7 +213,7 @@ fn pitfall_55_a_missing_exchange_is_found_when_publishing() {
 }
 
 #[test]
-fn a_commit_of_which_nothing_came_ends_the_channel_and_gives_back() {
+fn a_failed_commit_closes_the_channel_and_requeues() {
     let mut peer = transactional();
     let token = peer.consume_q();
     peer.deliver(token, 1);
@@ -238,7 +238,7 @@ fn a_commit_of_which_nothing_came_ends_the_channel_and_gives_back() {
 }
 
 #[test]
-fn a_channel_that_ends_gives_back_what_waited_for_a_commit() {
+fn closing_a_channel_requeues_uncommitted_settlements() {
     let mut peer = transactional();
     let token = peer.consume_q();
     peer.deliver(token, 2);

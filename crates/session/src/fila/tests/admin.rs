@@ -642,7 +642,7 @@ fn runtime_configuration() {
 }
 
 #[test]
-fn a_failed_log_is_an_error_also_here() {
+fn a_log_failure_fails_admin_requests() {
     let mut peer = Peer::open();
     let (token, _) = asked(&mut peer, &ListQueues {});
     peer.event(Event::StorageFailed { token });

@@ -65,7 +65,7 @@ fn outcomes(peer: &mut Peer) -> Vec<(String, AuditOutcome)> {
 }
 
 #[test]
-fn a_key_that_is_good_opens_the_connection() {
+fn a_valid_key_opens_the_connection() {
     let (mut keys, _) = worker();
     let mut peer = open_as("worker", &keys.table());
     peer.call(5, &Ping {});
@@ -101,7 +101,7 @@ fn a_key_that_is_missing_unknown_or_expired_is_unauthorized_and_closes() {
 }
 
 #[test]
-fn without_a_table_of_keys_nobody_gets_in() {
+fn authentication_fails_without_a_key_table() {
     let mut peer = Peer::accepted(closed_config());
     peer.send(&handshake_with(Some("worker")));
     peer.refusal(0, ErrorCode::Unauthorized);
@@ -139,7 +139,7 @@ fn the_next_request_after_a_revocation_is_unauthorized_and_closes() {
 }
 
 #[test]
-fn a_pong_is_no_request_and_a_goodbye_is_not_answered() {
+fn pong_and_disconnect_get_no_error_after_a_revocation() {
     let (mut keys, _) = worker();
     let mut peer = open_as("worker", &keys.table());
     peer.session.on_keys(peer.now, &Keys::new().table());
@@ -151,7 +151,7 @@ fn a_pong_is_no_request_and_a_goodbye_is_not_answered() {
 }
 
 #[test]
-fn a_connection_that_says_nothing_closes_by_itself() {
+fn an_idle_connection_closes_after_a_revocation() {
     let (mut keys, _) = worker();
     let mut peer = open_as("worker", &keys.table());
     peer.session.on_keys(peer.now, &Keys::new().table());
@@ -164,7 +164,7 @@ fn a_connection_that_says_nothing_closes_by_itself() {
 }
 
 #[test]
-fn what_was_accepted_before_a_revocation_is_answered() {
+fn requests_accepted_before_a_revocation_are_answered() {
     let (mut keys, _) = worker();
     let mut peer = open_as("worker", &keys.table());
     peer.call(5, &ListQueues {});
@@ -269,7 +269,7 @@ fn new_permissions_are_in_force_at_once() {
 }
 
 #[test]
-fn only_whole_deliveries_that_have_not_begun_are_taken_back() {
+fn only_completely_unwritten_deliveries_are_withdrawn() {
     let (mut keys, _) = worker();
     let table = keys.table();
     let delivery = |token, payload: &[u8]| Event::Delivery {

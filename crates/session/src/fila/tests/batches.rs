@@ -148,7 +148,7 @@ fn each_refusal_has_its_code() {
 
 /// An overloaded script rejects the whole batch.
 #[test]
-fn too_much_waiting_for_a_script_is_channel_full_for_the_batch() {
+fn a_full_script_backlog_is_channel_full_for_the_batch() {
     let mut peer = Peer::open();
     peer.send(&enqueue(5, &[]));
     let token = token(&peer.request());
@@ -187,7 +187,7 @@ fn a_message_over_the_limit_is_refused_alone() {
 }
 
 #[test]
-fn batches_have_a_largest_number_of_items() {
+fn batches_have_an_item_limit() {
     let limits = SessionConfig {
         batch_items_max: 2,
         ..config()
@@ -404,7 +404,7 @@ fn a_request_id_may_be_used_again_before_its_answer() {
 }
 
 #[test]
-fn a_failed_log_is_said_of_each_request() {
+fn a_log_failure_is_reported_for_each_request() {
     let mut peer = Peer::open();
     peer.send(&enqueue(5, &[]));
     let token = token(&peer.request());
@@ -418,7 +418,7 @@ fn a_failed_log_is_said_of_each_request() {
 }
 
 #[test]
-fn a_long_result_goes_in_parts() {
+fn a_long_result_uses_continuation_frames() {
     let limits = SessionConfig {
         max_frame_size: 1024,
         ..config()

@@ -56,7 +56,7 @@ fn a_live_subscription_owns_its_request_id() {
 }
 
 #[test]
-fn frames_with_ids_of_their_own_are_excepted() {
+fn frames_that_start_no_request_are_exempt_from_id_checks() {
     let mut peer = Peer::open();
     let token = peer.subscribe(3);
     peer.call(
@@ -188,7 +188,7 @@ fn a_lone_length_over_the_limit_is_answered_without_its_id() {
 }
 
 #[test]
-fn a_length_without_room_for_a_header_closes() {
+fn a_length_shorter_than_a_header_closes() {
     for length in 0..6 {
         let mut peer = Peer::open();
         peer.send(&[0, 0, 0, length]);
@@ -198,7 +198,7 @@ fn a_length_without_room_for_a_header_closes() {
 }
 
 #[test]
-fn room_is_made_for_what_came_not_for_what_was_claimed() {
+fn the_buffer_grows_with_received_bytes_not_the_declared_length() {
     let mut peer = Peer::open();
     peer.send(&[0, 0xFF, 0xFF, 0xFF, 0x10, 0, 0, 0, 0, 42]);
     assert!(peer.input.capacity() < 1 << 20, "{}", peer.input.capacity());

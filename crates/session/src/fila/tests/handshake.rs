@@ -99,7 +99,7 @@ fn a_handshake_has_a_size_limit_of_its_own() {
 }
 
 #[test]
-fn fields_appended_one_day_are_ignored() {
+fn unknown_trailing_handshake_fields_are_ignored() {
     let mut peer = Peer::accepted(config());
     peer.send(&raw_frame(0x01, 0, 0, &[0, 1, 0, 0, 0, 0, 1, 9, 9, 9]));
     let _: HandshakeOk = peer.frame().decode();
@@ -113,7 +113,7 @@ fn a_second_handshake_is_invalid_and_kept() {
 }
 
 #[test]
-fn silence_before_the_handshake_ends() {
+fn the_fila_handshake_times_out() {
     let mut peer = Peer::accepted(config());
     let deadline = peer.session.next_deadline().unwrap();
     assert_eq!(
@@ -130,7 +130,7 @@ fn silence_before_the_handshake_ends() {
 }
 
 #[test]
-fn credit_counts_only_when_both_sides_speak_of_it() {
+fn credit_applies_only_when_both_sides_support_it() {
     let consume = Consume {
         queue: "q",
         credit: 10,

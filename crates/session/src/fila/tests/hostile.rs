@@ -130,7 +130,7 @@ fn plain_answer(request: &Request) -> Option<Event> {
 }
 
 #[test]
-fn a_conversation_cut_anywhere_is_the_same_conversation() {
+fn fragmentation_does_not_change_a_conversation() {
     let whole = conversation().concat();
     let bytes: Vec<&[u8]> = whole.chunks(1).collect();
     let (asked, said) = transcript(&bytes);
@@ -225,7 +225,7 @@ fn any_event(random: &mut Random, token: u32) -> Event {
 }
 
 /// Runs a session with random bytes, events, rejections and clock changes.
-fn torment(seed: u64, frames: &[Vec<u8>]) {
+fn fuzz_session(seed: u64, frames: &[Vec<u8>]) {
     let mut random = Random::new(seed);
     let limits = SessionConfig {
         max_frame_size: 4096,
@@ -312,12 +312,12 @@ fn mutated(random: &mut Random, frames: &[Vec<u8>]) -> Vec<u8> {
 fn no_bytes_and_no_events_make_a_session_panic() {
     let frames = conversation();
     for seed in 0..4_000 {
-        torment(seed, &frames);
+        fuzz_session(seed, &frames);
     }
 }
 
 #[test]
-fn every_opcode_bears_every_short_body() {
+fn every_opcode_tolerates_every_short_body() {
     let mut random = Random::new(5);
     for number in 0..=u8::MAX {
         let mut peer = Peer::open();
@@ -343,7 +343,7 @@ fn every_opcode_bears_every_short_body() {
 }
 
 #[test]
-fn a_gone_session_is_quiet() {
+fn a_closed_session_produces_no_output() {
     let mut peer = Peer::open();
     peer.subscribe(1);
     peer.session.close();

@@ -79,7 +79,7 @@ fn noted(peer: &mut Peer) -> Vec<(String, String, AuditOutcome)> {
 }
 
 #[test]
-fn the_secret_is_made_here_shown_once_and_kept_nowhere() {
+fn the_secret_is_generated_shown_once_and_not_stored() {
     let mut peer = open(Some(BITS));
     let create = CreateApiKey {
         name: "billing",
@@ -121,7 +121,7 @@ fn the_secret_is_made_here_shown_once_and_kept_nowhere() {
 }
 
 #[test]
-fn a_key_that_is_not_made_has_no_secret() {
+fn a_failed_key_creation_reveals_no_secret() {
     for (error, error_code) in [
         (
             CreateApiKeyError::BadName {
@@ -155,7 +155,7 @@ fn a_key_that_is_not_made_has_no_secret() {
 }
 
 #[test]
-fn without_random_bytes_no_key_is_made() {
+fn key_creation_fails_without_entropy() {
     for mut peer in [open(None), Peer::open()] {
         peer.call(6, &CreateApiKey::default());
         peer.refusal(6, ErrorCode::InternalError);
@@ -164,7 +164,7 @@ fn without_random_bytes_no_key_is_made() {
 }
 
 #[test]
-fn a_key_without_an_end_has_none() {
+fn an_expiry_of_zero_means_no_expiry() {
     let mut peer = open(Some(BITS));
     let (_, request) = ask(&mut peer, &CreateApiKey::default());
     let AdminRequest::CreateApiKey(new) = request else {

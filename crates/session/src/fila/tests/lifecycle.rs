@@ -80,7 +80,7 @@ fn a_pong_or_any_byte_postpones_the_next_ping() {
 }
 
 #[test]
-fn looking_again_at_what_waits_is_not_hearing() {
+fn reprocessing_buffered_input_does_not_reset_the_keepalive() {
     let limits = SessionConfig {
         requests_in_flight_max: 1,
         ..config()
@@ -94,7 +94,7 @@ fn looking_again_at_what_waits_is_not_hearing() {
 }
 
 #[test]
-fn a_peer_that_is_not_read_cannot_be_blamed_for_silence() {
+fn the_keepalive_pauses_while_the_socket_is_not_read() {
     let limits = SessionConfig {
         requests_in_flight_max: 1,
         ..config()
@@ -146,7 +146,7 @@ fn requests_beyond_the_bound_wait_in_the_input() {
 }
 
 #[test]
-fn rare_requests_have_a_bound_of_their_own() {
+fn admin_requests_have_a_separate_limit() {
     let limits = SessionConfig {
         admin_in_flight_max: 1,
         ..config()
@@ -159,7 +159,7 @@ fn rare_requests_have_a_bound_of_their_own() {
 }
 
 #[test]
-fn answers_that_nobody_reads_stop_the_decoding() {
+fn unread_replies_stop_decoding() {
     let limits = SessionConfig {
         reply_bytes_max: 50,
         ..config()
@@ -179,7 +179,7 @@ fn answers_that_nobody_reads_stop_the_decoding() {
 }
 
 #[test]
-fn deliveries_that_nobody_reads_stop_nothing() {
+fn unread_deliveries_do_not_stop_decoding() {
     let limits = SessionConfig {
         reply_bytes_max: 50,
         ..config()
@@ -196,7 +196,7 @@ fn deliveries_that_nobody_reads_stop_nothing() {
 }
 
 #[test]
-fn disconnect_finishes_what_is_under_way() {
+fn disconnect_finishes_in_flight_requests() {
     let mut peer = Peer::open();
     let sub = peer.subscribe(7);
     peer.send(&raw_frame(0x10, 0, 1, &[0; 4]));
@@ -276,7 +276,7 @@ fn the_end_of_the_input_is_like_a_disconnect() {
 }
 
 #[test]
-fn answers_that_never_come_do_not_keep_a_connection() {
+fn missing_replies_do_not_keep_a_closing_connection_open() {
     let mut peer = Peer::open();
     peer.send(&raw_frame(0x10, 0, 1, &[0; 4]));
     peer.call(0, &Disconnect {});
@@ -291,7 +291,7 @@ fn answers_that_never_come_do_not_keep_a_connection() {
 }
 
 #[test]
-fn a_server_that_stops_says_goodbye() {
+fn shutdown_sends_disconnect() {
     let mut peer = Peer::open();
     peer.send(&raw_frame(0x10, 0, 1, &[0; 4]));
     let token = token(&peer.request());
@@ -317,7 +317,7 @@ fn a_server_that_stops_says_goodbye() {
 }
 
 #[test]
-fn what_came_before_the_end_still_counts() {
+fn requests_received_before_a_close_reach_the_engine() {
     let mut peer = Peer::open();
     let sub = peer.subscribe(7);
     peer.send(&raw_frame(0x17, 0, 1, &[0; 4]));

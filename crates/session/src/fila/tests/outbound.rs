@@ -35,7 +35,7 @@ fn write(peer: &mut Peer, n: usize) {
 }
 
 #[test]
-fn much_is_reported_at_once() {
+fn large_drains_are_reported_immediately() {
     let batch = deliveries(&[b"a", b"b"]);
     let budget = batch.budget_bytes();
     let mut peer = peer_with_budget(budget * 4);
@@ -50,7 +50,7 @@ fn much_is_reported_at_once() {
 }
 
 #[test]
-fn little_is_reported_with_the_next_request_or_soon() {
+fn small_drains_are_reported_with_the_next_request_or_after_a_delay() {
     let batch = deliveries(&[b"a"]);
     let budget = batch.budget_bytes();
     let mut peer = peer_with_budget(budget * 1000);
@@ -82,7 +82,7 @@ fn little_is_reported_with_the_next_request_or_soon() {
 }
 
 #[test]
-fn each_frame_of_a_large_batch_is_reported_when_it_left() {
+fn each_frame_of_a_large_batch_is_reported_once_written() {
     let payload = vec![b'x'; 600 << 10];
     let batch = deliveries(&[&payload[..]; 4]);
     let one = batch.budget_bytes() / 4;
@@ -127,7 +127,7 @@ fn answers_and_deliveries_keep_their_order_through_both_buffers() {
 }
 
 #[test]
-fn an_idle_connection_gives_its_buffers_back() {
+fn an_idle_connection_releases_its_buffers() {
     let mut peer = peer_with_budget(8 << 20);
     let token = peer.subscribe(1);
     let payload = vec![b'x'; 900 << 10];

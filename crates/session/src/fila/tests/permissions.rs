@@ -309,7 +309,7 @@ fn settlements_are_refused_item_by_item() {
 }
 
 #[test]
-fn lists_show_what_the_peer_may_touch() {
+fn lists_show_only_permitted_queues() {
     let summary = |name: &str| QueueSummary {
         name: name.to_owned(),
         counts: QueueCounts::default(),

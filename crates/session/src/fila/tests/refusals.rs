@@ -10,7 +10,7 @@ use super::{Peer, deliveries, handshake, raw_frame, token};
 use crate::Session;
 
 #[test]
-fn what_the_peer_can_repeat_is_refused() {
+fn retryable_requests_fail_with_channel_full() {
     let consume = Consume {
         queue: "q",
         ..Consume::default()
@@ -47,7 +47,7 @@ fn what_the_peer_can_repeat_is_refused() {
 }
 
 #[test]
-fn what_has_no_answer_is_offered_again_merged() {
+fn requests_without_a_reply_are_merged_and_retried() {
     let mut peer = Peer::open();
     let first = peer.subscribe(1);
     let second = peer.subscribe(2);
@@ -101,7 +101,7 @@ fn a_refused_connect_holds_everything_back() {
 }
 
 #[test]
-fn a_connection_the_engine_never_heard_of_says_nothing_at_its_end() {
+fn an_unregistered_connection_sends_no_disconnect() {
     let mut peer = Peer::accepted(super::config());
     peer.send(&handshake(1, tanda_wire::fila::Capabilities::NONE));
     let connect = peer.session.next_request().unwrap();
@@ -111,7 +111,7 @@ fn a_connection_the_engine_never_heard_of_says_nothing_at_its_end() {
 }
 
 #[test]
-fn messages_that_go_back_are_not_lost_to_a_full_channel() {
+fn requeues_are_not_lost_to_a_full_inbox() {
     let mut peer = Peer::open();
     let token = peer.subscribe(1);
     peer.call(1, &CancelConsume {});

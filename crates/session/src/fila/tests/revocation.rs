@@ -69,7 +69,7 @@ fn a_revocation_ends_subscriptions_and_deliveries_at_once() {
 
 /// Only forbidden deliveries are withdrawn; the frames around them stay intact.
 #[test]
-fn a_permission_that_goes_takes_back_what_it_had_allowed() {
+fn revoking_a_permission_withdraws_its_deliveries() {
     let (mut keys, id) = worker();
     let mut peer = open_as("worker", &keys.table());
     let (lost, kept) = (peer.subscribe_to(7, "q"), peer.subscribe_to(8, "q2"));

@@ -147,7 +147,7 @@ fn a_refused_throttle_fails_the_consume() {
 }
 
 #[test]
-fn a_throttle_of_numbers_that_mean_nothing_is_invalid() {
+fn a_throttle_with_unknown_enum_values_is_invalid() {
     let throttle = declaration();
     let mut peer = Peer::open();
     // Unknown enum values do not reach the engine.
@@ -175,7 +175,7 @@ fn a_throttle_of_numbers_that_mean_nothing_is_invalid() {
 }
 
 #[test]
-fn a_delivery_says_all_it_knows() {
+fn a_delivery_carries_all_its_metadata() {
     let mut peer = Peer::open();
     let token = peer.subscribe(CONSUME);
     peer.event(Event::Delivery {
@@ -215,7 +215,7 @@ fn a_delivery_says_all_it_knows() {
 }
 
 #[test]
-fn messages_of_other_doors_come_with_their_properties_as_headers() {
+fn properties_of_other_protocols_are_delivered_as_headers() {
     let mut peer = Peer::open();
     let token = peer.subscribe(CONSUME);
     let mut batch = deliveries(&[b"own", b""]);
@@ -259,7 +259,7 @@ fn a_large_batch_goes_in_several_frames() {
 }
 
 #[test]
-fn a_message_larger_than_a_frame_goes_in_parts() {
+fn a_message_larger_than_a_frame_uses_continuation_frames() {
     let limits = SessionConfig {
         max_frame_size: 2048,
         ..config()
@@ -282,7 +282,7 @@ fn a_message_larger_than_a_frame_goes_in_parts() {
 }
 
 #[test]
-fn messages_on_their_way_when_it_was_cancelled_go_back() {
+fn in_flight_deliveries_are_requeued_after_a_cancel() {
     let mut peer = Peer::open();
     let token = peer.subscribe(CONSUME);
     peer.call(CONSUME, &CancelConsume {});
@@ -333,7 +333,7 @@ fn messages_on_their_way_when_it_was_cancelled_go_back() {
 }
 
 #[test]
-fn messages_whose_lease_is_about_to_end_are_left_to_it() {
+fn messages_near_lease_expiry_are_not_requeued() {
     let mut peer = Peer::open();
     let token = peer.subscribe(CONSUME);
     peer.call(CONSUME, &CancelConsume {});

@@ -62,7 +62,7 @@ fn small_frames() -> Peer {
 }
 
 #[test]
-fn a_delivery_says_all_that_was_published() {
+fn a_delivery_carries_all_published_fields() {
     let mut peer = Peer::open();
     let token = peer.subscribe_q();
     let mut props = Vec::new();
@@ -121,7 +121,7 @@ fn tags_are_unique_and_increase_from_1_on_the_connection() {
 }
 
 #[test]
-fn what_was_out_before_is_redelivered() {
+fn a_repeated_delivery_is_marked_redelivered() {
     let mut peer = Peer::open();
     let token = peer.subscribe_q();
     let mut batch = deliveries(1, 1);
@@ -187,7 +187,7 @@ fn a_get_without_ack_needs_none() {
 }
 
 #[test]
-fn what_is_got_and_held_is_bounded() {
+fn unacked_gets_are_bounded() {
     let mut peer = Peer::open_with(FireConfig {
         unacked_max: 1,
         ..FireConfig::default()
@@ -212,7 +212,7 @@ fn what_is_got_and_held_is_bounded() {
 /// The engine's limit for frames of 1000 bytes.
 const LIMIT: FrameLimit = FrameLimit::Fire(960);
 
-fn is_unfit(item: &SettleItem, number: u64) -> bool {
+fn is_oversized(item: &SettleItem, number: u64) -> bool {
     let is_so = matches!(
         item.settlement,
         Settlement::Unfit {
@@ -224,7 +224,7 @@ fn is_unfit(item: &SettleItem, number: u64) -> bool {
 }
 
 #[test]
-fn a_message_larger_than_a_frame_is_passed_over_and_stays_for_others() {
+fn an_oversized_message_is_skipped_and_left_for_other_consumers() {
     for form in [Form::Fire, Form::Amqp] {
         let mut peer = small_frames();
         let token = peer.subscribe_q();
@@ -247,12 +247,12 @@ fn a_message_larger_than_a_frame_is_passed_over_and_stays_for_others() {
         let [item] = &batch.items[..] else {
             panic!("{batch:?}")
         };
-        assert!(is_unfit(item, 2), "{item:?}");
+        assert!(is_oversized(item, 2), "{item:?}");
     }
 }
 
 #[test]
-fn headers_that_have_no_room_in_a_frame_keep_the_message_from_the_peer() {
+fn a_message_with_oversized_headers_is_not_delivered() {
     let mut content = b"\0\x01\0\x01h".to_vec();
     content.extend_from_slice(&1_000_u16.to_be_bytes());
     content.extend_from_slice(&[b'z'; 1_000]);
@@ -266,7 +266,7 @@ fn headers_that_have_no_room_in_a_frame_keep_the_message_from_the_peer() {
     let Some(Request::Settle { batch, .. }) = requests.first() else {
         panic!("{requests:?}")
     };
-    assert!(is_unfit(&batch.items[0], 1), "{batch:?}");
+    assert!(is_oversized(&batch.items[0], 1), "{batch:?}");
 }
 
 #[test]
@@ -288,7 +288,7 @@ fn a_get_is_answered_with_the_next_message_that_fits() {
         let [Request::Settle { batch, .. }, Request::Get { reply, spec }] = &requests[..] else {
             panic!("{requests:?}")
         };
-        assert!(is_unfit(&batch.items[0], 1), "{batch:?}");
+        assert!(is_oversized(&batch.items[0], 1), "{batch:?}");
         assert_eq!(spec.frame_limit, LIMIT);
         assert_eq!(spec.take == Take::NoAck, no_ack);
         let nothing = Ok(Got {
@@ -301,7 +301,7 @@ fn a_get_is_answered_with_the_next_message_that_fits() {
 }
 
 #[test]
-fn one_that_is_gone_from_its_queue_is_sent() {
+fn a_no_ack_delivery_already_removed_from_its_queue_is_sent() {
     let mut peer = small_frames();
     let token = peer.subscribe(&Subscribe {
         no_ack: true,
@@ -314,7 +314,7 @@ fn one_that_is_gone_from_its_queue_is_sent() {
 }
 
 #[test]
-fn without_acks_one_that_may_not_fit_is_settled_when_it_was_sent_or_not() {
+fn a_possibly_oversized_no_ack_delivery_is_settled_by_the_session() {
     let mut peer = small_frames();
     let token = peer.subscribe(&Subscribe {
         no_ack: true,
@@ -337,14 +337,14 @@ fn without_acks_one_that_may_not_fit_is_settled_when_it_was_sent_or_not() {
     let [first, second, third] = &batch.items[..] else {
         panic!("{batch:?}")
     };
-    assert!(is_unfit(second, 2), "{second:?}");
+    assert!(is_oversized(second, 2), "{second:?}");
     for (item, number) in [(first, 1), (third, 3)] {
         assert_eq!((item.id, item.settlement), (id(number), Settlement::Ack));
     }
 }
 
 #[test]
-fn a_delivery_that_was_written_is_told_to_the_engine() {
+fn a_written_delivery_is_reported_to_the_engine() {
     let mut peer = Peer::open();
     let token = peer.subscribe_q();
     let batch = deliveries(1, 3);
@@ -360,7 +360,7 @@ fn a_delivery_that_was_written_is_told_to_the_engine() {
 }
 
 #[test]
-fn who_does_not_read_what_it_got_is_not_heard() {
+fn input_pauses_while_get_replies_are_unread() {
     let mut peer = Peer::open_with(FireConfig {
         reply_bytes_max: 2_000,
         ..FireConfig::default()

@@ -46,7 +46,7 @@ fn a_message_is_taken_before_the_close_that_follows_it() {
 }
 
 #[test]
-fn what_came_before_a_close_is_answered_before_it() {
+fn earlier_requests_are_answered_before_close() {
     let mut peer = Peer::open();
     let purge = frame(&PurgeQueue { rid: 1, name: "q" });
     peer.send(&[purge, frame(&to_q(1)), frame(&CLOSE)].concat());
@@ -69,7 +69,7 @@ fn what_came_before_a_close_is_answered_before_it() {
 }
 
 #[test]
-fn what_is_never_answered_does_not_keep_a_connection() {
+fn unanswered_requests_do_not_block_a_close() {
     for stop in [true, false] {
         let mut peer = Peer::open();
         peer.send(&[message(1, "q", b"x"), frame(&CLOSE)].concat());
@@ -88,7 +88,7 @@ fn what_is_never_answered_does_not_keep_a_connection() {
 }
 
 #[test]
-fn whoever_closes_badly_is_let_go_too() {
+fn a_malformed_close_also_closes_the_connection() {
     let mut peer = Peer::open();
     peer.send(&raw_frame(0x05, b"\xc1", b""));
     assert_eq!(peer.lines(), ["close code=200"]);
@@ -119,7 +119,7 @@ fn exclusive_queues_are_gone_before_close_is_answered() {
 }
 
 #[test]
-fn an_answer_that_does_not_come_does_not_keep_a_connection() {
+fn a_missing_engine_reply_does_not_block_a_close() {
     let mut peer = Peer::open();
     let declare = DeclareQueue {
         exclusive: true,
@@ -138,7 +138,7 @@ fn an_answer_that_does_not_come_does_not_keep_a_connection() {
 }
 
 #[test]
-fn whose_user_is_gone_is_told_so() {
+fn a_removed_user_is_disconnected_with_the_reason() {
     let mut peer = Peer::open();
     Session::on_dismissed(&mut peer.session, peer.now, "user 'guest' was deleted");
     assert_eq!(
@@ -177,7 +177,7 @@ fn a_client_that_does_not_answer_close_is_not_waited_for_long() {
 }
 
 #[test]
-fn a_server_that_shuts_down_says_nothing_to_who_has_not_come_in() {
+fn shutdown_before_the_handshake_closes_silently() {
     let mut peer = Peer::greeted(FireConfig::default(), &hello());
     peer.session.begin_shutdown(peer.now);
     assert_eq!(peer.bytes(), b"");
@@ -185,7 +185,7 @@ fn a_server_that_shuts_down_says_nothing_to_who_has_not_come_in() {
 }
 
 #[test]
-fn a_connection_that_holds_too_much_ends_with_a_fatal_506() {
+fn a_connection_over_the_memory_limit_gets_a_fatal_506() {
     let mut peer = Peer::open();
     peer.send(&message(1, "q", b"taken"));
     peer.session.on_overload(peer.now);
@@ -197,7 +197,7 @@ fn a_connection_that_holds_too_much_ends_with_a_fatal_506() {
 }
 
 #[test]
-fn a_peer_that_sends_no_more_is_let_go_and_what_it_sent_counts() {
+fn end_of_input_closes_after_forwarding_earlier_requests() {
     let mut peer = Peer::open();
     peer.send(&message(1, "q", b"taken"));
     peer.session.on_end(peer.now);
@@ -210,7 +210,7 @@ fn a_peer_that_sends_no_more_is_let_go_and_what_it_sent_counts() {
 }
 
 #[test]
-fn a_socket_that_is_gone_ends_everything() {
+fn a_closed_socket_ends_the_session() {
     let mut peer = Peer::open();
     peer.send(&message(1, "q", b"taken"));
     peer.session.close();
@@ -232,7 +232,7 @@ fn a_socket_that_is_gone_ends_everything() {
 }
 
 #[test]
-fn who_never_came_in_leaves_without_a_trace() {
+fn a_close_before_the_handshake_sends_no_engine_request() {
     let mut peer = Peer::greeted(FireConfig::default(), &hello());
     peer.session.close();
     assert_eq!(peer.requests().len(), 0);

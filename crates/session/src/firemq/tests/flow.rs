@@ -10,7 +10,7 @@ use crate::Session;
 use crate::login::Unrestricted;
 
 #[test]
-fn an_alarm_is_told_to_everybody_once_and_that_it_is_over() {
+fn an_alarm_and_its_end_are_each_announced_once() {
     let mut peer = Peer::open();
     peer.session.on_alarm(peer.now, Some("memory"));
     assert_eq!(peer.lines(), ["flow pause=true"]);
@@ -24,7 +24,7 @@ fn an_alarm_is_told_to_everybody_once_and_that_it_is_over() {
 }
 
 #[test]
-fn who_comes_during_an_alarm_is_told_after_welcome() {
+fn a_client_connecting_during_an_alarm_is_paused_after_welcome() {
     let mut peer = Peer::greeted(FireConfig::default(), &hello());
     peer.session.on_alarm(peer.now, Some("disk"));
     assert_eq!(peer.bytes(), b"");
@@ -35,7 +35,7 @@ fn who_comes_during_an_alarm_is_told_after_welcome() {
 }
 
 #[test]
-fn who_publishes_on_is_not_read_and_consumers_go_on() {
+fn a_paused_publisher_is_not_read_but_deliveries_continue() {
     let mut peer = Peer::open();
     let token = peer.subscribe_q();
     peer.session.on_alarm(peer.now, Some("memory"));
@@ -68,7 +68,7 @@ fn who_publishes_on_is_not_read_and_consumers_go_on() {
 }
 
 #[test]
-fn who_closes_during_an_alarm_is_let_go_and_what_it_sent_before_is_taken() {
+fn a_close_during_an_alarm_accepts_the_earlier_publishes() {
     let mut peer = Peer::open();
     peer.session.on_alarm(peer.now, Some("memory"));
     peer.lines();
@@ -84,7 +84,7 @@ fn who_closes_during_an_alarm_is_let_go_and_what_it_sent_before_is_taken() {
 }
 
 #[test]
-fn a_message_that_the_alarm_overtook_is_refused_with_its_cause() {
+fn a_message_overtaken_by_an_alarm_is_rejected_with_the_cause() {
     let mut peer = Peer::open();
     peer.send(&message(1, "q", b"x"));
     let (token, _) = peer.published();

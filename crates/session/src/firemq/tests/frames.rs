@@ -74,7 +74,7 @@ fn the_default_limit_is_16_mib() {
 }
 
 #[test]
-fn framing_that_cannot_be_trusted_is_a_fatal_501() {
+fn a_framing_error_is_a_fatal_501() {
     for bytes in [&b"\0\0\0\x04\x35"[..], b"\0\0\0\x06\x35\0\0\0\x02\x80"] {
         let mut peer = Peer::open();
         peer.send(&[&message(1, "q", b"before")[..], bytes].concat());
@@ -278,7 +278,7 @@ fn frames_wait_while_the_engine_has_much_to_answer() {
 }
 
 #[test]
-fn what_the_engine_has_no_room_for_is_offered_again() {
+fn requests_rejected_by_a_full_inbox_are_retried() {
     let mut peer = Peer::open();
     peer.send(&message(1, "q", b"a"));
     let request = peer.request();

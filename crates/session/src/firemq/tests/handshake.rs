@@ -64,7 +64,7 @@ fn a_client_sends_fmq1_and_hello_and_is_welcomed() {
 }
 
 #[test]
-fn what_follows_hello_at_once_waits_for_welcome() {
+fn frames_pipelined_after_hello_wait_for_welcome() {
     let mut peer = Peer::accepted(FireConfig::default());
     peer.send(&[&b"FMQ1"[..], &frame(&hello()), &message(1, "q", b"x")].concat());
     assert!(!peer.session.wants_input());
@@ -111,7 +111,7 @@ fn ver_must_be_1() {
 }
 
 #[test]
-fn a_failed_authentication_is_a_fatal_403_and_written_down() {
+fn a_failed_authentication_is_a_fatal_403_and_audited() {
     let peer = &mut Peer::greeted(FireConfig::default(), &hello());
     assert!(peer.session.take_login().is_some());
     peer.session.on_login(peer.now, Err(LoginError::Refused));
@@ -159,7 +159,7 @@ fn the_mechanism_is_plain_and_nothing_else() {
 }
 
 #[test]
-fn a_certificate_lets_in_where_that_is_allowed() {
+fn a_certificate_authenticates_when_external_is_enabled() {
     let auth = Auth {
         mech: "external",
         ..Auth::default()
@@ -366,7 +366,7 @@ fn unknown_fields_and_capabilities_of_hello_are_ignored() {
 }
 
 #[test]
-fn silence_and_a_handshake_that_takes_too_long_are_the_end() {
+fn an_idle_or_slow_handshake_times_out() {
     let mut peer = Peer::accepted(FireConfig::default());
     peer.pass_ms(9_999);
     assert!(!peer.session.is_closing());

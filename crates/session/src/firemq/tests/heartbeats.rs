@@ -34,7 +34,7 @@ fn each_side_pings_after_half_the_interval_of_silence() {
 }
 
 #[test]
-fn a_peer_that_says_nothing_for_two_intervals_is_dead() {
+fn a_peer_silent_for_two_intervals_is_disconnected() {
     let mut peer = Peer::open();
     peer.pass_ms(30_000);
     peer.say(&Pong {});
@@ -57,7 +57,7 @@ fn any_byte_is_a_sign_of_life() {
 }
 
 #[test]
-fn without_an_interval_there_are_no_pings_and_no_death() {
+fn without_an_interval_there_are_no_pings_and_no_timeout() {
     let hello = Hello {
         heartbeat: 0,
         ..hello()

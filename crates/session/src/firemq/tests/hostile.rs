@@ -258,7 +258,7 @@ fn lines(said: &[u8]) -> Vec<String> {
 }
 
 #[test]
-fn a_conversation_cut_anywhere_is_the_same_conversation() {
+fn fragmentation_does_not_change_a_conversation() {
     // Drop acks and nacks, which are valid only when frames are sent one at a time.
     let mut all = conversation();
     all.retain(|frame| !matches!(frame.get(4), Some(0x35 | 0x36)));
@@ -394,7 +394,7 @@ fn token_of(request: &Request) -> Option<u32> {
 }
 
 /// Applies a random input other than bytes or an event.
-fn befall(random: &mut Random, peer: &mut Peer) {
+fn disturb(random: &mut Random, peer: &mut Peer) {
     match random.below(8) {
         0 => {
             let ms = random.below(40_000) as u64;
@@ -430,7 +430,7 @@ fn let_in(random: &mut Random, peer: &mut Peer) {
 }
 
 /// Runs a session with random bytes, events, rejections and clock changes.
-fn torment(seed: u64, frames: &[Vec<u8>]) {
+fn fuzz_session(seed: u64, frames: &[Vec<u8>]) {
     let mut random = Random::new(seed);
     let mut peer = Peer::accepted(LIMITS());
     if random.below(8) > 0 {
@@ -457,7 +457,7 @@ fn torment(seed: u64, frames: &[Vec<u8>]) {
                 let event = any_event(&mut random, token);
                 peer.event(event);
             }
-            _ => befall(&mut random, &mut peer),
+            _ => disturb(&mut random, &mut peer),
         }
         let_in(&mut random, &mut peer);
         while let Some(request) = peer.session.next_request() {
@@ -502,12 +502,12 @@ fn mutated(random: &mut Random, frames: &[Vec<u8>]) -> Vec<u8> {
 fn no_bytes_and_no_events_make_a_session_panic() {
     let frames = frames();
     for seed in 0..4_000 {
-        torment(seed, &frames);
+        fuzz_session(seed, &frames);
     }
 }
 
 #[test]
-fn every_op_bears_every_short_header() {
+fn every_op_tolerates_every_short_header() {
     let mut random = Random::new(5);
     for op in 0..=u8::MAX {
         let is_known = Op::ALL.iter().any(|known| known.to_wire() == op);

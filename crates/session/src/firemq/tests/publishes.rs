@@ -90,7 +90,7 @@ fn expiration_and_priority_are_read() {
 }
 
 #[test]
-fn what_tanda_gives_is_asked_for_by_headers() {
+fn extension_headers_set_scheduling_metadata() {
     let headers = map(&[
         ("x-fairness-key", Value::Str("lost")),
         ("x-fairness-key", Value::Str("tenant")),
@@ -153,7 +153,7 @@ fn a_fairness_key_that_is_a_number_is_its_digits() {
 }
 
 #[test]
-fn headers_that_mean_nothing_are_no_error() {
+fn invalid_extension_headers_are_ignored() {
     let headers = map(&[
         ("x-fairness-key", Value::Bool(true)),
         ("x-idempotency-key", Value::Uint(1)),
@@ -315,7 +315,7 @@ fn a_nack_is_sent_before_any_upto_that_covers_it() {
 }
 
 #[test]
-fn without_a_seq_what_is_wrong_is_an_error_and_a_full_queue_drops() {
+fn without_a_seq_rejections_are_errors_and_a_full_queue_drops() {
     for (error, line) in [
         (
             PublishError::ExchangeNotFound,
@@ -396,7 +396,7 @@ fn a_publish_that_cannot_be_read_is_nacked_when_its_seq_can() {
 }
 
 #[test]
-fn names_that_amqp_cannot_say_are_406() {
+fn names_too_long_for_amqp_are_406() {
     let long = "x".repeat(256);
     let mut peer = Peer::open();
     peer.say(&publish(1, &long));
@@ -429,7 +429,7 @@ fn a_body_over_the_limit_is_nacked_with_406() {
 }
 
 #[test]
-fn a_mandatory_message_that_no_queue_receives_comes_back_before_its_confirm() {
+fn an_unroutable_mandatory_message_is_returned_before_its_confirm() {
     let mut peer = Peer::open();
     let props = props(&Properties {
         content_type: "text/plain",
@@ -476,7 +476,7 @@ fn a_return_needs_no_confirm() {
 }
 
 #[test]
-fn returns_say_the_numbers_of_their_publishes() {
+fn returns_carry_the_seq_of_their_publishes() {
     let mut peer = Peer::open();
     let mandatory = |seq| {
         frame(&Publish {
@@ -517,7 +517,7 @@ fn many_messages_of_one_read_are_sent_in_parts() {
 }
 
 #[test]
-fn a_frame_cut_at_any_byte_is_taken_once_when_it_is_whole() {
+fn a_frame_split_at_any_byte_is_processed_once() {
     let one = message(1, "q", b"body");
     for cut in 0..one.len() {
         let mut peer = Peer::open();

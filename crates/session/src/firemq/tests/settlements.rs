@@ -108,7 +108,7 @@ fn a_tag_is_settled_once() {
 }
 
 #[test]
-fn tag_0_and_tags_to_come_are_unknown() {
+fn tag_0_and_future_tags_are_unknown() {
     let mut peer = holding();
     for tag in [0, 6, u64::MAX] {
         peer.say(&ack(tag, true));

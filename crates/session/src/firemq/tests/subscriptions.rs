@@ -24,7 +24,7 @@ fn spec_of(subscribe: &Subscribe<'_>) -> SubscribeSpec {
 }
 
 #[test]
-fn a_subscription_is_asked_for_as_it_says_and_answered_with_ok() {
+fn subscribe_options_reach_the_engine_and_are_answered_with_ok() {
     let args = map(&[("x-priority", Value::Int(-5))]);
     let subscribe = Subscribe {
         rid: 3,
@@ -73,7 +73,7 @@ fn messages_without_ack_are_gone_once_sent_and_need_credit_too() {
 }
 
 #[test]
-fn credit_0_is_none_and_much_is_as_much_as_can_be_counted() {
+fn credit_0_grants_nothing_and_large_credit_saturates() {
     let zero = Subscribe {
         credit: 0,
         ..to_q(1)
@@ -112,7 +112,7 @@ fn credit_is_added() {
 }
 
 #[test]
-fn credit_for_what_is_not_there_is_ignored() {
+fn credit_for_an_unknown_subscription_is_ignored() {
     let mut peer = Peer::open();
     peer.say(&Credit { sub: 7, credit: 5 });
     peer.subscribe_q();
@@ -122,7 +122,7 @@ fn credit_for_what_is_not_there_is_ignored() {
 }
 
 #[test]
-fn what_the_peer_holds_is_bounded_whatever_credit_it_grants() {
+fn unacked_deliveries_are_bounded_regardless_of_credit() {
     let mut peer = Peer::open_with(FireConfig {
         unacked_max: 50,
         ..FireConfig::default()
@@ -266,7 +266,7 @@ fn arguments_are_those_of_amqp() {
 }
 
 #[test]
-fn a_tag_that_amqp_cannot_say_is_406() {
+fn a_tag_too_long_for_amqp_is_406() {
     let long = "x".repeat(256);
     let mut peer = Peer::open();
     peer.say(&Subscribe {
@@ -299,7 +299,7 @@ fn unsubscribing(peer: &mut Peer, expected: u32) -> u32 {
 }
 
 #[test]
-fn unsubscribe_is_answered_after_the_last_delivery_and_what_is_held_stays() {
+fn unsubscribe_replies_after_the_last_delivery_and_keeps_unacked() {
     let mut peer = Peer::open();
     let token = peer.subscribe_q();
     let wait = unsubscribing(&mut peer, token);
@@ -318,7 +318,7 @@ fn unsubscribe_is_answered_after_the_last_delivery_and_what_is_held_stays() {
 }
 
 #[test]
-fn a_delivery_after_that_goes_back() {
+fn a_delivery_after_unsubscribe_is_requeued() {
     let mut peer = Peer::open();
     let token = peer.subscribe_q();
     let wait = unsubscribing(&mut peer, token);
@@ -353,7 +353,7 @@ fn an_id_can_be_used_again_when_its_subscription_has_ended() {
 }
 
 #[test]
-fn unsubscribing_what_is_not_there_is_ok() {
+fn unsubscribing_an_unknown_subscription_is_ok() {
     let mut peer = Peer::open();
     peer.say(&UNSUBSCRIBE);
     assert_eq!(peer.lines(), ["ok rid=5"]);
@@ -423,7 +423,7 @@ fn a_subscription_that_holds_a_message_too_long_is_cancelled_and_holds_nothing()
 }
 
 #[test]
-fn who_unsubscribes_hears_of_no_other_end() {
+fn a_pending_unsubscribe_suppresses_cancelled() {
     let mut peer = Peer::open();
     let token = peer.subscribe_q();
     let wait = unsubscribing(&mut peer, token);

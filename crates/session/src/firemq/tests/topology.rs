@@ -151,7 +151,7 @@ fn delete_exchange_is_answered_with_ok_and_a_built_in_one_is_530() {
 }
 
 #[test]
-fn deleting_or_unbinding_what_is_not_there_is_ok_and_purging_it_404() {
+fn deleting_or_unbinding_a_missing_object_is_ok_and_purging_404() {
     let missing = TopologyCode::NotFound;
     let delete = DeleteExchange {
         rid: 5,
@@ -265,7 +265,7 @@ fn a_passive_declare_is_passed_on_as_one() {
 }
 
 #[test]
-fn delete_queue_and_purge_queue_are_answered_with_how_many_messages_went() {
+fn delete_queue_and_purge_queue_report_the_message_count() {
     let mut peer = Peer::open();
     let delete = DeleteQueue {
         rid: 9,
@@ -361,7 +361,7 @@ fn exactly_one_of_queue_and_to_exchange_is_set() {
 }
 
 #[test]
-fn a_name_that_amqp_cannot_say_is_406() {
+fn a_name_too_long_for_amqp_is_406() {
     let mut peer = Peer::open();
     let (fits, long) = ("\u{e9}".repeat(127), "x".repeat(256));
     peer.say(&DeclareQueue {

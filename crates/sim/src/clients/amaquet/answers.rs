@@ -2,11 +2,11 @@
 
 use tanda_engine::Millis;
 
-use super::line::{Line, field, number, objects, text, text_in};
-use super::{Asked, Cx};
+use super::line::{Connection, field, number, objects, text, text_in};
+use super::{Cx, Pending};
 use crate::failure::Check;
-use crate::history::amaquet::{Amaquet, Granted, There};
-use crate::invariants::amaquet as promise;
+use crate::history::amaquet::{Amaquet, Granted, Presence};
+use crate::invariants::amaquet as invariant;
 
 /// Error codes that any command may get and that mean it had no effect. `BAD_FRAME` is for an
 /// incomplete or timed-out frame.
@@ -15,9 +15,9 @@ const NOT_DONE: [&str; 3] = ["OVERLOADED", "CANCELLED", "BAD_FRAME"];
 const UNKNOWN: &str = "INTERNAL";
 
 pub(super) fn on_answer(
-    line: &mut Line,
+    line: &mut Connection,
     id: u64,
-    asked: Asked,
+    asked: Pending,
     answer: Result<String, String>,
     cx: &mut Cx<'_>,
 ) -> Check {
@@ -35,41 +35,41 @@ pub(super) fn on_answer(
     }
 }
 
-fn on_result(line: &mut Line, asked: Asked, result: &str, cx: &mut Cx<'_>) -> Check {
+fn on_result(line: &mut Connection, asked: Pending, result: &str, cx: &mut Cx<'_>) -> Check {
     let amaquet = &mut cx.history.amaquet;
-    let missing = || promise::of(format!("{result} is not a valid response to {asked:?}"));
+    let missing = || invariant::of(format!("{result} is not a valid response to {asked:?}"));
     match &asked {
-        Asked::Set { key, number } => {
+        Pending::Set { key, number } => {
             let written = amaquet.written.entry(key.clone()).or_default();
             written.floor = written.floor.max(*number);
         }
-        Asked::Get { key, floor } => {
+        Pending::Get { key, floor } => {
             let found = field(result, "value").and_then(|it| number(it.text(), "data"));
             read_value(amaquet, key, *floor, found.ok_or_else(missing)?)?;
         }
-        Asked::Add { key, floor } => {
+        Pending::Add { key, floor } => {
             let value = number(result, "value").ok_or_else(missing)?;
             amaquet.on_added(key, *floor, value)?;
         }
-        Asked::Count { key, floor } => {
+        Pending::Count { key, floor } => {
             let value = number(result, "value").ok_or_else(missing)?;
             read_counter(amaquet, key, *floor, value)?;
         }
-        Asked::Push { list, items } => {
+        Pending::Push { list, items } => {
             let listed = amaquet.lists.entry(list).or_default();
             for item in items {
-                let there = listed.items.entry(item.clone()).or_insert(There::Maybe);
-                if *there == There::Maybe {
-                    *there = There::Yes;
+                let presence = listed.items.entry(item.clone()).or_insert(Presence::Maybe);
+                if *presence == Presence::Maybe {
+                    *presence = Presence::Yes;
                 }
             }
         }
-        Asked::Pop { list, waits } => {
+        Pending::Pop { list, waits } => {
             let item = text_in(result, "value").ok_or_else(missing)?;
             amaquet.counts.waited += u64::from(*waits);
             amaquet.on_popped(list, &item)?;
         }
-        Asked::Acquire {
+        Pending::Acquire {
             lock,
             ttl_ms,
             newest,
@@ -85,8 +85,8 @@ fn on_result(line: &mut Line, asked: Asked, result: &str, cx: &mut Cx<'_>) -> Ch
             amaquet.on_granted(lock, *newest, granted)?;
             line.held.push((lock, token));
         }
-        Asked::Send(texts) => on_sent(amaquet, texts, result),
-        Asked::Take(acked) => {
+        Pending::Send(texts) => on_sent(amaquet, texts, result),
+        Pending::Take(acked) => {
             for message in objects(result, "messages") {
                 let text_of = text_in(message, "payload").ok_or_else(missing)?;
                 let id = text(message, "id").ok_or_else(missing)?;
@@ -95,13 +95,13 @@ fn on_result(line: &mut Line, asked: Asked, result: &str, cx: &mut Cx<'_>) -> Ch
                 line.taken.push((text_of, id));
             }
         }
-        Asked::Ack(texts) => {
+        Pending::Ack(texts) => {
             for (text_of, one) in texts.iter().zip(objects(result, "results")) {
                 amaquet.on_acked(text_of, field(one, "ok").is_some());
             }
         }
-        Asked::Release { .. } | Asked::Publish | Asked::Subscribe | Asked::Other => {}
-        Asked::Drain(_) => {}
+        Pending::Release { .. } | Pending::Publish | Pending::Subscribe | Pending::Other => {}
+        Pending::Drain(_) => {}
     }
     Ok(())
 }
@@ -113,16 +113,16 @@ fn on_sent(amaquet: &mut Amaquet, texts: &[String], result: &str) {
             continue;
         };
         if let Some(queued) = amaquet.queued.get_mut(text_of)
-            && queued.there == There::Maybe
+            && queued.presence == Presence::Maybe
         {
-            (queued.there, queued.id) = (There::Yes, Some(id));
+            (queued.presence, queued.id) = (Presence::Yes, Some(id));
         }
     }
 }
 
 pub(super) fn read_value(amaquet: &mut Amaquet, key: &str, floor: u64, found: u64) -> Check {
     let written = amaquet.written.entry(key.to_owned()).or_default();
-    promise::in_bounds(key, found, floor, written.issued)?;
+    invariant::in_bounds(key, found, floor, written.issued)?;
     written.floor = written.floor.max(found);
     Ok(())
 }
@@ -134,12 +134,12 @@ pub(super) fn read_counter(
     found: u64,
 ) -> Check {
     let added = amaquet.added.entry(key).or_default();
-    promise::in_bounds(key, found, floor, added.issued)?;
+    invariant::in_bounds(key, found, floor, added.issued)?;
     added.floor = added.floor.max(found);
     Ok(())
 }
 
-fn on_failure(asked: &Asked, code: &str, cx: &mut Cx<'_>) -> Check {
+fn on_failure(asked: &Pending, code: &str, cx: &mut Cx<'_>) -> Check {
     let amaquet = &mut cx.history.amaquet;
     if code == UNKNOWN {
         on_unknown(asked, amaquet);
@@ -147,26 +147,26 @@ fn on_failure(asked: &Asked, code: &str, cx: &mut Cx<'_>) -> Check {
     }
     amaquet.counts.cancelled += u64::from(code == "CANCELLED");
     if NOT_DONE.contains(&code) {
-        if let Asked::Ack(texts) = asked {
+        if let Pending::Ack(texts) = asked {
             not_acked(amaquet, texts);
         }
         return Ok(());
     }
     match (asked, code) {
-        (Asked::Get { key, floor }, "NOT_FOUND") => read_value(amaquet, key, *floor, 0),
-        (Asked::Count { key, floor }, "NOT_FOUND") => read_counter(amaquet, key, *floor, 0),
-        (Asked::Pop { .. }, "NOT_FOUND" | "TIMEOUT")
-        | (Asked::Acquire { .. }, "CONFLICT" | "TIMEOUT")
-        | (Asked::Send(_) | Asked::Take(_), "NOT_FOUND")
-        | (Asked::Other, "EXISTS") => Ok(()),
-        (Asked::Ack(texts), "NOT_FOUND") => {
+        (Pending::Get { key, floor }, "NOT_FOUND") => read_value(amaquet, key, *floor, 0),
+        (Pending::Count { key, floor }, "NOT_FOUND") => read_counter(amaquet, key, *floor, 0),
+        (Pending::Pop { .. }, "NOT_FOUND" | "TIMEOUT")
+        | (Pending::Acquire { .. }, "CONFLICT" | "TIMEOUT")
+        | (Pending::Send(_) | Pending::Take(_), "NOT_FOUND")
+        | (Pending::Other, "EXISTS") => Ok(()),
+        (Pending::Ack(texts), "NOT_FOUND") => {
             not_acked(amaquet, texts);
             Ok(())
         }
-        (Asked::Release { lock, ends_at, .. }, "CONFLICT" | "NOT_FOUND") => {
-            promise::released(lock, cx.now, *ends_at, code)
+        (Pending::Release { lock, ends_at, .. }, "CONFLICT" | "NOT_FOUND") => {
+            invariant::released(lock, cx.now, *ends_at, code)
         }
-        _ => Err(promise::of(format!("{asked:?} failed with {code}"))),
+        _ => Err(invariant::of(format!("{asked:?} failed with {code}"))),
     }
 }
 
@@ -177,16 +177,16 @@ fn not_acked(amaquet: &mut Amaquet, texts: &[String]) {
 }
 
 /// Records a command whose outcome is unknown.
-pub(super) fn on_unknown(asked: &Asked, amaquet: &mut Amaquet) {
+pub(super) fn on_unknown(asked: &Pending, amaquet: &mut Amaquet) {
     amaquet.counts.unknown += 1;
-    if let Asked::Pop { list, .. } = asked {
+    if let Pending::Pop { list, .. } = asked {
         amaquet.lists.entry(list).or_default().lost_pops += 1;
     }
 }
 
 /// Checks a subscription event.
-pub(super) fn on_event(line: &mut Line, event: &str, cx: &mut Cx<'_>) -> Check {
-    let bad = || promise::of(format!("{event} is not a valid event"));
+pub(super) fn on_event(line: &mut Connection, event: &str, cx: &mut Cx<'_>) -> Check {
+    let bad = || invariant::of(format!("{event} is not a valid event"));
     let channel = text(event, "channel").ok_or_else(bad)?;
     let from = channel.strip_suffix(".x").ok_or_else(bad)?;
     let data = field(event, "payload").and_then(|it| number(it.text(), "data"));
@@ -194,7 +194,7 @@ pub(super) fn on_event(line: &mut Line, event: &str, cx: &mut Cx<'_>) -> Check {
     let amaquet = &mut cx.history.amaquet;
     let issued = amaquet.published.get(from).copied().unwrap_or(0);
     let last = line.heard.entry(from.to_owned()).or_default();
-    promise::event(from, data, *last, issued)?;
+    invariant::event(from, data, *last, issued)?;
     *last = data;
     amaquet.counts.events += 1;
     amaquet.counts.dropped += number(event, "dropped").unwrap_or(0);

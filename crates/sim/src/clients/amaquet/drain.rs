@@ -2,11 +2,11 @@
 
 use tanda_wire::amaquet::Json;
 
-use super::line::{Line, field, number, objects, text, text_in};
-use super::{Asked, Cx, answers};
+use super::line::{Connection, field, number, objects, text, text_in};
+use super::{Cx, Pending, answers};
 use crate::failure::Check;
 use crate::history::amaquet::{Amaquet, COUNTERS, LEASE_MS, LISTS, LOCKS, QUEUE};
-use crate::invariants::amaquet as promise;
+use crate::invariants::amaquet as invariant;
 
 /// A step of the drain.
 #[derive(Clone, Debug)]
@@ -38,7 +38,7 @@ pub(super) fn steps(amaquet: &Amaquet) -> Vec<Step> {
     steps
 }
 
-pub(super) fn ask(line: &mut Line, step: &Step) {
+pub(super) fn ask(line: &mut Connection, step: &Step) {
     let of_key = |key: &str| format!(r#""key":"{key}""#);
     let of_queue = format!(r#""queue":"{QUEUE}""#);
     let (name, arguments) = match step {
@@ -59,7 +59,7 @@ pub(super) fn ask(line: &mut Line, step: &Step) {
         Step::Delete(key) => ("key.delete", of_key(key)),
         Step::Scan => ("key.scan", r#""glob":"*""#.to_owned()),
     };
-    line.command(Asked::Drain(step.clone()), name, &arguments);
+    line.command(Pending::Drain(step.clone()), name, &arguments);
 }
 
 /// Handles the response to the current step, the last of `steps`.
@@ -70,7 +70,7 @@ pub(super) fn on_answer(
     cx: &mut Cx<'_>,
 ) -> Check {
     let amaquet = &mut cx.history.amaquet;
-    let unexpected = |answer: &dyn core::fmt::Debug| promise::of(format!("{step:?}: {answer:?}"));
+    let unexpected = |answer: &dyn core::fmt::Debug| invariant::of(format!("{step:?}: {answer:?}"));
     let result = match &answer {
         Ok(result) => Some(result.as_str()),
         Err(code) if code == "NOT_FOUND" => None,
@@ -106,7 +106,7 @@ pub(super) fn on_answer(
         (Step::Scan, Some(found)) => {
             let keys = field(found, "keys").and_then(Json::as_array);
             let left: Vec<_> = keys.into_iter().flatten().map(Json::text).collect();
-            crate::failure::ensure(left.is_empty(), promise::NAME, || {
+            crate::failure::ensure(left.is_empty(), invariant::NAME, || {
                 format!("{left:?} remain after all keys were deleted")
             })
         }
@@ -118,7 +118,7 @@ pub(super) fn on_answer(
 /// Takes and acknowledges messages until the queue is empty.
 fn on_queue(steps: &mut Vec<Step>, step: &Step, found: &str, cx: &mut Cx<'_>) -> Check {
     let amaquet = &mut cx.history.amaquet;
-    let bad = || promise::of(format!("{step:?}: {found}"));
+    let bad = || invariant::of(format!("{step:?}: {found}"));
     match step {
         Step::Take => {
             let mut taken = Vec::new();
@@ -168,12 +168,12 @@ fn on_queue(steps: &mut Vec<Step>, step: &Step, found: &str, cx: &mut Cx<'_>) ->
 /// Checks that the items of one connection arrive in push order.
 fn in_order(newest: &mut Vec<(String, u64)>, item: &str) -> Check {
     let Some((from, number)) = item.rsplit_once('.') else {
-        return Err(promise::of(format!("{item} is not a valid item")));
+        return Err(invariant::of(format!("{item} is not a valid item")));
     };
     let number = number.parse().unwrap_or(0);
     match newest.iter_mut().find(|(it, _)| it == from) {
         Some((_, before)) => {
-            promise::event(from, number, *before, u64::MAX)?;
+            invariant::event(from, number, *before, u64::MAX)?;
             *before = number;
         }
         None => newest.push((from.to_owned(), number)),

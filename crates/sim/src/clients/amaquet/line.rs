@@ -8,17 +8,17 @@ use tanda_wire::amaquet::frame::{
 use tanda_wire::amaquet::json::Json;
 use tanda_wire::amaquet::{Opcode, envelope};
 
-use super::Asked;
+use super::Pending;
 use crate::failure::Violation;
-use crate::invariants::amaquet as promise;
+use crate::invariants::amaquet as invariant;
 
-pub(crate) struct Line {
+pub(crate) struct Connection {
     pub(crate) conn: u64,
     pub(crate) out: Vec<u8>,
     pub(crate) has_ended: bool,
     input: Vec<u8>,
     next_id: u64,
-    pub(super) open: BTreeMap<u64, Asked>,
+    pub(super) open: BTreeMap<u64, Pending>,
     /// The request ID of the subscription. `heard` has the last number received from each
     /// publisher.
     pub(super) subscription: Option<u64>,
@@ -35,12 +35,12 @@ pub(crate) struct Line {
 
 /// A frame from the broker.
 #[derive(Debug)]
-pub(super) enum Came {
+pub(super) enum Received {
     Answer(u64, Result<String, String>),
     Event(String),
 }
 
-impl Line {
+impl Connection {
     pub(crate) fn new(conn: u64) -> Self {
         Self {
             conn,
@@ -58,7 +58,7 @@ impl Line {
         }
     }
 
-    pub(super) fn ask(&mut self, opcode: Opcode, asked: Asked, payload: &str) -> u64 {
+    pub(super) fn ask(&mut self, opcode: Opcode, asked: Pending, payload: &str) -> u64 {
         let id = self.next_id;
         self.next_id += 1;
         let header = Header::request(opcode, id);
@@ -71,7 +71,7 @@ impl Line {
     }
 
     /// Sends a command. `arguments` are JSON object members without the braces.
-    pub(super) fn command(&mut self, asked: Asked, name: &str, arguments: &str) {
+    pub(super) fn command(&mut self, asked: Pending, name: &str, arguments: &str) {
         let payload = format!(r#"{{"command":"{name}",{arguments}}}"#);
         self.ask(Opcode::Command, asked, &payload);
     }
@@ -80,30 +80,30 @@ impl Line {
         self.input.extend_from_slice(bytes);
     }
 
-    pub(super) fn next(&mut self) -> Result<Option<Came>, Violation> {
+    pub(super) fn next(&mut self) -> Result<Option<Received>, Violation> {
         let split = split_frame(&self.input, Sender::Server, PAYLOAD_BYTES_HARD_MAX);
-        let split = split.map_err(|error| promise::of(format!("a bad frame: {error}")))?;
+        let split = split.map_err(|error| invariant::of(format!("a bad frame: {error}")))?;
         let Split::Frame(frame) = split else {
             return Ok(None);
         };
         let text = |json: Json<'_>| json.text().to_owned();
-        let came = if frame.header.kind == tanda_wire::amaquet::frame::Kind::Event {
+        let received = if frame.header.kind == tanda_wire::amaquet::frame::Kind::Event {
             let json = Json::parse(frame.payload);
-            json.ok().map(|json| Came::Event(text(json)))
+            json.ok().map(|json| Received::Event(text(json)))
         } else {
             envelope::read(frame.payload).map(|answer| {
                 let answer = match answer {
                     envelope::Answer::Result(json) => Ok(text(json)),
                     envelope::Answer::Failure { code, .. } => Err(code),
                 };
-                Came::Answer(frame.header.request_id, answer)
+                Received::Answer(frame.header.request_id, answer)
             })
         };
         let consumed = frame.consumed();
-        let bad = || promise::of("a payload that is not a response".to_owned());
-        let came = came.ok_or_else(bad)?;
+        let bad = || invariant::of("a payload that is not a response".to_owned());
+        let received = received.ok_or_else(bad)?;
         self.input.drain(..consumed);
-        Ok(Some(came))
+        Ok(Some(received))
     }
 }
 

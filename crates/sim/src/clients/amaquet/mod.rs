@@ -14,20 +14,20 @@ use tanda_wire::amaquet::Opcode;
 use super::Cx;
 use crate::failure::Check;
 use crate::history::amaquet::{
-    Amaquet, COUNTERS, LEASE_MS, LISTS, LOCKS, QUEUE, Queued, TOPIC, There,
+    Amaquet, COUNTERS, LEASE_MS, LISTS, LOCKS, Presence, QUEUE, Queued, TOPIC,
 };
 use crate::random::Random;
 
 use drain::Step;
-use line::Came;
-pub(crate) use line::Line;
+pub(crate) use line::Connection;
+use line::Received;
 
 /// Maximum commands in flight per client.
 const OPEN_MAX: usize = 8;
 
 /// A pending command, with what was known when it was sent.
 #[derive(Debug)]
-enum Asked {
+enum Pending {
     Set {
         key: String,
         number: u64,
@@ -74,7 +74,7 @@ enum Asked {
 }
 
 pub(crate) struct AmaquetClient {
-    pub(crate) line: Option<Line>,
+    pub(crate) line: Option<Connection>,
     /// The remaining steps, if this is the draining client.
     drain: Option<Vec<Step>>,
 }
@@ -94,14 +94,14 @@ impl AmaquetClient {
     }
 
     pub(crate) fn connect(&mut self, conn: u64) {
-        self.line = Some(Line::new(conn));
+        self.line = Some(Connection::new(conn));
     }
 
     /// Whether no command is pending.
     pub(crate) fn is_idle(&self) -> bool {
         self.line.as_ref().is_none_or(|line| {
             let mut open = line.open.values();
-            open.all(|asked| matches!(asked, Asked::Subscribe)) || line.has_ended
+            open.all(|asked| matches!(asked, Pending::Subscribe)) || line.has_ended
         })
     }
 
@@ -148,18 +148,18 @@ impl AmaquetClient {
             return Ok(());
         };
         line.receive(bytes);
-        while let Some(came) = line.next()? {
+        while let Some(received) = line.next()? {
             cx.trace
-                .note(cx.now, || format!("  {}: {came:?}", line.name));
-            match came {
-                Came::Event(event) => answers::on_event(line, &event, cx)?,
-                Came::Answer(id, answer) => {
+                .note(cx.now, || format!("  {}: {received:?}", line.name));
+            match received {
+                Received::Event(event) => answers::on_event(line, &event, cx)?,
+                Received::Answer(id, answer) => {
                     let Some(asked) = line.open.remove(&id) else {
                         let text = format!("a response to unknown request {id}: {answer:?}");
                         return Err(crate::invariants::amaquet::of(text));
                     };
                     cx.trace.note(cx.now, || format!("    to {asked:?}"));
-                    if let Asked::Drain(step) = asked {
+                    if let Pending::Drain(step) = asked {
                         let steps = self.drain.get_or_insert_default();
                         drain::on_answer(steps, step, answer, cx)?;
                     } else {
@@ -181,20 +181,20 @@ impl AmaquetClient {
     }
 }
 
-fn set(line: &mut Line, amaquet: &mut Amaquet) {
+fn set(line: &mut Connection, amaquet: &mut Amaquet) {
     let key = format!("value-{}", line.name);
     let written = amaquet.written.entry(key.clone()).or_default();
     written.issued += 1;
     let number = written.issued;
     let arguments = format!(r#""key":"{key}","value":{number}"#);
-    line.command(Asked::Set { key, number }, "value.set", &arguments);
+    line.command(Pending::Set { key, number }, "value.set", &arguments);
 }
 
-fn get(line: &mut Line, amaquet: &Amaquet, random: &mut Random) {
+fn get(line: &mut Connection, amaquet: &Amaquet, random: &mut Random) {
     if random.one_in(3) {
         let key = *random.pick(&COUNTERS).unwrap_or(&COUNTERS[0]);
         let floor = amaquet.added.get(key).map_or(0, |it| it.floor);
-        let asked = Asked::Count { key, floor };
+        let asked = Pending::Count { key, floor };
         return line.command(asked, "counter.get", &format!(r#""key":"{key}""#));
     }
     // Prefer recently created keys.
@@ -202,66 +202,66 @@ fn get(line: &mut Line, amaquet: &Amaquet, random: &mut Random) {
     if let Some((key, written)) = amaquet.written.iter().rev().nth(skip) {
         let (key, floor) = (key.clone(), written.floor);
         let arguments = format!(r#""key":"{key}""#);
-        line.command(Asked::Get { key, floor }, "value.get", &arguments);
+        line.command(Pending::Get { key, floor }, "value.get", &arguments);
     }
 }
 
-fn add(line: &mut Line, amaquet: &mut Amaquet, random: &mut Random) {
+fn add(line: &mut Connection, amaquet: &mut Amaquet, random: &mut Random) {
     let key = *random.pick(&COUNTERS).unwrap_or(&COUNTERS[0]);
     let added = amaquet.added.entry(key).or_default();
     added.issued += 1;
     let floor = added.floor;
     let arguments = format!(r#""key":"{key}""#);
-    line.command(Asked::Add { key, floor }, "counter.add", &arguments);
+    line.command(Pending::Add { key, floor }, "counter.add", &arguments);
 }
 
 /// Returns a unique text, numbered after the connection's earlier ones.
-fn fresh(line: &mut Line) -> String {
+fn fresh(line: &mut Connection) -> String {
     line.written += 1;
     format!("{}.{}", line.name, line.written)
 }
 
-fn push(line: &mut Line, amaquet: &mut Amaquet, random: &mut Random) {
+fn push(line: &mut Connection, amaquet: &mut Amaquet, random: &mut Random) {
     let list = *random.pick(&LISTS).unwrap_or(&LISTS[0]);
     let items: Vec<String> = (0..random.length(4)).map(|_| fresh(line)).collect();
     let listed = amaquet.lists.entry(list).or_default();
     for item in &items {
-        listed.items.insert(item.clone(), There::Maybe);
+        listed.items.insert(item.clone(), Presence::Maybe);
     }
     let values = items.iter().map(|item| payload(item));
     let values = values.collect::<Vec<_>>().join(",");
     let arguments = format!(r#""key":"{list}","values":[{values}]"#);
-    line.command(Asked::Push { list, items }, "list.push", &arguments);
+    line.command(Pending::Push { list, items }, "list.push", &arguments);
 }
 
 fn payload(text: &str) -> String {
     format!(r#"{{"type":"text","data":"{text}"}}"#)
 }
 
-fn pop(line: &mut Line, random: &mut Random) {
+fn pop(line: &mut Connection, random: &mut Random) {
     let list = *random.pick(&LISTS).unwrap_or(&LISTS[0]);
     let wait_ms = random.below(2) * random.below(3_000);
     let side = if random.one_in(4) { "back" } else { "front" };
     let arguments = format!(r#""key":"{list}","side":"{side}","wait_ms":{wait_ms}"#);
     let waits = wait_ms > 0;
-    line.command(Asked::Pop { list, waits }, "list.pop", &arguments);
+    line.command(Pending::Pop { list, waits }, "list.pop", &arguments);
 }
 
-fn lock(line: &mut Line, amaquet: &mut Amaquet, random: &mut Random) {
+fn lock(line: &mut Connection, amaquet: &mut Amaquet, random: &mut Random) {
     if let Some((lock, token)) = line.held.pop() {
         amaquet.on_release(lock, token);
         let grants = amaquet.locks.get(lock);
         let granted = grants.and_then(|it| it.iter().find(|it| it.token == token));
         let ends_at = granted.map_or(Millis(0), |it| it.ends_at);
         let arguments = format!(r#""key":"{lock}","token":{token}"#);
-        let asked = Asked::Release { lock, ends_at };
+        let asked = Pending::Release { lock, ends_at };
         return line.command(asked, "lock.release", &arguments);
     }
     let lock = *random.pick(&LOCKS).unwrap_or(&LOCKS[0]);
     let (ttl_ms, wait_ms) = (random.between(1, 4_000), random.below(2) * 2_000);
     let newest = amaquet.newest_token;
     let arguments = format!(r#""key":"{lock}","ttl_ms":{ttl_ms},"wait_ms":{wait_ms}"#);
-    let asked = Asked::Acquire {
+    let asked = Pending::Acquire {
         lock,
         ttl_ms,
         newest,
@@ -269,18 +269,18 @@ fn lock(line: &mut Line, amaquet: &mut Amaquet, random: &mut Random) {
     line.command(asked, "lock.acquire", &arguments);
 }
 
-fn send(line: &mut Line, amaquet: &mut Amaquet, random: &mut Random) {
+fn send(line: &mut Connection, amaquet: &mut Amaquet, random: &mut Random) {
     if random.one_in(4) || amaquet.queued.is_empty() {
         let arguments = format!(
             r#""queue":"{QUEUE}","max_attempts":1000000,"backoff":"none",
             "delivery_durability":"committed""#
         );
-        line.command(Asked::Other, "queue.create", &arguments);
+        line.command(Pending::Other, "queue.create", &arguments);
     }
     let texts: Vec<String> = (0..random.length(4)).map(|_| fresh(line)).collect();
     for text in &texts {
         let queued = Queued {
-            there: There::Maybe,
+            presence: Presence::Maybe,
             id: None,
             leased_until: Vec::new(),
             acks_open: 0,
@@ -293,18 +293,18 @@ fn send(line: &mut Line, amaquet: &mut Amaquet, random: &mut Random) {
         .map(|it| format!(r#"{{"payload":{}}}"#, payload(it)));
     let messages = messages.collect::<Vec<_>>().join(",");
     let arguments = format!(r#""queue":"{QUEUE}","messages":[{messages}]"#);
-    line.command(Asked::Send(texts), "queue.push", &arguments);
+    line.command(Pending::Send(texts), "queue.push", &arguments);
 }
 
-fn take(line: &mut Line, amaquet: &Amaquet, random: &mut Random) {
+fn take(line: &mut Connection, amaquet: &Amaquet, random: &mut Random) {
     let (max, wait_ms) = (random.length(8), random.below(2) * random.below(2_000));
     let arguments =
         format!(r#""queue":"{QUEUE}","max":{max},"wait_ms":{wait_ms},"lease_ms":{LEASE_MS}"#);
-    let asked = Asked::Take(amaquet.counts.acked);
+    let asked = Pending::Take(amaquet.counts.acked);
     line.command(asked, "queue.pop", &arguments);
 }
 
-fn ack(line: &mut Line, amaquet: &mut Amaquet) {
+fn ack(line: &mut Connection, amaquet: &mut Amaquet) {
     let taken = core::mem::take(&mut line.taken);
     if taken.is_empty() {
         return;
@@ -314,33 +314,33 @@ fn ack(line: &mut Line, amaquet: &mut Amaquet) {
     let ids = ids.iter().map(|id| format!("\"{id}\""));
     let ids = ids.collect::<Vec<_>>().join(",");
     let arguments = format!(r#""queue":"{QUEUE}","ids":[{ids}]"#);
-    line.command(Asked::Ack(texts), "queue.ack", &arguments);
+    line.command(Pending::Ack(texts), "queue.ack", &arguments);
 }
 
-fn publish(line: &mut Line, amaquet: &mut Amaquet) {
+fn publish(line: &mut Connection, amaquet: &mut Amaquet) {
     amaquet.has_topic = true;
     let number = amaquet.published.entry(line.name.clone()).or_default();
     *number += 1;
     let (name, number) = (&line.name, *number);
     let arguments = format!(r#""key":"{TOPIC}","channel":"{name}.x","payload":{number}"#);
-    line.command(Asked::Publish, "pubsub.publish", &arguments);
+    line.command(Pending::Publish, "pubsub.publish", &arguments);
 }
 
-fn subscribe(line: &mut Line, amaquet: &mut Amaquet, random: &mut Random) {
+fn subscribe(line: &mut Connection, amaquet: &mut Amaquet, random: &mut Random) {
     if line.subscription.is_some() {
         return;
     }
     amaquet.has_topic = true;
     let buffer = random.length(16);
     let payload = format!(r##"{{"key":"{TOPIC}","channel":"#","buffer":{buffer}}}"##);
-    let id = line.ask(Opcode::Subscribe, Asked::Subscribe, &payload);
+    let id = line.ask(Opcode::Subscribe, Pending::Subscribe, &payload);
     line.subscription = Some(id);
 }
 
-fn cancel(line: &mut Line, random: &mut Random) {
+fn cancel(line: &mut Connection, random: &mut Random) {
     let open: Vec<u64> = line.open.keys().copied().collect();
     if let Some(id) = random.pick(&open) {
         let payload = format!(r#"{{"request_id":{id}}}"#);
-        line.ask(Opcode::Cancel, Asked::Other, &payload);
+        line.ask(Opcode::Cancel, Pending::Other, &payload);
     }
 }

@@ -1,6 +1,6 @@
 //! Handles the broker's responses and deliveries for an AMQP or FireMQ client.
 
-use super::link::{Delivered, Done, Link, Said};
+use super::link::{BrokerMessage, Delivered, Done, Link};
 use super::{AmqpClient, Call, Cx};
 use crate::failure::{Check, Violation, ensure};
 use crate::history::amqp::{AmqpQueue, Arrived, Change, Holder, Outcome, origin_of};
@@ -8,11 +8,16 @@ use crate::invariants::amqp::unexpected;
 use crate::invariants::credit;
 
 impl AmqpClient {
-    pub(super) fn on_said(&mut self, link: &mut Link, said: Said, cx: &mut Cx<'_>) -> Check {
+    pub(super) fn on_broker_message(
+        &mut self,
+        link: &mut Link,
+        said: BrokerMessage,
+        cx: &mut Cx<'_>,
+    ) -> Check {
         match said {
-            Said::Delivered(delivered) => self.on_delivery(link, delivered, cx),
-            Said::Returned(content) => cx.history.amqp.on_returned(content.tag),
-            Said::Verdict {
+            BrokerMessage::Delivered(delivered) => self.on_delivery(link, delivered, cx),
+            BrokerMessage::Returned(content) => cx.history.amqp.on_returned(content.tag),
+            BrokerMessage::Verdict {
                 number,
                 multiple,
                 is_taken,
@@ -24,9 +29,9 @@ impl AmqpClient {
                 };
                 self.on_confirm(number, multiple, outcome, cx)
             }
-            Said::Cancelled(tag) => self.on_cancelled(&tag, cx),
-            Said::Done(done) => self.on_done(&done, cx),
-            Said::Failed(code, text) => {
+            BrokerMessage::Cancelled(tag) => self.on_cancelled(&tag, cx),
+            BrokerMessage::Done(done) => self.on_done(&done, cx),
+            BrokerMessage::Failed(code, text) => {
                 cx.trace.note(cx.now, || format!("  failed: {text}"));
                 if self.was_refused(code, cx)? {
                     return Ok(());
@@ -34,16 +39,16 @@ impl AmqpClient {
                 self.on_failed(cx)?;
                 unexpected::on_close(code, &text)
             }
-            Said::Complaint(code, text) => {
+            BrokerMessage::AsyncError(code, text) => {
                 cx.trace.note(cx.now, || format!("  complaint: {text}"));
-                self.on_complaint(code, &text)
+                self.on_async_error(code, &text)
             }
-            Said::Pause(is_paused) => {
+            BrokerMessage::Pause(is_paused) => {
                 link.line.is_paused = is_paused;
                 cx.history.amqp.counts.paused += u64::from(is_paused);
                 Ok(())
             }
-            Said::ChannelClosed(code, text) => {
+            BrokerMessage::ChannelClosed(code, text) => {
                 cx.trace
                     .note(cx.now, || format!("  channel closed: {text}"));
                 if !self.was_refused(code, cx)? {
@@ -53,19 +58,19 @@ impl AmqpClient {
                 link.reopen();
                 Ok(())
             }
-            Said::Closed(code, text) => {
+            BrokerMessage::Closed(code, text) => {
                 cx.trace.note(cx.now, || format!("  closed: {text}"));
                 self.forget(cx);
-                link.agree();
+                link.confirm_close();
                 unexpected::on_close(code, &text)
             }
             // A client that closed the connection does not reach this handler.
-            Said::Goodbye => Err(unexpected::of("an unsolicited close-ok".to_owned())),
+            BrokerMessage::Goodbye => Err(unexpected::of("an unsolicited close-ok".to_owned())),
         }
     }
 
     /// Returns the queue of a delivery and whether it is no-ack.
-    fn whence(
+    fn source_of(
         &mut self,
         delivered: &Delivered,
         cx: &mut Cx<'_>,
@@ -101,7 +106,7 @@ impl AmqpClient {
     }
 
     fn on_delivery(&mut self, link: &Link, delivered: Delivered, cx: &mut Cx<'_>) -> Check {
-        let (queue, no_ack) = self.whence(&delivered, cx)?;
+        let (queue, no_ack) = self.source_of(&delivered, cx)?;
         self.spend(&delivered)?;
         let is_stale = self.channel.is_stale;
         let is_unsure = matches!(self.channel.call, Some(Call::Commit(..))) || self.is_at_risk(cx);
@@ -120,7 +125,7 @@ impl AmqpClient {
         let began = began.and_then(|tag| self.channel.began.get(tag).copied());
         let content = delivered.content;
         let message = Arrived {
-            door: self.door,
+            protocol: self.protocol,
             queue,
             tag: content.tag,
             is_redelivered: delivered.is_redelivered,
@@ -195,7 +200,7 @@ impl AmqpClient {
 
     /// Handles the error for settling a delivery that the client no longer holds. The settlement
     /// had no effect.
-    fn on_complaint(&mut self, code: u16, text: &str) -> Check {
+    fn on_async_error(&mut self, code: u16, text: &str) -> Check {
         if code == 406 && self.channel.was_cancelled && text.contains("unknown delivery tag") {
             self.channel.acked.clear();
             if let Some(Call::Barrier(acked)) = &mut self.channel.call {

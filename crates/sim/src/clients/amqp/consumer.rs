@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::link::{Ask, Link};
+use super::link::{ClientRequest, Link};
 use super::{AmqpClient, Call, Cx};
-use crate::history::amqp::{CopyId, Dead, Door, Settlement, There};
+use crate::history::amqp::{CopyId, Dead, Presence, Protocol, Settlement};
 use crate::random::Random;
 
 /// Minimum credit of the draining client.
@@ -13,7 +13,7 @@ const DRAINER_CREDIT: u64 = 50;
 /// A consumer's behaviour. `ack`, `requeue` and `reject` are percentages; otherwise it keeps the
 /// message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Taking {
+pub(crate) struct ConsumerBehavior {
     consumers_max: usize,
     prefetch: u16,
     ack: u64,
@@ -21,7 +21,7 @@ pub(crate) struct Taking {
     reject: u64,
 }
 
-impl Taking {
+impl ConsumerBehavior {
     pub(crate) fn draw(random: &mut Random) -> Self {
         let [ack, requeue, reject] = *random
             .pick(&[
@@ -48,38 +48,43 @@ impl AmqpClient {
         random: &mut Random,
         link: &mut Link,
         cx: &mut Cx<'_>,
-        taking: Taking,
+        behavior: ConsumerBehavior,
     ) {
-        if self.door == Door::Amqp && !self.channel.has_qos {
-            link.ask(Ask::Prefetch {
-                count: taking.prefetch,
+        if self.protocol == Protocol::Amqp && !self.channel.has_qos {
+            link.ask(ClientRequest::Prefetch {
+                count: behavior.prefetch,
                 is_global: random.one_in(4),
             });
             return self.call(cx, Call::Qos);
         }
         match random.below(12) {
-            0..=1 if self.channel.consumers.len() < taking.consumers_max => {
-                self.subscribe(random, link, cx, taking);
+            0..=1 if self.channel.consumers.len() < behavior.consumers_max => {
+                self.subscribe(random, link, cx, behavior);
             }
             2 => self.get(random, link, cx),
             3 if random.one_in(6) => self.cancel(random, link, cx),
-            4 if self.door == Door::Amqp && random.one_in(10) => self.recover(link, cx),
-            4 | 6 if self.door == Door::Fire => self.grant(random, link, taking),
+            4 if self.protocol == Protocol::Amqp && random.one_in(10) => self.recover(link, cx),
+            4 | 6 if self.protocol == Protocol::Fire => self.grant(random, link, behavior),
             5 => self.barrier(link, cx),
-            _ => self.settle(random, link, cx, taking),
+            _ => self.settle(random, link, cx, behavior),
         }
     }
 
     /// Grants more credit to a random consumer.
-    pub(super) fn grant(&mut self, random: &mut Random, link: &mut Link, taking: Taking) {
+    pub(super) fn grant(
+        &mut self,
+        random: &mut Random,
+        link: &mut Link,
+        behavior: ConsumerBehavior,
+    ) {
         let tags: Vec<String> = self.channel.credit.keys().cloned().collect();
         let Some(tag) = random.pick(&tags) else {
             return;
         };
-        let more = 1 + random.below(taking.prefetch.into());
+        let more = 1 + random.below(behavior.prefetch.into());
         if let Some(credit) = self.channel.credit.get_mut(tag) {
             *credit += more;
-            link.ask(Ask::Credit(tag, more));
+            link.ask(ClientRequest::Credit(tag, more));
         }
     }
 
@@ -88,7 +93,7 @@ impl AmqpClient {
         let queues = cx.history.amqp.queues.iter();
         let now = cx.now;
         let missing = queues
-            .filter(|(_, it)| it.known.there == There::Yes && it.stays_a_while(now))
+            .filter(|(_, it)| it.known.presence == Presence::Yes && it.stays_a_while(now))
             .map(|(name, _)| name)
             .find(|name| !self.channel.consumers.values().any(|it| it == *name));
         if let Some(name) = missing.cloned() {
@@ -96,7 +101,7 @@ impl AmqpClient {
         }
         for (tag, credit) in &mut self.channel.credit {
             if *credit < DRAINER_CREDIT {
-                link.ask(Ask::Credit(tag, DRAINER_CREDIT));
+                link.ask(ClientRequest::Credit(tag, DRAINER_CREDIT));
                 *credit += DRAINER_CREDIT;
             }
         }
@@ -107,7 +112,7 @@ impl AmqpClient {
                 amqp.on_settle_sent(&id, held, Settlement::Ack);
                 self.channel.acked.push(id);
             }
-            link.ask(Ask::Settle {
+            link.ask(ClientRequest::Settle {
                 delivery_tag: last,
                 multiple: true,
                 settlement: Settlement::Ack,
@@ -123,8 +128,8 @@ impl AmqpClient {
             // Skip retry queues, whose messages return to their origin.
             let comes_back = it.draw.ttl_ms.is_some() && it.draw.dead_key.is_some();
             let is_dead = it.draw.dead == Some(Dead::Stay);
-            let is_there = it.known.there == There::Yes && !it.draw.comes_and_goes();
-            is_there && (!comes_back || is_dead)
+            let exists = it.known.presence == Presence::Yes && !it.draw.is_temporary();
+            exists && (!comes_back || is_dead)
         });
         let queues: Vec<_> = queues
             .map(|(name, it)| (name.clone(), it.draw.is_lossy, it.draw.single_active))
@@ -132,12 +137,18 @@ impl AmqpClient {
         random.pick(&queues).cloned()
     }
 
-    fn subscribe(&mut self, random: &mut Random, link: &mut Link, cx: &mut Cx<'_>, taking: Taking) {
+    fn subscribe(
+        &mut self,
+        random: &mut Random,
+        link: &mut Link,
+        cx: &mut Cx<'_>,
+        behavior: ConsumerBehavior,
+    ) {
         if let Some((name, is_lossy, _)) = Self::draw_queue(random, cx) {
             let no_ack = is_lossy && random.one_in(2);
-            let credit = match self.door {
-                Door::Amqp => 0,
-                Door::Fire => u64::from(taking.prefetch) * random.below(3),
+            let credit = match self.protocol {
+                Protocol::Amqp => 0,
+                Protocol::Fire => u64::from(behavior.prefetch) * random.below(3),
             };
             self.consume_from(link, cx, name, no_ack, credit);
         }
@@ -155,13 +166,13 @@ impl AmqpClient {
         self.channel.tags += 1;
         let mark = if no_ack { "n" } else { "c" };
         let tag = format!("{mark}{}", self.channel.tags);
-        link.ask(Ask::Consume {
+        link.ask(ClientRequest::Consume {
             tag: &tag,
             queue: &name,
             no_ack,
             credit,
         });
-        if self.door == Door::Fire {
+        if self.protocol == Protocol::Fire {
             self.channel.credit.insert(tag.clone(), credit);
         }
         self.call(cx, Call::Consume(tag.clone(), name.clone()));
@@ -178,20 +189,20 @@ impl AmqpClient {
 
     pub(super) fn get_from(&mut self, link: &mut Link, cx: &mut Cx<'_>, name: String) {
         self.channel.gets.entry(name.clone()).or_insert(cx.now);
-        link.ask(Ask::Get(&name));
+        link.ask(ClientRequest::Get(&name));
         self.call(cx, Call::Get(name));
     }
 
     pub(super) fn cancel(&mut self, random: &mut Random, link: &mut Link, cx: &mut Cx<'_>) {
         let tags: Vec<String> = self.channel.consumers.keys().cloned().collect();
         if let Some(tag) = random.pick(&tags) {
-            link.ask(Ask::Cancel(tag));
+            link.ask(ClientRequest::Cancel(tag));
             self.call(cx, Call::Cancel(tag.clone()));
         }
     }
 
     fn recover(&mut self, link: &mut Link, cx: &mut Cx<'_>) {
-        link.ask(Ask::Recover);
+        link.ask(ClientRequest::Recover);
         for (number, id) in core::mem::take(&mut self.channel.held) {
             let (amqp, held) = (&mut cx.history.amqp, (self.conn, number));
             amqp.on_settle_sent(&id, held, Settlement::Requeue);
@@ -205,27 +216,27 @@ impl AmqpClient {
         random: &mut Random,
         link: &mut Link,
         cx: &mut Cx<'_>,
-        taking: Taking,
+        behavior: ConsumerBehavior,
     ) {
         let tags: Vec<u64> = self.channel.held.keys().copied().collect();
         let Some(delivery_tag) = random.pick(&tags).copied() else {
             return;
         };
         let draw = random.below(100);
-        let settlement = if draw < taking.ack {
+        let settlement = if draw < behavior.ack {
             Settlement::Ack
-        } else if draw < taking.ack + taking.requeue {
+        } else if draw < behavior.ack + behavior.requeue {
             Settlement::Requeue
-        } else if draw < taking.ack + taking.requeue + taking.reject {
+        } else if draw < behavior.ack + behavior.requeue + behavior.reject {
             Settlement::Reject
         } else {
             return;
         };
         // In FireMQ a multiple settlement fails entirely if its last delivery has timed out.
-        let may_fail = self.door == Door::Fire && cx.history.amqp.has_ack_timeouts();
+        let may_fail = self.protocol == Protocol::Fire && cx.history.amqp.has_ack_timeouts();
         let multiple = random.one_in(3) && !may_fail;
         let by_nack = settlement != Settlement::Ack && (multiple || random.one_in(2));
-        link.ask(Ask::Settle {
+        link.ask(ClientRequest::Settle {
             delivery_tag,
             multiple,
             settlement,

@@ -9,13 +9,13 @@ use super::extras;
 use super::of_amqp::short;
 use crate::failure::Violation;
 use crate::history::TAG_HEADER;
-use crate::history::amqp::{Death, Door, Plain, Told, headers_of};
+use crate::history::amqp::{Death, DecodedProperties, Plain, Protocol, headers_of};
 use crate::invariants::amqp::unexpected;
 use crate::random::Random;
 
 /// The properties of a message that affect the broker.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Says<'a> {
+pub(super) struct MessageOptions<'a> {
     pub(super) is_persistent: bool,
     pub(super) priority: u8,
     pub(super) ttl_ms: Option<u64>,
@@ -24,10 +24,12 @@ pub(super) struct Says<'a> {
     pub(super) has_headers: bool,
 }
 
-impl Says<'_> {
+impl MessageOptions<'_> {
     /// Adapts the properties to a protocol: in FireMQ an expiration of 0 means none.
-    pub(super) fn of(self, door: Door) -> Self {
-        let ttl_ms = self.ttl_ms.filter(|ms| door == Door::Amqp || *ms > 0);
+    pub(super) fn of(self, protocol: Protocol) -> Self {
+        let ttl_ms = self
+            .ttl_ms
+            .filter(|ms| protocol == Protocol::Amqp || *ms > 0);
         Self { ttl_ms, ..self }
     }
 }
@@ -35,28 +37,28 @@ impl Says<'_> {
 /// Encodes the properties of a message for a protocol. `more` generates extra properties that the
 /// broker ignores.
 pub(super) fn properties(
-    door: Door,
+    protocol: Protocol,
     tag: usize,
-    says: Says<'_>,
+    options: MessageOptions<'_>,
     more: Option<&mut Random>,
 ) -> Vec<u8> {
-    match door {
-        Door::Amqp => of_amqp(tag, says, more),
-        Door::Fire => of_fire(tag, says, more),
+    match protocol {
+        Protocol::Amqp => of_amqp(tag, options, more),
+        Protocol::Fire => of_fire(tag, options, more),
     }
 }
 
-fn of_amqp(tag: usize, says: Says<'_>, more: Option<&mut Random>) -> Vec<u8> {
+fn of_amqp(tag: usize, options: MessageOptions<'_>, more: Option<&mut Random>) -> Vec<u8> {
     let mut headers = Vec::new();
     let text = tag.to_string();
     let mut writer = TableWriter::new(&mut headers);
     writer.value(short(TAG_HEADER), &Value::text(&text));
-    for (name, value) in headers_of(tag).filter(|_| says.has_headers) {
+    for (name, value) in headers_of(tag).filter(|_| options.has_headers) {
         writer.value(short(name), &Value::text(value));
     }
-    if !says.cc.is_empty() {
+    if !options.cc.is_empty() {
         writer.array(short("CC"), |array| {
-            for key in says.cc {
+            for key in options.cc {
                 array.value(&Value::text(key));
             }
         });
@@ -66,15 +68,15 @@ fn of_amqp(tag: usize, says: Says<'_>, more: Option<&mut Random>) -> Vec<u8> {
         texts = extras::Texts::draw(random);
         extras::amqp(random, &mut writer);
     }
-    let expiration = says.ttl_ms.map(|ms| ms.to_string());
+    let expiration = options.ttl_ms.map(|ms| ms.to_string());
     let values = PropertyValues {
         content_type: texts.content_type.map(short),
         correlation_id: texts.correlation_id.map(short),
         message_type: texts.kind.map(short),
         timestamp: texts.timestamp_s,
         headers: Table::new(&headers).ok(),
-        delivery_mode: Some(if says.is_persistent { 2 } else { 1 }),
-        priority: (says.priority > 0).then_some(says.priority),
+        delivery_mode: Some(if options.is_persistent { 2 } else { 1 }),
+        priority: (options.priority > 0).then_some(options.priority),
         expiration: expiration.as_deref().map(short),
         ..PropertyValues::default()
     };
@@ -84,12 +86,12 @@ fn of_amqp(tag: usize, says: Says<'_>, more: Option<&mut Random>) -> Vec<u8> {
 }
 
 /// Persistence is a separate field of the FireMQ frame.
-fn of_fire(tag: usize, says: Says<'_>, more: Option<&mut Random>) -> Vec<u8> {
+fn of_fire(tag: usize, options: MessageOptions<'_>, more: Option<&mut Random>) -> Vec<u8> {
     let mut headers = Vec::new();
     let text = tag.to_string();
     let mut writer = MapWriter::begin(&mut headers);
     writer.entry(TAG_HEADER, &firemq::Value::Str(&text));
-    for (name, value) in headers_of(tag).filter(|_| says.has_headers) {
+    for (name, value) in headers_of(tag).filter(|_| options.has_headers) {
         writer.entry(name, &firemq::Value::Str(value));
     }
     let mut texts = extras::Texts::default();
@@ -103,8 +105,8 @@ fn of_fire(tag: usize, says: Says<'_>, more: Option<&mut Random>) -> Vec<u8> {
         correlation_id: texts.correlation_id.unwrap_or_default(),
         kind: texts.kind.unwrap_or_default(),
         timestamp_s: texts.timestamp_s.unwrap_or_default(),
-        expiration_ms: says.ttl_ms.unwrap_or_default(),
-        priority: says.priority,
+        expiration_ms: options.ttl_ms.unwrap_or_default(),
+        priority: options.priority,
         ..firemq::Properties::default()
     };
     let mut props = Vec::new();
@@ -138,16 +140,16 @@ pub(super) fn body(random: &mut Random, tag: usize, is_small: bool) -> Vec<u8> {
 }
 
 /// Parses a message's tag and `x-death` entries from its properties.
-pub(super) fn read(door: Door, raw: &[u8]) -> Result<(usize, Vec<Death>), Violation> {
-    let wrong = |what: &str| {
+pub(super) fn read(protocol: Protocol, raw: &[u8]) -> Result<(usize, Vec<Death>), Violation> {
+    let wrong = |detail: &str| {
         let raw = raw.escape_ascii().to_string();
-        unexpected::of(format!("{what} in properties of {door:?}: {raw:?}"))
+        unexpected::of(format!("{detail} in properties of {protocol:?}: {raw:?}"))
     };
-    let told = Told::read(door, raw).ok_or_else(|| wrong("nonsense"))?;
-    let tag = told.header(TAG_HEADER).and_then(Plain::text);
+    let decoded = DecodedProperties::read(protocol, raw).ok_or_else(|| wrong("nonsense"))?;
+    let tag = decoded.header(TAG_HEADER).and_then(Plain::text);
     let tag = tag.and_then(|text| text.parse().ok());
     let tag = tag.ok_or_else(|| wrong("no tag"))?;
-    let Some(found) = told.header("x-death") else {
+    let Some(found) = decoded.header("x-death") else {
         return Ok((tag, Vec::new()));
     };
     let Plain::List(items) = found else {
@@ -160,8 +162,8 @@ pub(super) fn read(door: Door, raw: &[u8]) -> Result<(usize, Vec<Death>), Violat
     ))
 }
 
-fn death(told: &Plain) -> Option<Death> {
-    let Plain::Map(entries) = told else {
+fn death(decoded: &Plain) -> Option<Death> {
+    let Plain::Map(entries) = decoded else {
         return None;
     };
     let find = |key: &str| {

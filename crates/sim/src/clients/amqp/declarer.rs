@@ -1,8 +1,8 @@
 //! Topology changes.
 
-use super::link::{Ask, Link};
+use super::link::{ClientRequest, Link};
 use super::{AmqpClient, Call, Cx};
-use crate::history::amqp::{Change, Known, There, kind_of};
+use crate::history::amqp::{Change, Known, Presence, kind_of};
 use crate::random::Random;
 
 impl AmqpClient {
@@ -14,8 +14,8 @@ impl AmqpClient {
         let amqp = &cx.history.amqp;
         let scratch = amqp.queues.iter().filter(|(_, it)| it.draw.is_scratch);
         let scratch = scratch.map(|(name, it)| {
-            let is_there = is_there(random, it.known);
-            if is_there {
+            let exists = exists(random, it.known);
+            if exists {
                 Change::Delete(name.clone())
             } else {
                 Change::Queue(name.clone())
@@ -23,8 +23,8 @@ impl AmqpClient {
         });
         let mut changes: Vec<Change> = scratch.collect();
         for (binding, known) in &amqp.bindings {
-            if binding.comes_and_goes && !amqp.is_mortal(binding) {
-                changes.push(if is_there(random, *known) {
+            if binding.is_temporary && !amqp.targets_ephemeral(binding) {
+                changes.push(if exists(random, *known) {
                     Change::Unbind(binding.clone())
                 } else {
                     Change::Bind(binding.clone())
@@ -38,36 +38,36 @@ impl AmqpClient {
 
     fn purge(&mut self, random: &mut Random, link: &mut Link, cx: &mut Cx<'_>) {
         let queues = cx.history.amqp.queues.iter();
-        let names = queues.filter(|(_, it)| it.draw.is_lossy && it.known.there == There::Yes);
+        let names = queues.filter(|(_, it)| it.draw.is_lossy && it.known.presence == Presence::Yes);
         let names: Vec<String> = names.map(|(name, _)| name.clone()).collect();
         let Some(name) = random.pick(&names) else {
             return;
         };
-        link.ask(Ask::Purge(name));
+        link.ask(ClientRequest::Purge(name));
         self.call(cx, Call::Purge);
     }
 
     pub(super) fn change(&mut self, link: &mut Link, cx: &mut Cx<'_>, change: Change) {
         match &change {
-            Change::Exchange(name) => link.ask(Ask::Exchange(name, kind_of(name))),
+            Change::Exchange(name) => link.ask(ClientRequest::Exchange(name, kind_of(name))),
             Change::Queue(name) => {
                 if let Some(facts) = cx.history.amqp.queues.get(name) {
-                    link.ask(Ask::Queue(name, &facts.draw));
+                    link.ask(ClientRequest::Queue(name, &facts.draw));
                 }
             }
-            Change::Bind(binding) => link.ask(Ask::Bind(binding)),
-            Change::Unbind(binding) => link.ask(Ask::Unbind(binding)),
-            Change::Delete(name) => link.ask(Ask::Delete(name)),
+            Change::Bind(binding) => link.ask(ClientRequest::Bind(binding)),
+            Change::Unbind(binding) => link.ask(ClientRequest::Unbind(binding)),
+            Change::Delete(name) => link.ask(ClientRequest::Delete(name)),
         }
         self.call(cx, Call::Change(change.clone()));
         cx.history.amqp.on_change_sent(&change, self.channel.asked);
     }
 }
 
-fn is_there(random: &mut Random, known: Known) -> bool {
-    match known.there {
-        There::Yes => true,
-        There::No => false,
-        There::Maybe => random.one_in(2),
+fn exists(random: &mut Random, known: Known) -> bool {
+    match known.presence {
+        Presence::Yes => true,
+        Presence::No => false,
+        Presence::Maybe => random.one_in(2),
     }
 }

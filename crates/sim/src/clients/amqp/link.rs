@@ -1,14 +1,14 @@
 //! The client side of a connection: protocol-neutral requests and responses, and their encoding.
 
 use crate::failure::Violation;
-use crate::history::amqp::{BindingDraw, Death, Door, QueueDraw, Settlement};
+use crate::history::amqp::{BindingDraw, Death, Protocol, QueueDraw, Settlement};
 
-use super::of_amqp::OfAmqp;
-use super::of_fire::OfFire;
+use super::of_amqp::AmqpCodec;
+use super::of_fire::FireCodec;
 
 /// A client request.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Ask<'a> {
+pub(super) enum ClientRequest<'a> {
     /// Enables publisher confirms.
     Confirms,
     Transactions,
@@ -103,7 +103,7 @@ pub(super) struct Content {
 
 /// A protocol-neutral message from the broker.
 #[derive(Clone, Debug)]
-pub(super) enum Said {
+pub(super) enum BrokerMessage {
     Delivered(Delivered),
     /// An unroutable message was returned.
     Returned(Content),
@@ -119,7 +119,7 @@ pub(super) enum Said {
     /// A request failed.
     Failed(u16, String),
     /// An operation that has no response failed.
-    Complaint(u16, String),
+    AsyncError(u16, String),
     /// Publishers are blocked or unblocked.
     Pause(bool),
     /// The broker closed the channel. A new one may be opened.
@@ -131,7 +131,7 @@ pub(super) enum Said {
 }
 
 /// Protocol-independent connection state.
-pub(crate) struct Line {
+pub(crate) struct ConnState {
     pub(crate) conn: u64,
     /// Outgoing bytes, drained by the network.
     pub(crate) out: Vec<u8>,
@@ -147,20 +147,20 @@ pub(crate) struct Line {
 
 /// A connection and its codec.
 pub(crate) struct Link {
-    pub(crate) line: Line,
+    pub(crate) line: ConnState,
     codec: Codec,
 }
 
 /// A protocol and its state.
 enum Codec {
-    Amqp(OfAmqp),
-    Fire(OfFire),
+    Amqp(AmqpCodec),
+    Fire(FireCodec),
 }
 
 impl Link {
     /// Connects and starts the handshake.
-    pub(super) fn new(conn: u64, door: Door) -> Self {
-        let mut line = Line {
+    pub(super) fn new(conn: u64, protocol: Protocol) -> Self {
+        let mut line = ConnState {
             conn,
             out: Vec::new(),
             has_ended: false,
@@ -168,9 +168,9 @@ impl Link {
             is_over: false,
             is_paused: false,
         };
-        let codec = match door {
-            Door::Amqp => Codec::Amqp(OfAmqp::new(&mut line)),
-            Door::Fire => Codec::Fire(OfFire::new(&mut line)),
+        let codec = match protocol {
+            Protocol::Amqp => Codec::Amqp(AmqpCodec::new(&mut line)),
+            Protocol::Fire => Codec::Fire(FireCodec::new(&mut line)),
         };
         Self { line, codec }
     }
@@ -180,8 +180,8 @@ impl Link {
         self.line.is_open && !self.line.has_ended && !self.line.is_over
     }
 
-    pub(super) fn ask(&mut self, ask: Ask<'_>) {
-        self.line.is_over |= matches!(ask, Ask::Close);
+    pub(super) fn ask(&mut self, ask: ClientRequest<'_>) {
+        self.line.is_over |= matches!(ask, ClientRequest::Close);
         match &mut self.codec {
             Codec::Amqp(codec) => codec.ask(&mut self.line, ask),
             Codec::Fire(codec) => codec.ask(&mut self.line, ask),
@@ -195,15 +195,15 @@ impl Link {
         }
         if let Codec::Amqp(_) = &self.codec {
             self.line.is_open = false;
-            OfAmqp::reopen(&mut self.line);
+            AmqpCodec::reopen(&mut self.line);
         }
     }
 
     /// Confirms the broker's close of the connection.
-    pub(super) fn agree(&mut self) {
+    pub(super) fn confirm_close(&mut self) {
         match &self.codec {
-            Codec::Amqp(_) => OfAmqp::agree(&mut self.line),
-            Codec::Fire(_) => OfFire::agree(&mut self.line),
+            Codec::Amqp(_) => AmqpCodec::confirm_close(&mut self.line),
+            Codec::Fire(_) => FireCodec::confirm_close(&mut self.line),
         }
         self.line.is_over = true;
     }
@@ -216,7 +216,7 @@ impl Link {
     }
 
     /// Decodes the next message from the broker.
-    pub(super) fn next(&mut self) -> Result<Option<Said>, Violation> {
+    pub(super) fn next(&mut self) -> Result<Option<BrokerMessage>, Violation> {
         match &mut self.codec {
             Codec::Amqp(codec) => codec.next(&mut self.line),
             Codec::Fire(codec) => codec.next(&mut self.line),

@@ -20,11 +20,11 @@ use tanda_engine::Millis;
 
 use super::Cx;
 use crate::failure::Check;
-use crate::history::amqp::{Asked, Change, CopyId, Door, Outcome, QueueDraw, There};
+use crate::history::amqp::{Asked, Change, CopyId, Outcome, Presence, Protocol, QueueDraw};
 use crate::random::Random;
 
-pub(crate) use consumer::Taking;
-use link::Ask;
+pub(crate) use consumer::ConsumerBehavior;
+use link::ClientRequest;
 pub(crate) use link::Link;
 
 /// The role of an AMQP client.
@@ -32,13 +32,13 @@ pub(crate) use link::Link;
 pub(crate) enum Job {
     /// Publishes with this many unconfirmed messages at most; 0 disables confirms.
     Producer(usize),
-    Consumer(Taking),
+    Consumer(ConsumerBehavior),
     /// Consumes and publishes in transactions.
     Worker,
     /// Creates and deletes scratch queues and bindings.
     Declarer,
     /// Declares and uses ephemeral queues.
-    Guest(Taking),
+    EphemeralUser(ConsumerBehavior),
     /// Consumes and acknowledges all messages.
     Drainer,
 }
@@ -105,7 +105,7 @@ struct Channel {
 
 pub(crate) struct AmqpClient {
     job: Job,
-    pub(crate) door: Door,
+    pub(crate) protocol: Protocol,
     pub(crate) link: Option<Link>,
     conn: u64,
     channel: Channel,
@@ -120,7 +120,7 @@ impl AmqpClient {
     pub(crate) fn new(job: Job) -> Self {
         Self {
             job,
-            door: Door::Amqp,
+            protocol: Protocol::Amqp,
             link: None,
             conn: 0,
             channel: Channel::default(),
@@ -130,9 +130,9 @@ impl AmqpClient {
     }
 
     /// Creates a client for a run that mixes protocols.
-    pub(crate) fn by(job: Job, door: Door, more: Random) -> Self {
+    pub(crate) fn by(job: Job, protocol: Protocol, more: Random) -> Self {
         Self {
-            door,
+            protocol,
             more: Some(more),
             ..Self::new(job)
         }
@@ -140,7 +140,7 @@ impl AmqpClient {
 
     pub(crate) fn connect(&mut self, conn: u64) {
         self.conn = conn;
-        self.link = Some(Link::new(conn, self.door));
+        self.link = Some(Link::new(conn, self.protocol));
     }
 
     /// Whether no request is pending, or the connection is blocked.
@@ -173,18 +173,18 @@ impl AmqpClient {
         }
         match self.job {
             Job::Producer(window) => self.produce(random, link, cx, window),
-            Job::Consumer(taking) => self.consume(random, link, cx, taking),
+            Job::Consumer(behavior) => self.consume(random, link, cx, behavior),
             Job::Worker => self.work(random, link, cx),
             Job::Declarer => self.declare(random, link, cx),
-            Job::Guest(taking) => self.visit(random, link, cx, taking),
+            Job::EphemeralUser(behavior) => self.visit(random, link, cx, behavior),
             Job::Drainer => {}
         }
     }
 
     fn call(&mut self, cx: &mut Cx<'_>, call: Call) {
-        let (door, job) = (self.door, self.job);
+        let (protocol, job) = (self.protocol, self.job);
         cx.trace
-            .note(cx.now, || format!("  {door:?} {job:?}: {call:?}"));
+            .note(cx.now, || format!("  {protocol:?} {job:?}: {call:?}"));
         self.channel.call = Some(call);
         self.channel.asked = self.asked(cx);
         if self.is_at_risk(cx) {
@@ -205,19 +205,19 @@ impl AmqpClient {
     fn leave(&mut self, link: &mut Link, cx: &mut Cx<'_>) {
         self.forget(cx);
         self.left = Some(self.asked(cx));
-        link.ask(Ask::Close);
+        link.ask(ClientRequest::Close);
     }
 
     /// Sends a passive declare, whose response proves that all earlier frames were processed.
     fn barrier(&mut self, link: &mut Link, cx: &mut Cx<'_>) {
         let queues = &cx.history.amqp.queues;
-        let mut there = queues
-            .iter()
-            .filter(|(_, queue)| queue.known.there == There::Yes && !queue.draw.comes_and_goes());
-        let Some((name, _)) = there.next() else {
+        let mut presence = queues.iter().filter(|(_, queue)| {
+            queue.known.presence == Presence::Yes && !queue.draw.is_temporary()
+        });
+        let Some((name, _)) = presence.next() else {
             return;
         };
-        link.ask(Ask::Check(name));
+        link.ask(ClientRequest::Check(name));
         let acked = core::mem::take(&mut self.channel.acked);
         self.call(cx, Call::Barrier(acked));
     }
@@ -271,9 +271,9 @@ impl AmqpClient {
     fn take(&mut self, link: &mut Link, cx: &mut Cx<'_>) -> Check {
         while let Some(said) = link.next()? {
             if link.line.is_over {
-                self.on_last_words(&said, cx);
+                self.on_message_after_close(&said, cx);
             } else {
-                self.on_said(link, said, cx)?;
+                self.on_broker_message(link, said, cx)?;
             }
         }
         Ok(())

@@ -1,9 +1,9 @@
 //! Publishing: to queues by name, and through exchanges.
 
-use super::contents::{self, Says};
-use super::link::{Ask, Link};
+use super::contents::{self, MessageOptions};
+use super::link::{ClientRequest, Link};
 use super::{AmqpClient, Call, Cx};
-use crate::history::amqp::{Amqp, Door, Outcome, Published, ROUTING_KEYS};
+use crate::history::amqp::{Amqp, Outcome, Protocol, Published, ROUTING_KEYS};
 use crate::random::Random;
 
 /// Maximum messages per run, across all producers.
@@ -20,8 +20,8 @@ impl AmqpClient {
         if link.line.is_paused {
             return;
         }
-        if window > 0 && self.door == Door::Amqp && !self.channel.is_selected {
-            link.ask(Ask::Confirms);
+        if window > 0 && self.protocol == Protocol::Amqp && !self.channel.is_selected {
+            link.ask(ClientRequest::Confirms);
             return self.call(cx, Call::Select);
         }
         for _ in 0..random.length(5) {
@@ -56,39 +56,39 @@ impl AmqpClient {
         let tag = cx.history.amqp.sent.len();
         // Only AMQP routes by the `CC` header.
         let is_routed = exchange == "ex.direct" || exchange == "ex.topic";
-        let is_routed = is_routed && self.door == Door::Amqp;
+        let is_routed = is_routed && self.protocol == Protocol::Amqp;
         let cc = is_routed && random.one_in(5);
         let cc: Vec<&'static str> = (0..if cc { random.length(2) } else { 0 })
             .filter_map(|_| random.pick(&ROUTING_KEYS).copied())
             .filter(|key| !key.is_empty())
             .collect();
-        let says = Says {
+        let options = MessageOptions {
             is_persistent: random.percent(85),
             priority: u8::try_from(random.below(8)).unwrap_or(0),
             ttl_ms: random.one_in(12).then(|| random.below(4_000)),
             cc: &cc,
             has_headers: cx.history.amqp.has_more,
         };
-        let says = says.of(self.door);
-        let properties = contents::properties(self.door, tag, says, self.more.as_mut());
+        let options = options.of(self.protocol);
+        let properties = contents::properties(self.protocol, tag, options, self.more.as_mut());
         let body = contents::body(random, tag, cx.history.is_small);
         let is_mandatory = random.one_in(3);
-        link.ask(Ask::Publish {
+        link.ask(ClientRequest::Publish {
             exchange,
             key: &key,
             is_mandatory,
-            is_persistent: says.is_persistent,
+            is_persistent: options.is_persistent,
             is_confirmed,
             properties: &properties,
             body: &body,
         });
         let message = Published {
-            door: self.door,
+            protocol: self.protocol,
             exchange,
             key,
-            is_persistent: says.is_persistent,
-            ttl_ms: says.ttl_ms,
-            priority: says.priority,
+            is_persistent: options.is_persistent,
+            ttl_ms: options.ttl_ms,
+            priority: options.priority,
             cc,
             properties,
             body,

@@ -1,13 +1,13 @@
 //! Handles rejected requests on ephemeral queues, and what a clean close implies for them.
 
-use super::link::Said;
+use super::link::BrokerMessage;
 use super::{AmqpClient, Call, Cx};
 use crate::failure::Violation;
-use crate::history::amqp::{Change, Door};
+use crate::history::amqp::{Change, Protocol};
 use crate::invariants::amqp::lives;
 
 /// After this time the broker confirms a close even if its cleanup is unfinished.
-const GOODBYE_MS_MAX: u64 = 10_000;
+const CLOSE_MS_MAX: u64 = 10_000;
 
 impl Call {
     /// The queue that the request refers to.
@@ -39,7 +39,7 @@ impl AmqpClient {
         let queues = &cx.history.amqp.queues;
         let name = self.channel.call.as_ref().and_then(Call::queue);
         let queue = name.and_then(|name| queues.get(name));
-        self.door == Door::Amqp && queue.is_some_and(|queue| queue.draw.has_life())
+        self.protocol == Protocol::Amqp && queue.is_some_and(|queue| queue.draw.is_ephemeral())
     }
 
     /// Marks the held deliveries as possibly requeued, or clears the mark.
@@ -55,11 +55,15 @@ impl AmqpClient {
         let is_of_life = code == lives::NOT_FOUND || code == lives::RESOURCE_LOCKED;
         let name = self.channel.call.as_ref().and_then(Call::queue);
         let amqp = &mut cx.history.amqp;
-        let is_mortal = |name: &&String| {
+        let targets_ephemeral = |name: &&String| {
             let queue = amqp.queues.get(*name);
-            queue.is_some_and(|queue| queue.draw.has_life())
+            queue.is_some_and(|queue| queue.draw.is_ephemeral())
         };
-        let Some(name) = name.filter(is_mortal).filter(|_| is_of_life).cloned() else {
+        let Some(name) = name
+            .filter(targets_ephemeral)
+            .filter(|_| is_of_life)
+            .cloned()
+        else {
             return Ok(false);
         };
         let has_consumer = self.channel.consumers.values().any(|it| *it == name);
@@ -77,16 +81,19 @@ impl AmqpClient {
     }
 
     /// Handles a message that arrives after the client's close.
-    pub(super) fn on_last_words(&mut self, said: &Said, cx: &mut Cx<'_>) {
-        if !matches!(said, Said::Goodbye | Said::Closed(..)) {
+    pub(super) fn on_message_after_close(&mut self, said: &BrokerMessage, cx: &mut Cx<'_>) {
+        if !matches!(said, BrokerMessage::Goodbye | BrokerMessage::Closed(..)) {
             return;
         }
         // A close by the broker does not confirm the client's close.
-        let left = self.left.take().filter(|_| matches!(said, Said::Goodbye));
+        let left = self
+            .left
+            .take()
+            .filter(|_| matches!(said, BrokerMessage::Goodbye));
         if let Some(asked) = left
-            && cx.now < asked.at.after_ms(GOODBYE_MS_MAX)
+            && cx.now < asked.at.after_ms(CLOSE_MS_MAX)
         {
-            cx.history.amqp.on_goodbye(asked);
+            cx.history.amqp.on_clean_close(asked);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! A transactional client that consumes and publishes messages and commits both.
 
-use super::link::{Ask, Link};
+use super::link::{ClientRequest, Link};
 use super::{AmqpClient, Call, Cx};
 use crate::history::amqp::Settlement;
 use crate::random::Random;
@@ -11,14 +11,14 @@ const MESSAGES_MAX: usize = 6;
 impl AmqpClient {
     pub(super) fn work(&mut self, random: &mut Random, link: &mut Link, cx: &mut Cx<'_>) {
         if !self.channel.is_selected {
-            link.ask(Ask::Transactions);
+            link.ask(ClientRequest::Transactions);
             return self.call(cx, Call::Select);
         }
         match random.below(8) {
             0 | 1 if self.channel.held.len() < MESSAGES_MAX => self.get(random, link, cx),
             2 | 3 => {
                 if let Some((delivery_tag, id)) = self.channel.held.pop_first() {
-                    link.ask(Ask::Settle {
+                    link.ask(ClientRequest::Settle {
                         delivery_tag,
                         multiple: false,
                         settlement: Settlement::Ack,
@@ -54,7 +54,7 @@ impl AmqpClient {
         for id in self.channel.held.values() {
             cx.history.amqp.on_unsure(id, self.conn, true);
         }
-        link.ask(Ask::Commit);
+        link.ask(ClientRequest::Commit);
         self.call(cx, Call::Commit(number, acked));
     }
 
@@ -62,7 +62,7 @@ impl AmqpClient {
         let number = self.tx(cx);
         self.channel.tx = None;
         let acked = core::mem::take(&mut self.channel.tx_acked);
-        link.ask(Ask::RollBack);
+        link.ask(ClientRequest::RollBack);
         self.call(cx, Call::Rollback(number, acked));
     }
 }

@@ -12,7 +12,7 @@ use crate::clients::settle::{Kind, Settle};
 use crate::clients::{Cx, Incoming};
 use crate::failure::{Check, Violation, ensure};
 use crate::history::{Holder, Need, Right, Settled};
-use crate::invariants::authority::Deaf;
+use crate::invariants::authority::Cutoff;
 use crate::invariants::{authority, credit, protocol};
 
 impl Consumer {
@@ -47,7 +47,7 @@ impl Consumer {
             return Err(protocol::stray(frame.opcode, frame.request_id));
         };
         authority::on_allowed(&cx.history.keys, &sub.right, "a delivery")?;
-        authority::on_delivery(&cx.history.keys, sub.deaf, frame.begins_at)?;
+        authority::on_delivery(&cx.history.keys, sub.cutoff, frame.begins_at)?;
         let batch = Batch::<DeliveryMessage<'_>>::decode_header(&frame.body).map_err(bad(frame))?;
         for message in batch {
             let message = message.map_err(bad(frame))?;
@@ -172,7 +172,7 @@ impl Consumer {
         for sub in self.subscriptions.values_mut() {
             let right = right(cx, holder, &sub.queue);
             if !right.is_possible() {
-                sub.deaf.get_or_insert(Deaf { from, right });
+                sub.cutoff.get_or_insert(Cutoff { from, right });
             }
         }
         let connect = cx.history.keys.right(holder, cx.now, Need::Connect);

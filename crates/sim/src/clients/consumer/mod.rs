@@ -13,12 +13,12 @@ use tanda_wire::fila::property_key::{KeyPart, KeyPartKind, PropertyKey};
 use super::settle::{Kind, Settle, write_settle};
 use super::{Cx, Peer};
 use crate::history::{Held, Holder, Need, Right, ThrottleDraw, main_of};
-use crate::invariants::authority::Deaf;
+use crate::invariants::authority::Cutoff;
 use crate::random::Random;
 
 /// A consumer's behaviour, as percentages of its actions.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Manner {
+pub(crate) struct Behavior {
     pub(crate) subscriptions_max: usize,
     pub(crate) ack: u64,
     pub(crate) nack: u64,
@@ -29,7 +29,7 @@ pub(crate) struct Manner {
     pub(crate) is_drainer: bool,
 }
 
-impl Manner {
+impl Behavior {
     pub(crate) fn draw(random: &mut Random) -> Self {
         let [ack, nack, extend, forget] = *random
             .pick(&[
@@ -62,7 +62,7 @@ impl Manner {
 }
 
 pub(crate) struct Consumer {
-    manner: Manner,
+    behavior: Behavior,
     subscriptions: BTreeMap<u32, Subscription>,
     held: Vec<Held>,
     open: BTreeMap<u32, Settle>,
@@ -79,13 +79,13 @@ struct Subscription {
     /// The right to consume.
     right: Right,
     /// Set once the subscription must receive no more deliveries.
-    deaf: Option<Deaf>,
+    cutoff: Option<Cutoff>,
 }
 
 impl Consumer {
-    pub(crate) const fn new(manner: Manner) -> Self {
+    pub(crate) const fn new(behavior: Behavior) -> Self {
         Self {
-            manner,
+            behavior,
             subscriptions: BTreeMap::new(),
             held: Vec::new(),
             open: BTreeMap::new(),
@@ -93,7 +93,7 @@ impl Consumer {
     }
 
     pub(crate) const fn is_drainer(&self) -> bool {
-        self.manner.is_drainer
+        self.behavior.is_drainer
     }
 
     /// Whether no settlement is pending.
@@ -102,13 +102,13 @@ impl Consumer {
     }
 
     pub(crate) fn act(&mut self, random: &mut Random, peer: &mut Peer, cx: &mut Cx<'_>) {
-        if self.manner.is_drainer {
+        if self.behavior.is_drainer {
             return self.drain(random, peer, cx);
         }
         let live = self.subscriptions.values().filter(|sub| sub.is_live);
         let live = live.count();
         match random.below(10) {
-            0..=2 if live < self.manner.subscriptions_max => self.subscribe(random, peer, cx),
+            0..=2 if live < self.behavior.subscriptions_max => self.subscribe(random, peer, cx),
             3 => self.grant(random, peer),
             4 if random.one_in(8) => self.cancel(random, peer),
             5 if !cx.history.pool.is_empty() => {
@@ -154,9 +154,9 @@ impl Consumer {
 
     fn consume(&mut self, peer: &mut Peer, cx: &Cx<'_>, queue: String, credit: u32) {
         let facts = cx.history.queues.get(main_of(&queue).0);
-        let must_find = facts.is_some_and(|facts| facts.is_there);
+        let must_find = facts.is_some_and(|facts| facts.exists);
         let throttle = facts.and_then(|facts| facts.throttle.as_ref());
-        let is_for_all = !self.manner.is_drainer || throttle.is_some_and(ThrottleDraw::is_quick);
+        let is_for_all = !self.behavior.is_drainer || throttle.is_some_and(ThrottleDraw::is_quick);
         let throttle = throttle.filter(|_| is_for_all && !main_of(&queue).1);
         let right = right(cx, peer.holder, &queue);
         let id = peer.request(&Consume {
@@ -173,7 +173,7 @@ impl Consumer {
                 is_live: true,
                 must_find,
                 right,
-                deaf: None,
+                cutoff: None,
             },
         );
     }
@@ -212,13 +212,13 @@ impl Consumer {
         }
         let count = random.length(self.held.len());
         let from = random.index(self.held.len() + 1 - count);
-        let Manner {
+        let Behavior {
             ack,
             nack,
             extend,
             forget,
             ..
-        } = self.manner;
+        } = self.behavior;
         let draw = random.below(100);
         if draw < ack + nack {
             let items: Vec<Held> = self.held.drain(from..from + count).collect();

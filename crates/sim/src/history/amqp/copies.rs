@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_engine::Millis;
 
-use super::Door;
+use super::Protocol;
 
 /// The outcome of a publish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub(crate) enum Outcome {
 /// A message as it was published. Its tag is its index in the history.
 #[derive(Clone, Debug)]
 pub(crate) struct Published {
-    pub(crate) door: Door,
+    pub(crate) protocol: Protocol,
     pub(crate) exchange: &'static str,
     pub(crate) key: String,
     /// Additional routing keys from the `CC` header.
@@ -118,7 +118,7 @@ pub(crate) struct Death {
 #[derive(Clone, Debug)]
 pub(crate) struct Arrived {
     /// The protocol of the delivery.
-    pub(crate) door: Door,
+    pub(crate) protocol: Protocol,
     pub(crate) queue: String,
     pub(crate) tag: usize,
     pub(crate) is_redelivered: bool,

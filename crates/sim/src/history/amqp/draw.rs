@@ -180,13 +180,13 @@ impl QueueDraw {
     }
 
     /// Whether the queue is exclusive, auto-delete or expiring.
-    pub(crate) const fn has_life(&self) -> bool {
+    pub(crate) const fn is_ephemeral(&self) -> bool {
         self.exclusive || self.auto_delete || self.expires_ms.is_some()
     }
 
     /// Whether the queue may be deleted and recreated at any time.
-    pub(crate) const fn comes_and_goes(&self) -> bool {
-        self.is_scratch || self.has_life()
+    pub(crate) const fn is_temporary(&self) -> bool {
+        self.is_scratch || self.is_ephemeral()
     }
 }
 
@@ -199,8 +199,8 @@ pub(crate) struct BindingDraw {
     pub(crate) queue: String,
     pub(crate) to_exchange: bool,
     /// The header match, for a headers exchange.
-    pub(crate) asks: Option<HeaderAsk>,
-    pub(crate) comes_and_goes: bool,
+    pub(crate) asks: Option<HeaderMatch>,
+    pub(crate) is_temporary: bool,
 }
 
 impl BindingDraw {
@@ -213,14 +213,14 @@ impl BindingDraw {
 
 /// The match arguments of a headers binding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct HeaderAsk {
+pub(crate) struct HeaderMatch {
     /// `x-match`.
     pub(crate) mode: &'static str,
     /// Header names and values. Without a value, the header only has to be present.
     pub(crate) pairs: &'static [(&'static str, Option<&'static str>)],
 }
 
-const HEADER_ASKS: [HeaderAsk; 8] = [
+const HEADER_MATCHES: [HeaderMatch; 8] = [
     asks("all", &[("h", Some("a"))]),
     asks("any", &[("g", Some("b")), ("h", Some("a"))]),
     asks("all", &[("g", Some("b")), ("h", Some("a"))]),
@@ -234,8 +234,8 @@ const HEADER_ASKS: [HeaderAsk; 8] = [
 const fn asks(
     mode: &'static str,
     pairs: &'static [(&'static str, Option<&'static str>)],
-) -> HeaderAsk {
-    HeaderAsk { mode, pairs }
+) -> HeaderMatch {
+    HeaderMatch { mode, pairs }
 }
 
 /// The headers of a message, by its tag.
@@ -292,7 +292,7 @@ pub(crate) fn bindings(random: &mut Random, queues: &[(String, QueueDraw)]) -> V
                 "topic" => random.pick(&TOPIC_PATTERNS).copied().unwrap_or("#"),
                 _ => "",
             };
-            let comes_and_goes = random.one_in(4);
+            let is_temporary = random.one_in(4);
             if random.percent(60) {
                 bindings.push(BindingDraw {
                     exchange,
@@ -300,7 +300,7 @@ pub(crate) fn bindings(random: &mut Random, queues: &[(String, QueueDraw)]) -> V
                     queue: name.clone(),
                     to_exchange: false,
                     asks: None,
-                    comes_and_goes,
+                    is_temporary,
                 });
             }
         }
@@ -321,7 +321,7 @@ pub(crate) fn more(
             queue: queue.to_owned(),
             to_exchange: queue.starts_with("ex."),
             asks,
-            comes_and_goes: random.one_in(3),
+            is_temporary: random.one_in(3),
         };
         if !bindings.iter().any(|other| other.is_as(&binding)) {
             bindings.push(binding);
@@ -333,7 +333,7 @@ pub(crate) fn more(
         }
         draw.draw_more(random);
         for _ in 0..random.below(3) {
-            let asks = random.pick(&HEADER_ASKS).copied();
+            let asks = random.pick(&HEADER_MATCHES).copied();
             add("ex.headers", "", name, asks, random);
         }
         if random.one_in(2) {

@@ -1,7 +1,7 @@
 //! Tracks whether an object that clients create and delete exists: yes, no or unknown.
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum There {
+pub(crate) enum Presence {
     #[default]
     No,
     Maybe,
@@ -20,7 +20,7 @@ struct Changes {
 /// What is known about one object.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Known {
-    pub(crate) there: There,
+    pub(crate) presence: Presence,
     makes: Changes,
     removes: Changes,
     /// A creation and a deletion were in flight together, so the responses do not show their order.
@@ -40,9 +40,9 @@ impl Known {
     pub(crate) fn on_sent(&mut self, makes: bool) {
         self.changes(makes).open += 1;
         self.is_contested |= self.changes(!makes).open > 0;
-        let already = if makes { There::Yes } else { There::No };
-        if self.there != already {
-            self.there = There::Maybe;
+        let already = if makes { Presence::Yes } else { Presence::No };
+        if self.presence != already {
+            self.presence = Presence::Maybe;
         }
     }
 
@@ -54,9 +54,9 @@ impl Known {
         let was_alone = !self.is_contested;
         let others = self.changes(!makes);
         if others.open == 0 && others.lost == 0 && was_alone {
-            self.there = if makes { There::Yes } else { There::No };
+            self.presence = if makes { Presence::Yes } else { Presence::No };
         } else {
-            self.there = There::Maybe;
+            self.presence = Presence::Maybe;
         }
         self.is_contested &= self.makes.open + self.removes.open > 0;
     }
@@ -76,19 +76,19 @@ impl Known {
 
     /// Limits the state to `most` after an implicit deletion, unless a pending creation may
     /// recreate the object.
-    pub(crate) fn cap(&mut self, most: There) {
+    pub(crate) fn cap(&mut self, most: Presence) {
         let most = if self.has_open(true) {
-            most.max(There::Maybe)
+            most.max(Presence::Maybe)
         } else {
             most
         };
-        self.there = self.there.min(most);
+        self.presence = self.presence.min(most);
     }
 
     /// Sets the state from an observation made with no change in flight.
-    pub(crate) fn observe(&mut self, is_there: bool) {
+    pub(crate) fn observe(&mut self, exists: bool) {
         *self = Self::default();
-        self.there = if is_there { There::Yes } else { There::No };
+        self.presence = if exists { Presence::Yes } else { Presence::No };
     }
 
     /// A change will get no response. `may_come` is whether it can still take effect.
@@ -104,7 +104,7 @@ impl Known {
         self.removes.lost = 0;
         self.is_contested = false;
         if !is_durable {
-            self.there = There::No;
+            self.presence = Presence::No;
         }
     }
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use tanda_engine::Millis;
 
-use super::{Amqp, AmqpQueue, Change, Outcome, There};
+use super::{Amqp, AmqpQueue, Change, Outcome, Presence};
 use crate::failure::Check;
 use crate::invariants::amqp::lives;
 
@@ -35,7 +35,7 @@ pub(crate) struct Owner {
 
 /// The ticks at which a consumer was requested and confirmed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Taker {
+pub(crate) struct ConsumerTicks {
     pub(crate) asked: u64,
     pub(crate) started: Option<u64>,
 }
@@ -50,7 +50,7 @@ pub(crate) struct Life {
     /// Connections that may own the queue.
     pub(crate) owners: BTreeMap<u64, Owner>,
     /// Consumers that may exist, by connection and tag.
-    pub(crate) takers: BTreeMap<(u64, String), Taker>,
+    pub(crate) takers: BTreeMap<(u64, String), ConsumerTicks>,
     /// When a client last learned that a consumer had ended.
     pub(crate) taker_left: u64,
     /// The earliest possible expiry; `None` while no expiry timer can be running.
@@ -93,9 +93,9 @@ impl Amqp {
         self.ticks
     }
 
-    fn mortal(&mut self, name: &str) -> Option<&mut AmqpQueue> {
+    fn ephemeral(&mut self, name: &str) -> Option<&mut AmqpQueue> {
         let queue = self.queues.get_mut(name);
-        queue.filter(|queue| queue.draw.has_life())
+        queue.filter(|queue| queue.draw.is_ephemeral())
     }
 
     /// Marks queues that may have expired by `now` as possibly deleted.
@@ -103,12 +103,12 @@ impl Amqp {
         self.now = now;
         let is_due = |it: &AmqpQueue| {
             let is_over = it.life.sure_until.is_some_and(|until| until <= now);
-            it.draw.expires_ms.is_some() && it.known.there == There::Yes && is_over
+            it.draw.expires_ms.is_some() && it.known.presence == Presence::Yes && is_over
         };
         let queues = self.queues.iter();
         let due = queues.filter(|(_, it)| is_due(it));
         for name in due.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-            self.cap(&name, There::Maybe);
+            self.cap(&name, Presence::Maybe);
         }
     }
 
@@ -121,9 +121,9 @@ impl Amqp {
     }
 
     /// The process ended, and with it all connections, consumers and transient queues.
-    pub(super) fn end_lives(&mut self) {
+    pub(super) fn end_ephemeral(&mut self) {
         let tick = self.tick();
-        for queue in self.queues.values_mut().filter(|it| it.draw.has_life()) {
+        for queue in self.queues.values_mut().filter(|it| it.draw.is_ephemeral()) {
             queue.life.owners.clear();
             queue.life.takers.clear();
             queue.life.sure_until = None;
@@ -134,33 +134,33 @@ impl Amqp {
     }
 
     /// Limits the known state of a queue and its dependents to `most`.
-    fn cap(&mut self, name: &str, most: There) {
+    fn cap(&mut self, name: &str, most: Presence) {
         let Some(queue) = self.queues.get_mut(name) else {
             return;
         };
-        let before = queue.known.there;
+        let before = queue.known.presence;
         queue.known.cap(most);
         self.follow(name, before);
     }
 
     /// Propagates a change of the queue's state from `before` to its bindings and messages.
-    pub(super) fn follow(&mut self, name: &str, before: There) {
+    pub(super) fn follow(&mut self, name: &str, before: Presence) {
         let tick = self.tick();
-        let Some(queue) = self.mortal(name) else {
+        let Some(queue) = self.ephemeral(name) else {
             return;
         };
-        let after = queue.known.there;
+        let after = queue.known.presence;
         if before == after {
             return;
         }
         queue.life.sure_since = tick;
-        let most = after.min(There::Maybe);
+        let most = after.min(Presence::Maybe);
         for (binding, known) in &mut self.bindings {
             if !binding.to_exchange && binding.queue == name {
                 known.cap(most);
             }
         }
-        if before == There::Yes {
+        if before == Presence::Yes {
             for (tag, message) in self.sent.iter().enumerate() {
                 if message.may.contains(name) {
                     let copy = self.copies.entry((tag, name.to_owned())).or_default();
@@ -174,8 +174,8 @@ impl Amqp {
     /// Records that the queue and its messages were deleted at some time after `asked`.
     fn gone_since(&mut self, name: &str, asked: Asked) {
         let tick = self.tick();
-        self.cap(name, There::No);
-        let Some(queue) = self.mortal(name) else {
+        self.cap(name, Presence::No);
+        let Some(queue) = self.ephemeral(name) else {
             return;
         };
         queue.life.gone = Some(tick);
@@ -183,12 +183,12 @@ impl Amqp {
         queue.life.owners.clear();
         queue.life.takers.clear();
         self.counts.vanished += 1;
-        self.bury(name, asked);
+        self.mark_deleted(name, asked);
     }
 
     /// Marks the messages confirmed before `asked` as deleted with their queue, except dead
     /// letters.
-    fn bury(&mut self, name: &str, asked: Asked) {
+    fn mark_deleted(&mut self, name: &str, asked: Asked) {
         // Not `asked.tick`: later requests of other clients may have run first.
         let went = self.ticks;
         for (tag, message) in self.sent.iter().enumerate() {
@@ -206,7 +206,7 @@ impl Amqp {
             return;
         };
         let is_made = matches!(change, Change::Queue(_));
-        let Some(queue) = self.mortal(name) else {
+        let Some(queue) = self.ephemeral(name) else {
             return;
         };
         if !is_made {
@@ -232,11 +232,12 @@ impl Amqp {
             Change::Delete(name) => self.note_removed(name, asked),
             Change::Bind(binding) if !binding.to_exchange => {
                 let queue = self.queues.get(&binding.queue);
-                let is_older =
-                    |it: &AmqpQueue| it.known.there != There::Yes || asked.tick < it.life.made;
-                let may_be_old = queue.is_some_and(|it| it.draw.has_life() && is_older(it));
+                let is_older = |it: &AmqpQueue| {
+                    it.known.presence != Presence::Yes || asked.tick < it.life.made
+                };
+                let may_be_old = queue.is_some_and(|it| it.draw.is_ephemeral() && is_older(it));
                 if let Some(known) = self.bindings.get_mut(binding).filter(|_| may_be_old) {
-                    known.cap(There::Maybe);
+                    known.cap(Presence::Maybe);
                 }
             }
             Change::Bind(_) | Change::Unbind(_) | Change::Exchange(_) => {}
@@ -245,7 +246,7 @@ impl Amqp {
 
     fn note_declared(&mut self, name: &str, asked: Asked) {
         let (tick, now) = (self.tick(), self.now);
-        let Some(queue) = self.mortal(name) else {
+        let Some(queue) = self.ephemeral(name) else {
             return;
         };
         queue.life.made = tick;
@@ -261,14 +262,14 @@ impl Amqp {
             owner.proven = Some(tick);
         }
         if queue.draw.exclusive || may_go || queue.draw.expires_ms.is_some() && is_over {
-            self.cap(name, There::Maybe);
+            self.cap(name, Presence::Maybe);
         }
         if is_new {
             // A previous owner's queue is gone, along with its bindings.
-            self.bury(name, asked);
+            self.mark_deleted(name, asked);
             for (binding, known) in &mut self.bindings {
                 if !binding.to_exchange && binding.queue == name {
-                    known.cap(There::No);
+                    known.cap(Presence::No);
                 }
             }
         }
@@ -276,7 +277,7 @@ impl Amqp {
 
     fn note_removed(&mut self, name: &str, asked: Asked) {
         let tick = self.tick();
-        let Some(queue) = self.mortal(name) else {
+        let Some(queue) = self.ephemeral(name) else {
             return;
         };
         queue.life.removed = tick;
@@ -292,7 +293,7 @@ impl Amqp {
     pub(crate) fn on_named(&mut self, name: &str, queue: AmqpQueue, asked: Asked) -> Check {
         lives::named(self, name)?;
         self.queues.insert(name.to_owned(), queue);
-        self.add_ways(name);
+        self.add_ephemeral_routes(name);
         let change = Change::Queue(name.to_owned());
         self.on_change_sent(&change, asked);
         self.on_changed(&change, asked);
@@ -301,7 +302,7 @@ impl Amqp {
 
     /// Records a successful request that proves that the queue exists and resets its expiry.
     pub(crate) fn on_used(&mut self, name: &str, asked: Asked) -> Check {
-        if let Some(queue) = self.mortal(name) {
+        if let Some(queue) = self.ephemeral(name) {
             queue.use_since(asked.at);
         }
         self.on_seen(name, asked)
@@ -309,7 +310,7 @@ impl Amqp {
 
     /// Like `on_used`, for a request that may not reset the expiry.
     pub(crate) fn on_seen(&mut self, name: &str, asked: Asked) -> Check {
-        match self.mortal(name) {
+        match self.ephemeral(name) {
             Some(queue) => lives::used(name, queue, asked),
             None => Ok(()),
         }
@@ -324,12 +325,12 @@ impl Amqp {
         asked: Asked,
         has_consumer: bool,
     ) -> Check {
-        let Some(queue) = self.mortal(name) else {
+        let Some(queue) = self.ephemeral(name) else {
             return Ok(());
         };
         lives::refused(name, code, queue, asked, has_consumer)?;
         self.counts.locked += u64::from(code == lives::RESOURCE_LOCKED);
-        let Some(queue) = self.mortal(name) else {
+        let Some(queue) = self.ephemeral(name) else {
             return Ok(());
         };
         if let Some(owner) = queue.life.owners.get(&asked.conn)
@@ -341,7 +342,7 @@ impl Amqp {
             if queue.is_unmade_since(asked) {
                 self.gone_since(name, asked);
             } else {
-                self.cap(name, There::Maybe);
+                self.cap(name, Presence::Maybe);
             }
         }
         Ok(())
@@ -349,10 +350,10 @@ impl Amqp {
 
     /// Records that a consume request was sent.
     pub(crate) fn on_consume_sent(&mut self, name: &str, tag: &str, asked: Asked) {
-        let Some(queue) = self.mortal(name) else {
+        let Some(queue) = self.ephemeral(name) else {
             return;
         };
-        let taker = Taker {
+        let taker = ConsumerTicks {
             asked: asked.tick,
             started: None,
         };
@@ -361,14 +362,14 @@ impl Amqp {
             .takers
             .insert((asked.conn, tag.to_owned()), taker);
         if queue.draw.auto_delete {
-            self.cap(name, There::Maybe);
+            self.cap(name, Presence::Maybe);
         }
     }
 
     /// Records that a consumer was confirmed.
     pub(crate) fn on_consuming(&mut self, name: &str, tag: &str, asked: Asked) -> Check {
         let tick = self.tick();
-        if let Some(queue) = self.mortal(name)
+        if let Some(queue) = self.ephemeral(name)
             && let Some(taker) = queue.life.takers.get_mut(&(asked.conn, tag.to_owned()))
         {
             taker.started = Some(tick);
@@ -378,7 +379,7 @@ impl Amqp {
 
     /// Records that a consume request was rejected.
     pub(crate) fn on_not_consuming(&mut self, name: &str, tag: &str, conn: u64) {
-        if let Some(queue) = self.mortal(name) {
+        if let Some(queue) = self.ephemeral(name) {
             queue.life.takers.remove(&(conn, tag.to_owned()));
         }
     }
@@ -386,21 +387,21 @@ impl Amqp {
     /// Records that a client cancelled its consumer.
     pub(crate) fn on_consumed(&mut self, name: &str, tag: &str, asked: Asked) {
         let tick = self.tick();
-        let Some(queue) = self.mortal(name) else {
+        let Some(queue) = self.ephemeral(name) else {
             return;
         };
         queue.life.taker_left = tick;
         let taker = queue.life.takers.remove(&(asked.conn, tag.to_owned()));
-        let was_there = taker.is_some_and(|taker| taker.started.is_some());
+        let existed = taker.is_some_and(|taker| taker.started.is_some());
         let is_last = queue.draw.auto_delete && queue.life.takers.is_empty();
-        if was_there && is_last && queue.is_unmade_since(asked) {
+        if existed && is_last && queue.is_unmade_since(asked) {
             self.gone_since(name, asked);
         }
     }
 
     /// Records that the broker cancelled a consumer.
     pub(crate) fn on_consumer_ended(&mut self, name: &str, tag: &str, conn: u64) -> Check {
-        let Some(queue) = self.mortal(name) else {
+        let Some(queue) = self.ephemeral(name) else {
             return Ok(());
         };
         match queue.life.takers.remove(&(conn, tag.to_owned())) {
@@ -410,7 +411,7 @@ impl Amqp {
     }
 
     /// Records a clean close, which deletes the connection's exclusive queues.
-    pub(crate) fn on_goodbye(&mut self, asked: Asked) {
+    pub(crate) fn on_clean_close(&mut self, asked: Asked) {
         let tick = self.tick();
         let queues = self.queues.iter_mut().filter(|(_, it)| it.draw.exclusive);
         let gone = queues.filter_map(|(name, it)| {
@@ -425,22 +426,22 @@ impl Amqp {
     }
 
     /// Records the queues that exist while no client is connected.
-    pub(crate) fn on_found_at_rest(&mut self, found: &[String]) -> Check {
-        lives::at_rest(self, found)?;
+    pub(crate) fn on_found_when_idle(&mut self, found: &[String]) -> Check {
+        lives::when_idle(self, found)?;
         let (tick, now) = (self.tick(), self.now);
-        let names = self.queues.iter().filter(|(_, it)| it.draw.has_life());
+        let names = self.queues.iter().filter(|(_, it)| it.draw.is_ephemeral());
         for name in names.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             let is_found = found.contains(&name);
-            let Some(queue) = self.mortal(&name) else {
+            let Some(queue) = self.ephemeral(&name) else {
                 continue;
             };
             queue.life.takers.clear();
             queue.life.owners.clear();
-            let before = queue.known.there;
+            let before = queue.known.presence;
             let is_sure = queue.life.sure_until.is_some_and(|until| until > now);
             queue.known.observe(is_found);
             if queue.draw.expires_ms.is_some() && !is_sure {
-                queue.known.cap(There::Maybe);
+                queue.known.cap(Presence::Maybe);
             }
             queue.life.gone = (!is_found).then_some(tick);
             self.follow(&name, before);

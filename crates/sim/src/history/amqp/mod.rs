@@ -30,13 +30,13 @@ pub(crate) use copies::{
     Arrived, Copy, CopyId, Death, Holder, Outcome, Published, Tx, origin_of, tag_of,
 };
 pub(crate) use draw::{
-    BindingDraw, Dead, HeaderAsk, Overflow, QueueDraw, ROUTING_KEYS, alternate_of, exchanges,
+    BindingDraw, Dead, HeaderMatch, Overflow, QueueDraw, ROUTING_KEYS, alternate_of, exchanges,
     headers_of, kind_of,
 };
-pub(crate) use known::{Known, There};
-pub(crate) use life::{Asked, Life, Taker};
+pub(crate) use known::{Known, Presence};
+pub(crate) use life::{Asked, ConsumerTicks, Life};
 pub(crate) use settled::Settlement;
-pub(crate) use told::{Door, Plain, Told};
+pub(crate) use told::{DecodedProperties, Plain, Protocol};
 pub(crate) use topology::Change;
 
 /// A queue of AMQP clients.
@@ -86,7 +86,7 @@ pub(crate) struct Amqp {
     /// Whether clients use several protocols.
     pub(crate) is_mixed: bool,
     /// Whether the run has ephemeral queues.
-    pub(crate) has_lives: bool,
+    pub(crate) has_ephemeral: bool,
     /// Server-named queues that may exist although no client learned their name.
     pub(crate) names_lost: u64,
     /// Server-named queues requested so far.
@@ -148,8 +148,8 @@ impl Amqp {
             draw::more(&mut random, &mut queues, &mut bindings);
         }
         let mut random = Random::stream(seed, "amqp lives");
-        let has_lives = random.one_in(2);
-        if has_lives {
+        let has_ephemeral = random.one_in(2);
+        if has_ephemeral {
             mortal::draw(&mut random, &mut queues, &mut bindings);
         }
         let queues = queues.into_iter();
@@ -157,7 +157,7 @@ impl Amqp {
         Self {
             queues: queues.collect(),
             has_more,
-            has_lives,
+            has_ephemeral,
             exchanges: exchanges(has_more)
                 .map(|name| (name, Known::default()))
                 .collect(),
@@ -171,7 +171,7 @@ impl Amqp {
     }
 
     /// Whether the run has AMQP clients.
-    pub(crate) fn is_there(&self) -> bool {
+    pub(crate) fn exists(&self) -> bool {
         !self.queues.is_empty()
     }
 
@@ -220,7 +220,7 @@ impl Amqp {
         match outcome {
             Outcome::Confirmed(_) => {
                 self.counts.confirmed += 1;
-                self.counts.confirmed_by_fire += u64::from(message.door == Door::Fire);
+                self.counts.confirmed_by_fire += u64::from(message.protocol == Protocol::Fire);
                 let queues = &self.queues;
                 let is_durable = |name| queues.get(name).is_some_and(|it| it.draw.durable);
                 if message.is_persistent && message.must.iter().any(is_durable) {
@@ -250,7 +250,7 @@ impl Amqp {
         self.epoch += 1;
         let proven = self.proven.take();
         self.on_start();
-        self.end_lives();
+        self.end_ephemeral();
         for copy in self.copies.values_mut() {
             copy.holder = None;
             copy.is_gone = false;
@@ -266,7 +266,7 @@ impl Amqp {
     }
 
     /// Whether the message was confirmed and nothing known may have removed it.
-    pub(crate) fn must_be_there(&self, tag: usize, queue: &str) -> Result<bool, Violation> {
+    pub(crate) fn must_exist(&self, tag: usize, queue: &str) -> Result<bool, Violation> {
         let message = self.published(tag)?;
         let facts = self.queue(queue)?;
         let is_taken = match (message.outcome, message.tx) {

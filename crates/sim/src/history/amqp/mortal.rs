@@ -1,6 +1,6 @@
 //! Generates the ephemeral queues of a run.
 
-use super::{BindingDraw, Dead, QueueDraw, There};
+use super::{BindingDraw, Dead, Presence, QueueDraw};
 use crate::history::amqp::{Amqp, Known};
 use crate::random::Random;
 
@@ -38,7 +38,7 @@ pub(super) fn draw(
             draw.dead_key = Some(target.clone());
             queues.push((target, of_dead));
         }
-        for (exchange, key) in WAYS {
+        for (exchange, key) in EPHEMERAL_ROUTES {
             if random.one_in(2) {
                 bindings.push(way(exchange, key, name));
             }
@@ -57,17 +57,17 @@ fn expiry(random: &mut Random) -> u64 {
 
 /// Makes some dead-letter queues ephemeral.
 fn lose_dead(random: &mut Random, queues: &mut [(String, QueueDraw)]) {
-    let mortal: Vec<String> = queues
+    let ephemeral: Vec<String> = queues
         .iter()
         .filter(|(_, draw)| draw.dead == Some(Dead::Stay) && random.one_in(4))
         .map(|(name, _)| name.clone())
         .collect();
     for (name, draw) in queues {
-        if mortal.contains(name) {
+        if ephemeral.contains(name) {
             draw.dead_may_go = true;
         }
         let origin = name.strip_suffix(".dead");
-        if origin.is_some_and(|origin| mortal.iter().any(|it| it == origin)) {
+        if origin.is_some_and(|origin| ephemeral.iter().any(|it| it == origin)) {
             if random.one_in(2) {
                 draw.auto_delete = true;
             } else {
@@ -78,7 +78,7 @@ fn lose_dead(random: &mut Random, queues: &mut [(String, QueueDraw)]) {
 }
 
 /// The exchanges and keys that ephemeral queues are bound with.
-const WAYS: [(&str, &str); 4] = [
+const EPHEMERAL_ROUTES: [(&str, &str); 4] = [
     ("ex.fanout", ""),
     ("ex.topic", "a.#"),
     ("ex.topic", "#"),
@@ -92,7 +92,7 @@ fn way(exchange: &'static str, key: &'static str, queue: &str) -> BindingDraw {
         queue: queue.to_owned(),
         to_exchange: false,
         asks: None,
-        comes_and_goes: true,
+        is_temporary: true,
     }
 }
 
@@ -113,28 +113,28 @@ impl Amqp {
     }
 
     /// Registers the bindings that clients may add to `queue`.
-    pub(super) fn add_ways(&mut self, queue: &str) {
-        for (exchange, key) in WAYS {
+    pub(super) fn add_ephemeral_routes(&mut self, queue: &str) {
+        for (exchange, key) in EPHEMERAL_ROUTES {
             let binding = way(exchange, key, queue);
             self.bindings.entry(binding).or_default();
         }
     }
 
     /// The names of the ephemeral queues, and whether each may be accessible to `conn`.
-    pub(crate) fn mortals(&self, conn: u64) -> Vec<(&String, bool)> {
-        let mortal = self.queues.iter().filter(|(_, it)| it.draw.has_life());
-        let mortal = mortal.map(|(name, it)| {
+    pub(crate) fn ephemeral_queues(&self, conn: u64) -> Vec<(&String, bool)> {
+        let ephemeral = self.queues.iter().filter(|(_, it)| it.draw.is_ephemeral());
+        let ephemeral = ephemeral.map(|(name, it)| {
             let is_open = !it.draw.exclusive || it.life.owners.contains_key(&conn);
-            (name, it.known.there != There::No && is_open)
+            (name, it.known.presence != Presence::No && is_open)
         });
-        mortal.collect()
+        ephemeral.collect()
     }
 
     /// Whether the binding leads to an ephemeral queue. Only the clients of such queues add those
     /// bindings.
-    pub(crate) fn is_mortal(&self, binding: &BindingDraw) -> bool {
+    pub(crate) fn targets_ephemeral(&self, binding: &BindingDraw) -> bool {
         let queue = self.queues.get(&binding.queue);
-        !binding.to_exchange && queue.is_some_and(|it| it.draw.has_life())
+        !binding.to_exchange && queue.is_some_and(|it| it.draw.is_ephemeral())
     }
 
     /// What is known of the bindings to a queue.

@@ -1,6 +1,6 @@
 //! A naive reference implementation of routing.
 
-use super::HeaderAsk;
+use super::HeaderMatch;
 
 /// Whether a binding on an exchange of this kind matches the routing key.
 pub(crate) fn takes(kind: &str, pattern: &str, key: &str) -> bool {
@@ -12,13 +12,13 @@ pub(crate) fn takes(kind: &str, pattern: &str, key: &str) -> bool {
 }
 
 /// Whether a headers binding matches these headers.
-pub(crate) fn takes_headers(asks: HeaderAsk, headers: &[(&'static str, &'static str)]) -> bool {
+pub(crate) fn takes_headers(asks: HeaderMatch, headers: &[(&'static str, &'static str)]) -> bool {
     let counts_x = asks.mode.ends_with("-with-x");
     let pairs = asks.pairs.iter();
     let mut pairs = pairs.filter(|(name, _)| counts_x || !name.starts_with("x-"));
     let has = |(name, value): &(&str, Option<&str>)| {
         let mut named = headers.iter().filter(|(other, _)| other == name);
-        named.any(|(_, there)| value.is_none_or(|value| value == *there))
+        named.any(|(_, presence)| value.is_none_or(|value| value == *presence))
     };
     if asks.mode.starts_with("any") {
         pairs.any(has)

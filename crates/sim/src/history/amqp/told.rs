@@ -10,7 +10,7 @@ use tanda_wire::mapping::FireMessage;
 
 /// The protocol of a publish or delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Door {
+pub(crate) enum Protocol {
     Amqp,
     Fire,
 }
@@ -32,7 +32,7 @@ pub(crate) enum Plain {
 
 /// The decoded properties and headers of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Told {
+pub(crate) struct DecodedProperties {
     /// `None` if the protocol does not report it to consumers.
     pub(crate) is_persistent: Option<bool>,
     /// Keyed by AMQP name. Empty and zero values are omitted.
@@ -40,13 +40,13 @@ pub(crate) struct Told {
     pub(crate) headers: Vec<(String, Plain)>,
 }
 
-impl Told {
+impl DecodedProperties {
     /// Decodes wire properties. For FireMQ these are `props` followed by `headers`, as in
     /// [`FireMessage`].
-    pub(crate) fn read(door: Door, raw: &[u8]) -> Option<Self> {
-        match door {
-            Door::Amqp => of_amqp(raw),
-            Door::Fire => Some(of_fire(raw)),
+    pub(crate) fn read(protocol: Protocol, raw: &[u8]) -> Option<Self> {
+        match protocol {
+            Protocol::Amqp => of_amqp(raw),
+            Protocol::Fire => Some(of_fire(raw)),
         }
     }
 
@@ -56,15 +56,15 @@ impl Told {
     }
 
     /// Converts to what a consumer of this protocol receives.
-    pub(crate) fn at(mut self, door: Door, is_persistent: bool) -> Self {
-        match door {
-            Door::Amqp => {
+    pub(crate) fn at(mut self, protocol: Protocol, is_persistent: bool) -> Self {
+        match protocol {
+            Protocol::Amqp => {
                 self.is_persistent = Some(is_persistent);
                 for (_, value) in &mut self.headers {
                     value.clip();
                 }
             }
-            Door::Fire => self.is_persistent = None,
+            Protocol::Fire => self.is_persistent = None,
         }
         self
     }
@@ -136,7 +136,7 @@ fn put(props: &mut BTreeMap<&'static str, Plain>, name: &'static str, value: Pla
     }
 }
 
-fn of_amqp(raw: &[u8]) -> Option<Told> {
+fn of_amqp(raw: &[u8]) -> Option<DecodedProperties> {
     let values = Properties::decode(raw).ok()?.values();
     let mut props = BTreeMap::new();
     let texts = [
@@ -167,7 +167,7 @@ fn of_amqp(raw: &[u8]) -> Option<Told> {
             put(&mut props, name, Plain::Whole(value.into()));
         }
     }
-    Some(Told {
+    Some(DecodedProperties {
         is_persistent: Some(values.delivery_mode == Some(2)),
         props,
         headers: of_table(values.headers.unwrap_or_default())?,
@@ -211,7 +211,7 @@ fn of_amqp_value(value: &amqp::Value<'_>) -> Option<Plain> {
     })
 }
 
-fn of_fire(raw: &[u8]) -> Told {
+fn of_fire(raw: &[u8]) -> DecodedProperties {
     let message = FireMessage::decode(raw);
     let fields = message.props.fields();
     let mut props = BTreeMap::new();
@@ -236,7 +236,7 @@ fn of_fire(raw: &[u8]) -> Told {
     for (name, value) in numbers {
         put(&mut props, name, Plain::Whole(value.into()));
     }
-    Told {
+    DecodedProperties {
         is_persistent: None,
         props,
         headers: of_map(message.headers),

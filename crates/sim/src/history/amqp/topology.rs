@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Amqp, Asked, BindingDraw, Known, Published, QueueDraw, There, alternate_of, headers_of,
+    Amqp, Asked, BindingDraw, Known, Presence, Published, QueueDraw, alternate_of, headers_of,
     kind_of, routes,
 };
 
@@ -68,7 +68,7 @@ impl Amqp {
         let Some(known) = self.known(change) else {
             return;
         };
-        let before = known.there;
+        let before = known.presence;
         change_known(known);
         if let Change::Queue(name) | Change::Delete(name) = change {
             self.follow(name, before);
@@ -98,13 +98,13 @@ impl Amqp {
 
     /// The next object to declare before clients publish.
     pub(crate) fn missing(&self) -> Option<Change> {
-        let is_missing = |known: &Known| known.there != There::Yes;
+        let is_missing = |known: &Known| known.presence != Presence::Yes;
         let exchange = self.exchanges.iter().find(|(_, known)| is_missing(known));
         if let Some((name, _)) = exchange {
             return Some(Change::Exchange(name));
         }
         let mut queues = self.queues.iter();
-        let queue = queues.find(|(_, it)| !it.draw.comes_and_goes() && is_missing(&it.known));
+        let queue = queues.find(|(_, it)| !it.draw.is_temporary() && is_missing(&it.known));
         if let Some((name, _)) = queue {
             return Some(Change::Queue(name.clone()));
         }
@@ -112,8 +112,8 @@ impl Amqp {
         let binding = bindings.find(|(it, known)| {
             let queue = self.queues.get(&it.queue).map(|queue| &queue.draw);
             let is_transient = queue.is_some_and(|draw| !draw.durable);
-            let is_mortal = queue.is_some_and(QueueDraw::has_life);
-            (!it.comes_and_goes || is_transient) && !is_mortal && is_missing(known)
+            let targets_ephemeral = queue.is_some_and(QueueDraw::is_ephemeral);
+            (!it.is_temporary || is_transient) && !targets_ephemeral && is_missing(known)
         });
         binding.map(|(binding, _)| Change::Bind(binding.clone()))
     }
@@ -131,16 +131,16 @@ impl Amqp {
             .chain([message.key.as_str()])
             .collect();
         if message.exchange.is_empty() {
-            let there = |name: &str| self.queues.get(name).map(|it| it.known.there);
-            let of = |least: There| {
-                let keys = keys.iter().filter(|key| there(key) >= Some(least));
+            let presence = |name: &str| self.queues.get(name).map(|it| it.known.presence);
+            let of = |least: Presence| {
+                let keys = keys.iter().filter(|key| presence(key) >= Some(least));
                 keys.map(|key| (*key).to_owned()).collect()
             };
-            return (of(There::Yes), of(There::Maybe));
+            return (of(Presence::Yes), of(Presence::Maybe));
         }
         let headers: Vec<_> = headers_of(tag).filter(|_| self.has_more).collect();
-        let sure = self.reached(message.exchange, &keys, &headers, There::Yes);
-        let maybe = self.reached(message.exchange, &keys, &headers, There::Maybe);
+        let sure = self.reached(message.exchange, &keys, &headers, Presence::Yes);
+        let maybe = self.reached(message.exchange, &keys, &headers, Presence::Maybe);
         (sure, maybe)
     }
 
@@ -151,7 +151,7 @@ impl Amqp {
         first: &'static str,
         keys: &[&str],
         headers: &[(&'static str, &'static str)],
-        least: There,
+        least: Presence,
     ) -> BTreeSet<String> {
         let mut queues = BTreeSet::new();
         let mut seen: Vec<&str> = vec![first];
@@ -168,20 +168,20 @@ impl Amqp {
                 if binding.exchange != exchange || !takes {
                     continue;
                 }
-                let target = self.queues.get(&binding.queue).map(|it| it.known.there);
+                let target = self.queues.get(&binding.queue).map(|it| it.known.presence);
                 let target = if binding.to_exchange {
-                    There::Yes
+                    Presence::Yes
                 } else {
                     target.unwrap_or_default()
                 };
-                let there = known.there.min(target);
-                let against = if least == There::Yes {
-                    There::Maybe
+                let presence = known.presence.min(target);
+                let against = if least == Presence::Yes {
+                    Presence::Maybe
                 } else {
-                    There::Yes
+                    Presence::Yes
                 };
-                is_taken |= there >= against;
-                if there < least {
+                is_taken |= presence >= against;
+                if presence < least {
                     continue;
                 }
                 if !binding.to_exchange {

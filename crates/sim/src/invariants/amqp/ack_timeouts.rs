@@ -14,7 +14,7 @@ pub(crate) const NAME: &str = "AMQP acknowledgements that do not come end";
 const CONSUMERS_MAX: u64 = 50;
 
 /// `held` messages are unacknowledged, and none was settled after `since`.
-pub(crate) fn at_rest(since: Millis, now: Millis, timeout_ms: u64, held: u64) -> Check {
+pub(crate) fn when_idle(since: Millis, now: Millis, timeout_ms: u64, held: u64) -> Check {
     let until = since.after_ms(timeout_ms * CONSUMERS_MAX);
     ensure(held == 0 || now <= until, NAME, || {
         format!("{held} messages are held at {now:?}, all since before {since:?}")

@@ -17,28 +17,28 @@ pub(crate) fn on_delivery(history: &Amqp, now: Millis, message: &Arrived) -> Che
     let dead = format!("{origin}.dead");
     let (of_origin, of_dead) = (message.deaths_in(origin), message.deaths_in(&dead));
     let is_dead = message.queue == dead;
-    let what = || {
+    let detail = || {
         format!(
             "message {} from {:?} at {now:?}: {:?}",
             message.tag, message.queue, message.deaths
         )
     };
     // A message is dead-lettered alternately from the two queues.
-    ensure(of_origin == of_dead + u64::from(is_dead), NAME, what)?;
-    ensure(of_origin + of_dead == message.deaths(), NAME, what)?;
+    ensure(of_origin == of_dead + u64::from(is_dead), NAME, detail)?;
+    ensure(of_origin + of_dead == message.deaths(), NAME, detail)?;
     let kinds: BTreeSet<_> = message
         .deaths
         .iter()
         .map(|it| (&it.queue, &it.reason))
         .collect();
-    ensure(kinds.len() == message.deaths.len(), NAME, what)?;
+    ensure(kinds.len() == message.deaths.len(), NAME, detail)?;
     for death in &message.deaths {
         may_be(history, message, death)?;
     }
     let copy = history.copies.get(&(message.tag, origin.to_owned()));
     let seen = copy.map_or(0, |copy| copy.deaths);
     ensure(message.deaths() >= seen, NAME, || {
-        format!("{}, and there were {seen} before", what())
+        format!("{}, and there were {seen} before", detail())
     })
 }
 

@@ -6,7 +6,7 @@
 //! Source: AMQP 0-9-1, `queue.declare`; RabbitMQ, "Queue and Message TTL"; `firemq.md`, topology.
 
 use crate::failure::{Check, ensure};
-use crate::history::amqp::{Amqp, AmqpQueue, Arrived, Asked, Copy, Taker, There};
+use crate::history::amqp::{Amqp, AmqpQueue, Arrived, Asked, ConsumerTicks, Copy, Presence};
 
 pub(crate) const NAME: &str = "AMQP queues live as long as declared";
 
@@ -66,7 +66,7 @@ pub(crate) fn refused(
     let is_own = own.is_some_and(|own| own.proven.is_some()) && !may_leave;
     let is_right = match code {
         NOT_FOUND => {
-            let was_sure = queue.known.there == There::Yes && life.sure_since < asked.tick;
+            let was_sure = queue.known.presence == Presence::Yes && life.sure_since < asked.tick;
             !was_sure && !has_consumer
         }
         RESOURCE_LOCKED => {
@@ -81,7 +81,7 @@ pub(crate) fn refused(
 }
 
 /// The broker may cancel a consumer only because its queue was deleted.
-pub(crate) fn ended(name: &str, queue: &AmqpQueue, taker: Taker) -> Check {
+pub(crate) fn ended(name: &str, queue: &AmqpQueue, taker: ConsumerTicks) -> Check {
     let was_removed = queue.known.has_open(false) || queue.life.removed > taker.asked;
     ensure(was_removed, NAME, || {
         format!("{name:?} is gone, although it had {taker:?}: {queue:?}")
@@ -104,46 +104,47 @@ pub(crate) fn on_delivery(message: &Arrived, copy: &Copy) -> Check {
 }
 
 /// Checks the queues that exist while no client is connected.
-pub(crate) fn at_rest(history: &Amqp, found: &[String]) -> Check {
+pub(crate) fn when_idle(history: &Amqp, found: &[String]) -> Check {
     for (name, queue) in &history.queues {
         let (draw, life) = (&queue.draw, &queue.life);
         // A consumer that started after the last declaration also ended after it.
         let mut takers = life.takers.values();
         let had_last = takers.any(|it| it.started > Some(life.made));
         let is_left = draw.auto_delete && had_last && !queue.known.has_open(true);
-        let there = if draw.exclusive || is_left {
-            There::No
+        let presence = if draw.exclusive || is_left {
+            Presence::No
         } else {
-            queue.known.there
+            queue.known.presence
         };
         let is_found = found.contains(name);
-        let is_right = match there {
-            There::Yes => is_found,
-            There::No => !is_found,
-            There::Maybe => true,
+        let is_right = match presence {
+            Presence::Yes => is_found,
+            Presence::No => !is_found,
+            Presence::Maybe => true,
         };
         ensure(is_right, NAME, || {
-            format!("{name:?}: {there:?}, but found: {is_found}; {queue:?}")
+            format!("{name:?}: {presence:?}, but found: {is_found}; {queue:?}")
         })?;
     }
-    let mut strangers = found.iter().filter(|it| !history.queues.contains_key(*it));
+    let mut unknown_queues = found.iter().filter(|it| !history.queues.contains_key(*it));
     // A server-named queue whose name never reached its client stays until it expires.
-    let stranger = strangers.find(|it| history.names_lost == 0 || !it.starts_with(GIVEN.0));
-    ensure(stranger.is_none(), NAME, || {
-        format!("{stranger:?} was never declared")
+    let unknown_queue =
+        unknown_queues.find(|it| history.names_lost == 0 || !it.starts_with(GIVEN.0));
+    ensure(unknown_queue.is_none(), NAME, || {
+        format!("{unknown_queue:?} was never declared")
     })
 }
 
 /// Checks the queues that remain after no client has been connected for longer than any expiry.
 pub(crate) fn at_the_end(history: &Amqp, found: &[String]) -> Check {
-    let mut mortal = found.iter().filter(|name| {
+    let mut ephemeral = found.iter().filter(|name| {
         let queue = history.queues.get(*name);
         queue.is_none_or(|it| {
             let had_consumers = it.draw.auto_delete && !it.life.takers.is_empty();
             it.draw.exclusive || had_consumers || it.draw.expires_ms.is_some()
         })
     });
-    let outlived = mortal.next();
+    let outlived = ephemeral.next();
     ensure(outlived.is_none(), NAME, || {
         format!("{outlived:?} still exists, although it is unused")
     })

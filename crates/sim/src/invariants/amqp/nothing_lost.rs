@@ -14,7 +14,7 @@ pub(crate) fn when_drained(history: &Amqp) -> Check {
         for queue in &sent.must {
             let copy = history.copies.get(&(tag, queue.clone()));
             let was_drained = copy.is_some_and(|copy| copy.drained.is_some());
-            let is_lost = !was_drained && history.must_be_there(tag, queue)?;
+            let is_lost = !was_drained && history.must_exist(tag, queue)?;
             ensure(!is_lost, NAME, || {
                 format!(
                     "message {tag} was {:?} and is not in {queue:?}: {copy:?}",

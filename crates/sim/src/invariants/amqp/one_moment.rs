@@ -22,10 +22,10 @@ pub(crate) fn when_opened(asked: &Amqp, now: &Amqp, emptied: &Emptied) -> Check 
         for message in messages {
             let tag = tag_of(&message.body).ok_or_else(|| Violation {
                 invariant: NAME,
-                what: format!("{queue:?} held a message that was never published"),
+                detail: format!("{queue:?} held a message that was never published"),
             })?;
             let id = (tag, origin_of(queue).to_owned());
-            may_be_there(asked, now, &id, &message.body)?;
+            may_exist(asked, now, &id, &message.body)?;
             ensure(!taken.contains(&id), NAME, || {
                 format!("message {tag} was in {queue:?} and in another queue")
             })?;
@@ -38,8 +38,8 @@ pub(crate) fn when_opened(asked: &Amqp, now: &Amqp, emptied: &Emptied) -> Check 
             if !now.outlives(&id) || taken.contains(&id) {
                 continue;
             }
-            let was_there = asked.must_be_there(tag, queue)?;
-            let is_lost = was_there && now.must_be_there(tag, queue)?;
+            let existed = asked.must_exist(tag, queue)?;
+            let is_lost = existed && now.must_exist(tag, queue)?;
             ensure(!is_lost, NAME, || {
                 format!(
                     "message {tag} was {:?} and is not in {queue:?}: {:?}",
@@ -52,7 +52,7 @@ pub(crate) fn when_opened(asked: &Amqp, now: &Amqp, emptied: &Emptied) -> Check 
     Ok(())
 }
 
-fn may_be_there(asked: &Amqp, now: &Amqp, id: &CopyId, body: &[u8]) -> Check {
+fn may_exist(asked: &Amqp, now: &Amqp, id: &CopyId, body: &[u8]) -> Check {
     let (tag, queue) = id;
     let sent = now.published(*tag)?;
     ensure(body == sent.body, NAME, || {

@@ -11,7 +11,7 @@ pub(crate) const NAME: &str = "a refused AMQP message is nowhere";
 
 pub(crate) fn on_delivery(history: &Amqp, message: &Arrived) -> Check {
     let sent = history.published(message.tag)?;
-    let Some(queue) = only_place(sent).filter(|_| sent.outcome == Outcome::Refused) else {
+    let Some(queue) = only_target(sent).filter(|_| sent.outcome == Outcome::Refused) else {
         return Ok(());
     };
     let draw = &history.queue(queue)?.draw;
@@ -31,7 +31,7 @@ pub(crate) fn when_drained(history: &Amqp) -> Check {
         return Ok(());
     }
     for (tag, sent) in history.sent.iter().enumerate() {
-        let Some(queue) = only_place(sent).filter(|_| sent.outcome == Outcome::Refused) else {
+        let Some(queue) = only_target(sent).filter(|_| sent.outcome == Outcome::Refused) else {
             continue;
         };
         let draw = &history.queue(queue)?.draw;
@@ -52,6 +52,6 @@ pub(crate) fn when_drained(history: &Amqp) -> Check {
     Ok(())
 }
 
-fn only_place(sent: &Published) -> Option<&String> {
+fn only_target(sent: &Published) -> Option<&String> {
     sent.may.first().filter(|_| sent.may.len() == 1)
 }

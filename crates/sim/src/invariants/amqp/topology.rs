@@ -8,38 +8,38 @@ use tanda_engine::{BindingInfo, Destination, ExchangeInfo};
 use tanda_wire::amqp::Table;
 
 use crate::failure::{Check, ensure};
-use crate::history::amqp::{Amqp, BindingDraw, There, args_of_exchange};
+use crate::history::amqp::{Amqp, BindingDraw, Presence, args_of_exchange};
 
 pub(crate) const NAME: &str = "AMQP topology outlives a restart";
 
 /// A copy of the disk has every object that existed both before and after it was taken.
 pub(crate) fn when_restored(before: &Amqp, after: &Amqp, found: &Found) -> Check {
-    let check = |what: &str, there: [There; 2], is_found: bool| {
-        let is_right = match there {
-            [There::Yes, There::Yes] => is_found,
-            [There::No, There::No] => !is_found,
+    let check = |detail: &str, presence: [Presence; 2], is_found: bool| {
+        let is_right = match presence {
+            [Presence::Yes, Presence::Yes] => is_found,
+            [Presence::No, Presence::No] => !is_found,
             _ => true,
         };
         ensure(is_right, NAME, || {
-            format!("{what}: {there:?}, but found: {is_found}; {found:?}")
+            format!("{detail}: {presence:?}, but found: {is_found}; {found:?}")
         })
     };
     for (name, known) in &before.exchanges {
         let now = after
             .exchanges
             .get(name)
-            .map_or(There::Maybe, |it| it.there);
+            .map_or(Presence::Maybe, |it| it.presence);
         let is_found = found.exchanges.iter().any(|it| it.name == *name);
-        check(name, [known.there, now], is_found)?;
+        check(name, [known.presence, now], is_found)?;
     }
     for (name, queue) in &before.queues {
         let now = after.queues.get(name);
-        let now = now.map_or(There::Maybe, |it| it.known.there);
+        let now = now.map_or(Presence::Maybe, |it| it.known.presence);
         let same = found.queues.iter().find(|(found, ..)| found == name);
         if !queue.draw.durable {
-            check(name, [There::No, There::No], same.is_some())?;
-        } else if !queue.draw.comes_and_goes() {
-            check(name, [queue.known.there, now], same.is_some())?;
+            check(name, [Presence::No, Presence::No], same.is_some())?;
+        } else if !queue.draw.is_temporary() {
+            check(name, [queue.known.presence, now], same.is_some())?;
         }
         let args = plain(&queue.draw.args());
         let is_same = same.is_none_or(|(_, _, found)| plain(found) == args);
@@ -51,13 +51,13 @@ pub(crate) fn when_restored(before: &Amqp, after: &Amqp, found: &Found) -> Check
         let now = after
             .bindings
             .get(binding)
-            .map_or(There::Maybe, |it| it.there);
+            .map_or(Presence::Maybe, |it| it.presence);
         let is_durable = before.queues.get(&binding.queue);
         let is_durable = is_durable.is_some_and(|it| it.draw.durable);
-        if (binding.to_exchange || is_durable) && !binding.comes_and_goes {
+        if (binding.to_exchange || is_durable) && !binding.is_temporary {
             check(
                 &format!("{binding:?}"),
-                [known.there, now],
+                [known.presence, now],
                 found.has(binding),
             )?;
         }
@@ -89,26 +89,26 @@ impl Found {
 }
 
 pub(crate) fn when_started(history: &Amqp, found: &Found) -> Check {
-    let check = |what: &str, there: There, is_found: bool| {
-        let is_right = match there {
-            There::Yes => is_found,
-            There::No => !is_found,
-            There::Maybe => true,
+    let check = |detail: &str, presence: Presence, is_found: bool| {
+        let is_right = match presence {
+            Presence::Yes => is_found,
+            Presence::No => !is_found,
+            Presence::Maybe => true,
         };
         ensure(is_right, NAME, || {
-            format!("{what}: {there:?}, but found: {is_found}; {found:?}")
+            format!("{detail}: {presence:?}, but found: {is_found}; {found:?}")
         })
     };
     for (name, known) in &history.exchanges {
         let same = found.exchanges.iter().find(|it| it.name == *name);
-        check(name, known.there, same.is_some())?;
+        check(name, known.presence, same.is_some())?;
         let args = args_of_exchange(name);
         let is_same = same.is_none_or(|it| it.durable && it.args == args);
         ensure(is_same, NAME, || format!("{same:?}"))?;
     }
     for (name, queue) in &history.queues {
         let same = found.queues.iter().find(|(found, ..)| found == name);
-        check(name, queue.known.there, same.is_some())?;
+        check(name, queue.known.presence, same.is_some())?;
         let args = plain(&queue.draw.args());
         let is_same = same.is_none_or(|(_, durable, found)| {
             (*durable, plain(found)) == (queue.draw.durable, args)
@@ -119,13 +119,13 @@ pub(crate) fn when_started(history: &Amqp, found: &Found) -> Check {
     }
     for (binding, known) in &history.bindings {
         let is_found = found.has(binding);
-        check(&format!("{binding:?}"), known.there, is_found)?;
+        check(&format!("{binding:?}"), known.presence, is_found)?;
     }
     let known: BTreeSet<&str> = history.queues.keys().map(String::as_str).collect();
-    let mut strangers = found.queues.iter();
-    let stranger = strangers.find(|(name, ..)| !known.contains(name.as_str()));
-    ensure(stranger.is_none(), NAME, || {
-        format!("{stranger:?} was transient or never declared")
+    let mut unknown_queues = found.queues.iter();
+    let unknown_queue = unknown_queues.find(|(name, ..)| !known.contains(name.as_str()));
+    ensure(unknown_queue.is_none(), NAME, || {
+        format!("{unknown_queue:?} was transient or never declared")
     })
 }
 

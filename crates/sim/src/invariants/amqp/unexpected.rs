@@ -8,10 +8,10 @@ use crate::failure::{Check, Violation, ensure};
 
 pub(crate) const NAME: &str = "the broker speaks AMQP";
 
-pub(crate) fn of(what: String) -> Violation {
+pub(crate) fn of(detail: String) -> Violation {
     Violation {
         invariant: NAME,
-        what,
+        detail,
     }
 }
 

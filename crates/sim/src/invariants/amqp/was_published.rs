@@ -6,14 +6,14 @@
 //! Source: `docs/amqp.md`, exchanges; `firemq.md`, "Interoperability with AMQP 0-9-1".
 
 use crate::failure::{Check, Violation, ensure};
-use crate::history::amqp::{Amqp, Arrived, Outcome, Published, Told, origin_of};
+use crate::history::amqp::{Amqp, Arrived, DecodedProperties, Outcome, Published, origin_of};
 
 pub(crate) const NAME: &str = "what AMQP delivers was published";
 
 pub(crate) fn never(tag: usize) -> Violation {
     Violation {
         invariant: NAME,
-        what: format!("AMQP message {tag} was never published"),
+        detail: format!("AMQP message {tag} was never published"),
     }
 }
 
@@ -65,24 +65,24 @@ fn is_same(message: &Arrived, sent: &Published) -> Check {
     })?;
     // A redelivery adds the `x-delivery-count` header.
     let may_differ = !message.deaths.is_empty() || message.is_redelivered;
-    if message.door == sent.door && !may_differ {
+    if message.protocol == sent.protocol && !may_differ {
         return ensure(message.properties == sent.properties, NAME, || {
             format!("the properties of message {tag} have changed")
         });
     }
     let has_died = !message.deaths.is_empty();
-    let told = Told::read(message.door, &message.properties);
-    let told = told.map(|told| told.without_history(has_died));
-    let expected = Told::read(sent.door, &sent.properties);
-    let expected = expected.map(|told| {
-        let told = told.at(message.door, sent.is_persistent);
-        told.without_history(has_died)
+    let decoded = DecodedProperties::read(message.protocol, &message.properties);
+    let decoded = decoded.map(|decoded| decoded.without_history(has_died));
+    let expected = DecodedProperties::read(sent.protocol, &sent.properties);
+    let expected = expected.map(|decoded| {
+        let decoded = decoded.at(message.protocol, sent.is_persistent);
+        decoded.without_history(has_died)
     });
-    ensure(told == expected, NAME, || {
+    ensure(decoded == expected, NAME, || {
         format!(
-            "message {tag} was published over {:?} and delivered over {:?} with {told:?} \
+            "message {tag} was published over {:?} and delivered over {:?} with {decoded:?} \
              instead of {expected:?}",
-            sent.door, message.door
+            sent.protocol, message.protocol
         )
     })
 }

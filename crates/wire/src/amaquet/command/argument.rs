@@ -352,31 +352,31 @@ choices! {
 /// Arguments that hold names of keys or queues.
 pub(super) trait Names {
     /// Calls `visit` with each name.
-    fn tell(&self, told: &mut dyn FnMut(&str));
+    fn for_each_name(&self, visit: &mut dyn FnMut(&str));
 }
 
 impl Names for Key<'_> {
-    fn tell(&self, told: &mut dyn FnMut(&str)) {
-        told(&self.0);
+    fn for_each_name(&self, visit: &mut dyn FnMut(&str)) {
+        visit(&self.0);
     }
 }
 
 impl Names for Name<'_> {
-    fn tell(&self, told: &mut dyn FnMut(&str)) {
-        told(&self.0);
+    fn for_each_name(&self, visit: &mut dyn FnMut(&str)) {
+        visit(&self.0);
     }
 }
 
 impl Names for QueueName<'_> {
-    fn tell(&self, told: &mut dyn FnMut(&str)) {
-        told(&self.0);
+    fn for_each_name(&self, visit: &mut dyn FnMut(&str)) {
+        visit(&self.0);
     }
 }
 
 impl<T: Names> Names for Vec<T> {
-    fn tell(&self, told: &mut dyn FnMut(&str)) {
+    fn for_each_name(&self, visit: &mut dyn FnMut(&str)) {
         for name in self {
-            name.tell(told);
+            name.for_each_name(visit);
         }
     }
 }

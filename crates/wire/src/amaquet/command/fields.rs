@@ -30,8 +30,8 @@ impl<'a, 'l> Fields<'a, 'l> {
         // `for_each` is faster than `for` on chained iterators.
         fields.for_each(|(key, value)| {
             let named = specs.iter().zip(&mut values);
-            if let Some((_, place)) = named.into_iter().find(|(spec, _)| spec.name == key) {
-                *place = Some(value);
+            if let Some((_, slot)) = named.into_iter().find(|(spec, _)| spec.name == key) {
+                *slot = Some(value);
             }
         });
         Self {

@@ -100,9 +100,9 @@ macro_rules! all {
             }
 
             /// Calls the closure with each name that the caller needs the permission on.
-            pub fn tell_names(&self, told: &mut dyn FnMut(&str)) {
+            pub fn tell_names(&self, visit: &mut dyn FnMut(&str)) {
                 match self {
-                    $(Self::$Name(arguments) => arguments.tell_names(told),)*
+                    $(Self::$Name(arguments) => arguments.tell_names(visit),)*
                 }
             }
         }

@@ -12,7 +12,7 @@ pub(super) trait Arguments<'a>: Sized {
     fn read(object: &NotedObject<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError>;
 
     /// Visits each name that the caller needs the permission on.
-    fn tell_names(&self, told: &mut dyn FnMut(&str));
+    fn tell_names(&self, visit: &mut dyn FnMut(&str));
 }
 
 /// The type of an argument's field.
@@ -118,8 +118,8 @@ macro_rules! commands {
                 })
             }
 
-            fn tell_names(&self, _told: &mut dyn FnMut(&str)) {
-                $($crate::amaquet::command::argument::Names::tell(&self.$on, _told);)*
+            fn tell_names(&self, _visit: &mut dyn FnMut(&str)) {
+                $($crate::amaquet::command::argument::Names::for_each_name(&self.$on, _visit);)*
             }
         }
     )*};

@@ -2,18 +2,18 @@
 
 use std::borrow::Cow;
 
-use super::scan::{self, FieldPlace};
+use super::scan::{self, FieldRanges};
 use super::{INCOMING_DEPTH_MAX, Json, JsonError, JsonKind, text, utf8};
 
 /// The number of fields indexed; more than most commands have.
-const NOTED_MAX: usize = 12;
+const INDEXED_MAX: usize = 12;
 
 /// An object with its first fields indexed. Later fields are rescanned on demand, so a huge object
 /// costs no memory.
 #[derive(Debug, Clone)]
 pub struct NotedObject<'a> {
     json: Json<'a>,
-    fields: [(&'a str, Json<'a>); NOTED_MAX],
+    fields: [(&'a str, Json<'a>); INDEXED_MAX],
     /// The number of valid entries in `fields`.
     noted: usize,
     /// Whether the object has unindexed fields.
@@ -29,11 +29,11 @@ impl<'a> NotedObject<'a> {
         let all = utf8(bytes)?;
         let mut object = Self {
             json: Json::known(""),
-            fields: [("", Json::known("")); NOTED_MAX],
+            fields: [("", Json::known("")); INDEXED_MAX],
             noted: 0,
             has_more: false,
         };
-        let span = scan::whole(bytes, INCOMING_DEPTH_MAX, |(key, value): FieldPlace| {
+        let span = scan::whole(bytes, INCOMING_DEPTH_MAX, |(key, value): FieldRanges| {
             let (key, value) = (all.get(key), all.get(value));
             match object.fields.get_mut(object.noted) {
                 Some(field) => {
@@ -69,11 +69,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_those_that_a_walk_finds() {
+    fn indexed_fields_match_a_full_scan() {
         let nested =
             r#"{"a":{"b":[1,{"c":"}"}],"d":{}},"e":[{"f":1},[]], "g" : "x,\"y" ,"h":null}"#;
         let many = (0..40).map(|n| format!("\"k{n}\":{n}")).collect::<Vec<_>>();
-        let exactly = many[..NOTED_MAX].join(",");
+        let exactly = many[..INDEXED_MAX].join(",");
         for text in [
             "{}",
             " { } ",
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_object_is_told() {
+    fn a_non_object_reports_its_type() {
         for (text, kind) in [
             ("[{\"a\":1}]", JsonKind::Array),
             ("\"{}\"", JsonKind::String),

@@ -30,19 +30,19 @@ enum Next {
 }
 
 /// The byte ranges of a field's quoted key and its value.
-pub(super) type FieldPlace = (Range<usize>, Range<usize>);
+pub(super) type FieldRanges = (Range<usize>, Range<usize>);
 
 /// Validates a document and returns the range of its value. For an object, calls `on_field` with
 /// each field.
 pub(super) fn whole(
     bytes: &[u8],
     depth_max: usize,
-    tell: impl FnMut(FieldPlace),
+    on_field: impl FnMut(FieldRanges),
 ) -> Result<Range<usize>, JsonError> {
     let mut scanner = Scanner { bytes, at: 0 };
     scanner.skip_space();
     let start = scanner.at;
-    scanner.value_telling(depth_max, tell)?;
+    scanner.value_with_fields(depth_max, on_field)?;
     let end = scanner.at;
     scanner.skip_space();
     match scanner.peek() {
@@ -96,15 +96,15 @@ impl Scanner<'_> {
         if self.peek() == Some(b'"') {
             return text::skip(self);
         }
-        self.value_telling(DEPTH_MAX, |_| {})
+        self.value_with_fields(DEPTH_MAX, |_| {})
     }
 
     /// Skips a value, calling `on_field` with its top-level fields. Not recursive: each nesting
     /// level costs one bit.
-    fn value_telling(
+    fn value_with_fields(
         &mut self,
         depth_max: usize,
-        mut tell: impl FnMut(FieldPlace),
+        mut on_field: impl FnMut(FieldRanges),
     ) -> Result<(), JsonError> {
         // The lowest `depth` bits mark which open containers are objects.
         let (mut open, mut depth): (Open, usize) = (0, 0);
@@ -167,7 +167,7 @@ impl Scanner<'_> {
                     return Ok(());
                 }
                 if depth == 1 && open & 1 == 1 {
-                    tell((key.clone(), value_at..self.at));
+                    on_field((key.clone(), value_at..self.at));
                 }
             }
         }

@@ -160,7 +160,7 @@ mod tests {
     use super::plain_bytes;
 
     #[test]
-    fn plain_bytes_end_at_the_first_that_is_not() {
+    fn plain_bytes_stops_at_the_first_special_byte() {
         let plain: Vec<u8> = (0x20..=0xff)
             .filter(|byte| !matches!(byte, b'"' | b'\\'))
             .collect();

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn answers_find_their_requests_in_any_order() {
+async fn responses_are_matched_to_requests_in_any_order() {
     let (client, mut peer, _network) = connected().await;
     let get = client.values();
     let (a, b, ()) = tokio::join!(get.get("a"), get.get("b"), async {
@@ -21,7 +21,7 @@ async fn answers_find_their_requests_in_any_order() {
 }
 
 #[tokio::test]
-async fn refusals_carry_what_the_server_said() {
+async fn rejections_carry_the_server_error() {
     let (client, mut peer, _network) = connected().await;
     let (error, ()) = tokio::join!(client.run(Command::new("counter.add")), async {
         let sent = peer.expect(Opcode::Command).await;
@@ -62,7 +62,7 @@ async fn dropping_the_future_cancels_the_command() {
 }
 
 #[tokio::test]
-async fn a_cancelled_command_tells_what_became_of_it() {
+async fn a_cancelled_command_reports_its_outcome() {
     let (client, mut peer, _network) = connected().await;
     let command = Command::new("list.pop").arg("key", "jobs");
     let running = client.start(command).await.unwrap();
@@ -104,7 +104,7 @@ async fn a_request_over_the_servers_limit_is_not_sent() {
 }
 
 #[tokio::test]
-async fn only_reads_are_made_again_after_a_loss() {
+async fn only_reads_are_retried_after_a_disconnect() {
     let (client, mut peer, network) = connected_with(eager()).await;
     let (read, write, ()) = tokio::join!(
         client.counters().get("n"),
@@ -126,7 +126,7 @@ async fn only_reads_are_made_again_after_a_loss() {
 }
 
 #[tokio::test]
-async fn an_answer_to_nothing_ends_the_connection() {
+async fn an_unsolicited_response_closes_the_connection() {
     let builder = AmaquetClient::builder().reconnect(ReconnectPolicy::never());
     let (client, mut peer, _network) = connected_with(builder).await;
     peer.send(
@@ -140,7 +140,7 @@ async fn an_answer_to_nothing_ends_the_connection() {
 }
 
 #[tokio::test]
-async fn values_of_other_shapes_are_refused() {
+async fn results_of_the_wrong_shape_are_rejected() {
     let (client, mut peer, _network) = connected().await;
     let (error, ()) = tokio::join!(client.counters().add("n", 1), async {
         let sent = peer.expect(Opcode::Command).await;

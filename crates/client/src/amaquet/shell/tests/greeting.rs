@@ -15,7 +15,7 @@ async fn fails(
 }
 
 #[tokio::test]
-async fn the_server_says_who_it_is() {
+async fn the_greeting_identifies_the_server() {
     let (client, ..) = connected_with(AmaquetClient::builder().server_key(node_key())).await;
     let hello = client.server().unwrap();
     assert_eq!(
@@ -27,7 +27,7 @@ async fn the_server_says_who_it_is() {
 }
 
 #[tokio::test]
-async fn another_key_or_a_wrong_signature_is_refused_before_the_api_key_is_shown() {
+async fn a_wrong_key_or_signature_fails_before_the_api_key_is_sent() {
     let other = AmaquetClient::builder()
         .server_key([1; 32])
         .api_key("secret");
@@ -57,7 +57,7 @@ async fn another_key_or_a_wrong_signature_is_refused_before_the_api_key_is_shown
 }
 
 #[tokio::test]
-async fn the_api_key_is_shown_where_there_is_one() {
+async fn the_api_key_is_sent_if_configured() {
     let (network, dial) = Network::new();
     let mut peer = Peer::new(network.accept());
     peer.auth_required = true;
@@ -101,7 +101,7 @@ async fn the_api_key_is_shown_where_there_is_one() {
 }
 
 #[tokio::test]
-async fn another_protocol_is_told_as_such() {
+async fn a_peer_with_another_protocol_is_reported() {
     let error = fails(
         AmaquetClient::builder(),
         async |mut peer: Peer| peer.stream.write_all(b"HTTP/1.1 400").await.unwrap(),

@@ -6,10 +6,10 @@ use crate::amaquet::{Link, SubscriptionError};
 
 const MADE: &str = r#"{"key":"bus","channel":"a.*"}"#;
 
-async fn subscribed(client: &AmaquetClient, peer: &mut Peer, room: u32) -> (Subscription, u64) {
-    let (subscription, id) = tokio::join!(client.subscribe_with("bus", "a.*", room), async {
+async fn subscribed(client: &AmaquetClient, peer: &mut Peer, capacity: u32) -> (Subscription, u64) {
+    let (subscription, id) = tokio::join!(client.subscribe_with("bus", "a.*", capacity), async {
         let sent = peer.expect(Opcode::Subscribe).await;
-        let expected = format!(r#"{{"key":"bus","channel":"a.*","buffer":{room}}}"#);
+        let expected = format!(r#"{{"key":"bus","channel":"a.*","buffer":{capacity}}}"#);
         assert_eq!(sent.payload, expected);
         peer.answer(&sent, MADE).await;
         sent.id
@@ -36,7 +36,7 @@ impl Peer {
 }
 
 #[tokio::test]
-async fn events_come_with_what_was_dropped_there_and_here() {
+async fn events_count_server_and_client_drops() {
     let (client, mut peer, _network) = connected().await;
     let (mut events, id) = subscribed(&client, &mut peer, 2).await;
     for (channel, dropped) in [("a.1", 0), ("a.2", 3), ("a.3", 0), ("a.4", 5)] {
@@ -62,7 +62,7 @@ async fn events_come_with_what_was_dropped_there_and_here() {
 }
 
 #[tokio::test]
-async fn the_same_place_again_replaces_the_first_one() {
+async fn subscribing_to_the_same_channel_replaces_the_subscription() {
     let (client, mut peer, _network) = connected().await;
     let (mut first, _) = subscribed(&client, &mut peer, 1).await;
     let (mut second, id) = subscribed(&client, &mut peer, 1).await;
@@ -76,7 +76,7 @@ async fn the_same_place_again_replaces_the_first_one() {
 }
 
 #[tokio::test]
-async fn a_refused_subscription_is_none() {
+async fn a_rejected_subscription_is_not_registered() {
     let (client, mut peer, _network) = connected().await;
     let (error, ()) = tokio::join!(client.subscribe("bus", "a"), async {
         let sent = peer.expect(Opcode::Subscribe).await;
@@ -87,7 +87,7 @@ async fn a_refused_subscription_is_none() {
 }
 
 #[tokio::test]
-async fn the_server_may_end_one() {
+async fn the_server_can_end_a_subscription() {
     let (client, mut peer, _network) = connected().await;
     let (mut events, id) = subscribed(&client, &mut peer, 1).await;
     peer.tell(id, "a.1", 0).await;
@@ -107,7 +107,7 @@ async fn the_server_may_end_one() {
 }
 
 #[tokio::test]
-async fn it_is_made_again_after_a_loss() {
+async fn subscriptions_are_restored_after_a_reconnect() {
     let (client, mut peer, network) = connected_with(eager()).await;
     let (mut events, _) = subscribed(&client, &mut peer, 4).await;
     let mut link = client.watch();

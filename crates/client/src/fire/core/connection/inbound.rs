@@ -199,7 +199,7 @@ impl<C> Connection<C> {
         } else {
             confirm.upto
         };
-        if !self.publishes.was_given(seq) {
+        if !self.publishes.was_assigned(seq) {
             return Err(ProtocolError::UnknownConfirm { seq });
         }
         if confirm.nack {

@@ -115,7 +115,7 @@ fn confirmed(context: &'static str) -> Event<&'static str> {
 }
 
 #[test]
-fn it_begins_with_the_preamble_and_hello() {
+fn a_connection_starts_with_the_preamble_and_hello() {
     let config = ConnectionConfig {
         vhost: "dev".to_owned(),
         user: "u".to_owned(),
@@ -147,7 +147,7 @@ fn it_begins_with_the_preamble_and_hello() {
 }
 
 #[test]
-fn a_welcome_opens_it_with_the_limits_of_the_server() {
+fn welcome_opens_the_connection_with_the_server_limits() {
     let mut connection = new();
     take_output(&mut connection);
     feed(&mut connection, &frame(&welcome())).unwrap();
@@ -166,7 +166,7 @@ fn a_welcome_opens_it_with_the_limits_of_the_server() {
 }
 
 #[test]
-fn a_refused_login_says_why() {
+fn a_rejected_login_reports_the_reason() {
     let mut connection = new();
     let error = ErrorReply {
         rid: 0,
@@ -371,7 +371,7 @@ fn publishes_are_counted_and_confirmed_in_any_order() {
 }
 
 #[test]
-fn a_message_that_came_back_is_part_of_its_confirm() {
+fn a_returned_message_is_reported_with_its_confirm() {
     let mut connection = open();
     publish(&mut connection, "first");
     publish(&mut connection, "second");
@@ -496,7 +496,7 @@ fn deliveries_and_their_settlement() {
 }
 
 #[test]
-fn a_frame_in_pieces_is_waited_for() {
+fn a_partial_frame_is_buffered() {
     let mut connection = open();
     let whole = frame_with(
         &Deliver {
@@ -524,7 +524,7 @@ fn a_frame_in_pieces_is_waited_for() {
 }
 
 #[test]
-fn flow_pauses_and_goes_on() {
+fn flow_pauses_and_resumes() {
     let mut connection = open();
     feed(&mut connection, &frame(&Flow { pause: true })).unwrap();
     assert!(connection.is_paused());
@@ -560,7 +560,7 @@ fn heartbeats_go_both_ways() {
 }
 
 #[test]
-fn without_heartbeats_there_is_no_time() {
+fn without_heartbeats_there_is_no_deadline() {
     let mut connection = new();
     take_output(&mut connection);
     let none = Welcome {
@@ -574,7 +574,7 @@ fn without_heartbeats_there_is_no_time() {
 }
 
 #[test]
-fn it_closes_in_order() {
+fn the_connection_closes_gracefully() {
     let mut connection = open();
     publish(&mut connection, "under way");
     take_output(&mut connection);
@@ -595,7 +595,7 @@ fn it_closes_in_order() {
 }
 
 #[test]
-fn the_servers_close_is_answered_and_ends_it() {
+fn a_server_close_is_answered_and_ends_the_connection() {
     let mut connection = open();
     publish(&mut connection, "lost");
     take_output(&mut connection);
@@ -646,7 +646,7 @@ fn a_fatal_error_fails_its_request_and_the_connection() {
 }
 
 #[test]
-fn an_error_of_no_request_is_a_complaint() {
+fn an_error_for_an_unknown_request_is_a_complaint() {
     let mut connection = open();
     let error = ErrorReply {
         rid: 0,
@@ -660,7 +660,7 @@ fn an_error_of_no_request_is_a_complaint() {
 }
 
 #[test]
-fn later_ops_are_passed_over_and_wrong_ones_are_not() {
+fn unknown_ops_are_ignored_and_client_ops_are_errors() {
     let mut connection = open();
     feed(&mut connection, &[0, 0, 0, 5, 0x7f, 0, 0, 0, 0]).unwrap();
     assert_eq!(events(&mut connection), []);

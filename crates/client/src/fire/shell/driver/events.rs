@@ -111,7 +111,7 @@ impl Driver {
             && let Answer::Got { received, .. } = unread.answer
         {
             // The caller is gone. For a `no_ack` message the nack only causes a harmless error.
-            self.give_back(received.tag);
+            self.requeue_unread(received.tag);
         }
     }
 
@@ -119,11 +119,11 @@ impl Driver {
         let tag = received.tag;
         match self.subscriptions.deliver(slot, self.generation, received) {
             Delivered::Buffered | Delivered::Unread { no_ack: true } => {}
-            Delivered::Unread { no_ack: false } => self.give_back(tag),
+            Delivered::Unread { no_ack: false } => self.requeue_unread(tag),
             Delivered::TooMany => {
                 let error = SubscriptionError::TooManyDelivered;
                 if let Some(queue) = self.subscriptions.end(slot, error) {
-                    self.ask_to_end(slot);
+                    self.send_unsubscribe(slot);
                     self.on_unused(&queue);
                 }
             }
@@ -131,7 +131,7 @@ impl Driver {
     }
 
     /// Requeues a message that no reader will see.
-    fn give_back(&mut self, tag: u64) {
+    fn requeue_unread(&mut self, tag: u64) {
         if let Some(connection) = &mut self.connection {
             connection.nack(&Nack {
                 tag,

@@ -19,7 +19,7 @@ impl Driver {
                 return;
             }
             match restore.next(now_ms, &self.declared, &self.subscriptions) {
-                Next::Ask(step, tries) => self.ask_again(step, tries),
+                Next::Ask(step, tries) => self.redeclare(step, tries),
                 Next::Wait => return,
                 Next::Done => self.restore = None,
             }
@@ -27,9 +27,9 @@ impl Driver {
     }
 
     /// Sends one recovery step, skipping anything removed in the meantime.
-    fn ask_again(&mut self, step: Step, tries: u32) {
+    fn redeclare(&mut self, step: Step, tries: u32) {
         if let Step::Subscription(slot) = step
-            && let Some(error) = self.why_broken(slot)
+            && let Some(error) = self.restore_error(slot)
         {
             self.subscriptions.end(slot, error);
             return;
@@ -73,7 +73,7 @@ impl Driver {
         };
         match asked {
             None => {}
-            Some(Ok(())) => restore.on_asked(),
+            Some(Ok(())) => restore.on_requested(),
             // The request fit the previous connection, so this server has a lower frame limit.
             Some(Err((step, error))) => {
                 let refusal = Refusal::new(ReplyCode::FrameError, error.to_string());
@@ -100,7 +100,7 @@ impl Driver {
                     // Grant the credit released since the request was sent.
                     self.grant(slot);
                 } else {
-                    self.ask_to_end(slot);
+                    self.send_unsubscribe(slot);
                 }
             }
             Step::Exchange(_) | Step::Binding(_) => {}
@@ -151,7 +151,7 @@ impl Driver {
     }
 
     /// The recovery failure that makes reopening a subscription pointless, if any.
-    fn why_broken(&self, slot: u64) -> Option<SubscriptionError> {
+    fn restore_error(&self, slot: u64) -> Option<SubscriptionError> {
         let restore = self.restore.as_ref()?;
         let queue = self.subscriptions.queue(slot)?;
         restore.broken(queue).cloned()

@@ -86,7 +86,7 @@ async fn settlements_of_all_kinds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_read_goes_back() {
+async fn unread_deliveries_are_requeued() {
     let (client, mut peer, _network) = connect().await;
     let (mut subscription, sub) = subscribe(&client, &mut peer, 10).await;
     peer.deliver(sub, 1..=3).await;
@@ -165,7 +165,7 @@ async fn a_server_that_ignores_credit_is_not_buffered() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscription_says_all_that_was_said() {
+async fn subscribe_sends_all_configured_options() {
     let (client, mut peer, _network) = connect().await;
     let opening = client
         .subscribe("q")

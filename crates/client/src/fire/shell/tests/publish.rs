@@ -11,7 +11,7 @@ use super::{builder, connect, connect_with, message};
 use crate::fire::{Fields, Message, Published, RequestError};
 
 #[tokio::test(start_paused = true)]
-async fn many_are_under_way_and_confirmed_together() {
+async fn pipelined_publishes_are_confirmed_together() {
     let (client, mut peer, _network) = connect().await;
     let mut confirms = Vec::new();
     for body in ["1", "2", "3"] {
@@ -39,7 +39,7 @@ async fn many_are_under_way_and_confirmed_together() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn everything_of_a_message_is_sent() {
+async fn all_message_fields_are_sent() {
     let (client, mut peer, _network) = connect().await;
     let message = Message::to("e", "k")
         .persistent()
@@ -85,7 +85,7 @@ async fn everything_of_a_message_is_sent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_mandatory_message_comes_back_with_its_result() {
+async fn an_unroutable_mandatory_message_is_returned_in_its_result() {
     let (client, mut peer, _network) = connect().await;
     let confirm = client.submit(message("lonely").mandatory()).await.unwrap();
     peer.published().await;
@@ -106,7 +106,7 @@ async fn a_mandatory_message_comes_back_with_its_result() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_post_asks_for_nothing_and_its_refusal_is_a_complaint() {
+async fn a_post_requests_no_confirm_and_its_rejection_is_a_complaint() {
     let (client, mut peer, _network) = connect().await;
     client.post(message("quiet")).await.unwrap();
     assert_eq!(peer.published().await.0, 0);
@@ -159,7 +159,7 @@ async fn a_pause_holds_publishers_and_nothing_else() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_more_are_under_way_than_the_window_holds() {
+async fn unconfirmed_publishes_never_exceed_the_window() {
     let (client, mut peer, _network) = connect_with(builder().publishes_max(2)).await;
     let _first = client.submit(message("1")).await.unwrap();
     let _second = client.submit(message("2")).await.unwrap();
@@ -177,7 +177,7 @@ async fn no_more_are_under_way_than_the_window_holds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_too_large_for_the_server_is_not_sent() {
+async fn a_message_over_the_server_limit_is_not_sent() {
     let (client, mut peer, _network) = connect().await;
     let large = Message::to("e", "k").body(vec![0; 100_000]);
     let error = client.publish(large.clone()).await.unwrap_err();

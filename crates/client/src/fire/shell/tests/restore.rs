@@ -53,7 +53,7 @@ async fn see_restored(peer: &mut Peer, name: &str) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn everything_declared_comes_back_before_anything_else() {
+async fn topology_is_restored_before_other_requests() {
     let (client, mut peer, network) = connect().await;
     let mut subscription = declare(&client, &mut peer).await;
     let lost = client.submit(message("lost")).await.unwrap();
@@ -94,7 +94,7 @@ async fn everything_declared_comes_back_before_anything_else() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_deleted_does_not_come_back() {
+async fn deleted_topology_is_not_restored() {
     let (client, mut peer, network) = connect().await;
     let subscription = declare(&client, &mut peer).await;
     let asking = tokio::spawn({
@@ -116,7 +116,7 @@ async fn what_was_deleted_does_not_come_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_publish_without_its_confirm_fails_unless_it_may_go_again() {
+async fn an_unconfirmed_publish_fails_unless_marked_for_resending() {
     let (client, mut peer, network) = connect().await;
     let confirmed = client.submit(message("confirmed")).await.unwrap();
     let lost = client.submit(message("lost")).await.unwrap();
@@ -149,7 +149,7 @@ async fn a_publish_without_its_confirm_fails_unless_it_may_go_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn declarations_are_asked_for_again_and_other_requests_are_not() {
+async fn declarations_are_retried_and_other_requests_are_not() {
     let (client, mut peer, network) = connect().await;
     let declaring = tokio::spawn({
         let client = client.clone();
@@ -169,7 +169,7 @@ async fn declarations_are_asked_for_again_and_other_requests_are_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn stale_deliveries_are_refused_here_and_say_nothing_there() {
+async fn settling_a_stale_delivery_fails_and_sends_nothing() {
     let (client, mut peer, network) = connect().await;
     let mut subscription = declare(&client, &mut peer).await;
     peer.deliver(1, 1..=3).await;
@@ -200,7 +200,7 @@ async fn stale_deliveries_are_refused_here_and_say_nothing_there() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_the_old_connection_still_holds_is_tried_again() {
+async fn resources_locked_by_the_old_connection_are_retried() {
     let (client, mut peer, network) = connect().await;
     let _subscription = declare(&client, &mut peer).await;
     drop(peer);
@@ -239,7 +239,7 @@ async fn a_subscription_that_would_miss_messages_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_does_not_reconnect_tells_everybody() {
+async fn without_reconnect_a_disconnect_fails_all_callers() {
     let (client, mut peer, _network): (_, _, Network) =
         connect_with(builder().reconnect(ReconnectPolicy::never())).await;
     let mut subscription = declare(&client, &mut peer).await;
@@ -256,7 +256,7 @@ async fn a_client_that_does_not_reconnect_tells_everybody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_server_is_left() {
+async fn the_client_disconnects_from_a_silent_server() {
     use tanda_wire::firemq::session::Welcome;
     let (network, dial) = Network::new();
     let mut peer = network.fire_peer();

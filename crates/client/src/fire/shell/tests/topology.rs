@@ -11,7 +11,7 @@ use crate::fire::{
 
 #[tokio::test(start_paused = true)]
 #[expect(clippy::too_many_lines, reason = "one history of all declarations")]
-async fn declarations_carry_all_that_was_said() {
+async fn declarations_carry_all_configured_settings() {
     let (client, mut peer, _network) = connect().await;
     let asking = tokio::spawn(async move {
         let exchange = Exchange::new("e", ExchangeKind::Headers)
@@ -121,7 +121,7 @@ async fn a_reply_of_another_kind_fails_the_request() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn urls_that_cannot_be_used_are_told_apart() {
+async fn invalid_urls_give_distinct_errors() {
     let error = |url: &'static str| async move {
         let (_network, dial) = Network::new();
         let builder = FireClient::builder(url);
@@ -137,7 +137,7 @@ async fn urls_that_cannot_be_used_are_told_apart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wrong_password_is_refused_and_not_tried_again() {
+async fn a_wrong_password_is_rejected_and_not_retried() {
     let (network, dial) = Network::new();
     let mut peer = network.fire_peer();
     let refusing = async {

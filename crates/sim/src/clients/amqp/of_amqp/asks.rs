@@ -2,17 +2,17 @@
 
 use tanda_wire::amqp::{Properties, Table, basic, confirm, connection, encode, queue, tx};
 
-use super::super::link::{Ask, Line};
+use super::super::link::{ClientRequest, ConnState};
 use super::binds::{bind, declare_exchange, unbind};
-use super::{CHANNEL, OfAmqp, say, short, tell};
+use super::{AmqpCodec, CHANNEL, short, write_frame, write_on_channel};
 use crate::history::amqp::Settlement;
 
-impl OfAmqp {
-    pub(in super::super) fn ask(&self, line: &mut Line, ask: Ask<'_>) {
+impl AmqpCodec {
+    pub(in super::super) fn ask(&self, line: &mut ConnState, ask: ClientRequest<'_>) {
         match ask {
-            Ask::Confirms => tell(line, &confirm::Select { no_wait: false }),
-            Ask::Transactions => tell(line, &tx::Select {}),
-            Ask::Prefetch { count, is_global } => tell(
+            ClientRequest::Confirms => write_on_channel(line, &confirm::Select { no_wait: false }),
+            ClientRequest::Transactions => write_on_channel(line, &tx::Select {}),
+            ClientRequest::Prefetch { count, is_global } => write_on_channel(
                 line,
                 &basic::Qos {
                     prefetch_size: 0,
@@ -20,16 +20,16 @@ impl OfAmqp {
                     global: is_global,
                 },
             ),
-            Ask::Exchange(..)
-            | Ask::Queue(..)
-            | Ask::Check(_)
-            | Ask::Bind(_)
-            | Ask::Unbind(_)
-            | Ask::Delete(_)
-            | Ask::Purge(_) => change(line, ask),
-            Ask::Consume {
+            ClientRequest::Exchange(..)
+            | ClientRequest::Queue(..)
+            | ClientRequest::Check(_)
+            | ClientRequest::Bind(_)
+            | ClientRequest::Unbind(_)
+            | ClientRequest::Delete(_)
+            | ClientRequest::Purge(_) => change(line, ask),
+            ClientRequest::Consume {
                 tag, queue, no_ack, ..
-            } => tell(
+            } => write_on_channel(
                 line,
                 &basic::Consume {
                     queue: short(queue),
@@ -39,28 +39,28 @@ impl OfAmqp {
                     ..basic::Consume::default()
                 },
             ),
-            Ask::Cancel(tag) => tell(
+            ClientRequest::Cancel(tag) => write_on_channel(
                 line,
                 &basic::Cancel {
                     consumer_tag: short(tag),
                     no_wait: false,
                 },
             ),
-            Ask::Get(queue) => tell(
+            ClientRequest::Get(queue) => write_on_channel(
                 line,
                 &basic::Get {
                     queue: short(queue),
                     no_ack: false,
                 },
             ),
-            Ask::Settle { .. } => settle(line, ask),
+            ClientRequest::Settle { .. } => settle(line, ask),
             // AMQP uses prefetch instead of credit.
-            Ask::Credit(..) => {}
-            Ask::Recover => tell(line, &basic::Recover { requeue: true }),
-            Ask::Commit => tell(line, &tx::Commit {}),
-            Ask::RollBack => tell(line, &tx::Rollback {}),
-            Ask::Publish { .. } => self.publish(line, ask),
-            Ask::Close => say(
+            ClientRequest::Credit(..) => {}
+            ClientRequest::Recover => write_on_channel(line, &basic::Recover { requeue: true }),
+            ClientRequest::Commit => write_on_channel(line, &tx::Commit {}),
+            ClientRequest::RollBack => write_on_channel(line, &tx::Rollback {}),
+            ClientRequest::Publish { .. } => self.publish(line, ask),
+            ClientRequest::Close => write_frame(
                 line,
                 0,
                 &connection::Close {
@@ -73,8 +73,8 @@ impl OfAmqp {
         }
     }
 
-    fn publish(&self, line: &mut Line, ask: Ask<'_>) {
-        let Ask::Publish {
+    fn publish(&self, line: &mut ConnState, ask: ClientRequest<'_>) {
+        let ClientRequest::Publish {
             exchange,
             key,
             is_mandatory,
@@ -105,11 +105,11 @@ impl OfAmqp {
 }
 
 /// Encodes a topology change or query.
-fn change(line: &mut Line, ask: Ask<'_>) {
-    if let Ask::Exchange(name, kind) = ask {
+fn change(line: &mut ConnState, ask: ClientRequest<'_>) {
+    if let ClientRequest::Exchange(name, kind) = ask {
         declare_exchange(line, name, kind);
-    } else if let Ask::Queue(name, draw) = ask {
-        tell(
+    } else if let ClientRequest::Queue(name, draw) = ask {
+        write_on_channel(
             line,
             &queue::Declare {
                 queue: short(name),
@@ -120,8 +120,8 @@ fn change(line: &mut Line, ask: Ask<'_>) {
                 ..queue::Declare::default()
             },
         );
-    } else if let Ask::Check(name) = ask {
-        tell(
+    } else if let ClientRequest::Check(name) = ask {
+        write_on_channel(
             line,
             &queue::Declare {
                 queue: short(name),
@@ -129,20 +129,20 @@ fn change(line: &mut Line, ask: Ask<'_>) {
                 ..queue::Declare::default()
             },
         );
-    } else if let Ask::Bind(binding) = ask {
+    } else if let ClientRequest::Bind(binding) = ask {
         bind(line, binding);
-    } else if let Ask::Unbind(binding) = ask {
+    } else if let ClientRequest::Unbind(binding) = ask {
         unbind(line, binding);
-    } else if let Ask::Delete(name) = ask {
-        tell(
+    } else if let ClientRequest::Delete(name) = ask {
+        write_on_channel(
             line,
             &queue::Delete {
                 queue: short(name),
                 ..queue::Delete::default()
             },
         );
-    } else if let Ask::Purge(name) = ask {
-        tell(
+    } else if let ClientRequest::Purge(name) = ask {
+        write_on_channel(
             line,
             &queue::Purge {
                 queue: short(name),
@@ -152,8 +152,8 @@ fn change(line: &mut Line, ask: Ask<'_>) {
     }
 }
 
-fn settle(line: &mut Line, ask: Ask<'_>) {
-    let Ask::Settle {
+fn settle(line: &mut ConnState, ask: ClientRequest<'_>) {
+    let ClientRequest::Settle {
         delivery_tag,
         multiple,
         settlement,
@@ -164,14 +164,14 @@ fn settle(line: &mut Line, ask: Ask<'_>) {
     };
     let requeue = settlement == Settlement::Requeue;
     match settlement {
-        Settlement::Ack => tell(
+        Settlement::Ack => write_on_channel(
             line,
             &basic::Ack {
                 delivery_tag,
                 multiple,
             },
         ),
-        Settlement::Requeue | Settlement::Reject if by_nack => tell(
+        Settlement::Requeue | Settlement::Reject if by_nack => write_on_channel(
             line,
             &basic::Nack {
                 delivery_tag,
@@ -179,7 +179,7 @@ fn settle(line: &mut Line, ask: Ask<'_>) {
                 requeue,
             },
         ),
-        Settlement::Requeue | Settlement::Reject => tell(
+        Settlement::Requeue | Settlement::Reject => write_on_channel(
             line,
             &basic::Reject {
                 delivery_tag,

@@ -2,13 +2,13 @@
 
 use tanda_wire::amqp::{Table, exchange, queue};
 
-use super::super::link::Line;
-use super::{short, tell};
+use super::super::link::ConnState;
+use super::{short, write_on_channel};
 use crate::history::amqp::{BindingDraw, args_of_exchange};
 
-pub(super) fn declare_exchange(line: &mut Line, name: &str, kind: &str) {
+pub(super) fn declare_exchange(line: &mut ConnState, name: &str, kind: &str) {
     let args = args_of_exchange(name);
-    tell(
+    write_on_channel(
         line,
         &exchange::Declare {
             exchange: short(name),
@@ -20,7 +20,7 @@ pub(super) fn declare_exchange(line: &mut Line, name: &str, kind: &str) {
     );
 }
 
-pub(super) fn bind(line: &mut Line, binding: &BindingDraw) {
+pub(super) fn bind(line: &mut ConnState, binding: &BindingDraw) {
     let args = binding.args();
     let arguments = Table::new(&args).unwrap_or_default();
     let (to, from) = (short(&binding.queue), short(binding.exchange));
@@ -33,7 +33,7 @@ pub(super) fn bind(line: &mut Line, binding: &BindingDraw) {
             no_wait: false,
             arguments,
         };
-        return tell(line, &bind);
+        return write_on_channel(line, &bind);
     }
     let bind = queue::Bind {
         queue: to,
@@ -42,10 +42,10 @@ pub(super) fn bind(line: &mut Line, binding: &BindingDraw) {
         no_wait: false,
         arguments,
     };
-    tell(line, &bind);
+    write_on_channel(line, &bind);
 }
 
-pub(super) fn unbind(line: &mut Line, binding: &BindingDraw) {
+pub(super) fn unbind(line: &mut ConnState, binding: &BindingDraw) {
     let args = binding.args();
     let arguments = Table::new(&args).unwrap_or_default();
     let (to, from) = (short(&binding.queue), short(binding.exchange));
@@ -58,7 +58,7 @@ pub(super) fn unbind(line: &mut Line, binding: &BindingDraw) {
             no_wait: false,
             arguments,
         };
-        return tell(line, &unbind);
+        return write_on_channel(line, &unbind);
     }
     let unbind = queue::Unbind {
         queue: to,
@@ -66,5 +66,5 @@ pub(super) fn unbind(line: &mut Line, binding: &BindingDraw) {
         routing_key,
         arguments,
     };
-    tell(line, &unbind);
+    write_on_channel(line, &unbind);
 }

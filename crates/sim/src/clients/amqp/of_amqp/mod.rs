@@ -10,7 +10,7 @@ use tanda_wire::amqp::{
     Value, channel, connection, encode, frame, split_frame,
 };
 
-use super::link::{Line, Said};
+use super::link::{BrokerMessage, ConnState};
 use crate::failure::Violation;
 use crate::invariants::amqp::unexpected;
 use said::said;
@@ -20,7 +20,7 @@ const CHANNEL: u16 = 1;
 /// Seconds between heartbeats.
 const HEARTBEAT_S: u16 = 20;
 
-pub(super) struct OfAmqp {
+pub(super) struct AmqpCodec {
     inbox: BytesMut,
     frame_max: u32,
     /// A method whose content is incomplete.
@@ -46,18 +46,18 @@ pub(super) const fn short(text: &str) -> ShortStr<'_> {
     ShortStr::clip(text)
 }
 
-fn say<'a>(line: &mut Line, number: u16, method: &impl Arguments<'a>) {
+fn write_frame<'a>(line: &mut ConnState, number: u16, method: &impl Arguments<'a>) {
     encode::write_method(&mut line.out, number, method);
 }
 
 /// Sends a method on the client's channel.
-fn tell<'a>(line: &mut Line, method: &impl Arguments<'a>) {
-    say(line, CHANNEL, method);
+fn write_on_channel<'a>(line: &mut ConnState, method: &impl Arguments<'a>) {
+    write_frame(line, CHANNEL, method);
 }
 
-impl OfAmqp {
+impl AmqpCodec {
     /// Sends the protocol header.
-    pub(super) fn new(line: &mut Line) -> Self {
+    pub(super) fn new(line: &mut ConnState) -> Self {
         line.out.extend_from_slice(&frame::PROTOCOL_HEADER);
         Self {
             inbox: BytesMut::new(),
@@ -67,13 +67,13 @@ impl OfAmqp {
     }
 
     /// Confirms the channel's close and opens a new one.
-    pub(super) fn reopen(line: &mut Line) {
-        tell(line, &channel::CloseOk {});
-        tell(line, &channel::Open {});
+    pub(super) fn reopen(line: &mut ConnState) {
+        write_on_channel(line, &channel::CloseOk {});
+        write_on_channel(line, &channel::Open {});
     }
 
-    pub(super) fn agree(line: &mut Line) {
-        say(line, 0, &connection::CloseOk {});
+    pub(super) fn confirm_close(line: &mut ConnState) {
+        write_frame(line, 0, &connection::CloseOk {});
     }
 
     pub(super) fn receive(&mut self, bytes: &[u8]) {
@@ -81,13 +81,16 @@ impl OfAmqp {
     }
 
     /// Decodes the next message from the broker.
-    pub(super) fn next(&mut self, line: &mut Line) -> Result<Option<Said>, Violation> {
+    pub(super) fn next(
+        &mut self,
+        line: &mut ConnState,
+    ) -> Result<Option<BrokerMessage>, Violation> {
         let incoming = self.next_method(line)?;
         incoming.map(|incoming| said(&incoming)).transpose()
     }
 
     /// The next method for the client, with its content.
-    fn next_method(&mut self, line: &mut Line) -> Result<Option<Incoming>, Violation> {
+    fn next_method(&mut self, line: &mut ConnState) -> Result<Option<Incoming>, Violation> {
         loop {
             let split = split_frame(&self.inbox, self.frame_max);
             let split = split.map_err(|error| unexpected::of(error.to_string()))?;
@@ -135,7 +138,7 @@ impl OfAmqp {
     /// Handles a method frame, and the handshake itself.
     fn on_method(
         &mut self,
-        line: &mut Line,
+        line: &mut ConnState,
         number: u16,
         payload: Vec<u8>,
     ) -> Result<Option<Incoming>, Violation> {
@@ -170,7 +173,7 @@ impl OfAmqp {
     }
 
     /// Returns `false` if the method must be passed to the client.
-    fn on_connection(&mut self, line: &mut Line, method: &connection::Method<'_>) -> bool {
+    fn on_connection(&mut self, line: &mut ConnState, method: &connection::Method<'_>) -> bool {
         if line.has_ended {
             return !matches!(method, connection::Method::Close(_));
         }
@@ -178,7 +181,7 @@ impl OfAmqp {
             on_start(line);
         } else if let connection::Method::Tune(tune) = method {
             self.frame_max = tune.frame_max;
-            say(
+            write_frame(
                 line,
                 0,
                 &connection::TuneOk {
@@ -188,9 +191,9 @@ impl OfAmqp {
                 },
             );
             let virtual_host = short("/");
-            say(line, 0, &connection::Open { virtual_host });
+            write_frame(line, 0, &connection::Open { virtual_host });
         } else if let connection::Method::OpenOk(_) = method {
-            tell(line, &channel::Open {});
+            write_on_channel(line, &channel::Open {});
         } else {
             return false;
         }
@@ -198,7 +201,7 @@ impl OfAmqp {
     }
 }
 
-fn on_start(line: &mut Line) {
+fn on_start(line: &mut ConnState) {
     let mut properties = Vec::new();
     TableWriter::new(&mut properties).table(short("capabilities"), |table| {
         for name in ["authentication_failure_close", "consumer_cancel_notify"] {
@@ -211,7 +214,7 @@ fn on_start(line: &mut Line) {
         response: LongStr::new(b"\0guest\0guest").unwrap_or_default(),
         locale: short("en_US"),
     };
-    say(line, 0, &start_ok);
+    write_frame(line, 0, &start_ok);
 }
 
 fn stray_content() -> Violation {

@@ -3,18 +3,18 @@
 use tanda_wire::amqp::{Method, basic, channel, confirm, connection, exchange, queue, tx};
 
 use super::super::contents;
-use super::super::link::{Content, Delivered, Done, Said};
+use super::super::link::{BrokerMessage, Content, Delivered, Done};
 use super::Incoming;
 use crate::failure::Violation;
-use crate::history::amqp::Door;
+use crate::history::amqp::Protocol;
 use crate::invariants::amqp::unexpected;
 
-pub(super) fn said(incoming: &Incoming) -> Result<Said, Violation> {
+pub(super) fn said(incoming: &Incoming) -> Result<BrokerMessage, Violation> {
     let method = Method::decode(&incoming.method);
     let method = method.map_err(|error| unexpected::of(error.to_string()))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     Ok(match method {
-        Method::Basic(basic::Method::Deliver(it)) => Said::Delivered(Delivered {
+        Method::Basic(basic::Method::Deliver(it)) => BrokerMessage::Delivered(Delivered {
             consumer: Some(text(it.consumer_tag.as_bytes())),
             delivery_tag: it.delivery_tag,
             is_redelivered: it.redelivered,
@@ -22,7 +22,7 @@ pub(super) fn said(incoming: &Incoming) -> Result<Said, Violation> {
             key: text(it.routing_key.as_bytes()),
             content: content(incoming)?,
         }),
-        Method::Basic(basic::Method::GetOk(it)) => Said::Delivered(Delivered {
+        Method::Basic(basic::Method::GetOk(it)) => BrokerMessage::Delivered(Delivered {
             consumer: None,
             delivery_tag: it.delivery_tag,
             is_redelivered: it.redelivered,
@@ -30,29 +30,29 @@ pub(super) fn said(incoming: &Incoming) -> Result<Said, Violation> {
             key: text(it.routing_key.as_bytes()),
             content: content(incoming)?,
         }),
-        Method::Basic(basic::Method::Return(_)) => Said::Returned(content(incoming)?),
-        Method::Basic(basic::Method::Ack(it)) => Said::Verdict {
+        Method::Basic(basic::Method::Return(_)) => BrokerMessage::Returned(content(incoming)?),
+        Method::Basic(basic::Method::Ack(it)) => BrokerMessage::Verdict {
             number: it.delivery_tag,
             multiple: it.multiple,
             is_taken: true,
         },
-        Method::Basic(basic::Method::Nack(it)) => Said::Verdict {
+        Method::Basic(basic::Method::Nack(it)) => BrokerMessage::Verdict {
             number: it.delivery_tag,
             multiple: it.multiple,
             is_taken: false,
         },
         Method::Basic(basic::Method::Cancel(it)) => {
-            Said::Cancelled(text(it.consumer_tag.as_bytes()))
+            BrokerMessage::Cancelled(text(it.consumer_tag.as_bytes()))
         }
         Method::Channel(channel::Method::Close(it)) => {
-            Said::ChannelClosed(it.reply_code, it.reply_text.to_string())
+            BrokerMessage::ChannelClosed(it.reply_code, it.reply_text.to_string())
         }
         Method::Connection(connection::Method::Close(it)) => {
-            Said::Closed(it.reply_code, it.reply_text.to_string())
+            BrokerMessage::Closed(it.reply_code, it.reply_text.to_string())
         }
-        Method::Connection(connection::Method::CloseOk(_)) => Said::Goodbye,
-        Method::Connection(connection::Method::Blocked(_)) => Said::Pause(true),
-        Method::Connection(connection::Method::Unblocked(_)) => Said::Pause(false),
+        Method::Connection(connection::Method::CloseOk(_)) => BrokerMessage::Goodbye,
+        Method::Connection(connection::Method::Blocked(_)) => BrokerMessage::Pause(true),
+        Method::Connection(connection::Method::Unblocked(_)) => BrokerMessage::Pause(false),
         Method::Connection(_)
         | Method::Channel(_)
         | Method::Access(_)
@@ -62,7 +62,7 @@ pub(super) fn said(incoming: &Incoming) -> Result<Said, Violation> {
         | Method::Confirm(_)
         | Method::Tx(_) => {
             let stray = || unexpected::of(format!("{method:?} matches no request"));
-            Said::Done(done(&method).ok_or_else(stray)?)
+            BrokerMessage::Done(done(&method).ok_or_else(stray)?)
         }
     })
 }
@@ -103,7 +103,7 @@ fn done(method: &Method<'_>) -> Option<Done> {
 }
 
 fn content(incoming: &Incoming) -> Result<Content, Violation> {
-    let (tag, deaths) = contents::read(Door::Amqp, &incoming.properties)?;
+    let (tag, deaths) = contents::read(Protocol::Amqp, &incoming.properties)?;
     Ok(Content {
         properties: incoming.properties.clone(),
         body: incoming.body.clone(),

@@ -10,53 +10,58 @@ use tanda_wire::firemq::writer::MapWriter;
 use tanda_wire::firemq::{RawMap, Value};
 use tanda_wire::mapping::FireMessage;
 
-use super::super::link::{Ask, Done, Line};
-use super::{OfFire, say, say_with};
+use super::super::link::{ClientRequest, ConnState, Done};
+use super::{FireCodec, write_frame, write_frame_with};
 use crate::history::amqp::{BindingDraw, Settlement, args_of_exchange};
 
-impl OfFire {
-    pub(in super::super) fn ask(&mut self, line: &mut Line, ask: Ask<'_>) {
+impl FireCodec {
+    pub(in super::super) fn ask(&mut self, line: &mut ConnState, ask: ClientRequest<'_>) {
         match ask {
             // FireMQ has no such requests, and its clients do not send them.
-            Ask::Confirms
-            | Ask::Transactions
-            | Ask::Prefetch { .. }
-            | Ask::Recover
-            | Ask::Commit
-            | Ask::RollBack => {}
-            Ask::Exchange(..) | Ask::Queue(..) | Ask::Check(_) => self.declare(line, ask),
-            Ask::Bind(_) | Ask::Unbind(_) | Ask::Delete(_) | Ask::Purge(_) => {
+            ClientRequest::Confirms
+            | ClientRequest::Transactions
+            | ClientRequest::Prefetch { .. }
+            | ClientRequest::Recover
+            | ClientRequest::Commit
+            | ClientRequest::RollBack => {}
+            ClientRequest::Exchange(..) | ClientRequest::Queue(..) | ClientRequest::Check(_) => {
+                self.declare(line, ask)
+            }
+            ClientRequest::Bind(_)
+            | ClientRequest::Unbind(_)
+            | ClientRequest::Delete(_)
+            | ClientRequest::Purge(_) => {
                 self.change(line, ask);
             }
-            Ask::Consume { .. } => self.subscribe(line, ask),
-            Ask::Credit(tag, credit) => {
+            ClientRequest::Consume { .. } => self.subscribe(line, ask),
+            ClientRequest::Credit(tag, credit) => {
                 let mut subs = self.subs.iter();
                 if let Some((sub, _)) = subs.find(|(_, it)| *it == tag) {
-                    say(line, &Credit { sub: *sub, credit });
+                    write_frame(line, &Credit { sub: *sub, credit });
                 }
             }
-            Ask::Cancel(tag) => {
+            ClientRequest::Cancel(tag) => {
                 let mut subs = self.subs.iter();
                 // The broker also responds for a subscription that has already ended.
                 let sub = subs.find(|(_, it)| *it == tag).map_or(0, |(sub, _)| *sub);
                 let rid = self.rid(Done::Cancelled);
-                say(line, &Unsubscribe { rid, sub });
+                write_frame(line, &Unsubscribe { rid, sub });
             }
-            Ask::Get(queue) => {
+            ClientRequest::Get(queue) => {
                 let rid = self.rid(Done::Empty);
                 let no_ack = false;
-                say(line, &Get { rid, queue, no_ack });
+                write_frame(line, &Get { rid, queue, no_ack });
             }
-            Ask::Settle {
+            ClientRequest::Settle {
                 delivery_tag: tag,
                 multiple,
                 settlement,
                 ..
             } => match settlement {
-                Settlement::Ack => say(line, &Ack { tag, multiple }),
+                Settlement::Ack => write_frame(line, &Ack { tag, multiple }),
                 Settlement::Requeue | Settlement::Reject => {
                     let requeue = settlement == Settlement::Requeue;
-                    say(
+                    write_frame(
                         line,
                         &Nack {
                             tag,
@@ -66,13 +71,13 @@ impl OfFire {
                     );
                 }
             },
-            Ask::Publish { .. } => self.publish(line, ask),
-            Ask::Close => Self::agree(line),
+            ClientRequest::Publish { .. } => self.publish(line, ask),
+            ClientRequest::Close => Self::confirm_close(line),
         }
     }
 
-    fn subscribe(&mut self, line: &mut Line, ask: Ask<'_>) {
-        let Ask::Consume {
+    fn subscribe(&mut self, line: &mut ConnState, ask: ClientRequest<'_>) {
+        let ClientRequest::Consume {
             tag,
             queue,
             no_ack,
@@ -85,7 +90,7 @@ impl OfFire {
         let sub = self.last_sub;
         self.subs.insert(sub, tag.to_owned());
         let rid = self.rid(Done::Consuming);
-        say(
+        write_frame(
             line,
             &Subscribe {
                 rid,
@@ -99,8 +104,8 @@ impl OfFire {
         );
     }
 
-    fn publish(&mut self, line: &mut Line, ask: Ask<'_>) {
-        let Ask::Publish {
+    fn publish(&mut self, line: &mut ConnState, ask: ClientRequest<'_>) {
+        let ClientRequest::Publish {
             exchange,
             key,
             is_mandatory,
@@ -123,21 +128,21 @@ impl OfFire {
             props,
             headers,
         };
-        say_with(line, &publish, body);
+        write_frame_with(line, &publish, body);
     }
 
     /// Encodes a declaration, passive or not.
-    fn declare(&mut self, line: &mut Line, ask: Ask<'_>) {
-        let is_exchange = matches!(ask, Ask::Exchange(..));
+    fn declare(&mut self, line: &mut ConnState, ask: ClientRequest<'_>) {
+        let is_exchange = matches!(ask, ClientRequest::Exchange(..));
         let rid = self.rid(if is_exchange {
             Done::Changed
         } else {
             Done::Declared(String::new())
         });
-        if let Ask::Exchange(name, kind) = ask {
+        if let ClientRequest::Exchange(name, kind) = ask {
             let args = map_of(&args_of_exchange(name));
             let args = RawMap::from_checked(&args);
-            say(
+            write_frame(
                 line,
                 &DeclareExchange {
                     rid,
@@ -148,11 +153,11 @@ impl OfFire {
                     ..DeclareExchange::default()
                 },
             );
-        } else if let Ask::Queue(name, draw) = ask {
+        } else if let ClientRequest::Queue(name, draw) = ask {
             let args = map_of(&draw.args());
             let args = RawMap::from_checked(&args);
             let durable = draw.durable;
-            say(
+            write_frame(
                 line,
                 &DeclareQueue {
                     rid,
@@ -164,9 +169,9 @@ impl OfFire {
                     ..DeclareQueue::default()
                 },
             );
-        } else if let Ask::Check(name) = ask {
+        } else if let ClientRequest::Check(name) = ask {
             let passive = true;
-            say(
+            write_frame(
                 line,
                 &DeclareQueue {
                     rid,
@@ -179,14 +184,14 @@ impl OfFire {
     }
 
     /// Encodes a bind, unbind, delete or purge.
-    fn change(&mut self, line: &mut Line, ask: Ask<'_>) {
-        let is_purge = matches!(ask, Ask::Purge(_));
+    fn change(&mut self, line: &mut ConnState, ask: ClientRequest<'_>) {
+        let is_purge = matches!(ask, ClientRequest::Purge(_));
         let rid = self.rid(if is_purge {
             Done::Purged
         } else {
             Done::Changed
         });
-        if let Ask::Bind(binding) | Ask::Unbind(binding) = ask {
+        if let ClientRequest::Bind(binding) | ClientRequest::Unbind(binding) = ask {
             let args = map_of(&binding.args());
             let args = RawMap::from_checked(&args);
             let BindingDraw { exchange, key, .. } = *binding;
@@ -195,7 +200,7 @@ impl OfFire {
             } else {
                 (binding.queue.as_str(), "")
             };
-            if matches!(ask, Ask::Bind(_)) {
+            if matches!(ask, ClientRequest::Bind(_)) {
                 let bind = Bind {
                     rid,
                     exchange,
@@ -204,7 +209,7 @@ impl OfFire {
                     key,
                     args,
                 };
-                return say(line, &bind);
+                return write_frame(line, &bind);
             }
             let unbind = Unbind {
                 rid,
@@ -214,9 +219,9 @@ impl OfFire {
                 key,
                 args,
             };
-            say(line, &unbind);
-        } else if let Ask::Delete(name) = ask {
-            say(
+            write_frame(line, &unbind);
+        } else if let ClientRequest::Delete(name) = ask {
+            write_frame(
                 line,
                 &DeleteQueue {
                     rid,
@@ -224,8 +229,8 @@ impl OfFire {
                     ..DeleteQueue::default()
                 },
             );
-        } else if let Ask::Purge(name) = ask {
-            say(line, &PurgeQueue { rid, name });
+        } else if let ClientRequest::Purge(name) = ask {
+            write_frame(line, &PurgeQueue { rid, name });
         }
     }
 }

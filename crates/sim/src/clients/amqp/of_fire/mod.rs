@@ -17,15 +17,15 @@ use tanda_wire::firemq::session::{Auth, Close, Hello, MECHANISM_PLAIN, Pong};
 use tanda_wire::firemq::{Header, Props, RawMap, ReplyCode};
 
 use super::contents;
-use super::link::{Content, Delivered, Done, Line, Said};
+use super::link::{BrokerMessage, ConnState, Content, Delivered, Done};
 use crate::failure::{Violation, ensure};
-use crate::history::amqp::Door;
+use crate::history::amqp::Protocol;
 use crate::invariants::amqp::unexpected;
 
 /// Seconds between heartbeats.
 const HEARTBEAT_S: u64 = 20;
 
-pub(super) struct OfFire {
+pub(super) struct FireCodec {
     inbox: BytesMut,
     frame_max: u32,
     last_rid: u64,
@@ -40,27 +40,27 @@ pub(super) struct OfFire {
     confirmed: u64,
 }
 
-fn say<'a>(line: &mut Line, header: &impl Header<'a>) {
-    say_with(line, header, &[]);
+fn write_frame<'a>(line: &mut ConnState, header: &impl Header<'a>) {
+    write_frame_with(line, header, &[]);
 }
 
-fn say_with<'a>(line: &mut Line, header: &impl Header<'a>, payload: &[u8]) {
+fn write_frame_with<'a>(line: &mut ConnState, header: &impl Header<'a>, payload: &[u8]) {
     let out = &mut line.out;
     let written = write_head(out, Framing::Stream, header, payload.len(), u32::MAX);
     debug_assert!(written.is_ok(), "the simulator's frames are small");
     out.extend_from_slice(payload);
 }
 
-impl OfFire {
+impl FireCodec {
     /// Sends the preamble and the hello frame.
-    pub(super) fn new(line: &mut Line) -> Self {
+    pub(super) fn new(line: &mut ConnState) -> Self {
         line.out.extend_from_slice(&PREAMBLE);
         let auth = Auth {
             mech: MECHANISM_PLAIN,
             user: "guest",
             pass: "guest",
         };
-        say(
+        write_frame(
             line,
             &Hello {
                 ver: 1,
@@ -89,9 +89,9 @@ impl OfFire {
     }
 
     /// Sends a close frame, as a request or as a reply.
-    pub(super) fn agree(line: &mut Line) {
+    pub(super) fn confirm_close(line: &mut ConnState) {
         let (code, msg) = (ReplyCode::Success, "bye");
-        say(line, &Close { code, msg });
+        write_frame(line, &Close { code, msg });
     }
 
     pub(super) fn receive(&mut self, bytes: &[u8]) {
@@ -99,7 +99,10 @@ impl OfFire {
     }
 
     /// Decodes the next message from the broker.
-    pub(super) fn next(&mut self, line: &mut Line) -> Result<Option<Said>, Violation> {
+    pub(super) fn next(
+        &mut self,
+        line: &mut ConnState,
+    ) -> Result<Option<BrokerMessage>, Violation> {
         loop {
             let inbox = core::mem::take(&mut self.inbox);
             let split = split_frame(&inbox, self.frame_max);
@@ -124,10 +127,10 @@ impl OfFire {
     /// Returns `None` for frames that the client need not see.
     fn on_message(
         &mut self,
-        line: &mut Line,
+        line: &mut ConnState,
         message: &ToClient<'_>,
         payload: &[u8],
-    ) -> Result<Option<Said>, Violation> {
+    ) -> Result<Option<BrokerMessage>, Violation> {
         Ok(Some(match message {
             ToClient::Welcome(it) => {
                 line.is_open = true;
@@ -136,23 +139,25 @@ impl OfFire {
             }
             ToClient::Ping(_) => {
                 if !line.has_ended && !line.is_over {
-                    say(line, &Pong {});
+                    write_frame(line, &Pong {});
                 }
                 return Ok(None);
             }
             ToClient::Pong(_) => return Ok(None),
-            ToClient::Close(_) if line.is_over => Said::Goodbye,
-            ToClient::Close(it) => Said::Closed(it.code.to_wire(), it.msg.to_owned()),
-            ToClient::Ok(it) => Said::Done(self.on_ok(it)?),
+            ToClient::Close(_) if line.is_over => BrokerMessage::Goodbye,
+            ToClient::Close(it) => BrokerMessage::Closed(it.code.to_wire(), it.msg.to_owned()),
+            ToClient::Ok(it) => BrokerMessage::Done(self.on_ok(it)?),
             ToClient::Error(it) => self.on_error(it)?,
-            ToClient::Flow(it) => Said::Pause(it.pause),
+            ToClient::Flow(it) => BrokerMessage::Pause(it.pause),
             ToClient::Confirm(it) => self.on_confirm(it)?,
-            ToClient::Return(it) => Said::Returned(content(it.props, it.headers, payload)?),
+            ToClient::Return(it) => {
+                BrokerMessage::Returned(content(it.props, it.headers, payload)?)
+            }
             ToClient::Deliver(it) => {
                 let consumer = self.subs.get(&it.sub).cloned();
                 let stray =
                     || unexpected::of(format!("a delivery for an unknown subscription: {it:?}"));
-                Said::Delivered(Delivered {
+                BrokerMessage::Delivered(Delivered {
                     consumer: Some(consumer.ok_or_else(stray)?),
                     delivery_tag: it.tag,
                     is_redelivered: it.redelivered,
@@ -165,14 +170,14 @@ impl OfFire {
                 let tag = self.subs.remove(&it.sub);
                 let stray =
                     || unexpected::of(format!("a cancel for an unknown subscription: {it:?}"));
-                Said::Cancelled(tag.ok_or_else(stray)?)
+                BrokerMessage::Cancelled(tag.ok_or_else(stray)?)
             }
             ToClient::GetOk(it) => {
                 let asked = self.asked.remove(&it.rid);
                 ensure(asked == Some(Done::Empty), unexpected::NAME, || {
                     format!("{it:?} answers {asked:?}")
                 })?;
-                Said::Delivered(Delivered {
+                BrokerMessage::Delivered(Delivered {
                     consumer: None,
                     delivery_tag: it.tag,
                     is_redelivered: it.redelivered,
@@ -196,28 +201,28 @@ impl OfFire {
         Ok(done)
     }
 
-    fn on_error(&mut self, error: &ErrorReply<'_>) -> Result<Said, Violation> {
+    fn on_error(&mut self, error: &ErrorReply<'_>) -> Result<BrokerMessage, Violation> {
         let (code, text) = (error.code.to_wire(), error.msg.to_owned());
         if error.fatal {
-            return Ok(Said::Closed(code, text));
+            return Ok(BrokerMessage::Closed(code, text));
         }
         if error.rid == 0 {
-            return Ok(Said::Complaint(code, text));
+            return Ok(BrokerMessage::AsyncError(code, text));
         }
         let asked = self.asked.remove(&error.rid);
         ensure(asked.is_some(), unexpected::NAME, || {
             format!("{error:?} matches no request")
         })?;
-        Ok(Said::Failed(code, text))
+        Ok(BrokerMessage::Failed(code, text))
     }
 
-    fn on_confirm(&mut self, it: &Confirm<'_>) -> Result<Said, Violation> {
+    fn on_confirm(&mut self, it: &Confirm<'_>) -> Result<BrokerMessage, Violation> {
         if it.nack {
             // The queue or the disk is full.
             let is_full = it.code == ReplyCode::PreconditionFailed && it.msg.ends_with("is full");
             let is_allowed = (is_full || it.code == ReplyCode::ResourceError) && it.upto == 0;
             ensure(is_allowed, unexpected::NAME, || format!("{it:?}"))?;
-            return Ok(Said::Verdict {
+            return Ok(BrokerMessage::Verdict {
                 number: it.seq,
                 multiple: false,
                 is_taken: false,
@@ -227,7 +232,7 @@ impl OfFire {
             format!("{it:?} after {}", self.confirmed)
         })?;
         self.confirmed = it.upto;
-        Ok(Said::Verdict {
+        Ok(BrokerMessage::Verdict {
             number: it.upto,
             multiple: true,
             is_taken: true,
@@ -237,7 +242,7 @@ impl OfFire {
 
 fn content(props: Props<'_>, headers: RawMap<'_>, body: &[u8]) -> Result<Content, Violation> {
     let properties = contents::fire_raw(props, headers);
-    let (tag, deaths) = contents::read(Door::Fire, &properties)?;
+    let (tag, deaths) = contents::read(Protocol::Fire, &properties)?;
     Ok(Content {
         properties,
         body: body.to_vec(),
