@@ -13,10 +13,10 @@ use std::time::{Duration, Instant};
 use tanda_server::RealDisk;
 use tanda_wal::{Config, FlushJob, FlushOutcome, Log, Lsn};
 
+use crate::counters::Latencies;
 use crate::error::BenchError;
 use crate::meter::as_f64;
 use crate::process::Process;
-use crate::tally::Latencies;
 
 /// The append load.
 #[derive(Clone, Copy, Debug)]

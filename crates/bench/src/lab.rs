@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::door::SetupConn;
+use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::link::Link;
@@ -14,7 +14,7 @@ use crate::peers::producer::Producer;
 use crate::process::Process;
 use crate::pump::{Goal, Pump, Reached, Timing};
 use crate::server::Server;
-use crate::tally::Limits;
+use crate::setup::SetupConn;
 
 /// Where a workload's server comes from.
 #[derive(Debug, Clone)]

@@ -13,7 +13,7 @@
 //! ```
 
 mod bare_log;
-mod door;
+mod counters;
 mod error;
 mod flood;
 mod frames;
@@ -28,8 +28,8 @@ mod report;
 mod routes;
 mod self_check;
 mod server;
+mod setup;
 mod sink;
-mod tally;
 mod workloads;
 
 use std::fs;

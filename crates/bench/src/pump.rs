@@ -16,9 +16,9 @@ use rustix::time::{
 use tanda_wire::fila::Opcode;
 use tanda_wire::fila::frame::{Frame, MAX_FRAME_DEFAULT, split_frame, write_frame};
 
+use crate::counters::{Counters, Limits};
 use crate::error::BenchError;
 use crate::link::{Link, Outbox};
-use crate::tally::{Counters, Limits};
 
 /// The behaviour of a connection.
 pub(crate) trait Peer {

@@ -1,5 +1,6 @@
 //! Measures the load generator itself by running the usual loads against a [`sink`].
 
+use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::flood;
 use crate::frames::Shape;
@@ -9,7 +10,6 @@ use crate::peers::consumer::{Acks, Consumer, Payloads, Reading};
 use crate::pump::{Goal, Pump, Timing};
 use crate::report::CaseResult;
 use crate::sink;
-use crate::tally::Limits;
 
 /// The name of the result table.
 pub(crate) const NAME: &str = "self-check";

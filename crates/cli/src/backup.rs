@@ -75,7 +75,7 @@ pub(crate) async fn backup(args: BackupArgs, before: TargetArgs) -> Result<(), F
 
 /// Downloads, verifies and renames the backup. Returns its record and byte counts.
 async fn write(
-    door: &crate::http_door::HttpClient,
+    door: &crate::http_client::HttpClient,
     file: &mut File,
     partial: &Path,
     path: &Path,

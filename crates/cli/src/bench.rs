@@ -11,11 +11,11 @@ use tanda_client::{
 
 use crate::{
     failure::Failure,
-    moments,
     note::note,
     output::Output,
     table::grouped,
     target::{Target, TargetArgs},
+    timestamps,
 };
 
 const BATCHES_IN_FLIGHT: usize = 8;
@@ -61,7 +61,11 @@ pub(crate) async fn run(args: BenchArgs, before: TargetArgs) -> Result<(), Failu
     let target = args.target.clone().or(before);
     let client = target.connect().await?;
     let admin = client.admin();
-    let queue = format!("tanda-bench-{}-{}", std::process::id(), moments::now_ms());
+    let queue = format!(
+        "tanda-bench-{}-{}",
+        std::process::id(),
+        timestamps::now_ms()
+    );
     admin
         .create_queue(&QueueSettings::new(&queue))
         .await

@@ -14,7 +14,7 @@ use tanda_api::definitions::ImportReport;
 
 use crate::{
     failure::Failure,
-    http_door::{decode, segment},
+    http_client::{decode, segment},
     note::note,
     output::Output,
     table::counted,

@@ -4,7 +4,8 @@ use clap::Args;
 use tanda_api::health::{Health, Status};
 
 use crate::{
-    durations, failure::Failure, http_door::decode, note::note, output::Output, target::TargetArgs,
+    durations, failure::Failure, http_client::decode, note::note, output::Output,
+    target::TargetArgs,
 };
 
 #[derive(Args, Debug)]

@@ -9,11 +9,11 @@ use tanda_client::admin::{Admin, ApiKeyExpiry, ApiKeyInfo, CreatedApiKey, Permis
 use crate::{
     acl::{Grants, grants, parse_grants},
     failure::Failure,
-    moments,
     note::note,
     output::{Output, printable},
     table::Table,
     target::TargetArgs,
+    timestamps,
 };
 
 #[derive(Debug, Subcommand)]
@@ -73,7 +73,7 @@ pub(crate) async fn run(command: KeyCommand, before: TargetArgs) -> Result<(), F
 
 async fn create(args: CreateArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
-    let expiry = expiry(args.expires_in, moments::now_ms())?;
+    let expiry = expiry(args.expires_in, timestamps::now_ms())?;
     let admin = target.connect().await?.admin();
     let created = admin
         .create_api_key(&args.name, expiry, args.superadmin)
@@ -152,7 +152,7 @@ const fn expires_at_ms(expiry: ApiKeyExpiry) -> Option<u64> {
 }
 
 fn shown_expiry(expiry: ApiKeyExpiry) -> String {
-    expires_at_ms(expiry).map_or_else(|| "never".to_owned(), moments::utc)
+    expires_at_ms(expiry).map_or_else(|| "never".to_owned(), timestamps::utc)
 }
 
 async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
@@ -166,7 +166,7 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
     if target.json {
         out.document(&keys.iter().map(as_json).collect::<Value>())?;
     } else {
-        out.table(&table(&keys, moments::now_ms()))?;
+        out.table(&table(&keys, timestamps::now_ms()))?;
     }
     out.flush()
 }
@@ -195,7 +195,7 @@ fn table(keys: &[ApiKeyInfo], now_ms: u64) -> Table {
             printable(key.key_id.as_bytes()),
             printable(key.name.as_bytes()),
             may.to_owned(),
-            moments::utc(key.created_at_ms),
+            timestamps::utc(key.created_at_ms),
             format!("{}{suffix}", shown_expiry(key.expiry)),
         ]);
     }

@@ -10,7 +10,7 @@ use tanda_api::{
 
 use crate::{
     failure::Failure,
-    http_door::{decode, segment},
+    http_client::{decode, segment},
     output::{Output, done},
     table::Table,
     target::{Target, TargetArgs},

@@ -10,7 +10,7 @@ use crate::{
     credentials::{HOW_TO_GIVE, KeyArgs, Secret},
     encryption::{Encryption, TlsArgs},
     failure::Failure,
-    http_door::{HttpAddress, HttpClient},
+    http_client::{HttpAddress, HttpClient},
     login::{FireLogin, LoginArgs},
     note::note,
 };

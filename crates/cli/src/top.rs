@@ -17,12 +17,12 @@ use tokio::time::sleep;
 use crate::{
     exchange::list_path,
     failure::Failure,
-    http_door::{HttpClient, decode, queue_path},
-    moments,
+    http_client::{HttpClient, decode, queue_path},
     output::Output,
     signals::StopSignals,
     table::{Table, grouped},
     target::TargetArgs,
+    timestamps,
 };
 
 #[derive(Args, Debug)]
@@ -68,7 +68,7 @@ pub(crate) async fn run(args: TopArgs, before: TargetArgs) -> Result<(), Failure
             } else if samples > 0 {
                 out.line("")?;
             }
-            out.line(moments::utc(moments::now_ms()))?;
+            out.line(timestamps::utc(timestamps::now_ms()))?;
             out.table(&sample.table(last.as_ref(), args.queues))?;
             if let Some(more) = sample
                 .queues
@@ -239,7 +239,7 @@ impl Sample {
             })
         };
         let queues: Value = self.queues.iter().map(queue).collect();
-        json!({"at_ms": moments::now_ms(), "queues": queues})
+        json!({"at_ms": timestamps::now_ms(), "queues": queues})
     }
 }
 

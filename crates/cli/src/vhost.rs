@@ -7,7 +7,7 @@ use tanda_api::topology::Vhost;
 use crate::{
     confirm::ConfirmArgs,
     failure::Failure,
-    http_door::{decode, segment},
+    http_client::{decode, segment},
     output::{Output, done},
     table::Table,
     target::TargetArgs,

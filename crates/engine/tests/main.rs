@@ -7,7 +7,6 @@
     reason = "a test stops at the first surprise"
 )]
 
-mod capture_is_exact;
 mod dead_letters;
 mod declared;
 mod harness;
@@ -17,5 +16,6 @@ mod paging_changes_nothing;
 mod random;
 mod random_scripts;
 mod scenarios;
+mod snapshot_is_exact;
 mod throttled;
 mod topology;

@@ -14,23 +14,23 @@
 
 mod background;
 mod backup;
+mod capacity;
 mod config;
 mod copying;
 mod delivery;
-mod delivery_notes;
+mod delivery_journal;
 mod effects;
 mod keys;
 mod log_journal;
-mod look_after;
+mod maintenance;
 mod memory;
 mod node;
 mod open;
 mod pages;
 mod reclaim;
-mod refuse;
+mod reject;
 mod restore;
 mod returns;
-mod room;
 mod salvage;
 mod scripts;
 mod snapshot;

@@ -3,7 +3,7 @@
 use tanda_engine::{ContentRead, Journal, Lsn, PageSlot, may_hold_contents};
 use tanda_wal::{Disk, Log};
 
-use crate::delivery_notes::DeliveryJournal;
+use crate::delivery_journal::DeliveryJournal;
 use crate::pages::PageFile;
 
 /// Lends the log to the engine for one call. A failed append is hidden from the engine: it is

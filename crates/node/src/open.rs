@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tanda_engine::{Engine, Lsn, Millis, named_snapshot};
 use tanda_wal::{Disk, DiskCall, DiskError, Log};
 
-use crate::delivery_notes::DeliveryJournal;
+use crate::delivery_journal::DeliveryJournal;
 use crate::node::Recovered;
 use crate::pages::{PageError, PageFile};
 use crate::reclaim::Rates;

@@ -9,16 +9,16 @@
 //!                  └──────────── mailbox ◄──────────────┘
 //! ```
 
+mod admin_handle;
 mod alarms;
-mod ask;
 mod audit;
 mod cgroup;
 mod clock;
 pub mod config;
+mod connection_limit;
 mod data_dir;
 mod definitions;
 mod disk;
-mod door;
 mod freed_memory;
 mod host;
 mod http;
@@ -29,6 +29,7 @@ mod logging;
 mod node_key;
 mod open_files;
 mod process;
+mod protocols;
 mod random;
 mod read_only_disk;
 mod repair;
@@ -38,7 +39,6 @@ mod script;
 mod server;
 mod settings;
 mod shard;
-mod tally;
 mod tls;
 mod users;
 mod volume;

@@ -12,7 +12,7 @@ use tanda_engine::{
 };
 
 use crate::{
-    ask::{AdminError, AdminHandle},
+    admin_handle::{AdminError, AdminHandle},
     definitions::arguments_json,
 };
 

@@ -20,23 +20,23 @@ use tokio::{
 };
 
 use crate::{
+    admin_handle::AdminHandle,
     alarms,
-    ask::AdminHandle,
     audit::Audit,
     clock::{Clock, wall_now},
     config::Config,
+    connection_limit::ConnectionLimit,
     data_dir::{DataDir, DataDirError},
     definitions,
     disk::RealDisk,
-    door, freed_memory,
+    freed_memory,
     host::Host,
     http,
     keys::{self, BootstrapError},
     listen::{self, AcceptLoop, Service},
     node_key::NodeKey,
-    open_files, process, settings,
+    open_files, process, protocols, settings,
     shard::{Shard, Threads},
-    tally::ConnectionLimit,
     tls::{Certificates, TlsFiles},
     users::{self, Authenticator},
 };
@@ -199,11 +199,11 @@ impl Server {
             disk,
         } = deps;
         let audit = Arc::new(Audit::default());
-        let commons = door::SharedContext {
+        let commons = protocols::SharedContext {
             shard: self.shard.clone(),
             clock,
             frame_timeout: config.limits_frame_timeout,
-            memory: door::ConnectionMemory::new(settings::usize_of(
+            memory: protocols::ConnectionMemory::new(settings::usize_of(
                 config.limits_connections_memory,
             )),
             authenticator: Arc::clone(&authenticator),
@@ -214,29 +214,31 @@ impl Server {
         let [fila, amqp, firemq, amaquet, http] = sockets.by_protocol();
         let session = |addr| settings::session(&config, addr, authentication, fila_vhost);
         self.listen_all(&config, fila, &connection_limit, &commons, |socket| {
-            door::Fila {
+            protocols::Fila {
                 config: Arc::new(session(socket.addr.to_string())),
             }
         });
         let certificate_users = users::CertificateUsers::new(&config, self.shard.principals());
         let session = Arc::new(settings::amqp(&config));
-        self.listen_all(&config, amqp, &connection_limit, &commons, |_| door::Amqp {
-            config: Arc::clone(&session),
-            certificate_users: certificate_users.clone(),
+        self.listen_all(&config, amqp, &connection_limit, &commons, |_| {
+            protocols::Amqp {
+                config: Arc::clone(&session),
+                certificate_users: certificate_users.clone(),
+            }
         });
         let fire = Arc::new(settings::fire(&config));
         self.listen_all(&config, firemq, &connection_limit, &commons, |_| {
-            door::Fire {
+            protocols::Fire {
                 config: Arc::clone(&fire),
                 certificate_users: certificate_users.clone(),
             }
         });
-        let facts = Arc::new(door::Facts::new(clock, &connections));
+        let facts = Arc::new(protocols::Facts::new(clock, &connections));
         let session = settings::amaquet(&config, authentication, node_key, facts);
         let session = Arc::new(session);
         let patient = commons.with_frame_timeout(settings::amaquet_frame_timeout(&config));
         self.listen_all(&config, amaquet, &connection_limit, &patient, |_| {
-            door::Amaquet {
+            protocols::Amaquet {
                 config: Arc::clone(&session),
             }
         });
@@ -294,12 +296,12 @@ impl Server {
     }
 
     /// Starts one protocol's listeners, with and without TLS.
-    fn listen_all<P: door::Protocol>(
+    fn listen_all<P: protocols::Protocol>(
         &mut self,
         config: &Config,
         sockets: SocketPair,
         connection_limit: &NamedLimit,
-        commons: &door::SharedContext,
+        commons: &protocols::SharedContext,
         protocol: impl Fn(&Socket) -> P,
     ) {
         for socket in sockets.into_iter().flatten() {

@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::time::Timespec;
 
+use crate::counters::Latencies;
 use crate::error::BenchError;
-use crate::tally::Latencies;
 
 /// A key-value operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,7 @@
 //! Consuming and acking a stored backlog.
 
 use super::Workload;
+use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::Shape;
 use crate::lab::{Lab, check_done, preload};
@@ -8,7 +9,6 @@ use crate::meter::Meter;
 use crate::peers::consumer::{Acks, Consumer, Payloads, Reading};
 use crate::pump::{Goal, Pump, Timing};
 use crate::report::CaseResult;
-use crate::tally::Limits;
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "backlog",

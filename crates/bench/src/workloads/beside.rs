@@ -11,7 +11,7 @@ use tanda_wire::fila::queue_admin::ListQueues;
 use tanda_wire::fila::stats::GetStats;
 
 use super::Workload;
-use crate::door::SetupConn;
+use crate::counters::{Latencies, Limits};
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::lab::{Lab, preload, settle};
@@ -21,7 +21,7 @@ use crate::peers::paced::PacedProducer;
 use crate::pump::{Goal, Pump, Timing};
 use crate::report::{CaseResult, median};
 use crate::server::Server;
-use crate::tally::{Latencies, Limits};
+use crate::setup::SetupConn;
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "beside",

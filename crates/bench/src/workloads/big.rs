@@ -8,6 +8,7 @@ mod stalls;
 use std::time::Duration;
 
 use super::Workload;
+use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::lab::{Lab, check_done};
@@ -16,7 +17,6 @@ use crate::peers::producer::Producer;
 use crate::pump::{Goal, Pump, Timing};
 use crate::report::CaseResult;
 use crate::server::Server;
-use crate::tally::Limits;
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "big",

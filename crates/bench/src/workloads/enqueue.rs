@@ -3,13 +3,13 @@
 
 use super::Workload;
 use crate::bare_log::{BareLog, Load};
+use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::Shape;
 use crate::lab::{Lab, Producers, add_producers, settle};
 use crate::meter::{Meter, per_million};
 use crate::pump::{Goal, Pump};
 use crate::report::CaseResult;
-use crate::tally::Limits;
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "enqueue",

@@ -1,14 +1,14 @@
 //! The effect on one client's latency of a thousand connections that stall mid-frame.
 
 use super::{Workload, only_one};
-use crate::door::SetupConn;
+use crate::counters::{Latencies, Limits};
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::lab::{Lab, Producers, add_producers, settle};
 use crate::pump::{Goal, Pump};
 use crate::report::CaseResult;
 use crate::server::Server;
-use crate::tally::{Latencies, Limits};
+use crate::setup::SetupConn;
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "half-frames",

@@ -4,6 +4,7 @@
 //! hide a difference.
 
 use super::{Workload, only_one};
+use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::Shape;
 use crate::lab::{Lab, Producers, add_producers, check_done};
@@ -12,7 +13,6 @@ use crate::peers::consumer::{Acks, Consumer, Payloads, Reading};
 use crate::pump::{Goal, Pump, Timing};
 use crate::report::CaseResult;
 use crate::server::Server;
-use crate::tally::Limits;
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "keys",

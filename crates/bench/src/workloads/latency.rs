@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::Workload;
+use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::lab::{Lab, settle};
@@ -12,7 +13,6 @@ use crate::peers::paced::PacedProducer;
 use crate::pump::{Goal, Pump, Timing};
 use crate::report::CaseResult;
 use crate::server::Server;
-use crate::tally::Limits;
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "latency",

@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 use tanda_script::{EnqueueCall, Host, Limits as ScriptLimits, Script, thread_cpu_time};
 
 use super::Workload;
-use crate::door::SetupConn;
+use crate::counters::{Latencies, Limits};
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::lab::{Lab, Producers, add_producers};
 use crate::meter::Meter;
 use crate::pump::{Goal, Pump};
 use crate::report::CaseResult;
-use crate::tally::{Latencies, Limits};
+use crate::setup::SetupConn;
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "scripts",

@@ -5,13 +5,13 @@
 
 use super::{Workload, only_one};
 use crate::bare_log::BareLog;
+use crate::counters::{Latencies, Limits};
 use crate::error::BenchError;
 use crate::frames::Shape;
 use crate::lab::{Lab, Producers, add_producers, settle};
 use crate::meter::Meter;
 use crate::pump::{Goal, Pump};
 use crate::report::CaseResult;
-use crate::tally::{Latencies, Limits};
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "single",

@@ -7,6 +7,7 @@ use tanda_wire::fila::consume::{ThrottleDeclaration, ThrottleLimit};
 use tanda_wire::fila::property_key::{KeyPart, PropertyKey};
 
 use super::{Workload, only_one};
+use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::lab::{Lab, check_done, preload};
@@ -16,7 +17,6 @@ use crate::peers::producer::Producer;
 use crate::process::Process;
 use crate::pump::{Goal, Pump, Timing};
 use crate::report::{CaseResult, median};
-use crate::tally::Limits;
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "throttles",

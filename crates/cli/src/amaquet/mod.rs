@@ -1,14 +1,14 @@
 //! `tanda amaquet`: runs one Amaquet command, a script, or an interactive shell.
 
 mod arguments;
-mod door;
 mod editor;
+mod endpoint;
 mod history;
 mod once;
 mod page;
+mod request;
 mod shell;
 mod suggest;
-mod talk;
 mod words;
 
 use std::io::{self, IsTerminal};
@@ -34,7 +34,7 @@ pub(crate) struct AmaquetArgs {
     #[arg(value_name = "ARGUMENT", allow_negative_numbers = true)]
     arguments: Vec<String>,
     #[command(flatten)]
-    door: door::EndpointArgs,
+    door: endpoint::EndpointArgs,
 }
 
 pub(crate) async fn run(args: AmaquetArgs, before: TargetArgs) -> Result<(), Failure> {

@@ -8,9 +8,9 @@ use tokio::sync::mpsc;
 
 use super::{
     arguments,
-    door::Endpoint,
+    endpoint::Endpoint,
     page,
-    talk::{self, Channel},
+    request::{self, Channel},
     words,
 };
 use crate::{failure::Failure, note::note, output::Output, signals::StopSignals};
@@ -126,7 +126,7 @@ enum Task<'a> {
 impl<'a> Task<'a> {
     fn of(words: &'a [String]) -> Result<Self, Failure> {
         match words.first().map(String::as_str) {
-            Some("subscribe") => talk::channel(words, &["buffer", "count"]).map(Self::Subscribe),
+            Some("subscribe") => request::channel(words, &["buffer", "count"]).map(Self::Subscribe),
             Some(word @ ("unsubscribe" | "status")) => Err(Failure::Usage(format!(
                 "{word} works only in the shell: run `tanda amaquet` on a terminal"
             ))),
@@ -144,10 +144,10 @@ impl<'a> Task<'a> {
     ) -> Result<Next, Failure> {
         match self {
             Self::Command(command) => {
-                let reply = talk::run(client, command, signals).await?;
+                let reply = request::run(client, command, signals).await?;
                 out.json(on_one_line(reply.text()))?;
                 out.flush()?;
-                talk::check_items(&reply)?;
+                request::check_items(&reply)?;
                 Ok(Next::Go)
             }
             Self::Subscribe(channel) => listen(client, channel, signals, out).await,
@@ -163,12 +163,12 @@ async fn listen(
     out: &mut Output,
 ) -> Result<Next, Failure> {
     let Channel { key, channel, .. } = asked;
-    let buffer = asked.buffer.unwrap_or(talk::BUFFER);
+    let buffer = asked.buffer.unwrap_or(request::BUFFER);
     let subscribed = tokio::select! {
         subscribed = client.subscribe_with(key, channel, buffer) => subscribed,
         () = signals.arrived() => return Ok(Next::Stop),
     };
-    let mut events = subscribed.map_err(|error| talk::failure("subscribe", &error))?;
+    let mut events = subscribed.map_err(|error| request::failure("subscribe", &error))?;
     let mut left = asked.count.map_or(u64::MAX, u64::from);
     while left > 0 {
         let event = tokio::select! {
@@ -179,7 +179,7 @@ async fn listen(
             break;
         };
         let event = event.map_err(|error| Failure::Refused(format!("subscribe: {error}")))?;
-        out.json(on_one_line(&talk::event(key, &event)))?;
+        out.json(on_one_line(&request::event(key, &event)))?;
         out.flush()?;
         left -= 1;
     }

@@ -11,7 +11,7 @@ use tanda_text::escape_controls;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
-use super::{arguments, door::Endpoint, editor, history, page, talk, words};
+use super::{arguments, editor, endpoint::Endpoint, history, page, request, words};
 use crate::{failure::Failure, note::note, output::printable, signals::StopSignals};
 use editor::{Terminal, Typed};
 
@@ -217,7 +217,7 @@ impl Shell {
         } = self;
         let mut ends = Vec::new();
         let reply = {
-            let mut running = pin!(talk::run(client, command, signals));
+            let mut running = pin!(request::run(client, command, signals));
             loop {
                 let (topic, update) = tokio::select! {
                     reply = &mut running => break reply,
@@ -236,14 +236,14 @@ impl Shell {
     }
 
     async fn subscribe(&mut self, words: &[String]) -> Result<String, Failure> {
-        let asked = talk::channel(words, &["buffer"])?;
+        let asked = request::channel(words, &["buffer"])?;
         let (key, channel) = (asked.key, asked.channel);
-        let buffer = asked.buffer.unwrap_or(talk::BUFFER);
+        let buffer = asked.buffer.unwrap_or(request::BUFFER);
         let subscribed = tokio::select! {
             subscribed = self.client.subscribe_with(key, channel, buffer) => subscribed,
             () = self.signals.arrived() => return Err(Failure::Refused("stopped".to_owned())),
         };
-        let events = subscribed.map_err(|error| talk::failure("subscribe", &error))?;
+        let events = subscribed.map_err(|error| request::failure("subscribe", &error))?;
         let topic = Topic {
             key: key.to_owned(),
             channel: channel.to_owned(),
@@ -258,7 +258,7 @@ impl Shell {
     }
 
     fn unsubscribe(&mut self, words: &[String]) -> Result<String, Failure> {
-        let talk::Channel { key, channel, .. } = talk::channel(words, &[])?;
+        let request::Channel { key, channel, .. } = request::channel(words, &[])?;
         let is_it =
             |(topic, _): &(Topic, AbortHandle)| topic.key == key && topic.channel == channel;
         let Some(at) = self.subscriptions.iter().position(is_it) else {

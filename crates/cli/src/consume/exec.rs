@@ -3,8 +3,8 @@
 use tokio::task::JoinSet;
 
 use super::{
+    intake::{Intake, requeue},
     job::{Job, Outcome},
-    take::{Intake, requeue},
 };
 use crate::{
     failure::{Failure, explain},

@@ -1,9 +1,9 @@
 //! `tanda consume`.
 
 mod exec;
+mod intake;
 mod job;
 mod print;
-mod take;
 mod throttle;
 
 use std::time::Duration;
@@ -134,7 +134,7 @@ async fn exec(
     signals: StopSignals,
 ) -> Result<(), Failure> {
     let subscription = subscribe(client, args, args.parallel, args.count).await?;
-    let take = take::Intake::new(subscription, signals, args.count, args.wait);
+    let take = intake::Intake::new(subscription, signals, args.count, args.wait);
     let job = job::Job::new(command, args.retry_delay);
     exec::Workers::new(take, job).run().await
 }
@@ -157,7 +157,7 @@ async fn print(
         (prefetch, _) => prefetch.unwrap_or(PREFETCH),
     };
     let subscription = subscribe(client, args, prefetch, count).await?;
-    let take = take::Intake::new(subscription, signals, count, wait);
+    let take = intake::Intake::new(subscription, signals, count, wait);
     if args.ack {
         print::acknowledge(&client.consumer(), take, form).await
     } else {

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 use tanda_client::{Consumer, Delivery, RequestError};
 
-use super::take::{Intake, requeue};
+use super::intake::{Intake, requeue};
 use crate::{
     failure::{Failure, explain},
     note::note,

@@ -9,7 +9,7 @@ use tanda_text::{Endpoint, redact_url};
 
 use crate::{
     failure::{Failure, IS_IT_RUNNING},
-    http_door::segment,
+    http_client::segment,
     login::{Credentials, FireLogin},
     target::{TargetArgs, variable},
 };

@@ -6,7 +6,7 @@ use tanda_api::topology::{Binding, DestinationType, Exchange};
 
 use crate::{
     failure::Failure,
-    http_door::{decode, segment},
+    http_client::{decode, segment},
     output::Output,
     table::Table,
     target::TargetArgs,

@@ -8,7 +8,7 @@ use tanda_client::ErrorCode;
 use crate::{
     confirm::ConfirmArgs,
     failure::Failure,
-    http_door::{decode, queue_path, segment},
+    http_client::{decode, queue_path, segment},
     output::Output,
     table::counted,
     target::{Target, TargetArgs},

@@ -7,10 +7,10 @@ use tanda_client::{MessageId, admin::ThrottleStats};
 use super::sentences;
 use crate::{
     failure::Failure,
-    http_door::{decode, queue_path},
-    moments,
+    http_client::{decode, queue_path},
     output::Output,
     target::{Target, TargetArgs},
+    timestamps,
 };
 
 /// Buckets requested per throttle: one more than are shown.
@@ -46,7 +46,7 @@ pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Fai
             }
             _ => Vec::new(),
         };
-        for sentence in sentences::of(&explained, &throttles, args.message, moments::now_ms()) {
+        for sentence in sentences::of(&explained, &throttles, args.message, timestamps::now_ms()) {
             out.line(sentence)?;
         }
     }

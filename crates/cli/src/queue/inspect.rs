@@ -12,12 +12,13 @@ use crate::{
     durations,
     failure::Failure,
     health,
-    http_door::{decode, queue_path},
-    key_parts, moments,
+    http_client::{decode, queue_path},
+    key_parts,
     output::{Output, printable},
     table::{Table, counted, grouped},
     target::{Target, TargetArgs},
     throttle::{limits, summaries, summary_json},
+    timestamps,
 };
 
 /// Maximum number of fairness keys in the table; `--json` lists all.
@@ -194,7 +195,7 @@ fn facts(details: &Details) -> Vec<(&'static str, String)> {
         ("  behind a parked one", some(counts.stopped)),
         (
             "  oldest parked",
-            counts.oldest_unclassified_at_ms.map(moments::utc),
+            counts.oldest_unclassified_at_ms.map(timestamps::utc),
         ),
         ("leased", count(counts.in_flight)),
         ("bytes", count(counts.bytes)),

@@ -8,7 +8,7 @@ use tanda_api::{queue::List, topology::Queue};
 use crate::{
     exchange::{flags, list_path},
     failure::Failure,
-    http_door::decode,
+    http_client::decode,
     output::Output,
     table::{Table, grouped},
     target::{Target, TargetArgs},

@@ -6,7 +6,7 @@ use tanda_api::queue::{Details, Purged};
 use crate::{
     confirm::ConfirmArgs,
     failure::Failure,
-    http_door::{decode, queue_path},
+    http_client::{decode, queue_path},
     output::Output,
     table::counted,
     target::TargetArgs,

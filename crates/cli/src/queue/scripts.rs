@@ -10,7 +10,7 @@ use tanda_api::{
 use tanda_client::admin::{QueueChanges, QueueSettings, ScriptFailure};
 use tanda_client::{ErrorCode, RequestError};
 
-use crate::{failure::Failure, http_door::decode, target::Target};
+use crate::{failure::Failure, http_client::decode, target::Target};
 
 /// Script options for a new queue.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]

@@ -9,8 +9,8 @@ use tanda_api::queue::{self, MissingThrottleKey, Throttle};
 use tanda_client::admin::{BucketId, BucketStats, ThrottleLimit, ThrottleSummary};
 
 use crate::{
-    durations, failure::Failure, key_parts, moments, output::printable, table::grouped,
-    target::TargetArgs,
+    durations, failure::Failure, key_parts, output::printable, table::grouped, target::TargetArgs,
+    timestamps,
 };
 
 #[derive(Debug, Subcommand)]
@@ -132,5 +132,5 @@ fn bucket_json(bucket: &BucketStats) -> Value {
 
 /// When the bucket next has capacity, formatted for display.
 fn next_capacity(bucket: &BucketStats) -> String {
-    moments::ahead(bucket.next_room_at_ms, moments::now_ms())
+    timestamps::ahead(bucket.next_room_at_ms, timestamps::now_ms())
 }

@@ -8,10 +8,11 @@ use super::{bucket_json, bucket_name, counts, limits, room, summary_json};
 use crate::{
     durations,
     failure::Failure,
-    key_parts, moments,
+    key_parts,
     output::{Output, printable},
     table::{Table, grouped},
     target::TargetArgs,
+    timestamps,
 };
 
 #[derive(Args, Debug)]
@@ -43,7 +44,7 @@ pub(super) async fn run(args: StatsArgs, before: TargetArgs) -> Result<(), Failu
     }
     if !stats.buckets.is_empty() {
         out.line("")?;
-        out.table(&buckets(&stats, moments::now_ms()))?;
+        out.table(&buckets(&stats, timestamps::now_ms()))?;
     }
     out.flush()
 }

@@ -15,7 +15,7 @@ use crate::{
     confirm::ConfirmArgs,
     failure::Failure,
     health,
-    http_door::{decode, segment},
+    http_client::{decode, segment},
     output::{Output, done},
     table::Table,
     target::TargetArgs,

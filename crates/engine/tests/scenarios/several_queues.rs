@@ -7,7 +7,7 @@ use tanda_engine::{
 
 use crate::harness::{Harness, Msg, batch};
 use crate::scenarios::broker::{Broker, CLIENT, job, queue, transient};
-use crate::scenarios::room_for_doors::at_most;
+use crate::scenarios::protocol_features::at_most;
 
 /// Publishes one message to several queues by id and renders the result.
 fn publish_to(b: &mut Broker, message: &Msg, ids: &[u32]) -> String {

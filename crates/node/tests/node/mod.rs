@@ -7,7 +7,7 @@
 mod atomic;
 mod backup;
 mod crashes;
-mod delivery_notes;
+mod delivery_journal;
 mod disk_steps;
 mod durability;
 mod failures;

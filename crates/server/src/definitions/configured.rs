@@ -6,7 +6,7 @@ use tanda_engine::{AdminReply, AdminRequest, NewUser, PasswordChange, VhostId};
 
 use super::{Broker, Definitions, Item, ReadUser, load, target::unanswered};
 use crate::{
-    ask::{AdminError, AdminHandle},
+    admin_handle::{AdminError, AdminHandle},
     config::{ConfiguredPassword, ConfiguredUser},
     users::password,
 };

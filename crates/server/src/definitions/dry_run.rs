@@ -12,7 +12,7 @@ use tanda_engine::{
 };
 
 use super::{Definitions, ReadUser, load::load_into, report::Report, target::Target};
-use crate::ask::AdminError;
+use crate::admin_handle::AdminError;
 
 const NOW: Millis = Millis(0);
 

@@ -9,7 +9,7 @@ use tanda_api::{
 use tanda_engine::{Destination, QueueOrigin, VhostInfo};
 
 use crate::{
-    ask::{AdminError, AdminHandle},
+    admin_handle::{AdminError, AdminHandle},
     listing,
     users::{Principals, password},
 };

@@ -14,7 +14,7 @@ use super::{
     report::{Report, quote},
     target::Target,
 };
-use crate::ask::AdminError;
+use crate::admin_handle::AdminError;
 
 const USER_FAILED: &str = "not granted, because the user's own entry failed";
 const TOPIC_FAILED: &str = "not granted, because a topic permission that restricts it failed";

@@ -6,7 +6,7 @@ use tanda_engine::{AdminReply, AdminRequest, NewUser, PasswordChange, User};
 
 use super::ReadUser;
 use crate::{
-    ask::{AdminError, AdminHandle},
+    admin_handle::{AdminError, AdminHandle},
     users::Authenticator,
 };
 

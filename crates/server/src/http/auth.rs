@@ -20,7 +20,7 @@ use tanda_session::{
 };
 use tanda_wire::base64;
 
-use super::{ApiState, guard::UnknownHost, problem::Problem, who::Principal};
+use super::{ApiState, guard::UnknownHost, principal::Principal, problem::Problem};
 use crate::users::GUEST;
 
 /// The health endpoint, which process supervisors can call without credentials.

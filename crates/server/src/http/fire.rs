@@ -23,9 +23,9 @@ use tungstenite::handshake::server::create_response_with_body;
 
 use super::{guard, problem::Problem};
 use crate::{
-    door::{FireOverWeb, SharedContext},
+    connection_limit::{ConnectionLimit, Permit},
     listen::{ConnectionSlot, MessageLimits, Socket, Stream, WebSocket},
-    tally::{ConnectionLimit, Permit},
+    protocols::{FireOverWeb, SharedContext},
 };
 
 pub(super) const PATH: &str = "/fire";

@@ -13,7 +13,8 @@ use axum::{
 use tanda_api::health::{Alarm, Check, CheckDetails, Status};
 
 use super::{
-    ApiState, auth::AuthContext, body::Json, overview::NODE, pages::bad_query, problem::Problem,
+    ApiState, auth::AuthContext, body::Json, overview::NODE, pagination::bad_query,
+    problem::Problem,
 };
 use crate::listing;
 

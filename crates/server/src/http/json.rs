@@ -14,7 +14,7 @@ use tanda_engine::{
 };
 use tanda_node::NodeStats;
 
-use super::{ApiState, place::place};
+use super::{ApiState, message_state::place};
 use crate::{alarms::Alarms, process, shard::ShardStatus, users::open_listeners_warning};
 
 pub(super) fn health(door: &ApiState, snapshot: &ShardStatus) -> Health {

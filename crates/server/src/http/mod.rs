@@ -14,17 +14,17 @@ mod fire;
 mod guard;
 mod health_checks;
 mod json;
+mod message_state;
 mod overview;
-mod pages;
+mod pagination;
 mod permissions;
-mod place;
+mod principal;
 mod problem;
 mod queues;
 mod serve;
 mod topology;
 mod users;
 mod vhosts;
-mod who;
 
 pub(crate) use fire::Fire;
 pub(crate) use serve::Server;
@@ -36,13 +36,13 @@ use tanda_session::fila::Authentication;
 use tokio::sync::watch;
 
 use crate::{
-    ask::AdminHandle,
+    admin_handle::AdminHandle,
     audit::Audit,
     clock::Clock,
     config::Config,
+    connection_limit::ConnectionLimit,
     disk::RealDisk,
     shard::Shard,
-    tally::ConnectionLimit,
     users::{Authenticator, Principals},
 };
 

@@ -7,7 +7,7 @@ use axum::{
 use tanda_api::{Error, ErrorResponse};
 
 use super::body::Json;
-use crate::ask::AdminError;
+use crate::admin_handle::AdminError;
 
 /// An error response: `{"error": {"code", "message", "hint"}}`.
 #[derive(Debug)]

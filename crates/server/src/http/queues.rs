@@ -26,7 +26,7 @@ use super::{
     auth::AuthContext,
     body::{Json, bad, refused},
     json,
-    pages::Query,
+    pagination::Query,
     problem::Problem,
     users::no_vhost,
 };

@@ -12,8 +12,8 @@ use tanda_api::topology::{Binding, Exchange, Listing, Queue};
 use tanda_engine::{BindingInfo, Destination, VhostInfo};
 
 use super::{
-    ApiState, auth::AuthContext, body::Json, pages::Pages, problem::Problem, users::no_vhost,
-    who::Principal,
+    ApiState, auth::AuthContext, body::Json, pagination::Pages, principal::Principal,
+    problem::Problem, users::no_vhost,
 };
 use crate::listing;
 

@@ -7,12 +7,12 @@
 //!  TcpListener ─► permit ─► task: TLS handshake (with a timeout) ─► Service::serve
 //! ```
 
-mod guest;
+mod eviction;
 mod socket;
 mod stream;
 mod web_socket;
 
-pub(crate) use guest::{Busy, ConnectionSlot};
+pub(crate) use eviction::{Busy, ConnectionSlot};
 pub(crate) use socket::Socket;
 pub(crate) use stream::Stream;
 pub(crate) use web_socket::{MessageLimits, WebSocket};
@@ -28,13 +28,13 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
+    connection_limit::{ConnectionLimit, Permit, RejectionCounter},
     open_files,
     server::is_set,
-    tally::{ConnectionLimit, Permit, RejectionCounter},
     tls::Certificates,
 };
 
-use guest::IdleClock;
+use eviction::IdleClock;
 
 /// Pause after a failed accept, which usually means too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

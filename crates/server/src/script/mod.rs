@@ -13,8 +13,8 @@
 //! interprets the results. The engine also bounds the backlog, with only a few jobs per queue
 //! outstanding.
 
-mod board;
 mod pace;
+mod scheduler;
 #[cfg(test)]
 mod tests;
 mod work;
@@ -25,7 +25,7 @@ use std::{io, sync::Arc, thread::JoinHandle};
 use tanda_engine::{ScriptJob, ScriptOutcome};
 use tanda_script::Limits;
 
-use self::board::{Lane, Scheduler};
+use self::scheduler::{Lane, Scheduler};
 
 /// Receives finished jobs. Must not block.
 pub(crate) type Done = Arc<dyn Fn(ScriptJob, ScriptOutcome) + Send + Sync>;

@@ -12,8 +12,8 @@ use tanda_script::{Host, Limits, thread_cpu_time};
 
 use super::{
     Done,
-    board::{Lane, Next, Scheduler},
     pace::Spent,
+    scheduler::{Lane, Next, Scheduler},
     work::{TurnResult, Work},
 };
 

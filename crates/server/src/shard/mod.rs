@@ -8,7 +8,7 @@
 //!
 //! This module connects those threads to the connections. It knows no protocols or sockets.
 
-mod crier;
+mod broadcaster;
 mod dead_letter_log;
 mod deferred;
 mod dispatch;
@@ -44,7 +44,7 @@ use tokio::{
 };
 
 pub(crate) use self::{
-    crier::{BroadcastGuard, Broadcaster},
+    broadcaster::{BroadcastGuard, Broadcaster},
     inbox::InboxLimits,
     mailbox::Mailbox,
 };

@@ -13,10 +13,10 @@ use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::{
     Authenticated, GUEST, Principals,
-    admitted::Credential,
+    authenticated::Credential,
     identity::UserIdentity,
     password::{self, Verdict},
-    seen::PasswordCache,
+    password_cache::PasswordCache,
 };
 use crate::clock::Clock;
 

@@ -9,20 +9,20 @@
 //!  shard ─► Principals ────┴──────────────── renew ◄──────────────────────┘
 //! ```
 
-mod admitted;
+mod authenticated;
 mod authenticator;
 mod certificate;
 mod identity;
 mod key_identity;
 mod open_listeners;
 pub(crate) mod password;
+mod password_cache;
 mod pattern;
 mod rehash;
 mod seed;
-mod seen;
 mod tags;
 
-pub(crate) use admitted::{Authenticated, Renewal};
+pub(crate) use authenticated::{Authenticated, Renewal};
 pub(crate) use authenticator::{Authenticator, Rules};
 pub(crate) use certificate::CertificateUsers;
 pub(crate) use open_listeners::open_listeners_warning;

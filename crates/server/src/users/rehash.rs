@@ -3,7 +3,7 @@
 use tanda_engine::{AdminRequest, UserRequest};
 use tokio::sync::mpsc;
 
-use crate::ask::AdminHandle;
+use crate::admin_handle::AdminHandle;
 
 /// Maximum queued upgrades. Dropped ones are retried at a later login.
 pub(crate) const REHASHES_MAX: usize = 64;

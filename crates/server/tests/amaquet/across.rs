@@ -8,7 +8,7 @@ use tanda_wire::{
 
 use crate::{
     amaquet::{
-        neighbours::{Amqp, Fire, Message},
+        other_protocols::{Amqp, Fire, Message},
         peer::{Peer, SUBSCRIBE, of_json, of_text},
     },
     support::{TempDir, TestServer},

@@ -3,11 +3,11 @@
 mod abuse;
 mod across;
 mod contract;
-mod door;
 mod families;
 mod frames;
+mod handshake;
 mod keys;
-mod neighbours;
+mod other_protocols;
 mod peer;
 mod pubsub;
 mod queues;

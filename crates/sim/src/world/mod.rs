@@ -3,13 +3,13 @@
 mod amaquet;
 mod amqp;
 mod backup;
-mod cast;
 mod emptied;
 mod examine;
 mod heal;
 mod keys;
 mod lives;
 mod network;
+mod participants;
 mod purge;
 mod restored;
 mod scripts;
@@ -33,9 +33,9 @@ use crate::invariants::recovers;
 use crate::random::Random;
 use crate::trace::Trace;
 
-use cast::{clients, queues};
 pub(crate) use emptied::Emptied;
 pub(crate) use examine::Locations;
+use participants::{clients, queues};
 use step::{DRAWS_MAX, STEPS, Step};
 
 /// The result of a successful run.

@@ -4,6 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::{BATCH, READING, drain, step_max, store};
+use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::lab::{Lab, check_done};
@@ -13,7 +14,6 @@ use crate::peers::producer::Producer;
 use crate::pump::{Goal, Pump, Timing};
 use crate::report::CaseResult;
 use crate::server::Server;
-use crate::tally::Limits;
 
 /// Consumed messages, as a multiple of the scale's backlog.
 const FACTOR: u64 = 4;

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use super::{BATCH, READING, store};
+use crate::counters::Limits;
 use crate::error::BenchError;
 use crate::frames::Shape;
 use crate::lab::{Lab, check_done};
@@ -12,7 +13,6 @@ use crate::process::Process;
 use crate::pump::{Goal, Pump, Timing};
 use crate::report::CaseResult;
 use crate::server::Server;
-use crate::tally::Limits;
 
 /// Multiple of the scale's backlog.
 const FACTOR: u64 = 10;

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::{BATCH, READING, store};
+use crate::counters::{Latencies, Limits};
 use crate::error::BenchError;
 use crate::frames::{Shape, Template};
 use crate::lab::{Lab, settle};
@@ -11,7 +12,6 @@ use crate::peers::paced::PacedProducer;
 use crate::pump::{Goal, Pump, Timing};
 use crate::report::{CaseResult, median};
 use crate::server::Server;
-use crate::tally::{Latencies, Limits};
 
 /// Snapshot intervals: frequent, and effectively never.
 const OFTEN: &str = "16MiB";

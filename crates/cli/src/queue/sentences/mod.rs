@@ -5,12 +5,12 @@ use tanda_api::explain::{Explanation, Location};
 use tanda_client::{MessageId, admin::ThrottleStats};
 
 use crate::{
-    moments,
     output::printable,
     table::{counted, grouped},
+    timestamps,
 };
 
-mod places;
+mod message_state;
 mod waiting;
 
 /// Describes a queue or one of its messages. `throttles` holds the queue's throttles that the
@@ -50,7 +50,7 @@ impl View<'_> {
     }
 
     fn ahead(&self, time_ms: u64) -> String {
-        moments::ahead(time_ms, self.now_ms)
+        timestamps::ahead(time_ms, self.now_ms)
     }
 
     fn queue(&self) -> Vec<String> {

@@ -8,7 +8,7 @@ use tanda_client::{
 };
 
 use super::*;
-use crate::http_door::decode;
+use crate::http_client::decode;
 
 fn of(
     answer: &Value,

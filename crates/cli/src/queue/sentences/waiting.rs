@@ -192,7 +192,7 @@ impl View<'_> {
             .counts
             .oldest_unclassified_at_ms
             .map_or_else(String::new, |at| {
-                format!("; the oldest was sent at {}", crate::moments::utc(at))
+                format!("; the oldest was sent at {}", crate::timestamps::utc(at))
             });
         let error = self.answer.last_script_error.as_ref();
         let error = error.map_or_else(String::new, |error| {

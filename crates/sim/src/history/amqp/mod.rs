@@ -7,13 +7,13 @@
 mod args;
 mod copies;
 mod draw;
+mod ephemeral;
 mod known;
 mod life;
-mod mortal;
+mod properties;
 mod routes;
 mod seen;
 mod settled;
-mod told;
 mod topology;
 
 use std::collections::BTreeMap;
@@ -35,8 +35,8 @@ pub(crate) use draw::{
 };
 pub(crate) use known::{Known, Presence};
 pub(crate) use life::{Asked, ConsumerTicks, Life};
+pub(crate) use properties::{DecodedProperties, Plain, Protocol};
 pub(crate) use settled::Settlement;
-pub(crate) use told::{DecodedProperties, Plain, Protocol};
 pub(crate) use topology::Change;
 
 /// A queue of AMQP clients.
@@ -150,7 +150,7 @@ impl Amqp {
         let mut random = Random::stream(seed, "amqp lives");
         let has_ephemeral = random.one_in(2);
         if has_ephemeral {
-            mortal::draw(&mut random, &mut queues, &mut bindings);
+            ephemeral::draw(&mut random, &mut queues, &mut bindings);
         }
         let queues = queues.into_iter();
         let queues = queues.map(|(name, draw)| (name, AmqpQueue::new(draw)));

@@ -3,7 +3,7 @@
 //! A library that builds a value tree would not preserve the original text, and would round
 //! integers beyond 64 bits unless the entire program paid for arbitrary precision.
 
-mod noted;
+mod indexed;
 mod number;
 mod read;
 mod scan;
@@ -12,7 +12,7 @@ mod write;
 
 use core::fmt;
 
-pub use noted::NotedObject;
+pub use indexed::NotedObject;
 pub use number::Number;
 pub use read::{Array, Object};
 pub use write::Writer;

@@ -9,7 +9,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use crate::tally::Permit;
+use crate::connection_limit::Permit;
 
 /// The connection is active.
 const BUSY: u64 = 0;
@@ -99,7 +99,7 @@ impl Drop for Busy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tally::ConnectionLimit;
+    use crate::connection_limit::ConnectionLimit;
 
     fn slot(idle_clock: &IdleClock) -> Arc<ConnectionSlot> {
         idle_clock.slot(ConnectionLimit::new(1).try_acquire().unwrap())

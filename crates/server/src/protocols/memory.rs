@@ -11,7 +11,7 @@ use std::sync::{
 
 use tokio::time::Instant;
 
-use crate::tally::RejectionCounter;
+use crate::connection_limit::RejectionCounter;
 
 /// A connection that holds less is never closed to free memory.
 const SMALL_BYTES: usize = 64 << 10;

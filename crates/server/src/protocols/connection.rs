@@ -10,7 +10,7 @@
 //! mailbox. Work is batched: all requests from one read go to the shard together, and all responses
 //! of a batch go to the socket in one write.
 
-mod standing;
+mod authorization;
 mod waiting;
 
 use std::{io, pin::Pin, sync::Arc, time::Duration};
@@ -27,9 +27,9 @@ use tokio::{
 
 use self::waiting::Woken;
 use super::{
+    blocking::{LONG_INPUT_BYTES, is_long},
     input::Input,
     login::{self, LoginCheck},
-    long::{LONG_INPUT_BYTES, is_long},
     memory::Share,
     protocol::{Protocol, ProtocolService},
     registration::Registration,

@@ -6,7 +6,9 @@ use tanda_engine::{ConnId, Millis};
 use tanda_session::amaquet::{AmaquetConfig, AmaquetSession, NodeIdentity, ServerFacts};
 
 use super::protocol::Protocol;
-use crate::{clock::Clock, listen::Stream, node_key::NodeKey, process, tally::ConnectionLimit};
+use crate::{
+    clock::Clock, connection_limit::ConnectionLimit, listen::Stream, node_key::NodeKey, process,
+};
 
 #[derive(Debug)]
 pub(crate) struct Amaquet {

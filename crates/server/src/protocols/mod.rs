@@ -3,12 +3,12 @@
 
 mod amaquet;
 mod amqp;
+mod blocking;
 mod connection;
 mod fila;
 mod fire;
 mod input;
 mod login;
-mod long;
 mod memory;
 mod protocol;
 mod registration;

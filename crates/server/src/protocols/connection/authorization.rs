@@ -7,7 +7,7 @@ use tanda_session::Session;
 
 use super::Connection;
 use crate::{
-    door::protocol::Protocol,
+    protocols::protocol::Protocol,
     users::{Authenticated, Renewal},
 };
 

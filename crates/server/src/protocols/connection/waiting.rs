@@ -11,7 +11,7 @@ use tanda_session::Session;
 use tokio::time::Sleep;
 
 use super::Connection;
-use crate::door::{login, protocol::Protocol};
+use crate::protocols::{login, protocol::Protocol};
 
 /// What woke the task. Several fields may be set.
 #[derive(Debug, Default)]
