@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tanda_engine::{
     AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ContentRead, Destination, Engine,
     EngineConfig, Event, ExchangeSpec, Form, Journal, Lsn, Millis, Output, PageSlot, PublishBatch,
-    PublishItem, PublishResult, ReplyTo, Request, Span, SubId, VhostId, WatchSpec,
+    PublishItem, PublishResult, Replica, ReplyTo, Request, Span, SubId, VhostId, WatchSpec,
 };
 use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 
@@ -169,9 +169,7 @@ struct Bench {
 impl Bench {
     fn new(case: &Case) -> Result<Self, BenchError> {
         let mut journal = NullJournal(Lsn(64));
-        let mut engine = Engine::new(EngineConfig::default());
-        engine
-            .start(NOW, &mut journal)
+        let engine = Engine::start(Replica::new(EngineConfig::default()), NOW, &mut journal)
             .map_err(|error| BenchError::Protocol(error.problem))?;
         let mut bench = Self { engine, journal };
         if case.kind.is_empty() {

@@ -86,14 +86,14 @@ pub use leader::cleanup::Garbage;
 pub use leader::dead_letter::report::{
     DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports,
 };
-pub use leader::paging::PageErrors;
 pub use leader::publish::key_hash::idempotency_hash;
 pub use leader::relocate::{Moved, Survivor, SurvivorCursor};
 pub use record::reader::ReplayError;
 pub use record::{may_hold_contents, named_snapshot, snapshot_record};
-pub use replica::ReadPage;
 pub use replica::expand::expand_state;
 pub use replica::salvage::{Inlined, inline_contents, record_kind};
+pub use replica::{ReadPage, Replica};
+pub use storage::PageErrors;
 pub use storage::journal::{ContentRead, Journal};
 pub use storage::page::page_bytes;
 pub use storage::segments::SegmentUse;

@@ -14,7 +14,7 @@ pub(crate) mod journal;
 mod keys;
 mod serve;
 
-use tanda_engine::{Engine, EngineConfig, Lsn, Millis};
+use tanda_engine::{Engine, EngineConfig, Lsn, Millis, Replica};
 
 use crate::script::Script;
 use journal::MemJournal;
@@ -80,7 +80,7 @@ fn config(bits: u8) -> EngineConfig {
 pub fn run(input: &[u8]) {
     let mut script = Script::new(input);
     let config = config(script.byte());
-    let mut engine = Engine::new(config);
+    let mut replica = Replica::new(config);
     let mut log = Log {
         base: base::records(),
         next: 0,
@@ -91,15 +91,15 @@ pub fn run(input: &[u8]) {
         if script.is_empty() {
             break;
         }
-        if let Err(error) = log.step(&mut script, &mut engine) {
+        if let Err(error) = log.step(&mut script, &mut replica) {
             assert!(!log.is_valid, "a valid log is rejected: {}", error.problem);
             return;
         }
     }
     let mut journal = MemJournal::new(log.at);
-    let now = base::END.max(engine.newest_time().min(FAR));
-    match engine.start(now, &mut journal) {
-        Ok(()) => {
+    let now = base::END.max(replica.newest_time().min(FAR));
+    match Engine::start(replica, now, &mut journal) {
+        Ok(engine) => {
             let checks = if log.is_valid {
                 Checks::All
             } else {
@@ -127,7 +127,7 @@ impl Log<'_> {
     fn step(
         &mut self,
         script: &mut Script<'_>,
-        engine: &mut Engine,
+        replica: &mut Replica,
     ) -> Result<(), tanda_engine::ReplayError> {
         let at = script.pick(Source::ALL.len());
         let source = Source::ALL.get(at).copied().unwrap_or(Source::Next);
@@ -135,7 +135,7 @@ impl Log<'_> {
             Source::Next => {
                 for _ in 0..=script.byte() % 64 {
                     let record = self.take();
-                    self.replay(engine, &record)?;
+                    self.replay(replica, &record)?;
                 }
                 return Ok(());
             }
@@ -158,7 +158,7 @@ impl Log<'_> {
             }
         };
         self.is_valid = false;
-        self.replay(engine, &record)
+        self.replay(replica, &record)
     }
 
     fn take(&mut self) -> Vec<u8> {
@@ -169,7 +169,7 @@ impl Log<'_> {
 
     fn replay(
         &mut self,
-        engine: &mut Engine,
+        replica: &mut Replica,
         record: &[u8],
     ) -> Result<(), tanda_engine::ReplayError> {
         if record.is_empty() {
@@ -177,7 +177,7 @@ impl Log<'_> {
         }
         let at = Lsn(self.at.0 + 4);
         self.at.0 = at.0 + record.len() as u64;
-        engine.replay(at, record)
+        replica.replay(at, record)
     }
 }
 

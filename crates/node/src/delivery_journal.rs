@@ -12,7 +12,7 @@
 use std::io;
 use std::sync::Arc;
 
-use tanda_engine::{Engine, Lsn, ReplayError};
+use tanda_engine::{Lsn, ReplayError, Replica};
 use tanda_wal::{Disk, DiskCall, DiskError, read_up_to, write_all_at};
 
 /// The file name in the shard's directory.
@@ -65,15 +65,15 @@ pub(crate) struct Found {
 }
 
 impl Found {
-    /// Applies the entries to an engine that has replayed the log.
+    /// Applies the entries to a replica that has replayed the log.
     ///
     /// # Errors
     /// An entry has a valid checksum but invalid content.
-    pub(crate) fn replay(&self, engine: &mut Engine) -> Result<(), ReplayError> {
+    pub(crate) fn replay(&self, replica: &mut Replica) -> Result<(), ReplayError> {
         for entry in &self.entries {
             let mut rest = entry.as_slice();
             while let Some((record, after)) = split_record(rest) {
-                engine.replay_noted(record)?;
+                replica.replay_noted(record)?;
                 rest = after;
             }
         }

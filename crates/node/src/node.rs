@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{
-    ConnId, DeliveryBatch, Engine, Event, Lsn, Millis, Output, PublishBatch, ReplayError, Request,
-    SubId,
+    ConnId, DeliveryBatch, Engine, Event, Lsn, Millis, Output, PublishBatch, ReplayError, Replica,
+    Request, SubId,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome, Log};
 
@@ -80,7 +80,7 @@ pub struct Node<D: Disk> {
 
 /// The result of recovery.
 pub(crate) struct Recovered<D: Disk> {
-    pub(crate) engine: Engine,
+    pub(crate) replica: Replica,
     pub(crate) log: Log<D>,
     pub(crate) pages: PageFile<D>,
     pub(crate) delivery_journal: DeliveryJournal<D>,
@@ -95,10 +95,10 @@ impl<D: Disk> Node<D> {
     /// Ends recovery.
     pub(crate) fn start(recovered: Recovered<D>, now: Millis) -> Result<Self, ReplayError> {
         let Recovered {
-            engine,
-            log,
-            pages,
-            delivery_journal,
+            replica,
+            mut log,
+            mut pages,
+            mut delivery_journal,
             snapshots,
             snapshot_reserve,
             log_id,
@@ -107,15 +107,22 @@ impl<D: Disk> Node<D> {
         } = recovered;
         // Start after the newest recorded time, so that message IDs keep increasing and no message
         // appears to be enqueued in the future.
-        let newest = engine.newest_time();
+        let newest = replica.newest_time();
         let now = if newest > Millis(0) {
             now.max(newest.after_ms(1))
         } else {
             now
         };
         let upkeep = Upkeep::new(now, end_of(&log));
+        let mut failed = None;
+        let journal = &mut LogJournal {
+            log: &mut log,
+            refused: &mut failed,
+            pages: &mut pages,
+            delivery_journal: &mut delivery_journal,
+        };
         let mut node = Self {
-            engine,
+            engine: Engine::start(replica, now, journal)?,
             log,
             effects: EffectQueue::new(),
             outputs: Vec::new(),
@@ -127,7 +134,7 @@ impl<D: Disk> Node<D> {
             now,
             clock_floor: now,
             is_disk_low: false,
-            failed: None,
+            failed,
             notified_waiting: false,
             pages,
             delivery_journal,
@@ -147,7 +154,8 @@ impl<D: Disk> Node<D> {
             memory: MemoryWatch::new(memory_limit),
         };
         node.publish_recovered_tables();
-        node.with_engine(|engine, journal, _| engine.start(now, journal))?;
+        // Does what follows every call of the engine.
+        node.with_engine(|_, _, _| ());
         node.delivery_journal.keep_until(end_of(&node.log));
         node.note_room();
         Ok(node)

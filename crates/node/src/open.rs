@@ -5,7 +5,7 @@ use std::error::Error;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use tanda_engine::{Engine, Lsn, Millis, named_snapshot};
+use tanda_engine::{Lsn, Millis, Replica, named_snapshot};
 use tanda_wal::{Disk, DiskCall, DiskError, Log};
 
 use crate::delivery_journal::DeliveryJournal;
@@ -146,19 +146,19 @@ impl<D: Disk> Node<D> {
         engine_config.segment_shift = config.log.segment_bytes.trailing_zeros();
         let page_bytes = tanda_engine::page_bytes(engine_config.page_messages);
         let log_id = config.log.log_id;
-        let mut engine = Engine::new(engine_config);
+        let mut replica = Replica::new(engine_config);
         let mut replay = Replay::default();
         let scanned = scan(&*disk, log_id).map_err(disk_failed)?;
         if let Some(found) = &scanned.found {
             found.sync(&*disk).map_err(disk_failed)?;
         }
         let loaded = match &scanned.found {
-            Some(found) => load(found, &mut engine, &mut |bytes| {
+            Some(found) => load(found, &mut replica, &mut |bytes| {
                 replay.note(found.header.at, bytes, progress);
             })?,
             None => Loaded::default(),
         };
-        let used = engine.pages_in_use();
+        let used = replica.pages_in_use();
         let pages = PageFile::open(
             Arc::clone(&disk),
             log_id,
@@ -168,7 +168,7 @@ impl<D: Disk> Node<D> {
         );
         let mut pages = pages.map_err(pages_failed)?;
         let mut records = Records {
-            engine: &mut engine,
+            replica: &mut replica,
             pages: &mut pages,
             snapshot: loaded.sequence,
             newest_named: 0,
@@ -183,16 +183,16 @@ impl<D: Disk> Node<D> {
         let newest_named = records.newest_named;
         let mut log = log.map_err(|error| records.reason(error, &scanned.invalid))?;
         scanned.invalidate_damaged(&*disk).map_err(disk_failed)?;
-        let needed = engine.segments().map(|(segment, _)| segment).collect();
+        let needed = replica.segments().map(|(segment, _)| segment).collect();
         log.keep_segments(&needed).map_err(classify)?;
         progress(replay.done);
         let at = replay.done.at;
-        let delivery_journal = open_delivery_journal(&disk, log_id, &mut engine)?;
+        let delivery_journal = open_delivery_journal(&disk, log_id, &mut replica)?;
         let found = scanned.found.as_ref();
         let found = found.map(|found| (found.index, loaded.published(&found.header)));
         let recovered = Recovered {
-            snapshot_reserve: SnapshotReserve::new(Arc::clone(&disk), engine.memory_bytes()),
-            engine,
+            snapshot_reserve: SnapshotReserve::new(Arc::clone(&disk), replica.catalog_bytes()),
+            replica,
             log,
             pages,
             delivery_journal,
@@ -212,7 +212,7 @@ impl<D: Disk> Node<D> {
 
 /// Applies the log records after the loaded snapshot.
 struct Records<'a, D: Disk> {
-    engine: &'a mut Engine,
+    replica: &'a mut Replica,
     pages: &'a mut PageFile<D>,
     /// The number of the loaded snapshot.
     snapshot: u64,
@@ -238,7 +238,7 @@ impl<D: Disk> Records<'_, D> {
             }
             Err(PageError::Damaged(_)) => false,
         };
-        let applied = self.engine.replay_with_pages(at, record, read);
+        let applied = self.replica.replay_with_pages(at, record, read);
         applied.map_err(refusal)
     }
 
@@ -279,7 +279,7 @@ impl Loaded {
 /// Loads a snapshot into the engine.
 fn load<D: Disk>(
     found: &Found<D>,
-    engine: &mut Engine,
+    replica: &mut Replica,
     note: &mut dyn FnMut(usize),
 ) -> Result<Loaded, OpenError> {
     let failed = |problem: String| OpenError::Snapshot {
@@ -301,7 +301,7 @@ fn load<D: Disk>(
         bytes: 0,
     };
     while let Some(record) = stream.next_record().map_err(unreadable)? {
-        engine
+        replica
             .replay(header.at, record)
             .map_err(|error| failed(error.problem))?;
         loaded.bytes += record.len() as u64;
@@ -314,11 +314,11 @@ fn load<D: Disk>(
 fn open_delivery_journal<D: Disk>(
     disk: &Arc<D>,
     log_id: u128,
-    engine: &mut Engine,
+    replica: &mut Replica,
 ) -> Result<DeliveryJournal<D>, OpenError> {
     let opened = DeliveryJournal::open(Arc::clone(disk), log_id);
     let (delivery_journal, found) = opened.map_err(disk_failed)?;
-    match found.replay(engine) {
+    match found.replay(replica) {
         Ok(()) => Ok(delivery_journal),
         Err(error) => Err(OpenError::Notes {
             problem: format!("deliveries.notes is invalid: {}", error.problem),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use tanda_engine::{
     ContentRead, Engine, EngineConfig, Inlined, Journal, Lsn, Millis, PageSlot, ReplayError,
-    inline_contents, named_snapshot, page_bytes,
+    Replica, inline_contents, named_snapshot, page_bytes,
 };
 use tanda_wal::inspect::{Fault, Survey};
 use tanda_wal::{Disk, DiskError, DiskFile};
@@ -115,19 +115,18 @@ fn read_all<D: Disk>(
     config.segment_shift = survey.segment_bytes().trailing_zeros();
     let page_bytes = page_bytes(config.page_messages);
     let mut pages = open_pages(from, survey.log_id(), page_bytes);
-    let mut engine = Engine::new(config);
+    let mut replica = Replica::new(config);
     let mut rescue = Salvager {
-        engine: &mut engine,
+        replica: &mut replica,
         pages: pages.as_mut(),
         page_slot_bytes: PageFile::<D>::slot_bytes(page_bytes),
         salvaged: &mut salvaged,
     };
     let kept_too = rescue.snapshot(from, survey);
     rescue.log(survey, kept_too);
-    salvaged.lost_queues = engine.name_lost_queues();
-    let newest = engine.newest_time();
-    engine
-        .start(newest, &mut NullJournal::default())
+    salvaged.lost_queues = replica.name_lost_queues();
+    let newest = replica.newest_time();
+    let mut engine = Engine::start(replica, newest, &mut NullJournal::default())
         .map_err(|error| SalvageError::State(error.problem))?;
     write(&mut engine, survey, sink, newest, &mut salvaged)?;
     Ok(salvaged)
@@ -135,7 +134,7 @@ fn read_all<D: Disk>(
 
 /// The state of a salvage in progress.
 struct Salvager<'a, D: Disk> {
-    engine: &'a mut Engine,
+    replica: &'a mut Replica,
     pages: Option<&'a mut PageFile<D>>,
     page_slot_bytes: u64,
     salvaged: &'a mut Salvaged,
@@ -219,7 +218,7 @@ impl<D: Disk> Salvager<'_, D> {
             faults.push(fault(PAGE_FILE, offset, error.to_string()));
             false
         };
-        self.salvaged.lost_pages += self.engine.replay_lenient(at, record, read)?;
+        self.salvaged.lost_pages += self.replica.replay_lenient(at, record, read)?;
         Ok(())
     }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tanda_engine::{
     AddedPart, AdminReply, AdminRequest, ConnId, ContentRead, Datum, Engine, EngineConfig, Event,
     Grant, Journal, KeyAnswer, KeyHash, KeyOp, KeyRequest, KeyTable, KeyWrite, ListSide, Lsn,
-    Millis, NewApiKey, PageSlot, Permission, ReplyTo, Request, VhostId,
+    Millis, NewApiKey, PageSlot, Permission, Replica, ReplyTo, Request, VhostId,
 };
 
 const START: Millis = Millis(1_000_000);
@@ -49,8 +49,8 @@ pub(crate) struct Keys {
 
 impl Keys {
     pub(crate) fn new() -> Self {
-        let mut engine = Engine::new(EngineConfig::default());
-        engine.start(START, &mut NoJournal).unwrap();
+        let engine =
+            Engine::start(Replica::new(EngineConfig::default()), START, &mut NoJournal).unwrap();
         Self { engine }
     }
 
@@ -106,8 +106,8 @@ impl Keys {
 
 /// The engine's reply to popping `item`.
 pub(crate) fn taken(item: Datum) -> KeyAnswer {
-    let mut engine = Engine::new(EngineConfig::default());
-    engine.start(START, &mut NoJournal).unwrap();
+    let mut engine =
+        Engine::start(Replica::new(EngineConfig::default()), START, &mut NoJournal).unwrap();
     let mut out = Vec::new();
     let part = AddedPart::Items {
         values: vec![item],

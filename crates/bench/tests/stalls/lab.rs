@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tanda_engine::{
     AdminReply, AdminRequest, CallContent, ConnId, ConnLimits, ContentRead, DeliveryBatch, Engine,
     EngineConfig, Event, Journal, LeaseMode, Lsn, Millis, Output, PageSlot, PublishBatch,
-    PublishItem, PublishTarget, QueueSpec, ReplyTo, Request, ScriptFault, ScriptOutcome,
+    PublishItem, PublishTarget, QueueSpec, Replica, ReplyTo, Request, ScriptFault, ScriptOutcome,
     ScriptTask, Span, SubId, SubscribeSpec,
 };
 use tanda_script::thread_cpu_time;
@@ -95,15 +95,17 @@ impl Lab {
     }
 
     fn with_log(kept: Option<Vec<(Lsn, Vec<u8>)>>) -> Self {
+        let replica = Replica::new(EngineConfig {
+            has_script_host: true,
+            lane_hot: u32::MAX,
+            throttled_hot: u32::MAX,
+            ..EngineConfig::default()
+        });
+        let (mut log, now) = (Log { end: Lsn(64), kept }, Millis(1_000_000));
         let mut lab = Self {
-            engine: Engine::new(EngineConfig {
-                has_script_host: true,
-                lane_hot: u32::MAX,
-                throttled_hot: u32::MAX,
-                ..EngineConfig::default()
-            }),
-            log: Log { end: Lsn(64), kept },
-            now: Millis(1_000_000),
+            engine: Engine::start(replica, now, &mut log).unwrap(),
+            log,
+            now,
             out: Vec::new(),
             longest: Duration::ZERO,
             total: Duration::ZERO,
@@ -111,7 +113,7 @@ impl Lab {
             token: 0,
             fault: ScriptFault::TimedOut,
         };
-        lab.engine.start(lab.now, &mut lab.log).unwrap();
+
         lab.connect(CONN);
         lab
     }

@@ -1,5 +1,7 @@
 //! What the engine is told once, at start.
 
+use ahash::RandomState;
+
 use crate::{Backoff, RetryPolicy};
 
 /// Settings of one engine.
@@ -52,6 +54,12 @@ impl Default for EngineConfig {
 }
 
 impl EngineConfig {
+    /// The hasher of all tables, seeded so that runs repeat and clients cannot predict it.
+    pub(crate) const fn hasher(&self) -> RandomState {
+        let [a, b, c, d] = self.seed;
+        RandomState::with_seeds(a, b, c, d)
+    }
+
     /// Messages of one slice; at least one.
     pub(crate) fn slice(&self) -> usize {
         usize::try_from(self.slice_messages).unwrap_or(1).max(1)

@@ -8,6 +8,9 @@ use core::fmt;
 pub struct Millis(pub u64);
 
 impl Millis {
+    /// The end of a lease that lasts as long as its connection.
+    pub(crate) const NEVER: Self = Self(u64::MAX);
+
     /// The moment `ms` later, saturating.
     #[must_use]
     pub const fn after_ms(self, ms: u64) -> Self {
@@ -167,3 +170,23 @@ impl Span {
 
 /// A queue's index: valid until the queue is deleted, then used again.
 pub(crate) type QueueIndex = u32;
+
+/// An exchange's identity in the log; never reused. Those that every virtual host has are not in
+/// the log: their ids follow from their virtual host's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct ExchangeId(pub(crate) u64);
+
+/// The first id that is not in the log.
+const PREDECLARED: u64 = 1 << 40;
+
+impl ExchangeId {
+    /// The `n`th exchange that a virtual host has from the beginning.
+    pub(crate) fn predeclared(vhost: VhostId, n: u8) -> Self {
+        Self(PREDECLARED + (u64::from(vhost.0) << 8) + u64::from(n))
+    }
+
+    /// Nobody declared it.
+    pub(crate) const fn is_predeclared(self) -> bool {
+        self.0 >= PREDECLARED
+    }
+}

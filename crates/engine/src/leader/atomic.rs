@@ -8,6 +8,7 @@
 
 use super::Cx;
 use super::publish::incoming::Incoming;
+use super::queue::Queue;
 use crate::api::ids::QueueIndex;
 use crate::record::atomic::{HEADER, LENGTH, RELATIVE, absolute, is_relative};
 use crate::record::{Kind, begin, put_long};
@@ -34,7 +35,7 @@ impl Room {
     pub(crate) fn take_message(
         &mut self,
         new: &Incoming<'_>,
-        queues: &Queues,
+        queues: &Queues<Queue>,
         targets: impl IntoIterator<Item = QueueIndex>,
     ) -> Result<(), PublishError> {
         self.take(new.content.len() + new.attributes.len())?;
@@ -208,14 +209,14 @@ impl Engine {
         let end = cx.journal.end();
         let mut placed = core::mem::take(&mut self.atomic.placed);
         for (index, slot) in placed.drain(..) {
-            let entry = self.queues.at_mut(index).entries.at_mut(slot);
-            entry.at = absolute(entry.at, base);
-            self.segments.add(entry.at, entry.len);
+            let queue = &mut self.state.queues.at_mut(index).state;
+            let at = absolute(queue.entries.at(slot).at, base);
+            queue.locate(slot, at, &mut self.storage.segments);
         }
         self.atomic.placed = placed;
         let mut touched = core::mem::take(&mut self.atomic.touched);
         for index in touched.drain(..) {
-            let queue = self.queues.at_mut(index);
+            let queue = self.state.queues.at_mut(index);
             (queue.last_lsn, queue.stored_lsn) = (end, end);
             self.touch(index);
         }
@@ -223,7 +224,7 @@ impl Engine {
         let mut stored_in = core::mem::take(&mut self.atomic.stored_in);
         // What is in memory only waits for nothing.
         for index in stored_in.iter().filter(|_| count > 0) {
-            let queue = self.queues.at_mut(*index);
+            let queue = self.state.queues.at_mut(*index);
             (queue.last_lsn, queue.stored_lsn) = (end, end);
         }
         for index in stored_in.drain(..) {

@@ -5,19 +5,13 @@
 //! pieces: the engine hands it out, and whoever has time drops it.
 
 use super::Cx;
-use super::admin::jobs::SLICE_SLOTS;
 use super::queue::Queue;
 use crate::api::ids::QueueIndex;
-use crate::state::queue::entries::{Flags, Slot};
+use crate::state::queue::location::ReleaseCursor;
 use crate::{Engine, Millis};
 
-/// Pages freed in one slice.
-const SLICE_PAGES: u32 = 256;
 /// Buckets that forget a queue in one slice.
 const SLICE_BUCKETS: usize = 1024;
-/// Content bytes of transient messages freed in one slice, about.
-const SLICE_BYTES: u64 = 64 << 20;
-
 /// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Graveyard {
@@ -30,10 +24,7 @@ pub(crate) struct Graveyard {
 struct Grave {
     index: QueueIndex,
     queue: Box<Queue>,
-    /// Lanes before this one have no pages.
-    lane: u32,
-    /// Slots before this one are free.
-    slot: Slot,
+    cursor: ReleaseCursor,
 }
 
 /// The memory of deleted queues, to be dropped where that may take a while.
@@ -48,8 +39,7 @@ impl Graveyard {
         self.graves.push(Grave {
             index,
             queue,
-            lane: 0,
-            slot: 0,
+            cursor: ReleaseCursor::default(),
         });
     }
 
@@ -86,8 +76,8 @@ impl Engine {
             self.graveyard.graves.push(grave);
             return;
         }
-        self.uncount_memory(&grave.queue);
-        self.queues.free_index(grave.index);
+        self.queue_bytes = self.queue_bytes.saturating_sub(grave.queue.memory_counted);
+        self.state.queues.free_index(grave.index);
         self.graveyard.garbage.push(grave);
     }
 
@@ -96,29 +86,11 @@ impl Engine {
         if !self.forget_some_units(cx.now, grave) {
             return false;
         }
-        let pages = (&mut *grave.queue, &mut grave.lane);
-        if !self.free_pages(cx, pages, SLICE_PAGES) {
-            return false;
-        }
-        let queue = &mut grave.queue;
-        let end = queue.entries.slots();
-        let to = end.min(grave.slot.saturating_add(SLICE_SLOTS));
-        let mut bytes = SLICE_BYTES;
-        while grave.slot < to && bytes > 0 {
-            let slot = grave.slot;
-            grave.slot += 1;
-            if queue.entries.live(slot).is_none() {
-                continue;
-            }
-            let entry = queue.entries.remove(slot);
-            if entry.flags.has(Flags::TRANSIENT) {
-                bytes = bytes.saturating_sub(u64::from(entry.len));
-                queue.drop_body(&entry);
-            } else {
-                self.segments.remove(entry.at, entry.len);
-            }
-        }
-        queue.entries.len() == 0
+        let free_page = |slot| cx.journal.free_page(slot);
+        grave
+            .queue
+            .state
+            .release(&mut grave.cursor, &mut self.storage.segments, free_page)
     }
 
     fn forget_some_units(&mut self, now: Millis, grave: &mut Grave) -> bool {

@@ -25,9 +25,9 @@ impl Engine {
             answer_bytes_max,
             op,
         } = request;
-        if self.topology.vhost_name(vhost).is_none() {
+        if self.state.topology.vhost_name(vhost).is_none() {
             let event = keys_event(reply, vhost, Err(KeyError::VhostNotFound));
-            cx.emit(reply.conn, self.queues.last_lsn, event);
+            cx.emit(reply.conn, self.catalog_lsn, event);
             return;
         }
         let room = Room::new(answer_bytes_max);
@@ -41,7 +41,7 @@ impl Engine {
 
     /// A command that waits is over: it answers that it was cancelled. False when there is none.
     pub(crate) fn cancel_keys(&mut self, cx: &mut Cx<'_>, reply: ReplyTo) -> bool {
-        for (vhost, space) in &mut self.keyspaces.spaces {
+        for (vhost, space) in &mut self.state.keyspaces.spaces {
             if space.waits.take(reply).is_some() {
                 let event = keys_event(reply, *vhost, Err(KeyError::Cancelled));
                 cx.emit(reply.conn, Lsn::ZERO, event);
@@ -59,11 +59,11 @@ impl Engine {
         reply: ReplyTo,
         (vhost, answer): (VhostId, KeyAnswer),
     ) {
-        if self.topology.vhost_name(vhost).is_none() {
+        if self.state.topology.vhost_name(vhost).is_none() {
             return;
         }
         // Nobody of the same connection may get it.
-        self.keyspaces.forget_conn(reply.conn);
+        self.state.keyspaces.forget_conn(reply.conn);
         self.keys_step(cx, vhost, |space, step| {
             if let KeyAnswer::Taken { item, place } = answer {
                 space.put_back(step, item, *place);
@@ -84,7 +84,7 @@ impl Engine {
 
     /// A virtual host is gone: who waits there is told.
     pub(crate) fn drop_keys_of(&mut self, cx: &mut Cx<'_>, vhost: VhostId) {
-        let Some(mut space) = self.keyspaces.forget_vhost(vhost) else {
+        let Some(mut space) = self.state.keyspaces.forget_vhost(vhost) else {
             return;
         };
         let after = cx.journal.end();
@@ -96,10 +96,10 @@ impl Engine {
 
     /// Keys expire, waits end.
     pub(crate) fn run_keys(&mut self, cx: &mut Cx<'_>) {
-        if !self.keyspaces.has_work(cx.now) {
+        if !self.state.keyspaces.has_work(cx.now) {
             return;
         }
-        let vhosts: Vec<VhostId> = self.keyspaces.vhosts().collect();
+        let vhosts: Vec<VhostId> = self.state.keyspaces.vhosts().collect();
         for vhost in vhosts {
             self.keys_step(cx, vhost, |space, step| {
                 space.run(step, RUN_STEPS);
@@ -116,9 +116,9 @@ impl Engine {
         work: impl FnOnce(&mut Keyspace, &mut Step<'_>) -> Option<(ReplyTo, Outcome, Lsn)>,
     ) {
         begin_keys(&mut self.record, cx.now, vhost);
-        let space = self.keyspaces.open(vhost);
+        let space = self.state.keyspaces.open(vhost);
         let mut step = Step::new(cx.now, &mut self.record);
-        step.may_add = !self.storage_full;
+        step.may_add = !self.space.is_full;
         step.keys_max = self.config.limits.keys_max;
         let answer = work(space, &mut step);
         let written = step.has_changes.then(|| {
@@ -141,7 +141,7 @@ impl Engine {
     /// Keys of a virtual host, those that are over and not yet removed included.
     #[must_use]
     pub fn key_count(&self, vhost: VhostId) -> u64 {
-        self.keyspaces.count(vhost) as u64
+        self.state.keyspaces.count(vhost) as u64
     }
 }
 

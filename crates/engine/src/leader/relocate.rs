@@ -7,13 +7,11 @@
 
 use std::collections::BTreeSet;
 
-use super::Cx;
 use crate::api::ids::QueueIndex;
 use crate::state::queue::entries::{Flags, Slot};
-use crate::state::queue::pages::PageCursor;
-use crate::storage::page::PagedMessage;
+use crate::state::queue::keys::PageCursor;
 use crate::storage::page_ref::PageRef;
-use crate::{Engine, Journal, Lsn, Millis, Output, PageSlot, QueueId};
+use crate::{Engine, Journal, Lsn, QueueId};
 
 /// A message whose content lies in a segment that is to be emptied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +72,7 @@ impl Engine {
         out: &mut Vec<Survivor>,
     ) -> bool {
         let mut left = budget.max(1);
-        while cursor.queue < self.queues.end() {
+        while cursor.queue < self.state.queues.end() {
             if left == 0 {
                 return false;
             }
@@ -102,8 +100,8 @@ impl Engine {
         left: &mut u32,
         out: &mut Vec<Survivor>,
     ) {
-        let segments = &self.segments;
-        let Some(queue) = self.queues.get_mut(cursor.queue) else {
+        let segments = &self.storage.segments;
+        let Some(queue) = self.state.queues.get(cursor.queue) else {
             cursor.among_pages = true;
             return;
         };
@@ -113,7 +111,7 @@ impl Engine {
             let durable = !entry.flags.has(Flags::TRANSIENT);
             if durable && victims.contains(&segments.segment_of(entry.at)) {
                 out.push(Survivor {
-                    queue: queue.identity.id,
+                    queue: queue.identity().id,
                     position: entry.position,
                     place: SurvivorPlace::Memory(slot),
                     at: entry.at,
@@ -138,17 +136,17 @@ impl Engine {
         out: &mut Vec<Survivor>,
     ) -> bool {
         loop {
-            let Some(queue) = self.queues.get_mut(cursor.queue) else {
+            let Some(queue) = self.state.queues.get_mut(cursor.queue) else {
                 return true;
             };
-            let id = queue.identity.id;
+            let id = queue.identity().id;
             let mut looks = left.saturating_add(1);
             let before = looks;
+            let is_wanted = |page: &PageRef| page.segments.iter().any(|it| victims.contains(&it.0));
             let found = queue
-                .lanes
-                .page_with(&mut cursor.page, &mut looks, |segment| {
-                    victims.contains(&segment)
-                });
+                .keys
+                .next_page(&mut cursor.page, &mut looks, is_wanted)
+                .cloned();
             *left = left.saturating_sub(before - looks);
             let Some(page) = found else {
                 return looks > 0;
@@ -176,8 +174,12 @@ impl Engine {
             first: page.first,
         };
         // A page that cannot be read now keeps its segments.
-        for message in self.messages_of(journal, queue, page) {
-            if victims.contains(&self.segments.segment_of(message.at)) {
+        for message in self
+            .storage
+            .read_page(journal, queue, page)
+            .unwrap_or_default()
+        {
+            if victims.contains(&self.storage.segments.segment_of(message.at)) {
                 out.push(Survivor {
                     queue,
                     position: message.position,
@@ -187,24 +189,6 @@ impl Engine {
                 });
             }
         }
-    }
-
-    fn messages_of(
-        &mut self,
-        journal: &mut dyn Journal,
-        queue: QueueId,
-        page: &PageRef,
-    ) -> Vec<PagedMessage> {
-        let cx = &mut Cx {
-            now: Millis(0),
-            journal,
-            out: &mut Vec::<Output>::new(),
-        };
-        let mut messages = Vec::new();
-        if !self.read_messages(cx, queue, page, &mut messages) {
-            messages.clear();
-        }
-        messages
     }
 
     /// The contents of these messages lie at new places, which are readable. Messages that are not
@@ -217,7 +201,7 @@ impl Engine {
             let same = |it: &&Moved| (it.survivor.queue, it.survivor.place) == of;
             let (these, others) = rest.split_at(rest.iter().take_while(same).count());
             rest = others;
-            let Some(index) = self.queues.index_of(of.0) else {
+            let Some(index) = self.state.queues.index_of(of.0) else {
                 continue;
             };
             match of.1 {
@@ -230,17 +214,14 @@ impl Engine {
     }
 
     fn relocate_entry(&mut self, index: QueueIndex, slot: Slot, moved: &Moved) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let (position, at) = (moved.survivor.position, moved.survivor.at);
         let entry = queue.entries.live(slot);
         let here = entry.is_some_and(|it| (it.position, it.at) == (position, at));
         if here {
-            // A capture under way may find either place: both are readable until a later one
-            // counts.
-            let entry = queue.entries.at_mut(slot);
-            entry.at = moved.new_at;
-            self.segments.add(moved.new_at, entry.len);
-            self.segments.remove(at, entry.len);
+            queue
+                .state
+                .relocate(slot, moved.new_at, &mut self.storage.segments);
         }
     }
 
@@ -251,12 +232,14 @@ impl Engine {
         (lane, id, first): (u32, u64, u64),
         moved: &[Moved],
     ) {
-        let queue = self.queues.at(index);
-        let queue_id = queue.identity.id;
-        let Some(page) = queue.lanes.page_of(lane, id, first).cloned() else {
+        let queue = self.state.queues.at(index);
+        let queue_id = queue.identity().id;
+        let Some(page) = queue.keys.page_of(lane, id, first).cloned() else {
             return;
         };
-        let mut messages = self.messages_of(journal, queue_id, &page);
+        let Some(mut messages) = self.storage.read_page(journal, queue_id, &page) else {
+            return;
+        };
         let mut moves = moved.iter().peekable();
         let mut places = Vec::with_capacity(moved.len());
         for message in &mut messages {
@@ -267,24 +250,18 @@ impl Engine {
                 message.at = it.new_at;
             }
         }
-        let segments = &self.segments;
-        let segment_of = |at| segments.segment_of(at);
-        let Some(mut fresh) = PageRef::of(&messages, (id, PageSlot(0)), segment_of) else {
+        let Some(fresh) = self.storage.write_page(journal, queue_id, id, &messages) else {
             return;
         };
-        let mut bytes = Vec::new();
-        fresh.encode(queue_id, &messages, &mut bytes);
-        let Some(slot) = journal.write_page(&bytes) else {
-            return;
-        };
-        fresh.slot = slot;
-        let queue = self.queues.at_mut(index);
-        queue.preserve_page(lane, &page);
-        queue.replace_page(lane, fresh);
+        self.state
+            .queues
+            .at_mut(index)
+            .state
+            .replace_page(lane, fresh);
         journal.free_page(page.slot);
         for (old, new, len) in places {
-            self.segments.add(new, len);
-            self.segments.remove(old, len);
+            self.storage.segments.add(new, len);
+            self.storage.segments.remove(old, len);
         }
     }
 }

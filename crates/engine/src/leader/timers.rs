@@ -14,11 +14,11 @@ impl Engine {
         // Taken out first: a queue that has more to do than fits comes again in the next pass.
         let mut due = core::mem::take(&mut self.pass.due);
         while due.len() < TIMER_QUEUES
-            && let Some((at, index)) = self.timers.first().copied()
+            && let Some((at, index)) = self.agenda.timers.first().copied()
             && at <= cx.now
         {
-            self.timers.pop_first();
-            self.queues.at_mut(index).armed = None;
+            self.agenda.timers.pop_first();
+            self.state.queues.at_mut(index).armed = None;
             due.push(index);
         }
         for index in due.drain(..) {
@@ -31,7 +31,7 @@ impl Engine {
         if self.delete_if_unused(cx, index) {
             return;
         }
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let instant = queue.release_due(cx.now, TIMER_STEPS);
         queue.end_stalls(cx.now);
         queue.parking.release_timed(cx.now, TIMER_STEPS);
@@ -42,7 +42,11 @@ impl Engine {
         self.expire_leases(cx, index, TIMER_STEPS);
         self.expire_due(cx, index, TIMER_STEPS);
         self.retry_departures(index, cx.now);
-        self.forget_keys(index, cx.now, TIMER_STEPS);
+        self.state
+            .queues
+            .at_mut(index)
+            .state
+            .forget_keys(cx.now, TIMER_STEPS);
         self.touch(index);
     }
 }

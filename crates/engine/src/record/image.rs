@@ -178,11 +178,11 @@ pub(crate) struct PagedLane<'a> {
 /// Writes a `Pages` record.
 pub(crate) fn encode_pages(
     out: &mut Vec<u8>,
-    (queue, now): (QueueId, Millis),
+    queue: QueueId,
     lane: PagedLane<'_>,
     pages: &[&PageRef],
 ) {
-    begin(out, Kind::Pages, queue, now);
+    begin(out, Kind::Pages, queue, Millis(0));
     put_short(out, lane.key.as_bytes());
     out.push(lane.priority);
     out.extend_from_slice(&lane.weight.to_be_bytes());
@@ -362,5 +362,14 @@ impl<'a> Reader<'a> {
             id,
             left: (left != NOT_LEFT).then_some(Millis(left)),
         })
+    }
+}
+
+impl ImageContent<'_> {
+    pub(crate) fn len(&self) -> u32 {
+        match self {
+            Self::At { len, .. } => *len,
+            Self::Here { bytes, .. } => u32::try_from(bytes.len()).unwrap_or(u32::MAX),
+        }
     }
 }

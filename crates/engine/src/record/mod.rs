@@ -4,15 +4,16 @@
 //! big-endian. Writers append to a reused buffer; readers borrow and never panic.
 
 pub(crate) mod atomic;
+pub(crate) mod catalog;
 pub(crate) mod classified;
 pub(crate) mod image;
 pub(crate) mod policy;
 pub(crate) mod queue;
 pub(crate) mod reader;
+pub(crate) mod stored;
 
-use self::classified::UnclassifiedFields;
 use self::reader::Reader;
-use crate::{Form, Lsn, MessageId, Millis, QueueId};
+use crate::{Journal, Millis, QueueId};
 
 /// The version of every record layout; a newer one is refused.
 pub(crate) const VERSION: u8 = 1;
@@ -127,35 +128,6 @@ pub(crate) enum MoveReason {
     Unclassified = 3,
 }
 
-/// Bits of a stored message that say which optional fields follow.
-pub(crate) mod stored {
-    pub(crate) const KEY: u8 = 1;
-    pub(crate) const WEIGHT: u8 = 2;
-    pub(crate) const DUE: u8 = 4;
-    pub(crate) const DEDUP: u8 = 8;
-    pub(crate) const GROUP: u8 = 16;
-    pub(crate) const PRIORITY: u8 = 32;
-    /// The content lies in an earlier record: its position follows instead of its bytes.
-    pub(crate) const ELSEWHERE: u8 = 64;
-    /// A byte of more flags follows these fields.
-    pub(crate) const MORE: u8 = 128;
-}
-
-/// Bits of the second byte of flags of a stored message.
-pub(crate) mod more {
-    /// Attributes follow the payload in the content.
-    pub(crate) const ATTRIBUTES: u8 = 1;
-    /// It is unclassified: what is known of that follows.
-    pub(crate) const UNCLASSIFIED: u8 = 2;
-    /// Its own time to leave undelivered follows.
-    pub(crate) const EXPIRES: u8 = 4;
-    /// A byte follows: the form of its content, if it is not Fila's.
-    pub(crate) const FORM: u8 = 8;
-    /// The length of its body follows.
-    pub(crate) const BODY: u8 = 16;
-    pub(crate) const ALL: u8 = ATTRIBUTES | UNCLASSIFIED | EXPIRES | FORM | BODY;
-}
-
 /// Begins a record in `out`. `term` and `index` are for a replicated log and 0 here.
 pub(crate) fn begin(out: &mut Vec<u8>, kind: Kind, queue: QueueId, now: Millis) {
     out.clear();
@@ -191,153 +163,6 @@ pub fn may_hold_contents(record: &[u8]) -> bool {
         record.first().copied().and_then(Kind::from_byte),
         Some(Kind::Stored | Kind::Classified | Kind::Atomic | Kind::Image)
     )
-}
-
-/// Where `Stored` keeps its first position, first id and count, so that they can be set last.
-const STORED_HEAD: usize = 26;
-
-/// Begins a `Stored` record; [`finish_stored`] fills in what is known only at its end.
-pub(crate) fn begin_stored(out: &mut Vec<u8>, queue: QueueId, now: Millis) {
-    begin(out, Kind::Stored, queue, now);
-    out.extend_from_slice(&[0; 28]);
-}
-
-/// Fills in the head of a `Stored` record: its messages have consecutive positions and ids.
-pub(crate) fn finish_stored(out: &mut [u8], position: u64, id: MessageId, count: u32) {
-    let Some(head) = out.get_mut(STORED_HEAD..STORED_HEAD + 28) else {
-        return;
-    };
-    let (first, rest) = head.split_at_mut(8);
-    let (second, third) = rest.split_at_mut(16);
-    first.copy_from_slice(&position.to_be_bytes());
-    second.copy_from_slice(&id.to_bytes());
-    third.copy_from_slice(&count.to_be_bytes());
-}
-
-/// The optional fields of a stored message.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct StoredFields<'a> {
-    pub(crate) key: &'a [u8],
-    pub(crate) weight: u32,
-    pub(crate) due: Option<Millis>,
-    pub(crate) dedup: Option<u128>,
-    pub(crate) group: Option<u128>,
-    pub(crate) priority: u8,
-    pub(crate) unclassified: Option<UnclassifiedFields<'a>>,
-    /// Its own time to leave undelivered.
-    pub(crate) expires: Option<Millis>,
-    pub(crate) form: Form,
-    /// Bytes of its body, in a queue that limits them.
-    pub(crate) body_len: Option<u32>,
-}
-
-/// Where a stored message's content is.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum StoredContent<'a> {
-    /// In this record.
-    Here {
-        content: &'a [u8],
-        /// What follows it: a script's attributes; empty = none.
-        attributes: &'a [u8],
-    },
-    /// In an earlier record.
-    Elsewhere {
-        at: Lsn,
-        len: u32,
-        has_attributes: bool,
-    },
-}
-
-/// Appends one message to a `Stored` record; returns the offset of its content in the record.
-pub(crate) fn add_stored(
-    out: &mut Vec<u8>,
-    fields: &StoredFields<'_>,
-    content: StoredContent<'_>,
-) -> usize {
-    let flag_at = out.len();
-    let mut flags = 0;
-    out.push(0);
-    if !fields.key.is_empty() {
-        flags |= stored::KEY;
-        put_short(out, fields.key);
-    }
-    if fields.weight > 1 {
-        flags |= stored::WEIGHT;
-        out.extend_from_slice(&fields.weight.to_be_bytes());
-    }
-    if let Some(due) = fields.due {
-        flags |= stored::DUE;
-        out.extend_from_slice(&due.0.to_be_bytes());
-    }
-    if let Some(hash) = fields.dedup {
-        flags |= stored::DEDUP;
-        out.extend_from_slice(&hash.to_be_bytes());
-    }
-    if let Some(hash) = fields.group {
-        flags |= stored::GROUP;
-        out.extend_from_slice(&hash.to_be_bytes());
-    }
-    if fields.priority != 0 {
-        flags |= stored::PRIORITY;
-        out.push(fields.priority);
-    }
-    flags |= add_more(out, fields, content);
-    let start = match content {
-        StoredContent::Here {
-            content,
-            attributes,
-        } => {
-            put_len(out, content.len() + attributes.len());
-            let start = out.len();
-            out.extend_from_slice(content);
-            out.extend_from_slice(attributes);
-            start
-        }
-        StoredContent::Elsewhere { at, len, .. } => {
-            flags |= stored::ELSEWHERE;
-            out.extend_from_slice(&len.to_be_bytes());
-            out.extend_from_slice(&at.0.to_be_bytes());
-            out.len()
-        }
-    };
-    if let Some(byte) = out.get_mut(flag_at) {
-        *byte = flags;
-    }
-    start
-}
-
-/// Appends the second byte of flags and its fields, if there are any.
-fn add_more(out: &mut Vec<u8>, fields: &StoredFields<'_>, content: StoredContent<'_>) -> u8 {
-    let has_attributes = match content {
-        StoredContent::Here { attributes, .. } => !attributes.is_empty(),
-        StoredContent::Elsewhere { has_attributes, .. } => has_attributes,
-    };
-    let flags = [
-        (has_attributes, more::ATTRIBUTES),
-        (fields.unclassified.is_some(), more::UNCLASSIFIED),
-        (fields.expires.is_some(), more::EXPIRES),
-        (fields.form != Form::Fila, more::FORM),
-        (fields.body_len.is_some(), more::BODY),
-    ];
-    let set = flags.into_iter().filter(|(is_set, _)| *is_set);
-    let more = set.fold(0, |all, (_, flag)| all | flag);
-    if more == 0 {
-        return 0;
-    }
-    out.push(more);
-    if let Some(fields) = &fields.unclassified {
-        fields.encode(out);
-    }
-    if let Some(at) = fields.expires {
-        out.extend_from_slice(&at.0.to_be_bytes());
-    }
-    if fields.form != Form::Fila {
-        out.push(fields.form.byte());
-    }
-    if let Some(len) = fields.body_len {
-        out.extend_from_slice(&len.to_be_bytes());
-    }
-    stored::MORE
 }
 
 /// Appends a u32 length. Contents and counts are bounded far below 4 GiB before they come here.
@@ -391,3 +216,11 @@ pub(crate) fn put_positions(out: &mut Vec<u8>, positions: &[u64]) {
 
 #[cfg(test)]
 mod tests;
+
+/// What is needed to append records.
+pub(crate) struct RecordWriter<'a> {
+    pub(crate) now: Millis,
+    pub(crate) journal: &'a mut dyn Journal,
+    /// A reusable buffer for the record being written.
+    pub(crate) record: &'a mut Vec<u8>,
+}

@@ -1,8 +1,7 @@
 //! Records read back. Nothing in them is trusted: every read says so when bytes are missing.
 
-use super::classified::UnclassifiedFields;
-use super::{Kind, VERSION, more, stored};
-use crate::{Form, Lsn, MessageId, Millis, QueueId};
+use super::{Kind, VERSION};
+use crate::{Form, Millis, QueueId};
 
 /// A cursor over one record.
 #[derive(Clone, Copy, Debug)]
@@ -17,27 +16,6 @@ pub(crate) struct Header {
     pub(crate) kind: Kind,
     pub(crate) queue: QueueId,
     pub(crate) time: Millis,
-}
-
-/// One message of a `Stored` record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct StoredMessage<'a> {
-    pub(crate) key: &'a str,
-    pub(crate) weight: u32,
-    pub(crate) due: Option<Millis>,
-    pub(crate) dedup: Option<u128>,
-    pub(crate) group: Option<u128>,
-    pub(crate) priority: u8,
-    /// Attributes follow the payload in its content.
-    pub(crate) attributes: bool,
-    pub(crate) unclassified: Option<UnclassifiedFields<'a>>,
-    pub(crate) expires: Option<Millis>,
-    pub(crate) form: Form,
-    /// Bytes of its body, in a queue that limits them.
-    pub(crate) body_len: Option<u32>,
-    /// Offset of the content in this record, or its position when it is elsewhere.
-    pub(crate) content: Result<usize, Lsn>,
-    pub(crate) len: u32,
 }
 
 impl<'a> Reader<'a> {
@@ -181,78 +159,6 @@ impl<'a> Reader<'a> {
             kind,
             queue,
             time: self.millis()?,
-        })
-    }
-
-    /// The head of a `Stored` record: first position, first id, count.
-    pub(crate) fn stored_head(&mut self) -> Result<(u64, MessageId, u32), ReplayError> {
-        Ok((self.u64()?, MessageId(self.u128()?), self.u32()?))
-    }
-
-    pub(crate) fn stored_message(&mut self) -> Result<StoredMessage<'a>, ReplayError> {
-        let flags = self.u8()?;
-        let has = |flag: u8| flags & flag != 0;
-        let key = if has(stored::KEY) { self.short()? } else { "" };
-        let weight = if has(stored::WEIGHT) { self.u32()? } else { 1 };
-        let due = if has(stored::DUE) {
-            Some(self.millis()?)
-        } else {
-            None
-        };
-        let dedup = if has(stored::DEDUP) {
-            Some(self.u128()?)
-        } else {
-            None
-        };
-        let group = if has(stored::GROUP) {
-            Some(self.u128()?)
-        } else {
-            None
-        };
-        let priority = if has(stored::PRIORITY) { self.u8()? } else { 0 };
-        let (mut attributes, mut unclassified, mut form) = (false, None, Form::Fila);
-        let (mut expires, mut body_len) = (None, None);
-        if has(stored::MORE) {
-            let more = self.u8()?;
-            if more & !more::ALL != 0 {
-                return Err(self.problem(&format!("a message with unknown fields {more:#x}")));
-            }
-            attributes = more & more::ATTRIBUTES != 0;
-            if more & more::UNCLASSIFIED != 0 {
-                unclassified = Some(self.unclassified()?);
-            }
-            if more & more::EXPIRES != 0 {
-                expires = Some(self.millis()?);
-            }
-            if more & more::FORM != 0 {
-                form = self.form()?;
-            }
-            if more & more::BODY != 0 {
-                body_len = Some(self.u32()?);
-            }
-        }
-        let len = self.u32()?;
-        let content = if has(stored::ELSEWHERE) {
-            Err(Lsn(self.u64()?))
-        } else {
-            let start = self.at;
-            self.take(len as usize)?;
-            Ok(start)
-        };
-        Ok(StoredMessage {
-            key,
-            weight,
-            due,
-            dedup,
-            group,
-            priority,
-            attributes,
-            unclassified,
-            expires,
-            form,
-            body_len,
-            content,
-            len,
         })
     }
 

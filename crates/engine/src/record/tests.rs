@@ -1,12 +1,15 @@
-use super::classified::{Classified, ClassifiedFields, FailedTry, add_classified};
+use super::classified::{
+    Classified, ClassifiedFields, FailedTry, UnclassifiedFields, add_classified,
+};
 use super::image::{
     Image, ImageContent, KeyImage, PagedLane, begin_counted, encode_page_loaded, encode_pages,
     finish_counted,
 };
 use super::reader::Header;
+use super::stored::{StoredAt, StoredHead, StoredMessage};
 use super::*;
 use crate::storage::page_ref::PageRef;
-use crate::{PageSlot, SegmentUse};
+use crate::{Form, Lsn, MessageId, PageSlot, SegmentUse};
 
 fn positions_of(list: &[u64]) -> (Vec<u64>, usize) {
     let mut out = Vec::new();
@@ -118,58 +121,57 @@ fn what_scripts_said_comes_back_and_cut_records_are_errors() {
 #[test]
 fn records_cut_anywhere_are_errors() {
     let mut out = Vec::new();
-    begin_stored(&mut out, QueueId(3), Millis(9));
-    let fields = StoredFields {
-        key: b"tenant",
+    StoredHead::begin(&mut out, QueueId(3), Millis(9));
+    let first = StoredMessage {
+        key: "tenant",
         weight: 5,
         due: Some(Millis(77)),
         dedup: Some(1),
         group: Some(2),
         priority: 4,
+        attributes: true,
         unclassified: Some(known()),
         expires: Some(Millis(1_234_567)),
         form: Form::Amqp,
         body_len: Some(7),
+        len: 17,
     };
-    let here = StoredContent::Here {
-        content: b"content",
-        attributes: b"attributes",
-    };
-    let start = add_stored(&mut out, &fields, here);
-    assert_eq!(&out[start..], b"contentattributes");
-    let elsewhere = StoredContent::Elsewhere {
-        at: Lsn(12),
+    let here = first.encode(&mut out, [b"content", b"attributes"], None);
+    assert_eq!(here, StoredAt::Here(out.len() - 17));
+    assert!(out.ends_with(b"contentattributes"));
+    let second = StoredMessage {
+        weight: 1,
+        attributes: true,
         len: 3,
-        has_attributes: true,
+        ..StoredMessage::default()
     };
-    add_stored(&mut out, &StoredFields::default(), elsewhere);
-    finish_stored(&mut out, 11, MessageId(12), 2);
+    second.encode(&mut out, [b"a", b"bc"], Some(Lsn(12)));
+    let head = StoredHead {
+        first_position: 11,
+        first_id: MessageId(12),
+        count: 2,
+    };
+    head.finish(&mut out);
 
-    let read = |bytes: &[u8]| {
-        let mut reader = Reader::new(bytes);
-        let header = reader.header()?;
-        let head = reader.stored_head()?;
-        let m = reader.stored_message()?;
-        let more = (m.attributes, m.unclassified == Some(known()));
-        let first = (m.key.len(), m.weight, m.due, m.content, more);
-        let second = reader
-            .stored_message()
-            .map(|m| (m.len, m.content, m.attributes))?;
-        Ok::<_, crate::ReplayError>((header, head, first, second))
-    };
     let header = Header {
         kind: Kind::Stored,
         queue: QueueId(3),
         time: Millis(9),
     };
-    let first = (6, 5, Some(Millis(77)), Ok(start), (true, true));
-    let whole = (
-        header,
-        (11, MessageId(12), 2),
-        first,
-        (3, Err(Lsn(12)), true),
-    );
-    assert_eq!(read(&out), Ok(whole));
+    let read = |bytes: &[u8]| {
+        let reader = &mut Reader::new(bytes);
+        assert_eq!(
+            (reader.header()?, StoredHead::decode(reader)?),
+            (header, head)
+        );
+        assert_eq!(StoredMessage::decode(reader)?, (first, here));
+        assert_eq!(
+            StoredMessage::decode(reader)?,
+            (second, StoredAt::Log(Lsn(12)))
+        );
+        Ok::<_, crate::ReplayError>(())
+    };
+    assert_eq!(read(&out), Ok(()));
     for cut in 0..out.len() {
         assert!(read(&out[..cut]).is_err(), "cut at {cut}");
     }
@@ -299,12 +301,7 @@ fn pages_and_keys_come_back_whole_and_cut_ones_are_errors() {
         weight: 4,
     };
     let mut out = Vec::new();
-    encode_pages(
-        &mut out,
-        (QueueId(3), Millis(9)),
-        lane,
-        &[&page(8), &page(9)],
-    );
+    encode_pages(&mut out, QueueId(3), lane, &[&page(8), &page(9)]);
     let read = |bytes: &[u8]| {
         let mut reader = Reader::new(bytes);
         let header = reader.header()?;
@@ -323,7 +320,7 @@ fn pages_and_keys_come_back_whole_and_cut_ones_are_errors() {
         count: 11,
         ..page(8)
     };
-    encode_pages(&mut out, (QueueId(3), Millis(9)), lane, &[&lying, &page(9)]);
+    encode_pages(&mut out, QueueId(3), lane, &[&lying, &page(9)]);
     assert!(read(&out).is_err(), "its segments hold more than it");
 
     encode_page_loaded(&mut out, QueueId(3), Millis(9), 8);

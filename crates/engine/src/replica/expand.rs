@@ -10,7 +10,7 @@ use crate::record::classified::UnclassifiedFields;
 use crate::record::image::{Image, ImageContent, PagedLane, begin_counted, finish_counted};
 use crate::record::reader::{Header, Reader};
 use crate::state::queue::entries::Flags;
-use crate::storage::page::{PageHead, PagedMessage, read_page};
+use crate::storage::page::{PagedMessage, read_page};
 use crate::throttle::log::detach_state;
 use crate::{ReadPage, ReplayError};
 
@@ -49,7 +49,7 @@ pub fn expand_state(
         for _ in 0..count {
             let page = reader.page()?;
             let messages = read(page.slot, &mut bytes)
-                .then(|| read_page(&bytes, PageHead::of(&page, header.queue)))
+                .then(|| read_page(&bytes, page.head(header.queue)))
                 .flatten();
             let Some(messages) = messages else {
                 let problem = format!("page {} in slot {} cannot be read", page.id, page.slot.0);
@@ -81,10 +81,7 @@ struct Cut<'a> {
 
 impl Cut<'_> {
     fn push(&mut self, image: &Image<'_>) {
-        let len = match image.content {
-            ImageContent::At { len, .. } => len as usize,
-            ImageContent::Here { bytes, .. } => bytes.len(),
-        };
+        let len = image.content.len() as usize;
         let bytes = MESSAGE_BYTES + image.key.len() + len;
         if self.bytes + bytes > CONTENT_BYTES {
             self.end();

@@ -6,13 +6,15 @@
 //! queue named `lost-` and its id, with default policies, or under its older policies.
 //! `QueueDeleted`: the queue comes back, unless its name was given again.
 
-use super::Recovery;
+use std::collections::BTreeMap;
+
 use crate::record::Kind;
+use crate::record::catalog::CatalogRecord;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
-use crate::record::queue::{DEAD_LETTER_SUFFIX, Identity, QueueRecord, Role};
+use crate::record::queue::QueueRecord;
 use crate::record::reader::Reader;
-use crate::storage::page::{PageHead, read_page};
-use crate::{Engine, Lsn, QueueId, QueueSpec, ReadPage, ReplayError, VhostId};
+use crate::storage::page::read_page;
+use crate::{Lsn, QueueId, QueueSpec, ReadPage, ReplayError, Replica, VhostId};
 
 /// Records of images are cut when they are this long.
 const RECORD_BYTES: usize = 1 << 20;
@@ -28,12 +30,12 @@ pub struct Inlined {
     pub lost: u64,
 }
 
-impl Engine {
-    /// Like [`Engine::replay`], for a log of which parts are lost. Pages are loaded at once with
-    /// `read`. Returns how many messages were lost with pages that cannot be read.
+impl Replica {
+    /// Like [`Self::replay`], for a log with missing parts. Pages are loaded at once with `read`.
+    /// Returns the number of messages lost in unreadable pages.
     ///
     /// # Errors
-    /// `ReplayError` when the record was passed over, wholly or in part; go on with the next one.
+    /// The record was skipped, wholly or in part. Continue with the next one.
     pub fn replay_lenient(
         &mut self,
         at: Lsn,
@@ -42,136 +44,96 @@ impl Engine {
     ) -> Result<u64, ReplayError> {
         let mut reader = Reader::new(record);
         let header = reader.header()?;
-        match header.kind {
-            Kind::Queue => {
-                let queue = QueueRecord::decode(header.queue, &mut reader)?;
-                self.drop_namesake(&queue);
-                self.replay(at, record).map(|()| 0)
+        if header.kind == Kind::Pages {
+            return self.load_pages(header.queue, &mut reader, read);
+        }
+        if header.kind == Kind::Queue {
+            self.drop_namesake(&QueueRecord::decode(header.queue, &mut reader)?);
+        }
+        if header.kind != Kind::PageLoaded {
+            self.replay(at, record)?;
+        }
+        Ok(0)
+    }
+
+    /// Names are unique, so an older queue of this name was deleted by a lost record.
+    fn drop_namesake(&mut self, queue: &QueueRecord) {
+        for identity in [Some(queue.identity()), queue.partner()]
+            .into_iter()
+            .flatten()
+        {
+            let Some(index) = self.state.queues.find_in(identity.vhost, &identity.name) else {
+                continue;
+            };
+            let found = self.state.queues.at(index).state.identity().id;
+            if found != queue.id && found != queue.dead_letters {
+                self.drop_queue(found);
             }
-            Kind::Pages => {
-                let Some(mut recovery) = self.recovery.take() else {
-                    return self.replay(at, record).map(|()| 0);
-                };
-                let result = self.load_pages(&mut recovery, header.queue, &mut reader, read);
-                self.recovery = Some(recovery);
-                result
-            }
-            Kind::PageLoaded => Ok(0),
-            Kind::QueueDeleted
-            | Kind::Stored
-            | Kind::Leased
-            | Kind::Returned
-            | Kind::Failed
-            | Kind::Extended
-            | Kind::Removed
-            | Kind::Moved
-            | Kind::Config
-            | Kind::Shard
-            | Kind::Requeued
-            | Kind::Snapshot
-            | Kind::Throttle
-            | Kind::ApiKey
-            | Kind::Acl
-            | Kind::Vhost
-            | Kind::Exchange
-            | Kind::Binding
-            | Kind::User
-            | Kind::Permission
-            | Kind::Image
-            | Kind::Remembered
-            | Kind::Classified
-            | Kind::Atomic
-            | Kind::Keys => self.replay(at, record).map(|()| 0),
         }
     }
 
-    /// Names are unique: another queue of this name was deleted before this one was made.
-    fn drop_namesake(&mut self, queue: &QueueRecord) {
-        let identities = [Some(queue.identity()), queue.partner()];
-        for identity in identities.into_iter().flatten() {
-            let Some(index) = self.queues.find_in(identity.vhost, &identity.name) else {
-                continue;
-            };
-            let found = self.queues.at(index).identity.id;
-            if found != queue.id
-                && found != queue.dead_letters
-                && let Some(mut recovery) = self.recovery.take()
-            {
-                self.drop_queue(&mut recovery, found);
-                self.recovery = Some(recovery);
-            }
-        }
+    fn drop_queue(&mut self, id: QueueId) {
+        self.apply_catalog(CatalogRecord::QueueDeleted {
+            id,
+            dead_letters: QueueId(0),
+            exchanges: Vec::new(),
+        });
     }
 
     fn load_pages(
         &mut self,
-        rec: &mut Recovery,
         id: QueueId,
         reader: &mut Reader<'_>,
         read: &mut ReadPage<'_>,
     ) -> Result<u64, ReplayError> {
         let (lane, count) = reader.paged_lane()?;
-        let mut lost = 0;
-        let mut bytes = Vec::new();
+        let (mut lost, mut bytes) = (0, Vec::new());
         for _ in 0..count {
             let page = reader.page()?;
-            let head = PageHead::of(&page, id);
             let is_there = read(page.slot, &mut bytes);
-            let messages = is_there.then(|| read_page(&bytes, head)).flatten();
-            let Some(messages) = messages else {
+            let Some(messages) = is_there.then(|| read_page(&bytes, page.head(id))).flatten()
+            else {
                 lost += u64::from(page.count);
                 continue;
             };
             for message in messages {
-                let image = Image::of_paged(lane, &message);
-                self.load_image(rec, id, &image, (message.at, message.len));
+                self.messages()
+                    .image(id, &Image::of_paged(lane, &message), message.at);
             }
         }
         Ok(lost)
     }
 
-    /// Gives queues whose own record is lost a name and default policies; returns the names. Call
-    /// it after the last record and before [`Engine::start`].
+    /// Gives each queue whose own record is lost a name and default policies, and returns the
+    /// names. Call it after the last record.
     pub fn name_lost_queues(&mut self) -> Vec<String> {
-        let Some(mut recovery) = self.recovery.take() else {
-            return Vec::new();
-        };
-        self.keyspaces.mend();
-        let unnamed = recovery.queues.iter().filter(|(_, kept)| !kept.named);
-        let mut unnamed: Vec<_> = unnamed.map(|(index, _)| *index).collect();
-        unnamed.sort_by_key(|index| self.queues.at(*index).identity.id);
-        let config = QueueSpec::default().resolve(&self.config.defaults);
+        self.state.keyspaces.mend();
+        let queues = self.state.queues.iter().map(|(_, queue)| &queue.state);
+        let unnamed = queues.filter(|queue| !queue.is_named());
+        let unnamed: BTreeMap<_, _> = unnamed
+            .map(|it| (it.identity().id, it.entries.len()))
+            .collect();
         let mut names = Vec::new();
-        for index in unnamed {
-            let queue = self.queues.at(index);
-            let (id, next) = (queue.identity.id, queue.next_position);
-            if queue.entries.len() == 0 {
-                // Nothing of it is left.
-                self.drop_queue(&mut recovery, id);
+        for (id, messages) in unnamed {
+            if messages == 0 {
+                self.drop_queue(id);
                 continue;
             }
             let mut name = format!("lost-{id}");
-            while self.queues.find(&name).is_some() {
+            while self.state.queues.find_in(VhostId::DEFAULT, &name).is_some() {
                 name.push('x');
             }
-            let dead_letters = QueueId(self.queues.next_id);
-            let of_dead_letters = Identity {
-                id: dead_letters,
-                vhost: VhostId::DEFAULT,
-                name: format!("{name}{DEAD_LETTER_SUFFIX}").into(),
-                role: Role::DeadLetter { source: id },
-            };
-            let identity = Identity {
+            self.apply_catalog(CatalogRecord::Queue(Box::new(QueueRecord {
                 id,
+                dead_letters: self.state.queues.next_id(),
                 vhost: VhostId::DEFAULT,
-                name: name.as_str().into(),
-                role: Role::Source { dead_letters },
-            };
-            self.name_queue(&mut recovery, of_dead_letters, &config, 1);
-            self.name_queue(&mut recovery, identity, &config, next);
+                name: name.clone(),
+                next_position: 1,
+                dead_letters_next_position: 1,
+                config: QueueSpec::default().resolve(&self.config.defaults),
+            })));
             names.push(name);
         }
-        self.recovery = Some(recovery);
         names
     }
 }

@@ -1,8 +1,149 @@
-//! x
+//! Replicated state: what every node that applies the same records holds.
+//!
+//! [`State::apply`] is the only way to change it. The leader calls it for each decision as it
+//! writes the record, and a [`Replica`](crate::Replica) calls it for each record that it reads.
+//! Transient messages and the leases of fast queues are applied without being logged.
+//!
+//! Other modules can also say where a message is stored ([`queue::location`]), link it into the
+//! leader's lists ([`queue::entries`]), and drop expired deduplication keys.
 
 pub(crate) mod api_keys;
+pub(crate) mod messages;
 pub(crate) mod queue;
 pub(crate) mod queues;
+pub(crate) mod settings;
 pub(crate) mod snapshot;
 pub(crate) mod topology;
 pub(crate) mod users;
+
+use self::api_keys::Keys;
+use self::messages::MessageChange;
+use self::queue::entries::{NIL, Slot};
+use self::queues::{QueueRole, Queues};
+use self::settings::Settings;
+use self::topology::Topology;
+use self::users::Users;
+use crate::api::ids::QueueIndex;
+use crate::kv::Keyspaces;
+use crate::record::catalog::CatalogRecord;
+use crate::storage::segments::SegmentRefs;
+use crate::{EngineConfig, Lsn, ReplayError};
+
+/// The replicated state. `Q` is a queue together with what the node's role keeps for it.
+#[derive(Debug)]
+pub(crate) struct State<Q> {
+    pub(crate) queues: Queues<Q>,
+    pub(crate) settings: Settings,
+    pub(crate) api_keys: Keys,
+    pub(crate) users: Users,
+    pub(crate) topology: Topology,
+    pub(crate) keyspaces: Keyspaces,
+}
+
+/// A decoded record, or the part of one that concerns a single message.
+#[derive(Debug)]
+pub(crate) enum Change<'a> {
+    Catalog(CatalogRecord),
+    Message(QueueIndex, MessageChange<'a>),
+}
+
+impl<Q: QueueRole> State<Q> {
+    pub(crate) fn new(config: &EngineConfig) -> Self {
+        let hasher = config.hasher();
+        Self {
+            queues: Queues::new(config),
+            settings: Settings::default(),
+            api_keys: Keys::new(&hasher),
+            users: Users::new(),
+            topology: Topology::new(&hasher),
+            keyspaces: Keyspaces::new(&hasher),
+        }
+    }
+
+    /// Applies a change. Returns the slot of the message that it adds to a queue, or [`NIL`].
+    // Callers name the variant, so inlining removes the dispatch from the per-message paths.
+    #[inline(always)]
+    pub(crate) fn apply(&mut self, change: Change<'_>, segments: &mut SegmentRefs) -> Slot {
+        match change {
+            Change::Catalog(record) => {
+                self.apply_catalog(record);
+                NIL
+            }
+            Change::Message(index, change) => change.apply(&mut self.queues, index, segments),
+        }
+    }
+
+    fn apply_catalog(&mut self, record: CatalogRecord) {
+        match record {
+            CatalogRecord::Queue(record) => self.queues.put(&record),
+            CatalogRecord::QueueDeleted {
+                id,
+                dead_letters,
+                exchanges,
+            } => {
+                for id in [id, dead_letters] {
+                    self.topology.remove_queue(id);
+                    self.queues.delete(id);
+                }
+                self.topology.remove_exchanges(&exchanges);
+            }
+            CatalogRecord::Config { key, value } => self.settings.set(key, value),
+            CatalogRecord::Shard {
+                next_queue_id,
+                rebalancing,
+                pause_ends_at,
+            } => {
+                self.queues.reserve_ids_below(next_queue_id);
+                self.settings.set_rebalancing(rebalancing, pause_ends_at);
+            }
+        }
+    }
+
+    /// Checks the state that replay produced, and repairs references to records that a salvaged
+    /// log has lost. `end` is the end of the log.
+    pub(crate) fn end_replay(&mut self, end: Lsn) -> Result<(), ReplayError> {
+        for (_, queue) in self.queues.iter_mut() {
+            let queue = queue.state_mut();
+            queue.end_replay()?;
+            self.topology.name_lost_vhost(queue.identity().vhost);
+        }
+        for vhost in self.keyspaces.vhosts() {
+            self.topology.name_lost_vhost(vhost);
+        }
+        self.topology
+            .forget_lost(|id, vhost| self.queues.can_be_bound(id, vhost));
+        self.keyspaces.start(end)
+    }
+
+    /// Changes the role, dropping what the old one kept for each queue.
+    pub(crate) fn into_role<R: QueueRole>(self) -> State<R> {
+        State {
+            queues: self.queues.into_role(),
+            settings: self.settings,
+            api_keys: self.api_keys,
+            users: self.users,
+            topology: self.topology,
+            keyspaces: self.keyspaces,
+        }
+    }
+
+    /// Approximate memory of everything but the queues.
+    pub(crate) fn catalog_bytes(&self) -> usize {
+        self.settings.memory_bytes()
+            + self.api_keys.memory_bytes()
+            + self.users.memory_bytes()
+            + self.topology.memory_bytes()
+            + self.keyspaces.memory_bytes()
+    }
+
+    pub(crate) fn assert_invariants(&self) {
+        self.api_keys.assert_invariants();
+        self.users.assert_invariants();
+        self.keyspaces.assert_invariants();
+        self.topology
+            .assert_invariants(|id, vhost| self.queues.can_be_bound(id, vhost));
+        for (_, queue) in self.queues.iter() {
+            queue.state().assert_invariants();
+        }
+    }
+}

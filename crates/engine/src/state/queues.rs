@@ -6,10 +6,11 @@ use std::sync::Arc;
 use ahash::RandomState;
 use hashbrown::{Equivalent, HashMap};
 
+use super::queue::QueueState;
+use super::queue::snapshot::Generation;
 use crate::api::ids::QueueIndex;
-use crate::leader::queue::Queue;
-use crate::record::queue::Identity;
-use crate::{Lsn, QueueConfig, QueueId, VhostId};
+use crate::record::queue::{Identity, QueueRecord, Role};
+use crate::{EngineConfig, QueueConfig, QueueId, QueueSpec, VhostId};
 
 /// Begins the name of a queue whose record was not read yet; no client can use it.
 pub(crate) const UNNAMED: char = '\0';
@@ -44,30 +45,44 @@ impl Equivalent<Name> for Named<'_> {
     }
 }
 
-/// The queues. Indices are for the hot path, ids are for the log.
+/// A queue's state together with what a role keeps for it: the leader its schedule, a replica
+/// an index by position.
+pub(crate) trait QueueRole {
+    fn new(state: QueueState, config: &EngineConfig) -> Self;
+    fn state(&self) -> &QueueState;
+    fn state_mut(&mut self) -> &mut QueueState;
+    fn into_state(self) -> QueueState;
+}
+
+/// All queues. Hot paths address them by index, and records by id.
 #[derive(Debug)]
-pub(crate) struct Queues {
-    slots: Vec<Option<Box<Queue>>>,
+pub(crate) struct Queues<Q> {
+    slots: Vec<Option<Box<Q>>>,
     free: Vec<QueueIndex>,
     by_id: HashMap<QueueId, QueueIndex, RandomState>,
     by_name: HashMap<Name, QueueIndex, RandomState>,
-    /// The next queue's id: ids are never used twice.
-    pub(crate) next_id: u32,
-    /// Position after the newest record that created, changed or deleted a queue.
-    pub(crate) last_lsn: Lsn,
+    /// Ids are never reused.
+    next_id: u32,
+    /// The number of queues that are not dead-letter queues.
     sources: u32,
+    /// Deleted queues that [`Self::take_deleted`] has not returned yet.
+    deleted: Vec<(QueueIndex, Box<Q>)>,
+    pub(super) generation: Generation,
+    config: EngineConfig,
 }
 
-impl Queues {
-    pub(crate) fn new(hasher: &RandomState) -> Self {
+impl<Q: QueueRole> Queues<Q> {
+    pub(super) fn new(config: &EngineConfig) -> Self {
         Self {
             slots: Vec::new(),
             free: Vec::new(),
-            by_id: HashMap::with_hasher(hasher.clone()),
-            by_name: HashMap::with_hasher(hasher.clone()),
+            by_id: HashMap::with_hasher(config.hasher()),
+            by_name: HashMap::with_hasher(config.hasher()),
             next_id: 1,
-            last_lsn: Lsn::ZERO,
             sources: 0,
+            deleted: Vec::new(),
+            generation: Generation::default(),
+            config: config.clone(),
         }
     }
 
@@ -75,44 +90,31 @@ impl Queues {
         clippy::expect_used,
         reason = "an index of a deleted queue is our own bug"
     )]
-    pub(crate) fn at(&self, index: QueueIndex) -> &Queue {
-        self.slots
-            .get(index as usize)
-            .and_then(Option::as_deref)
-            .expect("no queue at this index")
+    pub(crate) fn at(&self, index: QueueIndex) -> &Q {
+        self.get(index).expect("no queue at this index")
     }
 
     #[expect(
         clippy::expect_used,
         reason = "an index of a deleted queue is our own bug"
     )]
-    pub(crate) fn at_mut(&mut self, index: QueueIndex) -> &mut Queue {
-        let slot = self.slots.get_mut(index as usize);
-        slot.and_then(Option::as_deref_mut)
-            .expect("no queue at this index")
+    pub(crate) fn at_mut(&mut self, index: QueueIndex) -> &mut Q {
+        self.get_mut(index).expect("no queue at this index")
     }
 
-    /// The queue at an index, if it is there.
-    pub(crate) fn get(&self, index: QueueIndex) -> Option<&Queue> {
+    pub(crate) fn get(&self, index: QueueIndex) -> Option<&Q> {
         self.slots.get(index as usize)?.as_deref()
     }
 
-    /// The queue at an index, if it is there.
-    pub(crate) fn get_mut(&mut self, index: QueueIndex) -> Option<&mut Queue> {
+    pub(crate) fn get_mut(&mut self, index: QueueIndex) -> Option<&mut Q> {
         self.slots.get_mut(index as usize)?.as_deref_mut()
     }
 
-    /// All indices are below.
+    /// One more than the highest index.
     pub(crate) fn end(&self) -> QueueIndex {
         u32::try_from(self.slots.len()).unwrap_or(QueueIndex::MAX)
     }
 
-    /// The queue of this name in the default virtual host.
-    pub(crate) fn find(&self, name: &str) -> Option<QueueIndex> {
-        self.find_in(VhostId::DEFAULT, name)
-    }
-
-    /// The queue of this name.
     pub(crate) fn find_in(&self, vhost: VhostId, name: &str) -> Option<QueueIndex> {
         self.by_name.get(&Named(vhost, name)).copied()
     }
@@ -121,8 +123,67 @@ impl Queues {
         self.by_id.get(&id).copied()
     }
 
-    /// Whether this id or name belongs to a queue that is not this one: ids are never used again,
-    /// and what identifies a queue never changes.
+    pub(crate) const fn next_id(&self) -> QueueId {
+        QueueId(self.next_id)
+    }
+
+    /// The number of queues, dead-letter queues included.
+    pub(crate) fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
+    /// The number of queues in a virtual host, dead-letter queues included.
+    pub(crate) fn count_in(&self, vhost: VhostId) -> usize {
+        self.by_name
+            .keys()
+            .filter(|name| name.vhost == vhost)
+            .count()
+    }
+
+    pub(crate) const fn sources(&self) -> u32 {
+        self.sources
+    }
+
+    /// The queues in index order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (QueueIndex, &Q)> {
+        (0..)
+            .zip(&self.slots)
+            .filter_map(|(i, queue)| Some((i, queue.as_deref()?)))
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (QueueIndex, &mut Q)> {
+        (0..)
+            .zip(&mut self.slots)
+            .filter_map(|(i, queue)| Some((i, queue.as_deref_mut()?)))
+    }
+
+    pub(crate) fn dead_letters_of(&self, index: QueueIndex) -> Option<QueueIndex> {
+        match self.at(index).state().identity().role {
+            Role::Source { dead_letters } => self.index_of(dead_letters),
+            Role::DeadLetter { .. } | Role::Plain => None,
+        }
+    }
+
+    /// The queue that a dead-letter queue belongs to.
+    pub(crate) fn source_of(&self, index: QueueIndex) -> Option<QueueIndex> {
+        match self.at(index).state().identity().role {
+            Role::DeadLetter { source } => self.index_of(source),
+            Role::Source { .. } | Role::Plain => None,
+        }
+    }
+
+    /// The queue that holds the deduplication keys of a queue's messages.
+    pub(crate) fn dedup_owner(&self, index: QueueIndex) -> QueueIndex {
+        self.source_of(index).unwrap_or(index)
+    }
+
+    /// Whether an exchange of `vhost` may route to this queue.
+    pub(super) fn can_be_bound(&self, id: QueueId, vhost: VhostId) -> bool {
+        let queue = self.index_of(id).map(|index| self.at(index).state());
+        queue.is_some_and(|it| it.identity().vhost == vhost && !it.is_dead_letter())
+    }
+
+    /// Whether this id or name belongs to a different queue. An identity never changes.
     pub(crate) fn is_another(&self, identity: &Identity) -> bool {
         let by_name = self.find_in(identity.vhost, &identity.name);
         let index = self.index_of(identity.id);
@@ -130,108 +191,151 @@ impl Queues {
             return true;
         }
         index.is_some_and(|index| {
-            let known = &self.at(index).identity;
-            let is_named = !known.name.starts_with(UNNAMED);
+            let queue = self.at(index).state();
+            let known = queue.identity();
             let same = known.name == identity.name && known.vhost == identity.vhost;
-            is_named && (!same || known.role != identity.role)
+            queue.is_named() && (!same || known.role != identity.role)
         })
     }
 
-    /// Queues, dead-letter queues included.
-    pub(crate) fn len(&self) -> usize {
-        self.by_id.len()
-    }
-
-    /// Queues of a virtual host, dead-letter queues included.
-    pub(crate) fn count_in(&self, vhost: VhostId) -> usize {
-        let names = self.by_name.keys();
-        names.filter(|name| name.vhost == vhost).count()
-    }
-
-    /// Queues that are not dead-letter queues.
-    pub(crate) const fn sources(&self) -> u32 {
-        self.sources
-    }
-
-    pub(crate) fn insert(&mut self, queue: Queue) -> QueueIndex {
-        let id = queue.identity.id;
-        self.next_id = self.next_id.max(id.0.saturating_add(1));
-        let name = queue.identity.key();
-        self.sources += u32::from(!queue.is_dead_letter());
-        let index = if let Some(index) = self.free.pop() {
-            if let Some(slot) = self.slots.get_mut(index as usize) {
-                *slot = Some(Box::new(queue));
-            }
-            index
-        } else {
-            #[expect(
-                clippy::cast_possible_truncation,
-                reason = "ids are u32 and never reused"
-            )]
-            let index = self.slots.len() as u32;
-            self.slots.push(Some(Box::new(queue)));
-            index
-        };
-        self.by_id.insert(id, index);
-        self.by_name.insert(name, index);
-        index
-    }
-
-    /// In replay: gives a queue that was known by its id only its name and role.
-    pub(crate) fn rename(
-        &mut self,
-        index: QueueIndex,
-        identity: Identity,
-        config: QueueConfig,
-        next: u64,
-    ) {
-        let was_source = !self.at(index).is_dead_letter();
-        let old = self.at(index).identity.key();
-        if self.by_name.get(&old) == Some(&index) {
-            self.by_name.remove(&old);
+    /// The record that describes a queue and its dead-letter queue.
+    pub(crate) fn record(&self, index: QueueIndex) -> QueueRecord {
+        let queue = self.at(index).state();
+        let dead_letters = self.dead_letters_of(index).map(|it| self.at(it).state());
+        QueueRecord {
+            id: queue.identity().id,
+            dead_letters: dead_letters.map_or(QueueId(0), |it| it.identity().id),
+            vhost: queue.identity().vhost,
+            name: queue.identity().name.to_string(),
+            next_position: queue.next_position(),
+            dead_letters_next_position: dead_letters.map_or(1, QueueState::next_position),
+            config: queue.config().clone(),
         }
-        self.by_name.insert(identity.key(), index);
-        self.at_mut(index).describe(identity, config, next);
-        let is_source = !self.at(index).is_dead_letter();
-        self.sources = self.sources + u32::from(is_source) - u32::from(was_source);
     }
 
-    pub(crate) fn remove(&mut self, index: QueueIndex) -> Option<Box<Queue>> {
-        let queue = self.take(index)?;
-        self.free_index(index);
-        Some(queue)
+    /// The index of a queue whose own record may come later in a log without its beginning.
+    pub(crate) fn index_or_placeholder(&mut self, id: QueueId) -> QueueIndex {
+        self.index_of(id).unwrap_or_else(|| {
+            let identity = Identity {
+                id,
+                vhost: VhostId::DEFAULT,
+                name: format!("{UNNAMED}{id}").into(),
+                role: Role::Source {
+                    dead_letters: QueueId(0),
+                },
+            };
+            let config = QueueSpec::default().resolve(&self.config.defaults);
+            self.insert(identity, config, 1)
+        })
     }
 
-    /// Another queue may have the index of one that was taken out.
+    /// Deleted queues still refer to segments and pages. The caller releases those, and then the
+    /// index with [`Self::free_index`].
+    pub(crate) fn take_deleted(&mut self) -> Vec<(QueueIndex, Box<Q>)> {
+        core::mem::take(&mut self.deleted)
+    }
+
     pub(crate) fn free_index(&mut self, index: QueueIndex) {
         self.free.push(index);
     }
 
-    /// Takes a queue out; its index stays its own until [`Self::free_index`].
-    pub(crate) fn take(&mut self, index: QueueIndex) -> Option<Box<Queue>> {
-        let queue = self.slots.get_mut(index as usize)?.take()?;
-        self.by_id.remove(&queue.identity.id);
-        let name = queue.identity.key();
+    pub(super) fn reserve_ids_below(&mut self, next_id: u32) {
+        self.next_id = self.next_id.max(next_id);
+    }
+
+    pub(super) fn put(&mut self, record: &QueueRecord) {
+        let partner = record
+            .partner()
+            .map(|it| (it, record.dead_letters_next_position));
+        let source = (record.identity(), record.next_position);
+        for (identity, next_position) in partner.into_iter().chain([source]) {
+            let config = record.config.clone();
+            match self.index_of(identity.id) {
+                Some(index) => {
+                    self.unlist(index);
+                    self.at_mut(index)
+                        .state_mut()
+                        .describe(identity, config, next_position);
+                    self.list(index);
+                }
+                None => _ = self.insert(identity, config, next_position.max(1)),
+            }
+        }
+    }
+
+    pub(super) fn delete(&mut self, id: QueueId) {
+        self.reserve_ids_below(id.0.saturating_add(1));
+        let Some(index) = self.by_id.remove(&id) else {
+            return;
+        };
+        self.unlist(index);
+        let queue = self.slots.get_mut(index as usize).and_then(Option::take);
+        self.deleted.extend(queue.map(|queue| (index, queue)));
+    }
+
+    pub(super) fn into_role<R: QueueRole>(self) -> Queues<R> {
+        let convert = |queue: Box<Q>| Box::new(R::new(queue.into_state(), &self.config));
+        Queues {
+            slots: self
+                .slots
+                .into_iter()
+                .map(|slot| slot.map(convert))
+                .collect(),
+            free: self.free,
+            by_id: self.by_id,
+            by_name: self.by_name,
+            next_id: self.next_id,
+            sources: self.sources,
+            deleted: Vec::new(),
+            generation: self.generation,
+            config: self.config,
+        }
+    }
+
+    fn insert(&mut self, identity: Identity, config: QueueConfig, next: u64) -> QueueIndex {
+        let id = identity.id;
+        let state = QueueState::new(
+            identity,
+            config,
+            next,
+            self.config.hasher(),
+            &self.generation,
+        );
+        let index = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(None);
+            self.end() - 1
+        });
+        if let Some(slot) = self.slots.get_mut(index as usize) {
+            *slot = Some(Box::new(Q::new(state, &self.config)));
+        }
+        self.reserve_ids_below(id.0.saturating_add(1));
+        self.by_id.insert(id, index);
+        self.list(index);
+        index
+    }
+
+    fn list(&mut self, index: QueueIndex) {
+        let queue = self.at(index).state();
+        let (name, is_source) = (Name::of(queue.identity()), !queue.is_dead_letter());
+        self.by_name.insert(name, index);
+        self.sources += u32::from(is_source);
+    }
+
+    fn unlist(&mut self, index: QueueIndex) {
+        let queue = self.at(index).state();
+        let (name, is_source) = (Name::of(queue.identity()), !queue.is_dead_letter());
         if self.by_name.get(&name) == Some(&index) {
             self.by_name.remove(&name);
         }
-        self.sources -= u32::from(!queue.is_dead_letter());
-        Some(queue)
-    }
-
-    /// Live queues in index order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (QueueIndex, &Queue)> {
-        (0..)
-            .zip(&self.slots)
-            .filter_map(|(i, queue)| Some((i, queue.as_deref()?)))
+        self.sources -= u32::from(is_source);
     }
 }
 
-impl Identity {
-    fn key(&self) -> Name {
-        Name {
-            vhost: self.vhost,
-            name: Arc::clone(&self.name),
+impl Name {
+    fn of(identity: &Identity) -> Self {
+        Self {
+            vhost: identity.vhost,
+            name: Arc::clone(&identity.name),
         }
     }
 }

@@ -1,6 +1,78 @@
-//! x
+//! Storage state: which log segments and pages hold this node's messages.
+//!
+//! None of it is replicated. Each node derives its own addresses as it appends or replays records.
 
 pub(crate) mod journal;
 pub(crate) mod page;
 pub(crate) mod page_ref;
 pub(crate) mod segments;
+
+use self::page::{PagedMessage, begin_page, put_paged};
+use self::page_ref::PageRef;
+use self::segments::SegmentRefs;
+use crate::{EngineConfig, Journal, QueueId};
+
+/// The storage state of one engine.
+#[derive(Debug)]
+pub(crate) struct Storage {
+    pub(crate) segments: SegmentRefs,
+    /// The id of the newest page.
+    pub(crate) last_page_id: u64,
+    pub(crate) page_errors: PageErrors,
+    /// The page being read or written.
+    buffer: Vec<u8>,
+}
+
+/// Pages that did not come back at the first attempt.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PageErrors {
+    /// Reads that failed.
+    pub unreadable: u64,
+    /// Reads that brought another page than the one asked for, or a damaged one.
+    pub wrong: u64,
+}
+
+impl Storage {
+    pub(crate) fn new(config: &EngineConfig) -> Self {
+        Self {
+            segments: SegmentRefs::new(config.segment_shift),
+            last_page_id: 0,
+            page_errors: PageErrors::default(),
+            buffer: Vec::new(),
+        }
+    }
+
+    /// The messages of a page; `None` if it is unreadable, damaged or not the page described.
+    pub(crate) fn read_page(
+        &mut self,
+        journal: &mut dyn Journal,
+        queue: QueueId,
+        page: &PageRef,
+    ) -> Option<Vec<PagedMessage>> {
+        if !journal.read_page(page.slot, &mut self.buffer) {
+            self.page_errors.unreadable += 1;
+            return None;
+        }
+        let messages = page.decode(queue, &self.buffer, &self.segments);
+        self.page_errors.wrong += u64::from(messages.is_none());
+        messages
+    }
+
+    /// Writes page `id`; `None` if the journal cannot take it.
+    pub(crate) fn write_page(
+        &mut self,
+        journal: &mut dyn Journal,
+        queue: QueueId,
+        id: u64,
+        messages: &[PagedMessage],
+    ) -> Option<PageRef> {
+        let mut page = PageRef::of(messages, id, &self.segments)?;
+        begin_page(&mut self.buffer, page.head(queue));
+        for message in messages {
+            put_paged(&mut self.buffer, message);
+        }
+        page.slot = journal.write_page(&self.buffer)?;
+        self.last_page_id = self.last_page_id.max(id);
+        Some(page)
+    }
+}

@@ -2,8 +2,9 @@
 //!
 //! Owns where the page is and what is known of it without reading it. It refuses to know the lane.
 
-use super::page::{PageHead, PagedMessage, begin_page, put_paged, read_page};
-use crate::{Lsn, PageSlot, QueueId, SegmentUse};
+use super::page::{PageHead, PagedMessage, read_page};
+use super::segments::SegmentRefs;
+use crate::{PageSlot, QueueId, SegmentUse};
 
 /// One page: where it is and what is to be known of it without reading it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,11 +27,7 @@ pub(crate) struct PageRef {
 impl PageRef {
     /// What a page of `messages` is to be known by; `None` when their positions do not grow or
     /// there are none.
-    pub(crate) fn of(
-        messages: &[PagedMessage],
-        (id, slot): (u64, PageSlot),
-        segment_of: impl Fn(Lsn) -> u64,
-    ) -> Option<Self> {
+    pub(crate) fn of(messages: &[PagedMessage], id: u64, log: &SegmentRefs) -> Option<Self> {
         let (first, last) = (messages.first()?.position, messages.last()?.position);
         let mut segments: Vec<(u64, SegmentUse)> = Vec::new();
         let (mut bytes, mut before) = (0, None);
@@ -40,7 +37,7 @@ impl PageRef {
             }
             before = Some(message.position);
             bytes += u64::from(message.len);
-            let segment = segment_of(message.at);
+            let segment = log.segment_of(message.at);
             let known = segments.iter_mut().rev().find(|it| it.0 == segment);
             let needed = match known {
                 Some((_, needed)) => needed,
@@ -51,7 +48,7 @@ impl PageRef {
         }
         Some(Self {
             id,
-            slot,
+            slot: PageSlot(0),
             count: u32::try_from(messages.len()).ok()?,
             first,
             last,
@@ -65,18 +62,9 @@ impl PageRef {
     pub(crate) const fn memory_bytes(&self) -> usize {
         size_of::<Self>() + self.segments.len() * size_of::<(u64, SegmentUse)>()
     }
-}
 
-impl PageRef {
-    /// The page's bytes.
-    pub(crate) fn encode(&self, queue: QueueId, messages: &[PagedMessage], out: &mut Vec<u8>) {
-        begin_page(out, self.head(queue));
-        for message in messages {
-            put_paged(out, message);
-        }
-    }
-
-    const fn head(&self, queue: QueueId) -> PageHead {
+    /// The header that the page must have in `queue`.
+    pub(crate) const fn head(&self, queue: QueueId) -> PageHead {
         PageHead {
             id: self.id,
             queue,
@@ -84,35 +72,19 @@ impl PageRef {
         }
     }
 
-    /// The page's messages into `out`; false when the bytes are not what is described.
+    /// The messages in `bytes`; `None` if the bytes are not this page.
     pub(crate) fn decode(
         &self,
         queue: QueueId,
         bytes: &[u8],
-        out: &mut Vec<PagedMessage>,
-        segment_of: impl Fn(Lsn) -> u64,
-    ) -> bool {
-        out.clear();
-        let Some(messages) = read_page(bytes, self.head(queue)) else {
-            return false;
-        };
-        out.extend(messages);
-        let found = Self::of(out, (self.id, self.slot), segment_of);
-        let found = found.map(|found| Self {
+        log: &SegmentRefs,
+    ) -> Option<Vec<PagedMessage>> {
+        let messages: Vec<_> = read_page(bytes, self.head(queue))?.collect();
+        let found = Self {
+            slot: self.slot,
             is_odd: self.is_odd,
-            ..found
-        });
-        found.as_ref() == Some(self)
-    }
-}
-
-impl PageHead {
-    /// What a page of `queue` must say of itself.
-    pub(crate) const fn of(page: &PageRef, queue: QueueId) -> Self {
-        Self {
-            id: page.id,
-            queue,
-            count: page.count,
-        }
+            ..Self::of(&messages, self.id, log)?
+        };
+        (found == *self).then_some(messages)
     }
 }

@@ -16,5 +16,6 @@ pub(crate) mod history;
 pub(crate) mod log;
 pub(crate) mod permits;
 pub(crate) mod registry;
+pub(crate) mod replay;
 pub(crate) mod rules;
 pub(crate) mod values;

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnLimits, ContentRead, DeliveryBatch, Engine, EngineConfig,
     Event, Got, Journal, LeaseMode, Lsn, MessageId, Millis, Output, PageSlot, PublishBatch,
-    PublishItem, PublishResult, PublishTarget, QueueSpec, ReplyTo, Request, SettleBatch,
+    PublishItem, PublishResult, PublishTarget, QueueSpec, Replica, ReplyTo, Request, SettleBatch,
     SettleItem, SettleQueue, SettleResult, Settlement, Span, SubId, SubscribeSpec,
 };
 
@@ -272,18 +272,15 @@ impl Harness {
     pub(crate) fn with_config(config: EngineConfig) -> Self {
         let journal = MemJournal::new(config.segment_shift);
         let mut harness = Self::over(config, journal, Millis(1_000_000));
-        harness
-            .engine
-            .start(harness.now, &mut harness.journal)
-            .unwrap();
+
         harness.connect(CONN);
         harness
     }
 
-    /// Creates a harness without starting the engine.
-    pub(crate) fn over(config: EngineConfig, journal: MemJournal, now: Millis) -> Self {
+    /// An empty engine, without a connection. A restart replays `journal`.
+    pub(crate) fn over(config: EngineConfig, mut journal: MemJournal, now: Millis) -> Self {
         Self {
-            engine: Engine::new(config.clone()),
+            engine: Engine::start(Replica::new(config.clone()), now, &mut journal).unwrap(),
             journal,
             now,
             config,
@@ -520,7 +517,7 @@ impl Harness {
     /// Restarts from a snapshot and replays the journal from its position.
     pub(crate) fn restart_from_snapshot(&mut self, from: Lsn, snapshot: &[Vec<u8>], down_ms: u64) {
         self.now = self.now.after_ms(down_ms);
-        self.engine = Engine::new(self.config.clone());
+        let mut replica = Replica::new(self.config.clone());
         let tail = self.journal.records.iter().filter(|(at, _)| *at >= from);
         let tail: Vec<_> = tail.cloned().collect();
         let snapshot = snapshot.iter().map(|record| (from, record));
@@ -531,12 +528,12 @@ impl Harness {
                 .is_some()
         };
         for (at, record) in snapshot.chain(tail.iter().map(|(at, record)| (*at, record))) {
-            let result = self.engine.replay_with_pages(at, record, &mut read);
+            let result = replica.replay_with_pages(at, record, &mut read);
             result.unwrap();
         }
         self.journal.pages_freed.clear();
-        self.now = self.now.max(self.engine.newest_time());
-        self.engine.start(self.now, &mut self.journal).unwrap();
+        self.now = self.now.max(replica.newest_time());
+        self.engine = Engine::start(replica, self.now, &mut self.journal).unwrap();
         self.engine.assert_invariants();
         self.connect(CONN);
     }
@@ -546,13 +543,13 @@ impl Harness {
         // Pages survive a restart only with a snapshot.
         self.journal.pages.clear();
         self.journal.pages_freed.clear();
-        self.engine = Engine::new(self.config.clone());
+        let mut replica = Replica::new(self.config.clone());
         for (at, record) in &records {
-            self.engine.replay(*at, record).unwrap();
+            replica.replay(*at, record).unwrap();
         }
         self.journal.records = records;
-        self.now = self.now.max(self.engine.newest_time());
-        self.engine.start(self.now, &mut self.journal).unwrap();
+        self.now = self.now.max(replica.newest_time());
+        self.engine = Engine::start(replica, self.now, &mut self.journal).unwrap();
         self.engine.assert_invariants();
         self.connect(CONN);
     }

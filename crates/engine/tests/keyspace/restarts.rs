@@ -2,7 +2,7 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, Engine, EngineConfig, Journal as _, KeyAnswer, KeyError, KeyRead,
-    KeyWrite, ListSide, Lsn, Millis, Places, VhostId,
+    KeyWrite, ListSide, Lsn, Millis, Places, Replica, VhostId,
 };
 
 use super::world::{START, World, acquire, bool, field, pop, push, score, set};
@@ -107,18 +107,17 @@ fn a_log_with_missing_records_starts_after_salvage() {
     let records = &w.log.0;
     for skipped in 0..records.len() {
         for other in skipped..records.len() {
-            let mut engine = Engine::new(EngineConfig::default());
+            let mut replica = Replica::new(EngineConfig::default());
             for (at, record) in records.iter().enumerate() {
                 if at == skipped || at == other {
                     continue;
                 }
-                let lenient = engine.replay_lenient(record.0, &record.1, &mut |_, _| false);
+                let lenient = replica.replay_lenient(record.0, &record.1, &mut |_, _| false);
                 assert_eq!(lenient, Ok(0));
             }
-            assert!(engine.name_lost_queues().is_empty());
-            engine
-                .start(Millis(w.now), &mut super::world::Log::default())
-                .unwrap();
+            assert!(replica.name_lost_queues().is_empty());
+            let engine =
+                Engine::start(replica, Millis(w.now), &mut super::world::Log::default()).unwrap();
             engine.assert_invariants();
         }
     }
@@ -134,17 +133,17 @@ fn damaged_records_are_refused_and_never_panic() {
     for (at, (_, record)) in records.iter().enumerate() {
         for byte in 26..record.len() {
             for value in [0, 1, 0x7f, 0x80, 0xff] {
-                let mut engine = Engine::new(EngineConfig::default());
+                let mut replica = Replica::new(EngineConfig::default());
                 let mut is_refused = false;
                 for (n, (lsn, record)) in records.iter().enumerate() {
                     let mut record = record.clone();
                     if n == at {
                         record[byte] = value;
                     }
-                    is_refused |= engine.replay(*lsn, &record).is_err();
+                    is_refused |= replica.replay(*lsn, &record).is_err();
                 }
                 let mut log = super::world::Log::default();
-                if !is_refused && engine.start(Millis(w.now), &mut log).is_ok() {
+                if !is_refused && let Ok(engine) = Engine::start(replica, Millis(w.now), &mut log) {
                     engine.assert_invariants();
                 }
             }

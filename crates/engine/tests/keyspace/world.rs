@@ -6,7 +6,7 @@ use tanda_engine::{
     AddedPart, AdminReply, AdminRequest, Caller, Condition, ConnId, ContentRead, Datum, DatumForm,
     Engine, EngineConfig, Event, Journal, KeyAnswer, KeyError, KeyOp, KeyRead, KeyRequest, KeyScan,
     KeyWrite, ListSide, Lsn, Millis, Output, PageSlot, Places, RankingPart, RankingSpan,
-    RemovedPart, ReplyTo, Request, VhostId,
+    RemovedPart, Replica, ReplyTo, Request, VhostId,
 };
 
 pub(crate) type Outcome = Result<KeyAnswer, KeyError>;
@@ -75,8 +75,7 @@ impl World {
 
     pub(crate) fn with(config: EngineConfig) -> Self {
         let mut log = Log::default();
-        let mut engine = Engine::new(config);
-        engine.start(Millis(START), &mut log).unwrap();
+        let engine = Engine::start(Replica::new(config), Millis(START), &mut log).unwrap();
         Self {
             engine,
             log,
@@ -89,12 +88,12 @@ impl World {
 
     /// Starts a broker by replaying `records`.
     pub(crate) fn started(records: &[(Lsn, Vec<u8>)], now: u64) -> Self {
-        let mut engine = Engine::new(config());
+        let mut replica = Replica::new(config());
         for (at, record) in records {
-            engine.replay(*at, record).unwrap();
+            replica.replay(*at, record).unwrap();
         }
         let mut log = Log(records.to_vec());
-        engine.start(Millis(now), &mut log).unwrap();
+        let engine = Engine::start(replica, Millis(now), &mut log).unwrap();
         engine.assert_invariants();
         Self {
             engine,

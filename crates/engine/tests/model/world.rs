@@ -2,7 +2,7 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnLimits, DeliveryBatch, Engine, EngineConfig, Event, Lsn,
-    MessageId, Millis, Output, ReplyTo, Request,
+    MessageId, Millis, Output, Replica, ReplyTo, Request,
 };
 
 use crate::model::log::{Log, SEGMENT_SHIFT};
@@ -48,10 +48,11 @@ impl World {
             throttle: setup.throttle.map(Throttle::new),
             ..Model::default()
         };
+        let mut log = Log::new();
         let mut world = Self {
-            engine: Engine::new(config(&setup)),
+            engine: Engine::start(Replica::new(config(&setup)), model.now, &mut log).unwrap(),
             setup,
-            log: Log::new(),
+            log,
             model,
             next_token: 10,
             known: Vec::new(),
@@ -59,7 +60,7 @@ impl World {
             capture: None,
             snapshot: None,
         };
-        world.engine.start(world.model.now, &mut world.log).unwrap();
+
         world.connect_all();
         world.step(&Op::Create(0));
         world.step(&Op::Create(1));
@@ -175,7 +176,7 @@ impl World {
     /// Restarts from the latest snapshot, if any, and the log after it.
     pub(crate) fn restart(&mut self, down_ms: u64) {
         self.capture = None;
-        self.engine = Engine::new(config(&self.setup));
+        let mut replica = Replica::new(config(&self.setup));
         let pages = self.log.pages.clone();
         let mut read = |slot: tanda_engine::PageSlot, into: &mut Vec<u8>| {
             into.clear();
@@ -184,19 +185,15 @@ impl World {
         };
         let (from, records) = self.snapshot.clone().unwrap_or_default();
         for record in &records {
-            let replayed = self.engine.replay_with_pages(Lsn(0), record, &mut read);
+            let replayed = replica.replay_with_pages(Lsn(0), record, &mut read);
             replayed.unwrap();
         }
         for (at, record) in self.log.records.iter().filter(|(at, _)| *at >= from) {
-            let replayed = self.engine.replay_with_pages(*at, record, &mut read);
+            let replayed = replica.replay_with_pages(*at, record, &mut read);
             replayed.unwrap();
         }
-        let now = self
-            .model
-            .now
-            .after_ms(down_ms)
-            .max(self.engine.newest_time());
-        self.engine.start(now, &mut self.log).unwrap();
+        let now = self.model.now.after_ms(down_ms).max(replica.newest_time());
+        self.engine = Engine::start(replica, now, &mut self.log).unwrap();
         self.engine.assert_invariants();
         self.model.restart(now);
         self.connect_all();

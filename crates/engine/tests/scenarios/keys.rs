@@ -240,16 +240,14 @@ fn a_snapshot_holds_keys_permissions_and_revocations() {
     create(&mut b, "late", "late").unwrap();
 
     let after: Vec<_> = b.h.journal.records.clone();
-    let mut engine = tanda_engine::Engine::new(EngineConfig::default());
+    let mut replica = tanda_engine::Replica::new(EngineConfig::default());
     for record in &records {
-        engine.replay(tanda_engine::Lsn(0), record).unwrap();
+        replica.replay(tanda_engine::Lsn(0), record).unwrap();
     }
     for (at, record) in after.iter().filter(|(at, _)| *at >= from) {
-        engine.replay(*at, record).unwrap();
+        replica.replay(*at, record).unwrap();
     }
-    b.h.engine = engine;
-    let now = b.h.now;
-    b.h.engine.start(now, &mut b.h.journal).unwrap();
+    b.h.engine = tanda_engine::Engine::start(replica, b.h.now, &mut b.h.journal).unwrap();
     assert_eq!(list(&mut b), ["k3 n1", "k4 n2", "k5 n3", "k7 late"]);
     let consume = vec![grant(Permission::Consume, "j")];
     assert_eq!(grants_of(&mut b, "k3"), Ok(consume));

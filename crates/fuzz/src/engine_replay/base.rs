@@ -4,8 +4,8 @@ use std::sync::OnceLock;
 
 use tanda_engine::{
     AdminRequest, ConnId, DeliveryDurability, Engine, EngineConfig, Event, KeyKind, KeyPart, Lsn,
-    MaxLength, Millis, MissingOrderingKey, Ordering, Overflow, QueueSpec, Rebalancing, Request,
-    Settlement, VhostId,
+    MaxLength, Millis, MissingOrderingKey, Ordering, Overflow, QueueSpec, Rebalancing, Replica,
+    Request, Settlement, VhostId,
 };
 
 use super::journal::MemJournal;
@@ -72,9 +72,8 @@ fn build() -> Vec<Vec<u8>> {
         ..EngineConfig::default()
     };
     let mut journal = MemJournal::new(Lsn(4096));
-    let mut engine = Engine::new(config);
-    let started = engine.start(START, &mut journal);
-    assert_eq!(started, Ok(()));
+    let engine = Engine::start(Replica::new(config), START, &mut journal);
+    let engine = engine.unwrap_or_else(|error| unreachable!("{}", error.problem));
     let mut driver = Driver::new(engine, Checks::All, journal, START);
     driver.connect(ConnId(1));
     for spec in specs() {

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, Engine, EngineConfig, Event, Grant, KeyHash, KeyTable,
-    NewApiKey, Permission, ReplyTo, Request,
+    NewApiKey, Permission, Replica, ReplyTo, Request,
 };
 use tanda_session::secret::Entropy;
 
@@ -30,8 +30,8 @@ impl Entropy for Fixed {
 
 fn build() -> Vec<Arc<KeyTable>> {
     let mut journal = MemJournal::new(tanda_engine::Lsn(4096));
-    let mut engine = Engine::new(EngineConfig::default());
-    assert_eq!(engine.start(START, &mut journal), Ok(()));
+    let engine = Engine::start(Replica::new(EngineConfig::default()), START, &mut journal);
+    let mut engine = engine.unwrap_or_else(|error| unreachable!("{}", error.problem));
     let mut ask = |request| {
         let reply = ReplyTo {
             conn: ConnId(1),

@@ -8,7 +8,8 @@ use std::{
 
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ContentRead, Engine, EngineConfig, Event, Journal, Lsn,
-    Millis, NewUser, PageSlot, PasswordChange, ReplyTo, Request, User, UserRequest, UserTable,
+    Millis, NewUser, PageSlot, PasswordChange, Replica, ReplyTo, Request, User, UserRequest,
+    UserTable,
 };
 
 use super::{Definitions, ReadUser, load::load_into, report::Report, target::Target};
@@ -29,9 +30,9 @@ impl DryRun {
     /// # Errors
     /// When the engine does not start, which is a bug.
     pub(super) fn new(config: EngineConfig) -> Result<Self, String> {
-        let (mut engine, mut journal) = (Engine::new(config), Discard(Lsn(0)));
-        let started = engine.start(NOW, &mut journal);
-        started.map_err(|error| error.problem)?;
+        let mut journal = Discard(Lsn(0));
+        let started = Engine::start(Replica::new(config), NOW, &mut journal);
+        let engine = started.map_err(|error| error.problem)?;
         Ok(Self {
             engine,
             journal,

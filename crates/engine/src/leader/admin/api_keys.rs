@@ -21,7 +21,8 @@ impl Engine {
     /// durable up to its present end.
     #[must_use]
     pub fn take_keys(&mut self) -> Option<Arc<KeyTable>> {
-        core::mem::take(&mut self.keys.is_changed).then(|| Arc::new(self.keys.table.clone()))
+        core::mem::take(&mut self.state.api_keys.is_changed)
+            .then(|| Arc::new(self.state.api_keys.table.clone()))
     }
 
     pub(crate) fn create_key(
@@ -36,23 +37,23 @@ impl Engine {
     }
 
     pub(crate) fn list_keys(&self) -> Vec<ApiKeyInfo> {
-        let keys = self.keys.table.iter();
+        let keys = self.state.api_keys.table.iter();
         keys.map(|key| ApiKeyInfo::from(&**key)).collect()
     }
 
     fn check_room_for_key(&self) -> Result<(), CreateApiKeyError> {
-        if self.storage_full {
+        if self.space.is_full {
             return Err(CreateApiKeyError::Storage);
         }
         let max = self.config.limits.api_keys_max;
-        if self.keys.table.len() >= max as usize {
+        if self.state.api_keys.table.len() >= max as usize {
             return Err(CreateApiKeyError::TooMany { max });
         }
         Ok(())
     }
 
     fn check_secret(&self, hash: &KeyHash) -> Result<(), CreateApiKeyError> {
-        if self.keys.table.has_hash(hash) {
+        if self.state.api_keys.table.has_hash(hash) {
             return Err(CreateApiKeyError::SecretInUse);
         }
         Ok(())
@@ -60,7 +61,7 @@ impl Engine {
 
     fn add_key(&mut self, cx: &mut Cx<'_>, new: &NewApiKey, origin: Origin) -> ApiKeyInfo {
         let key = ApiKey {
-            id: ApiKeyId(self.keys.next_id),
+            id: ApiKeyId(self.state.api_keys.next_id),
             name: new.name.as_str().into(),
             created_at: cx.now,
             // 0 stands for never in its record; nothing is before 1.
@@ -73,7 +74,7 @@ impl Engine {
         encode_key(&mut self.record, cx.now, &key);
         cx.journal.append(&self.record);
         let info = ApiKeyInfo::from(&key);
-        self.keys.insert(key);
+        self.state.api_keys.insert(key);
         info
     }
 
@@ -85,15 +86,21 @@ impl Engine {
         hash: KeyHash,
     ) -> Result<Bootstrapped, CreateApiKeyError> {
         let was_before = self
-            .keys
+            .state
+            .api_keys
             .table
             .bootstrap
             .is_some_and(|last| last.is_same(&hash));
         if was_before {
-            let is_revoked = !self.keys.table.has_hash(&hash);
+            let is_revoked = !self.state.api_keys.table.has_hash(&hash);
             return Ok(Bootstrapped::Known { is_revoked });
         }
-        let earlier = self.keys.table.iter().find(|key| key.is_bootstrap);
+        let earlier = self
+            .state
+            .api_keys
+            .table
+            .iter()
+            .find(|key| key.is_bootstrap);
         let earlier = earlier.map(|key| key.id);
         if earlier.is_none() {
             self.check_room_for_key()?;
@@ -129,7 +136,7 @@ impl Engine {
     fn remove_key(&mut self, cx: &mut Cx<'_>, id: ApiKeyId) {
         encode_revoked(&mut self.record, cx.now, id);
         cx.journal.append(&self.record);
-        self.keys.remove(id);
+        self.state.api_keys.remove(id);
     }
 
     pub(crate) fn set_acl(
@@ -151,12 +158,12 @@ impl Engine {
             return Err(SetAclError::BadPattern { len, max });
         }
         let max = limits.pattern_total_bytes_max;
-        if self.keys.pattern_bytes - had + lengths.sum::<usize>() > max {
+        if self.state.api_keys.pattern_bytes - had + lengths.sum::<usize>() > max {
             return Err(SetAclError::TooManyBytes { max });
         }
         encode_acl(&mut self.record, cx.now, info.id, &grants);
         cx.journal.append(&self.record);
-        self.keys.set_grants(info.id, grants);
+        self.state.api_keys.set_grants(info.id, grants);
         Ok(info)
     }
 
@@ -169,7 +176,7 @@ impl Engine {
     }
 
     fn key_of(&self, id: &str) -> Option<&Arc<ApiKey>> {
-        self.keys.table.find(ApiKeyId::parse(id)?)
+        self.state.api_keys.table.find(ApiKeyId::parse(id)?)
     }
 }
 

@@ -19,7 +19,7 @@ impl Engine {
         spec: &BindingSpec,
     ) -> Result<(), TopologyError> {
         refuse_defaults(spec)?;
-        let Some(source) = self.topology.find(spec.vhost, &spec.source) else {
+        let Some(source) = self.state.topology.find(spec.vhost, &spec.source) else {
             return Err(self.no_exchange(spec.vhost, &spec.source));
         };
         let (id, kind, durable) = (source.it.id, source.it.kind, source.it.durable);
@@ -44,7 +44,7 @@ impl Engine {
             encode_binding(&mut self.record, cx.now, (id, &binding));
             self.append_topology(cx);
         }
-        self.topology.add_binding(id, binding, durable);
+        self.state.topology.add_binding(id, binding, durable);
         Ok(())
     }
 
@@ -56,11 +56,11 @@ impl Engine {
             let text = format!("a binding key has at most {NAME_BYTES_MAX} bytes, not {len}");
             return refused(TopologyCode::PreconditionFailed, text);
         }
-        if self.storage_full {
-            return refused(TopologyCode::Storage, self.shortage.to_owned());
+        if self.space.is_full {
+            return refused(TopologyCode::Storage, self.space.shortage.to_owned());
         }
         let max = self.config.limits.bindings_max;
-        if self.topology.bindings >= max as usize {
+        if self.state.topology.bindings >= max as usize {
             let of = self.exchange_text(spec.vhost, &spec.source);
             let text = format!(
                 "cannot bind to {of}: binding limit of {max} \
@@ -79,7 +79,7 @@ impl Engine {
     ) -> Result<(), TopologyError> {
         refuse_defaults(spec)?;
         let table = args::table(&spec.args)?;
-        let Some(source) = self.topology.find(spec.vhost, &spec.source) else {
+        let Some(source) = self.state.topology.find(spec.vhost, &spec.source) else {
             return Ok(());
         };
         let id = source.it.id;
@@ -91,13 +91,13 @@ impl Engine {
         let stored = source.equivalents(&asked);
         let stored: Vec<_> = stored.map(|(it, durable)| (it.clone(), durable)).collect();
         for (binding, durable) in stored {
-            let gone = self.topology.cascade([(id, 1)].into(), Vec::new());
-            if durable || self.topology.is_written(&gone) {
+            let gone = self.state.topology.cascade([(id, 1)].into(), Vec::new());
+            if durable || self.state.topology.is_written(&gone) {
                 encode_binding_gone(&mut self.record, cx.now, (id, &binding), &gone);
                 self.append_topology(cx);
             }
-            self.topology.remove_binding(id, &binding);
-            self.topology.remove_exchanges(&gone);
+            self.state.topology.remove_binding(id, &binding);
+            self.state.topology.remove_exchanges(&gone);
         }
         Ok(())
     }
@@ -105,11 +105,11 @@ impl Engine {
     fn destination(&self, spec: &BindingSpec) -> Option<Target> {
         match &spec.destination {
             Destination::Queue(name) => {
-                let index = self.queues.find_in(spec.vhost, name)?;
-                Some(Target::Queue(self.queues.at(index).identity.id))
+                let index = self.state.queues.find_in(spec.vhost, name)?;
+                Some(Target::Queue(self.state.queues.at(index).identity().id))
             }
             Destination::Exchange(name) => {
-                let exchange = self.topology.find(spec.vhost, name)?;
+                let exchange = self.state.topology.find(spec.vhost, name)?;
                 Some(Target::Exchange(exchange.it.id))
             }
         }
@@ -127,7 +127,7 @@ impl Engine {
 
     /// How texts name a queue.
     pub(crate) fn queue_text(&self, vhost: VhostId, name: &str) -> String {
-        let vhost = self.topology.vhost_name(vhost);
+        let vhost = self.state.topology.vhost_name(vhost);
         format!("queue '{name}' in vhost '{}'", vhost.map_or("", |it| it))
     }
 
@@ -136,13 +136,13 @@ impl Engine {
         let Target::Queue(id) = target else {
             return Ok(());
         };
-        let Some(index) = self.queues.index_of(id) else {
+        let Some(index) = self.state.queues.index_of(id) else {
             return Ok(());
         };
         self.check_owner(index, conn)?;
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         if queue.is_dead_letter() {
-            let of = self.queue_text(queue.identity.vhost, &queue.identity.name);
+            let of = self.queue_text(queue.identity().vhost, &queue.identity().name);
             let text = format!("{of} takes the dead letters of one queue only");
             return Err(TopologyError::new(TopologyCode::AccessRefused, text));
         }
@@ -152,10 +152,10 @@ impl Engine {
     fn outlives_restart(&self, target: Target) -> bool {
         match target {
             Target::Queue(id) => {
-                let index = self.queues.index_of(id);
-                index.is_some_and(|index| !self.queues.at(index).is_transient())
+                let index = self.state.queues.index_of(id);
+                index.is_some_and(|index| !self.state.queues.at(index).is_transient())
             }
-            Target::Exchange(id) => self.topology.at(id).is_some_and(|it| it.it.durable),
+            Target::Exchange(id) => self.state.topology.at(id).is_some_and(|it| it.it.durable),
         }
     }
 }

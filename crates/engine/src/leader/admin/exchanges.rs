@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
+use crate::api::ids::ExchangeId;
 use crate::leader::Cx;
-use crate::state::topology::exchange::{Declaration, ExchangeId, NAME_BYTES_MAX};
+use crate::state::topology::exchange::{Declaration, NAME_BYTES_MAX};
 use crate::state::topology::record::{encode_exchange, encode_exchanges_gone};
 use crate::state::topology::{ALTERNATE, args};
 use crate::{
@@ -27,7 +28,7 @@ impl Engine {
         let name = spec.name.as_str();
         if spec.passive {
             refuse_default(name)?;
-            let found = self.topology.find(spec.vhost, name);
+            let found = self.state.topology.find(spec.vhost, name);
             let not_found = || self.no_exchange(spec.vhost, name);
             return found.map(|_| ()).ok_or_else(not_found);
         }
@@ -35,7 +36,7 @@ impl Engine {
         refuse_default(name)?;
         let of = self.exchange_text(spec.vhost, name);
         let args = args::table(&spec.args)?;
-        if let Some(found) = self.topology.find(spec.vhost, name) {
+        if let Some(found) = self.state.topology.find(spec.vhost, name) {
             return check_equivalent(&found.it, (spec, kind), &of);
         }
         self.check_exchange(spec, &of)?;
@@ -47,7 +48,7 @@ impl Engine {
             return Err(TopologyError::new(TopologyCode::PreconditionFailed, text));
         }
         let it = Declaration {
-            id: ExchangeId(self.topology.next_exchange),
+            id: ExchangeId(self.state.topology.next_exchange),
             vhost: spec.vhost,
             name: name.into(),
             kind,
@@ -61,7 +62,7 @@ impl Engine {
             encode_exchange(&mut self.record, cx.now, &it);
             self.append_topology(cx);
         }
-        self.topology.add_exchange(it);
+        self.state.topology.add_exchange(it);
         Ok(())
     }
 
@@ -77,15 +78,15 @@ impl Engine {
             let text = format!("an exchange name has at most {NAME_BYTES_MAX} bytes, not {len}");
             return refused(TopologyCode::PreconditionFailed, text);
         }
-        if self.topology.vhost_name(spec.vhost).is_none() {
+        if self.state.topology.vhost_name(spec.vhost).is_none() {
             let text = "the virtual host is gone".to_owned();
             return refused(TopologyCode::NotFound, text);
         }
-        if self.storage_full {
-            return refused(TopologyCode::Storage, self.shortage.to_owned());
+        if self.space.is_full {
+            return refused(TopologyCode::Storage, self.space.shortage.to_owned());
         }
         let max = self.config.limits.exchanges_max;
-        if self.topology.ids.len() >= max as usize {
+        if self.state.topology.ids.len() >= max as usize {
             let text = format!(
                 "cannot declare {of}: exchange limit of {max} \
                  (limits.exchanges_max) is reached"
@@ -107,7 +108,7 @@ impl Engine {
             let text = format!("deletion of system {of} not allowed");
             return Err(TopologyError::new(TopologyCode::AccessRefused, text));
         }
-        let Some(found) = self.topology.find(vhost, name) else {
+        let Some(found) = self.state.topology.find(vhost, name) else {
             return Ok(());
         };
         if if_unused && (found.len() > 0 || found.watched.is_some()) {
@@ -115,18 +116,18 @@ impl Engine {
             return Err(TopologyError::new(TopologyCode::PreconditionFailed, text));
         }
         let id = found.it.id;
-        let gone = self.topology.cascade([].into(), vec![id]);
-        if self.topology.is_written(&gone) {
+        let gone = self.state.topology.cascade([].into(), vec![id]);
+        if self.state.topology.is_written(&gone) {
             encode_exchanges_gone(&mut self.record, cx.now, &gone);
             self.append_topology(cx);
         }
-        self.topology.remove_exchanges(&gone);
+        self.state.topology.remove_exchanges(&gone);
         Ok(())
     }
 
     /// How texts name an exchange.
     pub(crate) fn exchange_text(&self, vhost: VhostId, name: &str) -> String {
-        let vhost = self.topology.vhost_name(vhost);
+        let vhost = self.state.topology.vhost_name(vhost);
         format!("exchange '{name}' in vhost '{}'", vhost.map_or("", |it| it))
     }
 
@@ -199,7 +200,7 @@ impl Engine {
         cx: &mut Cx<'_>,
         (vhost, name): (VhostId, &str),
     ) -> Result<ExchangeId, TopologyError> {
-        match self.topology.find(vhost, name) {
+        match self.state.topology.find(vhost, name) {
             Some(found) if found.it.kind == ExchangeKind::Topic => return Ok(found.it.id),
             Some(_) => return Err(self.not_topic(vhost, name)),
             None if name.is_empty() => return Err(self.not_topic(vhost, name)),
@@ -213,7 +214,7 @@ impl Engine {
             ..ExchangeSpec::default()
         };
         self.declare_exchange(cx, &spec)?;
-        let made = self.topology.find(vhost, name);
+        let made = self.state.topology.find(vhost, name);
         made.map(|it| it.it.id)
             .ok_or_else(|| self.no_exchange(vhost, name))
     }

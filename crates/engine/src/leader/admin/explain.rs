@@ -5,7 +5,6 @@ use super::jobs::{Job, Work};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
-use crate::leader::queue::leases::NEVER;
 use crate::leader::queue::parking::NextTry;
 use crate::state::queue::entries::{Place, Slot};
 use crate::{
@@ -24,17 +23,17 @@ impl Engine {
         (vhost, name): (VhostId, &str),
         message: Option<MessageId>,
     ) {
-        let Some(index) = self.queues.find_in(vhost, name) else {
+        let Some(index) = self.state.queues.find_in(vhost, name) else {
             return self.answer(cx, reply, AdminReply::Explained(Err(QueueNotFound)));
         };
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let leased = message.and_then(|id| queue.leases.find(id));
         if let (Some(id), None) = (message, leased) {
             // Messages are looked up by id only while they are leased: the others are searched.
             let work = Work::Find(Search::new(id));
-            self.jobs.push_back(Job {
+            self.agenda.jobs.push_back(Job {
                 reply,
-                queue: Some(queue.identity.id),
+                queue: Some(queue.identity().id),
                 work,
             });
             return;
@@ -50,7 +49,7 @@ impl Engine {
         index: QueueIndex,
         message: Option<MessagePlace>,
     ) -> QueueExplanation {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let (unfit, first_unfit) = self.unfit(index);
         let (mut ready, mut without_credit, mut full) = (0, 0, 0);
         for consumer in queue
@@ -69,7 +68,7 @@ impl Engine {
             }
         }
         QueueExplanation {
-            name: queue.identity.name.to_string(),
+            name: queue.identity().name.to_string(),
             counts: queue.counts(),
             consumers_ready: ready,
             consumers_without_credit: without_credit,
@@ -88,7 +87,7 @@ impl Engine {
 
     /// Where a message of the queue is.
     pub(crate) fn place_of(&self, cx: &mut Cx<'_>, index: QueueIndex, slot: Slot) -> MessagePlace {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let entry = queue.entries.at(slot);
         match entry.place {
             Place::Ready | Place::Throttled => {
@@ -126,13 +125,13 @@ impl Engine {
     }
 
     fn ready_place(&self, index: QueueIndex, slot: Slot) -> MessagePlace {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let entry = queue.entries.at(slot);
         let limits = self.frame_limits(index);
         let fits = limits.is_empty() || queue.lanes.fits_any(entry.lane, &limits);
         MessagePlace::Ready {
-            fairness_key: queue.lanes.at(entry.lane).key.to_string(),
-            ahead_in_key: queue.lanes.ahead(&queue.entries, slot, AHEAD_MAX),
+            fairness_key: queue.keys.at(entry.lane).name.to_string(),
+            ahead_in_key: queue.lanes.ahead(queue, slot, AHEAD_MAX),
             keys_in_ring: u64::from(queue.lanes.ring_lanes(entry.lane)),
             is_unfit: !fits,
             attempts: entry.failures,
@@ -145,14 +144,14 @@ impl Engine {
         if limits.is_empty() {
             return (0, None);
         }
-        let queue = self.queues.at(index);
-        queue.lanes.unfit(&queue.entries, &limits)
+        let queue = self.state.queues.at(index);
+        queue.lanes.unfit(&queue.state.entries, &limits)
     }
 
     /// The sizes of the frames of a queue's consumers, each once.
     fn frame_limits(&self, index: QueueIndex) -> Vec<FrameLimit> {
         let mut limits = Vec::new();
-        let consumers = self.queues.at(index).consumers.iter();
+        let consumers = self.state.queues.at(index).consumers.iter();
         for it in consumers.filter_map(|consumer| self.consumers.at(*consumer)) {
             if !limits.contains(&it.terms.frame_limit) {
                 limits.push(it.terms.frame_limit);
@@ -168,7 +167,7 @@ impl Engine {
         (index, lane, slot): (QueueIndex, u32, Option<Slot>),
         attempts: u32,
     ) -> Option<MessagePlace> {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         if !queue.throttled.is_any() {
             return None;
         }
@@ -195,7 +194,7 @@ fn leased_place(queue: &Queue, slot: Slot) -> MessagePlace {
     MessagePlace::Leased {
         expires_at: lease
             .map(|lease| lease.expires_at)
-            .filter(|end| *end != NEVER),
+            .filter(|end| *end != Millis::NEVER),
         attempts: entry.failures.saturating_add(1),
         consumer: lease
             .map(|lease| lease.consumer)

@@ -7,7 +7,9 @@ use crate::leader::Cx;
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::Slot;
+use crate::state::queue::keys::PageCursor;
 use crate::storage::page::PagedMessage;
+use crate::storage::page_ref::PageRef;
 use crate::{AdminReply, Engine, MessageId, MessagePlace};
 
 /// How far a search has come.
@@ -31,15 +33,8 @@ enum Among {
 /// come last.
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    /// A lane and the index of one of its pages.
-    Pages {
-        next: (u32, usize),
-        made_after: u64,
-    },
-    Memory {
-        next: Slot,
-        pages_before: u64,
-    },
+    Pages { next: PageCursor, made_after: u64 },
+    Memory { next: Slot, pages_before: u64 },
 }
 
 /// What one slice of a search found.
@@ -63,7 +58,7 @@ impl Search {
 
 impl Stage {
     const START: Self = Self::Pages {
-        next: (0, 0),
+        next: PageCursor { lane: 0, from: 0 },
         made_after: 0,
     };
 }
@@ -75,12 +70,12 @@ impl Engine {
         index: QueueIndex,
         search: &mut Search,
     ) -> Option<AdminReply> {
-        let dead_letters = self.dead_letters_of(index);
+        let dead_letters = self.state.queues.dead_letters_of(index);
         let searched = match (search.among, dead_letters) {
             (Among::DeadLetters, Some(dead_letters)) => dead_letters,
             (Among::Messages | Among::DeadLetters, _) => index,
         };
-        if self.queues.at(searched).lanes.paged() == 0
+        if self.state.queues.at(searched).keys.paged() == 0
             && matches!(search.stage, Stage::Pages { made_after: 0, .. })
         {
             search.stage = self.in_memory();
@@ -93,7 +88,7 @@ impl Engine {
             (Found::More, _) => return None,
             (Found::Place(place), Among::Messages) => place,
             (Found::Place(_), Among::DeadLetters) => MessagePlace::DeadLettered {
-                queue: self.queues.at(searched).identity.name.to_string(),
+                queue: self.state.queues.at(searched).identity().name.to_string(),
             },
             (Found::Not, Among::Messages) if dead_letters.is_some() => {
                 (search.among, search.stage) = (Among::DeadLetters, Stage::START);
@@ -109,7 +104,7 @@ impl Engine {
     const fn in_memory(&self) -> Stage {
         Stage::Memory {
             next: 0,
-            pages_before: self.paging.last_id,
+            pages_before: self.storage.last_page_id,
         }
     }
 
@@ -117,18 +112,18 @@ impl Engine {
         let Stage::Memory { next, pages_before } = &mut search.stage else {
             return Found::Not;
         };
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let mut slots = queue.entries.live_slots(*next, SLICE_SLOTS);
         if let Some(slot) = slots.find(|slot| queue.entries.at(*slot).id == search.id) {
             return Found::Place(self.place_of(cx, index, slot));
         }
         *next = next.saturating_add(SLICE_SLOTS);
         if *next >= queue.entries.slots() {
-            if *pages_before == self.paging.last_id {
+            if *pages_before == self.storage.last_page_id {
                 return Found::Not;
             }
             search.stage = Stage::Pages {
-                next: (0, 0),
+                next: PageCursor { lane: 0, from: 0 },
                 made_after: *pages_before,
             };
         }
@@ -143,34 +138,31 @@ impl Engine {
         else {
             return Found::Not;
         };
-        let queue = self.queues.at(index).identity.id;
-        let (mut looks, mut reads) = (SLICE_SLOTS, READS_MAX);
-        let mut messages: Vec<PagedMessage> = Vec::new();
-        while reads > 0 {
-            let page = match self.queues.at(index).lanes.page_at(&mut next, &mut looks) {
-                Ok(Some(page)) => page,
-                Ok(None) if made_after > 0 => return Found::Not,
-                Ok(None) => {
-                    search.stage = self.in_memory();
-                    return Found::More;
+        let queue = self.state.queues.at(index);
+        let mut budget = SLICE_SLOTS;
+        for _ in 0..READS_MAX {
+            let Some(page) = queue
+                .keys
+                .next_page(&mut next, &mut budget, |it| it.id > made_after)
+            else {
+                if budget == 0 {
+                    break;
                 }
-                Err(_) => break,
+                if made_after > 0 {
+                    return Found::Not;
+                }
+                search.stage = self.in_memory();
+                return Found::More;
             };
-            if page.id > made_after {
-                let page = page.clone();
-                reads -= 1;
-                let good = self.read_messages(cx, queue, &page, &mut messages);
-                let at = messages.iter().position(|it| it.id == search.id);
-                if let Some(at) = at.filter(|_| good) {
-                    let it = messages.get(at).copied().unwrap_or_default();
-                    let queue = self.queues.at(index);
-                    let of = (index, next.0, None);
-                    let throttled = self.throttled_place(cx, of, it.failures);
-                    let ready = || place_in_page(queue, next, at as u64, &it);
-                    return Found::Place(throttled.unwrap_or_else(ready));
-                }
+            let messages = self
+                .storage
+                .read_page(cx.journal, queue.identity().id, page);
+            let mut messages = (0..).zip(messages.unwrap_or_default());
+            if let Some((at, it)) = messages.find(|(_, it)| it.id == search.id) {
+                let throttled = self.throttled_place(cx, (index, next.lane, None), it.failures);
+                let ready = || place_in_page(queue, next.lane, page, at, &it);
+                return Found::Place(throttled.unwrap_or_else(ready));
             }
-            next.1 += 1;
         }
         search.stage = Stage::Pages { next, made_after };
         Found::More
@@ -180,17 +172,17 @@ impl Engine {
 /// Where a message is that is in a page: `at` is its place there.
 fn place_in_page(
     queue: &Queue,
-    (lane, page): (u32, usize),
+    lane: u32,
+    page: &PageRef,
     at: u64,
     message: &PagedMessage,
 ) -> MessagePlace {
-    let before = (at, message.position, AHEAD_MAX);
     let ahead = queue
         .lanes
-        .ahead_of_paged(&queue.entries, (lane, page), before);
+        .ahead_of_page(queue, lane, page, message.position, AHEAD_MAX);
     MessagePlace::Ready {
-        fairness_key: queue.lanes.at(lane).key.to_string(),
-        ahead_in_key: ahead,
+        fairness_key: queue.keys.at(lane).name.to_string(),
+        ahead_in_key: (ahead + at).min(AHEAD_MAX),
         keys_in_ring: u64::from(queue.lanes.ring_lanes(lane)),
         // Those are never in pages.
         is_unfit: false,

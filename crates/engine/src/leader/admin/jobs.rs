@@ -5,11 +5,9 @@ use super::declare::purge::Purge;
 use super::find::Search;
 use super::stats::{KeyWalk, QueueWalk};
 use super::vhost_queues::VhostWalk;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::script::redrive::{Candidates, Redrive};
 use crate::leader::throttle::stats::BucketWalk;
-use crate::record::queue::Role;
 use crate::{AdminReply, Engine, QueueId, QueueNotFound, ReplyTo, ThrottleNotFound};
 
 /// A piece of long work with the answer it owes.
@@ -61,7 +59,7 @@ pub(crate) const SLICE_SLOTS: u32 = 16 * 1024;
 impl Engine {
     /// One slice of the job whose turn it is.
     pub(crate) fn run_jobs(&mut self, cx: &mut Cx<'_>) {
-        let Some(mut job) = self.jobs.pop_front() else {
+        let Some(mut job) = self.agenda.jobs.pop_front() else {
             return;
         };
         let sliced = self.job_slice(cx, &mut job);
@@ -79,7 +77,7 @@ impl Engine {
         if let Work::Buckets(walk) = &mut job.work {
             return Sliced::of(self.bucket_slice(cx.now, walk));
         }
-        let Some(index) = job.queue.and_then(|id| self.queues.index_of(id)) else {
+        let Some(index) = job.queue.and_then(|id| self.state.queues.index_of(id)) else {
             return Sliced::done(job.abandoned());
         };
         let reply = match &mut job.work {
@@ -104,15 +102,7 @@ impl Engine {
         match sliced {
             Sliced::Done(reply) => self.answer(cx, job.reply, *reply),
             Sliced::Ask(candidates) => self.ask_about_dead_letters(job, candidates),
-            Sliced::More => self.jobs.push_back(job),
-        }
-    }
-
-    /// The queue that a dead-letter queue's messages come from.
-    pub(crate) fn source_of(&self, index: QueueIndex) -> Option<QueueIndex> {
-        match self.queues.at(index).identity.role {
-            Role::DeadLetter { source } => self.queues.index_of(source),
-            Role::Source { .. } | Role::Plain => None,
+            Sliced::More => self.agenda.jobs.push_back(job),
         }
     }
 }

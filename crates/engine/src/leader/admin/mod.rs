@@ -20,15 +20,15 @@ use self::declare::remove::OnlyIf;
 use self::jobs::{Job, Work};
 use self::validate::{check_changes, check_declared_changes, check_spec};
 use super::Cx;
-use super::queue::Queue;
 use super::script::redrive::Redrive;
 use crate::api::ids::QueueIndex;
 use crate::collections::line::Line;
-use crate::record::queue::{DEAD_LETTER_SUFFIX, Identity, QueueRecord};
+use crate::record::catalog::CatalogRecord;
+use crate::record::queue::{DEAD_LETTER_SUFFIX, QueueRecord};
 use crate::{
     AdminReply, AdminRequest, ConnId, CreateQueueError, DeleteQueueError, DeliveryDurability,
-    Engine, Event, Millis, QueueChanges, QueueId, QueueSpec, Reclassify, RedriveError, Redriven,
-    ReplyTo, UpdateQueueError, VhostCounts, VhostId,
+    Engine, Event, QueueChanges, QueueId, QueueSpec, Reclassify, RedriveError, Redriven, ReplyTo,
+    UpdateQueueError, VhostCounts, VhostId,
 };
 
 /// Longest scripts that a queue can be given while the disk or memory is full.
@@ -37,7 +37,7 @@ const SCRIPT_BYTES_WHEN_FULL: usize = 16 * 1024;
 impl Engine {
     #[expect(clippy::too_many_lines, reason = "one arm for each request")]
     pub(crate) fn on_admin(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: AdminRequest) {
-        self.topology_version += u64::from(matches!(
+        self.dead_lettering.topology_version += u64::from(matches!(
             request,
             AdminRequest::DeclareExchange(_)
                 | AdminRequest::DeleteExchange { .. }
@@ -93,7 +93,9 @@ impl Engine {
             AdminRequest::SetConfig { key, value } => {
                 AdminReply::ConfigSet(self.set_config(cx, key, value))
             }
-            AdminRequest::GetConfig { key } => AdminReply::Config(self.runtime.get(&key).cloned()),
+            AdminRequest::GetConfig { key } => {
+                AdminReply::Config(self.state.settings.runtime().get(&key).cloned())
+            }
             AdminRequest::ListConfig { prefix } => AdminReply::ConfigList(self.list_config(prefix)),
             AdminRequest::SetRebalancing(rebalancing) => {
                 self.set_rebalancing(cx, rebalancing);
@@ -137,8 +139,8 @@ impl Engine {
             }
             AdminRequest::ListBindings { vhost } => AdminReply::Bindings(self.list_bindings(vhost)),
             AdminRequest::CountVhost { vhost } => AdminReply::VhostCounts(VhostCounts {
-                keys: self.keyspaces.count(vhost) as u64,
-                queues: self.queues.count_in(vhost) as u64,
+                keys: self.state.keyspaces.count(vhost) as u64,
+                queues: self.state.queues.count_in(vhost) as u64,
             }),
             AdminRequest::ListChannels {
                 vhost,
@@ -189,22 +191,22 @@ impl Engine {
     /// Whether a queue could be created now.
     pub(crate) fn check_create(&self, spec: &QueueSpec) -> Result<(), CreateQueueError> {
         check_spec(spec, &self.config)?;
-        if self.topology.vhost_name(spec.vhost).is_none() {
+        if self.state.topology.vhost_name(spec.vhost).is_none() {
             return Err(CreateQueueError::VhostNotFound);
         }
-        if self.storage_full {
+        if self.space.is_full {
             return Err(CreateQueueError::Storage);
         }
         let dead_letters_name = format!("{}{DEAD_LETTER_SUFFIX}", spec.name);
         let both = [&spec.name, &dead_letters_name];
         if both
             .iter()
-            .any(|name| self.queues.find_in(spec.vhost, name).is_some())
+            .any(|name| self.state.queues.find_in(spec.vhost, name).is_some())
         {
             return Err(CreateQueueError::AlreadyExists);
         }
         let max = self.config.limits.queues_max;
-        if self.queues.sources() >= max {
+        if self.state.queues.sources() >= max {
             return Err(CreateQueueError::TooManyQueues { max });
         }
         Ok(())
@@ -216,7 +218,7 @@ impl Engine {
         spec: &QueueSpec,
     ) -> Result<String, CreateQueueError> {
         self.check_create(spec)?;
-        let id = QueueId(self.queues.next_id);
+        let id = self.state.queues.next_id();
         let record = QueueRecord {
             id,
             dead_letters: QueueId(id.0 + 1),
@@ -226,68 +228,28 @@ impl Engine {
             dead_letters_next_position: 1,
             config: spec.resolve(&self.config.defaults),
         };
-        let index = self.add_queue(&record);
+        let index = self.put_queue(cx, record);
         self.set_scripts(index);
-        self.write_queue(cx, index);
         Ok(id.to_string())
     }
 
-    /// Replicated: a queue, and its dead-letter queue if it has one, exist from now on.
-    pub(crate) fn add_queue(&mut self, record: &QueueRecord) -> QueueIndex {
-        self.topology_version += 1;
-        if let Some(identity) = record.partner() {
-            let mut queue = self.new_queue(identity, record);
-            queue.next_position = record.dead_letters_next_position;
-            self.queues.insert(queue);
+    /// Creates or updates a queue, with its dead-letter queue if it has one.
+    pub(crate) fn put_queue(&mut self, cx: &mut Cx<'_>, record: QueueRecord) -> QueueIndex {
+        let id = record.id;
+        self.dead_lettering.topology_version += u64::from(self.state.queues.index_of(id).is_none());
+        let end = self.commit(cx, CatalogRecord::Queue(Box::new(record)));
+        let index = self.state.queues.index_or_placeholder(id);
+        // No reply waits for the record of a queue that does not survive a restart.
+        if !self.state.queues.at(index).is_transient() {
+            self.catalog_lsn = end;
+            for index in [Some(index), self.state.queues.dead_letters_of(index)]
+                .into_iter()
+                .flatten()
+            {
+                self.state.queues.at_mut(index).last_lsn = end;
+            }
         }
-        let mut queue = self.new_queue(record.identity(), record);
-        queue.next_position = record.next_position;
-        self.queues.insert(queue)
-    }
-
-    fn new_queue(&self, identity: Identity, record: &QueueRecord) -> Queue {
-        let generation = self.generation.clone();
-        let config = record.config.clone();
-        Queue::new(identity, config, &self.hasher, &self.config, generation)
-    }
-
-    /// A queue's record; a dead-letter queue is in that of its source.
-    pub(crate) fn queue_record(&self, index: QueueIndex, now: Millis) -> Option<Vec<u8>> {
-        let queue = self.queues.at(index);
-        if queue.is_dead_letter() {
-            return None;
-        }
-        let dead_letters = self.dead_letters_of(index).map(|it| self.queues.at(it));
-        let record = QueueRecord {
-            id: queue.identity.id,
-            dead_letters: dead_letters.map_or(QueueId(0), |it| it.identity.id),
-            vhost: queue.identity.vhost,
-            name: queue.identity.name.to_string(),
-            next_position: queue.next_position,
-            dead_letters_next_position: dead_letters.map_or(1, |it| it.next_position),
-            config: queue.config.clone(),
-        };
-        let mut bytes = Vec::new();
-        record.encode(&mut bytes, now);
-        Some(bytes)
-    }
-
-    /// Writes a queue's record: at creation and after a change. Nobody waits for that of a queue
-    /// that does not survive a restart.
-    pub(crate) fn write_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let Some(record) = self.queue_record(index, cx.now) else {
-            return;
-        };
-        cx.journal.append(&record);
-        if self.queues.at(index).is_transient() {
-            return;
-        }
-        let end = cx.journal.end();
-        self.queues.last_lsn = end;
-        let both = [Some(index), self.dead_letters_of(index)];
-        for index in both.into_iter().flatten() {
-            self.queues.at_mut(index).last_lsn = end;
-        }
+        index
     }
 
     /// Whether a queue could be changed so now.
@@ -296,17 +258,17 @@ impl Engine {
         (vhost, name): (VhostId, &str),
         changes: &QueueChanges,
     ) -> Result<QueueIndex, UpdateQueueError> {
-        let found = self.queues.find_in(vhost, name);
+        let found = self.state.queues.find_in(vhost, name);
         let index = found.ok_or(UpdateQueueError::NotFound)?;
-        if self.queues.at(index).is_dead_letter() {
+        if self.state.queues.at(index).is_dead_letter() {
             return Err(UpdateQueueError::ReservedName);
         }
         check_changes(changes, &self.config)?;
-        if self.queues.at(index).config.amqp.is_some() {
+        if self.state.queues.at(index).config().amqp.is_some() {
             check_declared_changes(changes)?;
         }
         // With another script parked messages can leave: what is short is taken also now.
-        if self.storage_full && changes.script_bytes() > SCRIPT_BYTES_WHEN_FULL {
+        if self.space.is_full && changes.script_bytes() > SCRIPT_BYTES_WHEN_FULL {
             return Err(UpdateQueueError::Storage);
         }
         Ok(index)
@@ -319,25 +281,31 @@ impl Engine {
         changes: &QueueChanges,
     ) -> Result<(), UpdateQueueError> {
         let index = self.check_update(name, changes)?;
-        let config = changes.apply(&self.queues.at(index).config, &self.config.defaults);
-        let both = [Some(index), self.dead_letters_of(index)];
-        for index in both.into_iter().flatten() {
-            let before = core::mem::replace(&mut self.queues.at_mut(index).config, config.clone());
-            if before.durability == DeliveryDurability::Fast {
+        let config = changes.apply(&self.state.queues.at(index).config(), &self.config.defaults);
+        let both = [Some(index), self.state.queues.dead_letters_of(index)];
+        let was_fast = self.state.queues.at(index).config().durability == DeliveryDurability::Fast;
+        if was_fast && config.durability == DeliveryDurability::Committed {
+            for index in both.into_iter().flatten() {
                 self.write_leases_now_committed(cx, index);
             }
         }
+        self.put_queue(
+            cx,
+            QueueRecord {
+                config,
+                ..self.state.queues.record(index)
+            },
+        );
         if changes.on_enqueue.is_some() || changes.on_failure.is_some() {
             self.set_scripts(index);
         }
         if changes.on_enqueue.is_some() {
-            let queue = self.queues.at_mut(index);
-            queue.parking.try_all_soon(queue.next_position);
+            let queue = self.state.queues.at_mut(index);
+            queue.parking.try_all_soon(queue.state.next_position());
         }
         for index in both.into_iter().flatten() {
             self.touch(index);
         }
-        self.write_queue(cx, index);
         Ok(())
     }
 
@@ -347,30 +315,15 @@ impl Engine {
         conn: ConnId,
         (vhost, name): (VhostId, &str),
     ) -> Result<(), DeleteQueueError> {
-        let found = self.queues.find_in(vhost, name);
+        let found = self.state.queues.find_in(vhost, name);
         let index = found.ok_or(DeleteQueueError::NotFound)?;
-        if self.queues.at(index).is_dead_letter() {
+        if self.state.queues.at(index).is_dead_letter() {
             return Err(DeleteQueueError::ReservedName);
         }
         self.check_owner(index, conn)
             .map_err(|_locked| DeleteQueueError::Exclusive)?;
         self.delete_queue(cx, index);
         Ok(())
-    }
-
-    /// Takes a queue out of everything; what it holds is given back in slices.
-    pub(crate) fn bury(&mut self, index: QueueIndex) {
-        let Some(queue) = self.queues.take(index) else {
-            return;
-        };
-        if let Some(armed) = queue.armed {
-            self.timers.remove(&(armed, index));
-        }
-        if queue.runnable {
-            self.runnable.retain(|other| *other != index);
-        }
-        self.topology_version += 1;
-        self.graveyard.add(index, queue);
     }
 
     fn redrive_queue(
@@ -380,15 +333,15 @@ impl Engine {
         (vhost, name): (VhostId, &str),
         (count, reclassify): (u64, Reclassify),
     ) {
-        let error = match self.queues.find_in(vhost, name) {
+        let error = match self.state.queues.find_in(vhost, name) {
             None => RedriveError::NotFound,
-            Some(index) if !self.queues.at(index).is_dead_letter() => {
+            Some(index) if !self.state.queues.at(index).is_dead_letter() => {
                 RedriveError::NotDeadLetterQueue
             }
             Some(index) => {
-                let queue = self.queues.at(index);
+                let queue = self.state.queues.at(index);
                 let left = if count == 0 { u64::MAX } else { count };
-                let limit = queue.next_position;
+                let limit = queue.next_position();
                 let work = Work::Redrive(Redrive {
                     limit,
                     left,
@@ -397,9 +350,9 @@ impl Engine {
                     aside: Line::new(),
                     is_over: false,
                 });
-                self.jobs.push_back(Job {
+                self.agenda.jobs.push_back(Job {
                     reply,
-                    queue: Some(queue.identity.id),
+                    queue: Some(queue.identity().id),
                     work,
                 });
                 return;

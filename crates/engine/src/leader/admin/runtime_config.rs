@@ -1,13 +1,8 @@
 //! The table of runtime configuration.
 
-use std::sync::Arc;
-
 use crate::leader::Cx;
-use crate::record::{Kind, begin, put_long, put_short};
-use crate::{Engine, QueueId, RuntimeConfigError};
-
-/// Memory of an entry beside its texts.
-const ENTRY_BYTES: usize = 128;
+use crate::record::catalog::CatalogRecord;
+use crate::{Engine, RuntimeConfigError};
 
 impl Engine {
     pub(crate) fn set_config(
@@ -21,36 +16,21 @@ impl Engine {
         if key.is_empty() || len > max {
             return Err(RuntimeConfigError::BadKey { len, max });
         }
-        if self.storage_full {
+        if self.space.is_full {
             return Err(RuntimeConfigError::Storage);
         }
         let max = limits.config_entries_max;
-        if self.runtime.len() >= max && !self.runtime.contains_key(&key) {
+        if self.state.settings.runtime().len() >= max
+            && !self.state.settings.runtime().contains_key(&key)
+        {
             return Err(RuntimeConfigError::TooMany { max });
         }
-        self.write_config(cx, key, value);
+        self.commit(cx, CatalogRecord::Config { key, value });
         Ok(())
     }
 
-    pub(crate) fn write_config(&mut self, cx: &mut Cx<'_>, key: String, value: String) {
-        begin(&mut self.record, Kind::Config, QueueId(0), cx.now);
-        put_short(&mut self.record, key.as_bytes());
-        put_long(&mut self.record, value.as_bytes());
-        cx.journal.append(&self.record);
-        self.put_config(key, value);
-    }
-
-    /// Replicated: sets a value.
-    pub(crate) fn put_config(&mut self, key: String, value: String) {
-        let entry_bytes = ENTRY_BYTES + key.len();
-        self.runtime_bytes += entry_bytes + value.len();
-        if let Some(old) = Arc::make_mut(&mut self.runtime).insert(key, value) {
-            self.runtime_bytes -= entry_bytes + old.len();
-        }
-    }
-
     pub(crate) fn list_config(&self, prefix: String) -> Vec<(String, String)> {
-        let from = self.runtime.range(prefix.clone()..);
+        let from = self.state.settings.runtime().range(prefix.clone()..);
         from.take_while(|(key, _)| key.starts_with(&prefix))
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect()

@@ -30,10 +30,10 @@ pub(crate) struct QueueWalk {
 
 impl Engine {
     pub(crate) fn stats(&mut self, cx: &mut Cx<'_>, to: ReplyTo, (vhost, name): (VhostId, &str)) {
-        let Some(index) = self.queues.find_in(vhost, name) else {
+        let Some(index) = self.state.queues.find_in(vhost, name) else {
             return self.answer(cx, to, AdminReply::Stats(Err(QueueNotFound)));
         };
-        let queue = Some(self.queues.at(index).identity.id);
+        let queue = Some(self.state.queues.at(index).identity().id);
         let work = Work::Stats(KeyWalk::default());
         self.start_job(
             cx,
@@ -59,22 +59,26 @@ impl Engine {
 
     /// Counts some lanes; the answer when it has come to the last one.
     pub(crate) fn stats_slice(&self, index: QueueIndex, walk: &mut KeyWalk) -> Option<AdminReply> {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let (lanes, next) = queue.lanes.some(walk.next, SLICE_LANES);
-        let mut lanes: Vec<_> = lanes.filter(|lane| lane.pending > 0).collect();
+        let lanes = lanes.filter(|(_, lane)| lane.pending > 0);
+        let mut lanes: Vec<_> = lanes
+            .map(|(number, lane)| (queue.keys.at(number), lane))
+            .collect();
         // Highest priority first within a key.
-        lanes.sort_by(|a, b| a.key.cmp(&b.key).then(b.priority.cmp(&a.priority)));
+        lanes.sort_by(|(a, _), (b, _)| a.name.cmp(&b.name).then(b.priority.cmp(&a.priority)));
         if walk.next == 0 {
             // Growing it would copy it in one step.
             walk.keys
                 .reserve(usize::try_from(queue.lanes.active()).unwrap_or(0));
         }
-        walk.keys.extend(lanes.into_iter().map(|lane| KeyStats {
-            key: lane.key.to_string(),
-            pending: u64::from(lane.pending),
-            deficit: lane.deficit,
-            weight: lane.weight,
-        }));
+        walk.keys
+            .extend(lanes.into_iter().map(|(key, lane)| KeyStats {
+                key: key.name.to_string(),
+                pending: u64::from(lane.pending),
+                deficit: lane.deficit,
+                weight: key.weight,
+            }));
         if let Some(next) = next {
             walk.next = next;
             return None;
@@ -91,15 +95,19 @@ impl Engine {
         &self,
         (vhost, name): (VhostId, &str),
     ) -> Result<QueueDetails, QueueNotFound> {
-        let index = self.queues.find_in(vhost, name).ok_or(QueueNotFound)?;
-        let queue = self.queues.at(index);
-        let name_of = |index: QueueIndex| self.queues.at(index).identity.name.to_string();
+        let index = self
+            .state
+            .queues
+            .find_in(vhost, name)
+            .ok_or(QueueNotFound)?;
+        let queue = self.state.queues.at(index);
+        let name_of = |index: QueueIndex| self.state.queues.at(index).identity().name.to_string();
         Ok(QueueDetails {
-            id: queue.identity.id.to_string(),
+            id: queue.identity().id.to_string(),
             name: name.to_owned(),
-            dead_letter_queue: self.dead_letters_of(index).map(name_of),
-            parent: self.source_of(index).map(name_of),
-            config: queue.config.clone(),
+            dead_letter_queue: self.state.queues.dead_letters_of(index).map(name_of),
+            parent: self.state.queues.source_of(index).map(name_of),
+            config: queue.config().clone(),
             counts: queue.counts(),
         })
     }
@@ -107,20 +115,20 @@ impl Engine {
     /// Lists some queues; the answer when it has come to the last one.
     pub(crate) fn list_slice(&self, walk: &mut QueueWalk) -> Option<AdminReply> {
         if walk.next == 0 {
-            walk.queues.reserve(self.queues.len());
+            walk.queues.reserve(self.state.queues.len());
         }
         let known = walk.queues.len();
         let end = walk
             .next
             .saturating_add(SLICE_QUEUES)
-            .min(self.queues.end());
+            .min(self.state.queues.end());
         for index in walk.next..end {
-            let found = self.queues.get(index);
-            let Some(queue) = found.filter(|it| it.identity.vhost == walk.vhost) else {
+            let found = self.state.queues.get(index);
+            let Some(queue) = found.filter(|it| it.identity().vhost == walk.vhost) else {
                 continue;
             };
             walk.queues.push(QueueSummary {
-                name: queue.identity.name.to_string(),
+                name: queue.identity().name.to_string(),
                 counts: queue.counts(),
             });
         }
@@ -128,6 +136,7 @@ impl Engine {
             found.sort_by(|a, b| a.name.cmp(&b.name));
         }
         walk.next = end;
-        (end == self.queues.end()).then(|| AdminReply::Queues(core::mem::take(&mut walk.queues)))
+        (end == self.state.queues.end())
+            .then(|| AdminReply::Queues(core::mem::take(&mut walk.queues)))
     }
 }

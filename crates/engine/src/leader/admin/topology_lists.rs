@@ -52,23 +52,23 @@ impl Engine {
         &self,
         vhost: VhostId,
     ) -> Result<impl Iterator<Item = &Exchange>, TopologyError> {
-        if self.topology.vhost_name(vhost).is_none() {
+        if self.state.topology.vhost_name(vhost).is_none() {
             let text = "the virtual host is gone".to_owned();
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         }
-        let all = self.topology.ids.iter();
-        let all = all.filter_map(|id| self.topology.at(*id));
+        let all = self.state.topology.ids.iter();
+        let all = all.filter_map(|id| self.state.topology.at(*id));
         Ok(all.filter(move |it| it.it.vhost == vhost))
     }
 
     fn name_of(&self, target: Target) -> Option<Destination> {
         Some(match target {
             Target::Queue(id) => {
-                let queue = self.queues.at(self.queues.index_of(id)?);
-                Destination::Queue(queue.identity.name.to_string())
+                let queue = self.state.queues.at(self.state.queues.index_of(id)?);
+                Destination::Queue(queue.identity().name.to_string())
             }
             Target::Exchange(id) => {
-                Destination::Exchange(self.topology.at(id)?.it.name.to_string())
+                Destination::Exchange(self.state.topology.at(id)?.it.name.to_string())
             }
         })
     }

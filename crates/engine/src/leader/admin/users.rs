@@ -26,7 +26,8 @@ impl Engine {
     /// is durable up to its present end.
     #[must_use]
     pub fn take_users(&mut self) -> Option<Arc<UserTable>> {
-        core::mem::take(&mut self.users.is_changed).then(|| Arc::new(self.users.table.clone()))
+        core::mem::take(&mut self.state.users.is_changed)
+            .then(|| Arc::new(self.state.users.table.clone()))
     }
 
     pub(crate) fn on_user(&mut self, cx: &mut Cx<'_>, request: UserRequest) -> UserReply {
@@ -61,12 +62,12 @@ impl Engine {
     /// Makes a user or changes one; true when it is new.
     fn put_user(&mut self, cx: &mut Cx<'_>, new: NewUser) -> Result<bool, PutUserError> {
         check(&new)?;
-        let before = self.users.table.find(&new.name).map(Arc::clone);
+        let before = self.state.users.table.find(&new.name).map(Arc::clone);
         if before.is_none() {
             self.check_room_for_user()?;
         }
         let is_new = before.is_none();
-        let next = self.users.next_id;
+        let next = self.state.users.next_id;
         let mut user = before.map_or_else(
             || User {
                 id: UserId(next),
@@ -100,15 +101,15 @@ impl Engine {
     fn write_user(&mut self, cx: &mut Cx<'_>, user: User) {
         encode_user(&mut self.record, cx.now, &user);
         cx.journal.append(&self.record);
-        self.users.insert(user);
+        self.state.users.insert(user);
     }
 
     fn check_room_for_user(&self) -> Result<(), PutUserError> {
-        if self.storage_full {
+        if self.space.is_full {
             return Err(PutUserError::Storage);
         }
         let max = self.config.limits.users_max;
-        if self.users.table.len() >= max as usize {
+        if self.state.users.table.len() >= max as usize {
             return Err(PutUserError::TooMany { max });
         }
         Ok(())
@@ -117,10 +118,10 @@ impl Engine {
     /// The first user is made once, with all permissions in the default virtual host: deleted, it
     /// stays so. False when it was made before, or somebody has its name.
     fn seed_user(&mut self, cx: &mut Cx<'_>, new: NewUser) -> Result<bool, PutUserError> {
-        if self.users.table.is_seeded {
+        if self.state.users.table.is_seeded {
             return Ok(false);
         }
-        let is_there = self.users.table.find(&new.name).is_some();
+        let is_there = self.state.users.table.find(&new.name).is_some();
         if !is_there {
             let name = new.name.clone();
             self.put_user(cx, new)?;
@@ -132,7 +133,7 @@ impl Engine {
             };
             self.write_permissions(cx, (&name, DEFAULT_VHOST), permissions);
         }
-        self.users.encode_seeded(&mut self.record, cx.now);
+        self.state.users.encode_seeded(&mut self.record, cx.now);
         cx.journal.append(&self.record);
         Ok(!is_there)
     }
@@ -145,7 +146,7 @@ impl Engine {
         (from, to): (&PasswordHash, PasswordHash),
     ) -> bool {
         let fits = (1..=HASH_BYTES_MAX).contains(&to.reveal().len());
-        let user = self.users.table.find(name).filter(|_| fits);
+        let user = self.state.users.table.find(name).filter(|_| fits);
         let Some(user) = user.filter(|user| user.password.as_ref() == Some(from)) else {
             return false;
         };
@@ -156,10 +157,10 @@ impl Engine {
     }
 
     fn delete_user(&mut self, cx: &mut Cx<'_>, name: &str) -> Result<(), UserNotFound> {
-        self.users.table.find(name).ok_or(UserNotFound)?;
+        self.state.users.table.find(name).ok_or(UserNotFound)?;
         encode_gone(&mut self.record, cx.now, name);
         cx.journal.append(&self.record);
-        self.users.remove(name);
+        self.state.users.remove(name);
         Ok(())
     }
 
@@ -191,7 +192,7 @@ impl Engine {
     ) {
         encode_permissions(&mut self.record, cx.now, (user, vhost), Some(&permissions));
         cx.journal.append(&self.record);
-        self.users.change(user, |user| {
+        self.state.users.change(user, |user| {
             user.permissions.insert(vhost.into(), permissions);
         });
     }
@@ -206,7 +207,7 @@ impl Engine {
         if user.permissions.contains_key(vhost) {
             encode_permissions(&mut self.record, cx.now, (name, vhost), None);
             cx.journal.append(&self.record);
-            self.users.change(name, |user| {
+            self.state.users.change(name, |user| {
                 user.permissions.remove(vhost);
             });
         }
@@ -239,7 +240,7 @@ impl Engine {
         let texts = (&*new.user, &*new.vhost, &*new.exchange);
         encode_topic_permissions(&mut self.record, cx.now, texts, Some(it));
         cx.journal.append(&self.record);
-        self.users.change(&new.user, |user| {
+        self.state.users.change(&new.user, |user| {
             user.topics.insert(place, it.clone());
         });
         Ok(())
@@ -262,7 +263,7 @@ impl Engine {
         for place in places {
             encode_topic_permissions(&mut self.record, cx.now, (name, vhost, &place.1), None);
             cx.journal.append(&self.record);
-            self.users.change(name, |user| {
+            self.state.users.change(name, |user| {
                 user.topics.remove(&place);
             });
         }
@@ -271,9 +272,9 @@ impl Engine {
 
     /// User and virtual host are there.
     fn check_place(&self, user: &str, vhost: &str) -> Result<&Arc<User>, PermissionError> {
-        let user = self.users.table.find(user);
+        let user = self.state.users.table.find(user);
         let user = user.ok_or(PermissionError::UserNotFound)?;
-        let found = self.topology.find_vhost(vhost);
+        let found = self.state.topology.find_vhost(vhost);
         found.ok_or(PermissionError::VhostNotFound)?;
         Ok(user)
     }
@@ -284,7 +285,7 @@ impl Engine {
         patterns: &[&str],
     ) -> Result<&Arc<User>, PermissionError> {
         let user = self.check_place(user, vhost)?;
-        if self.storage_full {
+        if self.space.is_full {
             return Err(PermissionError::Storage);
         }
         let max = self.config.limits.regex_bytes_max;
@@ -299,7 +300,7 @@ impl Engine {
 
     fn check_room_for_permission(&self, had: usize, more: usize) -> Result<(), PermissionError> {
         let max = self.config.limits.regex_total_bytes_max;
-        if self.users.text_bytes - had + more > max {
+        if self.state.users.text_bytes - had + more > max {
             let problem = format!("the permissions of all users have at most {max} bytes");
             return Err(PermissionError::TooMany { problem });
         }

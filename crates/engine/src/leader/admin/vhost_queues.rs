@@ -24,7 +24,7 @@ pub(crate) struct VhostWalk {
 
 impl Engine {
     pub(crate) fn list_queues_of(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, vhost: VhostId) {
-        if self.topology.vhost_name(vhost).is_none() {
+        if self.state.topology.vhost_name(vhost).is_none() {
             let text = "the virtual host is gone".to_owned();
             let error = TopologyError::new(TopologyCode::NotFound, text);
             return self.answer(cx, reply, AdminReply::QueuesOf(Err(error)));
@@ -40,11 +40,11 @@ impl Engine {
 
     /// Lists some queues; the answer, by name, when it has come to the last one.
     pub(crate) fn list_of_slice(&self, walk: &mut VhostWalk) -> Option<AdminReply> {
-        let end = self.queues.end();
+        let end = self.state.queues.end();
         let stop = walk.next.saturating_add(SLICE_QUEUES).min(end);
         for index in walk.next..stop {
-            let queue = self.queues.get(index);
-            if let Some(queue) = queue.filter(|it| it.identity.vhost == walk.vhost) {
+            let queue = self.state.queues.get(index);
+            if let Some(queue) = queue.filter(|it| it.identity().vhost == walk.vhost) {
                 walk.queues.push(info(queue));
             }
         }
@@ -59,9 +59,9 @@ impl Engine {
 }
 
 fn info(queue: &Queue) -> QueueInfo {
-    let name = queue.identity.name.to_string();
+    let name = queue.identity().name.to_string();
     let counts = queue.counts();
-    info_of((name, queue.is_dead_letter()), &queue.config, counts)
+    info_of((name, queue.is_dead_letter()), &queue.config(), counts)
 }
 
 impl QueueDetails {

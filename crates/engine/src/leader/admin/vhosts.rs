@@ -7,12 +7,12 @@ use crate::{Engine, Lsn, TopologyCode, TopologyError, VhostId, VhostInfo};
 
 impl Engine {
     pub(crate) fn open_vhost(&self, name: &str) -> Result<VhostId, TopologyError> {
-        let found = self.topology.find_vhost(name);
+        let found = self.state.topology.find_vhost(name);
         found.ok_or_else(|| not_found(name))
     }
 
     pub(crate) fn list_vhosts(&self) -> Vec<VhostInfo> {
-        let all = self.topology.vhosts.iter();
+        let all = self.state.topology.vhosts.iter();
         let mut all: Vec<_> = all
             .map(|(id, name)| VhostInfo {
                 id: *id,
@@ -28,7 +28,7 @@ impl Engine {
         cx: &mut Cx<'_>,
         name: &str,
     ) -> Result<(), TopologyError> {
-        if self.topology.find_vhost(name).is_some() {
+        if self.state.topology.find_vhost(name).is_some() {
             return Ok(());
         }
         let refused = |code, text| Err(TopologyError::new(code, text));
@@ -37,21 +37,21 @@ impl Engine {
             let text = format!("a vhost name has 1 to {NAME_BYTES_MAX} bytes, not {len}");
             return refused(TopologyCode::PreconditionFailed, text);
         }
-        if self.storage_full {
-            return refused(TopologyCode::Storage, self.shortage.to_owned());
+        if self.space.is_full {
+            return refused(TopologyCode::Storage, self.space.shortage.to_owned());
         }
         let max = self.config.limits.vhosts_max;
-        if self.topology.vhosts.len() >= max as usize {
+        if self.state.topology.vhosts.len() >= max as usize {
             let text = format!(
                 "cannot create vhost '{name}': vhost limit of {max} \
                  (limits.vhosts_max) is reached"
             );
             return refused(TopologyCode::ResourceError, text);
         }
-        let id = VhostId(self.topology.next_vhost);
+        let id = VhostId(self.state.topology.next_vhost);
         encode_vhost(&mut self.record, cx.now, id, name);
         self.append_topology(cx);
-        self.topology.add_vhost(id, name.into());
+        self.state.topology.add_vhost(id, name.into());
         Ok(())
     }
 
@@ -65,17 +65,17 @@ impl Engine {
             let text = format!("the vhost {name} is always there");
             return Err(TopologyError::new(TopologyCode::NotAllowed, text));
         }
-        let queues = self.queues.iter();
+        let queues = self.state.queues.iter();
         let queues =
-            queues.filter(|(_, queue)| queue.identity.vhost == id && !queue.is_dead_letter());
+            queues.filter(|(_, queue)| queue.identity().vhost == id && !queue.is_dead_letter());
         let queues: Vec<_> = queues.map(|(index, _)| index).collect();
         for index in queues {
             self.delete_queue(cx, index);
         }
         encode_vhost_gone(&mut self.record, cx.now, id);
         self.append_topology(cx);
-        self.topology.remove_vhost(id);
-        self.users.forget_vhost(name);
+        self.state.topology.remove_vhost(id);
+        self.state.users.forget_vhost(name);
         self.drop_keys_of(cx, id);
         Ok(id)
     }
@@ -83,7 +83,7 @@ impl Engine {
     /// Appends the record under construction; everything that speaks of the catalog waits for it.
     pub(crate) fn append_topology(&mut self, cx: &mut Cx<'_>) -> Lsn {
         let end = self.append(cx);
-        self.queues.last_lsn = end;
+        self.catalog_lsn = end;
         end
     }
 }

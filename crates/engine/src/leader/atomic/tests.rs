@@ -9,7 +9,7 @@ use crate::leader::queue::picks::Taken;
 use crate::record::atomic::records_in;
 use crate::{
     AdminRequest, ConnId, ConnLimits, Engine, EngineConfig, MaxLength, Millis, Output, Overflow,
-    QueueSpec, ReplyTo, Request,
+    QueueSpec, Replica, ReplyTo, Request,
 };
 
 /// A log in memory.
@@ -59,8 +59,8 @@ const CONN: ConnId = ConnId(1);
 
 fn started() -> (Engine, Memory) {
     let mut journal = Memory::default();
-    let mut engine = Engine::new(EngineConfig::default());
-    engine.start(NOW, &mut journal).unwrap();
+    let replica = Replica::new(EngineConfig::default());
+    let mut engine = Engine::start(replica, NOW, &mut journal).unwrap();
     let out = &mut Vec::new();
     let limits = ConnLimits {
         outbound_bytes_max: 1 << 20,
@@ -119,7 +119,11 @@ fn incoming(content: &[u8]) -> Incoming<'_> {
 
 /// Contents of all messages of a queue.
 fn contents(engine: &Engine, journal: &mut Memory, name: &str) -> Vec<String> {
-    let queue = engine.queues.at(engine.queues.find(name).unwrap());
+    let queue = engine.state.queues.at(engine
+        .state
+        .queues
+        .find_in(crate::VhostId::DEFAULT, name)
+        .unwrap());
     let slots = queue.slots_in_order();
     let read = slots.into_iter().map(|slot| {
         let entry = queue.entries.at(slot);
@@ -131,11 +135,11 @@ fn contents(engine: &Engine, journal: &mut Memory, name: &str) -> Vec<String> {
 }
 
 fn replayed(records: &BTreeMap<u64, Vec<u8>>) -> Result<Engine, crate::ReplayError> {
-    let mut engine = Engine::new(EngineConfig::default());
+    let mut replica = Replica::new(EngineConfig::default());
     for (at, record) in records {
-        engine.replay(Lsn(*at), record)?;
+        replica.replay(Lsn(*at), record)?;
     }
-    engine.start(NOW, &mut Memory::default())?;
+    let engine = Engine::start(replica, NOW, &mut Memory::default())?;
     engine.assert_invariants();
     Ok(engine)
 }
@@ -144,15 +148,21 @@ fn replayed(records: &BTreeMap<u64, Vec<u8>>) -> Result<Engine, crate::ReplayErr
 /// comes to both queues with one body.
 fn exchanged() -> (Engine, Memory) {
     let (mut engine, mut journal) = started();
-    let [a, b] = ["a", "b"].map(|name| engine.queues.find(name).unwrap());
+    let [a, b] = ["a", "b"].map(|name| {
+        engine
+            .state
+            .queues
+            .find_in(crate::VhostId::DEFAULT, name)
+            .unwrap()
+    });
     with_cx(&mut journal, |cx| {
         for (index, content) in [(a, b"first".as_slice()), (b, b"other")] {
             engine.store_message(cx, index, &incoming(content), &Keys::default(), None);
             engine.finish_store(cx);
         }
         engine.atomically(cx, |engine, cx| {
-            let queue = engine.queues.at_mut(a);
-            let Taken::Message(slot) = queue.lanes.take_first(&queue.entries, 0) else {
+            let queue = engine.state.queues.at_mut(a);
+            let Taken::Message(slot) = queue.lanes.take_first(&queue.state.entries, 0) else {
                 panic!("nothing is ready");
             };
             engine.remove_all(cx, a, &[slot]);
@@ -181,8 +191,12 @@ fn an_atomic_step_is_one_record_that_reads_back() {
         assert_eq!(contents(&again, &mut journal, name), ["third"]);
     }
     let ends = ["a", "b"].map(|name| {
-        let index = engine.queues.find(name).unwrap();
-        engine.queues.at(index).last_lsn
+        let index = engine
+            .state
+            .queues
+            .find_in(crate::VhostId::DEFAULT, name)
+            .unwrap();
+        engine.state.queues.at(index).last_lsn
     });
     assert_eq!(ends[1], journal.end(), "the removal");
     assert!(ends[0] < ends[1] && ends[0].0 > 0, "{ends:?}");
@@ -235,7 +249,11 @@ fn a_relative_position_means_nothing_outside_of_its_record() {
 #[test]
 fn one_record_needs_no_other_around_it() {
     let (mut engine, mut journal) = started();
-    let a = engine.queues.find("a").unwrap();
+    let a = engine
+        .state
+        .queues
+        .find_in(crate::VhostId::DEFAULT, "a")
+        .unwrap();
     with_cx(&mut journal, |cx| {
         engine.atomically(cx, |_, _| ());
         engine.atomically(cx, |engine, cx| {
@@ -246,5 +264,5 @@ fn one_record_needs_no_other_around_it() {
     let last = journal.records.values().next_back().unwrap();
     assert_eq!(last[0], Kind::Stored as u8);
     assert_eq!(contents(&engine, &mut journal, "a"), ["alone"]);
-    assert_eq!(engine.queues.at(a).stored_lsn, journal.end());
+    assert_eq!(engine.state.queues.at(a).stored_lsn, journal.end());
 }

@@ -11,6 +11,7 @@ use crate::leader::Cx;
 use crate::leader::atomic::Room;
 use crate::leader::publish::incoming::Incoming;
 use crate::leader::publish::targets::Target;
+use crate::leader::queue::Queue;
 use crate::state::queues::Queues;
 use crate::{Content, DeadLetterProblem, Engine, MessageId, PublishError};
 
@@ -79,14 +80,15 @@ impl Engine {
         let is_too_costly = found.is_none();
         let mut found = found.unwrap_or_default();
         let is_watched = !self.routes.watches.is_empty() && !source.at_least_once;
-        let mut dropped = match letter.exclude(&self.queues, source.reason, &mut found) {
+        let mut dropped = match letter.exclude(&self.state.queues, source.reason, &mut found) {
             _ if is_too_costly => Some(DeadLetterProblem::RouteTooCostly),
             Some(DeadLetterProblem::NoRoute) if is_watched => None,
             dropped => dropped,
         };
         if !self.has_storage_for(source, found.len()) {
             // Copies that wait for memory would be what holds it.
-            if letter.copies == Copies::ONE || source.at_least_once || !self.lacks_only_memory {
+            if letter.copies == Copies::ONE || source.at_least_once || !self.space.lacks_only_memory
+            {
                 return Err(DeadLetterProblem::Storage);
             }
             found.clear();
@@ -97,7 +99,7 @@ impl Engine {
         }
         let new = source.incoming(&letter);
         room.take_settlements(1)
-            .and_then(|()| room.take_message(&new, &self.queues, found.iter().copied()))
+            .and_then(|()| room.take_message(&new, &self.state.queues, found.iter().copied()))
             .map_err(|_too_large| DeadLetterProblem::Storage)?;
         if let Some(problem) = dropped.filter(|_| source.at_least_once && found.is_empty()) {
             return Err(problem);
@@ -131,7 +133,7 @@ impl Engine {
     /// one queue frees as much memory as it takes, and a consumer there can then end the shortage.
     const fn has_storage_for(&self, source: &Source<'_>, targets: usize) -> bool {
         let is_move = targets == 1 && source.is_stored;
-        !self.storage_full || targets == 0 || (self.lacks_only_memory && is_move)
+        !self.space.is_full || targets == 0 || (self.space.lacks_only_memory && is_move)
     }
 
     /// The dead letter of a message, and the queues that its exchange routes it to; `None` when
@@ -141,12 +143,12 @@ impl Engine {
         cx: &Cx<'_>,
         source: &Source<'_>,
     ) -> (DeadLetter, Option<Vec<QueueIndex>>) {
-        let queue = self.queues.at(source.index);
+        let queue = self.state.queues.at(source.index);
         let rules = queue.dead_letters.as_ref().map(Arc::clone);
         let death = Death {
             reason: source.reason,
             at: cx.now,
-            queue: &queue.identity.name,
+            queue: &queue.identity().name,
             exchange: rules.as_ref().map_or("", |rules| &rules.exchange),
             routing_key: rules.as_ref().and_then(|it| it.routing_key.as_deref()),
         };
@@ -155,9 +157,9 @@ impl Engine {
         let content = Content::new(letter.form, &letter.content);
         let mut found = Vec::new();
         // An exchange that does not exist routes to no queue.
-        let routed = self.topology.route(
-            &self.queues,
-            (queue.identity.vhost, death.exchange),
+        let routed = self.state.topology.route(
+            &self.state.queues,
+            (queue.identity().vhost, death.exchange),
             (&keys, content),
             &mut self.routes,
             &mut found,
@@ -173,10 +175,10 @@ impl Engine {
         letter: &DeadLetter,
         new: &Incoming<'_>,
     ) -> Result<Target, PublishError> {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         // A message may return to a queue whatever waits there. Otherwise a work queue and its
         // retry queue could each be full of dead letters that wait for the other.
-        if queue.is_full_of_dead_letters(new, 0) && !letter.history.has(&queue.identity.name) {
+        if queue.is_full_of_dead_letters(new, 0) && !letter.history.has(&queue.identity().name) {
             return Err(PublishError::QueueFull);
         }
         self.target_despite_shortage(cx, index, new)
@@ -188,13 +190,13 @@ impl DeadLetter {
     /// Returns the problem when none is left or the limit on copies removed one.
     fn exclude(
         &mut self,
-        queues: &Queues,
+        queues: &Queues<Queue>,
         reason: Reason,
         found: &mut Vec<QueueIndex>,
     ) -> Option<DeadLetterProblem> {
         found.retain(|index| !queues.at(*index).is_dead_letter());
         let routed = found.len();
-        found.retain(|index| !self.is_cycle(reason, &queues.at(*index).identity.name));
+        found.retain(|index| !self.is_cycle(reason, &queues.at(*index).identity().name));
         let forwards = |index: &QueueIndex| queues.at(*index).dead_letters.is_some();
         let hop = Hop {
             forwarders: found.iter().filter(|index| forwards(index)).count(),

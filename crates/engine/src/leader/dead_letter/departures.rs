@@ -12,6 +12,7 @@ use crate::leader::atomic::Room;
 use crate::leader::delivery::settle::Timed;
 use crate::leader::publish::incoming::Incoming;
 use crate::record::Kind;
+use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Entry, Flags, Slot};
 use crate::{
     AmqpOverflow, AmqpPolicy, Content, DeadLetterFate, DeadLetterProblem, DeadLetterReport,
@@ -84,6 +85,19 @@ pub(crate) struct RefusedMessage {
     priority: u8,
 }
 
+/// The dead-lettering work of all queues.
+#[derive(Debug, Default)]
+pub(crate) struct DeadLettering {
+    /// Queues with dead letters to send.
+    queues: VecDeque<QueueIndex>,
+    refused: VecDeque<RefusedMessage>,
+    reports: DeadLetterReports,
+    /// The last pass cost far more than its budget, so requests do not start another one.
+    pub(crate) is_costly: bool,
+    /// Grows whenever an exchange, a binding or a queue is created or deleted.
+    pub(crate) topology_version: u64,
+}
+
 impl Departures {
     pub(crate) fn len(&self) -> usize {
         self.line.len() + self.waiting.len()
@@ -119,7 +133,7 @@ impl Engine {
         if slots.is_empty() {
             return;
         }
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         if queue.dead_letters.is_none() {
             return self.remove_all(cx, index, slots);
         }
@@ -132,35 +146,35 @@ impl Engine {
     }
 
     fn list_departures(&mut self, index: QueueIndex) {
-        let departures = &mut self.queues.at_mut(index).departures;
+        let departures = &mut self.state.queues.at_mut(index).departures;
         let has_work = !departures.line.is_empty() || departures.waiting.is_retrying();
         if has_work && !core::mem::replace(&mut departures.listed, true) {
-            self.departing.push_back(index);
+            self.dead_lettering.queues.push_back(index);
         }
     }
 
     /// Messages that waited for another try may have it.
     pub(crate) fn retry_departures(&mut self, index: QueueIndex, now: Millis) {
-        let waiting = &mut self.queues.at_mut(index).departures.waiting;
-        waiting.wake(now, self.topology_version);
+        let waiting = &mut self.state.queues.at_mut(index).departures.waiting;
+        waiting.wake(now, self.dead_lettering.topology_version);
         self.list_departures(index);
     }
 
     /// Dead letters are left for the next pass.
     pub(crate) fn has_departures(&self) -> bool {
-        !self.departing.is_empty() || !self.refused.is_empty()
+        !self.dead_lettering.queues.is_empty() || !self.dead_lettering.refused.is_empty()
     }
 
     /// Whether [`Self::take_dead_letter_reports`] has anything.
     #[must_use]
     pub fn has_dead_letter_reports(&self) -> bool {
-        !self.dead_letter_reports.is_empty()
+        !self.dead_lettering.reports.is_empty()
     }
 
     /// The dead letters that were dropped or began to wait since the last call.
     #[must_use]
     pub fn take_dead_letter_reports(&mut self) -> DeadLetterReports {
-        core::mem::take(&mut self.dead_letter_reports)
+        core::mem::take(&mut self.dead_lettering.reports)
     }
 
     /// Sends dead letters on their way, as many as one pass may.
@@ -168,28 +182,30 @@ impl Engine {
         let mut work = 0;
         // Half of the pass is kept for those that were stored.
         while work < PASS_WORK / 2
-            && let Some(refused) = self.refused.pop_front()
+            && let Some(refused) = self.dead_lettering.refused.pop_front()
         {
             work += self.send_refused(cx, &refused);
         }
         work = work.min(PASS_WORK / 2);
         while work < PASS_WORK
-            && let Some(index) = self.departing.front().copied()
+            && let Some(index) = self.dead_lettering.queues.front().copied()
         {
             let done = self.retry_next(cx, index);
             match done.or_else(|| self.send_next(cx, index, &mut self.atomic_room())) {
                 Some(done) => work += done,
                 None => {
-                    self.departing.pop_front();
-                    if let Some(queue) = self.queues.get_mut(index) {
+                    self.dead_lettering.queues.pop_front();
+                    if let Some(queue) = self.state.queues.get_mut(index) {
                         queue.departures.listed = false;
                     }
                 }
             }
         }
-        self.are_departures_costly = work > 2 * PASS_WORK;
+        self.dead_lettering.is_costly = work > 2 * PASS_WORK;
         // The queue that used up this pass is not the first of the next.
-        self.departing.rotate_left(self.departing.len().min(1));
+        self.dead_lettering
+            .queues
+            .rotate_left(self.dead_lettering.queues.len().min(1));
     }
 
     /// Within a transaction: what died by it goes on its way with the rest of it. What is too much
@@ -198,7 +214,7 @@ impl Engine {
         let (mut bytes, mut work) = (0, 0);
         while bytes < TRANSACTION_BYTES
             && work < TRANSACTION_WORK
-            && let Some(queue) = self.queues.get(index)
+            && let Some(queue) = self.state.queues.get(index)
             && let Some((slot, _)) = queue.departures.line.front()
         {
             bytes += queue.entries.at(*slot).len as usize;
@@ -213,7 +229,7 @@ impl Engine {
         while self.routing_steps() < steps_end
             && self.send_next(cx, index, &mut self.atomic_room()).is_some()
         {}
-        let left = self.queues.at(index).departures.len() as u64;
+        let left = self.state.queues.at(index).departures.len() as u64;
         if left > 0 {
             self.report(
                 index,
@@ -226,7 +242,7 @@ impl Engine {
 
     /// Tries the next new dead letter of a queue. Returns the work done; `None` when there is none.
     fn send_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex, room: &mut Room) -> Option<usize> {
-        let queue = self.queues.get_mut(index)?;
+        let queue = self.state.queues.get_mut(index)?;
         let (slot, reason) = queue.departures.line.pop_front()?;
         let waiter = queue.waiter(slot, reason);
         // With one routing key all dead letters go to the same full queue: none may overtake.
@@ -240,7 +256,7 @@ impl Engine {
             false => self.send(cx, index, waiter, room, &mut work),
         };
         if let Err(problem) = sent {
-            let waiting = &mut self.queues.at_mut(index).departures.waiting;
+            let waiting = &mut self.state.queues.at_mut(index).departures.waiting;
             waiting.schedule(cx.now, Some(problem));
             self.keep_waiting(cx, index, waiter, problem);
             self.report(index, problem, DeadLetterFate::Waiting, 1);
@@ -251,7 +267,7 @@ impl Engine {
     /// Retries the next waiting dead letter of a queue. Returns the work done; `None` when no
     /// round of retries is running.
     fn retry_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
-        let waiting = &mut self.queues.get_mut(index)?.departures.waiting;
+        let waiting = &mut self.state.queues.get_mut(index)?.departures.waiting;
         if !waiting.is_retrying() {
             return None;
         }
@@ -259,7 +275,7 @@ impl Engine {
         if let Some((position, waiter)) = waiting.next(cx.now)
             && let Err(problem) = self.send(cx, index, waiter, &mut self.atomic_room(), &mut work)
         {
-            let waiting = &mut self.queues.at_mut(index).departures.waiting;
+            let waiting = &mut self.state.queues.at_mut(index).departures.waiting;
             waiting.on_failed(position, problem, work.max(1));
             self.keep_waiting(cx, index, waiter, problem);
         }
@@ -276,10 +292,15 @@ impl Engine {
         mut waiter: Waiter,
         problem: DeadLetterProblem,
     ) {
-        let entry = *self.queues.at(index).entries.at(waiter.slot);
+        let entry = *self.state.queues.at(index).entries.at(waiter.slot);
         if !waiter.is_recorded && problem != DeadLetterProblem::Storage {
             waiter.is_recorded = true;
-            self.queues.at_mut(index).confirm_death(waiter.slot);
+            self.change_lease(
+                index,
+                waiter.slot,
+                LeaseChange::Failed(waiter.reason.marker()),
+            );
+            self.state.queues.at_mut(index).leave_group(waiter.slot);
             let is_durable = !entry.flags.has(Flags::TRANSIENT);
             let mut dead = Timed::default();
             dead.push(is_durable.then_some(entry.position), waiter.reason.marker());
@@ -288,7 +309,7 @@ impl Engine {
                 self.atomic.note_touched(index);
             }
         }
-        let waiting = &mut self.queues.at_mut(index).departures.waiting;
+        let waiting = &mut self.state.queues.at_mut(index).departures.waiting;
         waiting.insert(entry.position, waiter);
         self.touch(index);
     }
@@ -306,7 +327,7 @@ impl Engine {
         let bytes = self.content_of(cx, index, slot);
         let bytes = bytes.ok_or(DeadLetterProblem::Storage)?;
         *work += bytes.len() / WORK_BYTES;
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let entry = *queue.entries.at(slot);
         let source = Source {
             index,
@@ -315,14 +336,14 @@ impl Engine {
             reason,
             // A message of a transient queue may have been a persistent one.
             transient: entry.flags.has(Flags::TRANSIENT) && !queue.is_transient(),
-            priority: queue.lanes.priority(entry.lane),
+            priority: queue.keys.priority(entry.lane),
             is_stored: true,
             at_least_once: queue.keeps_dead_letters(),
             stays_on_disk: queue.keeps_dead_letters() && !entry.flags.has(Flags::TRANSIENT),
         };
         let addressed = self.address(cx, &source, room, work)?;
         self.count_sent(index, &addressed);
-        let waiting = &mut self.queues.at_mut(index).departures.waiting;
+        let waiting = &mut self.state.queues.at_mut(index).departures.waiting;
         waiting.on_sent(entry.position);
         let new = source.incoming(&addressed.letter);
         let step = |engine: &mut Self, cx: &mut Cx<'_>| {
@@ -339,7 +360,7 @@ impl Engine {
     }
 
     fn count_sent(&mut self, index: QueueIndex, addressed: &Addressed) {
-        self.queues.at_mut(index).dead_lettered += 1;
+        self.state.queues.at_mut(index).dead_lettered += 1;
         if let Some(problem) = addressed.dropped {
             self.report(index, problem, DeadLetterFate::Dropped, 1);
         }
@@ -353,9 +374,9 @@ impl Engine {
         count: u64,
     ) {
         if fate == DeadLetterFate::Dropped {
-            self.queues.at_mut(index).departures.dropped += count;
+            self.state.queues.at_mut(index).departures.dropped += count;
         }
-        let identity = &self.queues.at(index).identity;
+        let identity = &self.state.queues.at(index).identity();
         let report = DeadLetterReport {
             vhost: self.vhost_text(identity.vhost),
             queue: Arc::clone(&identity.name),
@@ -363,12 +384,12 @@ impl Engine {
             fate,
             count,
         };
-        self.dead_letter_reports.add(identity.id, report);
+        self.dead_lettering.reports.add(identity.id, report);
     }
 
     /// The content of a departing message.
     fn content_of(&self, cx: &mut Cx<'_>, index: QueueIndex, slot: Slot) -> Option<bytes::Bytes> {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let entry = queue.entries.at(slot);
         if entry.flags.has(Flags::TRANSIENT) {
             return queue.transient.of(entry).map(bytes::Bytes::copy_from_slice);
@@ -380,7 +401,7 @@ impl Engine {
 
     /// A queue refused a new message: it may want it to be dead-lettered.
     pub(crate) fn refuse(&mut self, index: QueueIndex, new: &Incoming<'_>, error: PublishError) {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let takes = queue
             .dead_letters
             .as_ref()
@@ -388,16 +409,16 @@ impl Engine {
         if error != PublishError::QueueFull || !takes {
             return;
         }
-        if self.refused.len() >= REFUSED_MAX {
+        if self.dead_lettering.refused.len() >= REFUSED_MAX {
             return self.report(index, DeadLetterProblem::Limit, DeadLetterFate::Dropped, 1);
         }
         // A message that many queues refuse is kept once.
-        let last = self.refused.back().map(|it| &it.content);
+        let last = self.dead_lettering.refused.back().map(|it| &it.content);
         let same = last.filter(|it| it.strip_suffix(new.attributes) == Some(new.content));
         let copy = || [new.content, new.attributes].concat().into();
         let content = same.cloned().unwrap_or_else(copy);
-        self.refused.push_back(RefusedMessage {
-            queue: queue.identity.id,
+        self.dead_lettering.refused.push_back(RefusedMessage {
+            queue: queue.identity().id,
             form: new.form,
             content,
             transient: new.transient,
@@ -409,7 +430,7 @@ impl Engine {
     /// that it is stored. Returns the work done.
     fn send_refused(&mut self, cx: &mut Cx<'_>, refused: &RefusedMessage) -> usize {
         self.finish_store(cx);
-        let Some(index) = self.queues.index_of(refused.queue) else {
+        let Some(index) = self.state.queues.index_of(refused.queue) else {
             return 1;
         };
         let source = Source {

@@ -10,8 +10,8 @@ use crate::state::queue::entries::Place;
 use crate::{
     AdminRequest, ConnId, ConnLimits, Engine, EngineConfig, Event, Lsn, MaxLength, MessagePlace,
     Output, Overflow, PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget,
-    QueueSpec, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId,
-    SubscribeSpec,
+    QueueSpec, Replica, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span,
+    SubId, SubscribeSpec,
 };
 
 const CONN: ConnId = ConnId(1);
@@ -25,13 +25,15 @@ struct World {
 
 /// Queues by name; each of the first has a rule where its dead letters go.
 fn world(queues: &[&str], rules: &[(&str, Option<&str>)]) -> World {
+    let (mut journal, now) = (Memory::default(), Millis(1_700_000_000_000));
+    let replica = Replica::new(EngineConfig::default());
     let mut world = World {
-        engine: Engine::new(EngineConfig::default()),
-        journal: Memory::default(),
-        now: Millis(1_700_000_000_000),
+        engine: Engine::start(replica, now, &mut journal).unwrap(),
+        journal,
+        now,
         out: Vec::new(),
     };
-    world.engine.start(world.now, &mut world.journal).unwrap();
+
     let limits = ConnLimits {
         outbound_bytes_max: 1 << 30,
         subscriptions_max: 10,
@@ -56,12 +58,17 @@ fn world(queues: &[&str], rules: &[(&str, Option<&str>)]) -> World {
         world.handle(Request::Admin { reply, request });
     }
     for (name, key) in rules {
-        let index = world.engine.queues.find(name).unwrap();
-        let queue = world.engine.queues.at_mut(index);
+        let index = world
+            .engine
+            .state
+            .queues
+            .find_in(crate::VhostId::DEFAULT, name)
+            .unwrap();
+        let queue = world.engine.state.queues.at_mut(index);
         // Like a queue that has no partner.
-        queue.identity.role = Role::DeadLetter {
+        queue.state.set_role(Role::DeadLetter {
             source: crate::QueueId(u32::MAX),
-        };
+        });
         queue.dead_letters = Some(std::sync::Arc::new(DeadLetterRules {
             exchange: String::new(),
             routing_key: key.map(str::to_owned),
@@ -104,8 +111,13 @@ impl World {
     }
 
     fn publish(&mut self, queue: &str, name: &str, ttl_ms: Option<u64>) -> PublishResult {
-        let index = self.engine.queues.find(queue).unwrap();
-        let id = self.engine.queues.at(index).identity.id;
+        let index = self
+            .engine
+            .state
+            .queues
+            .find_in(crate::VhostId::DEFAULT, queue)
+            .unwrap();
+        let id = self.engine.state.queues.at(index).identity().id;
         let mut content = Vec::new();
         put_name(&mut content, "orders");
         put_name(&mut content, queue);
@@ -126,14 +138,14 @@ impl World {
         };
         self.out.clear();
         // The queue is dressed up as one that cannot be published to.
-        let role = self.engine.queues.at(index).identity.role;
+        let role = self.engine.state.queues.at(index).identity().role;
         let plain = Role::Source {
             dead_letters: crate::QueueId(u32::MAX),
         };
-        self.engine.queues.at_mut(index).identity.role = plain;
+        self.engine.state.queues.at_mut(index).state.set_role(plain);
         let reply = reply();
         self.handle(Request::Publish { reply, batch });
-        self.engine.queues.at_mut(index).identity.role = role;
+        self.engine.state.queues.at_mut(index).state.set_role(role);
         let Event::Published { results, .. } = &self.out[0].event else {
             panic!("not {:?}", self.out[0].event);
         };
@@ -154,15 +166,20 @@ impl World {
     }
 
     fn reject(&mut self, queue: &str) -> SettleBatch {
-        let index = self.engine.queues.find(queue).unwrap();
-        let queue = self.engine.queues.at(index);
+        let index = self
+            .engine
+            .state
+            .queues
+            .find_in(crate::VhostId::DEFAULT, queue)
+            .unwrap();
+        let queue = self.engine.state.queues.at(index);
         let slots = queue.slots_in_order();
         let mut slots = slots.iter();
         let leased = slots.find(|slot| queue.entries.at(**slot).place == Place::Leased);
         let id = queue.entries.at(*leased.expect("a lease")).id;
         SettleBatch {
             items: vec![SettleItem {
-                queue: SettleQueue::Id(queue.identity.id),
+                queue: SettleQueue::Id(queue.identity().id),
                 id,
                 settlement: Settlement::Reject,
             }],
@@ -179,14 +196,14 @@ impl World {
     fn messages(&mut self) -> Vec<String> {
         let was = core::mem::take(&mut self.journal.is_unreadable);
         let mut lines = Vec::new();
-        for (_, queue) in self.engine.queues.iter() {
+        for (_, queue) in self.engine.state.queues.iter() {
             for slot in queue.slots_in_order() {
                 let entry = queue.entries.at(slot);
                 let mut bytes = Vec::new();
                 crate::Journal::read_content(&mut self.journal, entry.at, entry.len, &mut bytes);
                 let content = Content::new(entry.flags.form(), &bytes);
                 let body = String::from_utf8_lossy(content.payload().unwrap()).into_owned();
-                let mut line = format!("{}: {body}", queue.identity.name);
+                let mut line = format!("{}: {body}", queue.identity().name);
                 for death in amqp::history_of(content.properties()).deaths {
                     line += &format!(", {} {} {}", death.queue, death.reason, death.count);
                 }
@@ -200,8 +217,13 @@ impl World {
 
     /// Where the only message of a queue is.
     fn place(&mut self, name: &str) -> MessagePlace {
-        let index = self.engine.queues.find(name).unwrap();
-        let slots = self.engine.queues.at(index).slots_in_order();
+        let index = self
+            .engine
+            .state
+            .queues
+            .find_in(crate::VhostId::DEFAULT, name)
+            .unwrap();
+        let slots = self.engine.state.queues.at(index).slots_in_order();
         let out = &mut Vec::new();
         let cx = &mut Cx {
             now: self.now,
@@ -212,18 +234,23 @@ impl World {
     }
 
     fn figures(&self, name: &str) -> (u64, u64, u64) {
-        let index = self.engine.queues.find(name).unwrap();
-        let counts = self.engine.queues.at(index).counts();
+        let index = self
+            .engine
+            .state
+            .queues
+            .find_in(crate::VhostId::DEFAULT, name)
+            .unwrap();
+        let counts = self.engine.state.queues.at(index).counts();
         (counts.depth, counts.departing, counts.dead_lettered)
     }
 
     /// Another engine that replays the log.
     fn replayed(&mut self) -> Vec<String> {
-        let mut engine = Engine::new(EngineConfig::default());
+        let mut replica = Replica::new(EngineConfig::default());
         for (at, record) in &self.journal.records {
-            engine.replay(Lsn(*at), record).unwrap();
+            replica.replay(Lsn(*at), record).unwrap();
         }
-        engine.start(self.now, &mut self.journal).unwrap();
+        let mut engine = Engine::start(replica, self.now, &mut self.journal).unwrap();
         core::mem::swap(&mut self.engine, &mut engine);
         let messages = self.messages();
         self.engine = engine;
@@ -316,7 +343,12 @@ fn what_is_over_the_length_goes_there_too() {
     let mut w = world(&["shortest", "dead"], &[("shortest", Some("dead"))]);
     w.publish("shortest", "m", None);
     // In one of several queues it is not there for one alone to refuse.
-    let index = w.engine.queues.find("shortest").unwrap();
+    let index = w
+        .engine
+        .state
+        .queues
+        .find_in(crate::VhostId::DEFAULT, "shortest")
+        .unwrap();
     let new = Incoming {
         content: b"\x01e\x01k\0\0\0\x03\x10\0\x02\0\0\0\x01n",
         buffer: None,
@@ -342,10 +374,20 @@ fn a_circle_without_a_rejection_ends() {
     let mut w = world(&["a", "b"], &rules);
     for (name, _) in rules {
         // Queues of dead letters would not get any.
-        let index = w.engine.queues.find(name).unwrap();
-        w.engine.queues.at_mut(index).identity.role = Role::Source {
-            dead_letters: crate::QueueId(u32::MAX),
-        };
+        let index = w
+            .engine
+            .state
+            .queues
+            .find_in(crate::VhostId::DEFAULT, name)
+            .unwrap();
+        w.engine
+            .state
+            .queues
+            .at_mut(index)
+            .state
+            .set_role(Role::Source {
+                dead_letters: crate::QueueId(u32::MAX),
+            });
     }
     w.publish("a", "m", Some(0));
     w.run();
@@ -355,17 +397,22 @@ fn a_circle_without_a_rejection_ends() {
     let batch = w.reject("b");
     w.settle(batch);
     assert_eq!(w.messages(), ["a: m, b rejected 1, a expired 1"]);
-    let a = w.engine.queues.find("a").unwrap();
-    let slot = w.engine.queues.at(a).slots_in_order()[0];
+    let a = w
+        .engine
+        .state
+        .queues
+        .find_in(crate::VhostId::DEFAULT, "a")
+        .unwrap();
+    let slot = w.engine.state.queues.at(a).slots_in_order()[0];
     let out = &mut Vec::new();
     let cx = &mut Cx {
         now: w.now,
         journal: &mut w.journal,
         out,
     };
-    let queue = w.engine.queues.at_mut(a);
+    let queue = w.engine.state.queues.at_mut(a);
     let lane = queue.entries.at(slot).lane;
-    queue.lanes.take_first(&queue.entries, lane);
+    queue.lanes.take_first(&queue.state.entries, lane);
     w.engine.die(cx, a, &[slot], Reason::Expired);
     w.run();
     assert_eq!(w.messages(), ["b: m, a expired 2, b rejected 1"]);

@@ -12,7 +12,7 @@ use crate::{Engine, LeaseMode};
 impl Engine {
     /// Panics when a queue and its consumers contradict each other.
     pub(crate) fn assert_consumers(&self, index: QueueIndex, queue: &Queue) {
-        let name = &queue.identity.name;
+        let name = &queue.identity().name;
         for consumer in queue.turns.iter() {
             let it = self.consumers.at(consumer);
             let waits = it.is_some_and(|it| it.is_ready && it.queue == index);
@@ -55,7 +55,7 @@ impl Engine {
             }
             let is_watched = it
                 .alarm
-                .is_some_and(|at| self.alarms.contains(&(at, *consumer)));
+                .is_some_and(|at| self.agenda.alarms.contains(&(at, *consumer)));
             let is_limited = it.terms.ack_timeout_ms.is_some() && it.holds.len() > 0;
             assert!(is_watched || !is_limited, "{name}: holds without an end");
         }
@@ -69,7 +69,7 @@ impl Engine {
         assert!(!idle || queue.consumers.is_empty(), "{name}: serves nobody");
         if let Some(owner) = queue.owner {
             let conn = self.consumers.conn(owner);
-            let knows = conn.is_some_and(|it| it.owned.contains(&queue.identity.id));
+            let knows = conn.is_some_and(|it| it.owned.contains(&queue.identity().id));
             assert!(knows, "{name}: its owner does not know of it");
         }
     }

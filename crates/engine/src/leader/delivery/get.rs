@@ -19,7 +19,7 @@ impl Engine {
     pub(crate) fn catch_up(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         self.finish_store(cx);
         self.expire_due(cx, index, self.config.slice());
-        if self.queues.at(index).can_deliver() {
+        if self.state.queues.at(index).can_deliver() {
             self.pass.allow_reads();
             self.serve(cx, index, cx.now);
         }
@@ -65,9 +65,9 @@ impl Engine {
                 }
             },
             Err(error) if error.code == TopologyCode::NotFound => {
-                (self.queues.last_lsn, Err(GetError::NotFound))
+                (self.catalog_lsn, Err(GetError::NotFound))
             }
-            Err(error) => (self.queues.last_lsn, Err(GetError::Topology(error))),
+            Err(error) => (self.catalog_lsn, Err(GetError::Topology(error))),
         };
         let token = reply.token;
         cx.emit(reply.conn, after, Event::Got { token, result });
@@ -79,7 +79,7 @@ impl Engine {
         index: QueueIndex,
         batch: Option<DeliveryBatch>,
     ) -> (Lsn, Result<Got, GetError>) {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let remaining = queue.depth();
         (queue.stored_lsn, Ok(Got { batch, remaining }))
     }
@@ -91,7 +91,7 @@ impl Engine {
         (reply, getter): (ReplyTo, Option<(u32, u64)>),
         (lease, frame_limit): (LeaseMode, FrameLimit),
     ) -> (Lsn, Got) {
-        self.queues.at_mut(index).used_at = cx.now;
+        self.state.queues.at_mut(index).used_at = cx.now;
         let taker = Taker {
             number: getter.map_or(0, |(_, number)| number),
             lease,
@@ -111,7 +111,7 @@ impl Engine {
             self.drop_idle_getter(index, consumer);
         }
         self.touch(index);
-        let remaining = self.queues.at(index).depth();
+        let remaining = self.state.queues.at(index).depth();
         (after, Got { batch, remaining })
     }
 
@@ -125,7 +125,7 @@ impl Engine {
     ) -> Option<DeliveryBatch> {
         /// Messages that wait for a throttle each by itself are passed over up to here.
         const STEPS_MAX: u32 = 1024;
-        if self.queues.at(index).has_expired(cx.now) {
+        if self.state.queues.at(index).has_expired(cx.now) {
             // More than one step puts away, and the next message may be one of them.
             return None;
         }
@@ -142,7 +142,7 @@ impl Engine {
                     permit,
                     expires_at,
                 } => {
-                    let queue = self.queues.at(index);
+                    let queue = self.state.queues.at(index);
                     let mut batch = new_batch(queue, taker.number, (cx.now, expires_at));
                     batch.throttled = permit != 0;
                     add_item(queue, (slot, permit), &mut batch);
@@ -172,7 +172,7 @@ impl Engine {
             conn: reply.conn,
             token: reply.token,
         };
-        for consumer in &self.queues.at(index).kept {
+        for consumer in &self.state.queues.at(index).kept {
             if let Some(it) = self.consumers.at(*consumer)
                 && it.standing == Standing::Getter
                 && it.sub.conn == reply.conn
@@ -191,7 +191,7 @@ impl Engine {
             throttles: Box::default(),
         };
         let getter = self.consumers.insert(sub, index, (terms, Standing::Getter));
-        self.queues.at_mut(index).kept.push(getter.0);
+        self.state.queues.at_mut(index).kept.push(getter.0);
         getter
     }
 

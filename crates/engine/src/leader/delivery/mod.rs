@@ -24,13 +24,13 @@ use self::settle::SettleScratch;
 use super::Cx;
 use super::paging::READS_MAX;
 use super::queue::Queue;
-use super::queue::leases::NEVER;
 use super::queue::picks::Taken;
 use super::queue::turns::Turn;
 use super::throttle::admit::{Admission, CONTENT_READS_MAX};
 use super::throttle::wanted::Scratch;
 use crate::api::ids::QueueIndex;
 use crate::record::{Kind, begin, put_positions};
+use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Place, Slot};
 use crate::{
     DeliveryBatch, DeliveryDurability, DeliveryItem, Engine, Event, FrameLimit, Got, LeaseMode,
@@ -125,11 +125,11 @@ impl Engine {
     /// One pass over the line of queues.
     pub(crate) fn deliver(&mut self, cx: &mut Cx<'_>) {
         self.pass.allow_reads();
-        for _ in 0..PASS_TURNS.min(self.runnable.len()) {
-            let Some(index) = self.runnable.pop_front() else {
+        for _ in 0..PASS_TURNS.min(self.agenda.runnable.len()) {
+            let Some(index) = self.agenda.runnable.pop_front() else {
                 break;
             };
-            self.queues.at_mut(index).runnable = false;
+            self.state.queues.at_mut(index).runnable = false;
             self.serve(cx, index, cx.now);
             self.touch(index);
         }
@@ -138,7 +138,7 @@ impl Engine {
     /// One turn of a queue, unless messages are left that expired by `expired_by`: those leave
     /// first.
     pub(crate) fn serve(&mut self, cx: &mut Cx<'_>, index: QueueIndex, expired_by: Millis) {
-        if self.queues.at(index).has_expired(expired_by) {
+        if self.state.queues.at(index).has_expired(expired_by) {
             return;
         }
         let mut pass = core::mem::take(&mut self.pass);
@@ -153,7 +153,7 @@ impl Engine {
             }
         }
         let after = self.write_leases(cx, index, &mut pass);
-        let remaining = self.queues.at(index).depth();
+        let remaining = self.state.queues.at(index).depth();
         for open in pass.batches.drain(..) {
             let (token, batch) = (open.sub.token, open.batch);
             let mut asked_once = false;
@@ -179,7 +179,7 @@ impl Engine {
 
     /// Delivers one message to the consumer whose turn it is.
     fn serve_one(&mut self, cx: &mut Cx<'_>, index: QueueIndex, pass: &mut PassScratch) -> Served {
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let Some(turn) = queue.next_turn() else {
             return Served::Nothing;
         };
@@ -210,7 +210,7 @@ impl Engine {
         taker: Taker,
         pass: &mut PassScratch,
     ) -> Picked {
-        let throttled = self.queues.at(index).throttled.is_any();
+        let throttled = self.state.queues.at(index).throttled.is_any();
         if throttled {
             match self.admit(cx, (index, taker.frame_limit), &mut pass.throttle) {
                 Admission::Go => {}
@@ -219,13 +219,14 @@ impl Engine {
                 Admission::Nothing => return Picked::Nothing,
             }
         }
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let (expires_at, taken) = queue.take_for(taker, cx.now);
         let slot = match taken {
             Taken::Message(slot) => slot,
             Taken::InPage(lane) => return Picked::InPage(lane),
             Taken::Nothing => return Picked::Nothing,
         };
+        self.change_lease(index, slot, LeaseChange::Leased(expires_at));
         let permit = if throttled {
             self.unwake(cx.now, index, slot);
             self.charge(cx.now, index, &mut pass.throttle)
@@ -248,7 +249,7 @@ impl Engine {
         (now, expires_at): (Millis, Millis),
         pass: &mut PassScratch,
     ) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let consumer = turn.consumer;
         let Some((it, conn)) = self.consumers.with_conn(consumer) else {
             return;
@@ -314,11 +315,15 @@ impl Engine {
         if charged {
             // Also of a fast queue: a crash must not let more go than the limits say.
             let permits = core::mem::take(&mut pass.throttle.permits);
-            self.write_charges(cx, &mut pass.throttle.charged, permits);
-            self.queues.at_mut(index).last_lsn = cx.journal.end();
+            self.throttles.write_charges(
+                &mut cx.writer(&mut self.record),
+                &mut pass.throttle.charged,
+                permits,
+            );
+            self.state.queues.at_mut(index).last_lsn = cx.journal.end();
         }
-        let queue = self.queues.at(index);
-        let fast = queue.config.durability == DeliveryDurability::Fast;
+        let queue = self.state.queues.at(index);
+        let fast = queue.config().durability == DeliveryDurability::Fast;
         if !pass.gone.is_empty() {
             if fast && queue.remembers_deliveries() {
                 self.note_gone(cx, index, &pass.gone);
@@ -326,7 +331,7 @@ impl Engine {
             self.remove_all(cx, index, &pass.gone);
             pass.gone.clear();
         }
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         if !queue.remembers_deliveries() {
             pass.positions.clear();
             pass.untimed.clear();
@@ -334,13 +339,13 @@ impl Engine {
         }
         let before = queue.last_lsn;
         self.write_leased(cx, index, pass);
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         if !fast {
             return queue.last_lsn;
         }
         // Nobody waits for what a fast queue says of its leases.
         queue.last_lsn = before;
-        if queue.config.ordering == Ordering::None && !charged {
+        if queue.config().ordering == Ordering::None && !charged {
             queue.stored_lsn
         } else {
             // The next of a group goes only when the one before it left for good.
@@ -349,10 +354,10 @@ impl Engine {
     }
 
     fn write_leased(&mut self, cx: &mut Cx<'_>, index: QueueIndex, pass: &mut PassScratch) {
-        let queue = self.queues.at(index);
-        let timed_end = cx.now.after_ms(queue.config.lease_ms);
-        let fast = queue.config.durability == DeliveryDurability::Fast;
-        let id = queue.identity.id;
+        let queue = self.state.queues.at(index);
+        let timed_end = cx.now.after_ms(queue.config().lease_ms);
+        let fast = queue.config().durability == DeliveryDurability::Fast;
+        let id = queue.identity().id;
         pass.asked.sort_unstable();
         let mut asked: Vec<(Millis, Vec<u64>)> = Vec::new();
         for (end, position) in pass.asked.drain(..) {
@@ -362,7 +367,10 @@ impl Engine {
             }
         }
         let asked = asked.iter_mut().map(|(end, positions)| (positions, *end));
-        let others = [(&mut pass.positions, timed_end), (&mut pass.untimed, NEVER)];
+        let others = [
+            (&mut pass.positions, timed_end),
+            (&mut pass.untimed, Millis::NEVER),
+        ];
         for (positions, end) in others.into_iter().chain(asked) {
             if positions.is_empty() {
                 continue;
@@ -376,7 +384,7 @@ impl Engine {
             if fast {
                 cx.journal.note_deliveries(&self.record);
             }
-            self.queues.at_mut(index).last_lsn = end;
+            self.state.queues.at_mut(index).last_lsn = end;
         }
     }
 }
@@ -385,14 +393,14 @@ impl Queue {
     /// Takes the next message for a consumer, with the end of its lease.
     fn take_for(&mut self, taker: Taker, now: Millis) -> (Millis, Taken) {
         let expires_at = match taker.lease {
-            LeaseMode::Timed => now.after_ms(taker.lease_ms.unwrap_or(self.config.lease_ms)),
-            LeaseMode::Connection | LeaseMode::NoAck => NEVER,
+            LeaseMode::Timed => now.after_ms(taker.lease_ms.unwrap_or(self.config().lease_ms)),
+            LeaseMode::Connection | LeaseMode::NoAck => Millis::NEVER,
         };
         let taken = self.take_next(taker.frame_limit);
         if let Taken::Message(slot) = taken
             && self.is_leased_to(taker, slot)
         {
-            self.lease(slot, taker.number, (now, expires_at));
+            self.lease(slot, taker.number, now, expires_at);
         }
         (expires_at, taken)
     }
@@ -417,12 +425,12 @@ pub(crate) fn new_batch(
 ) -> DeliveryBatch {
     DeliveryBatch {
         consumer,
-        queue_id: queue.identity.id,
-        queue: std::sync::Arc::clone(&queue.identity.name),
+        queue_id: queue.identity().id,
+        queue: std::sync::Arc::clone(&queue.identity().name),
         leased_at,
         lease_expires_at,
         counts_returns: queue
-            .config
+            .config()
             .amqp
             .as_ref()
             .is_some_and(|policy| policy.counts_returns()),
@@ -436,7 +444,7 @@ pub(crate) fn add_item(
     batch: &mut DeliveryBatch,
 ) -> DeliveryItem {
     let entry = queue.entries.at(slot);
-    let key = queue.lanes.at(entry.lane).key.as_bytes();
+    let key = queue.keys.at(entry.lane).name.as_bytes();
     let start = u32::try_from(batch.keys.len()).unwrap_or(u32::MAX);
     batch.keys.extend_from_slice(key);
     let mut item = DeliveryItem {

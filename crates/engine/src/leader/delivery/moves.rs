@@ -2,13 +2,10 @@
 
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
-use crate::leader::queue::Queue;
-use crate::leader::queue::message::{KeepKey, NewMessage, Removed, Weighs};
-use crate::leader::script::classify::next_try;
-use crate::record::queue::Role;
 use crate::record::{Kind, MoveReason, POSITIONS_MAX, begin, put_positions};
+use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::{Flags, Place, Slot};
-use crate::{Engine, Lsn, Millis};
+use crate::{Engine, Millis};
 
 /// A move from one queue to another.
 #[derive(Clone, Copy, Debug)]
@@ -19,209 +16,118 @@ pub(crate) struct Move {
 }
 
 impl Engine {
-    /// Removes messages that are leased, or already taken out of their lane or waiting list, and
-    /// writes one record about it.
+    /// Removes messages that are leased, or already out of their lane or wait list.
     pub(crate) fn remove_all(&mut self, cx: &mut Cx<'_>, index: QueueIndex, slots: &[Slot]) {
         for slots in slots.chunks(POSITIONS_MAX) {
             let mut positions = core::mem::take(&mut self.pass.positions);
             positions.clear();
+            let mut has_dedup_key = false;
             for slot in slots {
-                let removed = self.queues.at_mut(index).remove(*slot, KeepKey::No);
-                if !removed.entry.flags.has(Flags::TRANSIENT) {
-                    positions.push(removed.entry.position);
-                }
-                self.forget(index, &removed, cx.now);
+                let queue = self.state.queues.at_mut(index);
+                positions.extend(queue.logged_position(*slot));
+                has_dedup_key |= queue.entries.at(*slot).flags.has(Flags::DEDUP);
+                queue.unschedule(*slot);
+                self.apply(index, MessageChange::Removed(*slot, cx.now));
+            }
+            if has_dedup_key && let Some(owner) = self.state.queues.source_of(index) {
+                self.touch(owner);
             }
             if !positions.is_empty() {
                 positions.sort_unstable();
-                let queue = self.queues.at(index).identity.id;
+                let queue = self.state.queues.at(index).identity().id;
                 begin(&mut self.record, Kind::Removed, queue, cx.now);
                 put_positions(&mut self.record, &positions);
-                self.queues.at_mut(index).last_lsn = self.append(cx);
+                self.state.queues.at_mut(index).last_lsn = self.append(cx);
             }
-            // The next turn writes as leased whatever it finds here.
+            // The next turn records whatever it finds here as leased.
             positions.clear();
             self.pass.positions = positions;
         }
     }
 
-    /// What a message that is gone for good leaves behind: its key's window starts, its segment is
-    /// needed by one less.
-    pub(crate) fn forget(&mut self, index: QueueIndex, removed: &Removed, now: Millis) {
-        let entry = &removed.entry;
-        if entry.flags.has(Flags::DEDUP) {
-            let owner = self.dedup_owner(index);
-            self.queues.at_mut(owner).dedup.on_left(entry.id, now);
-            if owner != index {
-                self.touch(owner);
-            }
-        }
-        if !entry.flags.has(Flags::TRANSIENT) {
-            self.segments.remove(entry.at, entry.len);
-        }
-    }
-
-    /// The queue that remembers the keys of a queue's messages: a dead-letter queue's are its
-    /// source's.
-    pub(crate) fn dedup_owner(&self, index: QueueIndex) -> QueueIndex {
-        match self.queues.at(index).identity.role {
-            Role::Source { .. } | Role::Plain => index,
-            Role::DeadLetter { source } => self.queues.index_of(source).unwrap_or(index),
-        }
-    }
-
-    /// Moves messages that are leased, or already taken out of their lane, to the back of another
-    /// queue, and writes one record about it.
+    /// Moves messages that are leased, or already out of their lane, to the back of another queue.
     pub(crate) fn move_all(&mut self, cx: &mut Cx<'_>, how: Move, slots: &[Slot]) {
+        let Move { from, to, reason } = how;
         for slots in slots.chunks(POSITIONS_MAX) {
-            let mut old = Vec::with_capacity(slots.len());
-            let mut new = Vec::with_capacity(slots.len());
-            for slot in slots {
-                let removed = self.queues.at_mut(how.from).remove(*slot, KeepKey::Yes);
-                let durable = !removed.entry.flags.has(Flags::TRANSIENT);
-                let from = removed.entry.position;
-                let to = self.put_moved(cx.now, how, removed);
-                if durable {
-                    old.push(from);
-                    new.push(to);
+            let (mut old, mut new) = (Vec::new(), Vec::new());
+            for &slot in slots {
+                let position = self.state.queues.at(to).next_position();
+                let queue = self.state.queues.at_mut(from);
+                if let Some(before) = queue.logged_position(slot) {
+                    old.push(before);
+                    new.push(position);
                 }
+                queue.unschedule(slot);
+                let slot = self.apply(
+                    from,
+                    MessageChange::Moved {
+                        slot,
+                        to,
+                        position,
+                        reason,
+                    },
+                );
+                self.state.queues.at_mut(to).schedule(slot, cx.now);
             }
             if old.is_empty() {
                 continue;
             }
-            let from = self.queues.at(how.from).identity.id;
-            let to = self.queues.at(how.to).identity.id;
-            begin(&mut self.record, Kind::Moved, from, cx.now);
-            self.record.extend_from_slice(&to.0.to_be_bytes());
-            self.record.push(how.reason as u8);
+            let [from_id, to_id] = [from, to].map(|it| self.state.queues.at(it).identity().id);
+            begin(&mut self.record, Kind::Moved, from_id, cx.now);
+            self.record.extend_from_slice(&to_id.0.to_be_bytes());
+            self.record.push(reason as u8);
             put_positions(&mut self.record, &old);
             put_positions(&mut self.record, &new);
             let end = self.append(cx);
-            self.note_moved(how, end);
+            self.state.queues.at_mut(from).last_lsn = end;
+            let to = self.state.queues.at_mut(to);
+            (to.last_lsn, to.stored_lsn) = (end, end);
         }
-        self.touch(how.from);
-        self.touch(how.to);
+        self.touch(from);
+        self.touch(to);
     }
 
-    fn note_moved(&mut self, how: Move, end: Lsn) {
-        self.queues.at_mut(how.from).last_lsn = end;
-        let to = self.queues.at_mut(how.to);
-        to.last_lsn = end;
-        to.stored_lsn = end;
+    /// Ends a lease without a failure; the message is ready again at its old position.
+    pub(crate) fn requeue(&mut self, index: QueueIndex, slot: Slot, change: LeaseChange) {
+        self.change_lease(index, slot, change);
+        self.state.queues.at_mut(index).give_back(slot, None);
     }
 
-    /// Puts a message that left one queue at the back of another; returns its new position.
-    fn put_moved(&mut self, now: Millis, how: Move, removed: Removed) -> u64 {
-        let group = removed.group_key;
-        // A message that was never delivered keeps the not-before time of its enqueue.
-        let due = removed.due.filter(|_| removed.entry.failures == 0);
-        let due = due.filter(|due| *due > now);
-        let slot = self.store_moved(how, removed);
-        let to = self.queues.at_mut(how.to);
-        let unclassified = to.entries.at(slot).flags.has(Flags::UNCLASSIFIED);
-        if unclassified && !to.is_dead_letter() {
-            let known = to.unclassified(slot);
-            let next = next_try(to, known.version, known.timeouts, now);
-            to.park(slot, (group, due), next, "");
-        } else if to.is_dead_letter() {
-            to.admit(slot, None, due);
-            if let Some(group) = group {
-                to.group_of.insert(slot, group);
-            }
-        } else {
-            to.admit(slot, group, due);
-        }
-        to.entries.at(slot).position
-    }
-
-    /// Replicated part of a move: the message keeps id, content, key and weight.
-    pub(crate) fn store_moved(&mut self, how: Move, removed: Removed) -> Slot {
-        let Removed {
-            entry,
-            key,
-            priority,
-            group_key: _,
-            body,
-            due: _,
-            unclassified,
-        } = removed;
-        let redrive = how.reason == MoveReason::Redrive;
-        let to = self.queues.at_mut(how.to);
-        let slot = to.store(NewMessage {
-            id: entry.id,
-            at: entry.at,
-            len: entry.len,
-            key: key.as_deref().unwrap_or_default(),
-            priority,
-            weight: entry.weight,
-            weighs: Weighs::NewKey,
-            redrives: entry.redrives.saturating_add(u16::from(redrive)),
-            // Where it goes it stays.
-            flags: entry.flags.without(Flags::EXPIRES),
-        });
-        if redrive {
-            // A dead letter that no script has seen since is tried by the present one.
-            if entry.flags.has(Flags::UNCLASSIFIED) {
-                to.unclassified
-                    .insert(slot, unclassified.unwrap_or_default());
-            }
-        } else {
-            let moved = to.entries.at_mut(slot);
-            (moved.deliveries, moved.failures) = (entry.deliveries, entry.failures);
-        }
-        if let Some(body) = body {
-            to.keep_body(slot, &body);
-        }
-        slot
-    }
-
-    /// Forgets deduplication keys whose window has passed.
-    pub(crate) fn forget_keys(&mut self, index: QueueIndex, now: Millis, budget: usize) -> usize {
-        let queue = self.queues.at_mut(index);
-        let window_ms = queue.config.dedup_window_ms;
-        let mut forgotten = 0;
-        while forgotten < budget && queue.dedup.pop_ended(window_ms, now) {
-            forgotten += 1;
-        }
-        forgotten
-    }
-
-    /// The dead-letter queue of a queue; a dead-letter queue has none.
-    pub(crate) fn dead_letters_of(&self, index: QueueIndex) -> Option<QueueIndex> {
-        match self.queues.at(index).identity.role {
-            Role::Source { dead_letters } => self.queues.index_of(dead_letters),
-            Role::DeadLetter { .. } | Role::Plain => None,
-        }
-    }
-
-    /// Takes a message whose lease ended without success: counts the failure and says when it is
-    /// due again; `None` when it is to be dead-lettered.
+    /// Like [`Self::retry`], but returns `None` and changes nothing if the message has used up
+    /// its attempts and is to be dead-lettered.
     pub(crate) fn fail(&mut self, index: QueueIndex, slot: Slot, retry: Retry) -> Option<Millis> {
-        let dead_letters = self.dead_letters_of(index).is_some();
-        let queue = self.queues.at_mut(index);
-        let policy = queue.config.retry;
-        queue.preserve(slot);
-        let entry = queue.entries.at_mut(slot);
+        let queue = self.state.queues.at(index);
+        let failures = queue.entries.at(slot).failures.saturating_add(1);
+        let is_last = failures >= queue.config().retry.max_attempts;
+        if is_last && self.state.queues.dead_letters_of(index).is_some() {
+            return None;
+        }
+        Some(self.retry(index, slot, retry))
+    }
+
+    /// Ends a lease with a failure, and returns when the message is due again.
+    pub(crate) fn retry(&mut self, index: QueueIndex, slot: Slot, retry: Retry) -> Millis {
+        let queue = self.state.queues.at(index);
+        let entry = queue.entries.at(slot);
         debug_assert!(
             matches!(entry.place, Place::Leased | Place::Deciding),
             "{} fails without a lease",
             entry.id
         );
-        entry.failures = entry.failures.saturating_add(1);
-        if dead_letters && entry.failures >= policy.max_attempts {
-            return None;
-        }
-        Some(queue.retry(slot, retry))
-    }
-
-    /// Takes a message whose lease ended without success back for another delivery, whatever the
-    /// retry policy says of its number of attempts: counts the failure and says when it is due.
-    pub(crate) fn retry(&mut self, index: QueueIndex, slot: Slot, retry: Retry) -> Millis {
-        let queue = self.queues.at_mut(index);
-        queue.preserve(slot);
-        let entry = queue.entries.at_mut(slot);
-        entry.failures = entry.failures.saturating_add(1);
-        queue.retry(slot, retry)
+        let backoff_ms = || {
+            queue
+                .config()
+                .retry
+                .delay_ms(entry.failures.saturating_add(1))
+        };
+        let delay_ms = retry.delay_ms.unwrap_or_else(backoff_ms);
+        let due = retry.now.after_ms(delay_ms);
+        self.change_lease(index, slot, LeaseChange::Failed(due));
+        self.state
+            .queues
+            .at_mut(index)
+            .give_back(slot, (delay_ms > 0).then_some(due));
+        due
     }
 }
 
@@ -231,17 +137,4 @@ pub(crate) struct Retry {
     pub(crate) now: Millis,
     /// Replaces the policy's delay.
     pub(crate) delay_ms: Option<u64>,
-}
-
-impl Queue {
-    /// A failed message waits for its next delivery.
-    fn retry(&mut self, slot: Slot, retry: Retry) -> Millis {
-        let failures = self.entries.at(slot).failures;
-        let delay_ms = retry
-            .delay_ms
-            .unwrap_or_else(|| self.config.retry.delay_ms(failures));
-        let due = retry.now.after_ms(delay_ms);
-        self.give_back(slot, (delay_ms > 0).then_some(due));
-        due
-    }
 }

@@ -41,7 +41,7 @@ impl Engine {
             conn: reply.conn,
             token: reply.token,
         };
-        self.queues.at_mut(index).used_at = cx.now;
+        self.state.queues.at_mut(index).used_at = cx.now;
         if max == 0 || self.consumers.find(sub).is_some() {
             return self.answer_empty(cx, index, sub);
         }
@@ -59,7 +59,7 @@ impl Engine {
             throttles: Box::default(),
         };
         let (consumer, _) = self.consumers.insert(sub, index, (terms, Standing::Live));
-        self.queues.at_mut(index).consumers.push(consumer);
+        self.state.queues.at_mut(index).consumers.push(consumer);
         self.choose_active(index);
         self.refresh_consumer(consumer);
         self.pass.allow_reads();
@@ -69,8 +69,8 @@ impl Engine {
             return;
         }
         let conn = self.consumers.conn(sub.conn);
-        let held_up =
-            conn.is_some_and(|conn| !conn.has_room()) || self.queues.at(index).has_expired(cx.now);
+        let held_up = conn.is_some_and(|conn| !conn.has_room())
+            || self.state.queues.at(index).has_expired(cx.now);
         let wait_ms = if held_up {
             wait_ms.max(HELD_UP_MS)
         } else {
@@ -131,7 +131,7 @@ impl Engine {
 
     /// Nothing is ready.
     fn answer_empty(&self, cx: &mut Cx<'_>, index: QueueIndex, sub: SubId) {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let (batch, remaining) = (None, queue.depth());
         let event = Event::Got {
             token: sub.token,
@@ -158,8 +158,8 @@ impl Engine {
         let mut slots = Vec::new();
         for _ in 0..=READS_MAX {
             slots.clear();
-            let queue = self.queues.at(index);
-            match queue.lanes.look(&queue.entries, most, &mut slots) {
+            let queue = self.state.queues.at(index);
+            match queue.lanes.look(queue, most, &mut slots) {
                 Look::Done => break,
                 Look::InPage(lane) => self.load_page(cx, index, lane),
             }
@@ -177,7 +177,7 @@ impl Engine {
         self.expire_messages(cx, index, cx.now, EXPIRED_MAX);
         let mut slots = Vec::new();
         for _ in 0..=READS_MAX {
-            match self.queues.at_mut(index).oldest_ready() {
+            match self.state.queues.at_mut(index).oldest_ready() {
                 Some((_, Some(slot))) => {
                     slots.push(slot);
                     break;
@@ -192,7 +192,7 @@ impl Engine {
 
     /// Messages as they are delivered, but without leases.
     fn show(&self, now: Millis, index: QueueIndex, slots: &[Slot]) -> Option<DeliveryBatch> {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         // No lease is of a consumer of this number.
         let mut batch = new_batch(queue, u64::MAX, (now, Millis(0)));
         let mut bytes = 0;

@@ -35,10 +35,10 @@ impl Engine {
         if held.len() <= SLICES_AT_ONCE * self.config.slice() {
             return self.return_some(cx, index, (number, &mut held), usize::MAX);
         }
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         queue.returning += 1;
-        self.returns.push_back(Return {
-            queue: queue.identity.id,
+        self.agenda.returns.push_back(Return {
+            queue: queue.identity().id,
             consumer: number,
             held,
         });
@@ -52,7 +52,7 @@ impl Engine {
         (consumer, held): (u64, &mut Line<(Millis, Slot)>),
         most: usize,
     ) {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let some = core::iter::from_fn(|| held.pop_front()).take(most);
         let some = some.filter(|hold| queue.is_held(consumer, *hold));
         let mut slots: Vec<_> = some.map(|(_, slot)| slot).collect();
@@ -65,19 +65,19 @@ impl Engine {
 
     /// A slice of what is on its way back.
     pub(crate) fn run_returns(&mut self, cx: &mut Cx<'_>) {
-        let Some(mut it) = self.returns.pop_front() else {
+        let Some(mut it) = self.agenda.returns.pop_front() else {
             return;
         };
         // It goes with its queue.
-        let Some(index) = self.queues.index_of(it.queue) else {
+        let Some(index) = self.state.queues.index_of(it.queue) else {
             return;
         };
         let most = self.config.slice();
         self.return_some(cx, index, (it.consumer, &mut it.held), most);
         if it.held.len() > 0 {
-            self.returns.push_front(it);
+            self.agenda.returns.push_front(it);
         } else {
-            self.queues.at_mut(index).returning -= 1;
+            self.state.queues.at_mut(index).returning -= 1;
         }
         self.touch(index);
     }

@@ -4,11 +4,12 @@ use super::moves::{Move, Retry};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
-use crate::leader::queue::leases::{Lease, NEVER};
+use crate::leader::queue::leases::Lease;
 use crate::leader::script::answers::{NewAnswer, Owed};
 use crate::leader::script::hooks::Failing;
 use crate::record::{Kind, MoveReason, POSITIONS_MAX, begin, put_positions};
-use crate::state::queue::entries::{Flags, Slot};
+use crate::state::messages::LeaseChange;
+use crate::state::queue::entries::Slot;
 use crate::{
     DeliveryDurability, Engine, FailureReason, Lsn, MessageId, Millis, Ordering, ReplyTo,
     SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult, Settlement,
@@ -38,7 +39,7 @@ impl SettleScratch {
     }
 }
 
-/// Longest lease or extension that is asked for: about 317 years, and never [`NEVER`].
+/// Longest lease or extension that is asked for: about 317 years, and never [`Millis::NEVER`].
 pub(crate) const LEASE_MS_MAX: u64 = 10_000_000_000_000;
 
 /// Positions with a time each.
@@ -88,8 +89,13 @@ impl Engine {
         (results, answer): (&mut Vec<SettleResult>, &mut NewAnswer),
     ) -> Lsn {
         let index = match queue {
-            SettleQueue::Name(name) => self.queues.find_in(batch.vhost, name.text(&batch.data)),
-            SettleQueue::Id(id) | SettleQueue::Held { queue: id, .. } => self.queues.index_of(id),
+            SettleQueue::Name(name) => self
+                .state
+                .queues
+                .find_in(batch.vhost, name.text(&batch.data)),
+            SettleQueue::Id(id) | SettleQueue::Held { queue: id, .. } => {
+                self.state.queues.index_of(id)
+            }
         };
         let Some(index) = index else {
             results.extend(items.iter().map(|item| match item.settlement {
@@ -104,9 +110,9 @@ impl Engine {
                 | Settlement::Nack { .. }
                 | Settlement::Extend { .. } => Err(SettleError::MessageNotFound),
             }));
-            return self.queues.last_lsn;
+            return self.catalog_lsn;
         };
-        let declared = self.queues.at(index).config.amqp.is_some();
+        let declared = self.state.queues.at(index).config().amqp.is_some();
         let mut scratch = core::mem::take(&mut self.pass.settle);
         for items in items.chunks(POSITIONS_MAX) {
             for item in items {
@@ -128,9 +134,9 @@ impl Engine {
             self.make_way(cx, index);
         }
         self.touch(index);
-        let queue = self.queues.at(index);
-        let fast = queue.config.durability == DeliveryDurability::Fast;
-        if fast && queue.config.ordering == Ordering::None {
+        let queue = self.state.queues.at(index);
+        let fast = queue.config().durability == DeliveryDurability::Fast;
+        if fast && queue.config().ordering == Ordering::None {
             Lsn::ZERO
         } else {
             queue.last_lsn
@@ -147,13 +153,12 @@ impl Engine {
         if let Settlement::Refused(error) = item.settlement {
             return Err(error);
         }
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let Some(lease) = queue.lease_meant(item) else {
             return Err(SettleError::MessageNotFound);
         };
         let entry = queue.entries.at(lease.slot);
-        // `None`: nothing of a transient message is written.
-        let position = (!entry.flags.has(Flags::TRANSIENT)).then_some(entry.position);
+        let position = queue.logged_position(lease.slot);
         let lease_of = (lease.consumer, entry.deliveries, u32::from(entry.redrives));
         let named = item.settlement.of_lease();
         if named.is_some_and(|named| named != lease_of) {
@@ -162,11 +167,11 @@ impl Engine {
         match item.settlement {
             Settlement::Unfit { frame_limit, .. } => {
                 queue.set_unfit(lease.slot, frame_limit);
+                self.requeue(index, lease.slot, LeaseChange::Returned);
                 scratch.uncounted.extend(position);
                 scratch.came_back = true;
             }
             Settlement::Ack => {
-                queue.preserve(lease.slot);
                 // Out of the leases at once: the same id later in the batch is not leased.
                 queue.leases.remove(item.id);
                 scratch.acked.push(lease.slot);
@@ -188,21 +193,17 @@ impl Engine {
                     None => self.set_dead(index, lease, item.id, scratch),
                 }
             }
-            Settlement::Reject => {
-                queue.preserve(lease.slot);
-                let entry = queue.entries.at_mut(lease.slot);
-                entry.failures = entry.failures.saturating_add(1);
-                self.set_dead(index, lease, item.id, scratch);
-            }
+            Settlement::Reject => self.set_dead(index, lease, item.id, scratch),
             Settlement::Requeue | Settlement::Unsent { .. } => {
-                queue.give_back(lease.slot, None);
+                self.requeue(index, lease.slot, LeaseChange::Requeued);
                 scratch.requeued.extend(position);
                 scratch.came_back = true;
             }
             Settlement::Extend { by_ms } => {
                 let expires_at = now.after_ms(by_ms.min(LEASE_MS_MAX));
-                if lease.expires_at != NEVER {
+                if lease.expires_at != Millis::NEVER {
                     queue.extend_lease(item.id, lease, expires_at);
+                    self.change_lease(index, lease.slot, LeaseChange::Extended(expires_at));
                     scratch.extended.push(position, expires_at);
                 }
                 return Ok(expires_at);
@@ -218,7 +219,7 @@ impl Engine {
 
     /// The lease that an item says failed, when a script decides what follows.
     fn asks_script(&self, index: QueueIndex, item: &SettleItem) -> Option<Lease> {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let fails = matches!(item.settlement, Settlement::Fail { .. });
         (fails && queue.decides_failures()).then(|| queue.lease_meant(item))?
     }
@@ -237,7 +238,7 @@ impl Engine {
         else {
             return;
         };
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let Some(hooks) = &mut queue.hooks else {
             return;
         };
@@ -260,9 +261,9 @@ impl Engine {
 
     /// A message whose delivery failed by a script's word goes to the dead-letter queue.
     pub(crate) fn push_dead(&self, index: QueueIndex, slot: Slot, scratch: &mut SettleScratch) {
-        if self.dead_letters_of(index).is_some() {
+        if self.state.queues.dead_letters_of(index).is_some() {
             scratch.dead.push(slot);
-        } else if self.queues.at(index).dead_letters.is_some() {
+        } else if self.state.queues.at(index).dead_letters.is_some() {
             scratch.rejected.push(slot);
         } else {
             scratch.acked.push(slot);
@@ -277,7 +278,7 @@ impl Engine {
         id: MessageId,
         scratch: &mut SettleScratch,
     ) {
-        self.queues.at_mut(index).leases.remove(id);
+        self.state.queues.at_mut(index).leases.remove(id);
         self.push_dead(index, lease.slot, scratch);
     }
 
@@ -288,7 +289,7 @@ impl Engine {
         scratch: &mut SettleScratch,
     ) {
         // First: a message may be extended and then settled, but not the other way round.
-        if self.queues.at(index).config.durability == DeliveryDurability::Committed {
+        if self.state.queues.at(index).config().durability == DeliveryDurability::Committed {
             self.write_timed(cx, index, Kind::Extended, &mut scratch.extended);
         }
         scratch.extended = Timed::default();
@@ -301,7 +302,7 @@ impl Engine {
         self.write_timed(cx, index, Kind::Failed, &mut scratch.failed);
         self.write_requeued(cx, index, &mut scratch.requeued);
         self.write_returned(cx, index, &mut scratch.uncounted);
-        if let Some(to) = self.dead_letters_of(index)
+        if let Some(to) = self.state.queues.dead_letters_of(index)
             && !scratch.dead.is_empty()
         {
             let how = Move {
@@ -325,7 +326,7 @@ impl Engine {
         if timed.positions.is_empty() {
             return;
         }
-        let queue = self.queues.at(index).identity.id;
+        let queue = self.state.queues.at(index).identity().id;
         begin(&mut self.record, kind, queue, cx.now);
         put_positions(&mut self.record, &timed.positions);
         for time in &timed.times {
@@ -333,7 +334,7 @@ impl Engine {
         }
         timed.positions.clear();
         timed.times.clear();
-        self.queues.at_mut(index).last_lsn = self.append(cx);
+        self.state.queues.at_mut(index).last_lsn = self.append(cx);
     }
 
     /// Writes that leases ended as requeues. A fast queue's leases were never written.
@@ -343,12 +344,17 @@ impl Engine {
         index: QueueIndex,
         positions: &mut Vec<u64>,
     ) {
-        let queue = self.queues.at(index);
-        let committed = queue.config.durability == DeliveryDurability::Committed;
+        let queue = self.state.queues.at(index);
+        let committed = queue.config().durability == DeliveryDurability::Committed;
         if committed && !positions.is_empty() {
-            begin(&mut self.record, Kind::Requeued, queue.identity.id, cx.now);
+            begin(
+                &mut self.record,
+                Kind::Requeued,
+                queue.identity().id,
+                cx.now,
+            );
             put_positions(&mut self.record, positions);
-            self.queues.at_mut(index).last_lsn = self.append(cx);
+            self.state.queues.at_mut(index).last_lsn = self.append(cx);
         }
         positions.clear();
     }
@@ -360,13 +366,18 @@ impl Engine {
         index: QueueIndex,
         positions: &mut Vec<u64>,
     ) {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         if !positions.is_empty() && queue.remembers_deliveries() {
-            begin(&mut self.record, Kind::Returned, queue.identity.id, cx.now);
+            begin(
+                &mut self.record,
+                Kind::Returned,
+                queue.identity().id,
+                cx.now,
+            );
             put_positions(&mut self.record, positions);
             let end = self.append(cx);
-            let queue = self.queues.at_mut(index);
-            if queue.config.durability == DeliveryDurability::Committed {
+            let queue = self.state.queues.at_mut(index);
+            if queue.config().durability == DeliveryDurability::Committed {
                 queue.last_lsn = end;
             }
         }
@@ -378,13 +389,11 @@ impl Engine {
         let mut scratch = core::mem::take(&mut self.pass.settle);
         let mut came_back = false;
         for _ in 0..budget {
-            let queue = self.queues.at_mut(index);
-            let Some(slot) = queue.leases.pop_ended(&queue.entries, cx.now) else {
+            let queue = self.state.queues.at_mut(index);
+            let Some(slot) = queue.leases.pop_ended(&queue.state.entries, cx.now) else {
                 break;
             };
-            let entry = queue.entries.at(slot);
-            let id = entry.id;
-            let position = (!entry.flags.has(Flags::TRANSIENT)).then_some(entry.position);
+            let (id, position) = (queue.entries.at(slot).id, queue.logged_position(slot));
             let Some(lease) = queue.leases.find(id) else {
                 continue;
             };

@@ -5,7 +5,7 @@ use crate::api::ids::QueueIndex;
 use crate::api::throttle::check_declarations;
 use crate::leader::Cx;
 use crate::leader::throttle::wake::Outcome;
-use crate::state::queue::entries::Flags;
+use crate::state::messages::LeaseChange;
 use crate::{
     ConnId, DeliveryBatch, Engine, Event, SubId, SubscribeError, SubscribeSpec, TopologyError,
 };
@@ -16,7 +16,7 @@ impl Engine {
         let index = match self.check_subscribe(sub, spec) {
             Ok(index) => index,
             Err(error) => {
-                let after = self.queues.last_lsn;
+                let after = self.catalog_lsn;
                 cx.emit(sub.conn, after, Event::SubscribeFailed { token, error });
                 return;
             }
@@ -35,7 +35,7 @@ impl Engine {
         self.declare(cx.now, index, &spec.throttles);
         let standing = Standing::Live;
         let (consumer, number) = self.consumers.insert(sub, index, (terms, standing));
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         queue.consumers.push(consumer);
         if spec.exclusive {
             queue.exclusive = Some(consumer);
@@ -60,6 +60,7 @@ impl Engine {
         spec: &SubscribeSpec,
     ) -> Result<QueueIndex, SubscribeError> {
         let index = self
+            .state
             .queues
             .find_in(spec.vhost, &spec.queue)
             .ok_or(SubscribeError::QueueNotFound)?;
@@ -86,7 +87,7 @@ impl Engine {
         index: QueueIndex,
         spec: &SubscribeSpec,
     ) -> Result<(), SubscribeError> {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let others = queue.has_single_active() || !queue.consumers.is_empty();
         if queue.exclusive.is_some() || (spec.exclusive && others) {
             let text = format!("{} in exclusive use", self.text_of(index));
@@ -97,7 +98,7 @@ impl Engine {
 
     /// The queue's `x-consumer-timeout` replaces the broker's timeout.
     pub(crate) fn ack_timeout_ms(&self, index: QueueIndex, asked_ms: Option<u64>) -> Option<u64> {
-        let policy = self.queues.at(index).config.amqp.as_ref();
+        let policy = self.state.queues.at(index).config().amqp.as_ref();
         policy.and_then(|it| it.consumer_timeout_ms).or(asked_ms)
     }
 
@@ -109,7 +110,7 @@ impl Engine {
         if it.is_ready || !it.can_take(conn) {
             return;
         }
-        let queue = self.queues.at_mut(it.queue);
+        let queue = self.state.queues.at_mut(it.queue);
         if !queue.may_serve(consumer) {
             return;
         }
@@ -158,14 +159,15 @@ impl Engine {
         }
         let permits = batch.items.iter().map(|item| item.permit);
         let mut buckets = self.end_permits(cx.now, permits, Outcome::CameBack);
-        self.write_came_back(cx, &mut buckets);
+        self.throttles
+            .write_came_back(&mut cx.writer(&mut self.record), &mut buckets);
         self.follow_buckets(cx.now, buckets);
         if let Some(consumer) = self.consumers.index_of(batch.consumer)
             && let Some((it, conn)) = self.consumers.with_conn(consumer)
         {
             it.give_credit(conn, u32::try_from(batch.items.len()).unwrap_or(u32::MAX));
         }
-        if let Some(index) = self.queues.index_of(batch.queue_id) {
+        if let Some(index) = self.state.queues.index_of(batch.queue_id) {
             self.take_back(cx, index, batch);
         }
         // The subscription may go on (its content could not be read), and so do others of the
@@ -178,22 +180,18 @@ impl Engine {
         let mut positions = Vec::new();
         let mut came_back = false;
         for item in &batch.items {
-            let queue = self.queues.at_mut(index);
+            let queue = self.state.queues.at_mut(index);
             let Some(lease) = queue.leases.find(item.id) else {
                 continue;
             };
-            queue.preserve(lease.slot);
-            let entry = queue.entries.at_mut(lease.slot);
+            let entry = queue.entries.at(lease.slot);
             // This lease may have ended while the delivery waited, and another have begun.
             let lease_of = (lease.consumer, entry.deliveries, u32::from(entry.redrives));
             if lease_of != (batch.consumer, item.deliveries, item.redrives) {
                 continue;
             }
-            entry.deliveries = entry.deliveries.saturating_sub(1);
-            if !entry.flags.has(Flags::TRANSIENT) {
-                positions.push(entry.position);
-            }
-            queue.give_back(lease.slot, None);
+            positions.extend(queue.logged_position(lease.slot));
+            self.requeue(index, lease.slot, LeaseChange::Returned);
             came_back = true;
             self.unhold(batch.consumer, lease.slot);
         }

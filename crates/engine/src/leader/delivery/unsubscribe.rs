@@ -12,7 +12,8 @@ use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::Lease;
-use crate::state::queue::entries::{Flags, Place, Slot};
+use crate::state::messages::LeaseChange;
+use crate::state::queue::entries::{Place, Slot};
 use crate::{
     ConnId, DeliveryDurability, Engine, Event, Held, LeaseMode, Millis, SettleItem, SubId,
     SubscriptionEnd,
@@ -29,7 +30,7 @@ impl Engine {
     }
 
     pub(crate) fn on_disconnect(&mut self, cx: &mut Cx<'_>, conn: ConnId) {
-        self.keyspaces.forget_conn(conn);
+        self.state.keyspaces.forget_conn(conn);
         self.forget_watches(conn);
         let Some(it) = self.consumers.conn_mut(conn) else {
             return;
@@ -53,14 +54,14 @@ impl Engine {
         let once = it.terms.once.is_some();
         let stays = held == Held::Keep && it.holds.len() > 0;
         let leaves_leases = it.terms.lease == LeaseMode::Timed && !once;
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         queue.hands_over |= leaves_leases && queue.active == Some(consumer);
         if was_live {
             self.leave_queue(cx, index, consumer);
         }
         if stays {
             self.consumers.keep(consumer);
-            self.queues.at_mut(index).kept.push(consumer);
+            self.state.queues.at_mut(index).kept.push(consumer);
         } else {
             self.requeue_held(cx, index, consumer);
             self.drop_consumer(index, consumer);
@@ -80,7 +81,7 @@ impl Engine {
         let (was_ready, place) = (it.is_ready, it.terms.place_in_line());
         it.is_ready = false;
         let throttles = core::mem::take(&mut it.terms.throttles);
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         if let Some(at) = queue.consumers.iter().position(|other| *other == consumer) {
             queue.consumers.remove(at);
         }
@@ -97,7 +98,7 @@ impl Engine {
         if let Some(gone) = self.consumers.remove(consumer) {
             self.forget_alarm(&gone, consumer);
         }
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         queue.active = queue.active.filter(|other| *other != consumer);
         if let Some(at) = queue.kept.iter().position(|other| *other == consumer) {
             queue.kept.swap_remove(at);
@@ -111,17 +112,14 @@ impl Engine {
         }
         let mut positions = Vec::with_capacity(slots.len());
         let mut spent = Vec::new();
-        let queue = self.queues.at_mut(index);
         for slot in slots {
+            let queue = self.state.queues.at(index);
             if queue.is_spent(*slot) {
                 spent.push(*slot);
                 continue;
             }
-            let entry = queue.entries.at(*slot);
-            if !entry.flags.has(Flags::TRANSIENT) {
-                positions.push(entry.position);
-            }
-            queue.give_back(*slot, None);
+            positions.extend(queue.logged_position(*slot));
+            self.requeue(index, *slot, LeaseChange::Requeued);
         }
         self.die(cx, index, &spent, Reason::DeliveryLimit);
         positions.sort_unstable();
@@ -164,7 +162,7 @@ impl Engine {
         }
         let index = it.queue;
         if it.holds.remove(slot) {
-            let queue = self.queues.at(index);
+            let queue = self.state.queues.at(index);
             it.holds.sweep(|at, slot| queue.is_held(number, (at, slot)));
         }
         if it.holds.len() == 0 && it.standing != Standing::Live {
@@ -176,7 +174,7 @@ impl Engine {
     /// The next consumer of a queue that serves one at a time, when the one before has settled what
     /// it held: the first that came of those with the highest priority.
     pub(crate) fn choose_active(&mut self, index: QueueIndex) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         queue.hands_over &= queue.leases.len() > 0;
         if !queue.has_single_active() || queue.active.is_some() || queue.hands_over {
             return;
@@ -191,7 +189,7 @@ impl Engine {
                 best = Some((priority, *consumer));
             }
         }
-        self.queues.at_mut(index).active = best.map(|(_, consumer)| consumer);
+        self.state.queues.at_mut(index).active = best.map(|(_, consumer)| consumer);
         if let Some((_, consumer)) = best {
             self.refresh_consumer(consumer);
         }
@@ -199,8 +197,8 @@ impl Engine {
 
     /// Ends every subscription of a queue that is deleted.
     pub(crate) fn end_subscriptions(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let after = self.queues.last_lsn;
-        let queue = self.queues.at_mut(index);
+        let after = self.catalog_lsn;
+        let queue = self.state.queues.at_mut(index);
         let consumers = core::mem::take(&mut queue.consumers);
         for consumer in consumers
             .into_iter()
@@ -230,24 +228,29 @@ impl Engine {
     pub(crate) fn arm_alarm(&mut self, consumer: u32, at: Millis) {
         if let Some(it) = self.consumers.at_mut(consumer) {
             it.alarm = Some(at);
-            self.alarms.insert((at, consumer));
+            self.agenda.alarms.insert((at, consumer));
         }
     }
 
     fn forget_alarm(&mut self, gone: &Consumer, consumer: u32) {
         if let Some(at) = gone.alarm {
-            self.alarms.remove(&(at, consumer));
+            self.agenda.alarms.remove(&(at, consumer));
         }
     }
 
     /// Consumers that held a message for too long end.
     pub(crate) fn run_alarms(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..ALARMS_MAX {
-            let Some((at, consumer)) = self.alarms.first().copied().filter(|it| it.0 <= cx.now)
+            let Some((at, consumer)) = self
+                .agenda
+                .alarms
+                .first()
+                .copied()
+                .filter(|it| it.0 <= cx.now)
             else {
                 return;
             };
-            self.alarms.remove(&(at, consumer));
+            self.agenda.alarms.remove(&(at, consumer));
             self.on_alarm(cx, consumer);
         }
     }
@@ -263,7 +266,7 @@ impl Engine {
         let Some(timeout_ms) = it.terms.ack_timeout_ms else {
             return;
         };
-        let (number, queue) = (it.number, self.queues.at(it.queue));
+        let (number, queue) = (it.number, self.state.queues.at(it.queue));
         let oldest = it
             .holds
             .oldest(|at, slot| queue.is_held(number, (at, slot)));
@@ -301,7 +304,7 @@ impl Queue {
 
     /// It serves one consumer at a time.
     pub(crate) fn has_single_active(&self) -> bool {
-        let policy = self.config.amqp.as_ref();
+        let policy = self.config().amqp.as_ref();
         policy.is_some_and(|policy| policy.single_active_consumer)
     }
 
@@ -313,6 +316,6 @@ impl Queue {
     /// That messages were delivered is written down: so that a lease holds after a restart, or that
     /// the next consumer is told.
     pub(crate) fn remembers_deliveries(&self) -> bool {
-        self.config.durability == DeliveryDurability::Committed || self.config.amqp.is_some()
+        self.config().durability == DeliveryDurability::Committed || self.config().amqp.is_some()
     }
 }

@@ -6,11 +6,10 @@ use super::key_hash::{Properties, WHOLE_QUEUE, key_hash};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::copies::marks_dead_letter;
-use crate::leader::queue::message::Unclassified;
 use crate::leader::queue::parking::NextTry;
-use crate::record::StoredContent;
+use crate::state::queue::unclassified::Unclassified;
 use crate::{
-    Content, Engine, Form, KeyKind, KeyPart, Limits, Lsn, MessageId, MissingOrderingKey, Ordering,
+    Content, Engine, Form, KeyKind, KeyPart, Limits, MessageId, MissingOrderingKey, Ordering,
     Overflow, PublishError, PublishItem, idempotency_hash,
 };
 
@@ -70,21 +69,6 @@ impl<'a> Incoming<'a> {
         }
     }
 
-    /// How a record names its content of `len` bytes, which is at `body` if the log has it already.
-    pub(crate) const fn stored_content(&self, body: Option<Lsn>, len: u32) -> StoredContent<'a> {
-        match body {
-            Some(at) => StoredContent::Elsewhere {
-                at,
-                len,
-                has_attributes: !self.attributes.is_empty(),
-            },
-            None => StoredContent::Here {
-                content: self.content,
-                attributes: self.attributes,
-            },
-        }
-    }
-
     fn properties(&self) -> Properties<'a> {
         Properties {
             form: self.form,
@@ -112,8 +96,8 @@ impl Engine {
         new: &Incoming<'_>,
     ) -> Result<Keys, PublishError> {
         self.check_size(new)?;
-        let queue = self.queues.at(index);
-        let group = match &queue.config.ordering {
+        let queue = self.state.queues.at(index);
+        let group = match &queue.config().ordering {
             Ordering::None => None,
             Ordering::Queue => Some(WHOLE_QUEUE),
             Ordering::Key { key, missing } => match (key_hash(key, new.properties()), missing) {
@@ -127,7 +111,7 @@ impl Engine {
 
     /// The hash of a message's deduplication key.
     pub(crate) fn dedup_of(&self, index: QueueIndex, new: &Incoming<'_>) -> Option<u128> {
-        match &self.queues.at(index).config.dedup_key {
+        match &self.state.queues.at(index).config().dedup_key {
             Some(parts) => key_hash(parts, new.properties()),
             None if new.idempotency_key.is_empty() => None,
             None => Some(idempotency_hash(new.idempotency_key)),
@@ -143,7 +127,7 @@ impl Engine {
     ) -> Result<Keys, PublishError> {
         match (
             self.keys_of(index, new),
-            &self.queues.at(index).config.ordering,
+            &self.state.queues.at(index).config().ordering,
         ) {
             (Err(PublishError::OrderingKeyMissing), Ordering::Key { key, .. })
                 if needs_script(key) =>
@@ -176,11 +160,11 @@ impl Engine {
         index: QueueIndex,
         new: &Incoming<'_>,
     ) -> Result<(), PublishError> {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let refuses = queue.overflow() == Some(Overflow::Reject);
         // For a dead letter, `dead_letter_target` decides whether those that wait count.
         let counts_waiting = !marks_dead_letter(new.attributes);
-        if (refuses && queue.is_full_for((new.form, new.content), 0))
+        if (refuses && queue.is_full_for(new.form, new.content, 0))
             || (counts_waiting && queue.is_full_of_dead_letters(new, 0))
         {
             return Err(PublishError::QueueFull);
@@ -196,7 +180,11 @@ impl Engine {
         dedup: Option<u128>,
     ) -> Option<MessageId> {
         let key = dedup?;
-        self.forget_keys(index, cx.now, usize::MAX);
-        self.queues.at(index).dedup.find(key)
+        self.state
+            .queues
+            .at_mut(index)
+            .state
+            .forget_keys(cx.now, usize::MAX);
+        self.state.queues.at(index).dedup.find(key)
     }
 }

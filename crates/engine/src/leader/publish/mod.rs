@@ -11,18 +11,17 @@ pub(crate) mod transaction;
 use std::borrow::Cow;
 
 use self::incoming::{Incoming, Keys};
-use self::store::{RECORD_BYTES, SharedBody, StoredAt};
+use self::store::{RECORD_BYTES, SharedBody};
 use super::Cx;
 use super::queue::Queue;
-use super::queue::message::{NewMessage, Weighs};
 use super::routing::LastRoute;
 use super::script::answers::{NewAnswer, UNDECIDED};
 use crate::api::ids::QueueIndex;
-use crate::record::{StoredFields, add_stored, begin_stored};
-use crate::state::queue::entries::{Flags, Slot};
+use crate::record::stored::{StoredHead, StoredMessage};
+use crate::state::messages::MessageChange;
 use crate::{
-    Content, Engine, Event, Lsn, MessageId, Millis, PublishBatch, PublishError, PublishItem,
-    PublishResult, PublishTarget, QueueId, QueueKind, ReplyTo, Span,
+    Content, Engine, Event, Lsn, MessageId, PublishBatch, PublishError, PublishItem, PublishResult,
+    PublishTarget, QueueId, QueueKind, ReplyTo, Span,
 };
 
 /// Bytes of a fairness key at most, as in records.
@@ -51,18 +50,18 @@ impl Engine {
                     let new = (item, batch, results.len());
                     let stored = self.publish_routed(cx, new, &mut route, &mut answer);
                     for index in route.queues().unwrap_or_default() {
-                        after = after.max(self.queues.at(*index).last_lsn);
+                        after = after.max(self.state.queues.at(*index).last_lsn);
                     }
                     if item.target == PublishTarget::Topic {
                         // The exchange may be as new.
-                        after = after.max(self.queues.last_lsn);
+                        after = after.max(self.catalog_lsn);
                     }
                     stored.unwrap_or_else(PublishResult::Refused)
                 }
                 PublishTarget::Name(name) => {
                     let index = self.publish_target(&mut target, name, batch);
                     if let Ok(index) = index {
-                        after = after.max(self.queues.at(index).last_lsn);
+                        after = after.max(self.state.queues.at(index).last_lsn);
                     }
                     let new = (item, batch, results.len());
                     let stored = index.and_then(|index| self.take_one(cx, index, new, &mut answer));
@@ -70,8 +69,8 @@ impl Engine {
                 }
                 PublishTarget::Queues(routes) => {
                     let ids = routes_of(batch, routes);
-                    for index in ids.iter().filter_map(|id| self.queues.index_of(*id)) {
-                        after = after.max(self.queues.at(index).last_lsn);
+                    for index in ids.iter().filter_map(|id| self.state.queues.index_of(*id)) {
+                        after = after.max(self.state.queues.at(index).last_lsn);
                     }
                     let new = (item, batch, results.len());
                     let stored = self.store_in_all(cx, ids, new, &mut answer);
@@ -79,7 +78,7 @@ impl Engine {
                 }
             };
             if matches!(result, PublishResult::Refused(_)) {
-                after = after.max(self.queues.last_lsn);
+                after = after.max(self.catalog_lsn);
             }
             results.push(result);
         }
@@ -107,12 +106,15 @@ impl Engine {
         if last.is(name, &batch.data) {
             return last.index;
         }
-        let found = self.queues.find_in(batch.vhost, name.text(&batch.data));
+        let found = self
+            .state
+            .queues
+            .find_in(batch.vhost, name.text(&batch.data));
         last.name = Some(name);
         last.index = match found {
-            _ if self.storage_full => Err(PublishError::Storage),
+            _ if self.space.is_full => Err(PublishError::Storage),
             None => Err(PublishError::QueueNotFound),
-            Some(index) if self.queues.at(index).is_dead_letter() => {
+            Some(index) if self.state.queues.at(index).is_dead_letter() => {
                 Err(PublishError::ReservedQueueName)
             }
             Some(index) => Ok(index),
@@ -138,7 +140,7 @@ impl Engine {
         targets.sort_unstable_by_key(|(index, _)| *index);
         targets.dedup_by_key(|(index, _)| *index);
         let mut room = self.atomic_room();
-        room.take_message(&incoming, &self.queues, targets.iter().map(|it| it.0))?;
+        room.take_message(&incoming, &self.state.queues, targets.iter().map(|it| it.0))?;
         // One record, so that the second queue's content is where the first one's is wherever a
         // start moves it.
         self.atomically(cx, |engine, cx| {
@@ -154,15 +156,15 @@ impl Engine {
         id: QueueId,
         new: &Incoming<'_>,
     ) -> Result<(QueueIndex, Option<Keys>), PublishError> {
-        if self.storage_full {
+        if self.space.is_full {
             return Err(PublishError::Storage);
         }
-        let index = self.queues.index_of(id);
+        let index = self.state.queues.index_of(id);
         let index = index.ok_or(PublishError::QueueNotFound)?;
-        if self.queues.at(index).is_dead_letter() {
+        if self.state.queues.at(index).is_dead_letter() {
             return Err(PublishError::ReservedQueueName);
         }
-        if self.queues.at(index).holds_publishes() {
+        if self.state.queues.at(index).holds_publishes() {
             return self.check_size(new).map(|()| (index, None));
         }
         let keys = self.keys_of(index, new)?;
@@ -181,7 +183,7 @@ impl Engine {
     ) -> Result<PublishResult, PublishError> {
         let (item, batch, _) = new;
         let incoming = Incoming::new(item, &batch.data);
-        if !self.queues.at(index).holds_publishes() {
+        if !self.state.queues.at(index).holds_publishes() {
             return self.store_one(cx, index, &incoming);
         }
         self.check_size(&incoming)?;
@@ -219,7 +221,7 @@ impl Engine {
         }
     }
 
-    /// Puts one message into its queue and into the record under construction.
+    /// Adds one message to its queue and to the record being built.
     pub(crate) fn store_message(
         &mut self,
         cx: &mut Cx<'_>,
@@ -228,105 +230,65 @@ impl Engine {
         keys: &Keys,
         shared: Option<&mut SharedBody>,
     ) -> MessageId {
-        let queue = self.queues.at(index);
-        let transient = queue.keeps_in_memory(new);
-        let (key, priority) = (queue.fairness_key(new), queue.priority(new));
-        if transient && (self.store.count > 0 || self.store.queue != index) {
-            // It takes a position, and a record's positions are consecutive.
+        let is_transient = self.state.queues.at(index).keeps_in_memory(new);
+        if is_transient && (self.store.head.count > 0 || self.store.queue != index) {
+            // The message takes a position, and the positions of a record are consecutive.
             self.finish_store(cx);
         }
-        let id = self.ids.next(cx.now);
+        let queue = self.state.queues.at(index);
+        let (id, position) = (self.ids.next(cx.now), queue.next_position());
         let due = (new.delay_ms > 0).then(|| id.enqueued_at().after_ms(new.delay_ms));
+        let key = queue.fairness_key(new);
         #[expect(
             clippy::cast_possible_truncation,
             reason = "checked against message_bytes_max"
         )]
-        let len = (new.content.len() + new.attributes.len()) as u32;
-        let queue = self.queues.at_mut(index);
-        let expires = queue.expiry_of(id, new.ttl_ms, due);
-        let flags = flags_of(new, keys, transient);
-        let position = queue.next_position;
-        let slot = queue.store(NewMessage {
-            id,
-            at: Lsn::ZERO,
-            len,
+        let message = &StoredMessage {
             key: &key,
-            priority,
-            weight: new.weight,
-            weighs: Weighs::Key,
-            redrives: 0,
-            flags,
-        });
-        let body_len = queue.measure_body(new.form, new.content);
-        queue.note_body(slot, body_len);
-        self.note_expiry((index, slot), new, expires);
-        if transient {
-            self.store_transient((index, slot), new, shared);
-            self.place_transient(cx, (index, slot), new, (keys, due));
-            return id;
-        }
-        let queue = self.queues.at_mut(index);
-        queue.place_new(slot, new, keys, due);
-        let store = &mut self.store;
-        if store.count == 0 {
-            begin_stored(&mut store.record, queue.identity.id, cx.now);
-            store.queue = index;
-            store.first_position = position;
-            store.first_id = id;
-        }
-        let fields = StoredFields {
-            key: key.as_bytes(),
             weight: new.weight,
             due,
             dedup: keys.dedup,
             group: keys.group,
-            priority,
+            priority: queue.priority(new),
+            attributes: !new.attributes.is_empty(),
             unclassified: new.parked.as_ref().map(|parked| parked.known.fields()),
-            expires,
+            expires: queue.expiry_of(id, new.ttl_ms, due),
             form: new.form,
-            body_len,
+            body_len: queue.measure_body(new.form, new.content),
+            len: (new.content.len() + new.attributes.len()) as u32,
         };
-        let body = shared.and_then(|shared| shared.at);
-        let offset = add_stored(&mut store.record, &fields, new.stored_content(body, len));
-        let at = body.map_or(StoredAt::Here(offset), StoredAt::Log);
-        store.count += 1;
-        store.contents.push((slot, at));
-        if let Some(key) = keys.dedup {
-            queue.dedup.insert(key, id);
-        }
-        id
-    }
-
-    fn note_expiry(
-        &mut self,
-        (index, slot): (QueueIndex, Slot),
-        new: &Incoming<'_>,
-        expires: Option<Millis>,
-    ) {
-        let queue = self.queues.at_mut(index);
-        if let Some(at) = expires {
-            queue.keep_expiry(slot, at);
-        }
         if new.delay_ms == 0 && [new.ttl_ms, queue.expiry.ttl_ms].contains(&Some(0)) {
-            let at = queue.entries.at(slot).id.enqueued_at();
-            self.note_instant(index, at);
+            self.note_instant(index, id.enqueued_at());
         }
-    }
-
-    /// A new message whose content is in memory only gets its place.
-    fn place_transient(
-        &mut self,
-        cx: &mut Cx<'_>,
-        (index, slot): (QueueIndex, Slot),
-        new: &Incoming<'_>,
-        (keys, due): (&Keys, Option<Millis>),
-    ) {
-        let queue = self.queues.at_mut(index);
-        queue.place_new(slot, new, keys, due);
-        if queue.overflow().is_some() {
-            // Each may push others out.
-            self.finish_store(cx);
+        let slot = self.apply(
+            index,
+            MessageChange::Stored {
+                id,
+                position,
+                message,
+                is_transient,
+            },
+        );
+        let queue = self.state.queues.at_mut(index);
+        match &new.parked {
+            None => queue.admit(slot, due),
+            Some(parked) => queue.park(slot, due, parked.next, &parked.error),
         }
+        if is_transient {
+            self.store_transient(cx, index, slot, new, shared);
+            return id;
+        }
+        let store = &mut self.store;
+        if store.head.count == 0 {
+            StoredHead::begin(&mut store.record, queue.identity().id, cx.now);
+            store.queue = index;
+            (store.head.first_position, store.head.first_id) = (position, id);
+        }
+        store.head.count += 1;
+        let shared = shared.and_then(|shared| shared.at);
+        let at = message.encode(&mut store.record, [new.content, new.attributes], shared);
+        store.contents.push((slot, at));
+        id
     }
 }
 
@@ -360,32 +322,10 @@ impl LastTarget {
     }
 }
 
-fn flags_of(new: &Incoming<'_>, keys: &Keys, transient: bool) -> Flags {
-    let flags = [
-        (transient, Flags::TRANSIENT),
-        (keys.dedup.is_some() && !transient, Flags::DEDUP),
-        (!new.attributes.is_empty(), Flags::ATTRIBUTES),
-        (new.parked.is_some(), Flags::UNCLASSIFIED),
-        (true, Flags::of_form(new.form)),
-    ];
-    Flags::of(&flags)
-}
-
 impl Queue {
-    /// Gives a new message its place.
-    fn place_new(&mut self, slot: Slot, new: &Incoming<'_>, keys: &Keys, due: Option<Millis>) {
-        match &new.parked {
-            None => self.admit(slot, keys.group, due),
-            Some(parked) => {
-                self.unclassified.insert(slot, parked.known.clone());
-                self.park(slot, (keys.group, due), parked.next, &parked.error);
-            }
-        }
-    }
-
     /// A message's fairness key: its own, or the value of the header that the queue names.
     pub(crate) fn fairness_key<'a>(&self, new: &Incoming<'a>) -> Cow<'a, str> {
-        let policy = self.config.amqp.as_ref().filter(|_| new.key.is_empty());
+        let policy = self.config().amqp.as_ref().filter(|_| new.key.is_empty());
         let name = policy.and_then(|policy| policy.fairness_key.as_ref());
         let content = Content::new(new.form, new.content);
         let key = match name.and_then(|name| content.header(name.as_bytes())) {
@@ -406,7 +346,7 @@ impl Queue {
 
     /// Whether a new message is kept in memory only. A quorum queue persists every message.
     fn keeps_in_memory(&self, new: &Incoming<'_>) -> bool {
-        match &self.config.amqp {
+        match &self.config().amqp {
             Some(policy) if policy.kind == QueueKind::Quorum => false,
             Some(policy) => new.transient || policy.is_transient(),
             None => new.transient,
@@ -416,7 +356,7 @@ impl Queue {
     /// A message's priority. A queue that AMQP or FireMQ declared has as many as it was declared
     /// with, or one; a quorum queue two.
     fn priority(&self, new: &Incoming<'_>) -> u8 {
-        match &self.config.amqp {
+        match &self.config().amqp {
             None => new.priority,
             Some(policy) if policy.kind == QueueKind::Quorum && policy.max_priority.is_none() => {
                 u8::from(new.priority >= QUORUM_HIGH_PRIORITY)
@@ -429,10 +369,5 @@ impl Queue {
     pub(crate) fn holds_publishes(&self) -> bool {
         let hooks = self.hooks.as_ref();
         hooks.is_some_and(|hooks| hooks.holds_publishes())
-    }
-
-    /// Contents of this queue that lie in the log.
-    pub(crate) fn segment_refs(&self) -> u64 {
-        self.messages() - self.transient.len() as u64
     }
 }

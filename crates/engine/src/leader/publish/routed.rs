@@ -29,19 +29,19 @@ impl Engine {
         self.find_route(batch, item, route);
         self.routes.charge_copies(route.copies());
         for index in route.queues()? {
-            let queue = self.queues.at(*index);
+            let queue = self.state.queues.at(*index);
             // What a consumer can take now takes no room.
             if queue.overflow() == Some(Overflow::Reject)
                 && queue.can_deliver()
-                && queue.is_full_for((item.form, item.content.of(&batch.data)), 0)
+                && queue.is_full_for(item.form, item.content.of(&batch.data), 0)
             {
                 self.catch_up(cx, *index);
             }
         }
         let stored = match route.queues()? {
             [] => PublishResult::Unroutable,
-            _ if self.storage_full => return Err(PublishError::Storage),
-            [index] if self.queues.at(*index).is_dead_letter() => {
+            _ if self.space.is_full => return Err(PublishError::Storage),
+            [index] if self.state.queues.at(*index).is_dead_letter() => {
                 return Err(PublishError::ReservedQueueName);
             }
             [index] => self.take_one(cx, *index, new, answer)?,
@@ -130,7 +130,7 @@ impl Engine {
         let (item, batch, _) = new;
         let incoming = Incoming::new(item, &batch.data);
         let mut room = self.atomic_room();
-        room.take_message(&incoming, &self.queues, queues.iter().copied())?;
+        room.take_message(&incoming, &self.state.queues, queues.iter().copied())?;
         // One record: a start may move the newest records, and what points from one into another
         // would then point nowhere.
         self.atomically(cx, |engine, cx| {
@@ -151,7 +151,7 @@ impl Engine {
         let (mut waits, mut refused) = (false, None);
         answer.stored_in = 0;
         for index in queues {
-            let id = self.queues.at(*index).identity.id;
+            let id = self.state.queues.at(*index).identity().id;
             let (index, keys) = match self.check_target(cx, id, &incoming) {
                 Ok(taken) => taken,
                 Err(error) => {

@@ -8,7 +8,7 @@ use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::paging::{Next, READS_MAX, Took};
 use crate::record::atomic::is_relative;
-use crate::record::finish_stored;
+use crate::record::stored::{StoredAt, StoredHead};
 use crate::state::queue::entries::{NIL, Slot};
 use crate::{Engine, Lsn, MessageId, Ordering, Overflow};
 
@@ -17,9 +17,9 @@ use crate::{Engine, Lsn, MessageId, Ordering, Overflow};
 pub(crate) struct StoreScratch {
     pub(crate) queue: QueueIndex,
     pub(crate) record: Vec<u8>,
-    pub(crate) first_position: u64,
-    pub(crate) first_id: MessageId,
-    pub(crate) count: u32,
+    pub(crate) head: StoredHead,
+    /// Messages stored since the start.
+    pub(crate) stored: u64,
     /// Transient messages came for that queue, which is to be looked at when all are there.
     pub(crate) transient: bool,
     /// Messages and the offsets of their contents: positions in the log are known at the end.
@@ -35,32 +35,13 @@ pub(crate) struct SharedBody {
     bytes: Option<Bytes>,
 }
 
-/// Where a content will lie.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum StoredAt {
-    /// At this offset of the record under construction.
-    Here(usize),
-    /// In an earlier record.
-    Log(Lsn),
-}
-
-impl StoredAt {
-    const fn resolve(self, record: Lsn) -> Lsn {
-        match self {
-            Self::Here(offset) => Lsn(record.0 + offset as u64),
-            Self::Log(at) => at,
-        }
-    }
-}
-
 impl Default for StoreScratch {
     fn default() -> Self {
         Self {
             queue: NIL,
             record: Vec::new(),
-            first_position: 0,
-            first_id: MessageId::NIL,
-            count: 0,
+            head: StoredHead::default(),
+            stored: 0,
             transient: false,
             contents: Vec::new(),
         }
@@ -93,7 +74,7 @@ impl Engine {
         let index = core::mem::replace(&mut store.queue, NIL);
         let transient = core::mem::take(&mut store.transient);
         if transient {
-            self.queues.at_mut(index).close_bodies();
+            self.state.queues.at_mut(index).state.close_bodies();
         }
         let last = self.append_stored(cx, index);
         if last.is_none() && !transient {
@@ -110,33 +91,30 @@ impl Engine {
 
     fn append_stored(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<Lsn> {
         let store = &mut self.store;
-        if store.count == 0 {
+        if store.head.count == 0 {
             return None;
         }
-        finish_stored(
-            &mut store.record,
-            store.first_position,
-            store.first_id,
-            store.count,
-        );
+        store.head.finish(&mut store.record);
         let record = cx.journal.append(&store.record);
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         queue.last_lsn = cx.journal.end();
         queue.stored_lsn = queue.last_lsn;
         let mut last = None;
         for (slot, at) in store.contents.drain(..) {
-            let at = at.resolve(record);
+            let at = match at {
+                StoredAt::Here(offset) => Lsn(record.0 + offset as u64),
+                StoredAt::Log(at) => at,
+            };
             last = Some(at);
-            let entry = queue.entries.at_mut(slot);
-            entry.at = at;
             if is_relative(at) {
+                queue.state.locate_relative(slot, at);
                 self.atomic.note_placed(index, slot);
             } else {
-                self.segments.add(at, entry.len);
+                queue.state.locate(slot, at, &mut self.storage.segments);
             }
         }
-        self.stored += u64::from(store.count);
-        store.count = 0;
+        store.stored += u64::from(store.head.count);
+        store.head.count = 0;
         if store.record.capacity() > 4 * RECORD_BYTES {
             store.record = Vec::new();
         }
@@ -147,58 +125,70 @@ impl Engine {
     /// each may push others out.
     pub(crate) fn store_transient(
         &mut self,
-        (index, slot): (QueueIndex, Slot),
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        slot: Slot,
         new: &Incoming<'_>,
         shared: Option<&mut SharedBody>,
     ) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let copy = || Bytes::from([new.content, new.attributes].concat());
         match (shared, new.buffer.filter(|_| new.attributes.is_empty())) {
-            (Some(shared), _) => queue.keep_body(slot, shared.bytes.get_or_insert_with(copy)),
-            (None, Some(buffer)) => queue.share_body(slot, buffer),
-            (None, None) => queue.keep_body(slot, &copy()),
+            (Some(shared), _) => queue
+                .state
+                .keep_body(slot, shared.bytes.get_or_insert_with(copy)),
+            (None, Some((buffer, start))) => queue.state.share_body(slot, buffer, start),
+            (None, None) => queue.state.keep_body(slot, &copy()),
         }
         self.store.queue = index;
         self.store.transient = true;
+        if queue.overflow().is_some() {
+            self.finish_store(cx);
+        }
     }
 
     /// What came back to a queue counts again: in one that was declared the first ones give way.
     pub(crate) fn make_way(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        if self.queues.at(index).config.amqp.is_some() {
+        if self.state.queues.at(index).config().amqp.is_some() {
             self.drop_overflow(cx, index);
         }
     }
 
     /// Drops the oldest ready or delayed messages of a queue over its maximum length.
     pub(crate) fn drop_overflow(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let queue = self.queues.at_mut(index);
-        if queue.overflow() != Some(Overflow::DropHead) || !queue.is_over((0, 0)) {
+        let queue = self.state.queues.at_mut(index);
+        if queue.overflow() != Some(Overflow::DropHead) || !queue.is_over(0, 0) {
             return;
         }
         // What came back after its time leaves for that, pushes nobody out, and holds up no
         // consumer.
         queue.look_at_oldest();
         self.expire_due(cx, index, self.config.slice());
-        let queue = self.queues.at_mut(index);
-        if queue.config.amqp.is_some() && queue.can_deliver() {
+        let queue = self.state.queues.at_mut(index);
+        if queue.config().amqp.is_some() && queue.can_deliver() {
             // What a consumer can take now does not wait, and is not over anything.
             self.serve(cx, index, cx.now);
         }
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         // In an ordered queue the next of a group is ready, and may be the oldest, only once the
         // one
         // before it left.
-        let one_by_one = queue.config.ordering != Ordering::None;
+        let one_by_one = queue.config().ordering != Ordering::None;
         let mut dropped = Vec::new();
         // What is left over then goes with the next messages that come.
         let mut reads = READS_MAX;
         loop {
             let mut bytes = 0;
-            while self.queues.at(index).is_over((dropped.len() as u64, bytes)) {
+            while self
+                .state
+                .queues
+                .at(index)
+                .is_over(dropped.len() as u64, bytes)
+            {
                 let Some(slot) = self.take_head(cx, index, &mut reads) else {
                     break;
                 };
-                bytes += self.queues.at(index).body_bytes(slot);
+                bytes += self.state.queues.at(index).body_bytes(slot);
                 dropped.push(slot);
                 if one_by_one {
                     break;
@@ -214,11 +204,11 @@ impl Engine {
 
     /// Takes the oldest message that is ready or delayed.
     fn take_head(&mut self, cx: &mut Cx<'_>, index: QueueIndex, reads: &mut u32) -> Option<Slot> {
-        let delayed = self.queues.at(index).oldest_delayed_position();
+        let delayed = self.state.queues.at(index).oldest_delayed_position();
         let before = (index, delayed.unwrap_or(u64::MAX));
         match self.take_ready(cx, before, &mut Next::Oldest, reads) {
             Took::Message(slot) => Some(slot),
-            Took::Nothing => self.queues.at_mut(index).take_oldest_delayed(),
+            Took::Nothing => self.state.queues.at_mut(index).take_oldest_delayed(),
             Took::OutOfReads => None,
         }
     }

@@ -8,8 +8,8 @@ use super::incoming::{Incoming, Keys, NewParked};
 use super::store::SharedBody;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
-use crate::leader::queue::message::Unclassified;
 use crate::leader::queue::parking::NextTry;
+use crate::state::queue::unclassified::Unclassified;
 use crate::{Engine, KeyKind, MessageId, PublishError};
 
 /// A queue that takes a message.
@@ -37,7 +37,7 @@ impl Engine {
         index: QueueIndex,
         new: &Incoming<'_>,
     ) -> Result<Target, PublishError> {
-        if self.storage_full {
+        if self.space.is_full {
             return Err(PublishError::Storage);
         }
         self.target_despite_shortage(cx, index, new)
@@ -50,7 +50,7 @@ impl Engine {
         index: QueueIndex,
         new: &Incoming<'_>,
     ) -> Result<Target, PublishError> {
-        let (keys, parked) = if self.queues.at(index).holds_publishes() {
+        let (keys, parked) = if self.state.queues.at(index).holds_publishes() {
             self.keys_before_script(index, new)?
         } else {
             (self.keys_of(index, new)?, None)
@@ -72,7 +72,7 @@ impl Engine {
     ) -> Result<(Keys, Option<NewParked>), PublishError> {
         let mut keys = self.keys_of_unclassified(index, new)?;
         let mut known = Unclassified::default();
-        let config = &self.queues.at(index).config;
+        let config = &self.state.queues.at(index).config();
         if config.dedup_needs_script() {
             known.dedup = keys.dedup.take();
             let mut parts = config.dedup_key.iter().flatten();

@@ -60,7 +60,7 @@ impl Engine {
                 Ok(_) => NOT_STORED,
                 Err(error) => PublishResult::Refused(error),
             });
-            (published.collect(), settled, self.queues.last_lsn)
+            (published.collect(), settled, self.catalog_lsn)
         } else {
             let (published, settled) = self.atomically(cx, |engine, cx| {
                 let published = engine.publish_checked(cx, publish, checked);
@@ -119,14 +119,14 @@ impl Engine {
         let watches = if is_routed { &*route.watches } else { &[] };
         self.routes.charge_copies(indexes.len() + watches.len());
         let new = Incoming::new(item, &batch.data);
-        room.take_message(&new, &self.queues, indexes.iter().copied())?;
+        room.take_message(&new, &self.state.queues, indexes.iter().copied())?;
         let targets = indexes.into_iter().map(|index| {
             let target = self.target(cx, index, &new)?;
             // Those of the same transaction are not in the queue yet.
             let before = coming.entry(index).or_default();
-            let queue = self.queues.at(index);
+            let queue = self.state.queues.at(index);
             let rejects = queue.overflow() == Some(Overflow::Reject);
-            if (rejects && queue.is_full_for((new.form, new.content), *before))
+            if (rejects && queue.is_full_for(new.form, new.content, *before))
                 || queue.is_full_of_dead_letters(&new, *before)
             {
                 return Err(PublishError::QueueFull);
@@ -150,7 +150,10 @@ impl Engine {
             PublishTarget::Route | PublishTarget::Topic => {
                 self.find_route(batch, item, route);
                 let queues = route.queues()?.to_vec();
-                if queues.iter().any(|it| self.queues.at(*it).is_dead_letter()) {
+                if queues
+                    .iter()
+                    .any(|it| self.state.queues.at(*it).is_dead_letter())
+                {
                     return Err(PublishError::ReservedQueueName);
                 }
                 queues
@@ -159,9 +162,9 @@ impl Engine {
             PublishTarget::Queues(routes) => {
                 let ids = routes_of(batch, routes).iter();
                 let found = ids.map(|id| {
-                    let index = self.queues.index_of(*id);
+                    let index = self.state.queues.index_of(*id);
                     let index = index.ok_or(PublishError::QueueNotFound)?;
-                    if self.queues.at(index).is_dead_letter() {
+                    if self.state.queues.at(index).is_dead_letter() {
                         return Err(PublishError::ReservedQueueName);
                     }
                     Ok(index)
@@ -201,8 +204,13 @@ impl Engine {
 
     fn settle_queue(&self, item: &SettleItem, batch: &SettleBatch) -> Option<QueueIndex> {
         match item.queue {
-            SettleQueue::Name(name) => self.queues.find_in(batch.vhost, name.text(&batch.data)),
-            SettleQueue::Id(id) | SettleQueue::Held { queue: id, .. } => self.queues.index_of(id),
+            SettleQueue::Name(name) => self
+                .state
+                .queues
+                .find_in(batch.vhost, name.text(&batch.data)),
+            SettleQueue::Id(id) | SettleQueue::Held { queue: id, .. } => {
+                self.state.queues.index_of(id)
+            }
         }
     }
 
@@ -214,7 +222,7 @@ impl Engine {
             }
             let index = self.settle_queue(item, batch);
             let index = index.ok_or(SettleError::MessageNotFound)?;
-            let lease = self.queues.at(index).lease_meant(item);
+            let lease = self.state.queues.at(index).lease_meant(item);
             let is_new = seen.insert((index, item.id));
             let found = lease.filter(|_| is_new);
             found
@@ -243,14 +251,14 @@ impl Engine {
             };
             for (_, item) in run {
                 // No script is asked: what it says would come too late.
-                let declared = self.queues.at(*index).config.amqp.is_some();
+                let declared = self.state.queues.at(*index).config().amqp.is_some();
                 let item = &item.on_queue_of(declared);
                 results.push(self.settle_one(cx.now, *index, item, &mut scratch));
             }
             self.finish_settle(cx, *index, &mut scratch);
             self.atomic.note_touched(*index);
             self.send_within(cx, *index, room);
-            if let Some(dead_letters) = self.dead_letters_of(*index) {
+            if let Some(dead_letters) = self.state.queues.dead_letters_of(*index) {
                 self.atomic.note_touched(dead_letters);
             }
         }

@@ -13,12 +13,9 @@
 
 use std::collections::BTreeMap;
 
-use ahash::RandomState;
-
 use super::Queue;
 use super::oldest::Among;
 use super::throttled::Hold;
-use crate::collections::map::SteadyMap;
 use crate::state::queue::entries::{Flags, Place, Slot};
 use crate::{MessageId, Millis};
 
@@ -27,8 +24,6 @@ use crate::{MessageId, Millis};
 pub(crate) struct Expiry {
     /// Messages leave so long after they came in. 0 = unless they are delivered at once.
     pub(crate) ttl_ms: Option<u64>,
-    /// Times of messages that have their own, which replaces their queue's.
-    own: SteadyMap<Slot, Millis>,
     /// Messages that wait and are not found by their position, and where they are to be found. A
     /// message that is leased since may be here too.
     index: BTreeMap<(Millis, Slot), Whereabouts>,
@@ -66,10 +61,9 @@ pub(crate) enum Expired {
 const WALK_MAX: usize = 1024;
 
 impl Expiry {
-    pub(super) fn new(hasher: RandomState) -> Self {
+    pub(super) const fn new() -> Self {
         Self {
             ttl_ms: None,
-            own: SteadyMap::new(hasher),
             index: BTreeMap::new(),
             oldest: None,
         }
@@ -84,7 +78,7 @@ impl Expiry {
     /// Rough bytes of memory.
     pub(super) fn memory_bytes(&self) -> usize {
         let node = size_of::<((Millis, Slot), Whereabouts)>() + 8;
-        self.index.len() * node + self.own.memory_bytes()
+        self.index.len() * node
     }
 }
 
@@ -102,24 +96,11 @@ impl Queue {
         is_own.then(|| due.unwrap_or_else(|| id.enqueued_at()).after_ms(shortest))
     }
 
-    /// Replicated: a message that was just stored leaves at this time, whatever its queue says.
-    pub(crate) fn keep_expiry(&mut self, slot: Slot, at: Millis) {
-        let entry = self.entries.at_mut(slot);
-        entry.flags = entry.flags.with(Flags::EXPIRES);
-        self.expiry.own.insert(slot, at);
-    }
-
-    /// The message's own time to leave.
-    pub(crate) fn own_expiry(&self, slot: Slot) -> Option<Millis> {
-        let has_own = self.entries.at(slot).flags.has(Flags::EXPIRES);
-        has_own.then(|| self.expiry.own.get(&slot).copied())?
-    }
-
     /// When a message leaves undelivered.
     pub(crate) fn expires_at(&self, slot: Slot) -> Option<Millis> {
         let entry = self.entries.at(slot);
         if entry.flags.has(Flags::EXPIRES) {
-            return self.expiry.own.get(&slot).copied();
+            return self.own_expiry(slot);
         }
         let ttl_ms = self.expiry.ttl_ms?;
         Some(entry.id.enqueued_at().after_ms(ttl_ms))
@@ -159,20 +140,12 @@ impl Queue {
         }
     }
 
-    /// A message leaves, or goes where nothing expires.
-    pub(super) fn forget_expiry(&mut self, slot: Slot) {
-        self.unlist_expiry(slot);
-        if self.entries.at(slot).flags.has(Flags::EXPIRES) {
-            self.expiry.own.remove(&slot);
-        }
-    }
-
     /// Notes when the oldest ready message goes.
     pub(crate) fn look_at_oldest(&mut self) {
         let Some(ttl_ms) = self.expiry.ttl_ms else {
             return;
         };
-        let oldest = self.lanes.peek_oldest(&self.entries, Among::QueueTtl);
+        let oldest = self.lanes.peek_oldest(&self.state.entries, Among::QueueTtl);
         self.expiry.oldest = oldest.map(|(_, slot)| {
             slot.map_or(Millis(0), |slot| {
                 let id = self.entries.at(slot).id;
@@ -201,12 +174,13 @@ impl Queue {
         if self.expiry.oldest.is_none_or(|at| at > now) {
             return Expired::Nothing;
         }
-        let Some((lane, slot)) = self.lanes.peek_oldest(&self.entries, Among::QueueTtl) else {
+        let Some((lane, slot)) = self.lanes.peek_oldest(&self.state.entries, Among::QueueTtl)
+        else {
             return Expired::Nothing;
         };
         match slot {
             None => Expired::InPage(lane),
-            Some(slot) if self.lanes.take_slot(&self.entries, slot) => Expired::Message(slot),
+            Some(slot) if self.lanes.take_slot(&self.state.entries, slot) => Expired::Message(slot),
             Some(_) => Expired::Nothing,
         }
     }
@@ -214,13 +188,13 @@ impl Queue {
     fn take_listed(&mut self, slot: Slot, whereabouts: Whereabouts) -> bool {
         let entry = self.entries.at(slot);
         match (entry.place, whereabouts) {
-            (Place::Ready, _) => self.lanes.take_slot(&self.entries, slot),
+            (Place::Ready, _) => self.lanes.take_slot(&self.state.entries, slot),
             (Place::Delayed, Whereabouts::Delayed(due)) => self.take_delayed(due, slot),
             (Place::Throttled, Whereabouts::InLine(hold)) => self.take_from_line(hold, slot),
             (Place::Behind, _) => {
                 let group = entry.group;
                 self.groups
-                    .take_waiting(&mut self.entries, group, slot, WALK_MAX)
+                    .take_waiting(&mut self.state.entries, group, slot, WALK_MAX)
             }
             // What removes them takes them out.
             (Place::Parked | Place::Stopped, _) => true,
@@ -240,10 +214,8 @@ impl Queue {
 
     /// Panics when a message that waits would not be found in time.
     pub(super) fn assert_expiry(&self) {
-        let name = &self.identity.name;
+        let name = &self.identity().name;
         let slots = || self.entries.live_slots(0, self.entries.slots());
-        let own = slots().filter(|slot| self.entries.at(*slot).flags.has(Flags::EXPIRES));
-        assert_eq!(own.count(), self.expiry.own.len(), "{name}: own times");
         for (at, slot) in self.expiry.index.keys() {
             let is_there = self.entries.live(*slot).is_some();
             assert!(is_there, "{name}: slot {slot} expires and is free");

@@ -10,7 +10,7 @@ impl Queue {
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         let due = self.delayed.first().map(|(due, _)| due);
         let lease = self.leases.next_end();
-        let dedup = self.dedup.next_end(self.config.dedup_window_ms);
+        let dedup = self.dedup.next_end(self.config().dedup_window_ms);
         let page = self.stalled.front().map(|(at, _)| *at);
         let parked = self.parking.next_deadline();
         let held = self.throttled.held.front().map(|(at, _)| *at);
@@ -43,11 +43,6 @@ impl Queue {
         (self.leases.len() + self.deciding.len()) as u64
     }
 
-    /// Messages in memory and in pages.
-    pub(crate) fn messages(&self) -> u64 {
-        u64::from(self.entries.len()) + self.lanes.paged()
-    }
-
     pub(crate) fn counts(&self) -> QueueCounts {
         QueueCounts {
             depth: self.depth(),
@@ -58,7 +53,7 @@ impl Queue {
             ready: self.lanes.ready() + self.throttled.in_lines - self.throttled(),
             active_fairness_keys: self.lanes.active(),
             active_consumers: u32::try_from(self.consumers.len()).unwrap_or(u32::MAX),
-            bytes: self.bytes,
+            bytes: self.bytes(),
             remembered_keys: self.dedup.len() as u64,
             unclassified: self.parking.unclassified() as u64,
             oldest_unclassified_at: self.parking.oldest().map(MessageId::enqueued_at),
@@ -84,16 +79,16 @@ impl Queue {
 
     /// Forgets what is left of leases that are settled.
     pub(crate) fn sweep(&mut self) {
-        self.leases.sweep(&self.entries);
+        self.leases.sweep(&self.state.entries);
         self.look_at_oldest();
     }
 
     /// Panics when the queue's structures contradict each other.
     pub(crate) fn assert_invariants(&self) {
-        self.lanes.assert_invariants(&self.entries);
-        self.groups.assert_invariants(&self.entries);
-        self.leases.assert_invariants(&self.entries);
-        self.dedup.assert_invariants();
+        self.lanes.assert_invariants(&self.state);
+        self.groups.assert_invariants(&self.state.entries);
+        self.leases.assert_invariants(&self.state.entries);
+
         self.delayed.assert_invariants();
         self.assert_parking();
         self.assert_throttled();
@@ -109,24 +104,14 @@ impl Queue {
             pending,
             self.depth(),
             "{}: a message is in no place or two",
-            self.identity.name
+            self.identity().name
         );
         let slots = self.entries.live_slots(0, self.entries.slots());
         let departing = slots.filter(|slot| self.entries.at(*slot).place == Place::Departing);
         assert_eq!(departing.count(), self.departures.len(), "departing");
-        let mut bytes = 0;
         for slot in self.entries.live_slots(0, self.entries.slots()) {
             let entry = self.entries.at(slot);
             assert!(entry.place != Place::New, "{} has no place", entry.id);
-            assert!(
-                entry.position < self.next_position,
-                "{} is from the future",
-                entry.id
-            );
-            bytes += u64::from(entry.len);
         }
-        let pages = self.lanes.with_pages().flat_map(|(_, pages)| pages);
-        bytes += pages.map(|page| page.bytes).sum::<u64>();
-        assert_eq!(bytes, self.bytes, "{}: content bytes", self.identity.name);
     }
 }

@@ -83,20 +83,14 @@ impl Groups {
         group.is_some_and(|group| group.head == slot)
     }
 
-    /// The group's key.
-    pub(crate) fn key(&self, group: u32) -> u128 {
-        self.at(group).key
-    }
-
     /// Adds a message at the back of its group. True when it is the head and may go on.
     pub(crate) fn join(&mut self, entries: &mut Entries, slot: Slot, key: u128) -> bool {
         let group = match self.by_key.get(&key) {
             Some(group) => *group,
             None => self.add(key),
         };
-        let entry = entries.at_mut(slot);
-        entry.group = group;
-        entry.next = NIL;
+        entries.set_group(slot, group);
+        entries.set_next(slot, NIL);
         let it = self.at_mut(group);
         if it.head == NIL {
             it.head = slot;
@@ -105,7 +99,7 @@ impl Groups {
         if it.first == NIL {
             it.first = slot;
         } else {
-            entries.at_mut(it.last).next = slot;
+            entries.set_next(it.last, slot);
         }
         it.last = slot;
         it.waiting += 1;
@@ -176,7 +170,7 @@ impl Groups {
             it.last = NIL;
         }
         let empty = it.waiting == 0;
-        entries.at_mut(slot).next = NIL;
+        entries.set_next(slot, NIL);
         self.waiting -= 1;
         self.held -= u64::from(empty);
         Some(slot)
@@ -204,8 +198,8 @@ impl Groups {
         if before == NIL || entries.at(before).next != slot {
             return false;
         }
-        entries.at_mut(before).next = entries.at(slot).next;
-        entries.at_mut(slot).next = NIL;
+        entries.set_next(before, entries.at(slot).next);
+        entries.set_next(slot, NIL);
         let it = self.at_mut(group);
         if it.last == slot {
             it.last = before;

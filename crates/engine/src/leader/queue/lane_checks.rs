@@ -1,11 +1,14 @@
 //! What must hold of rings and lanes at any time. For tests and the simulator.
 
 use super::lanes::{Lane, Lanes};
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, NIL, Slot};
+use crate::state::queue::keys::FairnessKey;
 
 impl Lanes {
     /// Panics when rings and lanes contradict each other.
-    pub(crate) fn assert_invariants(&self, entries: &Entries) {
+    pub(crate) fn assert_invariants(&self, queue: &QueueState) {
+        let (entries, keys) = (&queue.entries, &queue.keys);
         let mut on_rings = 0;
         for ring in &self.rings {
             let mut lane = ring.current;
@@ -23,8 +26,8 @@ impl Lanes {
         assert_eq!(on_rings, self.on_rings, "lanes on rings");
         let (mut ready, mut paged) = (0, 0);
         for (lane, it) in (0..).zip(self.lanes.iter()) {
-            it.assert_counts(lane);
-            it.assert_order(entries, lane);
+            it.assert_counts(keys.at(lane), lane);
+            it.assert_order(entries, keys.at(lane), lane);
             ready += u64::from(it.ready);
             let behind = it.behind.as_ref();
             paged += behind.map_or(0, |behind| u64::from(behind.paged));
@@ -33,14 +36,17 @@ impl Lanes {
         let blocked = self.blocked().map(|(_, ready)| u64::from(ready));
         assert_eq!(blocked.sum::<u64>(), self.blocked_ready, "blocked messages");
         assert_eq!(paged, self.paged, "messages in pages");
-        let active = self.iter().filter(|lane| lane.pending > 0).count() as u64;
+        assert_eq!(paged, keys.paged(), "pages without a lane");
+        let active = self.lanes.iter().filter(|lane| lane.pending > 0).count() as u64;
         assert_eq!(active, self.active, "active lanes");
         for (width, messages) in self.widths.iter() {
-            let lanes = self.lanes.iter().filter(|it| it.width == width);
+            let lanes = (0..)
+                .map_while(|lane| keys.get(lane))
+                .filter(|it| it.size_class == width);
             let held = lanes.map(|it| u64::from(it.held)).sum::<u64>();
             assert_eq!(held, messages, "messages of width {width}");
         }
-        for lane in self.iter().filter(|it| it.width != 0) {
+        for lane in self.lanes.iter().filter(|it| it.width != 0) {
             assert!(lane.behind.is_none(), "a lane of unfit messages is long");
             let of_width = self.widths.iter().find(|it| it.0 == lane.width);
             assert!(of_width.is_some(), "a lane of a width that is gone");
@@ -50,24 +56,24 @@ impl Lanes {
 }
 
 impl Lane {
-    fn assert_counts(&self, lane: u32) {
+    fn assert_counts(&self, key: &FairnessKey, lane: u32) {
         let stalled = self.behind.as_ref().is_some_and(|behind| behind.stalled);
-        let key = &self.key;
+        let (held, key) = (key.held, &key.name);
         assert_eq!(
             self.is_on_ring(),
             self.ready > 0 && !stalled && !self.blocked,
             "lane {lane} ({key}) on a ring with {} messages",
             self.ready
         );
-        let counts = (self.held, self.pending, self.ready);
+        let counts = (held, self.pending, self.ready);
         assert!(
-            self.held >= self.pending && self.pending >= self.ready,
+            held >= self.pending && self.pending >= self.ready,
             "lane {lane} counts {counts:?}"
         );
     }
 
     /// Front, pages and back follow each other; the others are counted.
-    fn assert_order(&self, entries: &Entries, lane: u32) {
+    fn assert_order(&self, entries: &Entries, key: &FairnessKey, lane: u32) {
         let mut last = None;
         let mut follow = |first: u64, end: u64| {
             let ordered = last.is_none_or(|last| last < first) && first <= end;
@@ -87,9 +93,14 @@ impl Lane {
         if let Some(behind) = &self.behind {
             let there = behind.paged > 0 || (self.front.head != NIL && behind.back_len > 0);
             assert!(there, "lane {lane} is long without reason");
-            let paged = behind.pages.iter().map(|page| page.count).sum::<u32>();
+            let paged = key.pages().iter().map(|page| page.count).sum::<u32>();
             assert_eq!(paged, behind.paged, "pages of lane {lane}");
-            for page in &behind.pages {
+            let first = key.pages().front().map(|page| page.first);
+            assert!(
+                first.is_none_or(|it| it == behind.first_paged),
+                "first page of lane {lane}"
+            );
+            for page in key.pages() {
                 follow(page.first, page.last);
             }
             let mut back = 0;

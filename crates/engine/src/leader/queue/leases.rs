@@ -27,9 +27,6 @@ pub(crate) struct Lease {
 /// Chunks of the line that one step sweeps: more than one step settles.
 const SWEEP_CHUNKS: usize = 4;
 
-/// A lease without a timeout.
-pub(crate) const NEVER: Millis = Millis(u64::MAX);
-
 /// All leases of a queue, by message id, and their ends.
 ///
 /// Ends mostly come in order (one timeout per queue), so they are a line; the others (extensions)
@@ -64,7 +61,7 @@ impl Leases {
         if let Some(before) = self.by_id.insert(id, lease) {
             self.forget_odd(&before);
         }
-        if lease.expires_at == NEVER {
+        if lease.expires_at == Millis::NEVER {
             return;
         }
         let end = (lease.expires_at, lease.slot);
@@ -158,7 +155,7 @@ impl Leases {
             let Some(lease) = lease else { continue };
             leased += 1;
             let end = (lease.expires_at, slot);
-            let armed = end.0 == NEVER
+            let armed = end.0 == Millis::NEVER
                 || self.ends.iter().any(|it| *it == end)
                 || self.odd_ends.contains(&end);
             assert!(armed, "the lease of {} has no end", entry.id);

@@ -5,24 +5,14 @@
 //! message's records. Where an older record has none it counts as 0: a guess that is too high would
 //! drop messages.
 
-use std::collections::BTreeMap;
-
 use super::Queue;
 use crate::leader::publish::incoming::Incoming;
 use crate::state::queue::entries::Slot;
 use crate::{AmqpOverflow, Content, Form, Overflow};
 
-/// Bodies of pending messages.
-#[derive(Debug, Default)]
-pub(crate) struct Bodies {
-    /// Bytes of each.
-    lens: BTreeMap<Slot, u32>,
-    pending_bytes: u64,
-}
-
 impl Queue {
     fn max_bytes(&self) -> Option<u64> {
-        self.config.amqp.as_ref()?.max_bytes
+        self.config().amqp.as_ref()?.max_bytes
     }
 
     /// The bytes of bodies are limited.
@@ -36,21 +26,6 @@ impl Queue {
         u32::try_from(body_bytes(form, content)).ok()
     }
 
-    /// A message was stored. Call before it is given a place.
-    pub(crate) fn note_body(&mut self, slot: Slot, len: Option<u32>) {
-        self.bodies.lens.extend(len.map(|len| (slot, len)));
-    }
-
-    /// A message is gone.
-    pub(super) fn forget_body(&mut self, slot: Slot) {
-        self.bodies.lens.remove(&slot);
-    }
-
-    /// The length of a message's body, if the queue keeps it.
-    pub(crate) fn body_len(&self, slot: Slot) -> Option<u32> {
-        self.bodies.lens.get(&slot).copied()
-    }
-
     /// Bytes that a message counts.
     pub(crate) fn body_bytes(&self, slot: Slot) -> u64 {
         self.body_len(slot).map_or(0, u64::from)
@@ -58,9 +33,10 @@ impl Queue {
 
     /// A message becomes pending.
     pub(super) fn add_pending(&mut self, slot: Slot) {
-        self.lanes.add_pending(self.entries.at(slot).lane);
+        self.lanes
+            .add_pending(self.entries.at(slot).lane, &self.state.keys);
         if self.max_bytes().is_some() {
-            self.bodies.pending_bytes += self.body_bytes(slot);
+            self.pending_body_bytes += self.body_bytes(slot);
         }
     }
 
@@ -69,14 +45,14 @@ impl Queue {
         self.lanes.remove_pending(self.entries.at(slot).lane);
         if self.max_bytes().is_some() {
             let bytes = self.body_bytes(slot);
-            self.bodies.pending_bytes = self.bodies.pending_bytes.saturating_sub(bytes);
+            self.pending_body_bytes = self.pending_body_bytes.saturating_sub(bytes);
         }
     }
 
     /// What gives way when it is full; `None` = nothing limits it.
     pub(crate) fn overflow(&self) -> Option<Overflow> {
-        match &self.config.amqp {
-            None => self.config.max_length.map(|max| max.overflow),
+        match &self.config().amqp {
+            None => self.config().max_length.map(|max| max.overflow),
             Some(policy) if !policy.is_limited() => None,
             Some(policy) => Some(match policy.overflow {
                 AmqpOverflow::DropHead => Overflow::DropHead,
@@ -86,24 +62,24 @@ impl Queue {
     }
 
     /// It holds more than it may, also when so many messages and bytes are gone.
-    pub(crate) fn is_over(&self, (messages, bytes): (u64, u64)) -> bool {
+    pub(crate) fn is_over(&self, messages: u64, bytes: u64) -> bool {
         let depth = self.depth().saturating_sub(messages);
-        let pending_bytes = self.bodies.pending_bytes.saturating_sub(bytes);
-        self.config
+        let pending_bytes = self.pending_body_bytes.saturating_sub(bytes);
+        self.config()
             .max_length
             .is_some_and(|max| depth > max.messages)
             || self.max_bytes().is_some_and(|max| pending_bytes > max)
     }
 
     /// It would hold more than it may with this message, and so many that are to come before it.
-    pub(crate) fn is_full_for(&self, (form, content): (Form, &[u8]), before: u64) -> bool {
+    pub(crate) fn is_full_for(&self, form: Form, content: &[u8], before: u64) -> bool {
         let depth = self.depth().saturating_add(before);
-        self.config
+        self.config()
             .max_length
             .is_some_and(|max| depth >= max.messages)
             || self
                 .max_bytes()
-                .is_some_and(|max| self.bodies.pending_bytes + body_bytes(form, content) > max)
+                .is_some_and(|max| self.pending_body_bytes + body_bytes(form, content) > max)
     }
 
     /// At-least-once dead letters that wait count against the limits, or nothing would bound them.
@@ -117,9 +93,9 @@ impl Queue {
         let (mut messages, mut bytes) = (waiting.len() as u64, waiting.body_bytes());
         if self.overflow() == Some(Overflow::Reject) {
             messages += self.depth() + before;
-            bytes += self.bodies.pending_bytes;
+            bytes += self.pending_body_bytes;
         }
-        let max_length = self.config.max_length;
+        let max_length = self.config().max_length;
         max_length.is_some_and(|max| messages >= max.messages)
             || (self.max_bytes()).is_some_and(|max| bytes + body_bytes(new.form, new.content) > max)
     }

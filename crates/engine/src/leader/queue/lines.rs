@@ -25,17 +25,17 @@ impl Queue {
     /// Leader: a message that is out of its lane waits for a bucket. True when the bucket is to be
     /// told.
     pub(crate) fn line_up(&mut self, hold: Hold, slot: Slot) -> bool {
-        let entry = self.entries.at_mut(slot);
-        entry.place = Place::Throttled;
-        entry.next = NIL;
+        self.state.entries.set_place(slot, Place::Throttled);
+        self.state.entries.set_next(slot, NIL);
+        let entry = self.state.entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
-        let priority = self.lanes.priority(lane);
+        let priority = self.keys.priority(lane);
         let line = self.throttled.line_of(hold, lane, priority);
         let expires = self.expires_at(slot).is_some();
         self.list_expiry(slot, Whereabouts::InLine(hold));
         let it = self.throttled.line_mut(line);
         if !expires && (it.fifo.head == NIL || position > it.fifo.tail_position) {
-            it.fifo.push(&mut self.entries, slot, position);
+            it.fifo.push(&mut self.state.entries, slot, position);
         } else {
             it.returned.insert(position, slot);
         }
@@ -49,7 +49,7 @@ impl Queue {
     /// Leader: a lane waits for a bucket. True when the bucket is to be told.
     pub(crate) fn block_lane(&mut self, hold: Hold, lane: u32) -> bool {
         self.lanes.block(lane);
-        let priority = self.lanes.priority(lane);
+        let priority = self.keys.priority(lane);
         if let Some(wait) = self.throttled.wait_mut(hold, priority)
             && !wait.lanes.contains(&lane)
         {
@@ -97,10 +97,9 @@ impl Queue {
 
     /// A message that is out of its line is ready again.
     pub(crate) fn rejoin_lane(&mut self, slot: Slot) {
-        let entry = self.entries.at_mut(slot);
-        entry.place = Place::Ready;
-        entry.next = NIL;
-        self.lanes.push_returned(&self.entries, slot);
+        self.state.entries.set_place(slot, Place::Ready);
+        self.state.entries.set_next(slot, NIL);
+        self.lanes.push_returned(&self.state.entries, slot);
         self.list_ready(slot);
     }
 
@@ -112,7 +111,7 @@ impl Queue {
         }
         let quantum = self.lanes.quantum();
         let it = self.throttled.line_mut(line);
-        let weight = self.lanes.at(it.lane).weight.max(1);
+        let weight = self.state.keys.at(it.lane).weight.max(1);
         if it.deficit <= 0 {
             it.deficit = i64::from(weight).saturating_mul(quantum);
         }
@@ -133,15 +132,16 @@ impl Queue {
         let it = self.throttled.line_mut(line);
         let head = it.fifo.head;
         let first = it.returned.first_key_value();
-        let returned = first
-            .filter(|(position, _)| head == NIL || **position < self.entries.at(head).position);
+        let returned = first.filter(|(position, _)| {
+            head == NIL || **position < self.state.entries.at(head).position
+        });
         let slot = if let Some((position, slot)) = returned.map(|(a, b)| (*a, *b)) {
             it.returned.remove(&position);
             slot
         } else if head == NIL {
             return None;
         } else {
-            it.fifo.head = self.entries.at(head).next;
+            it.fifo.head = self.state.entries.at(head).next;
             head
         };
         self.left_line(hold, priority, line);
@@ -169,7 +169,7 @@ impl Queue {
         let Some(line) = line else { return false };
         let found = self.throttled.line_mut(line).returned.remove(&position);
         if found.is_some() {
-            self.left_line(hold, self.lanes.priority(lane), line);
+            self.left_line(hold, self.keys.priority(lane), line);
         }
         found.is_some()
     }
@@ -194,7 +194,7 @@ impl Queue {
             let returned = it.returned.first_key_value().map(|(position, _)| *position);
             let head = (it.fifo.head != NIL).then(|| self.entries.at(it.fifo.head).position);
             if [returned, head].into_iter().flatten().any(|it| it < limit) {
-                return self.pop_line(hold, self.lanes.priority(lane), line);
+                return self.pop_line(hold, self.keys.priority(lane), line);
             }
             cursor.from = (bucket, lane.saturating_add(1));
         }
@@ -276,7 +276,7 @@ impl Queue {
     /// Panics when what waits contradicts lanes and messages.
     pub(crate) fn assert_throttled(&self) {
         let it = &self.throttled;
-        let name = &self.identity.name;
+        let name = &self.identity().name;
         let slots = self.entries.live_slots(0, self.entries.slots());
         let parked = slots.filter(|slot| self.entries.at(*slot).place == Place::Throttled);
         assert_eq!(

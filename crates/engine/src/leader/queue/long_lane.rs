@@ -3,11 +3,9 @@
 //! Positions grow from front to pages to back. Pages are made of the first messages of the back and
 //! come back as the front when that has run empty; when there is none, the back becomes the front.
 
-use std::collections::VecDeque;
-
 use super::lanes::Lanes;
-use crate::state::queue::entries::{Entries, Flags, NIL, Slot};
-use crate::storage::page::PagedMessage;
+use crate::state::queue::QueueState;
+use crate::state::queue::entries::{Entries, Flags, NIL, Place, Slot};
 use crate::storage::page_ref::PageRef;
 
 /// Messages in memory, linked in position order.
@@ -30,7 +28,7 @@ impl Fifo {
         if self.head == NIL {
             self.head = slot;
         } else {
-            entries.at_mut(self.tail).next = slot;
+            entries.set_next(self.tail, slot);
         }
         (self.tail, self.tail_position) = (slot, position);
     }
@@ -39,7 +37,9 @@ impl Fifo {
 /// What a long lane has behind its front. There is always a page, or a message in the back.
 #[derive(Debug)]
 pub(crate) struct Behind {
-    pub(crate) pages: VecDeque<PageRef>,
+    /// The first and last position in pages, while there are any.
+    pub(super) first_paged: u64,
+    last_paged: u64,
     /// Messages in pages.
     pub(crate) paged: u32,
     pub(crate) back: Fifo,
@@ -52,7 +52,8 @@ pub(crate) struct Behind {
 impl Behind {
     pub(crate) const fn new() -> Self {
         Self {
-            pages: VecDeque::new(),
+            first_paged: 0,
+            last_paged: 0,
             paged: 0,
             back: Fifo::EMPTY,
             back_len: 0,
@@ -62,17 +63,18 @@ impl Behind {
 
     /// The first position behind the front.
     pub(crate) fn first(&self, entries: &Entries) -> u64 {
-        match self.pages.front() {
-            Some(page) => page.first,
-            None => entries.at(self.back.head).position,
+        if self.paged > 0 {
+            self.first_paged
+        } else {
+            entries.at(self.back.head).position
         }
     }
 
-    fn last(&self) -> u64 {
+    const fn last(&self) -> u64 {
         if self.back.head != NIL {
             return self.back.tail_position;
         }
-        self.pages.back().map_or(0, |page| page.last)
+        self.last_paged
     }
 
     const fn is_empty(&self) -> bool {
@@ -119,11 +121,6 @@ impl Lanes {
         }
     }
 
-    /// Messages in pages.
-    pub(crate) const fn paged(&self) -> u64 {
-        self.paged
-    }
-
     /// A lane whose back is long enough for a page.
     pub(crate) fn pop_full(&mut self) -> Option<u32> {
         self.full.pop()
@@ -139,53 +136,42 @@ impl Lanes {
         !self.full.is_empty()
     }
 
-    /// The messages that the next page of a lane is to be made of, into `out`; false when its back
-    /// is too short. [`Lanes::add_page`] makes it so.
-    pub(crate) fn next_page(
-        &self,
-        entries: &Entries,
-        lane: u32,
-        out: &mut Vec<PagedMessage>,
-    ) -> bool {
-        out.clear();
-        let Some(behind) = self.lane(lane).and_then(|it| it.behind.as_deref()) else {
-            return false;
-        };
+    /// The durable messages for the next page of a lane; `None` if its back is too short.
+    pub(crate) fn next_page(&self, entries: &Entries, lane: u32) -> Option<Vec<Slot>> {
+        let behind = self.lane(lane)?.behind.as_deref()?;
         if behind.back_len < 2 * self.page_messages {
-            return false;
+            return None;
         }
+        let mut slots = Vec::with_capacity(self.page_messages as usize);
         let mut walk = behind.back.head;
-        while walk != NIL && out.len() < self.page_messages as usize {
+        while walk != NIL && slots.len() < self.page_messages as usize {
             let entry = entries.at(walk);
             if !entry.flags.has(Flags::TRANSIENT) {
-                out.push(entry.into());
+                slots.push(walk);
             }
             walk = entry.next;
         }
-        true
+        Some(slots)
     }
 
-    /// The first messages of a lane's back are in `page` now (`None` = all of them are transient):
-    /// they leave memory. Transient ones between them stay, as if they had come back.
-    pub(crate) fn add_page(&mut self, entries: &mut Entries, lane: u32, page: Option<PageRef>) {
-        let limit = page.as_ref().map_or(u64::MAX, |page| page.last);
+    /// Unlinks the messages of a new page from the back; `None` if the whole back is transient.
+    /// Transient messages between them stay in memory, outside of the FIFO.
+    pub(crate) fn add_page(&mut self, entries: &Entries, lane: u32, page: Option<&PageRef>) {
+        let limit = page.map_or(u64::MAX, |page| page.last);
         let it = self.at_mut(lane);
         let Some(behind) = it.behind.as_deref_mut() else {
             return;
         };
         while behind.back.head != NIL {
             let slot = behind.back.head;
-            let entry = entries.at_mut(slot);
+            let entry = entries.at(slot);
             if entry.position > limit {
                 break;
             }
             behind.back.head = entry.next;
             behind.back_len -= 1;
-            entry.next = NIL;
             if entry.flags.has(Flags::TRANSIENT) {
                 it.returned.get_or_insert_default().insert(slot, entry);
-            } else {
-                entries.remove(slot);
             }
         }
         if let Some(page) = page {
@@ -194,23 +180,21 @@ impl Lanes {
         self.drop_behind(lane);
     }
 
-    /// A lane with nothing behind its front is not long any more.
-    fn drop_behind(&mut self, lane: u32) {
-        let it = self.at_mut(lane);
-        it.behind.take_if(|behind| behind.is_empty());
-    }
-
-    /// A page is the newest of its lane.
-    pub(crate) fn attach(&mut self, lane: u32, page: PageRef) {
+    /// Counts a page as the newest of its lane.
+    pub(crate) fn attach(&mut self, lane: u32, page: &PageRef) {
         self.paged += u64::from(page.count);
-        self.page_ref_bytes += page.memory_bytes();
-        let it = self.at_mut(lane);
-        let behind = it.behind.get_or_insert_with(|| Box::new(Behind::new()));
+        let behind = self
+            .at_mut(lane)
+            .behind
+            .get_or_insert_with(|| Box::new(Behind::new()));
+        if behind.paged == 0 {
+            behind.first_paged = page.first;
+        }
+        behind.last_paged = page.last;
         behind.paged += page.count;
-        behind.pages.push_back(page);
     }
 
-    /// At the start: `count` messages of a lane, which are in one of its pages, are ready.
+    /// At the start: `count` messages in an attached page become ready.
     pub(crate) fn page_is_ready(&mut self, entries: &Entries, lane: u32, count: u32) {
         self.ready += u64::from(count);
         let it = self.at_mut(lane);
@@ -224,69 +208,28 @@ impl Lanes {
         self.note_first(entries, lane);
     }
 
-    /// Slots of the messages that the next page of a lane is to be made of.
-    pub(crate) fn next_page_slots(&self, entries: &Entries, lane: u32) -> Vec<Slot> {
-        let behind = self.lane(lane).and_then(|it| it.behind.as_deref());
-        let mut walk = behind.map_or(NIL, |behind| behind.back.head);
-        let mut slots = Vec::new();
-        while walk != NIL && slots.len() < self.page_messages as usize {
-            let entry = entries.at(walk);
-            if !entry.flags.has(Flags::TRANSIENT) {
-                slots.push(walk);
-            }
-            walk = entry.next;
-        }
-        slots
-    }
-
-    /// A page takes the place of the one with the same number.
-    pub(crate) fn replace_page(&mut self, lane: u32, page: PageRef) {
-        let behind = self.lanes.get_mut(lane as usize);
-        let pages = behind.and_then(|it| Some(&mut it.behind.as_deref_mut()?.pages));
-        let Some(pages) = pages else { return };
-        let index = pages.partition_point(|it| it.first < page.first);
-        if let Some(old) = pages.get_mut(index).filter(|old| old.id == page.id) {
-            self.page_ref_bytes = self.page_ref_bytes + page.memory_bytes() - old.memory_bytes();
-            *old = page;
-        }
-    }
-
-    /// Takes the next page from lane `from` on, of a queue that is taken apart; looks at `looks`
-    /// lanes at most.
-    pub(crate) fn detach_any(&mut self, from: &mut u32, looks: &mut u32) -> Option<PageRef> {
-        while *looks > 0
-            && let Some(it) = self.lane(*from)
-        {
-            *looks -= 1;
-            if it.behind.as_ref().is_some_and(|it| !it.pages.is_empty()) {
-                return self.detach(*from);
-            }
-            *from += 1;
-        }
-        None
-    }
-
-    /// Takes the first page out of a lane. Its messages are still counted.
-    pub(crate) fn detach(&mut self, lane: u32) -> Option<PageRef> {
-        let behind = self.at_mut(lane).behind.as_deref_mut()?;
-        let page = behind.pages.pop_front()?;
-        behind.paged -= page.count;
-        self.paged -= u64::from(page.count);
-        self.page_ref_bytes -= page.memory_bytes();
-        Some(page)
-    }
-
-    /// The first page of a lane, whose front is empty, was read: its messages are the front.
-    pub(crate) fn take_page(&mut self, lane: u32, front: &[Slot], entries: &mut Entries) {
-        let mut fifo = Fifo::EMPTY;
-        for slot in front {
-            let position = entries.at(*slot).position;
-            fifo.push(entries, *slot, position);
-        }
+    /// Makes the messages of a lane's first page, which has been loaded, its front.
+    pub(crate) fn take_page(&mut self, queue: &mut QueueState, lane: u32, front: &[Slot]) {
         let it = self.at_mut(lane);
         debug_assert!(it.front.head == NIL, "a page is read over the front");
-        it.front = fifo;
+        for slot in front {
+            let position = queue.entries.at(*slot).position;
+            queue.entries.set_place(*slot, Place::Ready);
+            it.front.push(&mut queue.entries, *slot, position);
+        }
+        if let Some(behind) = &mut it.behind {
+            behind.paged -= u32::try_from(front.len()).unwrap_or(u32::MAX);
+            let next = queue.keys.at(lane).pages().front();
+            behind.first_paged = next.map_or(0, |page| page.first);
+        }
+        self.paged -= front.len() as u64;
         self.drop_behind(lane);
+    }
+
+    /// A lane with nothing behind its front is not long any more.
+    fn drop_behind(&mut self, lane: u32) {
+        let it = self.at_mut(lane);
+        it.behind.take_if(|behind| behind.is_empty());
     }
 
     /// The first page of a lane cannot be read: the lane loses its turns until

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::lanes::Lanes;
 use super::returned::Returned;
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, NIL, Slot};
 
 /// What a look came to.
@@ -36,7 +37,8 @@ impl Lanes {
     /// Finds the ready messages that would be picked next, by priority, turn and position, `most`
     /// at most. A lane whose messages in memory have all been seen is passed over from then on,
     /// whatever pages it has.
-    pub(crate) fn look(&self, entries: &Entries, most: u32, found: &mut Vec<Slot>) -> Look {
+    pub(crate) fn look(&self, queue: &QueueState, most: u32, found: &mut Vec<Slot>) -> Look {
+        let entries = &queue.entries;
         for ring in &self.rings {
             if ring.lanes == 0 {
                 continue;
@@ -57,7 +59,7 @@ impl Lanes {
                     continue;
                 }
                 if reader.deficit <= 0 {
-                    let weight = self.at(lane).weight.min(self.weight_max).max(1);
+                    let weight = queue.keys.at(lane).weight.min(self.weight_max).max(1);
                     reader.deficit += i64::from(weight).saturating_mul(self.quantum);
                 }
                 let Some(slot) = reader.next(entries) else {
@@ -77,7 +79,7 @@ impl Lanes {
 
     fn reader(&self, lane: u32) -> Reader<'_> {
         let it = self.at(lane);
-        let behind = it.behind.as_ref().filter(|it| it.pages.is_empty());
+        let behind = it.behind.as_ref().filter(|it| it.paged == 0);
         Reader {
             chain: it.front.head,
             back: behind.map_or(NIL, |it| it.back.head),

@@ -54,9 +54,9 @@ impl Queue {
     /// noted from the first question on, until the queue's configuration changes.
     pub(crate) fn oldest_ready(&mut self) -> Option<(u32, Option<Slot>)> {
         if self.lanes.oldest.all.is_none() {
-            self.lanes.note_all(&self.entries, Among::All);
+            self.lanes.note_all(&self.state.entries, Among::All);
         }
-        self.lanes.peek_oldest(&self.entries, Among::All)
+        self.lanes.peek_oldest(&self.state.entries, Among::All)
     }
 }
 

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Queue;
 use super::expiry::Whereabouts;
-use super::message::{Unclassified, Weighs};
 use crate::state::queue::entries::{Entries, Flags, Place, Slot};
 use crate::{MessageId, Millis, Ordering};
 
@@ -188,6 +187,14 @@ impl Parking {
         }
     }
 
+    /// Removes a parked or stopped message.
+    pub(super) fn remove(&mut self, position: u64, id: MessageId) {
+        self.unlist(position);
+        self.parked.remove(&position);
+        self.stopped.remove(&position);
+        self.ids.remove(&id);
+    }
+
     fn unlist(&mut self, position: u64) {
         self.soon.remove(&position);
         self.on_change.remove(&position);
@@ -262,23 +269,17 @@ impl PopDue for BTreeSet<(Millis, u64)> {
 impl Queue {
     /// A message at `position` must wait for an unclassified one before it.
     pub(crate) fn is_stopped(&self, position: u64) -> bool {
-        self.config.ordering != Ordering::None && self.parking.is_before(position)
+        self.config().ordering != Ordering::None && self.parking.is_before(position)
     }
 
     /// Leader: a message without a place waits for a script. Its group and its not-before time are
     /// kept until then; `error` is what the last try said.
-    pub(crate) fn park(
-        &mut self,
-        slot: Slot,
-        (group, due): (Option<u128>, Option<Millis>),
-        next: NextTry,
-        error: &str,
-    ) {
-        let entry = self.entries.at_mut(slot);
-        entry.place = Place::Parked;
+    pub(crate) fn park(&mut self, slot: Slot, due: Option<Millis>, next: NextTry, error: &str) {
+        self.state.entries.set_place(slot, Place::Parked);
+        let entry = self.entries.at(slot);
         let (lane, position, id) = (entry.lane, entry.position, entry.id);
-        self.lanes.add_pending(lane);
-        self.keep_for_later(slot, group, due);
+        self.lanes.add_pending(lane, &self.state.keys);
+        self.keep_due(slot, due);
         self.list_expiry(slot, Whereabouts::Known);
         let parked = Parked {
             slot,
@@ -290,33 +291,25 @@ impl Queue {
         self.parking.list(position, next);
     }
 
-    /// Leader: an unclassified message was classified; it goes where it belongs, or waits behind
-    /// other unclassified ones.
-    pub(crate) fn unpark(&mut self, slot: Slot, group: Option<u128>) {
-        let (position, id) = {
-            let entry = self.entries.at(slot);
-            (entry.position, entry.id)
-        };
-        self.remove_parked(position, id);
+    /// Admits a message that has been classified.
+    pub(crate) fn unpark(&mut self, slot: Slot) {
+        let entry = self.state.entries.at(slot);
+        self.parking.remove(entry.position, entry.id);
         let due = self.behind_due.remove(&slot);
-        self.group_of.remove(&slot);
-        self.enter(slot, group, due);
+        self.enter(slot, due);
     }
 
-    /// Leader: a pending message waits behind an unclassified one.
-    pub(super) fn stop(&mut self, slot: Slot, group: Option<u128>, due: Option<Millis>) {
-        let entry = self.entries.at_mut(slot);
-        entry.place = Place::Stopped;
-        let position = entry.position;
-        self.keep_for_later(slot, group, due);
+    /// Holds a pending message back behind an unclassified one.
+    pub(super) fn stop(&mut self, slot: Slot, due: Option<Millis>) {
+        self.state.entries.set_place(slot, Place::Stopped);
+        self.keep_due(slot, due);
         self.list_expiry(slot, Whereabouts::Known);
-        self.parking.stopped.insert(position, slot);
+        self.parking
+            .stopped
+            .insert(self.entries.at(slot).position, slot);
     }
 
-    fn keep_for_later(&mut self, slot: Slot, group: Option<u128>, due: Option<Millis>) {
-        if let Some(group) = group {
-            self.group_of.insert(slot, group);
-        }
+    pub(super) fn keep_due(&mut self, slot: Slot, due: Option<Millis>) {
         if let Some(due) = due {
             self.behind_due.insert(slot, due);
         }
@@ -331,38 +324,9 @@ impl Queue {
             let Some(slot) = self.parking.stopped.remove(&position) else {
                 break;
             };
-            self.preserve(slot);
             let due = self.behind_due.remove(&slot);
-            let group = self.group_of.remove(&slot);
-            self.enter(slot, group, due);
+            self.enter(slot, due);
         }
-    }
-
-    fn remove_parked(&mut self, position: u64, id: MessageId) {
-        self.parking.unlist(position);
-        self.parking.parked.remove(&position);
-        self.parking.ids.remove(&id);
-    }
-
-    /// A message that is parked or stopped leaves for good. Returns its not-before time.
-    pub(super) fn leave_parking(&mut self, slot: Slot) -> Option<Millis> {
-        let entry = self.entries.at(slot);
-        let (position, id) = (entry.position, entry.id);
-        match entry.place {
-            Place::Parked => self.remove_parked(position, id),
-            Place::Stopped => _ = self.parking.stopped.remove(&position),
-            Place::Free
-            | Place::New
-            | Place::Ready
-            | Place::Delayed
-            | Place::Behind
-            | Place::Throttled
-            | Place::Leased
-            | Place::Deciding
-            | Place::Departing
-            | Place::Aside => return None,
-        }
-        self.behind_due.remove(&slot)
     }
 
     /// Messages with a position below `limit` that are stopped or parked. They stay there.
@@ -377,14 +341,13 @@ impl Queue {
     /// Leader: a dead letter that was taken out of its lane, or out of the delayed ones with its
     /// time, waits for the end of a redrive.
     pub(crate) fn set_aside(&mut self, slot: Slot, due: Option<Millis>) {
-        self.entries.at_mut(slot).place = Place::Aside;
+        self.state.entries.set_place(slot, Place::Aside);
         self.aside += 1;
-        self.keep_for_later(slot, None, due);
+        self.keep_due(slot, due);
     }
 
     /// Leader: a message that was set aside goes back to its place.
     pub(crate) fn put_back(&mut self, slot: Slot) {
-        self.preserve(slot);
         self.aside -= 1;
         let due = self.behind_due.remove(&slot);
         self.settle_place(slot, due);
@@ -393,76 +356,16 @@ impl Queue {
     /// Leader: a script decides what follows the failed delivery of a leased message. The record of
     /// its lease stands until then.
     pub(crate) fn begin_deciding(&mut self, slot: Slot) {
-        let entry = self.entries.at_mut(slot);
-        entry.place = Place::Deciding;
-        let lease = self.leases.remove(entry.id);
+        self.state.entries.set_place(slot, Place::Deciding);
+        let lease = self.leases.remove(self.entries.at(slot).id);
         let recorded = lease.filter(|lease| !lease.reclaim);
         let end = recorded.map(|lease| lease.expires_at);
         self.deciding.insert(slot, end);
     }
 
-    /// Replicated: a script failed on a message.
-    pub(crate) fn note_try(&mut self, slot: Slot, version: u64, timed_out: bool) {
-        let entry = self.entries.at_mut(slot);
-        entry.flags = entry.flags.with(Flags::UNCLASSIFIED);
-        let mut it = self.unclassified.remove(&slot).unwrap_or_default();
-        it.tries = it.tries.saturating_add(1);
-        it.timeouts = if timed_out {
-            it.timeouts.saturating_add(1)
-        } else {
-            0
-        };
-        it.version = version;
-        self.unclassified.insert(slot, it);
-    }
-
-    /// Replicated: a message is classified. Its group is another matter.
-    pub(crate) fn classify(&mut self, slot: Slot, key: &str, weight: u32, attributes: bool) {
-        self.unclassified.remove(&slot);
-        let entry = self.entries.at_mut(slot);
-        let flags = entry.flags.without(Flags::UNCLASSIFIED);
-        entry.flags = if attributes {
-            flags.with(Flags::ATTRIBUTES)
-        } else {
-            flags.without(Flags::ATTRIBUTES)
-        };
-        entry.weight = weight.max(1);
-        let (lane, is_pending) = (entry.lane, entry.place != Place::New);
-        let priority = self.lanes.priority(lane);
-        if is_pending {
-            self.lanes.remove_pending(lane);
-        }
-        self.lanes.release(lane);
-        let weight = (weight.max(1), Weighs::NewKey);
-        let lane = self.lanes.hold(key, priority, weight);
-        self.entries.at_mut(slot).lane = lane;
-        if is_pending {
-            self.lanes.add_pending(lane);
-        }
-    }
-
-    /// Replicated: the content of a message is another one, elsewhere. Returns the old place.
-    pub(crate) fn replace_content(
-        &mut self,
-        slot: Slot,
-        at: crate::Lsn,
-        len: u32,
-    ) -> (crate::Lsn, u32) {
-        let entry = self.entries.at_mut(slot);
-        let old = (entry.at, entry.len);
-        (entry.at, entry.len) = (at, len);
-        self.bytes = self.bytes - u64::from(old.1) + u64::from(len);
-        old
-    }
-
-    /// Tries, timeouts and all that is known of an unclassified message.
-    pub(crate) fn unclassified(&self, slot: Slot) -> Unclassified {
-        self.unclassified.get(&slot).cloned().unwrap_or_default()
-    }
-
     /// Panics when parked messages contradict the rest of the queue.
     pub(super) fn assert_parking(&self) {
-        self.parking.assert_invariants(&self.entries);
+        self.parking.assert_invariants(&self.state.entries);
         let (mut deciding, mut aside, mut parked) = (0, 0, 0);
         for slot in self.entries.live_slots(0, self.entries.slots()) {
             let entry = self.entries.at(slot);
@@ -490,14 +393,14 @@ impl Queue {
         }
         let counts = (self.deciding.len(), self.aside, self.parking.unclassified());
         assert_eq!((deciding, aside, parked), counts, "deciding, aside, parked");
-        for (slot, _) in self.unclassified.iter() {
-            let entry = self.entries.at(*slot);
+        for slot in self.tried_slots() {
+            let entry = self.entries.at(slot);
             let known = entry.flags.has(Flags::UNCLASSIFIED);
             assert!(known, "slot {slot} is classified");
             let redriven = !self.is_dead_letter() || entry.place == Place::Aside;
             assert!(redriven, "{} is a dead letter with tries", entry.id);
         }
-        if self.config.ordering == Ordering::None {
+        if self.config().ordering == Ordering::None {
             assert_eq!(self.parking.stopped(), 0, "stopped in an unordered queue");
         }
     }

@@ -5,7 +5,9 @@ use super::lines::LineCursor;
 use super::long_lane::Fifo;
 use super::oldest::Among;
 use crate::FrameLimit;
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Flags, NIL, Slot};
+use crate::storage::page_ref::PageRef;
 
 /// How far [`Lanes::take_before`] has come.
 #[derive(Debug, Default)]
@@ -32,8 +34,8 @@ pub(crate) enum Taken {
 impl Lanes {
     /// Puts a message into its lane, at the place its position gives it.
     pub(crate) fn push(&mut self, entries: &mut Entries, slot: Slot) {
-        let entry = entries.at_mut(slot);
-        entry.next = NIL;
+        entries.set_next(slot, NIL);
+        let entry = entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
         let is_transient = entry.flags.has(Flags::TRANSIENT);
         let hot = self.hot();
@@ -104,8 +106,8 @@ impl Lanes {
         });
         let back = back.map(|(position, slot)| (position, Some(slot)));
         let front = if it.front.head == NIL {
-            let page = it.behind.as_ref().and_then(|it| it.pages.front());
-            page.map(|page| (page.first, None))
+            let behind = it.behind.as_ref().filter(|it| it.paged > 0);
+            behind.map(|it| (it.first_paged, None))
         } else {
             Some((entries.at(it.front.head).position, Some(it.front.head)))
         };
@@ -147,8 +149,9 @@ impl Lanes {
     }
 
     /// The next message by priority, turn and position, for a consumer with such frames.
-    pub(crate) fn pick(&mut self, entries: &Entries, limit: FrameLimit) -> Taken {
-        let Some((ring, lane)) = self.turn(entries, limit) else {
+    pub(crate) fn pick(&mut self, queue: &QueueState, limit: FrameLimit) -> Taken {
+        let entries = &queue.entries;
+        let Some((ring, lane)) = self.turn(queue, limit) else {
             return Taken::Nothing;
         };
         if self.is_first_paged(entries, lane) {
@@ -157,7 +160,7 @@ impl Lanes {
         let (quantum, weight_max) = (self.quantum, self.weight_max);
         let it = self.at_mut(lane);
         if it.deficit <= 0 {
-            let weight = it.weight.min(weight_max).max(1);
+            let weight = queue.keys.at(lane).weight.min(weight_max).max(1);
             it.deficit += i64::from(weight).saturating_mul(quantum);
         }
         it.deficit -= 1;
@@ -264,7 +267,8 @@ impl Lanes {
     }
 
     /// Messages of the slot's lane that go before it, counted up to `most`.
-    pub(crate) fn ahead(&self, entries: &Entries, slot: Slot, most: u64) -> u64 {
+    pub(crate) fn ahead(&self, queue: &QueueState, slot: Slot, most: u64) -> u64 {
+        let entries = &queue.entries;
         let entry = entries.at(slot);
         let it = self.at(entry.lane);
         let mut ahead = it.returned_before(entry.position);
@@ -279,10 +283,34 @@ impl Lanes {
         count(it.front.head);
         if let Some(behind) = &it.behind {
             count(behind.back.head);
-            let before = behind.pages.iter().filter(|it| it.last < entry.position);
+            let pages = queue.keys.at(entry.lane).pages();
+            let before = pages.iter().filter(|it| it.last < entry.position);
             ahead += before.map(|page| u64::from(page.count)).sum::<u64>();
         }
         ahead.min(most)
+    }
+
+    /// The ready messages of a lane before its page `page`, counted up to about `most`.
+    /// `position` is that of a message in the page.
+    pub(crate) fn ahead_of_page(
+        &self,
+        queue: &QueueState,
+        lane: u32,
+        page: &PageRef,
+        position: u64,
+        most: u64,
+    ) -> u64 {
+        let it = self.at(lane);
+        let pages = queue.keys.at(lane).pages().iter();
+        let before = pages.take_while(|it| it.first < page.first);
+        let mut ahead =
+            it.returned_before(position) + before.map(|it| u64::from(it.count)).sum::<u64>();
+        let mut walk = it.front.head;
+        while walk != NIL && ahead < most {
+            ahead += 1;
+            walk = queue.entries.at(walk).next;
+        }
+        ahead
     }
 }
 

@@ -4,6 +4,7 @@
 use super::lanes::Lanes;
 use super::long_lane::Fifo;
 use crate::FrameLimit;
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, NIL, Slot};
 
 /// The lanes of one priority and width that have ready messages.
@@ -94,8 +95,8 @@ impl Lanes {
     }
 
     /// The lane whose turn it is, for a consumer with such frames.
-    pub(crate) fn turn_lane(&self, entries: &Entries, limit: FrameLimit) -> Option<u32> {
-        self.turn(entries, limit).map(|(_, lane)| lane)
+    pub(crate) fn turn_lane(&self, queue: &QueueState, limit: FrameLimit) -> Option<u32> {
+        self.turn(queue, limit).map(|(_, lane)| lane)
     }
 
     /// Some lane can have its turn, for a consumer with such frames.
@@ -111,11 +112,11 @@ impl Lanes {
     }
 
     /// The ring and the lane whose turn it is, for a consumer with such frames.
-    pub(super) fn turn(&self, entries: &Entries, limit: FrameLimit) -> Option<(usize, u32)> {
+    pub(super) fn turn(&self, queue: &QueueState, limit: FrameLimit) -> Option<(usize, u32)> {
         let ring = if self.widths.is_empty() {
             self.rings.iter().position(|ring| ring.lanes > 0)?
         } else {
-            self.ring_for(entries, limit)?
+            self.ring_for(queue, limit)?
         };
         Some((ring, self.rings.get(ring)?.current))
     }
@@ -123,18 +124,18 @@ impl Lanes {
     /// Of the rings of the highest priority that a consumer may take from the one whose turn it is:
     /// they take turns by rounds, so that every lane has as many turns. Where all of them are of
     /// one fairness key, its messages go by position.
-    fn ring_for(&self, entries: &Entries, limit: FrameLimit) -> Option<usize> {
+    fn ring_for(&self, queue: &QueueState, limit: FrameLimit) -> Option<usize> {
         let may_turn = |ring: &&Ring| self.may_turn(ring, limit);
         let priority = self.rings.iter().find(may_turn)?.priority;
         let rings = || {
             let all = self.rings.iter().enumerate();
             all.filter(|(_, ring)| ring.priority == priority && may_turn(ring))
         };
-        let key = |ring: &Ring| &self.at(ring.current).key;
+        let key = |ring: &Ring| &queue.keys.at(ring.current).name;
         let (_, first) = rings().next()?;
         let is_one_key = rings().all(|(_, ring)| ring.lanes == 1 && key(ring) == key(first));
         let next = if is_one_key {
-            rings().min_by_key(|(_, ring)| self.first(entries, ring.current).map(|it| it.0))
+            rings().min_by_key(|(_, ring)| self.first(&queue.entries, ring.current).map(|it| it.0))
         } else {
             // One that nobody could take from for long does not make up for all of it.
             let least = rings()

@@ -8,20 +8,26 @@ use crate::state::queue::entries::{Place, Slot};
 use crate::{FrameLimit, MessageId, Millis};
 
 impl Queue {
-    /// Leader: a leased message was not delivered, as it does not fit such a frame: it is back at
-    /// its position, for consumers with larger ones.
+    /// Moves a leased message that exceeds `limit` to a lane for consumers with larger frames.
     pub(crate) fn set_unfit(&mut self, slot: Slot, limit: FrameLimit) {
-        self.preserve(slot);
-        let lane = self.lanes.widen(self.entries.at(slot).lane, limit);
-        let entry = self.entries.at_mut(slot);
-        entry.deliveries = entry.deliveries.saturating_sub(1);
-        entry.lane = lane;
-        self.give_back(slot, None);
+        let lane = self.entries.at(slot).lane;
+        let before = self.keys.at(lane).size_class;
+        let size_class = self.lanes.widths.over(before, limit);
+        if size_class == before {
+            return;
+        }
+        // Counted first, or releasing the old lane would free the unused size class.
+        self.lanes.widths.add_lane(size_class);
+        self.lanes.widths.add_message(size_class);
+        self.lanes.release(lane, &self.state.keys);
+        let lane = self.state.set_size_class(slot, size_class);
+        if self.keys.at(lane).held > 1 {
+            self.lanes.widths.remove_lane(size_class);
+        }
     }
 
     /// Leader: a message's lease ends at another time.
     pub(crate) fn extend_lease(&mut self, id: MessageId, lease: Lease, expires_at: Millis) {
-        self.preserve(lease.slot);
         let renewed = Lease {
             expires_at,
             reclaim: false,
@@ -31,16 +37,10 @@ impl Queue {
     }
 
     /// Leader: a message that was taken is leased.
-    pub(crate) fn lease(
-        &mut self,
-        slot: Slot,
-        consumer: u64,
-        (since, expires_at): (Millis, Millis),
-    ) {
-        let entry = self.entries.at_mut(slot);
-        entry.place = Place::Leased;
+    pub(crate) fn lease(&mut self, slot: Slot, consumer: u64, since: Millis, expires_at: Millis) {
+        self.state.entries.set_place(slot, Place::Leased);
         self.leases.insert(
-            entry.id,
+            self.entries.at(slot).id,
             Lease {
                 slot,
                 consumer,
@@ -54,12 +54,9 @@ impl Queue {
     /// Leader: takes the next message, which is delivered and has no place any more: the same step
     /// leases it, or removes it.
     pub(crate) fn take_next(&mut self, limit: FrameLimit) -> Taken {
-        let taken = self.lanes.pick(&self.entries, limit);
+        let taken = self.lanes.pick(&self.state, limit);
         if let Taken::Message(slot) = taken {
-            self.preserve(slot);
-            let entry = self.entries.at_mut(slot);
-            entry.place = Place::New;
-            entry.deliveries = entry.deliveries.saturating_add(1);
+            self.state.entries.set_place(slot, Place::New);
             self.remove_pending(slot);
         }
         taken
@@ -84,11 +81,7 @@ impl Queue {
 
     /// Leader: takes a message out of the delayed ones; false when it is not delayed until `due`.
     pub(super) fn take_delayed(&mut self, due: Millis, slot: Slot) -> bool {
-        let found = self.delayed.remove(&self.entries, due, slot);
-        if found {
-            self.preserve_delayed(slot, due);
-        }
-        found
+        self.delayed.remove(&self.state.entries, due, slot)
     }
 
     /// Leader: takes the delayed message that is due first and has a position below `limit`.

@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 
 use self::plan::Plan;
 use super::Topology;
-use crate::api::ids::QueueIndex;
+use super::queue::Queue;
+use crate::api::ids::{ExchangeId, QueueIndex};
 use crate::state::queues::Queues;
 use crate::state::topology::budget::{Budget, COPY_STEPS, Exhausted, MESSAGE_STEPS_MAX};
-use crate::state::topology::exchange::{Exchange, ExchangeId, IndexScratch, Message, Target};
+use crate::state::topology::exchange::{Exchange, IndexScratch, Message, Target};
 use crate::state::topology::headers::MessageHeaders;
 use crate::state::topology::watched::{Seen, WatchId};
 use crate::{Content, Engine, PublishBatch, PublishError, PublishItem, VhostId};
@@ -55,7 +56,7 @@ struct Visited {
 /// The search for the queues of one message.
 struct Walk<'a> {
     topology: &'a Topology,
-    queues: &'a Queues,
+    queues: &'a Queues<Queue>,
     vhost: VhostId,
     message: Message<'a>,
     budget: Budget,
@@ -71,7 +72,7 @@ impl Topology {
     /// `RouteTooCostly` when the search is over the limit for one message.
     pub(crate) fn route(
         &self,
-        queues: &Queues,
+        queues: &Queues<Queue>,
         (vhost, exchange): (VhostId, &str),
         (keys, content): (&[&str], Content<'_>),
         scratch: &mut RouteScratch,
@@ -147,7 +148,7 @@ impl Engine {
         last.clear();
         let content = Content::new(item.form, item.content.of(&batch.data));
         let (exchange, key) = content.address();
-        let first = match self.topology.publishable(batch.vhost, exchange) {
+        let first = match self.state.topology.publishable(batch.vhost, exchange) {
             Ok(first) => first,
             Err(error) => {
                 last.error = Some(error);
@@ -166,8 +167,8 @@ impl Engine {
         };
         let headers = &MessageHeaders::new(content);
         let mut walk = Walk {
-            topology: &self.topology,
-            queues: &self.queues,
+            topology: &self.state.topology,
+            queues: &self.state.queues,
             vhost: batch.vhost,
             message: Message { keys, headers },
             budget: Budget::new(steps_max),

@@ -49,8 +49,8 @@ impl Engine {
         match self.check_update((vhost, &name), &changes) {
             Err(error) => self.answer(cx, to, AdminReply::Updated(Err(error))),
             Ok(index) if on_enqueue.is_some() || on_failure.is_some() => {
-                let queue = self.queues.at(index);
-                let of = (queue.identity.id, Arc::clone(&queue.identity.name));
+                let queue = self.state.queues.at(index);
+                let of = (queue.identity().id, Arc::clone(&queue.identity().name));
                 let wanted = Wanted::Update((vhost, name), changes);
                 self.check_scripts(of, (on_enqueue, on_failure), (to, wanted));
             }

@@ -12,7 +12,8 @@ use crate::leader::queue::parking::NextTry;
 use crate::record::Kind;
 use crate::record::classified::{Classified, ClassifiedFields, FailedTry, add_classified};
 use crate::record::image::{begin_counted, finish_counted};
-use crate::state::queue::entries::{Flags, Slot};
+use crate::state::messages::MessageChange;
+use crate::state::queue::entries::{Entry, Flags, Slot};
 use crate::{Classification, Content, Engine, Lsn, Millis, QueueScripts, ScriptFault};
 
 /// Longest text of an error that is kept.
@@ -76,7 +77,7 @@ pub(super) fn version_of(queue: &Queue, ran: &QueueScripts) -> u64 {
         .as_ref()
         .and_then(|it| it.scripts.on_enqueue.as_ref());
     match (present, &ran.on_enqueue) {
-        (Some(a), Some(b)) if Arc::ptr_eq(a, b) => queue.config.script_version,
+        (Some(a), Some(b)) if Arc::ptr_eq(a, b) => queue.config().script_version,
         _ => 0,
     }
 }
@@ -84,7 +85,7 @@ pub(super) fn version_of(queue: &Queue, ran: &QueueScripts) -> u64 {
 /// When a message is tried again on which this version of the script failed, `timeouts` times in a
 /// row not in time.
 pub(crate) fn next_try(queue: &Queue, version: u64, timeouts: u32, now: Millis) -> NextTry {
-    if version != queue.config.script_version {
+    if version != queue.config().script_version {
         return NextTry::Soon;
     }
     if timeouts == 0 {
@@ -105,8 +106,8 @@ pub(super) fn unreadable_try(now: Millis) -> NextTry {
 pub(super) struct ClassifiedRecord {
     record: Vec<u8>,
     count: u32,
-    /// Messages with new contents: offset and length.
-    contents: Vec<(Slot, usize, u32)>,
+    /// Messages with new contents, and the offsets of these in the record.
+    contents: Vec<(Slot, usize)>,
 }
 
 /// The new values of a message that is stored.
@@ -129,10 +130,9 @@ impl Engine {
         failed: FailedTry,
         out: &mut ClassifiedRecord,
     ) {
-        let queue = self.queues.at_mut(index);
-        queue.preserve(slot);
-        queue.note_try(slot, failed.version, failed.timed_out);
-        self.add_classified(cx, (index, slot), &Classified::Failed(failed), out);
+        let entry = &Classified::Failed(failed);
+        self.apply(index, MessageChange::Classified(slot, entry));
+        self.add_classified(cx, (index, slot), entry, out);
     }
 
     /// A stored message gets its values. Without its `content` it keeps the one
@@ -145,15 +145,10 @@ impl Engine {
         content: Option<Content<'_>>,
         out: &mut ClassifiedRecord,
     ) {
-        let queue = self.queues.at_mut(index);
-        queue.preserve(slot);
-        let entry = queue.entries.at_mut(slot);
-        let (had, id) = (entry.flags.has(Flags::ATTRIBUTES), entry.id);
-        if new.dedup.is_some() && !entry.flags.has(Flags::TRANSIENT) {
-            entry.flags = entry.flags.with(Flags::DEDUP);
-        }
+        let queue = self.state.queues.at_mut(index);
+        let Entry { lane, flags, .. } = *queue.entries.at(slot);
         let mut bytes = Vec::new();
-        let mut attributes = had;
+        let mut attributes = flags.has(Flags::ATTRIBUTES);
         // With the same attributes the content stays where it is.
         if let Some(content) = content
             && !content.attributes().eq(Pairs::new(new.attributes))
@@ -162,19 +157,23 @@ impl Engine {
             bytes.extend_from_slice(new.attributes);
             attributes = !new.attributes.is_empty();
         }
-        queue.classify(slot, new.key, new.weight, attributes);
-        if let Some(key) = new.dedup {
-            queue.dedup.insert(key, id);
-        }
-        let fields = ClassifiedFields {
+        let entry = &Classified::Done(ClassifiedFields {
             key: new.key,
             weight: new.weight.max(1),
             group: new.group,
             dedup: new.dedup,
             attributes,
             content: (!bytes.is_empty()).then_some((0, &bytes)),
-        };
-        self.add_classified(cx, (index, slot), &Classified::Done(fields), out);
+        });
+        // The message changes lanes.
+        queue.lanes.remove_pending(lane);
+        queue.lanes.release(lane, &queue.state.keys);
+        self.apply(index, MessageChange::Classified(slot, entry));
+        let queue = self.state.queues.at_mut(index);
+        queue
+            .lanes
+            .add_pending(queue.entries.at(slot).lane, &queue.state.keys);
+        self.add_classified(cx, (index, slot), entry, out);
     }
 
     fn add_classified(
@@ -184,33 +183,17 @@ impl Engine {
         entry: &Classified<'_>,
         out: &mut ClassifiedRecord,
     ) {
-        let queue = self.queues.at_mut(index);
-        let it = queue.entries.at(slot);
-        if it.flags.has(Flags::TRANSIENT) {
-            if let Classified::Done(ClassifiedFields {
-                content: Some((_, content)),
-                ..
-            }) = entry
-            {
-                queue.replace_body(slot, bytes::Bytes::copy_from_slice(content));
-            }
+        let queue = self.state.queues.at(index);
+        let Some(position) = queue.logged_position(slot) else {
             return;
-        }
-        let position = it.position;
+        };
         if out.count == 0 {
-            let id = queue.identity.id;
+            let id = queue.identity().id;
             begin_counted(&mut out.record, Kind::Classified, id, cx.now);
         }
         let offset = add_classified(&mut out.record, position, entry);
         out.count += 1;
-        if let Some(offset) = offset {
-            #[expect(
-                clippy::cast_possible_truncation,
-                reason = "a content of less than 4 GiB and its attributes of less than 64 KiB"
-            )]
-            let len = (out.record.len() - offset) as u32;
-            out.contents.push((slot, offset, len));
-        }
+        out.contents.extend(offset.map(|offset| (slot, offset)));
         if out.record.len() >= RECORD_BYTES {
             self.finish_classified(cx, index, out);
         }
@@ -229,26 +212,14 @@ impl Engine {
         finish_counted(&mut out.record, out.count);
         out.count = 0;
         let at = cx.journal.append(&out.record);
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let end = cx.journal.end();
         queue.last_lsn = end;
         queue.stored_lsn = end;
-        for (slot, offset, len) in out.contents.drain(..) {
-            let new_at = Lsn(at.0 + offset as u64);
-            let (old_at, old_len) = queue.replace_content(slot, new_at, len);
-            self.segments.add(new_at, len);
-            self.segments.remove(old_at, old_len);
+        for (slot, offset) in out.contents.drain(..) {
+            queue
+                .state
+                .locate(slot, Lsn(at.0 + offset as u64), &mut self.storage.segments);
         }
-    }
-}
-
-impl Queue {
-    /// A transient message has another body.
-    fn replace_body(&mut self, slot: Slot, body: bytes::Bytes) {
-        let entry = *self.entries.at(slot);
-        self.drop_body(&entry);
-        let len = u32::try_from(body.len()).unwrap_or(u32::MAX);
-        self.replace_content(slot, entry.at, len);
-        self.keep_body(slot, &body);
     }
 }

@@ -12,9 +12,9 @@ use crate::leader::Cx;
 use crate::leader::delivery::moves::Move;
 use crate::leader::publish::incoming::{Incoming, NewParked};
 use crate::leader::publish::{LastTarget, routes_of};
-use crate::leader::queue::message::Unclassified;
 use crate::leader::routing::LastRoute;
 use crate::record::MoveReason;
+use crate::state::queue::unclassified::Unclassified;
 use crate::{
     CallContent, Classification, Engine, EnqueueCall, KeyKind, MessageId, PublishBatch,
     PublishError, PublishItem, PublishResult, PublishTarget, QueueId, ScriptFailure, ScriptFault,
@@ -52,7 +52,7 @@ impl Engine {
                 }
                 PublishTarget::Queues(routes) => {
                     let ids = routes_of(batch, routes).iter();
-                    for index in ids.filter_map(|id| self.queues.index_of(*id)) {
+                    for index in ids.filter_map(|id| self.state.queues.index_of(*id)) {
                         count(index, bytes);
                     }
                 }
@@ -60,7 +60,7 @@ impl Engine {
         }
         let limits = &self.config.limits;
         more.into_iter().all(|(index, (messages, bytes))| {
-            let Some(hooks) = &self.queues.at(index).hooks else {
+            let Some(hooks) = &self.state.queues.at(index).hooks else {
                 return true;
             };
             let held = hooks.held;
@@ -78,7 +78,7 @@ impl Engine {
         index: QueueIndex,
         new: &Incoming<'_>,
     ) -> Option<MessageId> {
-        if self.queues.at(index).config.dedup_needs_script() {
+        if self.state.queues.at(index).config().dedup_needs_script() {
             return None;
         }
         let dedup = self.dedup_of(index, new);
@@ -93,7 +93,7 @@ impl Engine {
         answer: &mut NewAnswer,
     ) {
         let owed = self.scripts.answers.owe(answer, at);
-        let Some(hooks) = &mut self.queues.at_mut(index).hooks else {
+        let Some(hooks) = &mut self.state.queues.at_mut(index).hooks else {
             return;
         };
         let bytes = item.content.len as usize + WAITING_BYTES;
@@ -116,8 +116,8 @@ impl Engine {
 
     /// The next new messages go to the host; without a script they are stored as they are.
     pub(super) fn begin_enqueue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let queue = self.queues.at_mut(index);
-        let id = queue.identity.id;
+        let queue = self.state.queues.at_mut(index);
+        let id = queue.identity().id;
         let Some(hooks) = &mut queue.hooks else {
             return;
         };
@@ -151,10 +151,10 @@ impl Engine {
         (items, job): (Vec<Waiting>, &ScriptJob),
         results: Vec<Result<Classification, ScriptFault>>,
     ) {
-        let Some(index) = self.queues.index_of(queue) else {
+        let Some(index) = self.state.queues.index_of(queue) else {
             return;
         };
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let version = classify::version_of(queue, &job.scripts);
         if let Some(hooks) = &mut queue.hooks {
             hooks.out.publish = false;
@@ -171,7 +171,7 @@ impl Engine {
         items: Vec<Waiting>,
         (results, version): (Vec<Result<Classification, ScriptFault>>, u64),
     ) {
-        if let Some(hooks) = &mut self.queues.at_mut(index).hooks {
+        if let Some(hooks) = &mut self.state.queues.at_mut(index).hooks {
             for item in &items {
                 hooks.held.messages -= 1;
                 hooks.held.bytes -= item.bytes;
@@ -200,7 +200,7 @@ impl Engine {
         waiting: &Waiting,
         (result, version): (Result<Classification, ScriptFault>, u64),
     ) -> Result<PublishResult, PublishError> {
-        if self.storage_full {
+        if self.space.is_full {
             return Err(PublishError::Storage);
         }
         let mut new = Incoming::new(&waiting.item, &waiting.data);
@@ -218,7 +218,7 @@ impl Engine {
             Err(fault) => {
                 let faulted = Faulted::of(fault);
                 self.note_script_error(index, &faulted.error);
-                match self.queues.at(index).config.script_failure {
+                match self.state.queues.at(index).config().script_failure {
                     ScriptFailure::Reject if faulted.timed_out => Err(PublishError::ScriptTimedOut),
                     ScriptFailure::Reject => Err(PublishError::ScriptFailed),
                     ScriptFailure::Park => {
@@ -244,7 +244,7 @@ impl Engine {
             version,
             ..Unclassified::default()
         };
-        let config = &self.queues.at(index).config;
+        let config = &self.state.queues.at(index).config();
         if config.dedup_needs_script() {
             known.dedup = keys.dedup.take();
             let mut parts = config.dedup_key.iter().flatten();
@@ -257,15 +257,15 @@ impl Engine {
         }
         self.check_room(index, &new)?;
         let timeouts = known.timeouts;
-        let next = classify::next_try(self.queues.at(index), version, timeouts, cx.now);
+        let next = classify::next_try(self.state.queues.at(index), version, timeouts, cx.now);
         new.parked = Some(NewParked {
             known,
             next,
             error: faulted.error,
         });
         let id = self.store_message(cx, index, &new, &keys, None);
-        let queue = self.queues.at(index);
-        let after = queue.config.park_dead_letter_after;
+        let queue = self.state.queues.at(index);
+        let after = queue.config().park_dead_letter_after;
         if after == 1
             && let Some(slot) = queue.parking.newest()
         {
@@ -277,7 +277,7 @@ impl Engine {
     /// Unclassified messages with too many failed tries become dead letters.
     pub(super) fn dead_letter_unclassified(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let mut slots = core::mem::take(&mut self.scripts.too_many_tries);
-        if let Some(to) = self.dead_letters_of(index)
+        if let Some(to) = self.state.queues.dead_letters_of(index)
             && !slots.is_empty()
         {
             let how = Move {
@@ -292,7 +292,7 @@ impl Engine {
     }
 
     pub(super) fn note_script_error(&mut self, index: QueueIndex, error: &str) {
-        if let Some(hooks) = &mut self.queues.at_mut(index).hooks {
+        if let Some(hooks) = &mut self.state.queues.at_mut(index).hooks {
             hooks.note_error(error);
         }
     }

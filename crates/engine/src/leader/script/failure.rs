@@ -17,7 +17,7 @@ use crate::{
 impl Engine {
     /// The next failures go to the host; without a script the retry policy decides.
     pub(super) fn begin_failure(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let Some(hooks) = &mut queue.hooks else {
             return;
         };
@@ -31,7 +31,7 @@ impl Engine {
         {
             hooks.error_bytes -= next.error.len();
             bytes += next.error.len();
-            let entry = queue.entries.live(next.slot);
+            let entry = queue.state.entries.live(next.slot);
             bytes += entry.map_or(0, |entry| entry.len as usize);
             items.push(next);
         }
@@ -41,7 +41,7 @@ impl Engine {
         }
         hooks.out.failure = true;
         let calls = items.iter().map(|it| queue.failure_call(it)).collect();
-        let purpose = Purpose::Failure(queue.identity.id, items);
+        let purpose = Purpose::Failure(queue.identity().id, items);
         self.send_job_of(index, ScriptTask::Failure(calls), purpose);
     }
 
@@ -52,10 +52,10 @@ impl Engine {
         items: Vec<Failing>,
         outcome: ScriptOutcome,
     ) {
-        let Some(index) = self.queues.index_of(queue) else {
+        let Some(index) = self.state.queues.index_of(queue) else {
             return;
         };
-        if let Some(hooks) = &mut self.queues.at_mut(index).hooks {
+        if let Some(hooks) = &mut self.state.queues.at_mut(index).hooks {
             hooks.out.failure = false;
         }
         let results = match outcome {
@@ -87,7 +87,7 @@ impl Engine {
         self.finish_settle(cx, index, &mut scratch);
         self.pass.settle = scratch;
         self.touch(index);
-        let after = self.queues.at(index).last_lsn;
+        let after = self.state.queues.at(index).last_lsn;
         for (owed, is_here) in answers {
             let gone = SettleError::MessageNotFound;
             let result = if is_here { Ok(Millis(0)) } else { Err(gone) };
@@ -104,7 +104,7 @@ impl Engine {
         decision: Option<Decision>,
         scratch: &mut SettleScratch,
     ) -> bool {
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at(index);
         let slot = failing.slot;
         let entry = queue.entries.live(slot);
         let Some(entry) = entry.filter(|it| it.id == failing.id && it.place == Place::Deciding)
@@ -119,12 +119,7 @@ impl Engine {
                 let delay_ms = delay_ms.or(wanted);
                 Some(self.retry(index, slot, Retry { now, delay_ms }))
             }
-            Some(Decision::DeadLetter) => {
-                queue.preserve(slot);
-                let entry = queue.entries.at_mut(slot);
-                entry.failures = entry.failures.saturating_add(1);
-                None
-            }
+            Some(Decision::DeadLetter) => None,
         };
         match due {
             Some(due) => scratch.push_failed(position, due),

@@ -124,7 +124,7 @@ impl Engine {
             Purpose::Redrive(job, _) => Some(job.reply),
             Purpose::Publish(..) | Purpose::Reclassify(..) | Purpose::Failure(..) => None,
         });
-        let of_jobs = self.jobs.iter().map(|job| job.reply);
+        let of_jobs = self.agenda.jobs.iter().map(|job| job.reply);
         self.scripts
             .answers
             .replies()
@@ -165,20 +165,23 @@ impl Engine {
             let Some(index) = self.scripts.listed.pop_front() else {
                 break;
             };
-            if let Some(hooks) = &mut self.queues.at_mut(index).hooks {
+            if let Some(hooks) = &mut self.state.queues.at_mut(index).hooks {
                 hooks.listed = false;
             }
             self.begin_enqueue(cx, index);
             self.begin_failure(cx, index);
             self.begin_reclassify(cx, index);
-            self.queues.at_mut(index).release_stopped(STEP_MESSAGES);
+            self.state
+                .queues
+                .at_mut(index)
+                .release_stopped(STEP_MESSAGES);
             self.touch(index);
         }
     }
 
     /// Puts a queue with something to run into the list of those.
     pub(crate) fn list_for_scripts(&mut self, index: QueueIndex) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let wants = queue.wants_script();
         if let Some(hooks) = &mut queue.hooks
             && wants
@@ -191,8 +194,8 @@ impl Engine {
 
     /// The queue gets its scripts, or others.
     pub(crate) fn set_scripts(&mut self, index: QueueIndex) {
-        let queue = self.queues.at_mut(index);
-        let (on_enqueue, on_failure) = (&queue.config.on_enqueue, &queue.config.on_failure);
+        let queue = self.state.queues.at_mut(index);
+        let (on_enqueue, on_failure) = (&queue.config().on_enqueue, &queue.config().on_failure);
         let needed = on_enqueue.is_some() || on_failure.is_some();
         let parked = queue.parking.unclassified() + queue.parking.stopped() > 0;
         if queue.is_dead_letter() || (queue.hooks.is_none() && !needed && !parked) {
@@ -225,15 +228,15 @@ impl Engine {
             queue_id,
             queue,
             scripts,
-            runtime: Arc::clone(&self.runtime),
+            runtime: Arc::clone(self.state.settings.runtime()),
             task,
         });
     }
 
     /// Sends a job of a queue out.
     fn send_job_of(&mut self, index: QueueIndex, task: ScriptTask, purpose: Purpose) {
-        let queue = self.queues.at(index);
-        let of = (queue.identity.id, Arc::clone(&queue.identity.name));
+        let queue = self.state.queues.at(index);
+        let of = (queue.identity().id, Arc::clone(&queue.identity().name));
         if let Some(hooks) = &queue.hooks {
             let scripts = Arc::clone(&hooks.scripts);
             self.send_job(of, scripts, task, purpose);
@@ -242,8 +245,8 @@ impl Engine {
 
     /// A queue is about to be deleted: what waits for its scripts is answered.
     pub(crate) fn abandon_scripts(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let queue = self.queues.at_mut(index);
-        let id = queue.identity.id;
+        let queue = self.state.queues.at_mut(index);
+        let id = queue.identity().id;
         let (mut waiting, mut failures) = (Vec::new(), Vec::new());
         let mut listed = false;
         if let Some(hooks) = queue.hooks.take() {
@@ -273,7 +276,7 @@ impl Engine {
                 Purpose::Reclassify(..) | Purpose::Check(..) => {}
             }
         }
-        let after = self.queues.last_lsn;
+        let after = self.catalog_lsn;
         for it in waiting {
             let gone = PublishResult::Refused(PublishError::QueueNotFound);
             self.decide_publish(cx, it.owed, gone, after);

@@ -28,7 +28,7 @@ impl Engine {
     /// their producers count.
     pub(super) fn begin_reclassify(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let slice = self.config.slice();
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let Some(hooks) = &queue.hooks else { return };
         if hooks.out.reclassify || !queue.parking.has_soon() {
             return;
@@ -53,18 +53,18 @@ impl Engine {
         if let Some(hooks) = &mut queue.hooks {
             hooks.out.reclassify = true;
         }
-        let purpose = Purpose::Reclassify(queue.identity.id, tried);
+        let purpose = Purpose::Reclassify(queue.identity().id, tried);
         self.send_job_of(index, ScriptTask::Enqueue(calls), purpose);
     }
 
     fn classify_without_script(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let mut tried = Tried::default();
         for _ in 0..STEP_MESSAGES {
-            let queue = self.queues.at_mut(index);
+            let queue = self.state.queues.at_mut(index);
             let Some((_, slot)) = queue.parking.begin_try() else {
                 break;
             };
-            let group = queue.group_of.get(&slot).copied();
+            let group = queue.group(slot);
             let dedup = queue.unclassified(slot).dedup;
             let (key, weight) = queue.producers_values(slot);
             let new = NewValues {
@@ -86,10 +86,10 @@ impl Engine {
         (asked, job): (Vec<(u64, MessageId)>, &ScriptJob),
         results: Vec<Result<Classification, ScriptFault>>,
     ) {
-        let Some(index) = self.queues.index_of(queue) else {
+        let Some(index) = self.state.queues.index_of(queue) else {
             return;
         };
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let version = classify::version_of(queue, &job.scripts);
         if let Some(hooks) = &mut queue.hooks {
             hooks.out.reclassify = false;
@@ -103,7 +103,7 @@ impl Engine {
         for (n, (position, id)) in asked.into_iter().enumerate() {
             let result = results.next().unwrap_or_else(|| Err(no_result()));
             let (result, content) = with_content(result, calls.get(n));
-            let queue = self.queues.at_mut(index);
+            let queue = self.state.queues.at_mut(index);
             // It may have been purged meanwhile.
             let it = queue.parking.get(position).map(|it| it.slot);
             let Some(slot) = it.filter(|slot| queue.entries.at(*slot).id == id) else {
@@ -130,7 +130,7 @@ impl Engine {
         tried: &mut Tried,
     ) -> Result<(), ScriptFault> {
         let classification = result?;
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let known = queue.unclassified(slot);
         let checks_dedup = queue.checks_dedup_late(slot);
         let (key, weight) = queue.producers_values(slot);
@@ -192,7 +192,7 @@ impl Engine {
             return;
         }
         self.record_classified(cx, (index, slot), new, content, &mut tried.record);
-        self.queues.at_mut(index).unpark(slot, new.group);
+        self.state.queues.at_mut(index).unpark(slot);
     }
 
     fn note_failed_try(
@@ -203,8 +203,8 @@ impl Engine {
         record: &mut ClassifiedRecord,
     ) {
         let faulted = Faulted::of(fault);
-        let position = self.queues.at(index).entries.at(slot).position;
-        let parking = &mut self.queues.at_mut(index).parking;
+        let position = self.state.queues.at(index).entries.at(slot).position;
+        let parking = &mut self.state.queues.at_mut(index).parking;
         parking.set_error(position, &faulted.error);
         if faulted.unreadable {
             parking.set_next(position, classify::unreadable_try(cx.now));
@@ -216,11 +216,11 @@ impl Engine {
             timed_out: faulted.timed_out,
         };
         self.record_try(cx, (index, slot), failed, record);
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let known = queue.unclassified(slot);
         let next = classify::next_try(queue, version, known.timeouts, cx.now);
         queue.parking.set_next(position, next);
-        let after = queue.config.park_dead_letter_after;
+        let after = queue.config().park_dead_letter_after;
         if after > 0 && known.tries >= after {
             self.scripts.too_many_tries.push(slot);
         }
@@ -229,7 +229,7 @@ impl Engine {
     fn finish_tries(&mut self, cx: &mut Cx<'_>, index: QueueIndex, mut tried: Tried) {
         self.finish_classified(cx, index, &mut tried.record);
         self.dead_letter_unclassified(cx, index);
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         queue.late_duplicates += tried.duplicates.len() as u64;
         self.remove_all(cx, index, &tried.duplicates);
         self.touch(index);
@@ -280,7 +280,7 @@ impl Queue {
     /// Fairness key and weight: its producer's, or those that a script gave it.
     pub(super) fn producers_values(&self, slot: Slot) -> (String, u32) {
         let entry = self.entries.at(slot);
-        let key = self.lanes.at(entry.lane).key.to_string();
+        let key = self.keys.at(entry.lane).name.to_string();
         (key, entry.weight)
     }
 

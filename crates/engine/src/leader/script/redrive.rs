@@ -65,7 +65,7 @@ impl Engine {
         from: QueueIndex,
         work: &mut Redrive,
     ) -> Sliced {
-        let Some(to) = self.source_of(from) else {
+        let Some(to) = self.state.queues.source_of(from) else {
             return Sliced::done(AdminReply::Redriven(Ok(work.done)));
         };
         if work.is_over {
@@ -86,8 +86,8 @@ impl Engine {
                     break;
                 }
             };
-            let has_script = self.queues.at(to).has_on_enqueue();
-            let queue = self.queues.at_mut(from);
+            let has_script = self.state.queues.at(to).has_on_enqueue();
+            let queue = self.state.queues.at_mut(from);
             queue.set_aside(slot, due);
             let entry = queue.entries.at(slot);
             let unclassified = entry.flags.has(Flags::UNCLASSIFIED);
@@ -133,7 +133,7 @@ impl Engine {
         match self.take_ready(cx, (from, limit), &mut Next::Oldest, reads) {
             Took::Message(slot) => Took::Message((slot, None)),
             Took::OutOfReads => Took::OutOfReads,
-            Took::Nothing => match self.queues.at_mut(from).take_first_delayed(limit) {
+            Took::Nothing => match self.state.queues.at_mut(from).take_first_delayed(limit) {
                 Some((due, slot)) => Took::Message((slot, Some(due))),
                 None => Took::Nothing,
             },
@@ -143,11 +143,13 @@ impl Engine {
     /// A redrive goes on when its queue's script has run.
     pub(crate) fn ask_about_dead_letters(&mut self, job: Job, candidates: Candidates) {
         let Candidates(candidates) = candidates;
-        let from = job.queue.and_then(|id| self.queues.index_of(id));
-        let Some((from, to)) = from.and_then(|from| Some((from, self.source_of(from)?))) else {
+        let from = job.queue.and_then(|id| self.state.queues.index_of(id));
+        let Some((from, to)) =
+            from.and_then(|from| Some((from, self.state.queues.source_of(from)?)))
+        else {
             return;
         };
-        let queue = self.queues.at(from);
+        let queue = self.state.queues.at(from);
         let asked = candidates.iter().filter(|it| it.asks_script);
         let calls = asked.map(|it| queue.call_of(it.slot)).collect();
         let purpose = Purpose::Redrive(Box::new(job), candidates);
@@ -161,14 +163,15 @@ impl Engine {
         candidates: Vec<Candidate>,
         ran: Ran<'_>,
     ) {
-        let Some(from) = job.queue.and_then(|id| self.queues.index_of(id)) else {
+        let Some(from) = job.queue.and_then(|id| self.state.queues.index_of(id)) else {
             return;
         };
-        if let (Work::Redrive(work), Some(to)) = (&mut job.work, self.source_of(from)) {
+        if let (Work::Redrive(work), Some(to)) = (&mut job.work, self.state.queues.source_of(from))
+        {
             self.redrive(cx, (from, to), (candidates, Some(ran)), work);
         }
         // The next slice sees whether more is to do.
-        self.jobs.push_back(job);
+        self.agenda.jobs.push_back(job);
         self.touch(from);
     }
 
@@ -182,7 +185,7 @@ impl Engine {
     ) {
         let (results, version, calls) = match ran {
             Some(Ran { job, results }) => {
-                let version = classify::version_of(self.queues.at(to), &job.scripts);
+                let version = classify::version_of(self.state.queues.at(to), &job.scripts);
                 let calls: &[EnqueueCall] = match &job.task {
                     ScriptTask::Enqueue(calls) => calls,
                     ScriptTask::Check | ScriptTask::Failure(_) => &[],
@@ -204,7 +207,7 @@ impl Engine {
                 self.classify_as_it_is(cx, (from, it.slot), &mut record);
                 true
             };
-            debug_assert_eq!(self.queues.at(from).entries.at(it.slot).id, it.id);
+            debug_assert_eq!(self.state.queues.at(from).entries.at(it.slot).id, it.id);
             if goes {
                 moved.push(it.slot);
             } else {
@@ -230,7 +233,7 @@ impl Engine {
         (from, slot): (QueueIndex, Slot),
         record: &mut ClassifiedRecord,
     ) {
-        let queue = self.queues.at(from);
+        let queue = self.state.queues.at(from);
         if !queue.entries.at(slot).flags.has(Flags::UNCLASSIFIED) {
             return;
         }
@@ -238,7 +241,7 @@ impl Engine {
         let new = NewValues {
             key: &key,
             weight,
-            group: queue.group_of.get(&slot).copied(),
+            group: queue.group(slot),
             dedup: None,
             attributes: &[],
         };
@@ -254,7 +257,7 @@ impl Engine {
         record: &mut ClassifiedRecord,
         work: &mut Redrive,
     ) -> bool {
-        let queue = self.queues.at(from);
+        let queue = self.state.queues.at(from);
         let (key, weight) = queue.producers_values(slot);
         let outcome = result.and_then(|it| {
             let (key, weight, attributes) = reclassified(it, content, (&key, weight));
@@ -271,7 +274,7 @@ impl Engine {
                     attributes: &attributes,
                 };
                 self.record_classified(cx, (from, slot), new, Some(content), record);
-                self.set_group_of_dead_letter((from, slot), group);
+
                 return true;
             }
             Err(fault) => Faulted::of(fault),
@@ -280,7 +283,7 @@ impl Engine {
             return false;
         }
         self.note_script_error(to, &fault.error);
-        match self.queues.at(to).config.script_failure {
+        match self.state.queues.at(to).config().script_failure {
             ScriptFailure::Reject => {
                 work.done.rejected_by_script += 1;
                 false
@@ -296,22 +299,13 @@ impl Engine {
         }
     }
 
-    /// The group that a dead letter joins when it is back in its queue.
-    fn set_group_of_dead_letter(&mut self, (from, slot): (QueueIndex, Slot), group: Option<u128>) {
-        let groups = &mut self.queues.at_mut(from).group_of;
-        match group {
-            Some(group) => _ = groups.insert(slot, group),
-            None => _ = groups.remove(&slot),
-        }
-    }
-
     /// Dead letters that stay go back to their places, some in each slice.
     fn end_redrive(&mut self, from: QueueIndex, work: &mut Redrive) -> Sliced {
         for _ in 0..self.config.slice() {
             let Some(slot) = work.aside.pop_front() else {
                 break;
             };
-            self.queues.at_mut(from).put_back(slot);
+            self.state.queues.at_mut(from).put_back(slot);
         }
         self.touch(from);
         if work.aside.len() > 0 {

@@ -49,16 +49,16 @@ impl Engine {
         if self.close_queue(cx.now, index, scratch) {
             return Admission::Nothing;
         }
-        let queue = self.queues.at(index);
-        let Some(lane) = queue.lanes.turn_lane(&queue.entries, limit) else {
+        let queue = self.state.queues.at(index);
+        let Some(lane) = queue.lanes.turn_lane(queue, limit) else {
             return Admission::Nothing;
         };
         if self.block_lane(cx.now, (index, lane), scratch) {
             return Admission::Again;
         }
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let by_message = queue.throttled.applying().any(|it| it.1 == Scope::Message);
-        match queue.lanes.head_of(&queue.entries, lane) {
+        match queue.lanes.head_of(&queue.state.entries, lane) {
             Taken::Message(_) if !by_message => Admission::Go,
             Taken::Message(slot) => self.admit_message(cx, (index, lane, slot), scratch),
             Taken::InPage(_) if by_message && self.lines_are_full(index) => {
@@ -97,7 +97,7 @@ impl Engine {
             bucket,
         };
         if wanted.scope == Scope::Queue {
-            let is_news = self.queues.at_mut(index).throttled.close(hold);
+            let is_news = self.state.queues.at_mut(index).throttled.close(hold);
             self.tell(now, index, 0, (hold, is_news));
         }
     }
@@ -123,7 +123,7 @@ impl Engine {
         let Some(hold) = self.full(&scratch.wanted, now) else {
             return false;
         };
-        let is_news = self.queues.at_mut(index).throttled.close(hold);
+        let is_news = self.state.queues.at_mut(index).throttled.close(hold);
         self.tell(now, index, 0, (hold, is_news));
         true
     }
@@ -165,9 +165,9 @@ impl Engine {
         hold: Hold,
         scratch: &mut Scratch,
     ) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         let is_news = queue.block_lane(hold, lane);
-        let priority = queue.lanes.priority(lane);
+        let priority = queue.keys.priority(lane);
         self.unwake_lane(now, (index, lane), scratch);
         self.tell(now, index, priority, (hold, is_news));
     }
@@ -179,8 +179,8 @@ impl Engine {
         (index, lane): (QueueIndex, u32),
         scratch: &mut Scratch,
     ) {
-        let queue = self.queues.at_mut(index);
-        let priority = queue.lanes.priority(lane);
+        let queue = self.state.queues.at_mut(index);
+        let priority = queue.keys.priority(lane);
         let mut woken = core::mem::take(&mut scratch.holds);
         queue.throttled.unwake_lane(lane, priority, &mut woken);
         for hold in woken.drain(..) {
@@ -208,12 +208,12 @@ impl Engine {
     }
 
     fn lines_are_full(&self, index: QueueIndex) -> bool {
-        self.queues.at(index).throttled.in_lines >= u64::from(self.config.throttled_hot)
+        self.state.queues.at(index).throttled.in_lines >= u64::from(self.config.throttled_hot)
     }
 
     /// A lane waits for memory.
     fn hold_lane(&mut self, now: Millis, (index, lane): (QueueIndex, u32), scratch: &mut Scratch) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         queue.lanes.block(lane);
         let again = now.after_ms(RETRY_MS);
         queue.throttled.held.push_back((again, lane));
@@ -232,11 +232,11 @@ impl Engine {
             Some(ContentRead::Cached) => {}
             Some(ContentRead::FromDisk) => scratch.reads = scratch.reads.saturating_sub(1),
             Some(ContentRead::Unavailable) => {
-                let queue = self.queues.at_mut(index);
-                queue.lanes.take_first(&queue.entries, lane);
+                let queue = self.state.queues.at_mut(index);
+                queue.lanes.take_first(&queue.state.entries, lane);
                 self.unwake(cx.now, index, slot);
                 let due = cx.now.after_ms(RETRY_MS);
-                self.queues.at_mut(index).postpone(slot, due);
+                self.state.queues.at_mut(index).postpone(slot, due);
                 return Admission::Again;
             }
             // Whoever reads it to send it finds the damage, and leaves it to its lease.
@@ -248,8 +248,8 @@ impl Engine {
             self.hold_lane(cx.now, (index, lane), scratch);
             return Admission::Again;
         }
-        let queue = self.queues.at(index);
-        let priority = queue.lanes.priority(lane);
+        let queue = self.state.queues.at(index);
+        let priority = queue.keys.priority(lane);
         let woken = queue.throttled.is_woken(lane, slot);
         let wanted = scratch.wanted.get(first..).unwrap_or_default();
         let full = wanted.iter().find_map(|it| {
@@ -264,22 +264,22 @@ impl Engine {
         let Some(hold) = full else {
             return Admission::Go;
         };
-        let queue = self.queues.at_mut(index);
-        queue.lanes.take_first(&queue.entries, lane);
+        let queue = self.state.queues.at_mut(index);
+        queue.lanes.take_first(&queue.state.entries, lane);
         self.unwake(cx.now, index, slot);
-        let is_news = self.queues.at_mut(index).line_up(hold, slot);
+        let is_news = self.state.queues.at_mut(index).line_up(hold, slot);
         self.tell(cx.now, index, priority, (hold, is_news));
         Admission::Again
     }
 
     /// A message left its lane: if it was woken, the bucket that did so may wake another one.
     pub(crate) fn unwake(&mut self, now: Millis, index: QueueIndex, slot: Slot) {
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         if !queue.throttled.has_woken() {
             return;
         }
         let lane = queue.entries.at(slot).lane;
-        let priority = queue.lanes.priority(lane);
+        let priority = queue.keys.priority(lane);
         if let Some(hold) = queue.throttled.unwake((lane, priority), slot) {
             self.throttles.follow(hold.bucket, now);
         }

@@ -112,8 +112,11 @@ impl Engine {
         if !walk.rest.is_empty() {
             return None;
         }
-        let names = throttle.queues.keys().filter_map(|it| self.queues.get(*it));
-        let mut queues: Vec<_> = names.map(|it| it.identity.name.to_string()).collect();
+        let names = throttle
+            .queues
+            .keys()
+            .filter_map(|it| self.state.queues.get(*it));
+        let mut queues: Vec<_> = names.map(|it| it.identity().name.to_string()).collect();
         queues.sort_unstable();
         Some(AdminReply::Throttle(Ok(ThrottleStats {
             summary: throttle.summary(throttle.subscribers),
@@ -189,7 +192,7 @@ impl Engine {
             bucket: number,
         };
         let waiting = bucket.units.iter().filter_map(|(index, priority)| {
-            let queue = self.queues.get(*index)?;
+            let queue = self.state.queues.get(*index)?;
             Some(queue.waiting_for(hold, *priority))
         });
         waiting.sum()
@@ -197,7 +200,7 @@ impl Engine {
 
     /// Throttles that apply to a queue, by name.
     pub(crate) fn queue_throttles(&self, index: QueueIndex) -> Vec<ThrottleSummary> {
-        let applying = self.queues.at(index).throttled.applying();
+        let applying = self.state.queues.at(index).throttled.applying();
         let mut summaries: Vec<_> = applying
             .filter_map(|(at, _)| {
                 let it = self.throttles.at(at)?;

@@ -68,7 +68,7 @@ impl Engine {
             let Some(scope) = self.throttles.at(at).map(|it| it.scope) else {
                 continue;
             };
-            self.queues.at_mut(index).throttled.declare(at, scope);
+            self.state.queues.at_mut(index).throttled.declare(at, scope);
         }
     }
 
@@ -76,7 +76,7 @@ impl Engine {
     pub(crate) fn withdraw(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
         for spec in throttles {
             let at = self.throttles.find(&spec.name, &spec.key);
-            let queue = self.queues.get_mut(index);
+            let queue = self.state.queues.get_mut(index);
             if let (Some(at), Some(queue)) = (at, queue)
                 && queue.throttled.withdraw(at)
                 && !self.throttles.draining.contains(&index)
@@ -111,12 +111,13 @@ impl Engine {
             let first = self.throttles.buckets.at_mut(bucket).take_turns();
             self.open(cx.now, bucket, &mut left);
             // At once: a busy queue stands in line already, and would always be there before it.
-            if let Some(index) = first.filter(|it| self.queues.get(*it).is_some()) {
+            if let Some(index) = first.filter(|it| self.state.queues.get(*it).is_some()) {
                 self.catch_up(cx, index);
                 left = left.saturating_sub(TURN_COST);
             }
         }
-        self.note_released(cx);
+        self.throttles
+            .note_released(&mut cx.writer(&mut self.record));
     }
 
     /// After a change of limits: room may have come, or be later than a timer says.
@@ -143,7 +144,7 @@ impl Engine {
         let Some(index) = self.throttles.draining.pop() else {
             return;
         };
-        let Some(queue) = self.queues.get_mut(index) else {
+        let Some(queue) = self.state.queues.get_mut(index) else {
             return;
         };
         let mut units = Vec::new();
@@ -177,7 +178,7 @@ impl Engine {
             let Some((index, priority)) = units.pop_front() else {
                 break;
             };
-            let Some(queue) = self.queues.get_mut(index) else {
+            let Some(queue) = self.state.queues.get_mut(index) else {
                 continue;
             };
             let woken = queue.wake(hold, priority, room.min(*left));
@@ -201,12 +202,12 @@ impl Engine {
     pub(crate) fn assert_units(&self) {
         self.throttles.assert_invariants();
         let mut listed = Vec::new();
-        for (index, queue) in self.queues.iter() {
+        for (index, queue) in self.state.queues.iter() {
             listed.extend(queue.throttled.listed().map(|bucket| (bucket, index)));
             for (throttle, _) in queue.throttled.applying() {
                 let it = self.throttles.at(throttle);
                 let declared = it.is_some_and(|it| it.queues.contains_key(&index));
-                assert!(declared, "throttle {throttle} on {}", queue.identity.name);
+                assert!(declared, "throttle {throttle} on {}", queue.identity().name);
             }
         }
         let mut known = Vec::new();
@@ -215,7 +216,10 @@ impl Engine {
             let units = it.into_iter().flat_map(|it| &it.units);
             let units = units.filter(|(index, _)| {
                 let dead = self.graveyard.holds(*index);
-                assert!(dead || self.queues.get(*index).is_some(), "queue {index}");
+                assert!(
+                    dead || self.state.queues.get(*index).is_some(),
+                    "queue {index}"
+                );
                 !dead
             });
             known.extend(units.map(|(index, _)| (bucket, *index)));

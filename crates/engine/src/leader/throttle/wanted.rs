@@ -48,7 +48,7 @@ pub(crate) struct Wanted {
 
 impl Engine {
     pub(crate) fn want_queue(&self, index: QueueIndex, scratch: &mut Scratch) {
-        let applying = self.queues.at(index).throttled.applying();
+        let applying = self.state.queues.at(index).throttled.applying();
         for (throttle, scope) in applying.filter(|it| it.1 == Scope::Queue) {
             let values = scratch.bytes.len()..scratch.bytes.len();
             scratch.want(&self.throttles.buckets, (throttle, scope), false, values);
@@ -56,8 +56,8 @@ impl Engine {
     }
 
     pub(crate) fn want_lane(&self, (index, lane): (QueueIndex, u32), scratch: &mut Scratch) {
-        let queue = self.queues.at(index);
-        let key = queue.lanes.at(lane).key.as_bytes();
+        let queue = self.state.queues.at(index);
+        let key = queue.keys.at(lane).name.as_bytes();
         let shared = key.is_empty();
         let applying = queue.throttled.applying();
         for (throttle, scope) in applying.filter(|it| it.1 == Scope::Lane) {
@@ -87,7 +87,7 @@ impl Engine {
         (index, slot): (QueueIndex, Slot),
         scratch: &mut Scratch,
     ) -> Option<ContentRead> {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let entry = queue.entries.at(slot);
         let form = entry.flags.form();
         let asks = |kind: KeyKind| {
@@ -136,9 +136,9 @@ impl Engine {
 
     /// The buckets that the message needs because of its own properties.
     pub(crate) fn want_message(&self, index: QueueIndex, slot: Slot, scratch: &mut Scratch) {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let entry = queue.entries.at(slot);
-        let (lane, form) = (queue.lanes.at(entry.lane), entry.flags.form());
+        let (lane, form) = (queue.keys.at(entry.lane), entry.flags.form());
         let content = core::mem::take(&mut scratch.content);
         let attributes = core::mem::take(&mut scratch.attributes);
         let applying = queue.throttled.applying();
@@ -151,7 +151,7 @@ impl Engine {
                 let value = match part.kind {
                     KeyKind::Header => Content::new(form, &content).header(part.name.as_bytes()),
                     KeyKind::FairnessKey => {
-                        let key = Some(lane.key.as_bytes()).filter(|it| !it.is_empty());
+                        let key = Some(lane.name.as_bytes()).filter(|it| !it.is_empty());
                         key.map(Into::into)
                     }
                     KeyKind::Attribute => {

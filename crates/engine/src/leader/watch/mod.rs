@@ -9,7 +9,7 @@ pub(crate) mod requests;
 
 use std::collections::BTreeMap;
 
-use crate::state::topology::exchange::ExchangeId;
+use crate::api::ids::ExchangeId;
 use crate::state::topology::watched::WatchId;
 use crate::{ConnId, SubId};
 

@@ -15,7 +15,7 @@ impl Engine {
         self.on_unwatch(sub);
         let result = self.watch(cx, sub, spec);
         let token = sub.token;
-        let after = self.queues.last_lsn;
+        let after = self.catalog_lsn;
         cx.emit(sub.conn, after, Event::Watching { token, result });
     }
 
@@ -35,7 +35,7 @@ impl Engine {
             under_way: 0,
             dropped: 0,
         });
-        self.topology.add_watch(exchange, &spec.pattern, id);
+        self.state.topology.add_watch(exchange, &spec.pattern, id);
         if let Some(conn) = self.consumers.conn_mut(sub.conn) {
             conn.watches += 1;
         }
@@ -60,7 +60,7 @@ impl Engine {
             return refused(TopologyCode::ResourceError, text);
         }
         let max = self.config.limits.bindings_max;
-        if self.topology.bindings_len() + self.watches.len() >= max as usize {
+        if self.state.topology.bindings_len() + self.watches.len() >= max as usize {
             let text = format!("binding limit of {max} (limits.bindings_max) is reached");
             return refused(TopologyCode::ResourceError, text);
         }
@@ -72,7 +72,8 @@ impl Engine {
             return;
         };
         if let Some(watch) = self.watches.remove(id) {
-            self.topology
+            self.state
+                .topology
                 .remove_watch(watch.exchange, &watch.pattern, id);
             if let Some(conn) = self.consumers.conn_mut(sub.conn) {
                 conn.watches -= 1;
@@ -92,7 +93,8 @@ impl Engine {
         let gone: Vec<_> = self.watches.of_conn(conn).collect();
         for id in gone {
             if let Some(watch) = self.watches.remove(id) {
-                self.topology
+                self.state
+                    .topology
                     .remove_watch(watch.exchange, &watch.pattern, id);
             }
         }
@@ -100,10 +102,10 @@ impl Engine {
 
     /// Exchanges that were watched are gone: who watched is told.
     pub(crate) fn end_watches(&mut self, cx: &mut Cx<'_>) {
-        if self.topology.unwatched.is_empty() {
+        if self.state.topology.unwatched.is_empty() {
             return;
         }
-        for id in core::mem::take(&mut self.topology.unwatched) {
+        for id in core::mem::take(&mut self.state.topology.unwatched) {
             let Some(watch) = self.watches.remove(id) else {
                 continue;
             };
@@ -111,7 +113,7 @@ impl Engine {
             if let Some(conn) = self.consumers.conn_mut(conn) {
                 conn.watches -= 1;
             }
-            cx.emit(conn, self.queues.last_lsn, Event::WatchEnded { token });
+            cx.emit(conn, self.catalog_lsn, Event::WatchEnded { token });
         }
     }
 
@@ -121,7 +123,7 @@ impl Engine {
         (vhost, name): (VhostId, &str),
         bytes_max: usize,
     ) -> Result<Vec<String>, TopologyError> {
-        let exchange = self.topology.find(vhost, name);
+        let exchange = self.state.topology.find(vhost, name);
         let exchange = exchange.ok_or_else(|| self.no_exchange(vhost, name))?;
         if exchange.it.kind != ExchangeKind::Topic {
             return Err(self.not_topic(vhost, name));

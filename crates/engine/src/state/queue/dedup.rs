@@ -44,7 +44,7 @@ pub(crate) struct Dedup {
 }
 
 impl Dedup {
-    pub(crate) fn new(hasher: &RandomState) -> Self {
+    pub(in crate::state) fn new(hasher: &RandomState) -> Self {
         Self {
             keys: Chunks::new(),
             free: Vec::new(),
@@ -89,7 +89,7 @@ impl Dedup {
 
     /// Remembers the key of a message. In replay, which knows no clock, it may take over a key that
     /// is remembered from a message that left.
-    pub(crate) fn insert(&mut self, key: u128, id: MessageId) {
+    pub(in crate::state) fn insert(&mut self, key: u128, id: MessageId) {
         let fresh = Remembered {
             key,
             id,
@@ -140,13 +140,22 @@ impl Dedup {
     }
 
     /// The message left the queue and its dead-letter queue.
-    pub(crate) fn on_left(&mut self, id: MessageId, now: Millis) {
+    pub(in crate::state) fn on_left(&mut self, id: MessageId, now: Millis) {
         let hash = self.hasher.hash_one(id);
         let found = self.by_id.find(hash, |slot| self.at(*slot).id == id);
         if let Some(slot) = found.copied() {
             self.forget_id(slot, id);
             self.at_mut(slot).state = State::Left(now);
             self.left.push_back((now, slot));
+        }
+    }
+
+    /// Restores the order of `left`, which a snapshot does not keep.
+    pub(super) fn sort_left(&mut self) {
+        let mut left: Vec<_> = core::iter::from_fn(|| self.left.pop_front()).collect();
+        left.sort_by_key(|(time, _)| *time);
+        for it in left {
+            self.left.push_back(it);
         }
     }
 
@@ -188,12 +197,16 @@ impl Dedup {
     }
 
     /// Slots to look at when walking all keys.
-    pub(crate) fn slots(&self) -> usize {
+    pub(in crate::state) fn slots(&self) -> usize {
         self.keys.len()
     }
 
     /// The keys in at most `budget` slots from `from` on.
-    pub(crate) fn images(&self, from: usize, budget: usize) -> impl Iterator<Item = KeyImage> {
+    pub(in crate::state) fn images(
+        &self,
+        from: usize,
+        budget: usize,
+    ) -> impl Iterator<Item = KeyImage> {
         let live = |it: &Remembered| {
             let left = match it.state {
                 State::Free => return None,

@@ -1,5 +1,10 @@
-//! One queue's messages: 64 bytes each, in chunks that never move.
+//! One queue's messages in memory: 64 bytes each, in chunks that never move.
+//!
+//! Three fields of an entry (`next`, `group` and `place`) belong to the leader, which links
+//! messages into its lists through them. They share the entry so that a message costs one cache
+//! line; the replicated state only uses them to track free slots.
 
+use crate::storage::page::PagedMessage;
 use crate::{Form, Lsn, MessageId};
 
 /// Index of a message in its queue's [`Entries`].
@@ -192,7 +197,7 @@ impl Entries {
         self.capacity * size_of::<Entry>()
     }
 
-    pub(crate) fn insert(&mut self, entry: Entry) -> Slot {
+    pub(super) fn insert(&mut self, entry: Entry) -> Slot {
         let slot = match self.reuse() {
             Some(slot) => slot,
             None => self.extend(),
@@ -293,7 +298,7 @@ impl Entries {
         }
     }
 
-    pub(crate) fn remove(&mut self, slot: Slot) -> Entry {
+    pub(super) fn remove(&mut self, slot: Slot) -> Entry {
         let entry = core::mem::take(self.at_mut(slot));
         assert!(entry.place != Place::Free, "slot {slot} is freed twice");
         self.len -= 1;
@@ -361,13 +366,41 @@ impl Entries {
         clippy::indexing_slicing,
         reason = "slots come from insert and stay valid until removed"
     )]
-    pub(crate) fn at_mut(&mut self, slot: Slot) -> &mut Entry {
+    pub(super) fn at_mut(&mut self, slot: Slot) -> &mut Entry {
         &mut self.chunks[slot as usize / CHUNK].entries[slot as usize % CHUNK]
+    }
+
+    pub(crate) fn set_next(&mut self, slot: Slot, next: Slot) {
+        self.at_mut(slot).next = next;
+    }
+
+    pub(crate) fn set_group(&mut self, slot: Slot, group: u32) {
+        self.at_mut(slot).group = group;
+    }
+
+    pub(crate) fn set_place(&mut self, slot: Slot, place: Place) {
+        self.at_mut(slot).place = place;
     }
 
     /// Live slots from `from` on, at most `budget` slots looked at.
     pub(crate) fn live_slots(&self, from: Slot, budget: u32) -> impl Iterator<Item = Slot> {
         (from..self.used.min(from.saturating_add(budget))).filter(|slot| self.live(*slot).is_some())
+    }
+}
+
+impl From<&Entry> for PagedMessage {
+    fn from(entry: &Entry) -> Self {
+        Self {
+            position: entry.position,
+            id: entry.id,
+            at: entry.at,
+            len: entry.len,
+            weight: entry.weight,
+            deliveries: entry.deliveries,
+            failures: entry.failures,
+            redrives: entry.redrives,
+            flags: entry.flags.bits(),
+        }
     }
 }
 

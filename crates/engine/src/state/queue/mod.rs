@@ -1,7 +1,266 @@
-//! x
+//! The replicated state of one queue: its configuration and its messages.
 
+pub(crate) mod changes;
+pub(crate) mod column;
 pub(crate) mod dedup;
 pub(crate) mod entries;
-pub(crate) mod pages;
+pub(crate) mod keys;
+pub(crate) mod location;
 pub(crate) mod snapshot;
 pub(crate) mod transient;
+pub(crate) mod unclassified;
+
+use std::collections::BTreeMap;
+
+use ahash::RandomState;
+
+use self::column::Column;
+use self::dedup::Dedup;
+use self::entries::{Entries, Flags, Slot};
+use self::keys::FairnessKeys;
+use self::snapshot::{Generation, Images};
+use self::transient::TransientBodies;
+use self::unclassified::Unclassified;
+use super::queues::UNNAMED;
+use crate::collections::map::SteadyMap;
+use crate::record::queue::{Identity, Role};
+use crate::{Millis, QueueConfig, ReplayError};
+
+#[derive(Debug)]
+pub(crate) struct QueueState {
+    identity: Identity,
+    config: QueueConfig,
+    next_position: u64,
+    pub(crate) entries: Entries,
+    pub(crate) keys: FairnessKeys,
+    /// Covers the dead-letter queue too.
+    pub(crate) dedup: Dedup,
+    pub(crate) transient: TransientBodies,
+    timings: Column<Timing>,
+    /// Hashes of ordering keys, as bytes: a `u128` would double the column by its alignment.
+    groups: Column<[u8; 16]>,
+    expiries: Column<Millis>,
+    body_lens: Column<u32>,
+    /// A dead letter has an entry only while it is being redriven.
+    unclassified: SteadyMap<Slot, Unclassified>,
+    /// The content bytes of all messages.
+    bytes: u64,
+    generation: Generation,
+    images: Images,
+}
+
+/// The last time that the log recorded for a message. It stays after it has passed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Timing {
+    Due(Millis),
+    LeasedUntil(Millis),
+}
+
+impl QueueState {
+    pub(super) fn new(
+        identity: Identity,
+        config: QueueConfig,
+        next_position: u64,
+        hasher: RandomState,
+        generation: &Generation,
+    ) -> Self {
+        Self {
+            identity,
+            config,
+            next_position,
+            entries: Entries::default(),
+            keys: FairnessKeys::new(hasher.clone()),
+            dedup: Dedup::new(&hasher),
+            transient: TransientBodies::default(),
+            timings: Column::new(),
+            groups: Column::new(),
+            expiries: Column::new(),
+            body_lens: Column::new(),
+            unclassified: SteadyMap::new(hasher),
+            bytes: 0,
+            generation: generation.clone(),
+            images: Images::default(),
+        }
+    }
+
+    pub(crate) const fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    pub(crate) const fn config(&self) -> &QueueConfig {
+        &self.config
+    }
+
+    pub(crate) const fn next_position(&self) -> u64 {
+        self.next_position
+    }
+
+    pub(crate) const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub(crate) const fn is_dead_letter(&self) -> bool {
+        matches!(self.identity.role, Role::DeadLetter { .. })
+    }
+
+    /// False until replay has read the queue's own record.
+    pub(crate) fn is_named(&self) -> bool {
+        !self.identity.name.starts_with(UNNAMED)
+    }
+
+    /// Whether the queue and its messages are gone after a restart.
+    pub(crate) fn is_transient(&self) -> bool {
+        self.config
+            .amqp
+            .as_ref()
+            .is_some_and(|policy| policy.is_transient())
+    }
+
+    /// The number of messages, in memory and in pages.
+    pub(crate) fn messages(&self) -> u64 {
+        u64::from(self.entries.len()) + self.keys.paged()
+    }
+
+    /// The position by which records name a message; `None` for a transient one.
+    pub(crate) fn logged_position(&self, slot: Slot) -> Option<u64> {
+        let entry = self.entries.at(slot);
+        (!entry.flags.has(Flags::TRANSIENT)).then_some(entry.position)
+    }
+
+    pub(crate) fn due(&self, slot: Slot) -> Option<Millis> {
+        match self.timings.get(slot)? {
+            Timing::Due(at) => Some(at),
+            Timing::LeasedUntil(_) => None,
+        }
+    }
+
+    pub(crate) fn lease_end(&self, slot: Slot) -> Option<Millis> {
+        match self.timings.get(slot)? {
+            Timing::LeasedUntil(at) => Some(at),
+            Timing::Due(_) => None,
+        }
+    }
+
+    /// The hash of a message's ordering key.
+    pub(crate) fn group(&self, slot: Slot) -> Option<u128> {
+        self.groups.get(slot).map(u128::from_ne_bytes)
+    }
+
+    /// A message's own expiry time, which replaces the queue's TTL.
+    pub(crate) fn own_expiry(&self, slot: Slot) -> Option<Millis> {
+        self.expiries.get(slot)
+    }
+
+    /// The length of a message's body, in a queue with a limit on bytes.
+    pub(crate) fn body_len(&self, slot: Slot) -> Option<u32> {
+        self.body_lens.get(slot)
+    }
+
+    pub(crate) fn unclassified(&self, slot: Slot) -> Unclassified {
+        self.unclassified.get(&slot).cloned().unwrap_or_default()
+    }
+
+    /// The slots of unclassified messages whose failed attempts are known.
+    pub(crate) fn tried_slots(&self) -> impl Iterator<Item = Slot> {
+        self.unclassified.iter().map(|(slot, _)| *slot)
+    }
+
+    /// Drops at most `budget` deduplication keys whose window has passed. This is not recorded,
+    /// since it follows from the time alone.
+    pub(crate) fn forget_keys(&mut self, now: Millis, budget: usize) {
+        for _ in 0..budget {
+            if !self.dedup.pop_ended(self.config.dedup_window_ms, now) {
+                break;
+            }
+        }
+    }
+
+    /// Approximate memory outside of the struct itself, with the bodies of transient messages.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.config.amqp.as_ref().map_or(0, |it| it.args.len())
+            + self.entries.bytes()
+            + self.keys.memory_bytes()
+            + self.dedup.memory_bytes()
+            + self.transient.memory_bytes()
+            + self.timings.memory_bytes()
+            + self.groups.memory_bytes()
+            + self.expiries.memory_bytes()
+            + self.body_lens.memory_bytes()
+            + self.unclassified.memory_bytes()
+    }
+
+    #[cfg(test)]
+    pub(crate) const fn set_role(&mut self, role: Role) {
+        self.identity.role = role;
+    }
+
+    pub(super) fn describe(&mut self, identity: Identity, config: QueueConfig, next: u64) {
+        self.identity = identity;
+        self.config = config;
+        self.next_position = self.next_position.max(next);
+    }
+
+    pub(super) fn end_replay(&mut self) -> Result<(), ReplayError> {
+        if !self.is_named() {
+            let (id, messages) = (self.identity.id, self.entries.len());
+            let problem =
+                format!("the log has {messages} messages of queue {id} but not the queue");
+            return Err(ReplayError { problem });
+        }
+        let mut pairs = self.keys.pages().zip(self.keys.pages().skip(1));
+        if let Some((_, (_, page))) = pairs.find(|(a, b)| a.0 == b.0 && a.1.last >= b.1.first) {
+            let problem = format!("page {} overlaps another one of its lane", page.id);
+            return Err(ReplayError { problem });
+        }
+        drop(pairs);
+        if self.is_dead_letter() {
+            // A crash interrupted a redrive.
+            self.unclassified.clear();
+        }
+        self.dedup.sort_left();
+        Ok(())
+    }
+
+    pub(super) fn assert_invariants(&self) {
+        let name = &self.identity.name;
+        self.dedup.assert_invariants();
+        let (mut bytes, mut expiring, mut timed, mut grouped) = (0, 0, 0, 0);
+        let mut held = BTreeMap::<u32, u32>::new();
+        for slot in self.entries.live_slots(0, self.entries.slots()) {
+            let entry = self.entries.at(slot);
+            assert!(
+                entry.position < self.next_position,
+                "{} is from the future",
+                entry.id
+            );
+            bytes += u64::from(entry.len);
+            expiring += usize::from(entry.flags.has(Flags::EXPIRES));
+            timed += usize::from(self.timings.get(slot).is_some());
+            grouped += usize::from(self.groups.get(slot).is_some());
+            *held.entry(entry.lane).or_default() += 1;
+        }
+        for (lane, page) in self.keys.pages() {
+            bytes += page.bytes;
+            *held.entry(lane).or_default() += page.count;
+        }
+        assert_eq!(bytes, self.bytes, "{name}: content bytes");
+        let columns = (
+            self.expiries.count(),
+            self.timings.count(),
+            self.groups.count(),
+        );
+        assert_eq!(
+            (expiring, timed, grouped),
+            columns,
+            "{name}: values in columns"
+        );
+        assert_eq!(held.len(), self.keys.len(), "{name}: lanes");
+        for (lane, held) in held {
+            assert_eq!(
+                self.keys.at(lane).held,
+                held,
+                "{name}: messages of lane {lane}"
+            );
+        }
+    }
+}

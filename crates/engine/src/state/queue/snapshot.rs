@@ -2,16 +2,16 @@
 //!
 //! Every entry carries one bit, the generation in which it was last captured or came in. A capture
 //! begins by turning the engine's generation over: from then on each entry with the other bit is
-//! still to be captured. Whoever changes such an entry calls [`Queue::preserve`] first; the walk
+//! still to be captured. Whoever changes such an entry calls [`QueueState::preserve`] first; the walk
 //! takes the others. New messages carry the new bit: their own records follow in the log.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::entries::{Entry, Flags, NIL, Place, Slot};
-use super::pages::PageCursor;
-use crate::leader::queue::Queue;
-use crate::leader::queue::message::Unclassified;
+use super::QueueState;
+use super::entries::{Flags, Slot};
+use super::keys::PageCursor;
+use super::unclassified::Unclassified;
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
 use crate::record::image::{
@@ -49,30 +49,6 @@ impl Generation {
     }
 }
 
-impl Unclassified {
-    /// As it is recorded.
-    pub(crate) fn fields(&self) -> UnclassifiedFields<'_> {
-        UnclassifiedFields {
-            tries: self.tries,
-            timeouts: self.timeouts,
-            version: self.version,
-            dedup: self.dedup,
-            idempotency_key: &self.idempotency_key,
-        }
-    }
-
-    /// As it was recorded.
-    pub(crate) fn of(fields: UnclassifiedFields<'_>) -> Self {
-        Self {
-            tries: fields.tries,
-            timeouts: fields.timeouts,
-            version: fields.version,
-            dedup: fields.dedup,
-            idempotency_key: fields.idempotency_key.into(),
-        }
-    }
-}
-
 /// An `Image` record is closed when it has grown to this.
 const RECORD_BYTES: usize = 256 << 10;
 
@@ -93,42 +69,28 @@ impl Images {
     }
 }
 
-impl Queue {
-    /// Call before an entry changes: takes its image when a capture still needs it.
+impl QueueState {
+    /// Adds a message to the running snapshot if it is not there yet. Precedes every change.
     #[inline]
-    pub(crate) fn preserve(&mut self, slot: Slot) {
+    pub(super) fn preserve(&mut self, slot: Slot) {
         if !self.generation.is_marked(self.entries.at(slot).flags) {
-            self.capture(slot, None);
-        }
-    }
-
-    /// Like [`Self::preserve`], of a message that is delayed until then.
-    pub(crate) fn preserve_delayed(&mut self, slot: Slot, due: Millis) {
-        if !self.generation.is_marked(self.entries.at(slot).flags) {
-            self.capture(slot, Some(due));
+            self.add_image(slot);
         }
     }
 
     #[cold]
-    fn capture(&mut self, slot: Slot, due: Option<Millis>) {
-        let entry = *self.entries.at(slot);
-        let knows_due = due.is_some() || entry.place != Place::Delayed;
-        assert!(
-            knows_due,
-            "{} is delayed, and nobody says until when",
-            entry.id
-        );
-        self.entries.at_mut(slot).flags = self.generation.mark(entry.flags);
+    fn add_image(&mut self, slot: Slot) {
+        let entry = self.entries.at_mut(slot);
+        entry.flags = self.generation.mark(entry.flags);
         if entry.flags.has(Flags::TRANSIENT) {
             return;
         }
-        if self.images.open.is_empty() {
-            let id = self.identity.id;
-            // The time of the capture stands in the record of the shard.
-            begin_counted(&mut self.images.open, Kind::Image, id, Millis(0));
-        }
         let mut open = core::mem::take(&mut self.images.open);
-        self.image(slot, &entry, due).encode(&mut open);
+        if open.is_empty() {
+            // The `Shard` record carries the time of the snapshot.
+            begin_counted(&mut open, Kind::Image, self.identity.id, Millis(0));
+        }
+        self.image(slot).encode(&mut open);
         self.images.open = open;
         self.images.count += 1;
         if self.images.open.len() >= RECORD_BYTES {
@@ -136,37 +98,16 @@ impl Queue {
         }
     }
 
-    fn image(&self, slot: Slot, entry: &Entry, due: Option<Millis>) -> Image<'_> {
-        let lane = self.lanes.at(entry.lane);
-        let group = if entry.group == NIL {
-            self.group_of.get(&slot).copied()
-        } else {
-            Some(self.groups.key(entry.group))
-        };
-        // A fast queue's leases are in memory only, also those of the reclaim grace.
-        let committed = self.config.durability == DeliveryDurability::Committed;
-        let lease = match entry.place {
-            Place::Leased => {
-                let lease = self.leases.find(entry.id);
-                let lease = lease.filter(|lease| !lease.reclaim && lease.slot == slot);
-                lease.map(|lease| lease.expires_at)
-            }
-            Place::Deciding => self.deciding.get(&slot).copied().flatten(),
-            Place::Free
-            | Place::New
-            | Place::Ready
-            | Place::Delayed
-            | Place::Behind
-            | Place::Throttled
-            | Place::Parked
-            | Place::Stopped
-            | Place::Departing
-            | Place::Aside => None,
-        };
+    /// The replicated state of a message in memory.
+    pub(in crate::state) fn image(&self, slot: Slot) -> Image<'_> {
+        let entry = self.entries.at(slot);
+        let key = self.keys.at(entry.lane);
         let unclassified = entry.flags.has(Flags::UNCLASSIFIED).then(|| {
             let known = self.unclassified.get(&slot);
             known.map_or(UnclassifiedFields::NEW, Unclassified::fields)
         });
+        // The leases of a fast queue do not survive a restart.
+        let is_committed = self.config.durability == DeliveryDurability::Committed;
         Image {
             position: entry.position,
             id: entry.id,
@@ -174,18 +115,16 @@ impl Queue {
                 at: entry.at,
                 len: entry.len,
             },
-            key: &lane.key,
-            priority: self.lanes.priority(entry.lane),
+            key: &key.name,
+            priority: key.priority,
             weight: entry.weight,
-            key_weight: lane.weight,
+            key_weight: key.weight,
             deliveries: entry.deliveries,
             failures: entry.failures,
             redrives: entry.redrives,
-            due: due
-                .or_else(|| self.behind_due.get(&slot).copied())
-                .or_else(|| self.death_marker(entry.position)),
-            lease: lease.filter(|_| committed),
-            group,
+            due: self.due(slot),
+            lease: self.lease_end(slot).filter(|_| is_committed),
+            group: self.group(slot),
             dedup: entry.flags.has(Flags::DEDUP),
             attributes: entry.flags.has(Flags::ATTRIBUTES),
             unclassified,
@@ -195,35 +134,90 @@ impl Queue {
         }
     }
 
-    /// Takes messages in at most `budget` slots from `from` on; those that are delayed come later.
-    /// Returns where to go on, `None` at the end.
-    pub(crate) fn capture_slots(&mut self, from: Slot, budget: u32) -> Option<Slot> {
-        let end = from.saturating_add(budget).min(self.entries.slots());
-        for slot in from..end {
-            let place = self.entries.live(slot).map(|entry| entry.place);
-            if place.is_some_and(|place| place != Place::Delayed) {
-                self.preserve(slot);
+    /// Adds a page that is being loaded or rewritten to the running snapshot, unless it is there.
+    pub(super) fn preserve_page(&mut self, lane: u32, page: &PageRef) {
+        if page.is_odd != self.generation.is_odd() {
+            self.add_pages(lane, &[page]);
+        }
+    }
+
+    fn add_pages(&mut self, lane: u32, pages: &[&PageRef]) {
+        let key = self.keys.at(lane);
+        let lane = PagedLane {
+            key: &key.name,
+            priority: key.priority,
+            weight: key.weight,
+        };
+        let mut record = Vec::new();
+        encode_pages(&mut record, self.identity.id, lane, pages);
+        self.images.full.push(record);
+    }
+
+    /// Takes the next slice of a snapshot, at a cost of about `left`. True when the queue is done.
+    pub(in crate::state) fn snapshot_slice(
+        &mut self,
+        stage: &mut QueueStage,
+        left: &mut usize,
+        out: &mut Vec<Vec<u8>>,
+    ) -> bool {
+        let budget = *left + 1;
+        match stage {
+            QueueStage::Slots(from) => {
+                let budget = u32::try_from(budget).unwrap_or(u32::MAX);
+                let end = from.saturating_add(budget).min(self.entries.slots());
+                for slot in *from..end {
+                    if self.entries.live(slot).is_some() {
+                        self.preserve(slot);
+                    }
+                }
+                *left = left.saturating_sub(end.saturating_sub(*from) as usize);
+                *from = end;
+                if end == self.entries.slots() {
+                    *stage = QueueStage::Pages(PageCursor::default());
+                }
+            }
+            QueueStage::Pages(cursor) => {
+                if !self.snapshot_pages(cursor, left) {
+                    *stage = QueueStage::DedupKeys(0);
+                }
+            }
+            QueueStage::DedupKeys(from) => {
+                let (start, slots) = (*from, self.dedup.slots());
+                *from = start.saturating_add(budget).min(slots);
+                *left = left.saturating_sub(from.saturating_sub(start));
+                out.extend(self.dedup_record(start, budget));
+                return *from >= slots;
             }
         }
-        (end < self.entries.slots()).then_some(end)
-    }
-
-    /// Takes the next delayed messages after `cursor`, `budget` at most; says how many it met.
-    pub(crate) fn capture_delayed(
-        &mut self,
-        cursor: &mut Option<(Millis, Slot)>,
-        budget: usize,
-    ) -> usize {
-        let next: Vec<_> = self.delayed.after(*cursor).take(budget).collect();
-        for (due, slot) in &next {
-            self.preserve_delayed(*slot, *due);
+        if !self.images.open.is_empty() {
+            self.images.close();
         }
-        *cursor = next.last().copied().or(*cursor);
-        next.len()
+        out.append(&mut self.images.full);
+        false
     }
 
-    /// The record of the keys in at most `budget` slots from `from` on.
-    pub(crate) fn captured_keys(&self, from: usize, budget: usize) -> Option<Vec<u8>> {
+    /// Returns whether there may be more pages.
+    fn snapshot_pages(&mut self, cursor: &mut PageCursor, left: &mut usize) -> bool {
+        const RECORD_PAGES: usize = 1024;
+        loop {
+            let most = RECORD_PAGES.min(*left + 1);
+            let Some(taken) = self.keys.mark_pages(cursor, self.generation.is_odd(), most) else {
+                return false;
+            };
+            if !taken.is_empty() {
+                self.add_pages(cursor.lane, &taken.iter().collect::<Vec<_>>());
+            }
+            if taken.len() < most {
+                cursor.next_lane();
+            }
+            *left = left.saturating_sub(taken.len() + 1);
+            if *left == 0 {
+                return true;
+            }
+        }
+    }
+
+    fn dedup_record(&self, from: usize, budget: usize) -> Option<Vec<u8>> {
         let mut record = Vec::new();
         begin_counted(&mut record, Kind::Remembered, self.identity.id, Millis(0));
         let mut count = 0;
@@ -234,57 +228,12 @@ impl Queue {
         finish_counted(&mut record, count);
         (count > 0).then_some(record)
     }
+}
 
-    #[cold]
-    pub(crate) fn capture_page(&mut self, lane: u32, page: &PageRef) {
-        let record = self.pages_record(lane, &[page]);
-        self.images.full.push(record);
-    }
-
-    fn pages_record(&self, lane: u32, pages: &[&PageRef]) -> Vec<u8> {
-        let it = self.lanes.at(lane);
-        let of = PagedLane {
-            key: &it.key,
-            priority: self.lanes.priority(lane),
-            weight: it.weight,
-        };
-        let mut record = Vec::new();
-        encode_pages(&mut record, (self.identity.id, Millis(0)), of, pages);
-        record
-    }
-
-    /// Takes pages and looks at lanes, about `left` together. Returns whether there may be more.
-    pub(crate) fn capture_pages(&mut self, cursor: &mut PageCursor, left: &mut usize) -> bool {
-        const RECORD_PAGES: usize = 1024;
-        let is_odd = self.generation.is_odd();
-        loop {
-            let most = RECORD_PAGES.min(*left + 1);
-            let Some(taken) = self.lanes.mark_pages(cursor, is_odd, most) else {
-                return false;
-            };
-            if !taken.is_empty() {
-                let pages: Vec<_> = taken.iter().collect();
-                let record = self.pages_record(cursor.lane, &pages);
-                self.images.full.push(record);
-            }
-            if taken.len() < most {
-                *cursor = PageCursor {
-                    lane: cursor.lane + 1,
-                    from: 0,
-                };
-            }
-            *left = left.saturating_sub(taken.len() + 1);
-            if *left == 0 {
-                return true;
-            }
-        }
-    }
-
-    /// Hands on the images taken so far.
-    pub(crate) fn take_images(&mut self, out: &mut Vec<Vec<u8>>) {
-        if !self.images.open.is_empty() {
-            self.images.close();
-        }
-        out.append(&mut self.images.full);
-    }
+/// How far a snapshot has come in one queue.
+#[derive(Debug)]
+pub(in crate::state) enum QueueStage {
+    Slots(Slot),
+    Pages(PageCursor),
+    DedupKeys(usize),
 }

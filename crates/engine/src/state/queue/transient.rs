@@ -13,7 +13,6 @@ use bytes::Bytes;
 
 use super::entries::{Entries, Entry, Flags, Slot};
 use crate::Lsn;
-use crate::leader::queue::Queue;
 
 /// Buffers that are not worth a copy.
 const SMALL_BYTES: usize = 1024;
@@ -99,7 +98,7 @@ impl TransientBodies {
 
     /// Keeps a body of `len` bytes that begins at `start` of a buffer; returns what its message's
     /// entry says of it.
-    fn keep(&mut self, slot: Slot, (buffer, start): (&Bytes, u32), len: u32) -> Lsn {
+    pub(super) fn keep(&mut self, slot: Slot, buffer: &Bytes, start: u32, len: u32) -> Lsn {
         let joins = self.lots.get(self.open as usize).is_some_and(|open| {
             (open.bytes.as_ptr(), open.bytes.len()) == (buffer.as_ptr(), buffer.len())
         });
@@ -133,13 +132,13 @@ impl TransientBodies {
     }
 
     /// The buffer's messages are all there.
-    fn close(&mut self, entries: &mut Entries) {
+    pub(super) fn close(&mut self, entries: &mut Entries) {
         let number = core::mem::replace(&mut self.open, NO_LOT);
         self.copy_if_below(number, 2, entries);
     }
 
     /// A message of which `len` bytes were kept is gone; its entry may be, too.
-    fn leave(&mut self, (place, len): (Lsn, u32), entries: &mut Entries) {
+    pub(super) fn leave(&mut self, place: Lsn, len: u32, entries: &mut Entries) {
         let (number, _) = place_of(place);
         let Some(lot) = self.lots.get_mut(number as usize) else {
             return;
@@ -209,32 +208,6 @@ impl TransientBodies {
     }
 }
 
-impl Queue {
-    /// Keeps the body of a transient message where it lies.
-    pub(crate) fn share_body(&mut self, slot: Slot, buffer: (&Bytes, u32)) {
-        let len = self.entries.at(slot).len;
-        self.entries.at_mut(slot).at = self.transient.keep(slot, buffer, len);
-    }
-
-    /// Keeps the body of a transient message in a buffer of its own.
-    pub(crate) fn keep_body(&mut self, slot: Slot, body: &Bytes) {
-        self.close_bodies();
-        self.share_body(slot, (body, 0));
-        self.close_bodies();
-    }
-
-    /// No more bodies of the buffer of the last one come.
-    pub(crate) fn close_bodies(&mut self) {
-        self.transient.close(&mut self.entries);
-    }
-
-    /// The body of a transient message is not wanted any more; the message may be gone already.
-    pub(crate) fn drop_body(&mut self, entry: &Entry) {
-        self.transient
-            .leave((entry.at, entry.len), &mut self.entries);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::entries::Place;
@@ -260,14 +233,14 @@ mod tests {
                 flags: Flags::TRANSIENT,
                 ..Entry::default()
             });
-            self.entries.at_mut(slot).at = self.bodies.keep(slot, (buffer, start), len);
+            self.entries.at_mut(slot).at = self.bodies.keep(slot, buffer, start, len);
             slot
         }
 
         fn remove(&mut self, slot: Slot) {
             let entry = self.entries.remove(slot);
             let of = (entry.at, entry.len);
-            self.bodies.leave(of, &mut self.entries);
+            self.bodies.leave(of.0, of.1, &mut self.entries);
         }
 
         fn close(&mut self) {

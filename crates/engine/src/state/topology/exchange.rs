@@ -14,30 +14,11 @@ use super::header_index::{HeaderIndex, HeaderScratch};
 use super::headers::{MessageHeaders, Rule};
 use super::topic::{TopicScratch, TopicTree};
 use super::watched::Watched;
+use crate::api::ids::ExchangeId;
 use crate::{ExchangeKind, QueueId, TopologyError, VhostId};
-
-/// An exchange's identity in the log; never reused. Those that every virtual host has are not in
-/// the log: their ids follow from their virtual host's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct ExchangeId(pub(crate) u64);
 
 /// Longest name of an exchange or a virtual host, and longest key: AMQP has no longer ones.
 pub(crate) const NAME_BYTES_MAX: usize = 255;
-
-/// The first id that is not in the log.
-const PREDECLARED: u64 = 1 << 40;
-
-impl ExchangeId {
-    /// The `n`th exchange that a virtual host has from the beginning.
-    pub(crate) fn predeclared(vhost: VhostId, n: u8) -> Self {
-        Self(PREDECLARED + (u64::from(vhost.0) << 8) + u64::from(n))
-    }
-
-    /// Nobody declared it.
-    pub(crate) const fn is_predeclared(self) -> bool {
-        self.0 >= PREDECLARED
-    }
-}
 
 /// Where a binding leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -29,9 +29,10 @@ use ahash::RandomState;
 use exchange::{Binding, Declaration, Exchange};
 use hashbrown::HashMap;
 
-use self::exchange::{ExchangeId, Target};
+use self::exchange::Target;
 use self::watched::WatchId;
 use super::queues::{Name, Named};
+use crate::api::ids::ExchangeId;
 use crate::{ExchangeKind, QueueId, VhostId};
 
 /// The argument that names the exchange that takes what goes nowhere.

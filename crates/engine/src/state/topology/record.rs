@@ -6,9 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Topology;
-use super::exchange::{Binding, Declaration, ExchangeId, Target};
+use super::exchange::{Binding, Declaration, Target};
+use crate::api::ids::ExchangeId;
+use crate::record::catalog::{put_exchanges, read_exchanges};
 use crate::record::reader::Reader;
-use crate::record::{Kind, begin, put_len, put_long, put_short};
+use crate::record::{Kind, begin, put_long, put_short};
 use crate::{ExchangeKind, Millis, QueueId, ReplayError, VhostId};
 
 /// What a `Vhost` record says.
@@ -30,9 +32,6 @@ mod flag {
     pub(crate) const INTERNAL: u8 = 2;
     pub(crate) const ALL: u8 = 3;
 }
-
-/// Most exchanges in one record that are read.
-const GONE_MAX: usize = 1 << 20;
 
 pub(crate) fn encode_vhost(out: &mut Vec<u8>, now: Millis, id: VhostId, name: &str) {
     begin(out, Kind::Vhost, QueueId(0), now);
@@ -82,14 +81,6 @@ pub(crate) fn encode_exchanges_gone(out: &mut Vec<u8>, now: Millis, gone: &[Exch
     put_exchanges(out, gone);
 }
 
-/// Appends exchanges that go with what a record says is gone.
-pub(crate) fn put_exchanges(out: &mut Vec<u8>, gone: &[ExchangeId]) {
-    put_len(out, gone.len());
-    for id in gone {
-        out.extend_from_slice(&id.0.to_be_bytes());
-    }
-}
-
 pub(crate) fn encode_binding(out: &mut Vec<u8>, now: Millis, of: (ExchangeId, &Binding)) {
     begin(out, Kind::Binding, QueueId(0), now);
     out.push(what::THERE);
@@ -136,15 +127,6 @@ fn read_binding(reader: &mut Reader<'_>) -> Result<(ExchangeId, Binding), Replay
     let key = reader.short()?.into();
     let args = reader.long_bytes()?.into();
     Ok((source, Binding::new(target, key, args)))
-}
-
-/// Exchanges that went with what a record says is gone.
-pub(crate) fn read_exchanges(reader: &mut Reader<'_>) -> Result<Vec<ExchangeId>, ReplayError> {
-    let count = reader.u32()? as usize;
-    if count > GONE_MAX {
-        return Err(reader.problem(&format!("{count} exchanges in one record")));
-    }
-    (0..count).map(|_| reader.u64().map(ExchangeId)).collect()
 }
 
 /// How far a capture has come.

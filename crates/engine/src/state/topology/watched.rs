@@ -6,8 +6,8 @@ use ahash::RandomState;
 
 use super::Topology;
 use super::budget::{Budget, Exhausted};
-use super::exchange::ExchangeId;
 use super::topic::{TopicScratch, TopicTree};
+use crate::api::ids::ExchangeId;
 
 /// They have a tree of their own: bindings are found as if nobody watched.
 #[derive(Debug)]

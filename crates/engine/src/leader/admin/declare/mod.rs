@@ -32,15 +32,15 @@ impl Engine {
         let declared = self.declare_queue(cx, to.conn, declare);
         let (after, result) = match declared {
             Ok(index) => {
-                let queue = self.queues.at(index);
+                let queue = self.state.queues.at(index);
                 let declared = DeclaredQueue {
-                    name: queue.identity.name.to_string(),
+                    name: queue.identity().name.to_string(),
                     messages: queue.depth(),
                     consumers: u32::try_from(queue.consumers.len()).unwrap_or(u32::MAX),
                 };
                 (queue.last_lsn, Ok(declared))
             }
-            Err(error) => (self.queues.last_lsn, Err(error)),
+            Err(error) => (self.catalog_lsn, Err(error)),
         };
         say(cx, to, after, AdminReply::QueueDeclared(result));
     }
@@ -66,7 +66,7 @@ impl Engine {
         if !(declare.exclusive && name.starts_with(REPLY_QUEUE)) {
             check_name(name)?;
         }
-        let Some(index) = self.queues.find_in(vhost, name) else {
+        let Some(index) = self.state.queues.find_in(vhost, name) else {
             return self.make_declared(cx, conn, declare, name.to_owned());
         };
         self.check_declared(index, conn, declare)?;
@@ -81,7 +81,7 @@ impl Engine {
         conn: ConnId,
         (vhost, name): (VhostId, &str),
     ) -> Result<QueueIndex, TopologyError> {
-        let Some(index) = self.queues.find_in(vhost, name) else {
+        let Some(index) = self.state.queues.find_in(vhost, name) else {
             let text = format!("no {}", queue_text(name, &self.vhost_text(vhost)));
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         };
@@ -91,7 +91,7 @@ impl Engine {
 
     /// An exclusive queue is its declaring connection's.
     pub(crate) fn check_owner(&self, index: QueueIndex, conn: ConnId) -> Result<(), TopologyError> {
-        let owner = self.queues.at(index).owner;
+        let owner = self.state.queues.at(index).owner;
         if owner.is_none_or(|owner| owner == conn) {
             return Ok(());
         }
@@ -110,7 +110,7 @@ impl Engine {
 
     /// "queue 'q' in vhost '/'", for texts.
     pub(crate) fn text_of(&self, index: QueueIndex) -> String {
-        let identity = &self.queues.at(index).identity;
+        let identity = &self.state.queues.at(index).identity();
         let vhost = self.vhost_text(identity.vhost);
         queue_text(&identity.name, &vhost).to_string()
     }
@@ -123,7 +123,7 @@ impl Engine {
         conn: ConnId,
         declare: &DeclareQueue,
     ) -> Result<(), TopologyError> {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let owner = declare.exclusive.then_some(conn);
         if queue.owner != owner {
             return Err(self.locked(index));
@@ -132,8 +132,8 @@ impl Engine {
             durable: true,
             ..AmqpPolicy::default()
         };
-        let policy = queue.config.amqp.as_deref().unwrap_or(&made_by_fila);
-        let identity = &queue.identity;
+        let policy = queue.config().amqp.as_deref().unwrap_or(&made_by_fila);
+        let identity = &queue.identity();
         let vhost = self.vhost_text(identity.vhost);
         check_same(policy, declare, &queue_text(&identity.name, &vhost))
     }
@@ -148,13 +148,14 @@ impl Engine {
         let vhost = self.vhost_text(declare.vhost);
         let text = queue_text(&name, &vhost);
         let declared = Declared::check(declare, &text)?;
-        if self.topology.vhost_name(declare.vhost).is_none() {
+        if self.state.topology.vhost_name(declare.vhost).is_none() {
             let text = "the virtual host is gone".to_owned();
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         }
         self.check_room_for_queue(&text)?;
+        let id = self.state.queues.next_id();
         let record = QueueRecord {
-            id: QueueId(self.queues.next_id),
+            id,
             dead_letters: QueueId(0),
             vhost: declare.vhost,
             name,
@@ -162,12 +163,11 @@ impl Engine {
             dead_letters_next_position: 1,
             config: declared.resolve(&self.config.defaults),
         };
-        let index = self.add_queue(&record);
-        self.write_queue(cx, index);
+        let index = self.put_queue(cx, record);
         if declare.exclusive {
-            self.queues.at_mut(index).owner = Some(conn);
+            self.state.queues.at_mut(index).owner = Some(conn);
             if let Some(conn) = self.consumers.conn_mut(conn) {
-                conn.owned.push(record.id);
+                conn.owned.push(id);
             }
         }
         self.note_use(index, cx.now);
@@ -176,12 +176,12 @@ impl Engine {
     }
 
     fn check_room_for_queue(&self, text: &QueueText<'_>) -> Result<(), TopologyError> {
-        if self.storage_full {
-            let text = format!("cannot declare {text}: {}", self.shortage);
+        if self.space.is_full {
+            let text = format!("cannot declare {text}: {}", self.space.shortage);
             return Err(TopologyError::new(TopologyCode::Storage, text));
         }
         let max = self.config.limits.queues_max;
-        if self.queues.sources() < max {
+        if self.state.queues.sources() < max {
             return Ok(());
         }
         let QueueText { name, vhost } = text;
@@ -196,10 +196,14 @@ impl Engine {
     fn new_name(&mut self, now: Millis, vhost: VhostId) -> String {
         loop {
             self.names_given += 1;
-            let half = |which: u8| self.hasher.hash_one((self.names_given, now, which));
+            let half = |which: u8| {
+                self.config
+                    .hasher()
+                    .hash_one((self.names_given, now, which))
+            };
             let number = (u128::from(half(0)) << 64) | u128::from(half(1));
             let name = format!("amq.gen-{}", base64(number));
-            if self.queues.find_in(vhost, &name).is_none() {
+            if self.state.queues.find_in(vhost, &name).is_none() {
                 return name;
             }
         }
@@ -207,13 +211,13 @@ impl Engine {
 
     /// A queue that goes when nobody uses it was used.
     pub(crate) fn note_use(&mut self, index: QueueIndex, now: Millis) {
-        self.queues.at_mut(index).used_at = now;
+        self.state.queues.at_mut(index).used_at = now;
         self.touch(index);
     }
 
     /// A virtual host's name, for texts.
     pub(crate) fn vhost_text(&self, vhost: VhostId) -> Arc<str> {
-        let name = self.topology.vhost_name(vhost);
+        let name = self.state.topology.vhost_name(vhost);
         name.map_or_else(|| format!("#{}", vhost.0).into(), Arc::clone)
     }
 }

@@ -56,14 +56,14 @@ impl Purge {
 impl Engine {
     /// As Fila and operators do.
     pub(crate) fn purge(&mut self, cx: &mut Cx<'_>, to: ReplyTo, (vhost, name): (VhostId, &str)) {
-        match self.queues.find_in(vhost, name) {
+        match self.state.queues.find_in(vhost, name) {
             None => self.answer(cx, to, AdminReply::Purged(Err(PurgeQueueError::NotFound))),
             Some(index) if self.check_owner(index, to.conn).is_err() => {
                 self.answer(cx, to, AdminReply::Purged(Err(PurgeQueueError::Exclusive)));
             }
             Some(index) => {
                 let job = self.purge_job(to, index, PurgedFor::Operator);
-                self.jobs.push_back(job);
+                self.agenda.jobs.push_back(job);
             }
         }
     }
@@ -72,7 +72,7 @@ impl Engine {
     pub(crate) fn purge_named(&mut self, cx: &mut Cx<'_>, to: ReplyTo, name: (VhostId, &str)) {
         match self.named_queue(to.conn, name) {
             Err(error) => {
-                let after = self.queues.last_lsn;
+                let after = self.catalog_lsn;
                 say(cx, to, after, AdminReply::QueuePurged(Err(error)));
             }
             Ok(index) => {
@@ -85,16 +85,16 @@ impl Engine {
 
     /// Messages that come after this are not touched.
     fn purge_job(&self, reply: ReplyTo, index: QueueIndex, purged_for: PurgedFor) -> Job {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let work = Work::Purge(Purge {
-            limit: queue.next_position,
+            limit: queue.next_position(),
             done: 0,
             purged_for,
             round: Round::default(),
         });
         Job {
             reply,
-            queue: Some(queue.identity.id),
+            queue: Some(queue.identity().id),
             work,
         }
     }
@@ -132,12 +132,12 @@ impl Engine {
     ) -> bool {
         (round.groups.looks, round.lanes.looks) = (LOOKS, LOOKS);
         let most = self.config.slice();
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         while slots.len() < most
             && let Some(slot) =
                 queue
                     .groups
-                    .purge_next(&mut queue.entries, &mut round.groups, limit)
+                    .purge_next(&mut queue.state.entries, &mut round.groups, limit)
         {
             slots.push(slot);
         }
@@ -150,7 +150,7 @@ impl Engine {
             }
         }
         let mut looks = LOOKS;
-        let queue = self.queues.at_mut(index);
+        let queue = self.state.queues.at_mut(index);
         while slots.len() < most
             && let Some(slot) =
                 queue.take_delayed_after(&mut round.delayed_after, limit, &mut looks)

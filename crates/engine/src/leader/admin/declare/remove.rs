@@ -4,8 +4,7 @@ use super::say;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
-use crate::record::{Kind, begin};
-use crate::state::topology::record::put_exchanges;
+use crate::record::catalog::CatalogRecord;
 use crate::{
     AdminReply, ConnId, Engine, Lsn, Millis, QueueId, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
@@ -29,7 +28,7 @@ impl Engine {
     ) {
         let (after, result) = match self.remove_queue(cx, to.conn, name, only) {
             Ok((after, removed)) => (after, Ok(removed)),
-            Err(error) => (self.queues.last_lsn, Err(error)),
+            Err(error) => (self.catalog_lsn, Err(error)),
         };
         say(cx, to, after, AdminReply::QueueRemoved(result));
     }
@@ -48,12 +47,12 @@ impl Engine {
         (vhost, name): (VhostId, &str),
         only: OnlyIf,
     ) -> Result<(Lsn, u64), TopologyError> {
-        let Some(index) = self.queues.find_in(vhost, name) else {
-            return Ok((self.queues.last_lsn, 0));
+        let Some(index) = self.state.queues.find_in(vhost, name) else {
+            return Ok((self.catalog_lsn, 0));
         };
         self.check_owner(index, conn)?;
         self.catch_up(cx, index);
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let precondition = TopologyCode::PreconditionFailed;
         if queue.is_dead_letter() {
             let text = self.text_of(index);
@@ -76,35 +75,44 @@ impl Engine {
     /// exchanges that go with the last binding to it; returns what an answer about it waits for.
     pub(crate) fn delete_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Lsn {
         self.send_all(cx, index);
-        let dead_letters = self.dead_letters_of(index);
-        let partner = dead_letters.map_or(QueueId(0), |it| self.queues.at(it).identity.id);
-        let queue = self.queues.at(index);
-        let (id, is_transient) = (queue.identity.id, queue.is_transient());
-        let gone = self.topology.cascade_of_queue(id);
-        begin(&mut self.record, Kind::QueueDeleted, id, cx.now);
-        self.record.extend_from_slice(&partner.0.to_be_bytes());
-        if !gone.is_empty() {
-            put_exchanges(&mut self.record, &gone);
-        }
-        let end = self.append(cx);
-        self.topology.remove_queue(id);
-        self.topology.remove_exchanges(&gone);
+        let dead_letters = self.state.queues.dead_letters_of(index);
+        let partner = dead_letters.map_or(QueueId(0), |it| self.state.queues.at(it).identity().id);
+        let queue = self.state.queues.at(index);
+        let (id, is_transient) = (queue.identity().id, queue.is_transient());
+        let exchanges = self.state.topology.cascade_of_queue(id);
+        let record = CatalogRecord::QueueDeleted {
+            id,
+            dead_letters: partner,
+            exchanges,
+        };
+        // Applied last: consumers and scripts are notified while the queue is still there.
+        let end = self.log(cx, &record);
         // A queue that does not survive a restart is gone, whatever the log says of it.
         let after = if is_transient { Lsn::ZERO } else { end };
-        self.queues.last_lsn = self.queues.last_lsn.max(after);
+        self.catalog_lsn = self.catalog_lsn.max(after);
         for index in [Some(index), dead_letters].into_iter().flatten() {
             self.end_subscriptions(cx, index);
             self.abandon_scripts(cx, index);
             self.disown(index);
-            self.bury(index);
+        }
+        self.apply_catalog(record);
+        self.dead_lettering.topology_version += 1;
+        for (index, queue) in self.state.queues.take_deleted() {
+            if let Some(armed) = queue.armed {
+                self.agenda.timers.remove(&(armed, index));
+            }
+            if queue.runnable {
+                self.agenda.runnable.retain(|other| *other != index);
+            }
+            self.graveyard.add(index, queue);
         }
         after
     }
 
     /// An exclusive queue's connection knows nothing of it any more.
     fn disown(&mut self, index: QueueIndex) {
-        let queue = self.queues.at_mut(index);
-        let id = queue.identity.id;
+        let queue = self.state.queues.at_mut(index);
+        let id = queue.identity().id;
         if let Some(owner) = queue.owner.take()
             && let Some(conn) = self.consumers.conn_mut(owner)
         {
@@ -119,8 +127,8 @@ impl Engine {
         let owned = owned.map(|it| core::mem::take(&mut it.owned));
         let (mut after, mut messages) = (Lsn::ZERO, 0);
         for id in owned.unwrap_or_default() {
-            if let Some(index) = self.queues.index_of(id) {
-                messages += self.queues.at(index).depth();
+            if let Some(index) = self.state.queues.index_of(id) {
+                messages += self.state.queues.at(index).depth();
                 after = after.max(self.delete_queue(cx, index));
             }
         }
@@ -129,10 +137,10 @@ impl Engine {
 
     /// A queue's last consumer is gone: true when the queue went with it.
     pub(crate) fn delete_if_left(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> bool {
-        let queue = self.queues.at(index);
+        let queue = self.state.queues.at(index);
         let goes = queue.consumers.is_empty()
             && queue
-                .config
+                .config()
                 .amqp
                 .as_ref()
                 .is_some_and(|policy| policy.auto_delete);
@@ -145,12 +153,13 @@ impl Engine {
     /// Nobody used a queue for so long that it goes: true when it went.
     pub(crate) fn delete_if_unused(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> bool {
         let goes = self
+            .state
             .queues
             .at(index)
             .unused_until()
             .is_some_and(|at| at <= cx.now);
         if goes && self.is_preparing {
-            self.queues.at_mut(index).used_at = cx.now;
+            self.state.queues.at_mut(index).used_at = cx.now;
             return false;
         }
         if goes {
@@ -161,11 +170,11 @@ impl Engine {
 
     /// The end of recovery: queues that do not survive a restart go.
     pub(crate) fn delete_transient(&mut self, cx: &mut Cx<'_>) {
-        let queues = self.queues.iter();
+        let queues = self.state.queues.iter();
         let transient = queues.filter(|(_, queue)| queue.is_transient());
         for index in transient.map(|(index, _)| index).collect::<Vec<_>>() {
             // A record may claim a dead-letter queue for one, which has gone with it.
-            if self.queues.get(index).is_some() {
+            if self.state.queues.get(index).is_some() {
                 self.delete_queue(cx, index);
             }
         }
@@ -173,17 +182,9 @@ impl Engine {
 }
 
 impl Queue {
-    /// Its messages are in memory only, and it is gone after a restart.
-    pub(crate) fn is_transient(&self) -> bool {
-        self.config
-            .amqp
-            .as_ref()
-            .is_some_and(|policy| policy.is_transient())
-    }
-
     /// When it goes if nobody uses it before. At-least-once dead letters keep it.
     pub(crate) fn unused_until(&self) -> Option<Millis> {
-        let expires_ms = self.config.amqp.as_ref()?.expires_ms?;
+        let expires_ms = self.config().amqp.as_ref()?.expires_ms?;
         let holds_dead_letters = self.keeps_dead_letters() && self.departures.len() > 0;
         (self.consumers.is_empty() && !holds_dead_letters)
             .then(|| self.used_at.after_ms(expires_ms))

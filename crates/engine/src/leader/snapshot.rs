@@ -1,0 +1,46 @@
+//! Snapshots, and the log segments that the engine still needs.
+
+use crate::state::snapshot::Capture;
+use crate::{Engine, Journal, Lsn, Millis, SegmentUse};
+
+impl Engine {
+    /// The segments that messages in queues need, in order, with how much of each.
+    pub fn segments(&self) -> impl Iterator<Item = (u64, SegmentUse)> {
+        self.storage.segments.iter()
+    }
+
+    /// What messages in queues need of one segment; nothing of an unknown one.
+    #[must_use]
+    pub fn segment_use(&self, segment: u64) -> SegmentUse {
+        self.storage.segments.needed_of(segment)
+    }
+
+    /// Adds to `out` the segments that were needed and are not any more. Each is told once; ask
+    /// [`Engine::segment_use`] before freeing one later, as the newest may be needed again.
+    pub fn take_unreferenced(&mut self, out: &mut Vec<u64>) {
+        self.storage.segments.take_unreferenced(out);
+    }
+
+    /// Begins a snapshot of the state at the end of the journal, and returns that position.
+    /// Call [`Self::capture_slice`] until the snapshot is complete.
+    ///
+    /// # Panics
+    /// If a snapshot is in progress.
+    pub fn begin_capture(&mut self, now: Millis, journal: &dyn Journal) -> Lsn {
+        assert!(self.capture.is_none(), "one snapshot at a time");
+        let now = now.max(self.ids.newest());
+        self.capture = Some(Capture::begin(&self.state, now, journal.end()));
+        journal.end()
+    }
+
+    /// Appends the records of about `budget` more messages to `out`. True when no snapshot is in
+    /// progress any more.
+    ///
+    /// Replaying all its records, and then the log from its position, gives the current state.
+    pub fn capture_slice(&mut self, budget: usize, out: &mut Vec<Vec<u8>>) -> bool {
+        let capture = self.capture.take();
+        self.capture =
+            capture.and_then(|it| it.advance(&mut self.state, &self.throttles, budget, out));
+        self.capture.is_none()
+    }
+}

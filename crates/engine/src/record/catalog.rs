@@ -1,0 +1,132 @@
+//! Records that change the catalog: everything but messages, key-value data and throttles.
+
+use super::queue::QueueRecord;
+use super::reader::{Header, Reader};
+use super::{Kind, begin, put_len, put_long, put_short};
+use crate::api::ids::ExchangeId;
+use crate::{Millis, QueueId, Rebalancing, ReplayError};
+
+/// One catalog record.
+#[derive(Clone, Debug)]
+pub(crate) enum CatalogRecord {
+    /// A queue and its dead-letter queue were created or updated.
+    Queue(Box<QueueRecord>),
+    QueueDeleted {
+        id: QueueId,
+        /// `QueueId(0)` if the queue has no dead-letter queue.
+        dead_letters: QueueId,
+        /// Auto-delete exchanges that lost their last binding.
+        exchanges: Vec<ExchangeId>,
+    },
+    /// A runtime configuration entry was set.
+    Config { key: String, value: String },
+    Shard {
+        next_queue_id: u32,
+        rebalancing: Rebalancing,
+        pause_ends_at: Millis,
+    },
+}
+
+impl CatalogRecord {
+    /// Replaces the contents of `out` with this record.
+    pub(crate) fn encode(&self, out: &mut Vec<u8>, now: Millis) {
+        match self {
+            Self::Queue(record) => record.encode(out, now),
+            Self::QueueDeleted {
+                id,
+                dead_letters,
+                exchanges,
+            } => {
+                begin(out, Kind::QueueDeleted, *id, now);
+                out.extend_from_slice(&dead_letters.0.to_be_bytes());
+                if !exchanges.is_empty() {
+                    put_exchanges(out, exchanges);
+                }
+            }
+            Self::Config { key, value } => {
+                begin(out, Kind::Config, QueueId(0), now);
+                put_short(out, key.as_bytes());
+                put_long(out, value.as_bytes());
+            }
+            Self::Shard {
+                next_queue_id,
+                rebalancing,
+                pause_ends_at,
+            } => {
+                begin(out, Kind::Shard, QueueId(0), now);
+                out.extend_from_slice(&next_queue_id.to_be_bytes());
+                let (mode, pause_ms) = match *rebalancing {
+                    Rebalancing::Enabled => (0, 0),
+                    Rebalancing::Paused { pause_ms } => (1, pause_ms),
+                    Rebalancing::Disabled => (2, 0),
+                };
+                out.push(mode);
+                out.extend_from_slice(&pause_ms.to_be_bytes());
+                out.extend_from_slice(&pause_ends_at.0.to_be_bytes());
+            }
+        }
+    }
+
+    pub(crate) fn to_bytes(&self, now: Millis) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.encode(&mut bytes, now);
+        bytes
+    }
+
+    /// Reads the body of a record whose header has been read.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the caller dispatches on all kinds"
+    )]
+    pub(crate) fn decode(header: Header, reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
+        Ok(match header.kind {
+            Kind::Queue => Self::Queue(Box::new(QueueRecord::decode(header.queue, reader)?)),
+            Kind::QueueDeleted => Self::QueueDeleted {
+                id: header.queue,
+                dead_letters: QueueId(reader.u32()?),
+                exchanges: if reader.has_more() {
+                    read_exchanges(reader)?
+                } else {
+                    Vec::new()
+                },
+            },
+            Kind::Config => Self::Config {
+                key: reader.short()?.to_owned(),
+                value: reader.long()?.to_owned(),
+            },
+            Kind::Shard => Self::Shard {
+                next_queue_id: reader.u32()?,
+                rebalancing: match (reader.u8()?, reader.u64()?) {
+                    (0, _) => Rebalancing::Enabled,
+                    (1, pause_ms) => Rebalancing::Paused { pause_ms },
+                    (2, _) => Rebalancing::Disabled,
+                    (n, _) => {
+                        return Err(reader.problem(&format!("rebalancing mode {n} is unknown")));
+                    }
+                },
+                pause_ends_at: reader.millis()?,
+            },
+            kind => return Err(reader.problem(&format!("{kind:?} is not a catalog record"))),
+        })
+    }
+}
+
+/// Most exchanges in one record that are read.
+const GONE_MAX: usize = 1 << 20;
+
+/// Appends exchanges that go with what a record says is gone.
+pub(crate) fn put_exchanges(out: &mut Vec<u8>, gone: &[ExchangeId]) {
+    put_len(out, gone.len());
+    for id in gone {
+        out.extend_from_slice(&id.0.to_be_bytes());
+    }
+}
+
+/// Exchanges that went with what a record says is gone.
+pub(crate) fn read_exchanges(reader: &mut Reader<'_>) -> Result<Vec<ExchangeId>, ReplayError> {
+    let count = reader.u32()? as usize;
+    if count > GONE_MAX {
+        return Err(reader.problem(&format!("{count} exchanges in one record")));
+    }
+    (0..count).map(|_| reader.u64().map(ExchangeId)).collect()
+}

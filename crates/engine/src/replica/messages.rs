@@ -1,0 +1,381 @@
+//! Decodes the records of messages into changes, and finds their messages by position.
+
+use std::collections::BTreeMap;
+
+use ahash::RandomState;
+use hashbrown::HashMap;
+
+use crate::api::ids::QueueIndex;
+use crate::record::MoveReason;
+use crate::record::atomic::{absolute, is_relative};
+use crate::record::classified::{Classified, ClassifiedFields};
+use crate::record::image::{Image, ImageContent};
+use crate::record::reader::{Header, Reader};
+use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
+use crate::state::Change;
+use crate::state::State;
+use crate::state::messages::{LeaseChange, MessageChange};
+use crate::state::queue::QueueState;
+use crate::state::queue::entries::{Flags, Slot};
+use crate::state::queues::QueueRole;
+use crate::storage::Storage;
+use crate::{EngineConfig, Lsn, MessageId, Millis, PageSlot, QueueId, ReadPage, ReplayError};
+
+/// A queue of a replica.
+#[derive(Debug)]
+pub(crate) struct IndexedQueue {
+    pub(crate) state: QueueState,
+    by_position: HashMap<u64, Slot, RandomState>,
+    /// The lane and first position of each page, by id.
+    pages: BTreeMap<u64, (u32, u64)>,
+}
+
+impl IndexedQueue {
+    pub(super) fn slot_at(&self, position: u64) -> Option<Slot> {
+        self.by_position.get(&position).copied()
+    }
+}
+
+impl QueueRole for IndexedQueue {
+    fn new(state: QueueState, config: &EngineConfig) -> Self {
+        Self {
+            state,
+            by_position: HashMap::with_hasher(config.hasher()),
+            pages: BTreeMap::new(),
+        }
+    }
+
+    fn state(&self) -> &QueueState {
+        &self.state
+    }
+
+    fn state_mut(&mut self) -> &mut QueueState {
+        &mut self.state
+    }
+
+    fn into_state(self) -> QueueState {
+        self.state
+    }
+}
+
+/// Where a record is in this node's log.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Address {
+    pub(super) record: Lsn,
+    /// The `Atomic` record that contains it.
+    pub(super) atomic: Option<Lsn>,
+}
+
+impl Address {
+    pub(super) const fn of(self, offset: usize) -> Lsn {
+        Lsn(self.record.0.saturating_add(offset as u64))
+    }
+
+    /// Resolves a shared content, which must precede the record.
+    fn shared(self, content: Lsn) -> Option<Lsn> {
+        let found = if is_relative(content) {
+            absolute(content, self.atomic?)
+        } else {
+            content
+        };
+        (found < self.record).then_some(found)
+    }
+}
+
+pub(super) struct MessageReplay<'a> {
+    pub(super) state: &'a mut State<IndexedQueue>,
+    pub(super) storage: &'a mut Storage,
+    pub(super) newest_time: &'a mut Millis,
+}
+
+impl MessageReplay<'_> {
+    pub(super) fn apply(&mut self, index: QueueIndex, change: MessageChange<'_>) -> Slot {
+        self.state
+            .apply(Change::Message(index, change), &mut self.storage.segments)
+    }
+
+    /// Indexes a new message and says where its content is.
+    fn add(&mut self, index: QueueIndex, slot: Slot, at: Lsn) {
+        let queue = self.state.queues.at_mut(index);
+        queue.state.locate(slot, at, &mut self.storage.segments);
+        let entry = queue.state.entries.at(slot);
+        queue.by_position.insert(entry.position, slot);
+        *self.newest_time = entry.id.enqueued_at().max(*self.newest_time);
+    }
+
+    pub(super) fn stored(
+        &mut self,
+        at: Address,
+        queue: QueueId,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        let index = self.state.queues.index_or_placeholder(queue);
+        let head = StoredHead::decode(reader)?;
+        for n in 0..head.count {
+            let (message, content) = StoredMessage::decode(reader)?;
+            let content = match content {
+                StoredAt::Here(offset) => at.of(offset),
+                StoredAt::Log(elsewhere) => at.shared(elsewhere).ok_or_else(|| {
+                    reader.problem(&format!(
+                        "a content at {elsewhere:?}, not before its record"
+                    ))
+                })?,
+            };
+            let id = MessageId(head.first_id.0.wrapping_add(u128::from(n)));
+            let position = head.first_position.saturating_add(u64::from(n));
+            let queue = self.state.queues.at(index);
+            if position < queue.state.next_position() && queue.slot_at(position).is_some() {
+                return Err(reader.problem(&format!("position {position} is stored twice")));
+            }
+            let message = &message;
+            let slot = self.apply(
+                index,
+                MessageChange::Stored {
+                    id,
+                    position,
+                    message,
+                    is_transient: false,
+                },
+            );
+            self.add(index, slot, content);
+        }
+        Ok(())
+    }
+
+    /// `change` reads what the record says about each position.
+    pub(super) fn leases(
+        &mut self,
+        queue: QueueId,
+        reader: &mut Reader<'_>,
+        change: impl Fn(&mut Reader<'_>) -> Result<LeaseChange, ReplayError>,
+    ) -> Result<(), ReplayError> {
+        let positions = reader.positions()?;
+        let Some(index) = self.state.queues.index_of(queue) else {
+            return Ok(());
+        };
+        for position in positions {
+            let change = change(reader)?;
+            if let Some(slot) = self.state.queues.at(index).slot_at(position) {
+                self.apply(index, MessageChange::Lease(slot, change));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the messages with a deduplication key if the queue has no name yet.
+    pub(super) fn removed(
+        &mut self,
+        header: Header,
+        reader: &mut Reader<'_>,
+    ) -> Result<Vec<MessageId>, ReplayError> {
+        let (positions, mut orphans) = (reader.positions()?, Vec::new());
+        let Some(index) = self.state.queues.index_of(header.queue) else {
+            return Ok(orphans);
+        };
+        for position in positions {
+            let queue = self.state.queues.at_mut(index);
+            let Some(slot) = queue.by_position.remove(&position) else {
+                continue;
+            };
+            let entry = queue.state.entries.at(slot);
+            if entry.flags.has(Flags::DEDUP) && !queue.state.is_named() {
+                orphans.push(entry.id);
+            }
+            self.apply(index, MessageChange::Removed(slot, header.time));
+        }
+        Ok(orphans)
+    }
+
+    pub(super) fn moved(
+        &mut self,
+        from: QueueId,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        let to = QueueId(reader.u32()?);
+        let reason = match reader.u8()? {
+            1 => MoveReason::DeadLetter,
+            2 => MoveReason::Redrive,
+            3 => MoveReason::Unclassified,
+            n => return Err(reader.problem(&format!("move reason {n} is unknown"))),
+        };
+        let (old, new) = (reader.positions()?, reader.positions()?);
+        if old.len() != new.len() {
+            return Err(reader.problem("a move has unequal lists of positions"));
+        }
+        let Some(from) = self.state.queues.index_of(from) else {
+            return Ok(());
+        };
+        for (old, position) in old.into_iter().zip(new) {
+            let Some(slot) = self.state.queues.at_mut(from).by_position.remove(&old) else {
+                continue;
+            };
+            let to = self.state.queues.index_or_placeholder(to);
+            let slot = self.apply(
+                from,
+                MessageChange::Moved {
+                    slot,
+                    to,
+                    position,
+                    reason,
+                },
+            );
+            self.state
+                .queues
+                .at_mut(to)
+                .by_position
+                .insert(position, slot);
+        }
+        Ok(())
+    }
+
+    pub(super) fn classified(
+        &mut self,
+        at: Address,
+        queue: QueueId,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        let index = self.state.queues.index_of(queue);
+        for _ in 0..reader.u32()? {
+            let (position, entry) = reader.classified()?;
+            let Some(index) = index else { continue };
+            let Some(slot) = self.state.queues.at(index).slot_at(position) else {
+                continue;
+            };
+            self.apply(index, MessageChange::Classified(slot, &entry));
+            if let Classified::Done(ClassifiedFields {
+                content: Some((offset, _)),
+                ..
+            }) = entry
+            {
+                self.add(index, slot, at.of(offset));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn images(
+        &mut self,
+        at: Address,
+        queue: QueueId,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        for _ in 0..reader.u32()? {
+            let image = reader.image()?;
+            let content = match image.content {
+                ImageContent::At { at, .. } => at,
+                ImageContent::Here { offset, .. } => at.of(offset),
+            };
+            if !self.image(queue, &image, content) {
+                let position = image.position;
+                return Err(reader.problem(&format!("position {position} is stored twice")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns false if the position is taken.
+    pub(super) fn image(&mut self, queue: QueueId, image: &Image<'_>, content: Lsn) -> bool {
+        let index = self.state.queues.index_or_placeholder(queue);
+        let is_free = self
+            .state
+            .queues
+            .at(index)
+            .slot_at(image.position)
+            .is_none();
+        if is_free {
+            let slot = self.apply(index, MessageChange::Image(image));
+            self.add(index, slot, content);
+        }
+        is_free
+    }
+
+    pub(super) fn remembered(
+        &mut self,
+        queue: QueueId,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        let index = self.state.queues.index_or_placeholder(queue);
+        for _ in 0..reader.u32()? {
+            let image = reader.key_image()?;
+            *self.newest_time = image.id.enqueued_at().max(*self.newest_time);
+            self.apply(index, MessageChange::Remembered(image));
+        }
+        Ok(())
+    }
+
+    pub(super) fn pages(
+        &mut self,
+        queue: QueueId,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        let index = self.state.queues.index_or_placeholder(queue);
+        let (key, count) = reader.paged_lane()?;
+        for _ in 0..count {
+            let page = reader.page()?;
+            let (id, first) = (page.id, page.first);
+            if self.state.queues.at(index).pages.contains_key(&id) {
+                return Err(reader.problem(&format!("page {id} is there twice")));
+            }
+            self.storage.last_page_id = self.storage.last_page_id.max(id);
+            let lane = self.apply(index, MessageChange::Page(key, page));
+            self.state
+                .queues
+                .at_mut(index)
+                .pages
+                .insert(id, (lane, first));
+        }
+        Ok(())
+    }
+
+    /// Loads a page that the snapshot names, and returns its slot. The messages of any other page
+    /// are in memory already: paging out is not recorded.
+    pub(super) fn page_loaded(
+        &mut self,
+        queue: QueueId,
+        id: u64,
+        read: &mut ReadPage<'_>,
+    ) -> Result<Option<PageSlot>, ReplayError> {
+        self.storage.last_page_id = self.storage.last_page_id.max(id);
+        let Some(index) = self.state.queues.index_of(queue) else {
+            return Ok(None);
+        };
+        let indexed = self.state.queues.at_mut(index);
+        let Some((lane, first)) = indexed.pages.remove(&id) else {
+            return Ok(None);
+        };
+        let page = indexed
+            .state
+            .keys
+            .page_of(lane, id, first)
+            .ok_or_else(|| ReplayError {
+                problem: format!("page {id} overlaps another one of its lane"),
+            })?;
+        let slot = page.slot;
+        let error = |problem: &str| ReplayError {
+            problem: format!("page {id} of queue {queue} in slot {} {problem}", slot.0),
+        };
+        let mut bytes = Vec::new();
+        if !read(slot, &mut bytes) {
+            return Err(error("cannot be read"));
+        }
+        let messages = page.decode(queue, &bytes, &self.storage.segments);
+        let messages = &messages.ok_or_else(|| error("is damaged, or another one"))?;
+        let mut slots = Vec::new();
+        self.apply(
+            index,
+            MessageChange::PageLoaded {
+                lane,
+                page: id,
+                messages,
+                slots: &mut slots,
+            },
+        );
+        let by_position = &mut self.state.queues.at_mut(index).by_position;
+        for (message, slot) in messages.iter().zip(slots) {
+            if by_position.insert(message.position, slot).is_some() {
+                return Err(error("holds a message that is in memory"));
+            }
+        }
+        Ok(Some(slot))
+    }
+}

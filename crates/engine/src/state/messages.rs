@@ -1,0 +1,138 @@
+//! The changes of messages, and how each is applied.
+
+use super::queue::entries::{Flags, NIL, Slot};
+use super::queues::{QueueRole, Queues};
+use crate::api::ids::QueueIndex;
+use crate::record::MoveReason;
+use crate::record::classified::Classified;
+use crate::record::image::{Image, KeyImage, PagedLane};
+use crate::record::stored::StoredMessage;
+use crate::storage::page::PagedMessage;
+use crate::storage::page_ref::PageRef;
+use crate::storage::segments::SegmentRefs;
+use crate::{MessageId, Millis};
+
+/// What happens to one message of a queue, or to one page of them.
+#[derive(Debug)]
+pub(crate) enum MessageChange<'a> {
+    /// The caller then says where the content is ([`super::queue::location`]).
+    Stored {
+        id: MessageId,
+        position: u64,
+        message: &'a StoredMessage<'a>,
+        is_transient: bool,
+    },
+    Lease(Slot, LeaseChange),
+    /// If it has new content, the caller then says where that is.
+    Classified(Slot, &'a Classified<'a>),
+    /// The message was acknowledged, purged or dropped at this time.
+    Removed(Slot, Millis),
+    Moved {
+        slot: Slot,
+        to: QueueIndex,
+        position: u64,
+        reason: MoveReason,
+    },
+    /// A page was read back. The slots of its messages are appended to `slots`.
+    PageLoaded {
+        lane: u32,
+        page: u64,
+        messages: &'a [PagedMessage],
+        slots: &'a mut Vec<Slot>,
+    },
+    /// From a snapshot. The caller then says where the content is.
+    Image(&'a Image<'a>),
+    /// From a snapshot: a page, whose messages stay on disk. Applying it returns its lane.
+    Page(PagedLane<'a>, PageRef),
+    /// From a snapshot: a deduplication key.
+    Remembered(KeyImage),
+    /// The part of `Removed` that replay defers while it does not know the queue's source.
+    KeyReleased(MessageId, Millis),
+}
+
+/// The start or end of a delivery attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LeaseChange {
+    /// The message was delivered, and its lease ends at this time.
+    Leased(Millis),
+    Extended(Millis),
+    /// The attempt failed, and the message is due again at this time.
+    Failed(Millis),
+    /// The delivery counts, but not as a failure.
+    Requeued,
+    /// The delivery was never sent, and does not count.
+    Returned,
+}
+
+impl MessageChange<'_> {
+    #[inline(always)]
+    pub(super) fn apply<Q: QueueRole>(
+        self,
+        queues: &mut Queues<Q>,
+        index: QueueIndex,
+        segments: &mut SegmentRefs,
+    ) -> Slot {
+        let queue = queues.at_mut(index).state_mut();
+        match self {
+            Self::Stored {
+                id,
+                position,
+                message,
+                is_transient,
+            } => return queue.store(id, position, message, is_transient),
+            Self::Image(image) => return queue.restore(image),
+            Self::Moved {
+                slot,
+                to,
+                position,
+                reason,
+            } => {
+                let message = queue.move_out(slot);
+                return queues
+                    .at_mut(to)
+                    .state_mut()
+                    .move_in(message, position, reason);
+            }
+            Self::Lease(slot, change) => queue.change_lease(slot, change),
+            Self::Classified(slot, Classified::Failed(failed)) => queue.count_try(slot, *failed),
+            Self::Classified(slot, Classified::Done(fields)) => {
+                queue.classify(slot, fields, segments)
+            }
+            Self::Removed(slot, time) => {
+                let entry = queue.remove(slot);
+                if !entry.flags.has(Flags::TRANSIENT) {
+                    segments.remove(entry.at, entry.len);
+                }
+                if entry.flags.has(Flags::DEDUP) {
+                    release_key(queues, index, entry.id, time);
+                }
+            }
+            Self::KeyReleased(id, time) => release_key(queues, index, id, time),
+            Self::PageLoaded {
+                lane,
+                page,
+                messages,
+                slots,
+            } => queue.page_in(lane, page, messages, slots),
+            Self::Page(lane, page) => return queue.restore_page(lane, page, segments),
+            Self::Remembered(image) => {
+                queue.dedup.insert(image.key, image.id);
+                if let Some(time) = image.left {
+                    queue.dedup.on_left(image.id, time);
+                }
+            }
+        }
+        NIL
+    }
+}
+
+/// Starts the deduplication window of a removed message's key.
+fn release_key<Q: QueueRole>(
+    queues: &mut Queues<Q>,
+    index: QueueIndex,
+    id: MessageId,
+    time: Millis,
+) {
+    let owner = queues.at_mut(queues.dedup_owner(index));
+    owner.state_mut().dedup.on_left(id, time);
+}

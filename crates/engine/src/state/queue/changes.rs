@@ -1,0 +1,357 @@
+//! How each [`MessageChange`](crate::state::messages::MessageChange) changes a queue.
+
+use bytes::Bytes;
+
+use super::entries::{Entry, Flags, NIL, Place, Slot};
+use super::unclassified::Unclassified;
+use super::{QueueState, Timing};
+use crate::record::MoveReason;
+use crate::record::classified::{ClassifiedFields, FailedTry};
+use crate::record::image::{Image, PagedLane};
+use crate::record::stored::StoredMessage;
+use crate::state::messages::LeaseChange;
+use crate::storage::page::PagedMessage;
+use crate::storage::page_ref::PageRef;
+use crate::storage::segments::SegmentRefs;
+use crate::{MessageId, Millis};
+
+/// A message between two queues.
+#[derive(Debug)]
+pub(in crate::state) struct Moving {
+    entry: Entry,
+    key: Box<str>,
+    priority: u8,
+    group: Option<u128>,
+    due: Option<Millis>,
+    /// The content of a transient message.
+    body: Option<Bytes>,
+    unclassified: Option<Unclassified>,
+}
+
+impl QueueState {
+    pub(in crate::state) fn store(
+        &mut self,
+        id: MessageId,
+        position: u64,
+        message: &StoredMessage<'_>,
+        is_transient: bool,
+    ) -> Slot {
+        let (key, priority, weight) = (message.key, message.priority, message.weight.max(1));
+        let lane = self.keys.hold(
+            PagedLane {
+                key,
+                priority,
+                weight,
+            },
+            0,
+            1,
+        );
+        self.keys.at_mut(lane).weight = weight;
+        let dedup = message.dedup.filter(|_| !is_transient);
+        let flags = Flags::of(&[
+            (is_transient, Flags::TRANSIENT),
+            (dedup.is_some(), Flags::DEDUP),
+            (message.attributes, Flags::ATTRIBUTES),
+            (message.unclassified.is_some(), Flags::UNCLASSIFIED),
+            (message.expires.is_some(), Flags::EXPIRES),
+            (true, Flags::of_form(message.form)),
+        ]);
+        self.next_position = position.saturating_add(1);
+        let slot = self.insert(Entry {
+            id,
+            position,
+            len: message.len,
+            lane,
+            weight,
+            flags,
+            ..Entry::default()
+        });
+        self.timings.set(slot, message.due.map(Timing::Due));
+        self.groups.set(slot, message.group.map(u128::to_ne_bytes));
+        self.expiries.set(slot, message.expires);
+        self.body_lens.set(slot, message.body_len);
+        if let Some(fields) = message.unclassified {
+            self.unclassified.insert(slot, Unclassified::of(fields));
+        }
+        if let Some(key) = dedup {
+            self.dedup.insert(key, id);
+        }
+        slot
+    }
+
+    pub(in crate::state) fn restore(&mut self, image: &Image<'_>) -> Slot {
+        let message = StoredMessage {
+            key: image.key,
+            weight: image.weight,
+            due: image.due,
+            // Deduplication keys have records of their own.
+            dedup: None,
+            group: image.group,
+            priority: image.priority,
+            attributes: image.attributes,
+            unclassified: image.unclassified,
+            expires: image.expires,
+            form: image.form,
+            body_len: image.body_len,
+            len: image.content.len(),
+        };
+        // A snapshot lists messages in any order.
+        let next_position = self.next_position;
+        let slot = self.store(image.id, image.position, &message, false);
+        self.next_position = self.next_position.max(next_position);
+        let entry = self.entries.at_mut(slot);
+        (entry.deliveries, entry.failures) = (image.deliveries, image.failures);
+        entry.redrives = image.redrives;
+        if image.dedup {
+            entry.flags = entry.flags.with(Flags::DEDUP);
+        }
+        self.keys.at_mut(entry.lane).weight = image.key_weight.max(1);
+        if let Some(end) = image.lease {
+            self.timings.set(slot, Some(Timing::LeasedUntil(end)));
+        }
+        slot
+    }
+
+    #[inline]
+    pub(in crate::state) fn change_lease(&mut self, slot: Slot, change: LeaseChange) {
+        self.preserve(slot);
+        let entry = self.entries.at_mut(slot);
+        let timing = match change {
+            LeaseChange::Leased(end) => {
+                entry.deliveries = entry.deliveries.saturating_add(1);
+                Some(Timing::LeasedUntil(end))
+            }
+            LeaseChange::Extended(end) => Some(Timing::LeasedUntil(end)),
+            LeaseChange::Failed(due) => {
+                entry.failures = entry.failures.saturating_add(1);
+                Some(Timing::Due(due))
+            }
+            LeaseChange::Requeued => None,
+            LeaseChange::Returned => {
+                entry.deliveries = entry.deliveries.saturating_sub(1);
+                None
+            }
+        };
+        self.timings.set(slot, timing);
+    }
+
+    pub(in crate::state) fn count_try(&mut self, slot: Slot, failed: FailedTry) {
+        self.preserve(slot);
+        let entry = self.entries.at_mut(slot);
+        entry.flags = entry.flags.with(Flags::UNCLASSIFIED);
+        let mut known = self.unclassified.remove(&slot).unwrap_or_default();
+        known.tries = known.tries.saturating_add(1);
+        known.timeouts = if failed.timed_out {
+            known.timeouts.saturating_add(1)
+        } else {
+            0
+        };
+        known.version = failed.version;
+        self.unclassified.insert(slot, known);
+    }
+
+    pub(in crate::state) fn classify(
+        &mut self,
+        slot: Slot,
+        fields: &ClassifiedFields<'_>,
+        segments: &mut SegmentRefs,
+    ) {
+        self.preserve(slot);
+        self.unclassified.remove(&slot);
+        self.groups.set(slot, fields.group.map(u128::to_ne_bytes));
+        let old = *self.entries.at(slot);
+        let is_transient = old.flags.has(Flags::TRANSIENT);
+        let (key, priority, weight) = (
+            fields.key,
+            self.keys.priority(old.lane),
+            fields.weight.max(1),
+        );
+        self.keys.release(old.lane);
+        let entry = self.entries.at_mut(slot);
+        entry.lane = self.keys.hold(
+            PagedLane {
+                key,
+                priority,
+                weight,
+            },
+            0,
+            1,
+        );
+        entry.weight = weight;
+        entry.flags = old
+            .flags
+            .without(Flags::UNCLASSIFIED)
+            .without(Flags::ATTRIBUTES);
+        if fields.attributes {
+            entry.flags = entry.flags.with(Flags::ATTRIBUTES);
+        }
+        if let Some(key) = fields.dedup.filter(|_| !is_transient) {
+            entry.flags = entry.flags.with(Flags::DEDUP);
+            self.dedup.insert(key, old.id);
+        }
+        let Some((_, content)) = fields.content else {
+            return;
+        };
+        let len = u32::try_from(content.len()).unwrap_or(u32::MAX);
+        self.bytes = self.bytes - u64::from(old.len) + u64::from(len);
+        if is_transient {
+            self.drop_body(&old);
+            self.entries.at_mut(slot).len = len;
+            self.keep_body(slot, &Bytes::copy_from_slice(content));
+        } else {
+            segments.remove(old.at, old.len);
+            entry.len = len;
+        }
+    }
+
+    pub(in crate::state) fn remove(&mut self, slot: Slot) -> Entry {
+        let entry = self.evict(slot);
+        self.keys.release(entry.lane);
+        self.bytes -= u64::from(entry.len);
+        if entry.flags.has(Flags::TRANSIENT) {
+            self.drop_body(&entry);
+        }
+        entry
+    }
+
+    pub(in crate::state) fn move_out(&mut self, slot: Slot) -> Moving {
+        let entry = self.entries.at(slot);
+        let key = self.keys.at(entry.lane);
+        Moving {
+            key: key.name.clone(),
+            priority: key.priority,
+            group: self.group(slot),
+            due: self.due(slot),
+            body: self.transient.of(entry).map(Bytes::copy_from_slice),
+            unclassified: self.unclassified.get(&slot).cloned(),
+            entry: self.remove(slot),
+        }
+    }
+
+    /// The message keeps its id, content, keys and weight, and loses its expiry time.
+    pub(in crate::state) fn move_in(
+        &mut self,
+        moving: Moving,
+        position: u64,
+        reason: MoveReason,
+    ) -> Slot {
+        let Moving {
+            mut entry,
+            priority,
+            ..
+        } = moving;
+        if reason == MoveReason::DeadLetter {
+            // The last failure has no record of its own.
+            entry.failures = entry.failures.saturating_add(1);
+        }
+        // A message that never failed keeps the delay that it was published with.
+        let due = moving.due.filter(|_| entry.failures == 0);
+        if reason == MoveReason::Redrive {
+            (entry.deliveries, entry.failures) = (0, 0);
+            entry.redrives = entry.redrives.saturating_add(1);
+        }
+        let (key, weight) = (&*moving.key, entry.weight);
+        entry.lane = self.keys.hold(
+            PagedLane {
+                key,
+                priority,
+                weight,
+            },
+            0,
+            1,
+        );
+        entry.flags = entry.flags.without(Flags::EXPIRES);
+        self.next_position = position.saturating_add(1);
+        let slot = self.insert(Entry { position, ..entry });
+        self.timings.set(slot, due.map(Timing::Due));
+        self.groups.set(slot, moving.group.map(u128::to_ne_bytes));
+        if reason == MoveReason::Redrive && entry.flags.has(Flags::UNCLASSIFIED) {
+            self.unclassified
+                .insert(slot, moving.unclassified.unwrap_or_default());
+        }
+        if let Some(body) = moving.body {
+            self.keep_body(slot, &body);
+        }
+        slot
+    }
+
+    pub(in crate::state) fn restore_page(
+        &mut self,
+        key: PagedLane<'_>,
+        mut page: PageRef,
+        segments: &mut SegmentRefs,
+    ) -> u32 {
+        for (segment, needed) in &page.segments {
+            segments.add_many(*segment, *needed);
+        }
+        let lane = self.keys.hold(key, 0, page.count);
+        self.keys.at_mut(lane).weight = key.weight.max(1);
+        self.bytes += page.bytes;
+        self.next_position = self.next_position.max(page.last.saturating_add(1));
+        page.is_odd = self.generation.is_odd();
+        self.keys.add_page(lane, page);
+        lane
+    }
+
+    pub(in crate::state) fn page_in(
+        &mut self,
+        lane: u32,
+        id: u64,
+        messages: &[PagedMessage],
+        slots: &mut Vec<Slot>,
+    ) {
+        let Some(page) = self.keys.remove_page(lane, id, 0) else {
+            return;
+        };
+        self.preserve_page(lane, &page);
+        self.bytes -= page.bytes;
+        slots.extend(messages.iter().map(|it| {
+            self.insert(Entry {
+                id: it.id,
+                position: it.position,
+                at: it.at,
+                len: it.len,
+                lane,
+                weight: it.weight,
+                deliveries: it.deliveries,
+                failures: it.failures,
+                redrives: it.redrives,
+                flags: Flags::from_bits(it.flags),
+                ..Entry::default()
+            })
+        }));
+    }
+
+    /// A running snapshot does not need a new entry: the record that adds it follows in the log.
+    #[inline]
+    fn insert(&mut self, entry: Entry) -> Slot {
+        self.bytes += u64::from(entry.len);
+        self.entries.insert(Entry {
+            next: NIL,
+            group: NIL,
+            place: Place::New,
+            flags: self.generation.mark(entry.flags),
+            ..entry
+        })
+    }
+
+    /// Frees a message's slot. Its lane and the queue's bytes still count it.
+    pub(super) fn evict(&mut self, slot: Slot) -> Entry {
+        self.preserve(slot);
+        let entry = self.entries.remove(slot);
+        self.timings.remove(slot);
+        self.groups.remove(slot);
+        self.expiries.remove(slot);
+        self.body_lens.remove(slot);
+        if entry.flags.has(Flags::UNCLASSIFIED) {
+            self.unclassified.remove(&slot);
+        }
+        if self.entries.len() == 0 {
+            self.timings.shrink();
+            self.groups.shrink();
+            self.expiries.shrink();
+            self.body_lens.shrink();
+        }
+        entry
+    }
+}

@@ -1,0 +1,252 @@
+//! Rebuilds throttle histories from the log.
+
+use ahash::RandomState;
+
+use super::buckets::BucketKey;
+use super::permits::Released;
+use super::registry::Throttles;
+use crate::record::queue::decode_key;
+use crate::record::reader::{Header, Reader};
+use crate::throttle::values;
+use crate::{KeyPart, Lsn, Millis, ReplayError, ThrottleLimit};
+
+/// Throttles during replay. The log holds only an upper bound for the time of each delivery, so
+/// the result can be stricter than what the leader had, but never more permissive.
+#[derive(Debug)]
+pub(crate) struct ThrottleReplay {
+    throttles: Throttles,
+    charges: Vec<Pending>,
+    /// By bucket: the snapshot already includes the records before this position.
+    throttled_until: Vec<Lsn>,
+    pub(crate) newest_time: Millis,
+}
+
+impl ThrottleReplay {
+    pub(crate) fn new(hasher: &RandomState) -> Self {
+        Self {
+            throttles: Throttles::new(hasher),
+            charges: Vec::new(),
+            throttled_until: Vec::new(),
+            newest_time: Millis(0),
+        }
+    }
+
+    /// Replicated: applies a record of throttles.
+    pub(crate) fn apply(
+        &mut self,
+        at: Lsn,
+        header: Header,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        match reader.u8()? {
+            0 => {
+                let released = read_released(reader)?;
+                self.apply_released(released);
+                let limits = read_limits(reader)?;
+                let throttle = self.read_throttle(reader)?;
+                self.keep_limits(throttle, &limits, header.time);
+                for _ in 0..reader.u32()? {
+                    let (bucket, count) = self.read_bucket(throttle, reader)?;
+                    let known = self.throttled_until.get(bucket as usize).copied();
+                    if known.is_some_and(|until| at < until) {
+                        continue;
+                    }
+                    self.charges.push(Pending { at, bucket, count });
+                }
+                Ok(())
+            }
+            1 => {
+                let throttle = self.read_throttle(reader)?;
+                for _ in 0..reader.u32()? {
+                    let (bucket, count) = self.read_bucket(throttle, reader)?;
+                    let known = self.throttled_until.get(bucket as usize).copied();
+                    if known.is_none_or(|until| at >= until) {
+                        take_back(&mut self.charges, bucket, count);
+                    }
+                }
+                Ok(())
+            }
+            2 => {
+                let released = read_released(reader)?;
+                self.apply_released(released);
+                Ok(())
+            }
+            3 => self.apply_state(at, header, reader),
+            n => Err(reader.problem(&format!("throttle record {n} is unknown"))),
+        }
+    }
+
+    fn apply_state(
+        &mut self,
+        at: Lsn,
+        header: Header,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        let until = Lsn(at.0.saturating_add(reader.u64()?));
+        let limits = read_limits(reader)?;
+        let throttle = self.read_throttle(reader)?;
+        self.keep_limits(throttle, &limits, header.time);
+        for _ in 0..reader.u32()? {
+            let (bucket, reserved) = self.read_bucket(throttle, reader)?;
+            let known = &mut self.throttled_until;
+            if known.len() <= bucket as usize {
+                known.resize(bucket as usize + 1, Lsn::ZERO);
+            }
+            if let Some(it) = known.get_mut(bucket as usize) {
+                *it = until;
+            }
+            if reserved > 0 {
+                let before = Lsn(until.0.saturating_sub(1));
+                let pending = Pending {
+                    at: before,
+                    bucket,
+                    count: reserved,
+                };
+                self.charges.push(pending);
+            }
+            self.read_state(bucket, reader)?;
+        }
+        Ok(())
+    }
+
+    fn read_state(&mut self, bucket: u32, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
+        let mut at = 0_u64;
+        for _ in 0..reader.varint()? {
+            at = at.saturating_add(reader.varint()?);
+            self.newest_time = self.newest_time.max(Millis(at));
+            self.throttles
+                .buckets
+                .change(bucket, |history| history.load_instant(Millis(at)));
+        }
+        for _ in 0..reader.varint()? {
+            let window_ms = reader.varint()?;
+            let mut slot = 0_u64;
+            for _ in 0..reader.varint()? {
+                slot = slot.saturating_add(reader.varint()?);
+                let count = reader.varint()?;
+                let load = (slot, count);
+                self.throttles
+                    .buckets
+                    .change(bucket, |history| history.load_slot(window_ms, load));
+            }
+        }
+        let Some(version) = self
+            .throttles
+            .of_bucket(bucket)
+            .map(|it| it.rules.version())
+        else {
+            return Ok(());
+        };
+        self.throttles
+            .buckets
+            .change(bucket, |history| history.loaded(version));
+        Ok(())
+    }
+
+    /// All charges of records before a position left no later than then.
+    fn apply_released(&mut self, released: Released) {
+        self.newest_time = self.newest_time.max(released.by);
+        let mut charges = core::mem::take(&mut self.charges);
+        charges.retain(|it| {
+            let left = it.at < released.before;
+            if left {
+                self.throttles.add(it.bucket, released.by, it.count);
+            }
+            !left
+        });
+        self.charges = charges;
+    }
+
+    /// The end of recovery: what is not known to have left has left by now.
+    pub(crate) fn finish(mut self, now: Millis, end: Lsn) -> Throttles {
+        let noted = self.charges.is_empty();
+        self.throttles.permits.start(now, end, noted);
+        for it in self.charges.drain(..) {
+            self.throttles.add(it.bucket, now, it.count);
+        }
+        for bucket in 0..self.throttles.buckets.end() {
+            self.throttles.follow(bucket, now);
+        }
+        self.throttles.drop_all_idle();
+        self.throttles
+    }
+
+    fn keep_limits(&mut self, throttle: u32, limits: &[ThrottleLimit], now: Millis) {
+        if let Some(it) = self.throttles.at_mut(throttle) {
+            for limit in limits {
+                it.rules.keep(*limit, now);
+            }
+        }
+    }
+
+    fn read_throttle(&mut self, reader: &mut Reader<'_>) -> Result<u32, ReplayError> {
+        let name = reader.short()?;
+        let key: Vec<KeyPart> = decode_key(reader)?;
+        Ok(self.throttles.find_or_add(name, &key))
+    }
+
+    /// A bucket and the number behind it.
+    fn read_bucket(
+        &mut self,
+        throttle: u32,
+        reader: &mut Reader<'_>,
+    ) -> Result<(u32, u64), ReplayError> {
+        let shared = match reader.u8()? {
+            0 => false,
+            1 => true,
+            n => return Err(reader.problem(&format!("bucket kind {n} is unknown"))),
+        };
+        let len = reader.u32()?;
+        let values = reader.bytes(len)?;
+        if values::iter(values).map(|it| it.len() + 2).sum::<usize>() != values.len() {
+            return Err(reader.problem("a bucket's values are cut short"));
+        }
+        let bucket = self.throttles.bucket(BucketKey {
+            throttle,
+            shared,
+            values,
+        });
+        Ok((bucket, reader.varint()?))
+    }
+}
+
+/// Charges that replay does not yet know to have left, in log order.
+#[derive(Clone, Copy, Debug)]
+struct Pending {
+    at: Lsn,
+    bucket: u32,
+    count: u64,
+}
+
+/// Charges of a bucket are taken back, the oldest first: which one it was is not recorded, and what
+/// is left then counts as late as any of them left.
+fn take_back(charges: &mut [Pending], bucket: u32, count: u64) {
+    let mut left = count;
+    for it in charges.iter_mut().filter(|it| it.bucket == bucket) {
+        let taken = it.count.min(left);
+        it.count -= taken;
+        left -= taken;
+    }
+}
+
+fn read_released(reader: &mut Reader<'_>) -> Result<Released, ReplayError> {
+    Ok(Released {
+        before: Lsn(reader.u64()?),
+        by: reader.millis()?,
+    })
+}
+
+fn read_limits(reader: &mut Reader<'_>) -> Result<Vec<ThrottleLimit>, ReplayError> {
+    let mut limits = Vec::new();
+    for _ in 0..reader.varint()? {
+        let (max_deliveries, window_ms) = (reader.varint()?, reader.varint()?);
+        if max_deliveries == 0 || window_ms == 0 {
+            return Err(reader.problem("a limit of a throttle is 0"));
+        }
+        limits.push(ThrottleLimit {
+            window_ms,
+            max_deliveries,
+        });
+    }
+    Ok(limits)
+}
