@@ -1,10 +1,9 @@
-//! The broker as a state machine.
+//! The broker as a deterministic state machine.
 //!
-//! Owns queues, their messages, scheduling, leases, retries, deduplication, dead letters, runtime
-//! configuration, statistics and keys of typed data. It refuses to know protocols, sockets, files,
-//! threads and clocks:
-//! requests and time come in as arguments, records go to a [`Journal`], effects come out as
-//! [`Output`] values that say which log position they must wait for.
+//! Implements queues, scheduling, leases, retries, deduplication, dead letters, runtime
+//! configuration, statistics and the key-value store. It performs no I/O and reads no clock:
+//! requests and time are arguments, records go to a [`Journal`], and effects are returned as
+//! [`Output`] values with the log position they must wait for.
 //!
 //! ```text
 //!  Request, now ──► Engine ──► records ──► Journal (the log)

@@ -1,4 +1,4 @@
-//! Everything rare: queues, statistics, redrive, runtime configuration, explanations.
+//! Administrative requests and their replies.
 
 use crate::{
     AclOf, ApiKeyInfo, ApiKeyNotFound, BindingInfo, BindingSpec, Bootstrapped, BucketStats,
@@ -9,21 +9,21 @@ use crate::{
     VhostInfo,
 };
 
-/// A rare request.
+/// An administrative request.
 #[derive(Clone, Debug)]
 pub enum AdminRequest {
     /// Create a queue and its dead-letter queue.
     CreateQueue(Box<QueueSpec>),
     /// Change a queue's mutable policies.
     UpdateQueue {
-        /// Its virtual host.
+        /// The virtual host.
         vhost: VhostId,
         /// The queue's name.
         name: String,
         /// The changes.
         changes: Box<QueueChanges>,
     },
-    /// Load scripts as for a queue, without giving them to one: says what is wrong with them.
+    /// Validate scripts without attaching them to a queue.
     CheckScripts {
         /// A script run on every enqueue.
         on_enqueue: Option<String>,
@@ -32,44 +32,44 @@ pub enum AdminRequest {
     },
     /// Delete a queue and its dead-letter queue with all their messages.
     DeleteQueue {
-        /// Its virtual host.
+        /// The virtual host.
         vhost: VhostId,
         /// The queue's name.
         name: String,
     },
     /// Delete a queue's pending messages; leased ones stay.
     PurgeQueue {
-        /// Its virtual host.
+        /// The virtual host.
         vhost: VhostId,
         /// The queue's name; may be a dead-letter queue.
         name: String,
     },
     /// A queue's statistics.
     QueueStats {
-        /// Its virtual host.
+        /// The virtual host.
         vhost: VhostId,
         /// The queue's name.
         name: String,
     },
-    /// A queue's policies and counters, without its keys.
+    /// A queue's policies and counters, without per-key statistics.
     InspectQueue {
-        /// Its virtual host.
+        /// The virtual host.
         vhost: VhostId,
         /// The queue's name.
         name: String,
     },
     /// A throttle's state.
     ThrottleStats {
-        /// Its name.
+        /// The throttle's name.
         name: String,
-        /// How many of the buckets to show that most messages wait for.
+        /// How many buckets to report, most waiting messages first.
         top_buckets: u32,
     },
     /// The state of one bucket of a throttle.
     ThrottleBucket {
         /// The throttle's name.
         name: String,
-        /// The one of messages that lack a part of the key.
+        /// Select the shared bucket, used by messages that lack a key part.
         shared: bool,
         /// The values of the key.
         values: Vec<String>,
@@ -78,25 +78,25 @@ pub enum AdminRequest {
     ListQueues(VhostId),
     /// Move dead letters back to the queue they came from.
     Redrive {
-        /// Its virtual host.
+        /// The virtual host.
         vhost: VhostId,
         /// The dead-letter queue's name.
         name: String,
         /// At most this many of those present now; 0 = all.
         count: u64,
-        /// Which of them `on_enqueue` classifies on their way.
+        /// Which dead letters `on_enqueue` classifies again.
         reclassify: Reclassify,
     },
     /// Set a runtime configuration entry.
     SetConfig {
-        /// Its key.
+        /// The key.
         key: String,
-        /// Its value; may be empty.
+        /// The value; may be empty.
         value: String,
     },
     /// Read a runtime configuration entry.
     GetConfig {
-        /// Its key.
+        /// The key.
         key: String,
     },
     /// Runtime configuration entries by key prefix.
@@ -104,85 +104,85 @@ pub enum AdminRequest {
         /// Empty = all.
         prefix: String,
     },
-    /// Remember how leadership is rebalanced (one node: remembered only).
+    /// Set the rebalancing mode. A single node only stores it.
     SetRebalancing(Rebalancing),
-    /// What a cluster status shows of this node.
+    /// This node's cluster status.
     ClusterStatus,
-    /// Why a queue, or one of its messages, is not being delivered now.
+    /// Explain why a queue or a message is not being delivered.
     Explain {
-        /// Its virtual host.
+        /// The virtual host.
         vhost: VhostId,
         /// The queue's name.
         name: String,
-        /// One message.
+        /// The message to explain, if any.
         message: Option<MessageId>,
     },
-    /// Make an API key.
+    /// Create an API key.
     CreateApiKey(Box<NewApiKey>),
-    /// Make the configured first API key, a superadmin, unless it was made before.
+    /// Create the configured bootstrap API key, a superadmin, unless it was created before.
     Bootstrap {
-        /// The hash of its secret.
+        /// The hash of the secret.
         hash: KeyHash,
     },
     /// Revoke an API key.
     RevokeApiKey {
-        /// Its id, as operators see it.
+        /// The API key's public id.
         id: String,
     },
-    /// All API keys, in the order in which they were made.
+    /// All API keys, in creation order.
     ListApiKeys,
     /// Replace an API key's permissions.
     SetAcl {
-        /// Its id, as operators see it.
+        /// The API key's public id.
         id: String,
         /// The new permissions.
         grants: Vec<Grant>,
     },
     /// An API key's permissions.
     GetAcl {
-        /// Its id, as operators see it.
+        /// The API key's public id.
         id: String,
     },
-    /// Make, change and delete users and their permissions.
+    /// Manage users and their permissions.
     User(UserRequest),
-    /// Ask for a virtual host by name.
+    /// Look up a virtual host by name.
     OpenVhost {
-        /// Its name.
+        /// The virtual host's name.
         name: String,
     },
-    /// Make a virtual host; one that exists stays.
+    /// Create a virtual host. Idempotent.
     CreateVhost {
-        /// Its name.
+        /// The virtual host's name.
         name: String,
     },
     /// Delete a virtual host with everything in it.
     DeleteVhost {
-        /// Its name.
+        /// The virtual host's name.
         name: String,
     },
     /// All virtual hosts, by name.
     ListVhosts,
     /// Declare an exchange.
     DeclareExchange(Box<ExchangeSpec>),
-    /// Delete an exchange; one that is not there is deleted already.
+    /// Delete an exchange. Idempotent.
     DeleteExchange {
-        /// Its virtual host.
+        /// The virtual host.
         vhost: VhostId,
-        /// Its name.
+        /// The exchange's name.
         name: String,
-        /// Only when nothing is bound to it.
+        /// Fail if the exchange has bindings.
         if_unused: bool,
     },
-    /// Make a binding; one that exists stays.
+    /// Create a binding. Idempotent.
     Bind(Box<BindingSpec>),
-    /// Remove a binding; one that is not there is removed already.
+    /// Remove a binding. Idempotent.
     Unbind(Box<BindingSpec>),
     /// All exchanges of a virtual host, by name.
     ListExchanges {
         /// The virtual host.
         vhost: VhostId,
     },
-    /// All queues of a virtual host, dead-letter queues too.
+    /// All queues of a virtual host, including dead-letter queues.
     ListQueuesOf {
         /// The virtual host.
         vhost: VhostId,
@@ -192,46 +192,46 @@ pub enum AdminRequest {
         /// The virtual host.
         vhost: VhostId,
     },
-    /// How much there is in a virtual host.
+    /// Object counts of a virtual host.
     CountVhost {
         /// The virtual host.
         vhost: VhostId,
     },
-    /// The patterns by which a topic exchange is watched now.
+    /// The patterns of the current watches on a topic exchange.
     ListChannels {
-        /// Its virtual host.
+        /// The virtual host.
         vhost: VhostId,
-        /// Its name.
+        /// The exchange's name.
         exchange: String,
-        /// Most bytes of all patterns together.
+        /// Maximum total size of the returned patterns.
         answer_bytes_max: usize,
     },
-    /// Declare a queue as AMQP and FireMQ do.
+    /// Declare a queue (AMQP and FireMQ).
     DeclareQueue(Box<DeclareQueue>),
-    /// Delete a queue as AMQP and FireMQ do; one that is not there is deleted already.
+    /// Delete a queue (AMQP and FireMQ). Idempotent.
     RemoveQueue {
-        /// Its virtual host.
+        /// The virtual host.
         vhost: VhostId,
-        /// Its name.
+        /// The queue's name.
         name: String,
-        /// Only when nobody consumes from it.
+        /// Fail if the queue has consumers.
         if_unused: bool,
-        /// Only when it has no ready messages.
+        /// Fail if the queue has ready messages.
         if_empty: bool,
     },
-    /// Delete the exclusive queues of the connection that asks.
+    /// Delete the requesting connection's exclusive queues.
     RemoveOwnQueues,
-    /// Delete a queue's ready messages as AMQP and FireMQ do.
+    /// Delete a queue's ready messages (AMQP and FireMQ).
     Purge {
-        /// Its virtual host.
+        /// The virtual host.
         vhost: VhostId,
-        /// Its name.
+        /// The queue's name.
         name: String,
     },
 }
 
 impl AdminRequest {
-    /// Rough size in memory of its texts, for the bounds of the command channel.
+    /// Approximate size of the request's strings, used to bound the command channel.
     #[must_use]
     pub fn weight_bytes(&self) -> usize {
         let script = |script: &Option<String>| script.as_ref().map_or(0, String::len);
@@ -295,29 +295,29 @@ impl AdminRequest {
     }
 }
 
-/// Which dead letters a redrive shows to the queue's `on_enqueue` script. Without a script all are
-/// moved with the values they have, and none is left.
+/// Which dead letters a redrive passes to the queue's `on_enqueue` script. Without a script, all
+/// are moved unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reclassify {
-    /// All of them.
+    /// All dead letters.
     #[default]
     All,
-    /// Those that no script has classified; the others are moved as they are.
+    /// Only unclassified ones; the others are moved unchanged.
     Unclassified,
-    /// None; those that no script has classified stay.
+    /// None; unclassified dead letters are not moved.
     None,
 }
 
-/// The answer to an [`AdminRequest`], variant by variant.
+/// The reply to an [`AdminRequest`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum AdminReply {
-    /// The new queue's id, as operators see it.
+    /// The new queue's public id.
     Created(Result<String, CreateQueueError>),
-    /// Changed.
+    /// The queue was updated.
     Updated(Result<(), UpdateQueueError>),
-    /// The scripts can be used, or not.
+    /// Whether the scripts are valid.
     ScriptsChecked(Result<(), CheckScriptsError>),
-    /// Deleted.
+    /// The queue was deleted.
     Deleted(Result<(), DeleteQueueError>),
     /// Number of messages deleted.
     Purged(Result<u64, PurgeQueueError>),
@@ -329,28 +329,28 @@ pub enum AdminReply {
     Stats(Result<QueueStats, QueueNotFound>),
     /// Policies and counters.
     Inspected(Result<QueueDetails, QueueNotFound>),
-    /// All queues, by name. More than a thousand are listed in slices, each by name: those that
-    /// come or go meanwhile may be missing.
+    /// All queues. More than a thousand are listed in slices, each sorted by name; queues created
+    /// or deleted meanwhile may be missing.
     Queues(Vec<QueueSummary>),
-    /// How many moved.
+    /// The outcome of a redrive.
     Redriven(Result<Redriven, RedriveError>),
-    /// Set.
+    /// The entry was set.
     ConfigSet(Result<(), RuntimeConfigError>),
     /// The value; `None` when unset.
     Config(Option<String>),
     /// Entries by key.
     ConfigList(Vec<(String, String)>),
-    /// Remembered.
+    /// The mode was stored.
     RebalancingSet,
-    /// What a cluster status shows of this node.
+    /// This node's cluster status.
     ClusterStatus(ClusterStatus),
-    /// Why nothing moves.
+    /// Why messages are not being delivered.
     Explained(Result<QueueExplanation, QueueNotFound>),
     /// The new API key.
     ApiKeyCreated(Result<ApiKeyInfo, CreateApiKeyError>),
-    /// What became of the configured first API key.
+    /// The outcome of creating the bootstrap API key.
     Bootstrapped(Result<Bootstrapped, CreateApiKeyError>),
-    /// The API key that is gone.
+    /// The revoked API key.
     ApiKeyRevoked(Result<ApiKeyInfo, ApiKeyNotFound>),
     /// All API keys.
     ApiKeys(Vec<ApiKeyInfo>),
@@ -358,36 +358,36 @@ pub enum AdminReply {
     AclSet(Result<ApiKeyInfo, SetAclError>),
     /// An API key's permissions.
     Acl(Result<AclOf, ApiKeyNotFound>),
-    /// Of users and permissions.
+    /// The reply to a user request.
     User(UserReply),
-    /// The virtual host that was asked for.
+    /// The virtual host's id.
     Vhost(Result<VhostId, TopologyError>),
-    /// It is there.
+    /// The virtual host exists.
     VhostChanged(Result<(), TopologyError>),
-    /// The virtual host that is gone: its number is never used again.
+    /// The deleted virtual host's id, which is never reused.
     VhostDeleted(Result<VhostId, TopologyError>),
     /// All virtual hosts, by name.
     Vhosts(Vec<VhostInfo>),
-    /// It is there.
+    /// The exchange exists.
     ExchangeDeclared(Result<(), TopologyError>),
-    /// It is not there.
+    /// The exchange no longer exists.
     ExchangeDeleted(Result<(), TopologyError>),
-    /// It is there.
+    /// The binding exists.
     Bound(Result<(), TopologyError>),
-    /// It is not there.
+    /// The binding no longer exists.
     Unbound(Result<(), TopologyError>),
     /// The exchanges of a virtual host, by name.
     Exchanges(Result<Vec<ExchangeInfo>, TopologyError>),
-    /// The queues of a virtual host, by name. Those that come or go while a long list is made may
+    /// The queues of a virtual host, by name. Queues created or deleted during a long listing may
     /// be missing.
     QueuesOf(Result<Vec<QueueInfo>, TopologyError>),
     /// The bindings of a virtual host, by source, destination and key.
     Bindings(Result<Vec<BindingInfo>, TopologyError>),
-    /// How much there is in a virtual host; nothing in one that is gone.
+    /// Object counts of a virtual host; zero if it was deleted.
     VhostCounts(VhostCounts),
-    /// Patterns, in order, each once; `ResourceError` when they are too many bytes.
+    /// Sorted, distinct patterns; `ResourceError` if they exceed the size limit.
     Channels(Result<Vec<String>, TopologyError>),
-    /// It is there.
+    /// The queue exists.
     QueueDeclared(Result<DeclaredQueue, TopologyError>),
     /// Number of messages deleted.
     QueueRemoved(Result<u64, TopologyError>),
@@ -401,19 +401,19 @@ pub enum Rebalancing {
     /// Automatically.
     #[default]
     Enabled,
-    /// Not for this long from now; a pause ends on its own.
+    /// Paused; resumes automatically.
     Paused {
         /// Length of the pause.
         pause_ms: u64,
     },
-    /// Not until it is enabled again.
+    /// Disabled until enabled again.
     Disabled,
 }
 
-/// What a cluster status shows of this node.
+/// This node's cluster status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClusterStatus {
-    /// As last set; an ended pause shows as enabled.
+    /// The current mode; an expired pause is reported as enabled.
     pub rebalancing: Rebalancing,
     /// When the pause ends; zero unless paused.
     pub pause_ends_at: Millis,
@@ -421,31 +421,31 @@ pub struct ClusterStatus {
     pub queue_leaderships: u32,
 }
 
-/// No queue of that name.
+/// The queue does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueNotFound;
 
 /// Why a queue was not created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CreateQueueError {
-    /// The virtual host is gone.
+    /// The virtual host does not exist.
     VhostNotFound,
     /// The name, or the name of its dead-letter queue, is taken.
     AlreadyExists,
     /// Names ending in `.dlq` belong to dead-letter queues.
     ReservedName,
-    /// A setting has a value it cannot have.
+    /// A setting has an invalid value.
     InvalidSetting {
-        /// Which setting.
+        /// The setting's name.
         setting: &'static str,
         /// What is wrong and what is allowed.
         problem: String,
     },
-    /// Nobody here runs scripts.
+    /// The engine has no script host.
     ScriptsUnsupported,
-    /// A script cannot be used.
+    /// A script is invalid.
     ScriptRefused {
-        /// Which script, where, and what is wrong.
+        /// The script, the location and the error.
         problem: String,
     },
     /// `limits.queues_max` is reached.
@@ -460,36 +460,36 @@ pub enum CreateQueueError {
 /// Why a queue was not changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpdateQueueError {
-    /// No queue of that name.
+    /// The queue does not exist.
     NotFound,
     /// A dead-letter queue has no policies of its own.
     ReservedName,
-    /// A setting has a value it cannot have.
+    /// A setting has an invalid value.
     InvalidSetting {
-        /// Which setting.
+        /// The setting's name.
         setting: &'static str,
         /// What is wrong and what is allowed.
         problem: String,
     },
-    /// Nobody here runs scripts.
+    /// The engine has no script host.
     ScriptsUnsupported,
-    /// A script cannot be used.
+    /// A script is invalid.
     ScriptRefused {
-        /// Which script, where, and what is wrong.
+        /// The script, the location and the error.
         problem: String,
     },
     /// The disk is full.
     Storage,
 }
 
-/// Why scripts cannot be used.
+/// Why scripts failed validation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CheckScriptsError {
-    /// Nobody here runs scripts.
+    /// The engine has no script host.
     Unsupported,
-    /// One of them cannot be used: which, where, and what is wrong.
+    /// A script is invalid.
     Refused {
-        /// Which script, where, and what is wrong.
+        /// The script, the location and the error.
         problem: String,
     },
 }
@@ -497,7 +497,7 @@ pub enum CheckScriptsError {
 /// Why a queue was not deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeleteQueueError {
-    /// No queue of that name.
+    /// The queue does not exist.
     NotFound,
     /// A dead-letter queue is deleted with its queue.
     ReservedName,
@@ -508,7 +508,7 @@ pub enum DeleteQueueError {
 /// Why a queue was not purged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PurgeQueueError {
-    /// No queue of that name.
+    /// The queue does not exist.
     NotFound,
     /// The queue is exclusive to another connection.
     Exclusive,
@@ -517,17 +517,17 @@ pub enum PurgeQueueError {
 /// A queue's policies and counters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueueDetails {
-    /// Its id, as operators see it.
+    /// The queue's public id.
     pub id: String,
-    /// Its name.
+    /// The queue's name.
     pub name: String,
-    /// Its dead-letter queue.
+    /// The name of the dead-letter queue.
     pub dead_letter_queue: Option<String>,
-    /// For a dead-letter queue: the queue its messages come from.
+    /// For a dead-letter queue, the source queue.
     pub parent: Option<String>,
-    /// Its policies.
+    /// The policies.
     pub config: QueueConfig,
-    /// Its counters.
+    /// The counters.
     pub counts: QueueCounts,
 }
 
@@ -536,16 +536,16 @@ pub struct QueueDetails {
 pub struct Redriven {
     /// Messages moved back.
     pub redriven: u64,
-    /// Messages that stayed: unclassified, and no script was to see them.
+    /// Unclassified messages that were not moved because reclassification was off.
     pub left_unclassified: u64,
-    /// Messages that stayed: the script failed on them, and the queue rejects such messages.
+    /// Messages not moved because the script failed and the queue rejects on script failure.
     pub rejected_by_script: u64,
 }
 
-/// Why nothing was redriven.
+/// Why a redrive failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RedriveError {
-    /// No queue of that name.
+    /// The queue does not exist.
     NotFound,
     /// The queue is not a dead-letter queue.
     NotDeadLetterQueue,
@@ -556,14 +556,14 @@ pub enum RedriveError {
 pub enum RuntimeConfigError {
     /// The key is empty or too long.
     BadKey {
-        /// Its length in bytes.
+        /// The key's length in bytes.
         len: usize,
-        /// The most that is allowed.
+        /// The maximum length.
         max: usize,
     },
     /// The table is full.
     TooMany {
-        /// The most entries allowed.
+        /// The maximum number of entries.
         max: usize,
     },
     /// The disk is full.

@@ -1,4 +1,4 @@
-//! What the engine is told once, at start.
+//! Engine configuration, fixed at startup.
 
 use ahash::RandomState;
 
@@ -9,27 +9,26 @@ use crate::{Backoff, RetryPolicy};
 pub struct EngineConfig {
     /// Defaults of new queues.
     pub defaults: Defaults,
-    /// Bounds on what peers may ask for.
+    /// Limits on client requests.
     pub limits: Limits,
     /// Messages per weight unit that a fairness key may take in one turn.
     pub quantum: u32,
-    /// Whether somebody runs scripts: takes the jobs of [`crate::Engine::take_script_jobs`] and
-    /// answers each. Otherwise queues with scripts are refused.
+    /// Whether a script host runs the jobs from [`crate::Engine::take_script_jobs`]. Without one,
+    /// queues with scripts are rejected.
     pub has_script_host: bool,
     /// The log's segment of position `p` is `p >> segment_shift`.
     pub segment_shift: u32,
-    /// Messages of one page.
+    /// Messages per page.
     pub page_messages: u32,
-    /// Messages of one fairness key that stay in memory before pages are made of those behind.
+    /// Messages per fairness key kept in memory before later ones are paged out.
     pub lane_hot: u32,
-    /// Messages of one queue that wait for throttles by header or attribute each by itself; when
-    /// there are so many, no more are brought in from pages to look whether they could go.
+    /// Messages per queue that may wait individually for header or attribute throttles. At this
+    /// limit no more are paged in.
     pub throttled_hot: u32,
-    /// Ready messages of one queue in memory from which on a page of each fairness key stays, and
-    /// no more: what is in memory does not grow with the number of keys times `lane_hot`.
+    /// Ready messages in memory per queue above which each fairness key keeps only one page, so
+    /// that memory does not grow as keys × `lane_hot`.
     pub queue_hot: u64,
-    /// Messages that one slice of long work handles, such as a purge: meanwhile nobody else is
-    /// served.
+    /// Messages per slice of a long operation such as a purge. A slice blocks all other requests.
     pub slice_messages: u32,
     /// Seeds hash tables and message ids.
     pub seed: [u64; 4],
@@ -60,7 +59,7 @@ impl EngineConfig {
         RandomState::with_seeds(a, b, c, d)
     }
 
-    /// Messages of one slice; at least one.
+    /// Messages per slice; at least one.
     pub(crate) fn slice(&self) -> usize {
         usize::try_from(self.slice_messages).unwrap_or(1).max(1)
     }
@@ -69,11 +68,11 @@ impl EngineConfig {
 /// Defaults of new queues (`queue.*` in the configuration).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Defaults {
-    /// Length of a lease.
+    /// Lease duration.
     pub lease_ms: u64,
-    /// How long a deduplication key is remembered after its message left.
+    /// How long a deduplication key is retained after its message is removed.
     pub dedup_window_ms: u64,
-    /// What follows a failed delivery.
+    /// Retry policy for failed deliveries.
     pub retry: RetryPolicy,
     /// Grace for reclaiming leases after a restart of a fast queue.
     pub reclaim_grace_ms: u64,
@@ -95,38 +94,38 @@ impl Default for Defaults {
     }
 }
 
-/// Bounds on what peers may ask for (`limits.*` in the configuration).
+/// Limits on client requests (`limits.*` in the configuration).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Queues, dead-letter queues not counted.
     pub queues_max: u32,
-    /// A message's body. All else of it has [`Limits::HEADERS_BYTES_MAX`] on top of that.
+    /// Size of a message body. The rest of the message may add [`Limits::HEADERS_BYTES_MAX`].
     pub message_bytes_max: u32,
-    /// What one atomic step (a transaction, a message for several queues, a dead letter) may store,
-    /// in bytes of its record. Must stay below the largest record of the log.
+    /// Record size of one atomic step (a transaction, a multi-queue publish, a dead letter). Must
+    /// be below the log's maximum record size.
     pub atomic_bytes_max: usize,
-    /// A fairness key's weight counts as this when it is larger. It bounds how long others wait for
-    /// their turn.
+    /// Fairness weights are clamped to this, which bounds how long other keys wait for a turn.
     pub weight_max: u32,
     /// Parts of one ordering or deduplication key.
     pub key_parts_max: usize,
     /// Throttles of one subscription.
     pub throttles_max: usize,
-    /// Limits of one throttle in one declaration; four times as many of all declarations.
+    /// Limits per throttle declaration; all declarations of a throttle together may have four times
+    /// as many.
     pub throttle_limits_max: usize,
     /// One script, in bytes.
     pub script_bytes_max: usize,
     /// Messages that may wait for one queue's script.
     pub script_waiting_max: usize,
-    /// Bytes of them.
+    /// Bytes of the messages waiting for one queue's script.
     pub script_waiting_bytes_max: usize,
     /// Buckets of all throttles.
     pub throttle_buckets_max: usize,
     /// Memory of all buckets; messages that would need more wait.
     pub throttle_bytes_max: usize,
-    /// Runtime configuration: entries.
+    /// Runtime configuration entries.
     pub config_entries_max: usize,
-    /// Runtime configuration: bytes of a key.
+    /// Bytes of a runtime configuration key.
     pub config_key_bytes_max: usize,
     /// API keys.
     pub api_keys_max: u32,
@@ -146,18 +145,18 @@ pub struct Limits {
     pub topic_permissions_max: usize,
     /// Virtual hosts.
     pub vhosts_max: u32,
-    /// Exchanges of all virtual hosts, with those that each has from the beginning.
+    /// Exchanges of all virtual hosts, including predeclared ones.
     pub exchanges_max: u32,
     /// Bindings of all exchanges.
     pub bindings_max: u32,
-    /// Keys of a virtual host.
+    /// Key-value entries per virtual host.
     pub keys_max: u32,
 }
 
 impl Limits {
-    /// By how much a message with its headers may be larger than the largest body.
+    /// Allowance for headers on top of the maximum body size.
     pub const HEADERS_BYTES_MAX: usize = 16 << 20;
-    /// The name of a header or attribute in an ordering, deduplication or throttle key.
+    /// Maximum length of a header or attribute name in an ordering, deduplication or throttle key.
     pub const PART_NAME_BYTES_MAX: usize = 1024;
 }
 

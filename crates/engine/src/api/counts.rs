@@ -1,11 +1,11 @@
-//! What a queue counts.
+//! Queue counters.
 
 use crate::Millis;
 
 /// A queue's counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QueueCounts {
-    /// Pending messages: ready, delayed, behind.
+    /// Pending messages: ready, delayed or waiting for their ordering group.
     pub depth: u64,
     /// Leased messages.
     pub in_flight: u64,
@@ -13,9 +13,9 @@ pub struct QueueCounts {
     pub delayed: u64,
     /// Of `depth`: waiting for their ordering group.
     pub behind: u64,
-    /// Of `depth`: waiting for room in a throttle's bucket.
+    /// Of `depth`: waiting for capacity in a throttle bucket.
     pub throttled: u64,
-    /// Of `depth`: could go now.
+    /// Of `depth`: deliverable now.
     pub ready: u64,
     /// Fairness keys with pending messages.
     pub active_fairness_keys: u64,
@@ -23,25 +23,25 @@ pub struct QueueCounts {
     pub active_consumers: u32,
     /// Pending and leased content bytes.
     pub bytes: u64,
-    /// Deduplication keys remembered now.
+    /// Deduplication keys currently retained.
     pub remembered_keys: u64,
-    /// Of `depth`: unclassified, as a script failed on them; they wait for it.
+    /// Of `depth`: parked after a script failure, awaiting classification.
     pub unclassified: u64,
     /// When the oldest unclassified message was enqueued.
     pub oldest_unclassified_at: Option<Millis>,
     /// Of `depth`: on an ordered queue, behind the first unclassified message.
     pub stopped: u64,
-    /// Messages dropped since the start because a script, run late, gave them a deduplication key
-    /// that is remembered from another message.
+    /// Messages dropped since startup because late classification gave them another message's
+    /// deduplication key.
     pub late_duplicates: u64,
-    /// Messages that left undelivered since the start, as their time had come.
+    /// Messages that expired undelivered since startup.
     pub expired: u64,
-    /// Dead letters on their way to an exchange, in no other figure.
+    /// Messages being dead-lettered to an exchange; not included in other counters.
     pub departing: u64,
-    /// Messages that went to the exchange for dead letters since the start.
+    /// Messages sent to the dead-letter exchange since startup.
     pub dead_lettered: u64,
-    /// Of `departing`: those that could not be sent and are retried.
+    /// Of `dead_lettering`: messages that could not be sent and await a retry.
     pub dead_letters_waiting: u64,
-    /// Dead letters since the start that did not reach every queue they were meant for.
+    /// Dead letters since startup that did not reach all their target queues.
     pub dead_letters_dropped: u64,
 }

@@ -1,4 +1,4 @@
-//! Identities, positions and time, each its own type.
+//! Newtypes for ids, positions and time.
 
 use core::fmt;
 
@@ -11,7 +11,7 @@ impl Millis {
     /// The end of a lease that lasts as long as its connection.
     pub(crate) const NEVER: Self = Self(u64::MAX);
 
-    /// The moment `ms` later, saturating.
+    /// The time `ms` later, saturating.
     #[must_use]
     pub const fn after_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms))
@@ -29,17 +29,17 @@ impl Millis {
 pub struct Lsn(pub u64);
 
 impl Lsn {
-    /// Before everything: an effect after it waits for nothing.
+    /// The start of the log; an effect with this position is released immediately.
     pub const ZERO: Self = Self(0);
 }
 
-/// A message's identity: a UUIDv7 as a big-endian number. It never changes, also across redrive.
-/// Its first 48 bits are the message's `enqueued_at`.
+/// A message id: a UUIDv7 as a big-endian number, stable across redrives. The first 48 bits are
+/// `enqueued_at`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageId(pub u128);
 
 impl MessageId {
-    /// Nobody's id; stands for "none" where the wire wants 16 bytes.
+    /// Represents "no id" where the wire format requires 16 bytes.
     pub const NIL: Self = Self(0);
 
     /// The 16 bytes in RFC 9562 order.
@@ -60,7 +60,7 @@ impl MessageId {
         Millis((self.0 >> 80) as u64)
     }
 
-    /// Reads the 36-character text form (case-insensitive); `None` when it is not one.
+    /// Parses the 36-character text form, case-insensitively.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let bytes = text.as_bytes();
@@ -97,11 +97,11 @@ impl fmt::Display for MessageId {
     }
 }
 
-/// A place in the page file; only who keeps the pages knows where it is.
+/// A slot in the page file; opaque to the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PageSlot(pub u32);
 
-/// A queue's identity in the log; never reused.
+/// A queue's id in the log; never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QueueId(pub u32);
 
@@ -111,8 +111,7 @@ impl fmt::Display for QueueId {
     }
 }
 
-/// A virtual host's identity in the log; never reused. The default one, `/`, is 0 and always
-/// exists.
+/// A virtual host's id in the log; never reused. The default, `/`, is 0 and always exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VhostId(pub u32);
 
@@ -121,16 +120,16 @@ impl VhostId {
     pub const DEFAULT: Self = Self(0);
 }
 
-/// A connection, unique while the process lives.
+/// A connection id, unique within the process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnId(pub u64);
 
-/// Where an answer goes: the connection and the session's own token (Fila: the request id).
+/// The destination of a reply: a connection and a session token (Fila: the request id).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplyTo {
-    /// The asking connection.
+    /// The requesting connection.
     pub conn: ConnId,
-    /// The session's token, given back unread.
+    /// The session's opaque token.
     pub token: u32,
 }
 
@@ -139,7 +138,7 @@ pub struct ReplyTo {
 pub struct SubId {
     /// The subscribing connection.
     pub conn: ConnId,
-    /// The session's token, given back unread.
+    /// The session's opaque token.
     pub token: u32,
 }
 
@@ -153,7 +152,7 @@ pub struct Span {
 }
 
 impl Span {
-    /// The bytes of this span; empty when it does not lie inside `data`.
+    /// The bytes of this span; empty if it is out of bounds.
     #[must_use]
     pub fn of(self, data: &[u8]) -> &[u8] {
         let start = self.start as usize;
@@ -161,31 +160,30 @@ impl Span {
             .unwrap_or_default()
     }
 
-    /// The text of this span; empty when it is not UTF-8 (sessions check it before).
+    /// The text of this span; empty if it is not UTF-8, which sessions validate.
     #[must_use]
     pub fn text(self, data: &[u8]) -> &str {
         core::str::from_utf8(self.of(data)).unwrap_or_default()
     }
 }
 
-/// A queue's index: valid until the queue is deleted, then used again.
+/// A queue's index; reused after the queue is deleted.
 pub(crate) type QueueIndex = u32;
 
-/// An exchange's identity in the log; never reused. Those that every virtual host has are not in
-/// the log: their ids follow from their virtual host's.
+/// An exchange's id in the log; never reused. Predeclared exchanges are not logged; their ids
+/// derive from the virtual host's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ExchangeId(pub(crate) u64);
 
-/// The first id that is not in the log.
+/// The first id of predeclared exchanges.
 const PREDECLARED: u64 = 1 << 40;
 
 impl ExchangeId {
-    /// The `n`th exchange that a virtual host has from the beginning.
+    /// The id of a virtual host's `n`th predeclared exchange.
     pub(crate) fn predeclared(vhost: VhostId, n: u8) -> Self {
         Self(PREDECLARED + (u64::from(vhost.0) << 8) + u64::from(n))
     }
 
-    /// Nobody declared it.
     pub(crate) const fn is_predeclared(self) -> bool {
         self.0 >= PREDECLARED
     }

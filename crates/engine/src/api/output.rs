@@ -1,4 +1,4 @@
-//! What the engine wants to be told to connections.
+//! Events that the engine sends to connections.
 
 use std::sync::Arc;
 
@@ -11,36 +11,35 @@ use crate::{
     WatchedMessage,
 };
 
-/// One effect. It may leave only when the log is durable up to `after`.
+/// An effect. It may be released only when the log is durable up to `after`.
 #[derive(Clone, Debug)]
 pub struct Output {
-    /// Whom it concerns.
+    /// The destination connection.
     pub conn: ConnId,
-    /// The log position it waits for.
+    /// The log position to wait for.
     pub after: Lsn,
-    /// What to say.
+    /// The event.
     pub event: Event,
 }
 
-/// What a session is told. Tokens are its own.
+/// An event for a session. Tokens are the session's own.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// Answer to `Publish`.
+    /// Reply to `Publish`.
     Published {
         /// The request's token.
         token: u32,
         /// One per item, in request order.
         results: Vec<PublishResult>,
     },
-    /// Answer to `Settle`.
+    /// Reply to `Settle`.
     Settled {
         /// The request's token.
         token: u32,
         /// One per item, in request order.
         results: Vec<SettleResult>,
     },
-    /// Answer to `Transaction`: everything of it took effect, unless a result says that something
-    /// was refused: then nothing did.
+    /// Reply to `Transaction`. If any result is an error, nothing took effect.
     Committed {
         /// The request's token.
         token: u32,
@@ -49,25 +48,25 @@ pub enum Event {
         /// One per settlement, in request order.
         settled: Vec<SettleResult>,
     },
-    /// Answer to `Get`.
+    /// Reply to `Get`.
     Got {
         /// The request's token.
         token: u32,
-        /// The messages, or that there are none.
+        /// The messages, if any.
         result: Result<Got, GetError>,
     },
-    /// Answer to `Subscribe`: always before the first delivery.
+    /// Reply to `Subscribe`; precedes the first delivery.
     Subscribed {
         /// The subscription's token.
         token: u32,
         /// The broker's number for this consumer.
         consumer: u64,
     },
-    /// Answer to `Subscribe`: refused.
+    /// Reply to a rejected `Subscribe`.
     SubscribeFailed {
         /// The subscription's token.
         token: u32,
-        /// Why.
+        /// The reason.
         error: SubscribeError,
     },
     /// Messages for a subscription.
@@ -81,30 +80,30 @@ pub enum Event {
     SubscriptionEnded {
         /// The subscription's token.
         token: u32,
-        /// Why.
+        /// The reason.
         reason: SubscriptionEnd,
     },
-    /// Answer to `Admin`.
+    /// Reply to `Admin`.
     Admin {
         /// The request's token.
         token: u32,
-        /// The answer.
+        /// The reply.
         reply: Box<AdminReply>,
     },
-    /// Answer to `Keys`.
+    /// Reply to a key-value command.
     Keys {
         /// The request's token.
         token: u32,
         /// The virtual host.
         vhost: VhostId,
-        /// What the command came to.
+        /// The command's result.
         result: Result<KeyAnswer, KeyError>,
     },
-    /// Answer to `Watch`: always before the first `Watched`.
+    /// Reply to `Watch`; precedes the first `Watched`.
     Watching {
         /// The watch's token.
         token: u32,
-        /// That it began, or why not.
+        /// Whether the watch started.
         result: Result<(), TopologyError>,
     },
     /// A message for a watch.
@@ -114,13 +113,13 @@ pub enum Event {
         /// The message.
         message: Box<WatchedMessage>,
     },
-    /// The exchange of a watch was deleted, and the watch is over.
+    /// The watch ended because its exchange was deleted.
     WatchEnded {
         /// The watch's token.
         token: u32,
     },
-    /// The log failed: nothing sent from now on can be confirmed. The token's request, if any,
-    /// has an unknown outcome.
+    /// The log failed, so nothing more can be confirmed. The outcome of the token's request, if
+    /// any, is unknown.
     StorageFailed {
         /// The request's token.
         token: u32,
@@ -130,9 +129,9 @@ pub enum Event {
 /// Why the broker ended a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SubscriptionEnd {
-    /// Its queue was deleted.
+    /// The queue was deleted.
     QueueDeleted,
-    /// It held a message unsettled for too long; all it held were requeued.
+    /// A delivery stayed unacknowledged for too long; all the consumer's messages were requeued.
     AckTimedOut {
         /// [`crate::SubscribeSpec::ack_timeout_ms`]
         timeout_ms: u64,
@@ -148,25 +147,24 @@ pub struct DeliveryBatch {
     pub queue_id: QueueId,
     /// The queue's name.
     pub queue: Arc<str>,
-    /// When they were leased.
+    /// When the messages were leased.
     pub leased_at: Millis,
-    /// When the leases end; `Millis(u64::MAX)` when they live as long as the connection.
+    /// When the leases end; `Millis(u64::MAX)` if they last as long as the connection.
     pub lease_expires_at: Millis,
     /// The messages, in delivery order.
     pub items: Vec<DeliveryItem>,
-    /// Fairness keys of the items, back to back.
+    /// The items' fairness keys, concatenated.
     pub keys: Vec<u8>,
-    /// Deliveries of it are charged to throttles: [`crate::Engine::released`] is to know when they
-    /// leave.
+    /// The batch is charged to throttles: call [`crate::Engine::released`] when it is sent.
     pub throttled: bool,
-    /// The queue's consumers are told how often a message came back (`x-queue-type: quorum`).
+    /// Consumers receive a delivery count (`x-queue-type: quorum`).
     pub counts_returns: bool,
-    /// Buffers that hold the contents; the node fills it for contents that lie in the log.
+    /// Buffers holding the contents. The node adds those stored in the log.
     pub chunks: Vec<Bytes>,
 }
 
 impl DeliveryBatch {
-    /// The consumer, as settlements of what it got name it.
+    /// The consumer id to use when settling these messages.
     #[must_use]
     pub fn holder(&self) -> u32 {
         holder_of(self.consumer)
@@ -194,7 +192,7 @@ impl DeliveryBatch {
         item.fairness_key.text(&self.keys)
     }
 
-    /// How often an item came back before this delivery, where its consumers are told; else 0.
+    /// How often an item was requeued before this delivery; 0 unless `counts_returns`.
     #[inline]
     #[must_use]
     pub const fn returns(&self, item: &DeliveryItem) -> u32 {
@@ -205,7 +203,7 @@ impl DeliveryBatch {
         }
     }
 
-    /// Bytes this batch weighs against the connection's outbound budget.
+    /// Bytes charged to the connection's outbound budget.
     #[must_use]
     pub fn budget_bytes(&self) -> u64 {
         self.items.iter().map(DeliveryItem::budget_bytes).sum()
@@ -215,17 +213,17 @@ impl DeliveryBatch {
 /// One delivered message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DeliveryItem {
-    /// Which message.
+    /// The message id.
     pub id: MessageId,
-    /// Where its content lies in the log; [`DeliveryItem::RESOLVED`] when `chunk` is already set.
+    /// The content's log position; [`DeliveryItem::RESOLVED`] if `chunk` is already set.
     pub at: Lsn,
-    /// Length of the content, with what a script said of the message behind it.
+    /// Length of the content, including script attributes.
     pub len: u32,
-    /// The layout of its content.
+    /// The content layout.
     pub form: Form,
-    /// A script said something of it ([`Content::attributes`]).
+    /// The content has script attributes ([`Content::attributes`]).
     pub has_attributes: bool,
-    /// It has a lease; else it is gone from its queue, or only looked at.
+    /// False if the message was removed on delivery or only peeked at.
     pub is_leased: bool,
     /// Index into [`DeliveryBatch::chunks`].
     pub chunk: u32,
@@ -235,25 +233,25 @@ pub struct DeliveryItem {
     pub fairness_key: Span,
     /// The message's weight.
     pub weight: u32,
-    /// Failed deliveries and this one: 1 on the first delivery.
+    /// Failed deliveries plus one.
     pub attempts: u32,
-    /// Deliveries, this one included; above 1 it was out before, whether that failed or not.
-    /// Starts again at a redrive; a fast queue forgets it at a restart.
+    /// Deliveries including this one, failed or not. Reset by a redrive, and by a restart on a fast
+    /// queue.
     pub deliveries: u32,
-    /// Times it was redriven.
+    /// Number of redrives.
     pub redrives: u32,
-    /// What throttles were charged for it; 0 = nothing, or it has left. The engine's.
+    /// The engine's throttle permit; 0 if there is none or the item was sent.
     pub permit: u32,
 }
 
 impl DeliveryItem {
-    /// `at` of a content that does not lie in the log.
+    /// The `at` of a content that is not in the log.
     pub const RESOLVED: Lsn = Lsn(u64::MAX);
 
-    /// Fixed cost of an item in the outbound budget, about its metadata on the wire.
+    /// Fixed per-item charge to the outbound budget, approximating its wire metadata.
     pub const OVERHEAD_BYTES: u64 = 96;
 
-    /// Bytes this item weighs against the connection's outbound budget.
+    /// Bytes charged to the connection's outbound budget.
     #[must_use]
     pub fn budget_bytes(&self) -> u64 {
         u64::from(self.len) + Self::OVERHEAD_BYTES

@@ -1,24 +1,23 @@
-//! A batch of messages on its way in.
+//! Publish requests and their results.
 
 use bytes::Bytes;
 
 use crate::{Form, MessageId, QueueId, Span, VhostId};
 
-/// Messages that arrived together and get one answer. All spans point into `data`.
+/// Messages that arrived together and share one reply. All spans point into `data`.
 #[derive(Clone, Debug)]
 pub struct PublishBatch {
-    /// Where names of queues and exchanges belong to.
+    /// The virtual host of the queue and exchange names.
     pub vhost: VhostId,
-    /// The bytes the messages came in.
+    /// The received bytes.
     pub data: Bytes,
     /// The messages, in the order they are to be stored.
     pub items: Vec<PublishItem>,
     /// Targets of items that go to several queues ([`PublishTarget::Queues`]).
     pub routes: Vec<QueueId>,
-    /// Routing keys of items that have more than the one in their content (CC and BCC).
+    /// Additional routing keys (CC and BCC).
     pub extra_keys: Vec<Span>,
-    /// Somebody waits for the answer to mean that the messages are on disk; otherwise it waits for
-    /// nothing.
+    /// Whether the reply must wait until the messages are durable.
     pub confirm: bool,
 }
 
@@ -36,7 +35,7 @@ impl Default for PublishBatch {
 }
 
 impl PublishBatch {
-    /// The keys an item has besides the one in its content.
+    /// An item's additional routing keys.
     pub(crate) fn extra_keys_of(&self, item: &PublishItem) -> &[Span] {
         let (start, len) = (item.extra_keys.start as usize, item.extra_keys.len as usize);
         let keys = self.extra_keys.get(start..start.saturating_add(len));
@@ -51,33 +50,34 @@ impl PublishBatch {
     }
 }
 
-/// Where a message goes.
+/// A message's destination.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PublishTarget {
     /// One queue, by name.
     Name(Span),
     /// Several queues: `len` ids in [`PublishBatch::routes`] from `start`. One body, one confirm.
     Queues(Span),
-    /// The queues that the exchange of the content's envelope gives its routing key to.
+    /// Route by the exchange and routing key in the content's envelope.
     #[default]
     Route,
-    /// The same, of an exchange that must be a topic exchange; a durable one is made when there is
-    /// none, but not by a [`crate::Request::Transaction`]. The result is [`PublishResult::Sent`].
+    /// Like `Route`, but the exchange must be a topic exchange. A missing one is created as
+    /// durable, except in a [`crate::Request::Transaction`]. The result is [`PublishResult::Sent`].
     Topic,
-    /// The session already refused it; kept so that results stay in request order.
+    /// Already rejected by the session; kept so that results stay in request order.
     Refused(PublishError),
 }
 
 /// One message.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PublishItem {
-    /// Its destination.
+    /// The destination.
     pub target: PublishTarget,
     /// Headers and payload in the layout of [`crate::Content`].
     pub content: Span,
-    /// Which layout that is.
+    /// The content layout.
     pub form: Form,
-    /// Range in [`PublishBatch::extra_keys`]: more keys to route by. Only [`PublishTarget::Route`].
+    /// Range of additional routing keys in [`PublishBatch::extra_keys`]. Only for
+    /// [`PublishTarget::Route`].
     pub extra_keys: Span,
     /// The fairness key; length 0 = the unkeyed group.
     pub fairness_key: Span,
@@ -91,58 +91,58 @@ pub struct PublishItem {
     pub priority: u8,
     /// Not written to disk: lost at restart.
     pub transient: bool,
-    /// It leaves the queue, undelivered, this long after `enqueued_at`.
+    /// Time to live, counted from `enqueued_at`.
     pub ttl_ms: Option<u64>,
 }
 
-/// The answer for one message, in request order.
+/// The result for one message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublishResult {
     /// Stored under this id.
     Stored(MessageId),
-    /// Not stored: the queue remembers its deduplication key from this message.
+    /// Not stored: this earlier message has the same deduplication key.
     Duplicate(MessageId),
-    /// Not stored: its exchange gives it to no queue, and no watch.
+    /// Not stored: the exchange routes it to no queue or watch.
     Unroutable,
-    /// Of [`PublishTarget::Topic`]: stored in all queues it goes to. Else: no queue gets it, and
-    /// only watches do.
+    /// For [`PublishTarget::Topic`], stored in all target queues. Otherwise, routed only to
+    /// watches.
     Sent {
-        /// Watches that took it, and queues that stored it or have a script that decides on it.
+        /// Watches that received the message, plus queues that stored it or passed it to a script.
         receivers: u32,
     },
-    /// Not stored.
+    /// Rejected.
     Refused(PublishError),
 }
 
-/// Why one message was not stored. Reaches: that message only.
+/// Why a message was not stored. Affects only that message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublishError {
-    /// No queue of that name.
+    /// The queue does not exist.
     QueueNotFound,
-    /// Dead-letter queues take no messages from outside.
+    /// Clients cannot publish to a dead-letter queue.
     ReservedQueueName,
-    /// The caller may not publish there.
+    /// The client lacks permission.
     Forbidden,
     /// No value for the queue's ordering key, and the queue rejects such messages.
     OrderingKeyMissing,
-    /// The body is over `limits.max_message`, or what is to be stored at once fits no record.
+    /// The body exceeds `limits.max_message`, or an atomic step exceeds the record size limit.
     TooLarge,
-    /// The queue is at its maximum length and rejects what comes on top.
+    /// The queue is at its maximum length and rejects overflow.
     QueueFull,
-    /// The queue's `on_enqueue` script failed on it, and the queue rejects such messages.
+    /// The `on_enqueue` script failed, and the queue rejects such messages.
     ScriptFailed,
-    /// The queue's `on_enqueue` script did not end in time, and the queue rejects such messages.
+    /// The `on_enqueue` script timed out, and the queue rejects such messages.
     ScriptTimedOut,
-    /// Too much waits for the queue's script. If one item of a batch has it, all have it, and
-    /// nothing of the batch was taken.
+    /// The backlog of the queue's script is full. Applies to the entire batch, of which nothing was
+    /// stored.
     Overloaded,
-    /// No exchange of that name.
+    /// The exchange does not exist.
     ExchangeNotFound,
-    /// The exchange takes messages from other exchanges only.
+    /// The exchange is internal.
     ExchangeInternal,
-    /// The exchange is no topic exchange ([`PublishTarget::Topic`]).
+    /// The exchange is not a topic exchange ([`PublishTarget::Topic`]).
     ExchangeNotTopic,
-    /// The topic exchange is not there, and there are `limits.exchanges_max` others.
+    /// The topic exchange does not exist and `limits.exchanges_max` is reached.
     TooManyExchanges,
     /// Matching the message, or its transaction, against the bindings takes too many steps.
     RouteTooCostly,

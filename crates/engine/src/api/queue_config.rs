@@ -1,13 +1,13 @@
-//! A queue's policies: what is fixed at creation, what may change, and the defaults.
+//! Queue policies: creation settings, updates and defaults.
 
 use std::sync::Arc;
 
 use crate::{AmqpPolicy, Defaults, VhostId};
 
-/// What a creator asks for. Zero and `None` mean "the broker's default".
+/// Settings for a new queue. Zero and `None` select the broker's default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueSpec {
-    /// Where it is.
+    /// The virtual host.
     pub vhost: VhostId,
     /// 1..=255 bytes of UTF-8 without control characters.
     pub name: String,
@@ -15,15 +15,15 @@ pub struct QueueSpec {
     pub on_enqueue: Option<String>,
     /// A script run on every failure.
     pub on_failure: Option<String>,
-    /// Length of a lease; 0 = default.
+    /// Lease duration; 0 = default.
     pub lease_ms: u64,
-    /// What is delivered one at a time.
+    /// Which messages are delivered one at a time.
     pub ordering: Ordering,
-    /// What makes two messages the same; `None` = the producer's idempotency key.
+    /// The deduplication key; `None` = the producer's idempotency key.
     pub dedup_key: Option<Vec<KeyPart>>,
-    /// How long a key is remembered after its message left; 0 = default.
+    /// How long a deduplication key is retained after its message is removed; 0 = default.
     pub dedup_window_ms: u64,
-    /// What happens to messages a script fails on.
+    /// What happens to a message when `on_enqueue` fails.
     pub script_failure: ScriptFailure,
     /// Failed classifications before a parked message is dead-lettered; 0 = never.
     pub park_dead_letter_after: u32,
@@ -35,11 +35,11 @@ pub struct QueueSpec {
     pub backoff_initial_ms: u64,
     /// Longest retry delay; 0 = default.
     pub backoff_max_ms: u64,
-    /// What a crash may forget about leases.
+    /// Whether leases and acks must be durable.
     pub durability: DeliveryDurability,
     /// Grace for reclaiming leases after a restart; 0 = default; fast queues only.
     pub reclaim_grace_ms: u64,
-    /// Bound on the number of messages.
+    /// The length limit.
     pub max_length: Option<MaxLength>,
 }
 
@@ -85,9 +85,9 @@ pub struct QueueChanges {
     pub on_enqueue: Option<Option<String>>,
     /// `Some(None)` removes the script.
     pub on_failure: Option<Option<String>>,
-    /// Length of a lease.
+    /// Lease duration.
     pub lease_ms: Option<u64>,
-    /// How long a key is remembered after its message left.
+    /// How long a deduplication key is retained after its message is removed.
     pub dedup_window_ms: Option<u64>,
     /// Deliveries in total before dead-lettering.
     pub max_attempts: Option<u32>,
@@ -97,7 +97,7 @@ pub struct QueueChanges {
     pub backoff_initial_ms: Option<u64>,
     /// Longest retry delay.
     pub backoff_max_ms: Option<u64>,
-    /// What a crash may forget about leases.
+    /// Whether leases and acks must be durable.
     pub durability: Option<DeliveryDurability>,
     /// Grace for reclaiming leases after a restart.
     pub reclaim_grace_ms: Option<u64>,
@@ -106,7 +106,7 @@ pub struct QueueChanges {
 }
 
 impl QueueChanges {
-    /// Bytes of the scripts given.
+    /// Total size of the new scripts.
     pub(crate) fn script_bytes(&self) -> usize {
         let given = [&self.on_enqueue, &self.on_failure];
         let texts = given
@@ -161,41 +161,42 @@ impl QueueChanges {
     }
 }
 
-/// A queue's policies in force; every default is filled in.
+/// A queue's effective policies, with defaults filled in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueueConfig {
-    /// Length of a lease.
+    /// Lease duration.
     pub lease_ms: u64,
-    /// What is delivered one at a time.
+    /// Which messages are delivered one at a time.
     pub ordering: Ordering,
-    /// What makes two messages the same; `None` = the producer's idempotency key.
+    /// The deduplication key; `None` = the producer's idempotency key.
     pub dedup_key: Option<Vec<KeyPart>>,
-    /// How long a key is remembered after its message left.
+    /// How long a deduplication key is retained after its message is removed.
     pub dedup_window_ms: u64,
-    /// What happens to messages a script fails on.
+    /// What happens to a message when `on_enqueue` fails.
     pub script_failure: ScriptFailure,
     /// Failed classifications before a parked message is dead-lettered; 0 = never.
     pub park_dead_letter_after: u32,
-    /// What follows a failed delivery.
+    /// The retry policy.
     pub retry: RetryPolicy,
-    /// What a crash may forget about leases.
+    /// Whether leases and acks must be durable.
     pub durability: DeliveryDurability,
     /// Grace for reclaiming leases after a restart; fast queues only.
     pub reclaim_grace_ms: u64,
-    /// Bound on the number of messages.
+    /// The length limit.
     pub max_length: Option<MaxLength>,
     /// The script run on every enqueue.
     pub on_enqueue: Option<Arc<str>>,
     /// The script run on every failure.
     pub on_failure: Option<Arc<str>>,
-    /// Grows with each change of `on_enqueue`: what an unclassified message was tried with.
+    /// Incremented whenever `on_enqueue` changes; identifies the script that failed on a parked
+    /// message.
     pub script_version: u64,
-    /// What else AMQP or FireMQ said of it; `None` = Fila made it.
+    /// The AMQP or FireMQ declaration; `None` for a Fila queue.
     pub amqp: Option<Box<AmqpPolicy>>,
 }
 
 impl QueueConfig {
-    /// The deduplication key needs something that `on_enqueue` may return.
+    /// Whether the deduplication key depends on the result of `on_enqueue`.
     #[must_use]
     pub fn dedup_needs_script(&self) -> bool {
         let from_script = |part: &KeyPart| match part.kind {
@@ -209,7 +210,7 @@ impl QueueConfig {
     }
 }
 
-/// What follows a failed delivery.
+/// How failed deliveries are retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
     /// Deliveries in total before dead-lettering; at least 1.
@@ -250,10 +251,10 @@ pub enum Backoff {
     Exponential,
 }
 
-/// What is delivered one at a time.
+/// Which messages are delivered one at a time, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Ordering {
-    /// Nothing.
+    /// No ordering.
     #[default]
     None,
     /// The whole queue.
@@ -270,29 +271,29 @@ pub enum Ordering {
 /// What happens to a message that lacks a part of the ordering key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MissingOrderingKey {
-    /// It is refused.
+    /// The message is rejected.
     Reject,
-    /// It belongs to no group and never waits for one.
+    /// The message is delivered without ordering.
     Unordered,
 }
 
-/// One property that, with others, names a group.
+/// One component of an ordering, deduplication or throttle key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyPart {
-    /// Which property.
+    /// The message property.
     pub kind: KeyKind,
     /// The header's or attribute's name; empty for the other kinds.
     pub name: String,
 }
 
-/// Which property of a message is a part of a key.
+/// The message property used by a key part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyKind {
     /// A header.
     Header,
     /// The fairness key.
     FairnessKey,
-    /// An attribute returned by `on_enqueue`; missing while no script gave it.
+    /// An attribute returned by `on_enqueue`; missing until a script sets it.
     Attribute,
     /// The producer's idempotency key; deduplication only.
     IdempotencyKey,
@@ -302,40 +303,40 @@ pub enum KeyKind {
     AllHeaders,
 }
 
-/// What happens to messages a script fails on.
+/// What happens to a message when `on_enqueue` fails.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ScriptFailure {
-    /// The message is refused.
+    /// The message is rejected.
     #[default]
     Reject,
     /// The message is stored unclassified.
     Park,
 }
 
-/// What a crash may forget about leases.
+/// Whether leases and acks must be durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DeliveryDurability {
-    /// Nothing: leases and acks are on disk before they count.
+    /// Leases and acks are on disk before they take effect.
     #[default]
     Committed,
-    /// Leases and recent acks.
+    /// A crash may lose leases and recent acks.
     Fast,
 }
 
-/// Bound on the number of messages of a queue.
+/// A queue's length limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MaxLength {
-    /// Pending messages at most.
+    /// Maximum pending messages.
     pub messages: u64,
-    /// What gives way.
+    /// The behaviour at the limit.
     pub overflow: Overflow,
 }
 
-/// What gives way when a queue is full.
+/// What happens when a queue is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Overflow {
     /// The oldest pending messages are dropped.
     DropHead,
-    /// The new message is refused.
+    /// The new message is rejected.
     Reject,
 }

@@ -1,4 +1,4 @@
-//! What connections ask of the engine.
+//! Requests from connections to the engine.
 
 use crate::{
     AdminRequest, ConnId, DeliveryBatch, GetSpec, Held, KeyAnswer, KeyRequest, PoolChange,
@@ -6,170 +6,170 @@ use crate::{
     WatchSpec,
 };
 
-/// Bounds of one connection, set by its session.
+/// Per-connection limits, set by the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnLimits {
-    /// Deliveries under way to the connection (in [`crate::DeliveryBatch::budget_bytes`]) before
-    /// the scheduler passes it over. A single larger message may exceed it.
+    /// Unsent delivery bytes ([`crate::DeliveryBatch::budget_bytes`]) at which the scheduler skips
+    /// the connection. A single large message may exceed it.
     pub outbound_bytes_max: u64,
-    /// Live subscriptions.
+    /// Maximum active subscriptions.
     pub subscriptions_max: u32,
 }
 
-/// One input.
+/// An input to the engine.
 #[derive(Clone, Debug)]
 pub enum Request {
-    /// First input of a connection.
+    /// Opens a connection.
     Connect {
         /// The new connection.
         conn: ConnId,
-        /// Its bounds.
+        /// The connection's limits.
         limits: ConnLimits,
     },
-    /// Last input of a connection: subscriptions end, timed leases stay.
+    /// Closes a connection. Its subscriptions end; timed leases continue.
     Disconnect {
-        /// The connection that is gone.
+        /// The closed connection.
         conn: ConnId,
     },
-    /// Deliveries of this many budget bytes have left for the peer.
+    /// Reports deliveries written to the socket.
     Drained {
         /// The connection.
         conn: ConnId,
         /// Sum of [`crate::DeliveryBatch::budget_bytes`] since the last report.
         bytes: u64,
     },
-    /// Store messages. Answer: `Published`.
+    /// Stores messages. Reply: `Published`.
     Publish {
-        /// Where the answer goes.
+        /// The reply destination.
         reply: ReplyTo,
         /// The messages.
         batch: PublishBatch,
     },
-    /// Settle or extend leases. Answer: `Settled`.
+    /// Settles or extends leases. Reply: `Settled`.
     Settle {
-        /// Where the answer goes.
+        /// The reply destination.
         reply: ReplyTo,
         /// The settlements.
         batch: SettleBatch,
     },
-    /// Start a subscription. Answer: `Subscribed` or `SubscribeFailed`.
+    /// Starts a subscription. Reply: `Subscribed` or `SubscribeFailed`.
     Subscribe {
-        /// Its identity.
+        /// The subscription's id.
         sub: SubId,
-        /// Its terms.
+        /// The subscription's options.
         spec: SubscribeSpec,
     },
-    /// More credit; saturating; ignored for an unknown or unlimited subscription.
+    /// Adds credit, saturating. Ignored for an unknown or unlimited subscription.
     Grant {
         /// The subscription.
         sub: SubId,
         /// Additional deliveries.
         credit: u32,
     },
-    /// End a subscription; unknown ones are ignored. No answer.
+    /// Ends a subscription; unknown ones are ignored. No reply.
     Unsubscribe {
         /// The subscription.
         sub: SubId,
-        /// What becomes of its messages.
+        /// What happens to its unacknowledged messages.
         held: Held,
     },
-    /// Messages that are ready, or a look at them. Answer: `Got`.
+    /// Fetches or peeks at ready messages. Reply: `Got`.
     Get {
-        /// Where the answer goes.
+        /// The reply destination.
         reply: ReplyTo,
-        /// From where.
+        /// The queue and fetch mode.
         spec: GetSpec,
     },
-    /// Changes a limit that consumers of a connection share. No answer.
+    /// Changes a prefetch pool shared by a connection's consumers. No reply.
     Pool {
         /// The connection.
         conn: ConnId,
-        /// The session's own number for the limit.
+        /// The session's id for the pool.
         pool: u32,
         /// The change.
         change: PoolChange,
     },
-    /// Store messages and settle leases, all or nothing. Answer: `Committed`.
+    /// Stores messages and settles leases atomically. Reply: `Committed`.
     Transaction {
-        /// Where the answer goes.
+        /// The reply destination.
         reply: ReplyTo,
         /// The messages.
         publish: PublishBatch,
         /// The settlements.
         settle: SettleBatch,
     },
-    /// Everything rare. Answer: `Admin`.
+    /// An administrative request. Reply: `Admin`.
     Admin {
-        /// Where the answer goes.
+        /// The reply destination.
         reply: ReplyTo,
         /// The request.
         request: AdminRequest,
     },
-    /// A command on keys. Answer: `Keys`, at once or after a wait.
+    /// A key-value command. The reply is immediate or follows a wait.
     Keys {
-        /// Where the answer goes. One that waits is known by it.
+        /// The reply destination; also identifies a blocked command.
         reply: ReplyTo,
         /// The command.
         request: KeyRequest,
     },
-    /// A `Keys` or `Get` that waits is to answer now: that it was cancelled, or with no messages.
-    /// One that does not wait (any more) answers as it does. No answer of its own.
+    /// Makes a blocked key-value command reply `Cancelled`, or a blocked `Get` reply without
+    /// messages. Other requests are unaffected. No reply of its own.
     CancelWait {
-        /// That of the request.
+        /// The blocked request's reply destination.
         reply: ReplyTo,
     },
-    /// What a `Got` event of [`crate::Take::Leased`] brought never reached the client, whose
-    /// connection is gone: the messages return to their old places and the attempt is not counted.
-    /// Of several the newest first. No answer.
+    /// Reports that the messages of a [`crate::Take::Leased`] reply were not sent before the
+    /// connection closed. They are requeued without counting the attempt. Report the newest first.
+    /// No reply.
     GotUndelivered {
         /// The connection.
         conn: ConnId,
-        /// That of the event; `chunks` may be empty.
+        /// The event's batch; `chunks` may be empty.
         batch: Box<DeliveryBatch>,
     },
-    /// Start watching a topic exchange. Answer: `Watching`; then `Watched`, and maybe `WatchEnded`.
-    /// A watch with the same identity ends.
+    /// Starts watching a topic exchange, replacing any watch with the same id. Reply: `Watching`,
+    /// then `Watched` events and possibly `WatchEnded`.
     Watch {
-        /// Its identity, apart from subscriptions.
+        /// The watch's id; independent of subscription ids.
         sub: SubId,
-        /// Its terms.
+        /// The watch's options.
         spec: Box<WatchSpec>,
     },
-    /// End a watch; unknown ones are ignored. No answer; what is under way still comes.
+    /// Ends a watch; unknown ones are ignored. No reply; events in flight still arrive.
     Unwatch {
         /// The watch.
         sub: SubId,
     },
-    /// Events of a watch have left for the peer, or were thrown away; ignored for an unknown watch.
-    /// Their [`crate::WatchedMessage::budget_bytes`] are reported with `Drained`. No answer.
+    /// Reports watch events that were sent or discarded; ignored for an unknown watch. Report their
+    /// [`crate::WatchedMessage::budget_bytes`] with `Drained`. No reply.
     WatchDrained {
         /// The watch.
         sub: SubId,
-        /// How many since the last report.
+        /// Events since the last report.
         events: u32,
     },
-    /// What a `Keys` event brought never reached the client, whose connection is gone: an item goes
-    /// back to its place, a lock to who waits for it. Of several the newest first. No answer.
+    /// Reports that a key-value reply was not sent before the connection closed. A popped item is
+    /// restored and a lock is released. Report the newest first. No reply.
     KeysUndelivered {
-        /// That of the command.
+        /// The command's reply destination.
         reply: ReplyTo,
-        /// That of the event.
+        /// The event's virtual host.
         vhost: VhostId,
-        /// What it brought.
+        /// The undelivered result.
         answer: Box<KeyAnswer>,
     },
-    /// A job of [`crate::Engine::take_script_jobs`] is done. Must not be refused for want of room:
-    /// answers wait for it. No answer.
+    /// Completes a job from [`crate::Engine::take_script_jobs`]. Must never be rejected for lack of
+    /// capacity, because replies wait for it. No reply.
     ScriptDone {
-        /// The job, as it was given out.
+        /// The job, unchanged.
         job: Box<ScriptJob>,
-        /// Its results.
+        /// The job's results.
         outcome: ScriptOutcome,
     },
 }
 
 impl Request {
-    /// Where its answer goes, if it has one.
+    /// The reply destination, if the request has a reply.
     #[must_use]
     pub const fn answer_to(&self) -> Option<ReplyTo> {
         match self {
@@ -198,7 +198,7 @@ impl Request {
         }
     }
 
-    /// The connection that asks; a script is of none.
+    /// The requesting connection; `None` for script results.
     #[must_use]
     pub const fn conn(&self) -> Option<ConnId> {
         match self {
@@ -225,7 +225,7 @@ impl Request {
         }
     }
 
-    /// Rough size in memory, for the bounds of the command channel.
+    /// Approximate memory usage, used to bound the command channel.
     #[must_use]
     pub fn weight_bytes(&self) -> usize {
         const BASE: usize = 64;

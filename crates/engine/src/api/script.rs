@@ -1,4 +1,4 @@
-//! What goes to the host and what comes back.
+//! Jobs sent to the script host, and their results.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,43 +7,41 @@ use bytes::Bytes;
 
 use crate::{Form, Lsn, MessageId, QueueId};
 
-/// A queue's scripts in one version.
+/// One version of a queue's scripts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueScripts {
-    /// Names these texts: no other scripts, of whatever queue, have it while the process lives. So
-    /// a host may keep what it loaded under this number.
+    /// Unique across all queues within the process, so a host may use it as a cache key.
     pub version: u64,
     /// The script whose global function `on_enqueue` classifies messages.
     pub on_enqueue: Option<Arc<str>>,
-    /// The script whose global function `on_failure` decides what follows a failed delivery.
+    /// The script whose global function `on_failure` handles failed deliveries.
     pub on_failure: Option<Arc<str>>,
 }
 
-/// Calls of one queue's scripts. The host gives it back as it is, with one result per call, in
-/// [`crate::Request::ScriptDone`]; jobs may come back in any order. Of one queue at most a few are
-/// out at a time (one of each kind of work), so a slow script makes nobody else wait.
+/// A batch of calls to one queue's scripts. The host returns it unchanged, with one result per
+/// call, in [`crate::Request::ScriptDone`]; jobs may complete in any order. A queue has at most one
+/// job of each kind in flight, so a slow script delays only its own queue.
 #[derive(Clone, Debug)]
 pub struct ScriptJob {
-    /// The engine's own number for the job.
+    /// The engine's id for the job.
     pub ticket: u64,
-    /// Whose scripts they are: what the host's fairness between queues counts by. A queue about to
-    /// be created has none: `QueueId(0)`.
+    /// The queue, for the host's fair scheduling; `QueueId(0)` if it is not yet created.
     pub queue_id: QueueId,
     /// The queue's name, which scripts see as `msg.queue`.
     pub queue: Arc<str>,
     /// The scripts to run.
     pub scripts: Arc<QueueScripts>,
-    /// Runtime configuration as it was when the job was made, for `fila.get`.
+    /// The runtime configuration when the job was created, for `fila.get`.
     pub runtime: Arc<BTreeMap<String, String>>,
-    /// What to do.
+    /// The work to do.
     pub task: ScriptTask,
 }
 
-/// What is to be done with scripts.
+/// The work of a [`ScriptJob`].
 #[derive(Clone, Debug)]
 pub enum ScriptTask {
-    /// Load both scripts and see that each defines its hook: before a queue gets them. Of a
-    /// version that no other job has.
+    /// Load both scripts and check that each defines its hook. Uses a version that no other job
+    /// has.
     Check,
     /// Call `on_enqueue` for each of these, in order.
     Enqueue(Vec<EnqueueCall>),
@@ -54,24 +52,22 @@ pub enum ScriptTask {
 /// A message's headers and payload in the layout of [`crate::Content`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallContent {
-    /// These bytes; they may share the buffer that the message came in. What follows the payload is
-    /// not the producer's.
+    /// The bytes, possibly sharing the receive buffer. Anything after the payload was added by the
+    /// broker.
     Here(Bytes),
-    /// They lie in the log: the node puts them in before the job leaves it, so that a host sees
-    /// none of these.
+    /// The bytes are in the log. The node resolves this before the job reaches the host.
     Log {
-        /// Where.
+        /// The log position.
         at: Lsn,
-        /// How many bytes.
+        /// The length.
         len: u32,
     },
-    /// They cannot be read now. The result of the call is [`ScriptFault::Unreadable`], without
-    /// running anything.
+    /// The bytes are unreadable. The call must return [`ScriptFault::Unreadable`] without running.
     Unreadable,
 }
 
 impl CallContent {
-    /// The bytes; none when they are not here.
+    /// The bytes; empty unless this is `Here`.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         match self {
@@ -86,11 +82,11 @@ impl CallContent {
 pub struct EnqueueCall {
     /// Headers and payload.
     pub content: CallContent,
-    /// Their layout.
+    /// The content layout.
     pub form: Form,
-    /// The fairness key that it has now; the script sees that of [`Self::claims`].
+    /// The current fairness key; the script sees the one from [`Self::claims`].
     pub fairness_key: Box<str>,
-    /// The same of its weight.
+    /// The current weight; the script sees the one from [`Self::claims`].
     pub weight: u32,
 }
 
@@ -99,43 +95,41 @@ pub struct EnqueueCall {
 pub struct FailureCall {
     /// Headers and payload.
     pub content: CallContent,
-    /// Their layout.
+    /// The content layout.
     pub form: Form,
-    /// The message.
+    /// The message id.
     pub id: MessageId,
-    /// Deliveries so far that failed, this one included: at least 1.
+    /// Failed deliveries, including this one.
     pub attempts: u32,
-    /// Times it was redriven.
+    /// Number of redrives.
     pub redrives: u32,
     /// How the delivery failed.
     pub reason: FailureReason,
-    /// The consumer's words, UTF-8; empty when the lease expired.
+    /// The consumer's UTF-8 error text; empty if the lease expired.
     pub error: Bytes,
 }
 
 /// How a delivery failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureReason {
-    /// The consumer said so.
+    /// The consumer nacked the message.
     Nack,
-    /// Nobody settled it in time.
+    /// The lease expired.
     LeaseExpired,
 }
 
 /// The results of a job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScriptOutcome {
-    /// Of [`ScriptTask::Check`]: the scripts can be used, or why not: which script, which line,
-    /// what is wrong.
+    /// For [`ScriptTask::Check`]. An error names the script, the line and the problem.
     Checked(Result<(), String>),
-    /// Of [`ScriptTask::Enqueue`]: one result per call, in order.
+    /// For [`ScriptTask::Enqueue`]: one result per call, in order.
     Enqueue(Vec<Result<Classification, ScriptFault>>),
-    /// Of [`ScriptTask::Failure`]: one result per call, in order; `None` = nothing was returned, so
-    /// the retry policy decides.
+    /// For [`ScriptTask::Failure`]: one result per call, in order; `None` = apply the retry policy.
     Failure(Vec<Result<Option<Decision>, ScriptFault>>),
 }
 
-/// What `on_enqueue` returned. A field that it did not return is the producer's.
+/// The result of `on_enqueue`. Omitted fields keep the producer's values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Classification {
     /// The fairness key, at most 65,535 bytes; `Some("")` = the unkeyed group.
@@ -148,16 +142,16 @@ pub struct Classification {
 }
 
 impl Classification {
-    /// Most bytes of all names and values of attributes, with 4 bytes more for each attribute.
+    /// Maximum total size of attribute names and values, counting 4 extra bytes per attribute.
     pub const ATTRIBUTE_BYTES_MAX: usize = 65_535;
 }
 
-/// What `on_failure` returned.
+/// The result of `on_failure`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// `action = "retry"`
     Retry {
-        /// The delay before it; `None` = that of the retry policy.
+        /// The retry delay; `None` = the retry policy's.
         delay_ms: Option<u64>,
     },
     /// `action = "dlq"`
@@ -167,10 +161,10 @@ pub enum Decision {
 /// Why a call has no result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScriptFault {
-    /// The script raised an error, used too much memory or returned what is not allowed: why. With
-    /// the same message it will again.
+    /// The script raised an error, exceeded its memory limit or returned an invalid value. Retrying
+    /// the same message would fail again.
     Failed(String),
-    /// The script did not end in time.
+    /// The script timed out.
     TimedOut,
     /// The call's content could not be read ([`CallContent::Unreadable`]).
     Unreadable,

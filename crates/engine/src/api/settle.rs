@@ -1,15 +1,15 @@
-//! What a consumer says of messages it holds.
+//! Settlement requests and their results.
 
 use bytes::Bytes;
 
 use crate::{DeliveryBatch, DeliveryItem, FrameLimit, MessageId, Millis, QueueId, Span, VhostId};
 
-/// Settlements that arrived together and get one answer. Spans point into `data`.
+/// Settlements that arrived together and share one reply. Spans point into `data`.
 #[derive(Clone, Debug, Default)]
 pub struct SettleBatch {
-    /// Where names of queues belong to.
+    /// The virtual host of the queue names.
     pub vhost: VhostId,
-    /// The bytes they came in.
+    /// The received bytes.
     pub data: Bytes,
     /// In request order.
     pub items: Vec<SettleItem>,
@@ -24,23 +24,23 @@ impl SettleBatch {
 /// One message's settlement.
 #[derive(Clone, Copy, Debug)]
 pub struct SettleItem {
-    /// The queue it was delivered from.
+    /// The queue the message was delivered from.
     pub queue: SettleQueue,
-    /// Which message.
+    /// The message id.
     pub id: MessageId,
-    /// What to do with it.
+    /// The outcome.
     pub settlement: Settlement,
 }
 
-/// A queue, as who settles knows it.
+/// How a settlement identifies its queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SettleQueue {
     /// By name.
     Name(Span),
     /// By [`crate::DeliveryBatch::queue_id`].
     Id(QueueId),
-    /// The same, if this consumer still has the message: what was taken back may be with another
-    /// one by now, whose lease it is.
+    /// By id, only if this consumer still holds the message; it may have been requeued and leased
+    /// to another.
     Held {
         /// The queue.
         queue: QueueId,
@@ -50,7 +50,7 @@ pub enum SettleQueue {
 }
 
 impl SettleQueue {
-    /// The queue's number, if it says that.
+    /// The queue's id, unless it is given by name.
     pub(crate) const fn id(self) -> Option<QueueId> {
         match self {
             Self::Name(_) => None,
@@ -58,7 +58,7 @@ impl SettleQueue {
         }
     }
 
-    /// Whether a lease of this consumer is meant.
+    /// Whether a lease of `consumer` matches.
     pub(crate) fn means(self, consumer: u64) -> bool {
         match self {
             Self::Name(_) | Self::Id(_) => true,
@@ -67,38 +67,37 @@ impl SettleQueue {
     }
 }
 
-/// The lower half of a consumer's number: so many do not live at the same time.
+/// The low 32 bits of a consumer's number, enough to distinguish concurrent consumers.
 pub(crate) fn holder_of(consumer: u64) -> u32 {
     u32::try_from(consumer & u64::from(u32::MAX)).unwrap_or(0)
 }
 
-/// What becomes of a leased message.
+/// The outcome for a leased message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Settlement {
-    /// Done: forget it.
+    /// Processed successfully: remove the message.
     Ack,
     /// A failed attempt: retry or dead-letter by the queue's policy.
     Fail {
-        /// The consumer's words.
+        /// The consumer's error text.
         error: Span,
-        /// Replaces the retry delay; 0 = at once.
+        /// Overrides the retry delay; 0 = immediately.
         retry_after_ms: Option<u64>,
     },
-    /// Back to its old position at once; not a failed attempt.
+    /// Requeue at the original position without counting a failure.
     Requeue,
-    /// A delivery that was not passed on: back to its old position, if that very lease still
-    /// stands; else `MessageNotFound`. By id alone it could take a later lease from its holder.
+    /// Requeue a delivery that was never sent. Fails with `MessageNotFound` unless this exact lease
+    /// is still active, since the id alone could match a later lease.
     Unsent {
         /// [`crate::DeliveryBatch::consumer`]
         consumer: u64,
         /// [`crate::DeliveryItem::deliveries`]
         deliveries: u32,
-        /// [`crate::DeliveryItem::redrives`]: a redrive counts deliveries from the start.
+        /// [`crate::DeliveryItem::redrives`]; needed because a redrive resets the delivery count.
         redrives: u32,
     },
-    /// A delivery that fits no frame of this consumer, whoever else may take it: the lease ends as
-    /// by [`Self::Unsent`] and is not counted, and the message is offered to consumers with larger
-    /// frames only.
+    /// The message exceeds this consumer's frame size. The lease ends as for [`Self::Unsent`], the
+    /// delivery is not counted, and the message is offered only to consumers with larger frames.
     Unfit {
         /// [`crate::DeliveryBatch::consumer`]
         consumer: u64,
@@ -106,41 +105,40 @@ pub enum Settlement {
         deliveries: u32,
         /// [`crate::DeliveryItem::redrives`]
         redrives: u32,
-        /// What it was too large for.
+        /// The limit that the message exceeded.
         frame_limit: FrameLimit,
     },
-    /// Straight to the dead-letter queue; dropped when there is none.
+    /// Dead-letter immediately, or drop if the queue has no dead-letter destination.
     Reject,
-    /// Not done, by a client of AMQP or FireMQ. On a queue of theirs: back to its old position, or
-    /// dead-lettered. On a queue that Fila made: a failed attempt that is due at once, or straight
-    /// to the dead-letter queue.
+    /// An AMQP or FireMQ nack. On a queue declared by those protocols, a requeue or a rejection. On
+    /// a Fila queue, a failed attempt that is due immediately, or a rejection.
     Nack {
-        /// Give it to a consumer again.
+        /// Whether to redeliver the message.
         requeue: bool,
     },
-    /// The lease now ends this long after now.
+    /// Set the lease to end this long from now.
     Extend {
         /// Milliseconds from now; may shorten the lease.
         by_ms: u64,
     },
-    /// The session already refused it; kept so that results stay in request order.
+    /// Already rejected by the session; kept so that results stay in request order.
     Refused(SettleError),
 }
 
-/// The answer for one item: when the lease now ends (only `Extend`, else zero), or why not.
+/// The result for one item: the new lease end for `Extend`, otherwise zero.
 pub type SettleResult = Result<Millis, SettleError>;
 
-/// Why one item was not settled. Reaches: that item only.
+/// Why an item was not settled. Affects only that item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SettleError {
-    /// No such queue, or the message is not leased (any more).
+    /// The queue does not exist or the message is not leased.
     MessageNotFound,
-    /// The caller may not consume there.
+    /// The client lacks permission.
     Forbidden,
 }
 
 impl Settlement {
-    /// The lease that it speaks of, where it names one: consumer, deliveries, redrives.
+    /// The exact lease named by the settlement, if any: consumer, deliveries, redrives.
     pub(crate) const fn of_lease(self) -> Option<(u64, u32, u32)> {
         match self {
             Self::Unsent {
@@ -166,7 +164,7 @@ impl Settlement {
 }
 
 impl SettleItem {
-    /// A delivery that never reached its client.
+    /// The settlement for a delivery that never reached its client.
     #[must_use]
     pub const fn unsent(batch: &DeliveryBatch, item: &DeliveryItem) -> Self {
         Self {
@@ -180,7 +178,7 @@ impl SettleItem {
         }
     }
 
-    /// What a nack means, on a queue that AMQP or FireMQ declared or on one that Fila made.
+    /// Converts a nack for a `declared` (AMQP or FireMQ) queue or a Fila queue.
     pub(crate) fn on_queue_of(&self, declared: bool) -> Self {
         let settlement = match self.settlement {
             Settlement::Nack { requeue: true } if declared => Settlement::Requeue,

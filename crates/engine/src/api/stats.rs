@@ -9,13 +9,12 @@ use crate::{QueueCounts, QueueKind, ThrottleSummary};
 pub struct QueueStats {
     /// The counters.
     pub counts: QueueCounts,
-    /// One entry per fairness key with pending messages, by key. More than a few thousand are
-    /// counted in slices, each by key: one that leaves and comes back meanwhile may be listed
-    /// twice.
+    /// One entry per fairness key with pending messages. More than a few thousand are collected in
+    /// slices, each sorted by key; a key that empties and returns meanwhile may appear twice.
     pub keys: Vec<KeyStats>,
     /// The deficit round robin's quantum.
     pub quantum: u32,
-    /// Throttles that apply to it, by name; their subscribers of this queue are counted.
+    /// The queue's throttles by name, counting only this queue's subscribers.
     pub throttles: Vec<ThrottleSummary>,
 }
 
@@ -26,13 +25,13 @@ pub struct KeyStats {
     pub key: String,
     /// Pending messages.
     pub pending: u64,
-    /// What is left of its turn.
+    /// Deliveries left in the key's turn.
     pub deficit: i64,
-    /// Its weight.
+    /// The key's weight.
     pub weight: u32,
 }
 
-/// A queue in a list.
+/// An entry of a queue listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueueSummary {
     /// Its name.
@@ -41,29 +40,29 @@ pub struct QueueSummary {
     pub counts: QueueCounts,
 }
 
-/// How much there is in a virtual host.
+/// Object counts of a virtual host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VhostCounts {
-    /// Keys.
+    /// Key-value entries.
     pub keys: u64,
-    /// Queues, dead-letter queues included.
+    /// Includes dead-letter queues.
     pub queues: u64,
 }
 
-/// A queue in the list of its virtual host.
+/// An entry of a virtual host's queue listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueueInfo {
     /// Its name.
     pub name: String,
-    /// Who made it.
+    /// How the queue was created.
     pub origin: QueueOrigin,
     /// It survives a restart.
     pub durable: bool,
-    /// It is its declaring connection's, and goes with it.
+    /// The queue belongs to the declaring connection and is deleted with it.
     pub exclusive: bool,
-    /// It goes with its last consumer.
+    /// The queue is deleted when its last consumer ends.
     pub auto_delete: bool,
-    /// What it was declared with: an AMQP field table without its length.
+    /// The declared arguments: an AMQP field table without its length prefix.
     pub args: Bytes,
     /// `x-queue-type`.
     pub kind: QueueKind,
@@ -71,13 +70,13 @@ pub struct QueueInfo {
     pub counts: QueueCounts,
 }
 
-/// Who made a queue.
+/// How a queue was created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueueOrigin {
-    /// AMQP or FireMQ declared it: what it was declared with makes the same queue elsewhere.
+    /// Declared over AMQP or FireMQ; its arguments suffice to recreate it.
     Declared,
-    /// Fila or an operator created it.
+    /// Created over Fila or by an operator.
     Created,
-    /// It came with the queue whose dead letters it keeps.
+    /// Created as another queue's dead-letter queue.
     DeadLetters,
 }

@@ -1,8 +1,8 @@
-//! What a consumer asks for.
+//! Subscription and fetch requests.
 
 use crate::{DeliveryBatch, Form, ThrottleSpec, TopologyError, VhostId};
 
-/// A subscription's terms.
+/// A subscription's options.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SubscribeSpec {
     /// The queue's virtual host.
@@ -11,61 +11,59 @@ pub struct SubscribeSpec {
     pub queue: String,
     /// Deliveries allowed before more is granted; `None` = unlimited.
     pub credit: Option<u32>,
-    /// A limit that it shares with other consumers of its connection ([`crate::Request::Pool`]).
+    /// A prefetch pool shared with other consumers of the connection ([`crate::Request::Pool`]).
     pub pool: Option<u32>,
-    /// How its leases end.
+    /// How leases end.
     pub lease: LeaseMode,
-    /// A message that it holds unsettled for so long ends the subscription.
+    /// The subscription is cancelled if a delivery stays unacknowledged this long.
     pub ack_timeout_ms: Option<u64>,
-    /// The consumer's `x-consumer-timeout`, which replaces both that and the queue's.
+    /// The consumer's `x-consumer-timeout`, which overrides `ack_timeout_ms` and the queue's.
     pub own_ack_timeout_ms: Option<u64>,
     /// Consumers of higher priority are served first while they can take a message.
     pub priority: i32,
-    /// It wants to be the queue's only one.
+    /// Requests to be the queue's only consumer.
     pub exclusive: bool,
-    /// The largest message that it can be sent.
+    /// The largest message the consumer can receive.
     pub frame_limit: FrameLimit,
-    /// What operators see of it.
+    /// The consumer tag shown to operators.
     pub tag: String,
-    /// Throttles that apply to all messages of the queue while it lives.
+    /// Throttles that apply to all of the queue's messages while the subscription exists.
     pub throttles: Vec<ThrottleSpec>,
 }
 
-/// The largest message that a consumer's connection can carry. What a session found not to fit
-/// ([`crate::Settlement::Unfit`]) is offered only to consumers with larger frames, or of another
+/// The largest message a consumer's connection can carry. A message reported as
+/// [`crate::Settlement::Oversized`] is offered only to consumers with larger frames or another
 /// protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FrameLimit {
     /// Every message fits.
     #[default]
     None,
-    /// Properties and headers go in one frame of AMQP, of so many bytes.
+    /// Properties and headers must fit one AMQP frame of this size.
     Amqp(u32),
-    /// All of a message goes in one frame of FireMQ, of so many bytes.
+    /// The entire message must fit one FireMQ frame of this size.
     Fire(u32),
-    /// All of a message goes in one answer of Amaquet, whose limit is the same for everybody.
+    /// The entire message must fit one Amaquet response, whose limit is global.
     Amaquet,
 }
 
 impl FrameLimit {
-    /// For a connection whose frames of AMQP have so many bytes. Sizes are told apart by an
-    /// eighth of the power of two below them.
+    /// The limit for an AMQP frame size, rounded down to its four highest bits.
     #[must_use]
     pub const fn amqp(frame_bytes: u32) -> Self {
         Self::Amqp(rounded(frame_bytes))
     }
 
-    /// For a connection whose frames of FireMQ have so many bytes, as [`Self::amqp`].
+    /// The limit for a FireMQ frame size, rounded like [`Self::amqp`].
     #[must_use]
     pub const fn fire(frame_bytes: u32) -> Self {
         Self::Fire(rounded(frame_bytes))
     }
 
-    /// Whether a content of this form and length may turn out not to fit. What it becomes in the
-    /// terms of another protocol has at most ten times its size: an integer of one byte becomes
-    /// nine.
+    /// Whether a content might exceed the limit. Protocol conversion grows it at most tenfold: a
+    /// one-byte integer becomes nine bytes.
     pub(crate) fn may_be_exceeded(self, form: Form, content_bytes: u32) -> bool {
-        /// Names in front, and what is added on the way out.
+        /// Allowance for names and other fields added on delivery.
         const ADDED_BYTES: u64 = 1024;
         let (limit, own) = match self {
             Self::None => return false,
@@ -78,7 +76,7 @@ impl FrameLimit {
     }
 }
 
-/// The four highest bits of a number.
+/// Keeps the four highest bits.
 const fn rounded(bytes: u32) -> u32 {
     match bytes.checked_ilog2() {
         Some(log @ 4..) => (bytes >> (log - 3)) << (log - 3),
@@ -86,82 +84,81 @@ const fn rounded(bytes: u32) -> u32 {
     }
 }
 
-/// How a lease ends when nobody settles it.
+/// How an unsettled lease ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LeaseMode {
     /// After the queue's visibility timeout, as a failed attempt; outlives the connection.
     #[default]
     Timed,
-    /// With the subscription's connection, as a requeue to the old position; no timeout.
+    /// When the connection closes, as a requeue at the original position; no timeout.
     Connection,
-    /// There is none: a message is gone once it is delivered. But one that may not fit a frame is
-    /// held like one of [`Self::Connection`], and its session acknowledges what it has sent
+    /// No lease: the message is removed on delivery. A possibly oversized message is still held as
+    /// for [`Self::Connection`], and the session acknowledges it once sent
     /// ([`crate::DeliveryItem::is_leased`]).
     NoAck,
 }
 
-/// What becomes of the messages of a subscription that ends, if their leases have no timeout.
+/// What happens to a cancelled subscription's connection-scoped leases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Held {
-    /// Back to their old positions.
+    /// The messages are requeued at their original positions.
     Requeue,
-    /// They stay with the connection until it settles them or is gone.
+    /// The connection keeps the messages until it settles them or closes.
     Keep,
 }
 
-/// A change of a credit limit that several consumers of a connection share. Until it is set there
-/// is none.
+/// A change to a prefetch pool shared by a connection's consumers. A pool is unlimited until set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PoolChange {
-    /// No limit any more.
+    /// Removes the limit.
     Unlimited,
-    /// Deliveries allowed from now on; may be negative.
+    /// Sets the remaining credit; may be negative.
     Set(i64),
-    /// More deliveries allowed, or fewer.
+    /// Adjusts the remaining credit.
     Add(i64),
 }
 
-/// Messages are asked for, without a subscription.
+/// A request for messages without a subscription.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GetSpec {
     /// The queue's virtual host.
     pub vhost: VhostId,
     /// The queue's name.
     pub queue: String,
-    /// The largest message that can be sent in answer.
+    /// The largest message the reply can carry.
     pub frame_limit: FrameLimit,
-    /// How many, and what becomes of them.
+    /// The fetch mode.
     pub take: Take,
 }
 
-/// What is asked for.
+/// The fetch mode of a [`GetSpec`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Take {
-    /// One message, which is gone once it is delivered; see [`LeaseMode::NoAck`].
+    /// One message, removed on delivery; see [`LeaseMode::NoAck`].
     NoAck,
-    /// One message, held until its connection settles it or is gone.
+    /// One message, held until the connection settles it or closes.
     Held {
-        /// How long it may be held unsettled.
+        /// The acknowledgement timeout.
         ack_timeout_ms: Option<u64>,
     },
-    /// Messages with a lease that outlives the connection ([`LeaseMode::Timed`]). Who has to wait
-    /// is served in the order of arrival; [`crate::Request::Unsubscribe`] with the request's token
-    /// ends the wait without an answer.
+    /// Messages with a timed lease ([`LeaseMode::Timed`]). Blocked requests are served in arrival
+    /// order; [`crate::Request::Unsubscribe`] with the request's token ends the wait without a
+    /// reply.
     Leased {
-        /// How many at most; as many as are ready, or become so together.
+        /// Maximum number of messages; the reply does not wait to reach it.
         max: u32,
         /// How long the leases last; `None` = the queue's visibility timeout.
         lease_ms: Option<u64>,
-        /// How long to wait for the first one.
+        /// How long to wait for the first message.
         wait_ms: u64,
     },
-    /// The messages that would be delivered next, without taking them.
+    /// Peeks at the messages that would be delivered next.
     Look {
-        /// How many at most; fewer when the rest is not in memory.
+        /// Maximum number of messages; fewer are returned if the rest are paged out.
         max: u32,
     },
-    /// The oldest message that could be delivered now, without taking it. The one that would be
-    /// delivered next may be younger: keys have turns, and priorities go first.
+    /// Peeks at the oldest deliverable message. Fairness and priorities may deliver a newer one
+    /// first.
     Oldest,
 }
 
@@ -173,28 +170,28 @@ impl Default for Take {
     }
 }
 
-/// The answer to a [`GetSpec`].
+/// The reply to a [`GetSpec`].
 #[derive(Clone, Debug, Default)]
 pub struct Got {
     /// The messages; `None` when none is ready.
     pub batch: Option<DeliveryBatch>,
-    /// Ready messages that are left.
+    /// Messages remaining in the queue.
     pub remaining: u64,
 }
 
-/// Why no message can be asked for.
+/// Why a fetch failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GetError {
-    /// No queue of that name.
+    /// The queue does not exist.
     NotFound,
-    /// The queue is there, and not for this connection.
+    /// The queue is exclusive to another connection.
     Topology(TopologyError),
 }
 
-/// Why a subscription was refused.
+/// Why a subscription was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SubscribeError {
-    /// No queue of that name.
+    /// The queue does not exist.
     QueueNotFound,
     /// The connection already has a live subscription with this token.
     TokenInUse,
@@ -203,21 +200,21 @@ pub enum SubscribeError {
         /// `limits.subscriptions_max`.
         max: u32,
     },
-    /// A throttle is declared that cannot be.
+    /// A throttle declaration is invalid.
     InvalidThrottle {
-        /// Its name.
+        /// The throttle's name.
         name: String,
         /// What is wrong and what is allowed.
         problem: String,
     },
     /// Other subscribers declare this throttle with another key.
     ThrottleConflict {
-        /// Its name.
+        /// The throttle's name.
         name: String,
     },
-    /// The queue belongs to another connection. The text is RabbitMQ's.
+    /// The queue is exclusive to another connection. The text matches RabbitMQ's.
     ResourceLocked(String),
-    /// The queue has a consumer that wants to be the only one, or has others already. The text is
-    /// RabbitMQ's.
+    /// The queue has an exclusive consumer, or exclusivity was requested and it has others. The
+    /// text matches RabbitMQ's.
     AccessRefused(String),
 }

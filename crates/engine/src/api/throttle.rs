@@ -1,4 +1,4 @@
-//! What a subscriber declares, and what it may declare (fila.md, 'Throttle declarations').
+//! Throttle declarations and their validation (fila.md, 'Throttle declarations').
 
 use crate::{KeyKind, KeyPart, Limits, SubscribeError, ThrottleLimit};
 
@@ -7,9 +7,9 @@ use crate::{KeyKind, KeyPart, Limits, SubscribeError, ThrottleLimit};
 pub struct ThrottleSpec {
     /// Subscribers that declare the same name share its buckets.
     pub name: String,
-    /// At least one; all of them hold.
+    /// At least one; all are enforced.
     pub limits: Vec<ThrottleLimit>,
-    /// What messages share a bucket; no parts = all messages share one.
+    /// Messages with equal values share a bucket; empty = one bucket for all.
     pub key: Vec<KeyPart>,
     /// What happens to messages that lack a part of the key.
     pub missing: MissingThrottleKey,
@@ -25,10 +25,10 @@ pub enum MissingThrottleKey {
     Unthrottled,
 }
 
-/// Longest name in bytes: it stands in every record of charges.
+/// Kept short because the name is in every charge record.
 const NAME_BYTES_MAX: usize = 255;
 
-/// Checks all that does not depend on what others declare.
+/// Validates declarations independently of other subscribers.
 pub(crate) fn check_declarations(
     throttles: &[ThrottleSpec],
     limits: &Limits,
@@ -58,13 +58,13 @@ fn check(throttle: &ThrottleSpec, limits: &Limits) -> Result<(), String> {
     let len = throttle.name.len();
     if len == 0 || len > NAME_BYTES_MAX {
         return Err(format!(
-            "a name has 1 to {NAME_BYTES_MAX} bytes, this one has {len}"
+            "a throttle name must have 1 to {NAME_BYTES_MAX} bytes, but this one has {len}"
         ));
     }
     let (count, max) = (throttle.limits.len(), limits.throttle_limits_max);
     if count == 0 || count > max {
         return Err(format!(
-            "a throttle has 1 to {max} limits, this one has {count}"
+            "a throttle must have 1 to {max} limits, but this one has {count}"
         ));
     }
     let zero = |it: &&ThrottleLimit| it.max_deliveries == 0 || it.window_ms == 0;
@@ -113,7 +113,8 @@ fn check_key(key: &[KeyPart], limits: &Limits) -> Result<(), String> {
         }
         if is_named == part.name.is_empty() {
             return Err(
-                "in its key headers and attributes have names, and the fairness key has none"
+                "header and attribute key parts need a name, and a fairness key part must have \
+                 none"
                     .to_owned(),
             );
         }

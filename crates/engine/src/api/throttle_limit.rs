@@ -1,6 +1,6 @@
 //! One limit of a throttle.
 
-/// At most so many deliveries in any window of this length, wherever the window begins.
+/// A maximum number of deliveries in any sliding window of this length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ThrottleLimit {
     /// Length of the window in milliseconds; at least 1.
@@ -10,8 +10,8 @@ pub struct ThrottleLimit {
 }
 
 impl ThrottleLimit {
-    /// Whether deliveries that keep this limit never pass `other`: a window of `other` is covered
-    /// by so many windows of this one.
+    /// Whether respecting this limit guarantees `other`, by covering its window with windows of
+    /// this one.
     pub(crate) fn implies(self, other: Self) -> bool {
         let windows = other.window_ms.div_ceil(self.window_ms.max(1));
         self.max_deliveries.saturating_mul(windows) <= other.max_deliveries

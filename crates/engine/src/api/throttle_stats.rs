@@ -2,18 +2,18 @@
 
 use crate::{KeyPart, Millis, MissingThrottleKey, ThrottleLimit};
 
-/// A throttle as it applies now.
+/// A throttle's effective settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ThrottleSummary {
     /// Its name.
     pub name: String,
-    /// All limits that apply, of all declarations, by window.
+    /// The active limits of all declarations, by window.
     pub limits: Vec<ThrottleLimit>,
-    /// What messages share a bucket; no parts = all messages share one.
+    /// Messages with equal values share a bucket; empty = one bucket for all.
     pub key: Vec<KeyPart>,
     /// What happens to messages that lack a part of the key.
     pub missing: MissingThrottleKey,
-    /// Subscribers that declare it.
+    /// Subscribers that declare the throttle.
     pub subscribers: u32,
 }
 
@@ -22,30 +22,30 @@ pub struct ThrottleSummary {
 pub struct ThrottleStats {
     /// The throttle; its subscribers are counted over all queues.
     pub summary: ThrottleSummary,
-    /// The queues it applies to, by name.
+    /// The queues that the throttle applies to, by name.
     pub queues: Vec<String>,
     /// Buckets with deliveries inside a window.
     pub active_buckets: u64,
-    /// Buckets without room now.
+    /// Buckets that are currently exhausted.
     pub buckets_at_limit: u64,
-    /// Messages it holds, over all queues.
+    /// Waiting messages in all queues.
     pub waiting: u64,
-    /// The buckets that most messages wait for, most first.
+    /// The buckets with the most waiting messages, in descending order.
     pub buckets: Vec<BucketStats>,
 }
 
 /// The state of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BucketStats {
-    /// It is the one of messages that lack a part of the key.
+    /// Whether this is the shared bucket for messages that lack a key part.
     pub shared: bool,
-    /// The values of the key; none of an unkeyed throttle's and of a shared bucket.
+    /// The key's values; empty for an unkeyed throttle or the shared bucket.
     pub values: Vec<String>,
-    /// Deliveries inside the window of each limit, those under way to their consumers included.
+    /// Deliveries in each limit's window, including those not yet sent.
     pub counted: Vec<u64>,
-    /// Messages that wait for it.
+    /// Messages waiting for the bucket.
     pub waiting: u64,
-    /// When one more delivery fits all limits; zero = now.
+    /// When all limits allow another delivery; zero = now.
     pub next_room_at: Millis,
 }
 

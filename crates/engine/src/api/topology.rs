@@ -1,4 +1,4 @@
-//! What sessions ask of the topology, and what they are told.
+//! Topology requests, replies and errors.
 
 use core::fmt;
 
@@ -6,39 +6,39 @@ use bytes::Bytes;
 
 use crate::VhostId;
 
-/// What kind of refusal it is: each protocol has a number for it.
+/// The class of a topology error; each protocol maps it to its own code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TopologyCode {
     /// Not permitted: AMQP 403.
     AccessRefused,
-    /// Not there: AMQP 404.
+    /// Not found: AMQP 404.
     NotFound,
-    /// Another connection's: AMQP 405.
+    /// Exclusive to another connection: AMQP 405.
     ResourceLocked,
-    /// There, but otherwise than asked for: AMQP 406.
+    /// A precondition or equivalence check failed: AMQP 406.
     PreconditionFailed,
     /// An exchange of another type: AMQP 406.
     WrongType,
     /// Never allowed: AMQP 530.
     NotAllowed,
-    /// Known, and not offered: AMQP 540.
+    /// Recognized but unsupported: AMQP 540.
     NotImplemented,
     /// A limit is reached: AMQP 506.
     ResourceError,
     /// The disk is full: AMQP 506.
     Storage,
-    /// Our own fault: AMQP 541.
+    /// An internal error: AMQP 541.
     Internal,
-    /// The request makes no sense: AMQP 503.
+    /// An invalid request: AMQP 503.
     CommandInvalid,
 }
 
-/// Why the topology was not changed: nothing was.
+/// A failed topology request. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopologyError {
-    /// What kind of refusal it is.
+    /// The error class.
     pub code: TopologyCode,
-    /// RabbitMQ's text, without the name of the code before it.
+    /// RabbitMQ's reply text, without the code name prefix.
     pub text: String,
 }
 
@@ -54,106 +54,106 @@ impl fmt::Display for TopologyError {
     }
 }
 
-/// An exchange is declared.
+/// An exchange declaration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExchangeSpec {
-    /// Its virtual host.
+    /// The virtual host.
     pub vhost: VhostId,
-    /// Its name.
+    /// The exchange's name.
     pub name: String,
-    /// The name of its kind.
+    /// The exchange type's name.
     pub kind: String,
-    /// It survives a restart.
+    /// The exchange survives a restart.
     pub durable: bool,
-    /// It is deleted with the last binding whose source it is.
+    /// The exchange is deleted when its last outgoing binding is removed.
     pub auto_delete: bool,
-    /// It takes messages from other exchanges only.
+    /// The exchange accepts messages only from other exchanges.
     pub internal: bool,
-    /// Only ask whether it is there.
+    /// Only check that the exchange exists.
     pub passive: bool,
-    /// Its arguments: an AMQP field table without its length.
+    /// An AMQP field table without its length prefix.
     pub args: Bytes,
 }
 
-/// Where a binding leads.
+/// A binding's destination.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Destination {
-    /// To a queue of this name.
+    /// A queue, by name.
     Queue(String),
-    /// To an exchange of this name.
+    /// An exchange, by name.
     Exchange(String),
 }
 
-/// A binding is made or removed.
+/// A binding to create or remove.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BindingSpec {
     /// The virtual host of both ends.
     pub vhost: VhostId,
-    /// The exchange that gives.
+    /// The source exchange.
     pub source: String,
-    /// What takes.
+    /// The destination.
     pub destination: Destination,
     /// The binding key.
     pub key: String,
-    /// Its arguments: an AMQP field table without its length.
+    /// An AMQP field table without its length prefix.
     pub args: Bytes,
 }
 
-/// A queue is declared by AMQP or FireMQ; who asks is the connection of the request.
+/// An AMQP or FireMQ queue declaration by the requesting connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeclareQueue {
-    /// Its virtual host.
+    /// The virtual host.
     pub vhost: VhostId,
-    /// Its name; empty = the broker finds one.
+    /// The queue's name; empty = generate one.
     pub name: String,
-    /// It survives a restart.
+    /// The queue survives a restart.
     pub durable: bool,
-    /// It is this connection's, and goes with it.
+    /// The queue belongs to this connection and is deleted with it.
     pub exclusive: bool,
-    /// It goes with its last consumer.
+    /// The queue is deleted when its last consumer ends.
     pub auto_delete: bool,
-    /// Only ask whether it is there.
+    /// Only check that the queue exists.
     pub passive: bool,
-    /// Its arguments: an AMQP field table without its length.
+    /// An AMQP field table without its length prefix.
     pub args: Bytes,
 }
 
-/// A queue that is there, as its declarer is told.
+/// The reply to a queue declaration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeclaredQueue {
-    /// Its name.
+    /// The queue's name.
     pub name: String,
-    /// Its ready messages.
+    /// Number of pending messages.
     pub messages: u64,
-    /// Its consumers.
+    /// Number of consumers.
     pub consumers: u32,
 }
 
-/// A virtual host in a list.
+/// An entry of a virtual host listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VhostInfo {
-    /// Its number.
+    /// The id.
     pub id: VhostId,
-    /// Its name.
+    /// The name.
     pub name: String,
 }
 
-/// How an exchange chooses among its bindings.
+/// An exchange type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ExchangeKind {
-    /// Those whose key is the routing key.
+    /// Routes to bindings whose key equals the routing key.
     #[default]
     Direct,
-    /// All.
+    /// Routes to all bindings.
     Fanout,
-    /// Those whose key, a pattern of words, matches the routing key.
+    /// Routes to bindings whose pattern matches the routing key.
     Topic,
-    /// Those whose arguments match the message's headers.
+    /// Routes to bindings whose arguments match the message's headers.
     Headers,
 }
 
 impl ExchangeKind {
-    /// Its name in requests.
+    /// The type's protocol name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -164,7 +164,7 @@ impl ExchangeKind {
         }
     }
 
-    /// The kind of this name.
+    /// Parses a protocol name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         let all = [Self::Direct, Self::Fanout, Self::Topic, Self::Headers];
@@ -172,36 +172,36 @@ impl ExchangeKind {
     }
 }
 
-/// An exchange in a list.
+/// An entry of an exchange listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExchangeInfo {
-    /// Its name; empty for the default exchange.
+    /// The name; empty for the default exchange.
     pub name: String,
-    /// Its kind.
+    /// The exchange type.
     pub kind: ExchangeKind,
-    /// It survives a restart.
+    /// The exchange survives a restart.
     pub durable: bool,
-    /// It goes with its last binding.
+    /// The exchange is deleted with its last binding.
     pub auto_delete: bool,
-    /// It takes messages from other exchanges only.
+    /// The exchange accepts messages only from other exchanges.
     pub internal: bool,
-    /// Its arguments: an AMQP field table without its length.
+    /// An AMQP field table without its length prefix.
     pub args: Bytes,
-    /// Bindings whose source it is; the default exchange has none that are listed.
+    /// Number of outgoing bindings; 0 for the default exchange.
     pub bindings: u64,
-    /// Who watches it: [`crate::Request::Watch`].
+    /// Number of watches ([`crate::Request::Watch`]).
     pub watches: u64,
 }
 
-/// A binding in a list.
+/// An entry of a binding listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BindingInfo {
-    /// The exchange that gives.
+    /// The source exchange.
     pub source: String,
-    /// What takes.
+    /// The destination.
     pub destination: Destination,
     /// The binding key.
     pub key: String,
-    /// Its arguments: an AMQP field table without its length.
+    /// An AMQP field table without its length prefix.
     pub args: Bytes,
 }

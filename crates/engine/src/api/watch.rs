@@ -4,31 +4,31 @@ use bytes::Bytes;
 
 use crate::{Content, Form, Millis, VhostId};
 
-/// A watch's terms.
+/// A watch's options.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WatchSpec {
     /// The exchange's virtual host.
     pub vhost: VhostId,
-    /// A topic exchange; a durable one is made when there is none.
+    /// A topic exchange; created as durable if it does not exist.
     pub exchange: String,
-    /// Of routing keys, as in bindings; at most 255 bytes.
+    /// A routing key pattern, as in bindings; at most 255 bytes.
     pub pattern: String,
-    /// Most events under way; what comes on top is lost, and counted.
+    /// Maximum events in flight; further messages are dropped and counted.
     pub buffer: u32,
 }
 
-/// A message that passed a watched exchange.
+/// A message routed through a watched exchange.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchedMessage {
-    /// Headers and payload, in the layout of [`Content`]; shared by all who watch.
+    /// Headers and payload in the layout of [`Content`], shared by all watches.
     pub content: Bytes,
-    /// Which layout that is.
+    /// The content layout.
     pub form: Form,
     /// The routing key that matched.
     pub channel: Box<str>,
-    /// When it passed.
+    /// When the message was published.
     pub published_at: Millis,
-    /// Messages that the watch lost since its last event.
+    /// Messages dropped for this watch since its previous event.
     pub dropped: u64,
 }
 
@@ -36,13 +36,13 @@ impl WatchedMessage {
     /// Fixed cost of an event in the outbound budget.
     pub const OVERHEAD_BYTES: u64 = 128;
 
-    /// What it weighs against the connection's outbound budget.
+    /// Bytes charged to the connection's outbound budget.
     #[must_use]
     pub fn budget_bytes(&self) -> u64 {
         (self.content.len() + self.channel.len()) as u64 + Self::OVERHEAD_BYTES
     }
 
-    /// The message.
+    /// A view of the content.
     #[must_use]
     pub fn content(&self) -> Content<'_> {
         Content::new(self.form, &self.content)

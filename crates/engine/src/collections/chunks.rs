@@ -1,12 +1,11 @@
 //! A vector in chunks.
 
-/// Elements of a chunk.
 const CHUNK: usize = 1024;
 
-/// A vector whose elements never move, but for the first few.
+/// A vector whose elements never move, except while the first chunk grows.
 #[derive(Debug)]
 pub(crate) struct Chunks<T> {
-    /// All but the last are full, and all but the first have room for `CHUNK` elements.
+    /// All but the last are full, and all but the first are allocated at `CHUNK` elements.
     chunks: Vec<Vec<T>>,
     len: usize,
     capacity: usize,
@@ -25,7 +24,6 @@ impl<T> Chunks<T> {
         self.len
     }
 
-    /// Elements there is memory for.
     pub(crate) const fn capacity(&self) -> usize {
         self.capacity
     }
@@ -42,7 +40,7 @@ impl<T> Chunks<T> {
 
     pub(crate) fn push(&mut self, value: T) {
         if self.len == self.chunks.len() * CHUNK {
-            // Most of these stay small.
+            // The first chunk grows on demand, since most vectors stay small.
             let room = if self.chunks.is_empty() { 0 } else { CHUNK };
             self.chunks.push(Vec::with_capacity(room));
             self.capacity += room;
@@ -56,7 +54,6 @@ impl<T> Chunks<T> {
         self.len += 1;
     }
 
-    /// Takes the last element out.
     pub(crate) fn pop(&mut self) -> Option<T> {
         let last = self.chunks.last_mut()?;
         let value = last.pop();

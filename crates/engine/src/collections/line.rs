@@ -1,16 +1,15 @@
-//! A line: in at its back, out at its front.
+//! A chunked FIFO queue.
 
 use std::collections::VecDeque;
 
-/// Elements of a chunk.
 const CHUNK: usize = 1024;
 
-/// A first-in first-out line in chunks, whose middle can be swept a chunk at a time.
+/// A FIFO queue in chunks, which can be swept one chunk at a time.
 #[derive(Debug)]
 pub(crate) struct Line<T> {
     chunks: VecDeque<VecDeque<T>>,
     len: usize,
-    /// The chunk that is swept next.
+    /// The next chunk to sweep.
     swept: usize,
 }
 
@@ -27,7 +26,7 @@ impl<T> Line<T> {
         self.len
     }
 
-    /// Rough bytes of memory.
+    /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
         let only = self.chunks.back().map_or(0, VecDeque::capacity);
         let elements = if self.chunks.len() > 1 {
@@ -86,8 +85,7 @@ impl<T> Line<T> {
         (self.len, self.swept) = (0, 0);
     }
 
-    /// Drops what is not to be kept from the next chunk. Called again and again, it goes over the
-    /// whole line, and over it again.
+    /// Filters the next chunk. Repeated calls cycle through the whole queue.
     pub(crate) fn sweep_some(&mut self, keep: impl FnMut(&T) -> bool) {
         if self.swept >= self.chunks.len() {
             self.swept = 0;
@@ -126,7 +124,7 @@ mod tests {
     enum Op {
         Push(u16),
         Pop(u16),
-        /// Drops multiples of this, a chunk after the other.
+        /// Drops multiples of this, chunk by chunk.
         Sweep(u32, u8),
         Clear,
     }

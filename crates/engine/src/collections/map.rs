@@ -1,4 +1,4 @@
-//! A map in parts.
+//! An incrementally resized hash map.
 
 use core::hash::Hash;
 
@@ -9,7 +9,7 @@ use super::table::SteadyTable;
 /// Parts that an empty map keeps.
 const PARTS_KEPT: usize = 4;
 
-/// A hash map that grows a part at a time. Empty, it gives most of its memory back.
+/// A hash map that grows one part at a time and frees most of its memory when empty.
 #[derive(Debug)]
 pub(crate) struct SteadyMap<K, V> {
     table: SteadyTable<(K, V)>,
@@ -32,7 +32,7 @@ impl<K: Hash + Eq, V> SteadyMap<K, V> {
         self.table.is_empty()
     }
 
-    /// Rough bytes of memory.
+    /// Approximate memory usage.
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.table.capacity() * (size_of::<(K, V)>() + 1)
     }
@@ -40,7 +40,7 @@ impl<K: Hash + Eq, V> SteadyMap<K, V> {
     #[inline]
     pub(crate) fn get(&self, key: &K) -> Option<&V> {
         if self.is_empty() {
-            // As it mostly is: that saves a hash.
+            // The common case; avoids hashing.
             return None;
         }
         let hash = self.hasher.hash_one(key);
@@ -52,7 +52,6 @@ impl<K: Hash + Eq, V> SteadyMap<K, V> {
         self.get(key).is_some()
     }
 
-    /// Adds or replaces; returns what was there.
     #[inline]
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let hasher = &self.hasher;
@@ -80,7 +79,7 @@ impl<K: Hash + Eq, V> SteadyMap<K, V> {
         self.table = SteadyTable::new();
     }
 
-    /// In no order that means anything.
+    /// In arbitrary order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.table.iter().map(|it| (&it.0, &it.1))
     }

@@ -1,9 +1,8 @@
-//! Containers that grow, and are given back, in small steps.
+//! Containers that grow and shrink incrementally.
 //!
-//! A vector that doubles copies all of it in one step, a hash table moves all of it: with a million
-//! elements that is tens of milliseconds in which the shard serves nobody. These are made of parts
-//! of at most a thousand elements; the longest step is the handling of one part. What they cost is
-//! one more look into a small vector.
+//! Doubling a vector or rehashing a table with a million elements blocks the shard for tens of
+//! milliseconds. These containers consist of parts of about a thousand elements, and no operation
+//! handles more than one part. The cost is one extra lookup in a small vector.
 
 pub(crate) mod chunks;
 pub(crate) mod line;

@@ -1,19 +1,18 @@
-//! A hash table in parts: extendible hashing over small tables.
+//! Extendible hashing over small hash tables.
 
 use hashbrown::HashTable;
 
-/// Elements of a part: as many as a table of 1024 places takes.
+/// Elements per part: the capacity of a table with 1024 buckets.
 const PART: usize = 896;
-/// Parts are not split further than this many bits tell apart.
+/// Maximum number of hash bits used to select a part.
 const DEPTH_MAX: u32 = 24;
 
-/// A hash table of which one part is split at a time.
+/// A hash table that grows by splitting one part at a time.
 #[derive(Debug)]
 pub(crate) struct SteadyTable<T> {
     parts: Vec<Part<T>>,
-    /// The part of a hash by some of its bits; empty while there is one part at most.
+    /// Maps `depth` hash bits to a part; empty while there is at most one.
     directory: Vec<u32>,
-    /// How many bits those are.
     depth: u32,
     len: usize,
     capacity: usize,
@@ -22,11 +21,11 @@ pub(crate) struct SteadyTable<T> {
 #[derive(Debug)]
 struct Part<T> {
     table: HashTable<T>,
-    /// Its elements have so many bits in common.
+    /// Number of hash bits shared by all elements.
     depth: u32,
 }
 
-/// The bits that tell parts apart: within a part, tables use the lowest ones and the highest seven.
+/// The bits that select a part. The inner tables use the lowest bits and the top seven.
 const fn bits(hash: u64) -> usize {
     (hash >> 32) as usize & ((1 << DEPTH_MAX) - 1)
 }
@@ -50,7 +49,6 @@ impl<T> SteadyTable<T> {
         self.len == 0
     }
 
-    /// Elements there is memory for.
     pub(crate) const fn capacity(&self) -> usize {
         self.capacity
     }
@@ -72,7 +70,7 @@ impl<T> SteadyTable<T> {
         self.parts.get_mut(part)?.table.find_mut(hash, eq)
     }
 
-    /// Adds an element that is not there.
+    /// Adds an element that must not already be present.
     pub(crate) fn insert_unique(&mut self, hash: u64, value: T, hasher: impl Fn(&T) -> u64) {
         if self.parts.is_empty() {
             self.parts.push(Part {
@@ -81,7 +79,7 @@ impl<T> SteadyTable<T> {
             });
         }
         let mut number = self.part_of(hash);
-        // Seldom more than once: half of a part's elements go to each side.
+        // Rarely loops, since a split halves the part.
         while let Some(part) = self.parts.get(number)
             && part.table.len() >= PART
             && part.depth < DEPTH_MAX
@@ -98,7 +96,6 @@ impl<T> SteadyTable<T> {
         self.len += 1;
     }
 
-    /// Splits the part of a hash.
     fn split(&mut self, number: usize, hash: u64, hasher: impl Fn(&T) -> u64) {
         let fresh_number = u32::try_from(self.parts.len()).unwrap_or(u32::MAX);
         let Some(part) = self.parts.get_mut(number) else {
@@ -136,7 +133,6 @@ impl<T> SteadyTable<T> {
         }
     }
 
-    /// Takes an element out.
     pub(crate) fn remove(&mut self, hash: u64, eq: impl FnMut(&T) -> bool) -> Option<T> {
         let number = self.part_of(hash);
         let part = self.parts.get_mut(number)?;
@@ -146,7 +142,7 @@ impl<T> SteadyTable<T> {
         Some(value)
     }
 
-    /// An empty table gives back its memory if it has more than so many parts.
+    /// Frees an empty table that has more than `parts_kept` parts.
     pub(crate) fn give_back(&mut self, parts_kept: usize) {
         if self.is_empty() && self.parts.len() > parts_kept {
             *self = Self::new();
@@ -173,7 +169,7 @@ mod tests {
 
     use super::*;
 
-    /// Few hashes are alike, or very many.
+    /// A well-spread hash, or with `coarse` one with many collisions.
     fn hash_of(key: u32, coarse: bool) -> u64 {
         let hash = RandomState::with_seeds(1, 2, 3, 4).hash_one(key);
         if coarse { hash & 0xff_0000_00ff } else { hash }

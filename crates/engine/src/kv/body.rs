@@ -1,4 +1,4 @@
-//! A key with what it holds.
+//! A key-value entry and its typed value.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,12 +9,12 @@ use super::list::List;
 use super::ranking::Ranking;
 use crate::Lsn;
 
-/// Of a key that does not expire.
+/// The expiry time of a key without a TTL.
 pub(crate) const NEVER: u64 = u64::MAX;
-/// What a field or member takes beside its bytes: its pointers, and its share of a node.
+/// Memory overhead per field or member: its pointers and its share of a tree node.
 const ENTRY: usize = 40;
 
-/// What a key holds.
+/// A key's value.
 #[derive(Debug)]
 pub(crate) enum Body {
     Value { version: u64, datum: Datum },
@@ -26,35 +26,34 @@ pub(crate) enum Body {
     Lock { token: u64 },
 }
 
-/// Payloads by the names of fields.
+/// A map from field names to payloads.
 #[derive(Debug, Default)]
 pub(crate) struct Map {
     fields: BTreeMap<Box<str>, Datum>,
     bytes: usize,
 }
 
-/// Texts, each once.
+/// A set of strings.
 #[derive(Debug, Default)]
 pub(crate) struct Set {
     members: BTreeSet<Box<str>>,
     bytes: usize,
 }
 
-/// A key.
+/// A key-value entry.
 #[derive(Debug)]
 pub(crate) struct Key {
-    /// Never that of another key.
+    /// Never reused.
     pub(crate) id: u64,
     pub(crate) name: Box<str>,
-    /// When it ends, in Unix milliseconds, or [`NEVER`].
+    /// Unix milliseconds, or [`NEVER`].
     pub(crate) expires_at: u64,
-    /// The newest record that speaks of it.
+    /// The newest record that changed this key.
     pub(crate) written: Lsn,
     pub(crate) body: Body,
 }
 
 impl Body {
-    /// One that holds nothing yet.
     pub(crate) fn empty(of: KeyType, hasher: &RandomState) -> Self {
         match of {
             KeyType::Value => Self::Value {
@@ -82,7 +81,7 @@ impl Body {
         }
     }
 
-    /// Fields, items or members; 1 for what is no collection.
+    /// Number of fields, items or members; 1 for scalars.
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Value { .. } | Self::Counter(_) | Self::Lock { .. } => 1,
@@ -93,7 +92,7 @@ impl Body {
         }
     }
 
-    /// Rough bytes in memory.
+    /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
         match self {
             Self::Value { datum, .. } => datum.memory_bytes(),
@@ -105,7 +104,7 @@ impl Body {
         }
     }
 
-    /// Removes some field, item or member; for taking it apart. False when there is none.
+    /// Removes one element, for incremental cleanup. Returns false if there is none.
     pub(crate) fn shrink(&mut self) -> bool {
         match self {
             Self::Value { .. } | Self::Counter(_) | Self::Lock { .. } => false,
@@ -175,9 +174,9 @@ impl Set {
 }
 
 impl Key {
-    /// Rough bytes in memory, with its share of the index.
+    /// Approximate memory usage, including the key's share of the index.
     pub(crate) fn memory_bytes(&self) -> usize {
-        // Hash, id and tag, and a place in a page.
+        // Hash, id, tag and a page slot.
         const INDEX: usize = 25;
         const TIMER: usize = 24;
         let timer = if self.expires_at == NEVER { 0 } else { TIMER };

@@ -1,7 +1,7 @@
-//! Captures of keys: records that make them as they are, in slices, while commands go on.
+//! Incremental snapshots of the key-value store.
 //!
-//! A slice may be newer than the position that the capture is of: the log's records behind it say
-//! what became of it again. Keys that are made meanwhile are in the log.
+//! A slice may be newer than the snapshot's position, because replay applies later changes again.
+//! Keys created during the snapshot are replayed from the log.
 
 use core::ops::Bound::{Excluded, Unbounded};
 
@@ -12,24 +12,24 @@ use super::space::Keyspace;
 use crate::leader::kv::begin_keys;
 use crate::{Millis, VhostId};
 
-/// Bytes of one record, about.
+/// Target record size.
 const RECORD_BYTES: usize = 256 << 10;
-/// An entry counts once more against a slice's budget for each so many of its bytes.
+/// Each multiple of this size charges an entry once more against the slice budget.
 const BYTES_PER_ENTRY: usize = 4 << 10;
 
-/// How far a capture of keys has come.
+/// Progress of a key-value snapshot.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KvCursor {
     /// The virtual host; `None` before the first one.
     vhost: Option<VhostId>,
-    /// Keys up to this one are captured.
+    /// Keys up to this id are written.
     id: u64,
-    /// Keys behind this one came after the beginning.
+    /// Keys above this id were created after the snapshot began.
     end: u64,
     part: Part,
 }
 
-/// How far in the key behind `id`.
+/// Progress within the key that follows `id`.
 #[derive(Clone, Debug, Default)]
 enum Part {
     #[default]
@@ -43,7 +43,7 @@ enum Part {
 }
 
 impl Keyspaces {
-    /// Captures a bit more: about `budget` fields, items, members and keys. Returns where to go on.
+    /// Writes about `budget` more keys and elements. Returns the next cursor, or `None` when done.
     pub(crate) fn capture(
         &self,
         now: Millis,
@@ -56,7 +56,7 @@ impl Keyspaces {
             None => self.begin_vhost(&mut cursor, now, None, out)?,
         };
         let Some(space) = self.spaces.get(&vhost) else {
-            // It is gone: the log says so.
+            // The virtual host was deleted, which the log records.
             self.begin_vhost(&mut cursor, now, Some(vhost), out)?;
             return Some(cursor);
         };
@@ -78,7 +78,7 @@ impl Keyspaces {
         Some(cursor)
     }
 
-    /// Goes on to the virtual host after this one; writes what it has counted.
+    /// Advances to the next virtual host and writes its counters.
     fn begin_vhost(
         &self,
         cursor: &mut KvCursor,
@@ -135,7 +135,7 @@ impl Slice<'_> {
 }
 
 impl Keyspace {
-    /// The next key, or a part of it. False when there is none.
+    /// Writes the next key or a part of it. Returns false if none is left.
     fn capture_key(&self, cursor: &mut KvCursor, slice: &mut Slice<'_>) -> bool {
         let next = cursor.id.saturating_add(1);
         let mut keys = self.store.keys.range(next..);
@@ -143,7 +143,7 @@ impl Keyspace {
             return false;
         };
         if id != next && !matches!(cursor.part, Part::Whole) {
-            // The key that was gone through is gone.
+            // The partly written key was deleted.
             (cursor.id, cursor.part) = (id - 1, Part::Whole);
             return true;
         }
@@ -182,7 +182,7 @@ fn capture_head(key: &Key, slice: &mut Slice<'_>) {
     slice.put(key.id, &body);
 }
 
-/// More of a key; `None` when that was all of it.
+/// Writes more elements of a key; `None` when it is complete.
 fn capture_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> {
     let id = key.id;
     let after = match part {

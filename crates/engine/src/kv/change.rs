@@ -1,6 +1,6 @@
-//! What records say of keys: each change names its key by the id that no other key ever had, and
-//! what becomes of it, so that applying it again, or to a newer state that a snapshot holds, comes
-//! to the same in the end.
+//! Logged changes to the key-value store. Each change identifies its key by a unique id and states
+//! the resulting value, so replaying it twice, or onto a newer snapshot, converges to the same
+//! state.
 
 use super::body::NEVER;
 use super::datum::{Datum, DatumForm, KeyType};
@@ -8,16 +8,16 @@ use crate::ReplayError;
 use crate::record::reader::Reader;
 use crate::record::{put_short, put_varint};
 
-/// What becomes of a key.
+/// A change to one key.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Change {
-    /// It is there, and holds nothing yet.
+    /// The key was created, empty.
     Created {
         of: KeyType,
         expires_at: u64,
         name: Box<str>,
     },
-    /// It is there no more.
+    /// The key was deleted.
     Gone,
     Renamed {
         name: Box<str>,
@@ -47,12 +47,12 @@ pub(crate) enum Change {
     ItemGone {
         position: i64,
     },
-    /// Items of these positions are left.
+    /// The list was trimmed to these positions.
     Kept {
         low: i64,
         high: i64,
     },
-    /// Positions that items had.
+    /// The range of positions that the list has used.
     Bounds {
         low: i64,
         high: i64,
@@ -73,22 +73,22 @@ pub(crate) enum Change {
     Lock {
         token: u64,
     },
-    /// What only grows. It is of no key.
+    /// Not tied to a key.
     Counters(Counters),
-    /// The same value has another version.
+    /// The version changed but the value did not.
     Version {
         version: u64,
     },
 }
 
-/// What only grows.
+/// Monotonic counters of a keyspace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counters {
-    /// The highest id of a key.
+    /// The highest key id.
     pub(crate) id: u64,
-    /// The highest token of a lock.
+    /// The highest lock token.
     pub(crate) token: u64,
-    /// The highest version of a value that is gone or had another name.
+    /// The highest version of any deleted or renamed value.
     pub(crate) version: u64,
 }
 
@@ -146,7 +146,7 @@ impl Change {
         }
     }
 
-    /// Appends it to a record.
+    /// Appends the change to a record.
     pub(crate) fn encode(&self, id: u64, out: &mut Vec<u8>) {
         out.push(self.tag());
         put_varint(out, id);
@@ -202,7 +202,7 @@ impl Change {
         }
     }
 
-    /// Reads the next one of a record.
+    /// Reads the next change and its key id.
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<(u64, Self), ReplayError> {
         let tag = reader.u8()?;
         let id = reader.varint()?;
@@ -250,7 +250,7 @@ impl Change {
         })
     }
 
-    /// Of items, members and scores, and what was added later.
+    /// Decodes tags from 9 on: collection elements, locks and counters.
     fn decode_part(tag: u8, reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
         Ok(match tag {
             9 => items(reader)?,
@@ -298,10 +298,10 @@ impl Change {
     }
 }
 
-/// Positions stay far from where they would be cut off.
+/// Keeps positions far from integer overflow.
 const POSITION_MAX: u64 = 1 << 62;
 
-/// One more than the time; 0 for never.
+/// Encoded as the time plus one; 0 = never.
 fn expiry(reader: &mut Reader<'_>) -> Result<u64, ReplayError> {
     Ok(reader.varint()?.checked_sub(1).unwrap_or(NEVER))
 }
@@ -318,7 +318,7 @@ fn datum(reader: &mut Reader<'_>) -> Result<Datum, ReplayError> {
     Ok(Datum::new(form, reader.bytes(len)?))
 }
 
-/// Room is made as items come: their count is not to be believed.
+/// Does not preallocate, because the count is untrusted.
 fn items(reader: &mut Reader<'_>) -> Result<Change, ReplayError> {
     let first = unzigzag(reader.varint()?);
     let count = reader.varint()?;
@@ -396,7 +396,7 @@ mod tests {
         ]
     }
 
-    /// Of members, scores, locks, and what only grows.
+    /// Samples for members, scores, locks and counters.
     fn more_samples() -> Vec<(Change, Vec<u8>)> {
         let name: Box<str> = "k".into();
         vec![

@@ -1,9 +1,9 @@
-//! What keys hold.
+//! Payloads and key types.
 
 use core::fmt;
 use std::sync::Arc;
 
-/// What the bytes of a [`Datum`] are.
+/// The encoding of a [`Datum`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum DatumForm {
@@ -29,14 +29,14 @@ impl DatumForm {
 /// One payload. Clones share the bytes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Datum {
-    /// What the bytes are.
+    /// The encoding.
     pub form: DatumForm,
     /// The bytes.
     pub bytes: Arc<[u8]>,
 }
 
 impl Datum {
-    /// A payload of these bytes.
+    /// Copies `bytes` into a payload.
     #[must_use]
     pub fn new(form: DatumForm, bytes: &[u8]) -> Self {
         Self {
@@ -45,20 +45,20 @@ impl Datum {
         }
     }
 
-    /// An integer, as JSON.
+    /// Encodes an integer as JSON.
     #[must_use]
     pub(crate) fn of_integer(value: i64) -> Self {
         Self::new(DatumForm::Json, value.to_string().as_bytes())
     }
 
-    /// The integer that it is, as JSON.
+    /// Parses a JSON integer.
     #[must_use]
     pub(crate) fn integer(&self) -> Option<i64> {
         let text = (self.form == DatumForm::Json).then_some(&self.bytes)?;
         core::str::from_utf8(text).ok()?.parse().ok()
     }
 
-    /// Rough bytes in memory.
+    /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
         const SHARED: usize = 32;
         SHARED + size_of::<Self>() + self.bytes.len()
@@ -72,7 +72,7 @@ impl fmt::Debug for Datum {
     }
 }
 
-/// What a key is.
+/// The type of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum KeyType {
@@ -80,15 +80,15 @@ pub enum KeyType {
     Value = 1,
     /// An integer.
     Counter = 2,
-    /// Payloads by the names of fields.
+    /// A map from field names to payloads.
     Map = 3,
-    /// Payloads in a row.
+    /// A list of payloads.
     List = 4,
-    /// Texts, each once.
+    /// A set of strings.
     Set = 5,
-    /// Texts in the order of their scores.
+    /// Strings sorted by score.
     Ranking = 6,
-    /// A lock; the key is there while somebody holds it.
+    /// A lock; the key exists while it is held.
     Lock = 7,
 }
 
@@ -106,7 +106,7 @@ impl KeyType {
         })
     }
 
-    /// Its name.
+    /// The type's name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

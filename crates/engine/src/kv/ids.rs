@@ -1,26 +1,23 @@
-//! A map whose keys are ids that count up: ordered, and found by few steps.
+//! An ordered map keyed by sequential ids, with fast lookups.
 //!
-//! Ids that follow each other share a page, so the table has one entry for [`PAGE_SLOTS`] of them
-//! and stays in the processor's caches when the entries do not: a command looks for its key half a
-//! dozen times. A page is freed with its last entry.
+//! Consecutive ids share a page, so the table has one entry per [`PAGE_SLOTS`] ids and stays in the
+//! CPU cache. This matters because a command looks up its key about six times. A page is freed with
+//! its last entry.
 
 use core::ops::{Bound, RangeBounds};
 use std::collections::BTreeSet;
 
 use crate::collections::table::SteadyTable;
 
-/// Ids of one page.
 const PAGE_IDS: u64 = 64;
-/// Places of one page.
 const PAGE_SLOTS: usize = 64;
-const _: () = assert!(PAGE_IDS == PAGE_SLOTS as u64, "a place for each id");
+const _: () = assert!(PAGE_IDS == PAGE_SLOTS as u64, "one slot per id");
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct IdMap<T> {
-    /// By their numbers.
+    /// Pages by number.
     pages: SteadyTable<(u64, Box<Page<T>>)>,
-    /// The same numbers, for walks in order.
+    /// Page numbers, for ordered iteration.
     numbers: BTreeSet<u64>,
     len: usize,
 }
@@ -40,12 +37,12 @@ impl<T> Page<T> {
     }
 }
 
-/// The page of an id, and its place there.
+/// The page number and slot of an id.
 const fn place(id: u64) -> (u64, usize) {
     (id / PAGE_IDS, (id % PAGE_IDS) as usize)
 }
 
-/// Numbers of pages are the broker's own, so one multiplication spreads them well enough.
+/// Clients do not control page numbers, so a multiplicative hash suffices.
 const fn hash(number: u64) -> u64 {
     let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     mixed ^ mixed >> 32
@@ -88,7 +85,7 @@ impl<T> IdMap<T> {
         self.page_mut(page)?.slots.get_mut(slot)?.as_deref_mut()
     }
 
-    /// Puts an entry in the place of what was there.
+    /// Inserts or replaces an entry.
     pub(crate) fn insert(&mut self, id: u64, entry: T) {
         let (number, slot) = place(id);
         if self.numbers.insert(number) {
@@ -118,12 +115,12 @@ impl<T> IdMap<T> {
         Some(*entry)
     }
 
-    /// Entries in the order of their ids.
+    /// Iterates in id order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &T)> {
         self.range(..)
     }
 
-    /// Those whose ids lie in a range that is not empty.
+    /// Iterates over a range of ids, which must not be empty.
     pub(crate) fn range(&self, ids: impl RangeBounds<u64>) -> impl Iterator<Item = (u64, &T)> {
         let page_of = |bound: Bound<&u64>| match bound {
             Bound::Included(id) | Bound::Excluded(id) => Bound::Included(id / PAGE_IDS),
@@ -141,7 +138,6 @@ impl<T> IdMap<T> {
         entries.filter(move |(id, _)| ids.contains(id))
     }
 
-    /// Changes every entry.
     pub(crate) fn change_all(&mut self, mut change: impl FnMut(&mut T)) {
         for number in self.numbers.clone() {
             let slots = self
@@ -161,7 +157,7 @@ mod tests {
 
     use super::*;
 
-    /// Ids near the edges of pages, and far away.
+    /// Ids near page boundaries and near the maximum.
     fn id() -> impl Strategy<Value = u64> {
         prop_oneof![0..300_u64, Just(u64::MAX), u64::MAX - 130..u64::MAX]
     }

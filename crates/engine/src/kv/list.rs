@@ -1,42 +1,42 @@
-//! Items in a row, each with its position, so that one that was taken can go back to its place.
+//! A list whose items have stable positions, so that a popped item can be restored in place.
 //!
-//! They lie in parts of at most a thousand, so that a long list grows, and is cut, in small steps.
+//! Items are stored in parts of about a thousand, so that growing and trimming take bounded steps.
 
 use std::collections::VecDeque;
 
 use super::datum::Datum;
 
-/// Items of a part; one more splits it.
+/// Maximum items per part.
 const PART: usize = 1024;
 
-/// A list. Positions rise from front to back, with gaps where items left.
+/// Positions increase from front to back, with gaps where items were removed.
 #[derive(Debug)]
 pub(crate) struct List {
-    /// None is empty.
+    /// No part is empty.
     parts: VecDeque<Part>,
     len: usize,
-    /// No item was ever at this position or before it.
+    /// Below every position ever used.
     low: i64,
-    /// No item was ever at this position or behind it.
+    /// Above every position ever used.
     high: i64,
     bytes: usize,
 }
 
-/// Items that follow each other.
+/// A run of consecutive items.
 #[derive(Debug, Default)]
 struct Part {
     items: VecDeque<(i64, Datum)>,
     bytes: usize,
 }
 
-/// What one item takes beside its payload.
+/// Memory overhead per item.
 const ITEM: usize = size_of::<i64>();
 
 fn bytes_of(datum: &Datum) -> usize {
     datum.memory_bytes() + ITEM
 }
 
-/// Gives room back that is mostly empty: memory is counted by items.
+/// Shrinks a mostly empty buffer, because memory is accounted per item.
 fn fit<T>(row: &mut VecDeque<T>) {
     if !is_fit(row) {
         row.shrink_to(2 * row.len());
@@ -65,7 +65,6 @@ impl Part {
         self.items.back().map_or(i64::MIN, |(at, _)| *at)
     }
 
-    /// Takes the items from this one on out.
     fn split_off(&mut self, at: usize) -> Self {
         let behind = Self::of(self.items.split_off(at));
         self.bytes -= behind.bytes;
@@ -93,25 +92,25 @@ impl List {
         self.bytes
     }
 
-    /// The positions that no item ever had: the highest one before all, the lowest one behind all.
+    /// The exclusive bounds of all positions ever used.
     pub(crate) const fn bounds(&self) -> (i64, i64) {
         (self.low, self.high)
     }
 
-    /// Widens what items had.
+    /// Extends the bounds.
     pub(crate) fn widen(&mut self, (low, high): (i64, i64)) {
         self.low = self.low.min(low);
         self.high = self.high.max(high);
     }
 
-    /// The first part that ends at a position or behind it.
+    /// The first part that ends at or after `position`.
     fn part_at(&self, position: i64) -> usize {
         self.parts.partition_point(|part| part.last() < position)
     }
 
-    /// Puts an item at a position; in place of the one there.
+    /// Inserts or replaces the item at `position`.
     pub(crate) fn put(&mut self, position: i64, datum: Datum) {
-        // Most go to the back, and a search for that would only miss the processor's caches.
+        // Appending is the common case; skip the search and its cache misses.
         let is_last = position >= self.high && position != i64::MAX;
         self.widen((position.saturating_sub(1), position.saturating_add(1)));
         let number = if is_last {
@@ -148,7 +147,7 @@ impl List {
         }
     }
 
-    /// The part that an item goes into. At both ends a new one begins when the last one is full.
+    /// The part for `position`. A full part at either end starts a new one.
     fn part_for(&mut self, position: i64) -> usize {
         let number = self.part_at(position);
         if number == self.parts.len() {
@@ -163,7 +162,7 @@ impl List {
         number
     }
 
-    /// The part for an item behind all.
+    /// The part for an appended item.
     fn last_part(&mut self) -> usize {
         if self.parts.back().is_none_or(Part::is_full) {
             self.parts.push_back(Part::default());
@@ -176,7 +175,7 @@ impl List {
         part.is_some_and(|part| part.find(position).is_ok())
     }
 
-    /// Takes the item at a position out.
+    /// Removes the item at `position`.
     pub(crate) fn take(&mut self, position: i64) -> Option<Datum> {
         let number = self.part_at(position);
         let part = self.parts.get_mut(number)?;
@@ -206,7 +205,7 @@ impl List {
         self.skip_to(index).next()
     }
 
-    /// Items from this number on.
+    /// Iterates from `index` on.
     pub(crate) fn skip_to(&self, index: usize) -> impl Iterator<Item = &(i64, Datum)> {
         let (mut number, mut skip) = (0, index);
         while let Some(part) = self.parts.get(number)
@@ -218,7 +217,7 @@ impl List {
         self.items_from(number, skip)
     }
 
-    /// Items from this position on.
+    /// Iterates from `position` on.
     pub(crate) fn from(&self, position: i64) -> impl Iterator<Item = &(i64, Datum)> {
         let number = self.part_at(position);
         let part = self.parts.get(number);
@@ -237,7 +236,7 @@ impl List {
             .chain(parts.flat_map(|part| &part.items))
     }
 
-    /// Keeps positions from `low` to `high` only; returns what left.
+    /// Keeps only positions `low..=high` and returns the removed items.
     pub(crate) fn keep(&mut self, low: i64, high: i64) -> Self {
         let behind = self.cut(high.saturating_add(1));
         let kept = self.cut(low);
@@ -252,7 +251,7 @@ impl List {
         left
     }
 
-    /// Takes the parts from this position on out.
+    /// Splits off everything from `position` on.
     fn cut(&mut self, position: i64) -> VecDeque<Part> {
         let number = self.part_at(position);
         let mut behind = self.parts.split_off(number);
@@ -267,7 +266,7 @@ impl List {
         behind
     }
 
-    /// Removes some item; for taking a list apart. False when there is none.
+    /// Removes one item, for incremental cleanup. Returns false if none remains.
     pub(crate) fn shrink(&mut self) -> bool {
         if let Some(part) = self.parts.back_mut() {
             part.items.pop_back();
@@ -283,7 +282,11 @@ impl List {
         for part in &self.parts {
             assert!(!part.items.is_empty(), "a part is empty");
             assert!(part.items.len() <= PART, "{} items", part.items.len());
-            assert!(is_fit(&part.items), "room for {}", part.items.capacity());
+            assert!(
+                is_fit(&part.items),
+                "excess capacity: {}",
+                part.items.capacity()
+            );
             for (position, _) in &part.items {
                 assert!(*position > before, "positions rise");
                 before = *position;
@@ -292,7 +295,11 @@ impl List {
             assert_eq!(bytes.sum::<usize>(), part.bytes, "bytes of a part");
             (len, all) = (len + part.items.len(), all + part.bytes);
         }
-        assert!(is_fit(&self.parts), "room for {}", self.parts.capacity());
+        assert!(
+            is_fit(&self.parts),
+            "excess capacity: {}",
+            self.parts.capacity()
+        );
         assert!(before < self.high, "{before} below {}", self.high);
         assert_eq!((len, all), (self.len, self.bytes), "items and their bytes");
     }
@@ -311,7 +318,7 @@ mod tests {
         Datum::new(DatumForm::Text, n.to_string().as_bytes())
     }
 
-    /// What is told of a list, and of what it is to be.
+    /// Compares the list with the model.
     fn compare(list: &List, model: &BTreeMap<i64, Datum>) {
         list.assert_invariants();
         assert_eq!(list.len(), model.len());
@@ -347,7 +354,7 @@ mod tests {
                         }
                     }
                     3 | 4 => {
-                        // From the back to the front, as items pushed there come.
+                        // Descending, like pushes to the front.
                         for at in (from..from + count).rev() {
                             list.put(at, datum(at * 10));
                             model.insert(at, datum(at * 10));

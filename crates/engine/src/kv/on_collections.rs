@@ -7,7 +7,7 @@ use super::op::{KeyAnswer, KeyError, RankingPart, RankingSpan};
 use super::space::{Keyspace, Outcome, Step};
 use crate::Millis;
 
-/// What is not there has nothing to be removed.
+/// Maps `NotFound` to `None`.
 fn or_absent<T>(found: Result<T, KeyError>) -> Result<Option<T>, KeyError> {
     match found {
         Ok(found) => Ok(Some(found)),
@@ -196,7 +196,7 @@ impl Keyspace {
         (member, score): (Box<str>, f64),
         ttl_ms: Option<u64>,
     ) -> Outcome {
-        // There is one zero.
+        // Normalize -0.0 to 0.0.
         let score = score + 0.0;
         let ranking = or_absent(self.ranking(step.now, key))?;
         let before = ranking.and_then(|ranking| ranking.score(&member));

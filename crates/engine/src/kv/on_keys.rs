@@ -1,4 +1,4 @@
-//! Keys of every kind: looking, expiring, renaming, scanning.
+//! Commands on keys of any type: inspect, expire, rename, scan.
 
 use super::body::NEVER;
 use super::change::Change;
@@ -9,9 +9,9 @@ use super::space::{Keyspace, Outcome, Step};
 use crate::api::auth::glob::matches_glob;
 use crate::{Millis, Permission};
 
-/// Most keys that one call of a scan looks at.
+/// Maximum keys visited per scan call.
 const LOOKED_AT_MAX: usize = 20_000;
-/// A key counts once more for each so many steps that matching it may take.
+/// A key counts as one more visit for each this many pattern matching steps.
 const STEPS_PER_LOOK: usize = 512;
 
 impl Keyspace {
@@ -63,7 +63,8 @@ impl Keyspace {
         self.keep_version(step, id);
         self.put(step, id, Change::Renamed { name: to.clone() });
         if of == KeyType::Value {
-            // A value of the new name may have had any version up to the highest that left.
+            // An earlier value under the new name may have had any version up to the highest
+            // retired one.
             let version = self.store.counters.version.saturating_add(1);
             self.put(step, id, Change::Version { version });
         }
@@ -72,8 +73,8 @@ impl Keyspace {
         Ok(KeyAnswer::Bool(true))
     }
 
-    /// Keys in the order in which they were made, up to the newest of the beginning: each that is
-    /// there all the time is met once.
+    /// Lists keys in creation order, up to the newest one when the scan began. A key that exists
+    /// throughout is returned exactly once.
     pub(crate) fn scan(&self, now: Millis, scan: &KeyScan, mut room: Room) -> Outcome {
         let newest = self.store.counters.id;
         let (after, end) = match &scan.cursor {
@@ -113,7 +114,8 @@ impl Keyspace {
     }
 }
 
-/// Tells nothing of the keys that a caller may not see but how many were made.
+/// The cursor reveals only how many keys were created, nothing else about keys hidden from the
+/// caller.
 fn cursor(after: u64, end: u64) -> Box<str> {
     format!("{after}-{end}").into()
 }

@@ -62,7 +62,7 @@ impl Keyspace {
         Ok(count(len))
     }
 
-    /// Takes an item of a list that has one.
+    /// Pops an item from a non-empty list.
     pub(crate) fn take_item(&mut self, step: &mut Step<'_>, id: u64, side: ListSide) -> Outcome {
         let (key, list) = self.list_of(id).ok_or(KeyError::NotFound)?;
         let item = match side {
@@ -83,25 +83,25 @@ impl Keyspace {
         Ok(KeyAnswer::Taken { item, place })
     }
 
-    /// An item never reached its client: it goes back to its place.
+    /// Restores a popped item that never reached its client.
     pub(crate) fn put_back(&mut self, step: &mut Step<'_>, item: Datum, mut place: TakenFrom) {
         if let Some(list) = self.store.keys.get(place.id) {
-            // It may have another name by now, and another end.
+            // The list may have been renamed or given another TTL.
             (place.key, place.expires_at) = (list.name.clone(), list.expires_at);
         }
         self.expire(step, &place.key);
         if place.expires_at <= step.now.0 {
-            // It would be over with its list.
+            // The item would have expired with its list.
             return;
         }
         let Ok(found) = self.live_of(step.now, &place.key, KeyType::List) else {
-            // The name is that of something else: the list was taken for gone.
+            // The name now belongs to a key of another type.
             return;
         };
         let id = match found.map(|key| key.id) {
             Some(id) => id,
             None => {
-                // The same list goes on, with the places that its items had.
+                // Recreate the list with its id and bounds.
                 let change = Change::Created {
                     of: KeyType::List,
                     expires_at: place.expires_at,

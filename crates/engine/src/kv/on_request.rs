@@ -1,4 +1,4 @@
-//! A command is carried out.
+//! Dispatches key-value commands.
 
 use super::body::Key;
 use super::op::{AddedPart, KeyAnswer, KeyError, KeyOp, KeyRead, KeyWrite, ListSide, RemovedPart};
@@ -6,10 +6,10 @@ use super::space::{Keyspace, Outcome, Step};
 use super::waits::Wanted;
 use crate::{Lsn, Millis, ReplyTo};
 
-/// What an entry of an answer counts at least: short ones, and empty ones, are work too.
+/// Minimum size charged per reply entry, since short and empty entries cost work too.
 const ENTRY_BYTES_MIN: usize = 16;
 
-/// Room of an answer.
+/// The remaining size of a reply.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Room {
     left: usize,
@@ -21,7 +21,7 @@ impl Room {
         Self { left: max, max }
     }
 
-    /// Takes some of it for one entry.
+    /// Charges one entry.
     pub(crate) fn take(&mut self, bytes: usize) -> Result<(), KeyError> {
         let left = self.left.checked_sub(bytes.max(ENTRY_BYTES_MIN));
         self.left = left.ok_or(KeyError::AnswerTooLarge {
@@ -31,7 +31,7 @@ impl Room {
     }
 }
 
-/// A command and where its answer goes.
+/// A command and the destination of its reply.
 #[derive(Debug)]
 pub(crate) struct Asked {
     pub(crate) reply: ReplyTo,
@@ -40,14 +40,13 @@ pub(crate) struct Asked {
 }
 
 impl Keyspace {
-    /// Carries it out; `None` when it waits, otherwise what it came to. Others may be answered by
-    /// it too.
+    /// Executes a command; `None` if it blocks. It may also complete other clients' waits.
     pub(crate) fn on_asked(&mut self, step: &mut Step<'_>, asked: Asked) -> Option<Outcome> {
         let Asked { reply, room, op } = asked;
         Some(match op {
             KeyOp::Read { key, read } => self.read(step.now, &key, &read, room),
             KeyOp::Write { key, write } => {
-                // What is over is not there, for the log neither.
+                // Log the removal of an expired key before writing to it.
                 self.expire(step, &key);
                 self.write(step, &key, write)
             }
@@ -113,7 +112,6 @@ impl Keyspace {
         }
     }
 
-    /// What changes nothing.
     fn read(&self, now: Millis, key: &str, read: &KeyRead, room: Room) -> Outcome {
         match read {
             KeyRead::Exists => Ok(KeyAnswer::Bool(self.live(now, key).is_some())),
@@ -140,7 +138,7 @@ impl Keyspace {
         }
     }
 
-    /// The newest record of what an operation speaks of.
+    /// The newest record affecting the keys of `op`.
     pub(crate) fn spoken_of(&self, op: &KeyOp) -> Lsn {
         match op {
             KeyOp::Scan(_) => self.newest,
@@ -159,7 +157,7 @@ impl Keyspace {
         }
     }
 
-    /// Waits, if there is time.
+    /// Registers a wait; returns false if `wait_ms` is zero.
     pub(crate) fn wait(
         &mut self,
         step: &Step<'_>,

@@ -61,7 +61,7 @@ impl Keyspace {
         Ok(KeyAnswer::Version(version))
     }
 
-    /// One more, and never one that a value that is gone had.
+    /// The next version, never one that a deleted value had.
     fn next_version(&self, before: Option<u64>) -> u64 {
         let before = before.unwrap_or(self.store.counters.version);
         before.saturating_add(1)
@@ -126,7 +126,7 @@ impl Keyspace {
         Ok(KeyAnswer::Integer(value))
     }
 
-    /// Gives a lock that is free.
+    /// Grants a free lock.
     pub(crate) fn grant(
         &mut self,
         step: &mut Step<'_>,
@@ -146,7 +146,7 @@ impl Keyspace {
         }
     }
 
-    /// The id of a lock that is held with this token.
+    /// The id of the lock, if it is held with `token`.
     fn held(&self, now: Millis, key: &str, token: u64) -> Result<u64, KeyError> {
         let found = self.live_of(now, key, KeyType::Lock)?;
         let lock = found.ok_or(KeyError::NotFound)?;

@@ -1,14 +1,14 @@
-//! What is asked of keys, and what is answered.
+//! Key-value commands and their replies.
 
 use super::datum::{Datum, KeyType};
 use crate::{Caller, Millis, VhostId};
 
-/// A command on keys.
+/// A key-value request.
 #[derive(Clone, Debug)]
 pub struct KeyRequest {
-    /// Of which virtual host.
+    /// The virtual host.
     pub vhost: VhostId,
-    /// Most bytes of payloads and names in the answer.
+    /// Maximum bytes of payloads and names in the reply.
     pub answer_bytes_max: usize,
     /// The command.
     pub op: KeyOp,
@@ -19,21 +19,22 @@ pub struct KeyRequest {
 pub enum ListSide {
     /// Before the first item.
     Front,
-    /// Behind the last item.
+    /// After the last item.
     Back,
 }
 
-/// Places of a list or ranking: from 0, or from the end below zero; both inclusive.
+/// An inclusive index range of a list or ranking. Indices start at 0; negative ones count from the
+/// end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Places {
-    /// The first one.
+    /// The first index.
     pub start: i64,
-    /// The last one.
+    /// The last index.
     pub stop: i64,
 }
 
 impl Places {
-    /// The first place and the one behind the last, of so many.
+    /// Resolves to a half-open range within `len`.
     pub(crate) fn within(self, len: usize) -> (usize, usize) {
         let len = i64::try_from(len).unwrap_or(i64::MAX);
         let from_end = |at: i64| if at < 0 { at.saturating_add(len) } else { at };
@@ -44,255 +45,256 @@ impl Places {
     }
 }
 
-/// Which members of a ranking.
+/// Selects members of a ranking.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum RankingSpan {
-    /// By their places; from the highest score down if the range is reversed.
+    /// By rank; counted from the highest score if reversed.
     Places(Places),
-    /// By their scores, inclusive.
+    /// By score, inclusive.
     Scores {
-        /// The lowest one.
+        /// The lowest score.
         min: f64,
-        /// The highest one.
+        /// The highest score.
         max: f64,
     },
 }
 
-/// On what a write depends.
+/// Preconditions of a write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
-    /// The key is not there.
+    /// The key must not exist.
     pub if_absent: bool,
-    /// The value has this version; 0 = it is not there.
+    /// The value must have this version; 0 = it must not exist.
     pub if_version: Option<u64>,
 }
 
-/// A command on one key, or on some. Names have at most 65,535 bytes.
+/// A key-value command. Key names have at most 65,535 bytes.
 #[derive(Clone, Debug)]
 pub enum KeyOp {
-    /// Looks at a key.
+    /// Reads a key.
     Read {
         /// The key.
         key: Box<str>,
-        /// At what of it.
+        /// The read operation.
         read: KeyRead,
     },
     /// Changes a key.
     Write {
         /// The key.
         key: Box<str>,
-        /// How.
+        /// The write operation.
         write: KeyWrite,
     },
-    /// Reads several values. Answer: `Values`.
+    /// Reads several values. Reply: `Values`.
     GetMany {
         /// The keys.
         keys: Vec<Box<str>>,
     },
-    /// Lists keys. Answer: `Scanned`.
+    /// Lists keys. Reply: `Scanned`.
     Scan(KeyScan),
-    /// Takes an item of a list. Answer: `Taken`.
+    /// Pops an item from a list. Reply: `Taken`.
     Pop {
         /// The list.
         key: Box<str>,
-        /// From which end.
+        /// The end to pop from.
         side: ListSide,
-        /// How long to wait for one.
+        /// How long to wait for an item.
         wait_ms: u64,
     },
-    /// Takes a lock. Answer: `Locked`.
+    /// Acquires a lock. Reply: `Locked`.
     Acquire {
         /// The lock.
         key: Box<str>,
-        /// How long to hold it, above zero.
+        /// The lock's TTL, above zero.
         ttl_ms: u64,
-        /// How long to wait for it.
+        /// How long to wait for the lock.
         wait_ms: u64,
     },
 }
 
-/// What of a key is looked at.
+/// A read of one key.
 #[derive(Clone, Debug)]
 pub enum KeyRead {
-    /// Whether it is there. Answer: `Bool`.
+    /// Whether the key exists. Reply: `Bool`.
     Exists,
-    /// What it is. Answer: `Kind`.
+    /// The key's type. Reply: `Kind`.
     Kind,
-    /// How long it lives. Answer: `TtlMs`.
+    /// The remaining TTL. Reply: `TtlMs`.
     Ttl,
-    /// A value. Answer: `Value`.
+    /// A value. Reply: `Value`.
     Value,
-    /// A counter. Answer: `Integer`.
+    /// A counter. Reply: `Integer`.
     Counter,
-    /// A field of a map. Answer: `Datum`.
+    /// A field of a map. Reply: `Datum`.
     Field(Box<str>),
-    /// All fields of a map. Answer: `Fields`.
+    /// All fields of a map. Reply: `Fields`.
     Fields,
-    /// Items of a list. Answer: `Items`.
+    /// Items of a list. Reply: `Items`.
     Items(Places),
-    /// Whether a set has a member. Answer: `Bool`.
+    /// Whether a set has a member. Reply: `Bool`.
     Contains(Box<str>),
-    /// All members of a set. Answer: `Members`.
+    /// All members of a set. Reply: `Members`.
     Members,
-    /// The score of a member of a ranking. Answer: `Score`.
+    /// The score of a ranking member. Reply: `Score`.
     Score(Box<str>),
-    /// The place of a member of a ranking. Answer: `Count`.
+    /// The rank of a ranking member. Reply: `Count`.
     Rank {
         /// The member.
         member: Box<str>,
         /// Counted from the highest score.
         reverse: bool,
     },
-    /// Members of a ranking. Answer: `Ranked`.
+    /// Members of a ranking. Reply: `Ranked`.
     Range(RankingPart),
-    /// The length of a collection of this kind. Answer: `Count`.
+    /// The length of a collection of this type. Reply: `Count`.
     Length(KeyType),
 }
 
-/// How a key is changed. `ttl_ms` is above zero, and is for a key that the write makes.
+/// A write to one key. `ttl_ms` is above zero and, unless stated otherwise, applies only if the
+/// write creates the key.
 #[derive(Clone, Debug)]
 pub enum KeyWrite {
-    /// It goes. Answer: `Bool`.
+    /// Deletes the key. Reply: `Bool`.
     Delete,
-    /// It ends. Answer: `ExpiresAt`.
+    /// Sets the key's TTL. Reply: `ExpiresAt`.
     Expire {
-        /// After so long.
+        /// The new TTL.
         ttl_ms: u64,
     },
-    /// It does not end. Answer: `Bool`, whether it did.
+    /// Removes the key's TTL. Reply: `Bool`, whether it had one.
     Persist,
-    /// It has another name. Answer: `Bool`.
+    /// Renames the key. Reply: `Bool`.
     Rename {
-        /// That one.
+        /// The new name.
         to: Box<str>,
     },
-    /// A value is set, also how long it lives. Answer: `Version`.
+    /// Sets a value and replaces its TTL. Reply: `Version`.
     SetValue {
         /// The value.
         value: Datum,
-        /// How long it lives.
+        /// The TTL.
         ttl_ms: Option<u64>,
-        /// If this holds.
+        /// The precondition.
         condition: Condition,
     },
-    /// A value goes. Answer: `Bool`.
+    /// Deletes a value. Reply: `Bool`.
     DeleteValue {
-        /// If this is its version.
+        /// The required version.
         if_version: Option<u64>,
     },
-    /// A value is set and the one before told. Answer: `Swapped`.
+    /// Sets a value and returns the previous one. Reply: `Swapped`.
     SwapValue {
         /// The value.
         value: Datum,
-        /// How long it lives.
+        /// The TTL.
         ttl_ms: Option<u64>,
     },
-    /// A counter is added to. Answer: `Integer`.
+    /// Adds to a counter. Reply: `Integer`.
     AddCounter {
-        /// How much.
+        /// The increment.
         by: i64,
-        /// How long it lives.
+        /// The TTL.
         ttl_ms: Option<u64>,
     },
-    /// A counter is set. Answer: `Integer`.
+    /// Sets a counter. Reply: `Integer`.
     SetCounter {
-        /// To this.
+        /// The new value.
         value: i64,
-        /// How long it lives.
+        /// The TTL.
         ttl_ms: Option<u64>,
     },
-    /// A lock is held for longer. Answer: `ExpiresAt`.
+    /// Renews a lock. Reply: `ExpiresAt`.
     RenewLock {
-        /// The token it was taken with.
+        /// The holder's token.
         token: u64,
-        /// For so long.
+        /// The new TTL.
         ttl_ms: u64,
     },
-    /// A lock is free. Answer: `Bool`.
+    /// Releases a lock. Reply: `Bool`.
     ReleaseLock {
-        /// The token it was taken with.
+        /// The holder's token.
         token: u64,
     },
-    /// Something is added to a collection.
+    /// Adds to a collection.
     Add {
-        /// What.
+        /// The elements to add.
         part: AddedPart,
-        /// How long the collection lives.
+        /// The collection's TTL.
         ttl_ms: Option<u64>,
     },
-    /// Something is removed from a collection.
+    /// Removes from a collection.
     Remove(RemovedPart),
 }
 
-/// What is added to a collection.
+/// Elements to add to a collection.
 #[derive(Clone, Debug)]
 pub enum AddedPart {
-    /// A field of a map is set. Answer: `Bool`, whether it is new.
+    /// Sets a map field. Reply: `Bool`, whether it is new.
     Field {
         /// The field.
         field: Box<str>,
-        /// Its value.
+        /// The value.
         value: Datum,
     },
-    /// A field of a map is added to. Answer: `Integer`.
+    /// Adds to an integer map field. Reply: `Integer`.
     ToField {
         /// The field.
         field: Box<str>,
-        /// How much.
+        /// The increment.
         by: i64,
     },
-    /// Items of a list. Answer: `Count`.
+    /// Pushes list items. Reply: `Count`.
     Items {
         /// The items.
         values: Vec<Datum>,
-        /// Where.
+        /// The end to push to.
         side: ListSide,
     },
-    /// Members of a set. Answer: `Count`.
+    /// Adds set members. Reply: `Count`.
     Members(Vec<Box<str>>),
-    /// A member of a ranking, or another score of it. Answer: `Bool`, whether it is new.
+    /// Adds a ranking member or updates its score. Reply: `Bool`, whether it is new.
     Score {
         /// The member.
         member: Box<str>,
-        /// Its score, finite.
+        /// The score; must be finite.
         score: f64,
     },
 }
 
-/// What is removed from a collection.
+/// Elements to remove from a collection.
 #[derive(Clone, Debug)]
 pub enum RemovedPart {
-    /// A field of a map. Answer: `Bool`.
+    /// A map field. Reply: `Bool`.
     Field(Box<str>),
-    /// All items of a list but these. Answer: `Count`.
+    /// All list items outside this range. Reply: `Count`.
     ItemsBut(Places),
-    /// Members of a set. Answer: `Count`.
+    /// Set members. Reply: `Count`.
     Members(Vec<Box<str>>),
-    /// A member of a ranking. Answer: `Bool`.
+    /// A ranking member. Reply: `Bool`.
     Score(Box<str>),
 }
 
-/// A part of a ranking.
+/// A range query on a ranking.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct RankingPart {
-    /// Which members.
+    /// The members to return.
     pub span: RankingSpan,
     /// From the highest score down.
     pub reverse: bool,
-    /// How many at most.
+    /// Maximum number of members.
     pub limit: Option<u64>,
 }
 
 /// A scan of keys.
 #[derive(Clone, Debug)]
 pub struct KeyScan {
-    /// Whose: shown is what they may consume.
+    /// Only keys on which the caller has the consume permission are returned.
     pub caller: Caller,
-    /// Only names that follow it.
+    /// Only names that match this pattern are returned.
     pub glob: Option<Box<str>>,
-    /// Where to go on: that of an answer.
+    /// The cursor from the previous reply.
     pub cursor: Option<Box<str>>,
-    /// Most names of the answer.
+    /// Maximum names in the reply.
     pub limit: usize,
 }
 
@@ -301,27 +303,26 @@ pub struct KeyScan {
 pub struct VersionedDatum {
     /// The value.
     pub value: Datum,
-    /// Its version.
+    /// The version.
     pub version: u64,
 }
 
-/// What a command came to.
+/// The result of a successful command.
 #[derive(Clone, Debug, PartialEq)]
 pub enum KeyAnswer {
-    /// Whether it was so: exists, deleted, persisted, renamed, created, removed, contains,
-    /// released.
+    /// Whether the key or element exists, or was deleted, persisted, renamed, created or released.
     Bool(bool),
-    /// What a key is.
+    /// A key's type.
     Kind(KeyType),
-    /// When a key or lock ends.
+    /// When a key or lock expires.
     ExpiresAt(Millis),
-    /// How long a key lives, in milliseconds; `None` = for ever.
+    /// The remaining TTL; `None` = no expiry.
     TtlMs(Option<u64>),
     /// Names of keys.
     Scanned {
         /// The names.
         keys: Vec<Box<str>>,
-        /// Where to go on; `None` = that was all.
+        /// The cursor for the next call; `None` when the scan is complete.
         cursor: Option<Box<str>>,
     },
     /// The version of a value that was set.
@@ -332,53 +333,53 @@ pub enum KeyAnswer {
     Values(Vec<Option<VersionedDatum>>),
     /// A value was swapped.
     Swapped {
-        /// The one before.
+        /// The previous value.
         previous: Option<Datum>,
-        /// The version of the new one.
+        /// The new version.
         version: u64,
     },
-    /// What a counter or field is.
+    /// The value of a counter or integer field.
     Integer(i64),
     /// A field.
     Datum(Datum),
-    /// Fields in the order of their bytes.
+    /// Fields, sorted bytewise.
     Fields(Vec<(Box<str>, Datum)>),
-    /// Length, or how many were added, removed, or come before.
+    /// A length, a rank, or the number of elements added or removed.
     Count(u64),
-    /// An item of a list, and its place, should it never reach the client.
+    /// A popped list item.
     Taken {
         /// The item.
         item: Datum,
-        /// Its place.
+        /// Where to restore the item if the reply is not delivered.
         place: Box<TakenFrom>,
     },
     /// Items of a list.
     Items(Vec<Datum>),
-    /// Members of a set in the order of their bytes.
+    /// Set members, sorted bytewise.
     Members(Vec<Box<str>>),
     /// The score of a member.
     Score(f64),
     /// Members of a ranking in order.
     Ranked(Vec<(Box<str>, f64)>),
-    /// A lock was taken.
+    /// A lock was acquired.
     Locked {
         /// The lock.
         key: Box<str>,
-        /// Its token.
+        /// The fencing token.
         token: u64,
-        /// When it ends.
+        /// When the lock expires.
         expires_at: Millis,
-        /// The client waited for it: should the answer never reach it, the lock is given back.
+        /// The client waited for the lock, which is released if the reply is not delivered.
         waited: bool,
     },
 }
 
-/// From where an item was taken.
+/// The origin of a popped item.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TakenFrom {
     /// The list.
     pub key: Box<str>,
-    /// From which end.
+    /// The end it was popped from.
     pub side: ListSide,
     pub(crate) id: u64,
     pub(crate) position: i64,
@@ -386,65 +387,65 @@ pub struct TakenFrom {
     pub(crate) expires_at: u64,
 }
 
-/// Why a command came to nothing.
+/// Why a command failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyError {
-    /// The key, field or member is not there.
+    /// The key, field or member does not exist.
     NotFound,
-    /// The key is of another kind, or a lock that cannot be renamed, or a field is no integer.
+    /// The key has another type, is a lock and cannot be renamed, or the field is not an integer.
     WrongType {
-        /// What the key is.
+        /// The key's actual type.
         found: KeyType,
     },
-    /// The key is there already.
+    /// The key already exists.
     Exists,
     /// The value has another version.
     VersionConflict {
-        /// The version it has; 0 = it is not there.
+        /// The current version; 0 = the value does not exist.
         found: u64,
     },
-    /// The sum is beyond 64 bits.
+    /// The sum overflows 64 bits.
     Overflow {
-        /// What was to be added to.
+        /// The current value.
         value: i64,
     },
-    /// Somebody holds the lock.
+    /// The lock is already held.
     Held {
-        /// Until when.
+        /// When the lock expires.
         until: Millis,
     },
-    /// The token is not that of who holds the lock.
+    /// The token is not the current holder's.
     StaleToken,
-    /// What was waited for did not come.
+    /// The wait timed out.
     TimedOut,
     /// The command was cancelled.
     Cancelled,
-    /// The answer would be too large.
+    /// The reply would be too large.
     AnswerTooLarge {
         /// The limit.
         bytes_max: usize,
     },
-    /// This cursor was never given.
+    /// The cursor is invalid.
     BadCursor,
-    /// The virtual host is gone.
+    /// The virtual host does not exist.
     VhostNotFound,
-    /// There is no room for more keys.
+    /// `limits.keys_max` is reached.
     TooManyKeys {
         /// The limit.
         max: u32,
     },
-    /// The disk or the memory is full: only what makes room is done.
+    /// Disk or memory is full; only commands that free space are accepted.
     Storage,
 }
 
 impl KeyAnswer {
-    /// It brings something that has to go back when it never reaches the client.
+    /// Whether the command must be undone if this reply is not delivered.
     #[must_use]
     pub const fn is_taken(&self) -> bool {
         matches!(self, Self::Taken { .. } | Self::Locked { waited: true, .. })
     }
 
-    /// Rough bytes in memory beside itself; what it shares with the keys counts.
+    /// Approximate heap usage, including data shared with the store.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
         let datum = |datum: &Datum| datum.memory_bytes();
@@ -477,7 +478,7 @@ impl KeyAnswer {
 }
 
 impl KeyRequest {
-    /// Rough size in memory.
+    /// Approximate memory usage.
     pub(crate) fn weight_bytes(&self) -> usize {
         let held = match &self.op {
             KeyOp::GetMany { keys } => texts_bytes(keys),

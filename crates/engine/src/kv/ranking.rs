@@ -1,8 +1,7 @@
-//! Members in the order of their scores, equal scores in the order of their bytes.
+//! A sorted set: members ordered by score, then bytewise.
 //!
-//! A weight-balanced tree: each node knows how many are below it, so places are found
-//! in O(log n) steps. A table of hashes leads from a member to its node, without a second copy of
-//! the member.
+//! A weight-balanced tree with subtree sizes gives rank queries in O(log n). A hash table maps a
+//! member to its node without copying the member.
 
 use core::cmp::Ordering;
 
@@ -13,10 +12,10 @@ use crate::collections::table::SteadyTable;
 
 /// No node.
 const NIL: u32 = u32::MAX;
-/// How many times as heavy one side may be as the other (Adams' trees; 3 and 2 are the only
-/// integers that are known to work).
+/// Maximum weight ratio of siblings. For Adams' trees, (3, 2) is the only integer pair known to
+/// work.
 const HEAVIER: u64 = 3;
-/// From where on a double rotation is wanted.
+/// The weight ratio from which a double rotation is used.
 const DOUBLE: u64 = 2;
 
 #[derive(Debug)]
@@ -28,7 +27,6 @@ struct Node {
     member: Box<str>,
 }
 
-/// A ranking.
 #[derive(Debug)]
 pub(crate) struct Ranking {
     nodes: Chunks<Node>,
@@ -39,7 +37,6 @@ pub(crate) struct Ranking {
     text_bytes: usize,
 }
 
-/// Two members in their order.
 fn order(left: (f64, &str), right: (f64, &str)) -> Ordering {
     let by_score = left.0.total_cmp(&right.0);
     by_score.then_with(|| left.1.as_bytes().cmp(right.1.as_bytes()))
@@ -62,13 +59,13 @@ impl Ranking {
     }
 
     pub(crate) const fn memory_bytes(&self) -> usize {
-        // One entry of the table takes about nine bytes, half of them empty.
+        // About nine bytes per table entry, as the table is half empty.
         self.nodes.capacity() * (size_of::<Node>() + 9) + self.text_bytes
     }
 
     #[expect(
         clippy::indexing_slicing,
-        reason = "numbers of nodes are made here and checked by the tests of this file"
+        reason = "node indices are created and tested in this file"
     )]
     fn at(&self, node: u32) -> &Node {
         &self.nodes[node as usize]
@@ -76,7 +73,7 @@ impl Ranking {
 
     #[expect(
         clippy::indexing_slicing,
-        reason = "numbers of nodes are made here and checked by the tests of this file"
+        reason = "node indices are created and tested in this file"
     )]
     fn at_mut(&mut self, node: u32) -> &mut Node {
         &mut self.nodes[node as usize]
@@ -101,7 +98,6 @@ impl Ranking {
         self.find(member).map(|node| self.at(node).score)
     }
 
-    /// Sets a member's score.
     pub(crate) fn set(&mut self, member: &str, score: f64) {
         self.remove(member);
         let node = Node {
@@ -132,7 +128,7 @@ impl Ranking {
         self.by_member.insert_unique(hash, number, hash_of);
     }
 
-    /// True when it was there.
+    /// Returns whether the member existed.
     pub(crate) fn remove(&mut self, member: &str) -> bool {
         let hash = self.hasher.hash_one(member);
         let nodes = &self.nodes;
@@ -151,7 +147,7 @@ impl Ranking {
         true
     }
 
-    /// Removes some member; for taking a ranking apart. False when there is none.
+    /// Removes one node, for incremental cleanup. Returns false if none remains.
     pub(crate) fn shrink(&mut self) -> bool {
         self.nodes.pop();
         self.nodes.len() > 0
@@ -171,7 +167,7 @@ impl Ranking {
         self.balanced(tree)
     }
 
-    /// The tree without this node, which is in it.
+    /// Removes `node`, which must be in `tree`, and returns the new root.
     fn take_out(&mut self, tree: u32, node: u32) -> u32 {
         if tree == NIL {
             return NIL;
@@ -190,7 +186,7 @@ impl Ranking {
         self.balanced(tree)
     }
 
-    /// Two trees as one; all of the left one come first.
+    /// Joins two trees; all of `left` sorts before `right`.
     fn joined(&mut self, left: u32, right: u32) -> u32 {
         if left == NIL {
             return right;
@@ -227,7 +223,7 @@ impl Ranking {
         self.at_mut(tree).size = self.size(left) + self.size(right) + 1;
     }
 
-    /// The tree, whose sides are balanced and may differ by one node too much.
+    /// Rebalances a node whose subtrees are balanced and at most one node out of proportion.
     fn balanced(&mut self, tree: u32) -> u32 {
         self.count(tree);
         let (left, right) = (self.at(tree).left, self.at(tree).right);
@@ -272,8 +268,7 @@ impl Ranking {
         top
     }
 
-    /// How many come before the first one that `is_before` does not hold for; it holds for all
-    /// before one that it holds for.
+    /// The partition point of the monotonic predicate `is_before`.
     fn count_where(&self, is_before: impl Fn((f64, &str)) -> bool) -> usize {
         let (mut node, mut count) = (self.root, 0);
         while node != NIL {
@@ -287,21 +282,21 @@ impl Ranking {
         count
     }
 
-    /// The place of a member, from 0, lowest score first.
+    /// A member's zero-based rank, lowest score first.
     pub(crate) fn rank(&self, member: &str) -> Option<usize> {
         let found = self.find(member)?;
         let key = self.key(found);
         Some(self.count_where(|other| order(other, key).is_lt()))
     }
 
-    /// The places of scores from `min` to `max`: the first one, and the first one behind them.
+    /// The half-open rank range of scores in `min..=max`.
     pub(crate) fn places(&self, min: f64, max: f64) -> (usize, usize) {
         let first = self.count_where(|(score, _)| score < min);
         let end = self.count_where(|(score, _)| score <= max);
         (first, end.max(first))
     }
 
-    /// The member at a place.
+    /// The member with the given rank.
     pub(crate) fn select(&self, place: usize) -> Option<(&str, f64)> {
         let (mut node, mut left) = (self.root, place);
         while node != NIL {
@@ -321,11 +316,11 @@ impl Ranking {
         None
     }
 
-    /// Members of nodes from this number on, in no order; `None` behind the last one. A member
-    /// keeps its number until it leaves or gets another score.
+    /// The member of node `number`: `None` past the last node, `Some(None)` for a free one. A
+    /// member keeps its number until it is removed or rescored.
     pub(crate) fn node(&self, number: usize) -> Option<Option<(&str, f64)>> {
         let node = self.nodes.get(number)?;
-        // A free node has no member that leads to it.
+        // No member maps to a free node.
         let number = u32::try_from(number).ok()?;
         let is_used = self.find(&node.member) == Some(number);
         Some(is_used.then_some((&*node.member, node.score)))

@@ -1,4 +1,4 @@
-//! The keys of one virtual host with those who wait for them: what every command has in common.
+//! One virtual host's keys and waits, and the helpers shared by all commands.
 
 use ahash::RandomState;
 
@@ -12,36 +12,36 @@ use super::store::Store;
 use super::waits::{Line, Waits, Wanted};
 use crate::{Lsn, Millis, ReplyTo};
 
-/// What a command came to.
+/// The result of a command.
 pub(crate) type Outcome = Result<KeyAnswer, KeyError>;
 
-/// The keys of one virtual host.
+/// The key-value store of one virtual host.
 #[derive(Debug)]
 pub(crate) struct Keyspace {
     pub(crate) store: Store,
     pub(crate) waits: Waits,
-    /// The newest record that took a name from a key.
+    /// The newest record that deleted or renamed a key.
     pub(crate) gone_at: Lsn,
-    /// The newest record of all.
+    /// The newest record of this keyspace.
     pub(crate) newest: Lsn,
 }
 
-/// One step: what it writes, and what it answers.
+/// The record and replies produced by one step.
 #[derive(Debug)]
 pub(crate) struct Step<'a> {
     pub(crate) now: Millis,
     /// Changes are appended here.
     pub(crate) record: &'a mut Vec<u8>,
-    /// Something was.
+    /// Whether any change was appended.
     pub(crate) has_changes: bool,
-    /// New keys are taken: the disk has room, and so has the broker.
+    /// False while disk or memory is full.
     pub(crate) may_add: bool,
     pub(crate) keys_max: u32,
-    /// Keys that the record speaks of.
+    /// Ids of the keys that the record changes.
     touched: Vec<u64>,
-    /// It takes a name from a key.
+    /// The record deletes or renames a key.
     takes_names: bool,
-    /// Who waited and got an answer.
+    /// Replies to waits that this step completed.
     pub(crate) answers: Vec<(ReplyTo, Outcome)>,
 }
 
@@ -70,7 +70,7 @@ impl<'a> Step<'a> {
     }
 }
 
-/// The body of a key, if it is of the kind that is wanted.
+/// Defines an accessor that returns a key's body if it has the given type.
 macro_rules! typed {
     ($name:ident, $variant:ident, $type:ty) => {
         pub(crate) fn $name(&self, now: Millis, name: &str) -> Result<&$type, KeyError> {
@@ -101,12 +101,12 @@ impl Keyspace {
     typed!(set, Set, Set);
     typed!(ranking, Ranking, Ranking);
 
-    /// The key of this name, unless it is over.
+    /// Finds a key that has not expired.
     pub(crate) fn live(&self, now: Millis, name: &str) -> Option<&Key> {
         self.store.find(name).filter(|key| !key.is_over(now))
     }
 
-    /// The key of this name, if it is there, and then of this kind.
+    /// Like [`Self::live`], but fails if the key has another type.
     pub(crate) fn live_of(
         &self,
         now: Millis,
@@ -121,13 +121,13 @@ impl Keyspace {
         }
     }
 
-    /// The record that what is said of this name waits for.
+    /// The log position that a reply about `name` must wait for.
     pub(crate) fn written(&self, name: &str) -> Lsn {
         let found = self.store.find(name);
         found.map_or(self.gone_at, |key| key.written)
     }
 
-    /// Writes a change and applies it.
+    /// Appends a change to the record and applies it.
     pub(crate) fn put(&mut self, step: &mut Step<'_>, id: u64, change: Change) {
         change.encode(id, step.record);
         step.has_changes = true;
@@ -138,7 +138,7 @@ impl Keyspace {
         self.store.apply(id, change);
     }
 
-    /// The step's record ends here.
+    /// Sets the log position of the keys that the step changed.
     pub(crate) fn note_written(&mut self, step: &Step<'_>, at: Lsn) {
         for id in &step.touched {
             self.store.note_written(*id, at);
@@ -149,7 +149,7 @@ impl Keyspace {
         self.newest = at;
     }
 
-    /// Checks that something may be added.
+    /// Checks the storage state and the key limit.
     pub(crate) fn check_room(&self, step: &Step<'_>, is_new: bool) -> Result<(), KeyError> {
         if !step.may_add {
             return Err(KeyError::Storage);
@@ -161,7 +161,7 @@ impl Keyspace {
         Ok(())
     }
 
-    /// Makes a key that holds nothing yet. Its name is free.
+    /// Creates an empty key. The name must be unused.
     pub(crate) fn create(
         &mut self,
         step: &mut Step<'_>,
@@ -180,7 +180,7 @@ impl Keyspace {
         id
     }
 
-    /// The key of this name and kind; makes it when it is not there, to live for `ttl_ms`.
+    /// Finds a key of type `of`, or creates it with `ttl_ms`.
     pub(crate) fn open(
         &mut self,
         step: &mut Step<'_>,
@@ -196,7 +196,7 @@ impl Keyspace {
         })
     }
 
-    /// Removes a key; who waits for a lock of its name gets one.
+    /// Removes a key and grants the lock of that name to the next waiter.
     pub(crate) fn remove(&mut self, step: &mut Step<'_>, id: u64) {
         let Some(key) = self.store.keys.get(id) else {
             return;
@@ -207,7 +207,6 @@ impl Keyspace {
         self.serve_lock(step, &name);
     }
 
-    /// Removes a collection that holds nothing any more.
     pub(crate) fn remove_if_empty(&mut self, step: &mut Step<'_>, id: u64) {
         let key = self.store.keys.get(id);
         if key.is_some_and(|key| key.body.len() == 0) {
@@ -215,7 +214,7 @@ impl Keyspace {
         }
     }
 
-    /// No later value may have the version of one that leaves its name.
+    /// Retires the version of a deleted or renamed value, so that no later value reuses it.
     pub(crate) fn keep_version(&mut self, step: &mut Step<'_>, id: u64) {
         let body = self.store.keys.get(id).map(|key| &key.body);
         if let Some(Body::Value { version, .. }) = body
@@ -229,7 +228,7 @@ impl Keyspace {
         }
     }
 
-    /// Removes the key of this name if it is over: a write must not find it.
+    /// Removes the key if it has expired, so that a write does not find it.
     pub(crate) fn expire(&mut self, step: &mut Step<'_>, name: &str) {
         let found = self.store.find(name);
         if let Some(id) = found.filter(|key| key.is_over(step.now)).map(|key| key.id) {
@@ -237,7 +236,7 @@ impl Keyspace {
         }
     }
 
-    /// Gives items to those who wait for them.
+    /// Hands list items to waiting clients.
     pub(crate) fn serve_items(&mut self, step: &mut Step<'_>, name: &str) {
         while self.waits.has(Line::Items, name) {
             let Ok(Some(key)) = self.live_of(step.now, name, KeyType::List) else {
@@ -255,7 +254,7 @@ impl Keyspace {
         }
     }
 
-    /// Gives a lock that is free to who waits for it.
+    /// Grants a free lock to the next waiter.
     pub(crate) fn serve_lock(&mut self, step: &mut Step<'_>, name: &str) {
         let is_wanted = self.waits.has(Line::Locks, name);
         if !is_wanted || self.live(step.now, name).is_some() {
@@ -269,7 +268,7 @@ impl Keyspace {
         }
     }
 
-    /// The first one in line whose time is not over; others are told that theirs is.
+    /// Times out overdue waits, then takes the first remaining one.
     fn next_wait(
         &mut self,
         step: &mut Step<'_>,
@@ -281,7 +280,7 @@ impl Keyspace {
         Some((wait.reply, wait.wanted))
     }
 
-    /// Tells those whose time is over, at most so many. True when there may be more.
+    /// Times out at most `max` overdue waits. Returns true if more may be due.
     fn end_waits(&mut self, step: &mut Step<'_>, max: usize) -> bool {
         for _ in 0..max {
             let Some(wait) = self.waits.take_over(step.now) else {
@@ -292,7 +291,7 @@ impl Keyspace {
         true
     }
 
-    /// What happens by itself: waits end, keys expire, what is gone is taken apart.
+    /// Background work: times out waits, expires keys and frees deleted collections.
     pub(crate) fn run(&mut self, step: &mut Step<'_>, budget: usize) {
         self.end_waits(step, budget);
         for _ in 0..budget {
@@ -305,7 +304,7 @@ impl Keyspace {
         self.store.dig(budget);
     }
 
-    /// When something happens by itself.
+    /// The next key expiry or wait timeout.
     pub(crate) fn next_time(&self) -> Option<Millis> {
         let expiry = self.store.first_expiry().map(|(at, _)| Millis(at));
         [expiry, self.waits.first_end()].into_iter().flatten().min()

@@ -1,5 +1,4 @@
-//! The keys of one virtual host: what records say of them is applied here, when they are written
-//! and when they are replayed.
+//! Storage of one virtual host's keys. Changes are applied here, both live and during replay.
 
 use core::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,28 +12,27 @@ use super::ids::IdMap;
 use crate::Lsn;
 use crate::collections::table::SteadyTable;
 
-/// Collections with more than this are taken apart in slices when they are gone.
+/// Deleted collections larger than this are freed incrementally.
 const DROPPED_AT_ONCE: usize = 1_000;
 
-/// Parts of the index that nothing is in any more.
+/// Empty index parts kept for reuse.
 const PARTS_KEPT: usize = 4;
 
-/// All keys.
 #[derive(Debug)]
 pub(crate) struct Store {
     pub(crate) keys: IdMap<Key>,
     pub(crate) counters: Counters,
-    /// Hashes of names with ids: names are not looked at when the table grows. Empty during
-    /// recovery, when two keys may have one name for a while.
+    /// Name hashes with ids, so that growing the table reads no names. Empty during recovery, when
+    /// two keys may briefly share a name.
     index: SteadyTable<(u64, u64)>,
-    /// The id that was found last: one command asks for its key several times.
+    /// Caches the last lookup, since a command looks up its key several times.
     found_last: Cell<Option<u64>>,
-    /// When keys end.
+    /// Expiry times with key ids.
     timers: BTreeSet<(u64, u64)>,
     is_live: bool,
     hasher: RandomState,
     bytes: usize,
-    /// What gone keys held, to be taken apart.
+    /// Deleted collections awaiting incremental cleanup, with their sizes.
     buried: Vec<(usize, Body)>,
 }
 
@@ -57,7 +55,6 @@ impl Store {
         self.bytes
     }
 
-    /// The key of this name.
     pub(crate) fn find(&self, name: &str) -> Option<&Key> {
         let named = |id: u64| self.keys.get(id).filter(|key| &*key.name == name);
         if let Some(key) = self.found_last.get().and_then(named) {
@@ -76,14 +73,14 @@ impl Store {
         self.timers.first().copied()
     }
 
-    /// A record that ends here speaks of a key.
+    /// Sets the position of the newest record that changed a key.
     pub(crate) fn note_written(&mut self, id: u64, at: Lsn) {
         if let Some(key) = self.keys.get_mut(id) {
             key.written = at;
         }
     }
 
-    /// Of a log with holes: what makes no sense is removed, of keys of one name the older ones.
+    /// After salvage: removes empty collections and all but the newest key of each name.
     pub(crate) fn mend(&mut self) {
         let mut newest: BTreeMap<&str, u64> = BTreeMap::new();
         let mut bad = Vec::new();
@@ -99,7 +96,7 @@ impl Store {
         }
     }
 
-    /// Ends recovery. An error names two keys of one name, which no sound log makes.
+    /// Ends recovery. Fails on duplicate names or empty collections, which an intact log never has.
     pub(crate) fn start(&mut self) -> Result<(), String> {
         self.is_live = true;
         let ids: Vec<u64> = self.keys.iter().map(|(id, _)| id).collect();
@@ -112,14 +109,14 @@ impl Store {
                 return Err(format!("keys {other} and {id} have the name {name:?}"));
             }
             if key.body.len() == 0 {
-                return Err(format!("key {id}, {:?}, holds nothing", key.name));
+                return Err(format!("key {id}, {:?}, is empty", key.name));
             }
             self.enter(id);
         }
         Ok(())
     }
 
-    /// Puts a key into index and timers.
+    /// Adds a key to the index and timers.
     fn enter(&mut self, id: u64) {
         let Some(key) = self.keys.get(id) else {
             return;
@@ -135,7 +132,7 @@ impl Store {
             .insert_unique(hash, (hash, id), |(hash, _)| *hash);
     }
 
-    /// Takes a key out of index and timers.
+    /// Removes a key from the index and timers.
     fn leave(&mut self, id: u64) {
         let Some(key) = self.keys.get(id) else {
             return;
@@ -149,9 +146,8 @@ impl Store {
         self.index.give_back(PARTS_KEPT);
     }
 
-    /// Applies one change. What speaks of a key that is not there, or is of another kind, changes
-    /// nothing: a snapshot's state is newer than the first records after it, and later ones say
-    /// so.
+    /// Applies one change. A change to a missing key or one of another type is ignored: a snapshot
+    /// may be newer than the first records replayed after it.
     pub(crate) fn apply(&mut self, id: u64, change: Change) {
         match change {
             Change::Counters(counters) => self.counters.raise(counters),
@@ -259,7 +255,7 @@ impl Store {
         !self.buried.is_empty()
     }
 
-    /// Takes apart what gone keys held, about so many fields, items or members of it.
+    /// Frees about `budget` elements of deleted collections.
     pub(crate) fn dig(&mut self, budget: usize) {
         for _ in 0..budget {
             let Some((_, body)) = self.buried.last_mut() else {

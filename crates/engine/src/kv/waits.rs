@@ -1,27 +1,27 @@
-//! Who waits for a key: in the order of arrival, each with an end.
+//! Blocked pops and lock requests, in arrival order, each with a deadline.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::op::ListSide;
 use crate::{ConnId, Millis, ReplyTo};
 
-/// What somebody waits for.
+/// What a client waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wanted {
-    /// An item of a list.
+    /// A list item.
     Item { side: ListSide },
-    /// A lock, for so long.
+    /// A lock with this TTL.
     Lock { ttl_ms: u64 },
 }
 
-/// Of what kind a line is: one key may have one of each.
+/// A key has one wait list per kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Line {
     Items,
     Locks,
 }
 
-/// Somebody who waits.
+/// A blocked command.
 #[derive(Clone, Debug)]
 pub(crate) struct Wait {
     pub(crate) reply: ReplyTo,
@@ -39,10 +39,10 @@ impl Wanted {
     }
 }
 
-/// All who wait.
+/// All blocked commands of a keyspace.
 #[derive(Debug, Default)]
 pub(crate) struct Waits {
-    /// By the numbers of their arrival.
+    /// By arrival number.
     all: BTreeMap<u64, Wait>,
     lines: BTreeMap<(Line, Box<str>), BTreeSet<u64>>,
     by_reply: BTreeMap<ReplyTo, u64>,
@@ -51,7 +51,7 @@ pub(crate) struct Waits {
 }
 
 impl Waits {
-    /// Somebody waits from now on, behind all others.
+    /// Appends a wait to its list.
     pub(crate) fn add(&mut self, reply: ReplyTo, key: Box<str>, wanted: Wanted, ends_at: Millis) {
         self.arrived += 1;
         let number = self.arrived;
@@ -68,12 +68,10 @@ impl Waits {
         self.all.insert(number, wait);
     }
 
-    /// Whether anybody waits in such a line.
     pub(crate) fn has(&self, line: Line, key: &str) -> bool {
         !self.lines.is_empty() && self.lines.contains_key(&(line, key.into()))
     }
 
-    /// Takes the first one out of a line.
     pub(crate) fn take_first(&mut self, line: Line, key: &str) -> Option<Wait> {
         if self.lines.is_empty() {
             return None;
@@ -83,13 +81,13 @@ impl Waits {
         self.remove(number)
     }
 
-    /// Takes out who waits for this answer.
+    /// Removes the wait of this request.
     pub(crate) fn take(&mut self, reply: ReplyTo) -> Option<Wait> {
         let number = self.by_reply.get(&reply).copied()?;
         self.remove(number)
     }
 
-    /// Takes out somebody whose time is over.
+    /// Removes a wait whose deadline has passed.
     pub(crate) fn take_over(&mut self, now: Millis) -> Option<Wait> {
         let (ends_at, number) = self.ends.first().copied()?;
         if ends_at > now {
@@ -98,7 +96,7 @@ impl Waits {
         self.remove(number)
     }
 
-    /// A connection is gone, and with it all who waited on it.
+    /// Removes all waits of a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         let reply = |token| ReplyTo { conn, token };
         let gone = self.by_reply.range(reply(0)..=reply(u32::MAX));

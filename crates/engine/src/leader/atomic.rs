@@ -1,10 +1,9 @@
-//! Several records that happen together or not at all.
+//! Groups records so that they apply atomically.
 //!
-//! The records of one step may lie in several batches of the log, and a crash may keep some of
-//! these and lose the others. What must not be torn is one record of kind `Atomic`, which contains
-//! the others. While it is put together nobody knows where in the log it will lie: contents in it
-//! have *relative* positions, their distance from its beginning, and get their real ones when it
-//! has been appended. Owns that; refuses to know what the records say.
+//! The records of one step may span several log batches, and a crash may keep only some of them.
+//! Records that must stay together are therefore nested in one `Atomic` record. Its log position is
+//! unknown while it is built, so contents in it have *relative* positions (offsets from its start)
+//! until it is appended.
 
 use super::Cx;
 use super::publish::incoming::Incoming;
@@ -16,22 +15,21 @@ use crate::state::queue::entries::Slot;
 use crate::state::queues::Queues;
 use crate::{ContentRead, Engine, Journal, Lsn, PageSlot, PublishError, QueueId};
 
-/// What a message takes of a record in one queue, beside its content and keys, at most: it may be a
-/// record of its own, with every field. Its settlement takes no more.
+/// Maximum record bytes per message and queue, excluding content and keys (a record of its own with
+/// every field). Also bounds a settlement.
 const MESSAGE_BYTES_MAX: usize = 160;
 
-/// What is left of the record of one atomic step, in bytes. The log fails at a record that is too
-/// long, so whoever lets a peer decide how much a step does takes it from here first.
+/// Bytes remaining in an atomic step's record. An oversized record fails the log, so any step whose
+/// size a client controls must reserve here first.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Room(usize);
 
 impl Room {
-    /// Takes room for so many settlements.
     pub(crate) fn take_settlements(&mut self, count: usize) -> Result<(), PublishError> {
         self.take(count.saturating_mul(MESSAGE_BYTES_MAX))
     }
 
-    /// Takes room for a message in these queues: its content once, its keys for each.
+    /// Reserves the content once and the keys once per target queue.
     pub(crate) fn take_message(
         &mut self,
         new: &Incoming<'_>,
@@ -51,18 +49,17 @@ impl Room {
     }
 }
 
-/// Contents and queues that the atomic step under way concerns.
+/// State of the atomic step in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Atomic {
-    /// A step is under way.
     is_open: bool,
     /// Messages whose contents have relative positions.
     placed: Vec<(QueueIndex, Slot)>,
-    /// Queues that got messages: what is over their length is dropped afterwards.
+    /// Queues that received messages; their length limits are enforced after the step.
     stored_in: Vec<QueueIndex>,
-    /// Other queues that answers are given about.
+    /// Other queues whose replies depend on the step.
     touched: Vec<QueueIndex>,
-    /// The record, between two steps.
+    /// Buffer reused between steps.
     record: Vec<u8>,
 }
 
@@ -71,19 +68,18 @@ impl Atomic {
         self.is_open
     }
 
-    /// A message's content lies in this record.
+    /// Registers a message whose content is in this record.
     pub(crate) fn note_placed(&mut self, index: QueueIndex, slot: Slot) {
         self.placed.push((index, slot));
     }
 
-    /// A queue got messages.
     pub(crate) fn note_stored(&mut self, index: QueueIndex) {
         if self.stored_in.last() != Some(&index) {
             self.stored_in.push(index);
         }
     }
 
-    /// Answers about this queue, and its deliveries, wait for this record.
+    /// Makes the queue's replies and deliveries wait for this record.
     pub(crate) fn note_touched(&mut self, index: QueueIndex) {
         if self.touched.last() != Some(&index) {
             self.touched.push(index);
@@ -99,7 +95,7 @@ impl Atomic {
     }
 }
 
-/// Gathers records instead of appending them; all else is the log's.
+/// A journal that buffers appended records and delegates everything else.
 struct Gather<'a> {
     journal: &'a mut dyn Journal,
     record: Vec<u8>,
@@ -155,16 +151,15 @@ impl Journal for Gather<'_> {
 }
 
 impl Engine {
-    /// All the room of one atomic step.
     pub(crate) const fn atomic_room(&self) -> Room {
         Room(self.config.limits.atomic_bytes_max)
     }
 
-    /// Does a step whose records are all or nothing after a crash. What it stores must fit into
-    /// its [`Room`].
+    /// Runs a step whose records survive a crash together or not at all. What it stores must fit
+    /// its [`AtomicBudget`].
     ///
-    /// Inside of it no message leaves that it stored: queues drop what is over their length after
-    /// it. Queues other than those that get messages are told with [`Atomic::note_touched`].
+    /// No message stored by the step is removed during it: length limits are enforced afterwards.
+    /// Register queues that change without receiving messages with [`Atomic::note_touched`].
     pub(crate) fn atomically<T>(
         &mut self,
         cx: &mut Cx<'_>,
@@ -199,7 +194,7 @@ impl Engine {
     fn finish_atomic(&mut self, cx: &mut Cx<'_>, record: &[u8], count: u32) {
         let base = match (count, record.split_at_checked(HEADER + LENGTH)) {
             (0, _) | (_, None) => Lsn::ZERO,
-            // One record is one anyhow.
+            // A single record is already atomic.
             (1, Some((head, only))) => {
                 let at = cx.journal.append(only);
                 Lsn(at.0.saturating_sub(head.len() as u64))
@@ -222,7 +217,7 @@ impl Engine {
         }
         self.atomic.touched = touched;
         let mut stored_in = core::mem::take(&mut self.atomic.stored_in);
-        // What is in memory only waits for nothing.
+        // A step that wrote no record has nothing to wait for.
         for index in stored_in.iter().filter(|_| count > 0) {
             let queue = self.state.queues.at_mut(*index);
             (queue.last_lsn, queue.stored_lsn) = (end, end);

@@ -1,8 +1,7 @@
-//! Deleted queues.
+//! Incremental cleanup of deleted queues.
 //!
-//! Their messages give back what they take of the log and of pages in slices, and buckets forget
-//! them. What is then left is memory, and giving that back takes long where there are millions of
-//! pieces: the engine hands it out, and whoever has time drops it.
+//! Log references, pages and throttle registrations are released in slices. Freeing millions of
+//! allocations is slow, so the remaining memory is handed to the caller to drop on another thread.
 
 use super::Cx;
 use super::queue::Queue;
@@ -10,16 +9,16 @@ use crate::api::ids::QueueIndex;
 use crate::state::queue::location::ReleaseCursor;
 use crate::{Engine, Millis};
 
-/// Buckets that forget a queue in one slice.
+/// Throttle buckets detached in one slice.
 const SLICE_BUCKETS: usize = 1024;
-/// See the module.
+/// Deleted queues awaiting cleanup.
 #[derive(Debug, Default)]
 pub(crate) struct Graveyard {
     graves: Vec<Grave>,
     garbage: Vec<Grave>,
 }
 
-/// A deleted queue, and how far its taking apart has come.
+/// A deleted queue and its cleanup progress.
 #[derive(Debug)]
 struct Grave {
     index: QueueIndex,
@@ -27,7 +26,7 @@ struct Grave {
     cursor: ReleaseCursor,
 }
 
-/// The memory of deleted queues, to be dropped where that may take a while.
+/// The memory of deleted queues. Dropping it may be slow.
 #[derive(Debug)]
 pub struct Garbage {
     #[expect(dead_code, reason = "it is only dropped")]
@@ -47,27 +46,26 @@ impl Graveyard {
         self.graves.is_empty()
     }
 
-    /// Those that are not taken apart yet.
+    /// The queues not yet cleaned up.
     pub(crate) fn queues(&self) -> impl Iterator<Item = &Queue> {
         self.graves.iter().map(|grave| &*grave.queue)
     }
 
-    /// A deleted queue has this index, so no other one does.
+    /// Whether a deleted queue still occupies this index.
     pub(crate) fn holds(&self, index: QueueIndex) -> bool {
         self.graves.iter().any(|grave| grave.index == index)
     }
 }
 
 impl Engine {
-    /// What is left of deleted queues, if there is any: to be dropped on a thread that nobody waits
-    /// for.
+    /// Takes the memory of cleaned-up queues, if any. Drop it on a background thread.
     #[must_use]
     pub fn take_garbage(&mut self) -> Option<Garbage> {
         let graves = core::mem::take(&mut self.graveyard.garbage);
         (!graves.is_empty()).then_some(Garbage { graves })
     }
 
-    /// One slice of the newest deleted queue.
+    /// Runs one cleanup slice on the most recently deleted queue.
     pub(crate) fn dismantle(&mut self, cx: &mut Cx<'_>) {
         let Some(mut grave) = self.graveyard.graves.pop() else {
             return;
@@ -81,7 +79,7 @@ impl Engine {
         self.graveyard.garbage.push(grave);
     }
 
-    /// True when only memory is left.
+    /// Returns true when only memory remains to be freed.
     fn dismantle_slice(&mut self, cx: &mut Cx<'_>, grave: &mut Grave) -> bool {
         if !self.forget_some_units(cx.now, grave) {
             return false;

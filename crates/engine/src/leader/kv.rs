@@ -1,4 +1,4 @@
-//! Requests come in, answers go out; each step writes at most one record.
+//! Connects the key-value store to the engine. Each step writes at most one record.
 
 use super::Cx;
 use crate::kv::on_request::{Asked, Room};
@@ -8,17 +8,17 @@ use crate::{
     Engine, Event, KeyAnswer, KeyError, KeyRequest, Lsn, Millis, QueueId, ReplyTo, VhostId,
 };
 
-/// Expired keys, ended waits and parts of gone collections that one pass takes.
+/// Expired keys, timed-out waits and elements of deleted collections handled per pass.
 const RUN_STEPS: usize = 1_024;
 
-/// Begins a record of the keys of a virtual host.
+/// Starts a key-value record for a virtual host.
 pub(crate) fn begin_keys(out: &mut Vec<u8>, now: Millis, vhost: VhostId) {
     begin(out, Kind::Keys, QueueId(0), now);
     out.extend_from_slice(&vhost.0.to_be_bytes());
 }
 
 impl Engine {
-    /// Carries out a command on keys. Its answer is a `Keys` event, at once or after a wait.
+    /// Executes a key-value command. The reply is sent immediately or after a wait.
     pub(crate) fn on_keys(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, request: KeyRequest) {
         let KeyRequest {
             vhost,
@@ -39,7 +39,7 @@ impl Engine {
         });
     }
 
-    /// A command that waits is over: it answers that it was cancelled. False when there is none.
+    /// Cancels a blocked command and replies `Cancelled`. Returns false if there is none.
     pub(crate) fn cancel_keys(&mut self, cx: &mut Cx<'_>, reply: ReplyTo) -> bool {
         for (vhost, space) in &mut self.state.keyspaces.spaces {
             if space.waits.take(reply).is_some() {
@@ -51,8 +51,7 @@ impl Engine {
         false
     }
 
-    /// An answer never reached its client: the item goes back to its place, the lock to who waits
-    /// for it.
+    /// Undoes a pop or lock grant whose reply never reached the client.
     pub(crate) fn on_keys_undelivered(
         &mut self,
         cx: &mut Cx<'_>,
@@ -62,7 +61,7 @@ impl Engine {
         if self.state.topology.vhost_name(vhost).is_none() {
             return;
         }
-        // Nobody of the same connection may get it.
+        // Do not hand the item or lock to another wait on the same connection.
         self.state.keyspaces.forget_conn(reply.conn);
         self.keys_step(cx, vhost, |space, step| {
             if let KeyAnswer::Taken { item, place } = answer {
@@ -75,14 +74,14 @@ impl Engine {
             } = answer
             {
                 space.expire(step, &key);
-                // An error says that it is not held with this token any more.
+                // An error means that the token no longer holds the lock.
                 drop(space.lock_release(step, &key, token));
             }
             None
         });
     }
 
-    /// A virtual host is gone: who waits there is told.
+    /// Drops a deleted virtual host's keyspace and fails its waits.
     pub(crate) fn drop_keys_of(&mut self, cx: &mut Cx<'_>, vhost: VhostId) {
         let Some(mut space) = self.state.keyspaces.forget_vhost(vhost) else {
             return;
@@ -94,7 +93,7 @@ impl Engine {
         }
     }
 
-    /// Keys expire, waits end.
+    /// Expires keys and times out waits.
     pub(crate) fn run_keys(&mut self, cx: &mut Cx<'_>) {
         if !self.state.keyspaces.has_work(cx.now) {
             return;
@@ -108,7 +107,7 @@ impl Engine {
         }
     }
 
-    /// One step of the keys of a virtual host: its record is written, its answers go out.
+    /// Runs one step on a keyspace, then writes its record and emits its replies.
     fn keys_step(
         &mut self,
         cx: &mut Cx<'_>,
@@ -132,13 +131,13 @@ impl Engine {
             cx.emit(reply.conn, after, keys_event(reply, vhost, outcome));
         }
         for (reply, outcome) in step.answers {
-            // Who waits in vain learns nothing of the keys.
+            // A failed wait reveals no state, so it need not wait for the log.
             let after = written.filter(|_| outcome.is_ok()).unwrap_or(Lsn::ZERO);
             cx.emit(reply.conn, after, keys_event(reply, vhost, outcome));
         }
     }
 
-    /// Keys of a virtual host, those that are over and not yet removed included.
+    /// Number of keys in a virtual host, including expired ones not yet removed.
     #[must_use]
     pub fn key_count(&self, vhost: VhostId) -> u64 {
         self.state.keyspaces.count(vhost) as u64

@@ -128,7 +128,7 @@ pub(crate) struct Space {
     shortage: &'static str,
 }
 
-/// What one step works with.
+/// The context of one engine step.
 pub(crate) struct Cx<'a> {
     pub(crate) now: Millis,
     pub(crate) journal: &'a mut dyn Journal,
@@ -201,8 +201,8 @@ impl Engine {
         self.make_pages(cx, WRITES_MAX);
     }
 
-    /// One bounded pass: due timers, slices of long work, then deliveries. True when more could
-    /// be done at once.
+    /// Runs one bounded pass: due timers, slices of long operations, then deliveries. Returns true
+    /// if more work is ready.
     #[must_use]
     pub fn run(&mut self, now: Millis, journal: &mut dyn Journal, out: &mut Vec<Output>) -> bool {
         let cx = &mut Cx { now, journal, out };
@@ -229,7 +229,7 @@ impl Engine {
             || !self.graveyard.is_empty()
     }
 
-    /// When `run` has something to do although no request comes.
+    /// When `run` must next be called if no request arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
         let keys = self.state.keyspaces.next_time();
@@ -237,7 +237,7 @@ impl Engine {
         times.into_iter().flatten().min()
     }
 
-    /// Rough bytes of memory that the engine takes for queues and messages. Cheap.
+    /// Approximate memory used by queues and messages. Cheap.
     #[must_use]
     pub fn memory_bytes(&self) -> u64 {
         let config = self.state.catalog_bytes() + self.watches.memory_bytes();
@@ -248,9 +248,9 @@ impl Engine {
         (parts + throttles) as u64
     }
 
-    /// Takes back a delivery that was not released, because its subscription ends or its content
-    /// cannot be read: its messages return to their places and the attempt is not counted; credit
-    /// and outbound budget return too. Call it before the `Disconnect` or `Unsubscribe` is handled.
+    /// Reverts a delivery that was never released because its subscription is ending or its content
+    /// is unreadable. The messages are requeued without counting the attempt; credit and outbound
+    /// budget are refunded. Call before handling the `Disconnect` or `Unsubscribe`.
     pub fn undelivered(
         &mut self,
         now: Millis,
@@ -266,28 +266,28 @@ impl Engine {
         self.on_undelivered(cx, conn, batch);
     }
 
-    /// Messages stored since the start, moves from one queue to another not counted.
+    /// Messages stored since startup, excluding moves between queues.
     #[must_use]
     pub const fn stored(&self) -> u64 {
         self.store.stored
     }
 
-    /// While set, whatever takes room is refused with `Storage`; settling goes on.
+    /// While set, requests that need space are rejected with `Storage`; settlements still work.
     pub const fn set_storage_full(&mut self, full: bool) {
         self.space.is_full = full;
     }
 
-    /// Says that the disk has room although storage is full, so that dead letters may still move.
+    /// Marks memory as the only shortage, so that dead letters may still be moved.
     pub const fn set_lacks_only_memory(&mut self, only_memory: bool) {
         self.space.lacks_only_memory = only_memory;
     }
 
-    /// Sets the cause that refusals with `Storage` name, such as "the disk is full".
+    /// Sets the cause reported in `Storage` errors, such as "the disk is full".
     pub const fn set_shortage(&mut self, cause: &'static str) {
         self.space.shortage = cause;
     }
 
-    /// Frees the buffers that keep the size of the largest recent record.
+    /// Frees the scratch buffers, which grow to the largest recent record.
     pub fn release_buffers(&mut self) {
         self.record = Vec::new();
         self.store.record = Vec::new();
@@ -329,8 +329,7 @@ impl Engine {
         cx.journal.end()
     }
 
-    /// Call after a step that changed a queue: sweeps, sets its timer, puts it in line for
-    /// delivery.
+    /// Call after changing a queue: sweeps it, arms its timer and schedules it for delivery.
     pub(crate) fn touch(&mut self, index: QueueIndex) {
         if self.state.queues.get(index).is_some_and(|it| it.hands_over) {
             self.choose_active(index);
@@ -364,10 +363,10 @@ impl Engine {
         self.agenda.timers.insert((next, index));
     }
 
-    /// Panics when the state contradicts itself. For tests and the simulator.
+    /// Checks internal consistency, for tests and the simulator.
     ///
     /// # Panics
-    /// When an invariant does not hold.
+    /// If an invariant is violated.
     pub fn assert_invariants(&self) {
         self.state.assert_invariants();
         let in_exchanges = self.state.topology.watches_len();
@@ -388,17 +387,17 @@ impl Engine {
             let name = &queue.identity().name;
             assert!(
                 queue.runnable || !waiting,
-                "{name} could deliver and is not in line"
+                "{name} can deliver but is not scheduled"
             );
             assert_eq!(
                 queue.runnable,
                 self.agenda.runnable.contains(&index),
-                "{name} in line"
+                "{name}: scheduling state"
             );
             let listed = queue.hooks.as_ref().is_some_and(|hooks| hooks.listed);
             assert!(
                 listed || !queue.wants_script(),
-                "{name} has something to run and is not listed"
+                "{name} has script work but is not listed"
             );
             let armed = queue.next_deadline().is_none_or(|next| {
                 queue
@@ -419,6 +418,6 @@ impl Engine {
             .map(|it| it.memory_counted);
         assert_eq!(counted.sum::<usize>(), self.queue_bytes, "memory of queues");
         let left = (self.pass.positions.len(), self.pass.untimed.len());
-        assert_eq!(left, (0, 0), "leases left over for the next turn to write");
+        assert_eq!(left, (0, 0), "unwritten leases remain after a turn");
     }
 }

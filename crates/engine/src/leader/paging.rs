@@ -1,7 +1,7 @@
-//! Long backlogs leave memory page by page and come back when their turn comes.
+//! Pages long backlogs out to disk, and back in when they are next for delivery.
 //!
-//! Paging out is not recorded: until a snapshot has the page, a restart finds its messages in the
-//! log. Paging in is recorded before anything can happen to the messages.
+//! Paging out is not logged: until a snapshot references the page, a restart finds its messages in
+//! the log. Paging in is logged before the messages can change.
 
 use super::Cx;
 use super::queue::Queue;
@@ -13,43 +13,40 @@ use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
 use crate::{Engine, PageErrors, PageSlot};
 
-/// Pages that one step reads at most: each is one read of the disk.
+/// Maximum pages read per step; each is one disk read.
 pub(crate) const READS_MAX: u32 = 16;
 
-/// Pages that one step makes at most.
+/// Maximum pages written per step.
 pub(crate) const WRITES_MAX: u32 = 32;
 
-/// A page that could not be read is tried again after this time.
+/// Retry delay for an unreadable page.
 const RETRY_MS: u64 = 1_000;
 
-/// What is taken out of a queue's lanes next.
+/// Selects the next message to take from a queue's lanes.
 pub(crate) enum Next<'a> {
-    /// One that waits for a throttle by itself (it was the first of its lane before), or else the
-    /// oldest ready message.
+    /// An individually throttled message (it was first in its lane), or else the oldest ready one.
     Oldest,
-    /// Any ready message, going over all of them once.
+    /// Any ready message, visiting each once.
     Any(&'a mut LaneWalk),
 }
 
-/// How taking a message ended.
+/// The result of taking a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Took<T = Slot> {
-    /// This message.
     Message(T),
-    /// There is none.
     Nothing,
-    /// There may be one in a page that this step may not read any more.
+    /// A page must be read, but this step's read budget is exhausted.
     OutOfReads,
 }
 
 impl Engine {
-    /// Pages that could not be read, or were not what they should be, since the engine was made.
+    /// Failed page reads since startup.
     #[must_use]
     pub const fn page_errors(&self) -> PageErrors {
         self.storage.page_errors
     }
 
-    /// Slots of all pages, in no order: others are not needed by the engine.
+    /// The slots of all pages that the engine needs, unordered.
     pub fn page_slots(&self) -> impl Iterator<Item = PageSlot> {
         let queues = self.state.queues.iter().map(|(_, queue)| queue);
         let queues = queues.chain(self.graveyard.queues());
@@ -58,7 +55,7 @@ impl Engine {
             .map(|(_, page)| page.slot)
     }
 
-    /// Takes a message with a position below `limit` out of its lane, reading its page if need be.
+    /// Takes a message with a position below `limit` from its lane, reading a page if needed.
     pub(crate) fn take_ready(
         &mut self,
         cx: &mut Cx<'_>,

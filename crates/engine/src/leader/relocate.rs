@@ -1,9 +1,8 @@
-//! Contents move: what is left in mostly dead segments is copied elsewhere, and the messages are
-//! told.
+//! Relocates the live contents of mostly dead segments.
 //!
-//! Who copies asks which messages lie in the segments that are to be emptied, copies their contents
-//! and says where they are now. Nothing of that is recorded: until a snapshot begun after it is
-//! there, a restart finds the old places, which must be readable until then.
+//! The caller lists the messages in the segments to empty, copies their contents and reports the
+//! new locations. This is not logged: until a later snapshot is published, a restart uses the old
+//! locations, so they must stay readable.
 
 use std::collections::BTreeSet;
 
@@ -13,15 +12,15 @@ use crate::state::queue::keys::PageCursor;
 use crate::storage::page_ref::PageRef;
 use crate::{Engine, Journal, Lsn, QueueId};
 
-/// A message whose content lies in a segment that is to be emptied.
+/// A message whose content is in a segment being emptied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Survivor {
     queue: QueueId,
     position: u64,
     place: SurvivorPlace,
-    /// Where its content lies.
+    /// The content's location.
     pub at: Lsn,
-    /// Bytes of its content.
+    /// The content's length.
     pub len: u32,
 }
 
@@ -29,7 +28,7 @@ pub struct Survivor {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SurvivorPlace {
     Memory(Slot),
-    /// In the page of this number and first position.
+    /// In the page with this id and first position.
     Page {
         lane: u32,
         id: u64,
@@ -40,29 +39,29 @@ enum SurvivorPlace {
 /// A survivor's content has been copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moved {
-    /// As [`Engine::survivors_slice`] told it.
+    /// As returned by [`Engine::survivors_slice`].
     pub survivor: Survivor,
-    /// Where its content lies as well.
+    /// The location of the copy.
     pub new_at: Lsn,
 }
 
-/// How far a walk over all messages has come; a new one is at the beginning.
+/// Progress of a scan over all messages; the default is the start.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SurvivorCursor {
     queue: QueueIndex,
     slot: Slot,
-    /// The queue's messages in memory have been looked at.
+    /// The queue's in-memory messages have been scanned.
     among_pages: bool,
     page: PageCursor,
 }
 
-/// Slots looked at cost as much as one message.
+/// Slots scanned per unit of budget.
 const SLOTS_PER_COST: u32 = 8;
 
 impl Engine {
-    /// Adds to `out` more of the messages whose contents lie in `victims`; the work of about
-    /// `budget` messages. True when all queues have been gone over. Messages that move while the
-    /// walk goes on may be missed: their segments are then not empty afterwards.
+    /// Appends more messages with contents in `victims` to `out`, doing about `budget` messages of
+    /// work. Returns true when all queues are scanned. Messages that move meanwhile may be missed,
+    /// leaving their segments non-empty.
     pub fn survivors_slice(
         &mut self,
         journal: &mut dyn Journal,
@@ -126,7 +125,7 @@ impl Engine {
         cursor.among_pages = cursor.slot >= slots;
     }
 
-    /// Looks at pages; true when there are no more in the queue.
+    /// Scans pages; returns true when the queue has no more.
     fn paged_survivors(
         &mut self,
         journal: &mut dyn Journal,
@@ -173,7 +172,7 @@ impl Engine {
             id: page.id,
             first: page.first,
         };
-        // A page that cannot be read now keeps its segments.
+        // An unreadable page keeps its segments alive.
         for message in self
             .storage
             .read_page(journal, queue, page)
@@ -191,9 +190,9 @@ impl Engine {
         }
     }
 
-    /// The contents of these messages lie at new places, which are readable. Messages that are not
-    /// where they were found stay as they are; pages are written to new slots. Moved messages of
-    /// one page are best told one after the other, as they were found.
+    /// Points messages at their copied contents, which must be readable. Messages that moved since
+    /// the scan are skipped; pages are rewritten to new slots. Pass messages in scan order, so that
+    /// each page is rewritten once.
     pub fn relocate(&mut self, journal: &mut dyn Journal, moved: &[Moved]) {
         let mut rest = moved;
         while let Some(first) = rest.first() {

@@ -4,19 +4,19 @@ use crate::state::snapshot::Capture;
 use crate::{Engine, Journal, Lsn, Millis, SegmentUse};
 
 impl Engine {
-    /// The segments that messages in queues need, in order, with how much of each.
+    /// The segments referenced by queued messages, in order, with their usage.
     pub fn segments(&self) -> impl Iterator<Item = (u64, SegmentUse)> {
         self.storage.segments.iter()
     }
 
-    /// What messages in queues need of one segment; nothing of an unknown one.
+    /// The usage of one segment; zero if it is unknown.
     #[must_use]
     pub fn segment_use(&self, segment: u64) -> SegmentUse {
         self.storage.segments.needed_of(segment)
     }
 
-    /// Adds to `out` the segments that were needed and are not any more. Each is told once; ask
-    /// [`Engine::segment_use`] before freeing one later, as the newest may be needed again.
+    /// Appends to `out` the segments that have become unreferenced, each once. Check
+    /// [`Engine::segment_use`] before freeing one later, since the newest may be referenced again.
     pub fn take_unreferenced(&mut self, out: &mut Vec<u64>) {
         self.storage.segments.take_unreferenced(out);
     }

@@ -1,4 +1,4 @@
-//! The end of recovery: the leader state from the replicated state.
+//! Ends recovery by deriving the leader state from the replicated state.
 
 use super::atomic::Atomic;
 use super::cleanup::Graveyard;
@@ -86,26 +86,24 @@ impl Engine {
         Ok(engine)
     }
 
-    /// Requests come, but no client can reach the engine before [`Self::on_serving`]: so long no
-    /// queue goes for being unused.
+    /// Suspends `x-expires` deletion until [`Self::on_serving`], since no client can connect yet.
     pub const fn on_preparing(&mut self) {
         self.is_preparing = true;
     }
 
-    /// Clients can reach the engine from now on. Nobody could use a queue while it was started, so
-    /// that time does not bring one nearer to its `x-expires`.
+    /// Call when clients can connect. Restarts the `x-expires` timers, so that startup time does
+    /// not count as idle.
     pub fn on_serving(&mut self, now: Millis) {
         self.is_preparing = false;
         let queues = self.state.queues.iter();
         let expiring = queues.filter(|(_, queue)| queue.unused_until().is_some());
         for index in expiring.map(|(index, _)| index).collect::<Vec<_>>() {
-            // Its timer rings early, and is set again.
+            // The timer fires early and is rearmed.
             self.state.queues.at_mut(index).used_at = now;
         }
     }
 
-    /// What consumers held before is ready again, and counts: queues that declare a maximum keep to
-    /// it.
+    /// Enforces declared length limits, since previously unacknowledged messages are ready again.
     fn drop_overflows(&mut self, cx: &mut Cx<'_>) {
         let limited = self.state.queues.iter().filter(|(_, queue)| {
             let policy = queue.config().amqp.as_ref();

@@ -1,17 +1,17 @@
-//! What happens by itself: delays end, leases expire, keys are forgotten.
+//! Per-queue timers: delays, lease and message expiry, deduplication windows.
 
 use super::Cx;
 use crate::Engine;
 use crate::api::ids::QueueIndex;
 
-/// Steps of each kind that one queue's timer may take in one pass; more wait for the next.
+/// Steps of each kind per queue and pass.
 const TIMER_STEPS: usize = 1024;
-/// Queues whose timers are looked at in one pass.
+/// Queues served per pass.
 const TIMER_QUEUES: usize = 64;
 
 impl Engine {
     pub(crate) fn run_timers(&mut self, cx: &mut Cx<'_>) {
-        // Taken out first: a queue that has more to do than fits comes again in the next pass.
+        // Collect first, so that a queue with leftover work waits for the next pass.
         let mut due = core::mem::take(&mut self.pass.due);
         while due.len() < TIMER_QUEUES
             && let Some((at, index)) = self.agenda.timers.first().copied()

@@ -2,26 +2,26 @@
 
 use crate::Lsn;
 
-/// The bit of a position that says that it is the distance from the beginning of the `Atomic`
-/// record that it is in. The log's own positions, and those of cold segments, never have it.
+/// Marks a position as an offset within an `Atomic` record. Never set in log or cold segment
+/// positions.
 pub(crate) const RELATIVE: u64 = 1 << 62;
 
-/// Bytes of a record's header, and of the length before each record within.
+/// Sizes of a record header and of the length prefix of a nested record.
 pub(crate) const HEADER: usize = 26;
 
 pub(crate) const LENGTH: usize = 4;
 
-/// Whether a position is the distance from the beginning of an `Atomic` record.
+/// Whether a position is an offset within an `Atomic` record.
 pub(crate) const fn is_relative(at: Lsn) -> bool {
     at.0 & RELATIVE != 0 && at.0 >> 63 == 0
 }
 
-/// The position that a relative one means in an `Atomic` record at `base`.
+/// Resolves a relative position in the `Atomic` record at `base`.
 pub(crate) const fn absolute(at: Lsn, base: Lsn) -> Lsn {
     Lsn(base.0.saturating_add(at.0 & !RELATIVE))
 }
 
-/// The records in the rest of an `Atomic` record, each with its offset in it.
+/// Iterates over the records nested in an `Atomic` record, with their offsets.
 pub(crate) fn records_in(
     record: &[u8],
 ) -> impl Iterator<Item = Result<(usize, &[u8]), crate::ReplayError>> {

@@ -111,10 +111,10 @@ impl CatalogRecord {
     }
 }
 
-/// Most exchanges in one record that are read.
+/// Maximum deleted exchanges accepted in one record.
 const GONE_MAX: usize = 1 << 20;
 
-/// Appends exchanges that go with what a record says is gone.
+/// Appends the exchanges removed by a cascading delete.
 pub(crate) fn put_exchanges(out: &mut Vec<u8>, gone: &[ExchangeId]) {
     put_len(out, gone.len());
     for id in gone {
@@ -122,7 +122,7 @@ pub(crate) fn put_exchanges(out: &mut Vec<u8>, gone: &[ExchangeId]) {
     }
 }
 
-/// Exchanges that went with what a record says is gone.
+/// Reads the exchanges removed by a cascading delete.
 pub(crate) fn read_exchanges(reader: &mut Reader<'_>) -> Result<Vec<ExchangeId>, ReplayError> {
     let count = reader.u32()? as usize;
     if count > GONE_MAX {

@@ -1,14 +1,14 @@
-//! What scripts said of messages that are stored: tries that failed, and classifications.
+//! The `Classified` record: classifications and failed attempts of stored messages.
 
 use super::reader::Reader;
 use super::{put_len, put_short, put_varint};
 use crate::ReplayError;
 
-/// Bits of an entry of a `Classified` record: what it is and which fields follow.
+/// Flags of a `Classified` entry.
 mod bit {
-    /// A try that failed; else a classification.
+    /// A failed attempt rather than a classification.
     pub(super) const FAILED: u8 = 1;
-    /// The try did not end in time.
+    /// The attempt timed out.
     pub(super) const TIMED_OUT: u8 = 2;
     pub(super) const KEY: u8 = 4;
     pub(super) const WEIGHT: u8 = 8;
@@ -16,27 +16,27 @@ mod bit {
     pub(super) const DEDUP: u8 = 32;
     /// Attributes follow the payload in the message's content.
     pub(super) const ATTRIBUTES: u8 = 64;
-    /// The content follows: it is another one than before.
+    /// A replacement content follows.
     pub(super) const CONTENT: u8 = 128;
 }
 
-/// What is kept of an unclassified message besides what is kept of every message.
+/// The extra recorded state of an unclassified message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct UnclassifiedFields<'a> {
-    /// Tries that failed.
+    /// Failed attempts.
     pub(crate) tries: u32,
-    /// The last so many of them did not end in time.
+    /// How many of the most recent attempts timed out.
     pub(crate) timeouts: u32,
-    /// The version of the queue's script that failed last.
+    /// The script version that failed last.
     pub(crate) version: u64,
-    /// The deduplication key's hash by the producer's values, while the key is not known.
+    /// The provisional deduplication key hash, from the producer's values.
     pub(crate) dedup: Option<u128>,
     /// The producer's idempotency key, if the deduplication key needs it later.
     pub(crate) idempotency_key: &'a [u8],
 }
 
 impl UnclassifiedFields<'_> {
-    /// Nothing is known.
+    /// The state before any attempt.
     pub(crate) const NEW: Self = Self {
         tries: 0,
         timeouts: 0,
@@ -60,16 +60,16 @@ impl UnclassifiedFields<'_> {
 /// One entry of a `Classified` record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Classified<'a> {
-    /// The script failed on the message: it is unclassified.
+    /// The script failed, so the message stays unclassified.
     Failed(FailedTry),
     /// The message is classified.
     Done(ClassifiedFields<'a>),
 }
 
-/// A script failed on a message.
+/// A failed classification attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FailedTry {
-    /// The queue's version of the script.
+    /// The script version.
     pub(crate) version: u64,
     pub(crate) timed_out: bool,
 }
@@ -83,14 +83,14 @@ pub(crate) struct ClassifiedFields<'a> {
     pub(crate) weight: u32,
     pub(crate) group: Option<u128>,
     pub(crate) dedup: Option<u128>,
-    /// The message's content has attributes behind its payload.
+    /// Attributes follow the payload in the content.
     pub(crate) attributes: bool,
     /// The new content and its offset in the record.
     pub(crate) content: Option<(usize, &'a [u8])>,
 }
 
-/// Appends an entry to a `Classified` record. Returns the offset of the content, if there is one;
-/// the one in `entry` does not matter.
+/// Appends an entry to a `Classified` record and returns the offset of its content, if any. The
+/// offset in `entry` is ignored.
 pub(crate) fn add_classified(
     out: &mut Vec<u8>,
     position: u64,

@@ -1,5 +1,4 @@
-//! Records that hold state instead of changes: messages, pages and remembered keys as they were at
-//! one position of the log.
+//! Snapshot records: messages, pages and deduplication keys as of one log position.
 
 use super::classified::UnclassifiedFields;
 use super::reader::Reader;
@@ -7,7 +6,7 @@ use super::{Kind, begin, put_len, put_short, put_varint};
 use crate::storage::page_ref::PageRef;
 use crate::{Form, Lsn, MessageId, Millis, PageSlot, QueueId, ReplayError, SegmentUse};
 
-/// Bits of an image's message that say which optional fields follow.
+/// Flags for the optional fields of a message image.
 mod has {
     pub(super) const KEY: u16 = 1;
     pub(super) const WEIGHTS: u16 = 2;
@@ -16,17 +15,17 @@ mod has {
     pub(super) const GROUP: u16 = 16;
     pub(super) const PRIORITY: u16 = 32;
     pub(super) const COUNTS: u16 = 64;
-    /// Its deduplication key is remembered; nothing follows.
+    /// The message has a deduplication key; no field follows.
     pub(super) const DEDUP: u16 = 128;
     /// The content follows instead of its position in the log.
     pub(super) const CONTENT: u16 = 256;
-    /// Attributes follow the payload in the content; nothing follows here.
+    /// Attributes follow the payload in the content; no field follows.
     pub(super) const ATTRIBUTES: u16 = 512;
     pub(super) const UNCLASSIFIED: u16 = 1024;
     pub(super) const EXPIRES: u16 = 2048;
-    /// A byte follows: the form of its content, if it is not Fila's.
+    /// A content form byte follows; absent for Fila.
     pub(super) const FORM: u16 = 4096;
-    /// The length of its body follows.
+    /// The body length follows.
     pub(super) const BODY: u16 = 8192;
     pub(super) const ALL: u16 = 2047 | EXPIRES | FORM | BODY;
 }
@@ -34,13 +33,13 @@ mod has {
 /// Where an image's content is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ImageContent<'a> {
-    /// In the log or in a copy.
+    /// In the log or a cold segment.
     At { at: Lsn, len: u32 },
     /// In this record, from `offset` on.
     Here { offset: usize, bytes: &'a [u8] },
 }
 
-/// A message with its whole replicated state.
+/// A message with its complete replicated state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Image<'a> {
     pub(crate) position: u64,
@@ -49,30 +48,30 @@ pub(crate) struct Image<'a> {
     pub(crate) key: &'a str,
     pub(crate) priority: u8,
     pub(crate) weight: u32,
-    /// What the message's fairness key weighs, whoever said so last.
+    /// The current weight of the message's fairness key.
     pub(crate) key_weight: u32,
     pub(crate) deliveries: u32,
     pub(crate) failures: u32,
     pub(crate) redrives: u16,
     pub(crate) due: Option<Millis>,
-    /// When its recorded lease ends; `Millis(u64::MAX)` = with its connection.
+    /// The end of the logged lease; `Millis(u64::MAX)` = when its connection closes.
     pub(crate) lease: Option<Millis>,
     pub(crate) group: Option<u128>,
     pub(crate) dedup: bool,
-    /// Attributes follow the payload in its content.
+    /// Attributes follow the payload in the content.
     pub(crate) attributes: bool,
     pub(crate) unclassified: Option<UnclassifiedFields<'a>>,
-    /// Its own time to leave undelivered.
+    /// The message's own expiry time.
     pub(crate) expires: Option<Millis>,
     pub(crate) form: Form,
-    /// Bytes of its body, in a queue that limits them.
+    /// Only in queues with a byte limit.
     pub(crate) body_len: Option<u32>,
 }
 
-/// Where a record of state keeps its count.
+/// Offset of the entry count.
 const COUNT: usize = 26;
 
-/// Begins a record of state that counts its parts; [`finish_counted`] sets the count.
+/// Starts a record with an entry count, set by [`finish_counted`].
 pub(crate) fn begin_counted(out: &mut Vec<u8>, kind: Kind, queue: QueueId, now: Millis) {
     begin(out, kind, queue, now);
     put_len(out, 0);
@@ -203,7 +202,7 @@ pub(crate) fn encode_pages(
     }
 }
 
-/// Writes a `PageLoaded` record: a page's messages are in memory from here on.
+/// Writes a `PageLoaded` record.
 pub(crate) fn encode_page_loaded(out: &mut Vec<u8>, queue: QueueId, now: Millis, page: u64) {
     begin(out, Kind::PageLoaded, queue, now);
     out.extend_from_slice(&page.to_be_bytes());
@@ -213,13 +212,13 @@ pub(crate) fn encode_page_loaded(out: &mut Vec<u8>, queue: QueueId, now: Millis,
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct KeyImage {
     pub(crate) key: u128,
-    /// The message it is remembered from.
+    /// The message that has the key.
     pub(crate) id: MessageId,
-    /// When that message left; `None` = it is still there.
+    /// When that message was removed; `None` if it is still queued.
     pub(crate) left: Option<Millis>,
 }
 
-/// Stands for "still there".
+/// Encodes `left: None`.
 const NOT_LEFT: u64 = u64::MAX;
 
 impl KeyImage {
@@ -321,7 +320,7 @@ impl<'a> Reader<'a> {
         Ok((lane, self.u32()?))
     }
 
-    /// One page of a `Pages` record. What its messages need adds up to its messages.
+    /// Reads one page of a `Pages` record and checks that its segment usage adds up.
     pub(crate) fn page(&mut self) -> Result<PageRef, ReplayError> {
         let (id, slot, count) = (self.u64()?, PageSlot(self.u32()?), self.u32()?);
         let (first, last, bytes) = (self.u64()?, self.u64()?, self.u64()?);
@@ -339,7 +338,7 @@ impl<'a> Reader<'a> {
         }
         let whole = messages == u64::from(count) && content == bytes;
         if !whole || count == 0 || first > last {
-            return Err(self.problem(&format!("page {id} contradicts itself")));
+            return Err(self.problem(&format!("page {id} is inconsistent")));
         }
         Ok(PageRef {
             id,

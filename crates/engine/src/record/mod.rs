@@ -1,7 +1,7 @@
-//! Records: the engine's decisions as bytes in the log (docs/formats/records.md).
+//! The log record format (docs/formats/records.md).
 //!
-//! Every record starts with the same 26 bytes; the rest depends on its kind. All integers are
-//! big-endian. Writers append to a reused buffer; readers borrow and never panic.
+//! Every record has a 26-byte header; the rest depends on its kind. All integers are big-endian.
+//! Writers append to a reused buffer; readers borrow and never panic.
 
 pub(crate) mod atomic;
 pub(crate) mod catalog;
@@ -15,18 +15,18 @@ pub(crate) mod stored;
 use self::reader::Reader;
 use crate::{Journal, Millis, QueueId};
 
-/// The version of every record layout; a newer one is refused.
+/// The record format version; newer versions are rejected.
 pub(crate) const VERSION: u8 = 1;
 
-/// What a record says.
+/// The type of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Kind {
-    /// A queue with its policies; written again when its old record's segment is to be freed.
+    /// A queue and its policies; written at creation, on updates and in snapshots.
     Queue = 1,
-    /// A queue and its dead-letter queue are gone.
+    /// A queue and its dead-letter queue were deleted.
     QueueDeleted = 2,
-    /// Messages came in.
+    /// Messages were enqueued.
     Stored = 3,
     /// Messages were leased.
     Leased = 4,
@@ -34,49 +34,49 @@ pub(crate) enum Kind {
     Returned = 5,
     /// Leased messages failed and are pending again, each with a not-before time.
     Failed = 6,
-    /// Leases end at other times.
+    /// Leases were extended.
     Extended = 7,
-    /// Messages left: acked, purged, dropped.
+    /// Messages were acknowledged, purged or dropped.
     Removed = 8,
     /// Messages moved to another queue: dead-lettered or redriven.
     Moved = 9,
     /// A runtime configuration entry.
     Config = 10,
-    /// Counters and switches of the whole shard.
+    /// Shard-wide counters and settings.
     Shard = 11,
-    /// Leased messages went back to their place; the delivery counts, no failure does.
+    /// Leased messages were requeued; counts as a delivery but not as a failure.
     Requeued = 12,
-    /// Messages with their whole state: in snapshots and backups.
+    /// Messages with their complete state; in snapshots and backups.
     Image = 13,
     /// Pages of one lane: in snapshots.
     Pages = 14,
-    /// The messages of a page are in memory from here on.
+    /// A page was loaded into memory.
     PageLoaded = 15,
     /// Deduplication keys: in snapshots and backups.
     Remembered = 16,
-    /// A snapshot counts from here on: the log may have lost what lies before its position.
+    /// A snapshot was published, so the log before its position may be truncated.
     Snapshot = 17,
-    /// Charges of throttles, what became of them, and the state of buckets.
+    /// Throttle charges, their outcomes, and bucket state.
     Throttle = 18,
-    /// What a script said of messages that were stored without it, or failed to say.
+    /// Script results, or failures, for messages that were stored unclassified.
     Classified = 19,
-    /// An API key was made or revoked, or what is remembered of those that are gone.
+    /// An API key was created or revoked, or the state that outlives revoked keys.
     ApiKey = 20,
-    /// What an API key may do.
+    /// An API key's permissions.
     Acl = 21,
-    /// A virtual host was made or deleted, or what is remembered of those that are gone.
+    /// A virtual host was created or deleted, or the state that outlives deleted ones.
     Vhost = 22,
-    /// An exchange was declared, or exchanges are gone.
+    /// An exchange was declared, or exchanges were deleted.
     Exchange = 23,
-    /// A binding was made or removed.
+    /// A binding was created or removed.
     Binding = 24,
-    /// A user was made, changed or deleted, or what is remembered of those that are gone.
+    /// A user was created, changed or deleted, or the state that outlives deleted users.
     User = 25,
-    /// What a user may do.
+    /// A user's permissions.
     Permission = 26,
-    /// Records that happened together: all of them count, or none.
+    /// Nested records that apply together or not at all.
     Atomic = 27,
-    /// What became of keys of a virtual host.
+    /// Changes to a virtual host's key-value store.
     Keys = 28,
 }
 
@@ -122,13 +122,13 @@ impl Kind {
 pub(crate) enum MoveReason {
     /// To the dead-letter queue: counters are kept until it is redriven.
     DeadLetter = 1,
-    /// Back from it: attempts start again, `redrives` grows.
+    /// Back to the source queue: attempts are reset and `redrives` is incremented.
     Redrive = 2,
-    /// To the dead-letter queue, as no script could classify it: it was never delivered.
+    /// To the dead-letter queue, undelivered, because classification kept failing.
     Unclassified = 3,
 }
 
-/// Begins a record in `out`. `term` and `index` are for a replicated log and 0 here.
+/// Starts a record in `out`. `term` and `index` are reserved for replication and are 0.
 pub(crate) fn begin(out: &mut Vec<u8>, kind: Kind, queue: QueueId, now: Millis) {
     out.clear();
     out.push(kind as u8);
@@ -139,7 +139,7 @@ pub(crate) fn begin(out: &mut Vec<u8>, kind: Kind, queue: QueueId, now: Millis) 
     out.extend_from_slice(&now.0.to_be_bytes());
 }
 
-/// The record that says that snapshot `sequence` counts.
+/// Encodes the record that publishes snapshot `sequence`.
 #[must_use]
 pub fn snapshot_record(now: Millis, sequence: u64) -> Vec<u8> {
     let mut record = Vec::new();
@@ -148,7 +148,7 @@ pub fn snapshot_record(now: Millis, sequence: u64) -> Vec<u8> {
     record
 }
 
-/// The number of the snapshot that a record says counts; `None` for all other records.
+/// The sequence number in a snapshot record; `None` for other records.
 #[must_use]
 pub fn named_snapshot(record: &[u8]) -> Option<u64> {
     let mut reader = Reader::new(record);
@@ -156,7 +156,7 @@ pub fn named_snapshot(record: &[u8]) -> Option<u64> {
     (header.kind == Kind::Snapshot).then(|| reader.u64().ok())?
 }
 
-/// Whether contents of messages may lie in a record. All others are read by recovery only.
+/// Whether a record may contain message contents. Other records are read only by recovery.
 #[must_use]
 pub fn may_hold_contents(record: &[u8]) -> bool {
     matches!(
@@ -165,20 +165,20 @@ pub fn may_hold_contents(record: &[u8]) -> bool {
     )
 }
 
-/// Appends a u32 length. Contents and counts are bounded far below 4 GiB before they come here.
+/// Appends a u32 length. Callers bound contents and counts far below 4 GiB.
 pub(crate) fn put_len(out: &mut Vec<u8>, len: usize) {
     let len = u32::try_from(len).unwrap_or(u32::MAX);
     out.extend_from_slice(&len.to_be_bytes());
 }
 
-/// Appends bytes of at most 65,535 with their u16 length.
+/// Appends up to 65,535 bytes with a u16 length prefix.
 pub(crate) fn put_short(out: &mut Vec<u8>, bytes: &[u8]) {
     let len = u16::try_from(bytes.len()).unwrap_or(u16::MAX);
     out.extend_from_slice(&len.to_be_bytes());
     out.extend_from_slice(bytes.get(..usize::from(len)).unwrap_or_default());
 }
 
-/// Appends bytes with their u32 length.
+/// Appends bytes with a u32 length prefix.
 pub(crate) fn put_long(out: &mut Vec<u8>, bytes: &[u8]) {
     put_len(out, bytes.len());
     out.extend_from_slice(bytes);
@@ -194,7 +194,7 @@ pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     out.push(value as u8);
 }
 
-/// Most positions in one record: writers split before, readers refuse more.
+/// Maximum positions per record: writers split, readers reject more.
 pub(crate) const POSITIONS_MAX: usize = 1 << 20;
 
 /// Appends positions in the order given, as runs of consecutive ones: the count, then per run the

@@ -1,5 +1,4 @@
-//! The policies in a queue's record: what was declared, as it was declared. What it means is read
-//! from the arguments again.
+//! Encodes a declared queue's policy. The arguments are stored verbatim and parsed again on replay.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! A queue's own record: what replay needs to know of it besides its messages.
+//! The log record of a queue's identity and configuration.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::{
     Overflow, QueueConfig, QueueId, ReplayError, RetryPolicy, ScriptFailure, VhostId,
 };
 
-/// A queue with its dead-letter queue, if it has one, as written to the log.
+/// A queue and its dead-letter queue, if any, as written to the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QueueRecord {
     pub(crate) id: QueueId,
@@ -43,7 +43,7 @@ impl QueueRecord {
         }
     }
 
-    /// Reads what follows the header.
+    /// Decodes the record after its header.
     pub(crate) fn decode(id: QueueId, reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
         let mut record = Self {
             id,
@@ -54,11 +54,11 @@ impl QueueRecord {
             dead_letters_next_position: reader.u64()?,
             config: decode_config(reader)?,
         };
-        // Records of the builds before scripts end here, and those of queues without any.
+        // The record ends here if the queue has no scripts and nothing else follows.
         if reader.has_more() {
             decode_scripts(reader, &mut record.config)?;
         }
-        // Records of the builds before virtual hosts end here, and those of Fila's queues.
+        // The record ends here for a Fila queue in the default virtual host.
         if reader.has_more() {
             record.vhost = VhostId(reader.u32()?);
             record.config.amqp = match reader.u8()? {
@@ -70,7 +70,6 @@ impl QueueRecord {
         Ok(record)
     }
 
-    /// What becomes of its messages when they cannot be delivered.
     pub(crate) const fn role(&self) -> Role {
         if self.dead_letters.0 == 0 {
             Role::Plain
@@ -81,7 +80,7 @@ impl QueueRecord {
         }
     }
 
-    /// The dead-letter queue that comes with it.
+    /// The identity of the paired dead-letter queue.
     pub(crate) fn partner(&self) -> Option<Identity> {
         (self.dead_letters.0 != 0).then(|| Identity {
             id: self.dead_letters,
@@ -150,7 +149,7 @@ fn encode_config(out: &mut Vec<u8>, config: &QueueConfig) {
     put_u64(out, messages);
 }
 
-/// A queue without scripts that never had any ends without them, if nothing else follows.
+/// Omits the trailing script section if the queue never had scripts.
 fn encode_scripts_if_any(out: &mut Vec<u8>, config: &QueueConfig) {
     let has_any = config.on_enqueue.is_some() || config.on_failure.is_some();
     if has_any || config.script_version != 1 {
@@ -295,18 +294,18 @@ fn unknown(reader: &Reader<'_>, what: &str, byte: u8) -> ReplayError {
     reader.problem(&format!("{what} {byte} is unknown"))
 }
 
-/// What a queue is to its partner.
+/// A queue's role in a pair of source and dead-letter queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// Sends its dead letters to this queue.
+    /// Has this dead-letter queue.
     Source { dead_letters: QueueId },
-    /// Takes the dead letters of this queue.
+    /// Is the dead-letter queue of `source`.
     DeadLetter { source: QueueId },
-    /// Has none: AMQP or FireMQ declared it.
+    /// Unpaired; declared over AMQP or FireMQ.
     Plain,
 }
 
-/// What identifies a queue and never changes.
+/// A queue's immutable identity.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {
     pub(crate) id: QueueId,
@@ -315,5 +314,4 @@ pub(crate) struct Identity {
     pub(crate) role: Role,
 }
 
-/// What a name ends in when it belongs to a dead-letter queue.
 pub(crate) const DEAD_LETTER_SUFFIX: &str = ".dlq";

@@ -1,4 +1,4 @@
-//! Records read back. Nothing in them is trusted: every read says so when bytes are missing.
+//! Decodes records. The input is untrusted, so every read is bounds-checked.
 
 use super::{Kind, VERSION};
 use crate::{Form, Millis, QueueId};
@@ -10,7 +10,7 @@ pub(crate) struct Reader<'a> {
     at: usize,
 }
 
-/// What every record starts with.
+/// The header common to all records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) kind: Kind,
@@ -30,7 +30,6 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Whether bytes are left.
     pub(crate) const fn has_more(&self) -> bool {
         self.at < self.record.len()
     }
@@ -40,7 +39,6 @@ impl<'a> Reader<'a> {
         self.at
     }
 
-    /// The next `len` bytes.
     pub(crate) fn bytes(&mut self, len: u32) -> Result<&'a [u8], ReplayError> {
         self.take(len as usize)
     }
@@ -118,7 +116,7 @@ impl<'a> Reader<'a> {
                 return Ok(value);
             }
         }
-        Err(self.problem("a number has no end"))
+        Err(self.problem("a varint is too long"))
     }
 
     /// Positions, in the order they were written.
@@ -162,7 +160,6 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// The form of a content.
     pub(crate) fn form(&mut self) -> Result<Form, ReplayError> {
         let byte = self.u8()?;
         Form::from_byte(byte)
@@ -170,9 +167,9 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Why a record of the log cannot be applied: it is damaged, or of a newer version.
+/// A log record cannot be applied because it is corrupt or from a newer version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplayError {
-    /// What is wrong with it.
+    /// A description of the problem.
     pub problem: String,
 }

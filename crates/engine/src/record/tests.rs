@@ -42,7 +42,7 @@ fn a_thousand_acks_in_order_are_one_run() {
     );
 }
 
-/// What is known of an unclassified message.
+/// Sample state of an unclassified message.
 fn known() -> UnclassifiedFields<'static> {
     UnclassifiedFields {
         tries: 300,
@@ -274,7 +274,7 @@ fn images_come_back_whole_and_cut_ones_are_errors() {
     for cut in 0..out.len() {
         assert!(read(&out[..cut]).is_err(), "cut at {cut}");
     }
-    // A field that this build does not know.
+    // An unknown field flag.
     out[30] |= 8;
     assert!(read(&out).is_err());
 }

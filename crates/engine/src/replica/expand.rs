@@ -1,9 +1,7 @@
-//! Records of a snapshot as small records of messages, for a backup.
+//! Splits snapshot records into small message records for a backup.
 //!
-//! Owns reading the pages that a snapshot names and cutting what comes of it, so that contents can
-//! be
-//! put into one record after the other without holding much. It refuses to know where contents are:
-//! [`crate::inline_contents`] puts them in.
+//! Pages that the snapshot references are read and split too, so that [`crate::inline_contents`]
+//! can add contents one record at a time with little memory.
 
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
@@ -14,17 +12,16 @@ use crate::storage::page::{PagedMessage, read_page};
 use crate::throttle::log::detach_state;
 use crate::{ReadPage, ReplayError};
 
-/// Contents of the messages of one record, unless it has one message only.
+/// Maximum content bytes per record, unless it holds a single message.
 const CONTENT_BYTES: usize = 1 << 20;
-/// What each message takes beside its content, about.
+/// Approximate record bytes per message, excluding content.
 const MESSAGE_BYTES: usize = 96;
 
-/// Cuts a record of messages into records with about 1 MiB of contents each, and makes such records
-/// of the messages of the pages that a record names. Others come out as they are. `out` is added
-/// to.
+/// Appends to `out` records with about 1 MiB of contents each, covering the messages in `record` or
+/// in the pages it references. Other records pass through unchanged.
 ///
 /// # Errors
-/// `ReplayError` when the record makes no sense, or a page cannot be read or is another one.
+/// `ReplayError` if the record is malformed, or a page is unreadable or not the expected one.
 pub fn expand_state(
     record: &[u8],
     read: &mut ReadPage<'_>,
@@ -105,7 +102,7 @@ impl Cut<'_> {
 }
 
 impl<'a> Image<'a> {
-    /// A message of a page of this lane.
+    /// Builds the image of a paged message.
     pub(crate) const fn of_paged(lane: PagedLane<'a>, message: &PagedMessage) -> Self {
         Self {
             position: message.position,
@@ -131,10 +128,10 @@ impl<'a> Image<'a> {
             } else {
                 None
             },
-            // A message with its own time is never in a page.
+            // Messages with their own TTL are never paged.
             expires: None,
             form: Flags::from_bits(message.flags).form(),
-            // Nor is one of a queue that limits bytes.
+            // Messages of a queue with a byte limit are never paged.
             body_len: None,
         }
     }

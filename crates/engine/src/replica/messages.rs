@@ -359,7 +359,7 @@ impl MessageReplay<'_> {
             return Err(error("cannot be read"));
         }
         let messages = page.decode(queue, &bytes, &self.storage.segments);
-        let messages = &messages.ok_or_else(|| error("is damaged, or another one"))?;
+        let messages = &messages.ok_or_else(|| error("is corrupt or not the expected page"))?;
         let mut slots = Vec::new();
         self.apply(
             index,

@@ -25,7 +25,7 @@ use crate::storage::Storage;
 use crate::throttle::replay::ThrottleReplay;
 use crate::{EngineConfig, Lsn, MessageId, Millis, PageSlot, QueueId, ReplayError, SegmentUse};
 
-/// Reads the page in a slot; false when it cannot be read.
+/// Reads the page in a slot; returns false if it is unreadable.
 pub type ReadPage<'a> = dyn FnMut(PageSlot, &mut Vec<u8>) -> bool + 'a;
 
 /// An engine that decides nothing. [`Engine::start`](crate::Engine::start) makes it the leader.
@@ -249,7 +249,9 @@ impl Replica {
         {
             if record.id == record.dead_letters || self.state.queues.is_another(&identity) {
                 let Identity { id, name, .. } = identity;
-                return Err(reader.problem(&format!("queue {id}, {name}, is another one")));
+                return Err(reader.problem(&format!(
+                    "queue {id}, {name}, conflicts with an existing queue"
+                )));
             }
         }
         Ok(())

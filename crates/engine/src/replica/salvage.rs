@@ -1,10 +1,10 @@
-//! Replay of a log with holes, for rescue: what makes no sense is passed over, what is left without
-//! a queue gets one.
+//! Salvage: replays a log with gaps, skipping invalid records and creating queues for orphaned
+//! messages.
 //!
-//! A lost record has these effects. `Stored`: its messages are gone. `Removed`, `Moved`, `Leased`:
-//! they did not happen, so messages that were acked come back. `Queue`: its messages are found in a
-//! queue named `lost-` and its id, with default policies, or under its older policies.
-//! `QueueDeleted`: the queue comes back, unless its name was given again.
+//! The effect of a lost record depends on its kind. `Stored`: its messages are lost. `Removed`,
+//! `Moved`, `Leased`: the change is undone, so acknowledged messages reappear. `Queue`: its
+//! messages appear in a queue named `lost-<id>` with default policies, or under its older policies.
+//! `QueueDeleted`: the queue reappears, unless its name was reused.
 
 use std::collections::BTreeMap;
 
@@ -16,15 +16,15 @@ use crate::record::reader::Reader;
 use crate::storage::page::read_page;
 use crate::{Lsn, QueueId, QueueSpec, ReadPage, ReplayError, Replica, VhostId};
 
-/// Records of images are cut when they are this long.
+/// Target size of an `Image` record.
 const RECORD_BYTES: usize = 1 << 20;
 
-/// Contents of a record's messages.
+/// Counts from [`inline_contents`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Inlined {
-    /// Messages with their contents.
+    /// Messages whose contents were inlined.
     pub messages: u64,
-    /// Bytes of these.
+    /// Bytes of those contents.
     pub bytes: u64,
     /// Messages whose contents cannot be read.
     pub lost: u64,
@@ -138,12 +138,11 @@ impl Replica {
     }
 }
 
-/// Puts the contents of a record's messages into it, as `read` gives them, and leaves out messages
-/// whose contents it does not give. Other records than those of messages come out as they are. The
-/// result needs nothing outside of it.
+/// Makes a record self-contained by inlining its messages' contents from `read`, omitting messages
+/// whose contents are unreadable. Other records pass through unchanged.
 ///
 /// # Errors
-/// `ReplayError` when the record makes no sense.
+/// `ReplayError` if the record is malformed.
 pub fn inline_contents(
     record: &[u8],
     read: &mut dyn FnMut(Lsn, u32, &mut Vec<u8>) -> bool,

@@ -12,7 +12,7 @@ use crate::api::ids::QueueIndex;
 use crate::record::queue::{Identity, QueueRecord, Role};
 use crate::{EngineConfig, QueueConfig, QueueId, QueueSpec, VhostId};
 
-/// Begins the name of a queue whose record was not read yet; no client can use it.
+/// Name prefix of a queue whose record has not been replayed yet; clients cannot use it.
 pub(crate) const UNNAMED: char = '\0';
 
 /// The name of a queue or an exchange in its virtual host.
@@ -22,7 +22,7 @@ pub(crate) struct Name {
     pub(crate) name: Arc<str>,
 }
 
-/// A name that is looked for.
+/// A borrowed [`Name`], for lookups.
 #[derive(Clone, Copy)]
 pub(crate) struct Named<'a>(pub(crate) VhostId, pub(crate) &'a str);
 
@@ -88,7 +88,7 @@ impl<Q: QueueRole> Queues<Q> {
 
     #[expect(
         clippy::expect_used,
-        reason = "an index of a deleted queue is our own bug"
+        reason = "using the index of a deleted queue is a bug"
     )]
     pub(crate) fn at(&self, index: QueueIndex) -> &Q {
         self.get(index).expect("no queue at this index")
@@ -96,7 +96,7 @@ impl<Q: QueueRole> Queues<Q> {
 
     #[expect(
         clippy::expect_used,
-        reason = "an index of a deleted queue is our own bug"
+        reason = "using the index of a deleted queue is a bug"
     )]
     pub(crate) fn at_mut(&mut self, index: QueueIndex) -> &mut Q {
         self.get_mut(index).expect("no queue at this index")

@@ -23,12 +23,12 @@ pub(crate) struct Storage {
     buffer: Vec<u8>,
 }
 
-/// Pages that did not come back at the first attempt.
+/// Counts of failed page reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PageErrors {
     /// Reads that failed.
     pub unreadable: u64,
-    /// Reads that brought another page than the one asked for, or a damaged one.
+    /// Reads that returned a corrupt or wrong page.
     pub wrong: u64,
 }
 

@@ -1,6 +1,6 @@
-//! Pages: consecutive ready messages of one lane as bytes, while they are not in memory.
+//! The page format: consecutive ready messages of one lane, stored on disk.
 //!
-//! A page is a head and entries of fixed size, all integers big-endian:
+//! A page is a header followed by fixed-size entries; all integers are big-endian:
 //!
 //! | offset | size | field |
 //! |---|---|---|
@@ -11,9 +11,9 @@
 //! | 16 | 4 | the queue's id |
 //! | 20 | 4 | number of entries |
 //!
-//! An entry is position (8), id (16), place of the content (8), its length (4), weight, deliveries,
-//! failures (4 each), redrives (2), flags (1) and a 0. Whoever keeps pages adds a checksum; what is
-//! checked here is that a page is the one that was asked for.
+//! An entry is position (8), id (16), content location (8), content length (4), weight, deliveries,
+//! failures (4 each), redrives (2), flags (1) and a 0. The page file adds a checksum; this module
+//! checks only that a page is the expected one.
 
 use crate::{Lsn, MessageId, QueueId};
 
@@ -22,13 +22,13 @@ const VERSION: u16 = 1;
 const HEAD: usize = 24;
 const ENTRY: usize = 52;
 
-/// Bytes of a page of `messages` messages.
+/// Size of a page with `messages` entries.
 #[must_use]
 pub const fn page_bytes(messages: u32) -> usize {
     HEAD + messages as usize * ENTRY
 }
 
-/// A page's own description of itself.
+/// A page header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PageHead {
     pub(crate) id: u64,
@@ -50,7 +50,7 @@ pub(crate) struct PagedMessage {
     pub(crate) flags: u8,
 }
 
-/// Begins a page in `out`, replacing what is there; `count` messages must follow.
+/// Starts a page in `out`, replacing its contents; `count` messages must follow.
 pub(crate) fn begin_page(out: &mut Vec<u8>, head: PageHead) {
     out.clear();
     out.extend_from_slice(&MAGIC);
@@ -77,7 +77,7 @@ pub(crate) fn put_paged(out: &mut Vec<u8>, it: &PagedMessage) {
     out.extend_from_slice(&bytes);
 }
 
-/// Fills the next `N` bytes: an entry has as many as its fields together.
+/// Writes the next `N` bytes. The fields always fit the entry.
 fn put<const N: usize>(rest: &mut &mut [u8], field: [u8; N]) {
     if let Some((to, after)) = core::mem::take(rest).split_first_chunk_mut() {
         *to = field;
@@ -85,8 +85,7 @@ fn put<const N: usize>(rest: &mut &mut [u8], field: [u8; N]) {
     }
 }
 
-/// The messages of a page that must be the one `head` describes; `None` when it is another, or
-/// damaged.
+/// Decodes a page; `None` if it does not match `head` or is truncated.
 pub(crate) fn read_page(page: &[u8], head: PageHead) -> Option<impl Iterator<Item = PagedMessage>> {
     let mut expected = Vec::with_capacity(HEAD);
     begin_page(&mut expected, head);
@@ -110,7 +109,7 @@ fn paged_message(bytes: &[u8; ENTRY]) -> PagedMessage {
     }
 }
 
-/// The next `N` bytes: an entry has as many as its fields together.
+/// Reads the next `N` bytes. The fields always fit the entry.
 fn field<const N: usize>(rest: &mut &[u8]) -> [u8; N] {
     let (field, after) = rest.split_first_chunk().unwrap_or((&[0; N], &[]));
     *rest = after;

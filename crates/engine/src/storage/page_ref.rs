@@ -1,32 +1,29 @@
-//! What the memory keeps of a page of a lane.
-//!
-//! Owns where the page is and what is known of it without reading it. It refuses to know the lane.
+//! In-memory descriptors of pages.
 
 use super::page::{PageHead, PagedMessage, read_page};
 use super::segments::SegmentRefs;
 use crate::{PageSlot, QueueId, SegmentUse};
 
-/// One page: where it is and what is to be known of it without reading it.
+/// A page's location and summary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PageRef {
-    /// Its number, never used for another page.
+    /// Never reused.
     pub(crate) id: u64,
     pub(crate) slot: PageSlot,
     pub(crate) count: u32,
-    /// Positions of its first and last message.
+    /// Positions of the first and last message.
     pub(crate) first: u64,
     pub(crate) last: u64,
-    /// Content bytes of its messages.
+    /// Total content bytes.
     pub(crate) bytes: u64,
-    /// What its messages need of each segment, in the order of their first messages.
+    /// Usage of each log segment, in order of first reference.
     pub(crate) segments: Box<[(u64, SegmentUse)]>,
-    /// The generation in which it was last captured or made, see [`super::capture`].
+    /// The snapshot generation in which the page was last saved or written.
     pub(crate) is_odd: bool,
 }
 
 impl PageRef {
-    /// What a page of `messages` is to be known by; `None` when their positions do not grow or
-    /// there are none.
+    /// Describes a page of `messages`; `None` if they are empty or their positions do not increase.
     pub(crate) fn of(messages: &[PagedMessage], id: u64, log: &SegmentRefs) -> Option<Self> {
         let (first, last) = (messages.first()?.position, messages.last()?.position);
         let mut segments: Vec<(u64, SegmentUse)> = Vec::new();
@@ -58,7 +55,6 @@ impl PageRef {
         })
     }
 
-    /// Memory that it takes.
     pub(crate) const fn memory_bytes(&self) -> usize {
         size_of::<Self>() + self.segments.len() * size_of::<(u64, SegmentUse)>()
     }

@@ -1,33 +1,34 @@
-//! How much of each segment of the log is still needed.
+//! Reference counts of log segments.
 
 use std::collections::BTreeMap;
 
 use crate::Lsn;
 
-/// What messages in queues still need of one segment.
+/// The live data in one segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SegmentUse {
-    /// Messages whose content lies there; a content shared by several queues counts in each.
+    /// Messages whose content is in the segment; a content shared by several queues counts once per
+    /// queue.
     pub messages: u64,
     /// Bytes of their contents.
     pub bytes: u64,
 }
 
-/// Counts, per segment, the messages stored there that are still in a queue.
+/// Counts the queued messages stored in each segment.
 ///
-/// Segment numbers may be anything (copies lie in segments far above the log's own), so counts are
-/// found by number. Those last added to and taken from are remembered: a steady flow of messages
-/// finds its two segments without looking.
+/// Segment numbers are sparse (cold segments are far above the log's own), so counts are indexed by
+/// number. The most recently incremented and decremented entries are cached, so steady traffic
+/// needs no lookup.
 #[derive(Debug)]
 pub(crate) struct SegmentRefs {
     shift: u32,
     index: BTreeMap<u64, u32>,
     counts: Vec<Counted>,
     free: Vec<u32>,
-    /// Where the newest message was added, and where one was taken last.
+    /// The most recently incremented and decremented entries.
     added: u32,
     taken: u32,
-    /// Counts that fell to 0 since the last look; some may have risen again.
+    /// Entries that reached 0 since the last check; some may have risen again.
     emptied: Vec<u32>,
     total: u64,
 }
@@ -36,11 +37,11 @@ pub(crate) struct SegmentRefs {
 struct Counted {
     segment: u64,
     needed: SegmentUse,
-    /// It is among the emptied ones.
+    /// Whether the entry is in `emptied`.
     listed: bool,
 }
 
-/// No segment: numbers are positions shifted right.
+/// Marks a free entry; segment numbers are positions shifted right.
 const NONE: u64 = u64::MAX;
 
 impl SegmentRefs {
@@ -57,12 +58,11 @@ impl SegmentRefs {
         }
     }
 
-    /// The segment of a position.
     pub(crate) const fn segment_of(&self, at: Lsn) -> u64 {
         at.0 >> self.shift
     }
 
-    /// A message of `len` bytes lies at `at`.
+    /// Counts a content of `len` bytes at `at`.
     pub(crate) fn add(&mut self, at: Lsn, len: u32) {
         let one = SegmentUse {
             messages: 1,
@@ -71,7 +71,6 @@ impl SegmentRefs {
         self.add_many(self.segment_of(at), one);
     }
 
-    /// Several messages lie in `segment`.
     pub(crate) fn add_many(&mut self, segment: u64, more: SegmentUse) {
         if more.messages == 0 {
             return;
@@ -88,7 +87,7 @@ impl SegmentRefs {
         }
     }
 
-    /// A message of `len` bytes at `at` is gone, or moved elsewhere.
+    /// Uncounts a removed or relocated content.
     pub(crate) fn remove(&mut self, at: Lsn, len: u32) {
         let one = SegmentUse {
             messages: 1,
@@ -97,7 +96,6 @@ impl SegmentRefs {
         self.remove_many(self.segment_of(at), one);
     }
 
-    /// Several messages that lay in `segment` are gone.
     pub(crate) fn remove_many(&mut self, segment: u64, less: SegmentUse) {
         if less.messages == 0 {
             return;
@@ -149,7 +147,7 @@ impl SegmentRefs {
         slot
     }
 
-    /// Segments that were needed and are not needed any more, each told once; they are forgotten.
+    /// Reports and forgets the segments that have become unreferenced.
     pub(crate) fn take_unreferenced(&mut self, out: &mut Vec<u64>) {
         for slot in self.emptied.drain(..) {
             let Some(it) = self.counts.get_mut(slot as usize) else {
@@ -165,14 +163,13 @@ impl SegmentRefs {
         }
     }
 
-    /// What is needed of a segment.
     pub(crate) fn needed_of(&self, segment: u64) -> SegmentUse {
         let slot = self.index.get(&segment);
         let it = slot.and_then(|slot| self.counts.get(*slot as usize));
         it.map_or_else(SegmentUse::default, |it| it.needed)
     }
 
-    /// All segments that are needed, in order.
+    /// All referenced segments, in order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, SegmentUse)> {
         self.index.iter().filter_map(|(segment, slot)| {
             let needed = self.counts.get(*slot as usize)?.needed;
@@ -186,7 +183,7 @@ impl SegmentRefs {
     }
 }
 
-/// Our own accounting is wrong: going on would free what is needed.
+/// The accounting is broken, and continuing could free live data.
 #[expect(
     clippy::panic,
     reason = "a wrong count would let the disk lose messages"
@@ -223,7 +220,7 @@ mod tests {
         let mut free = Vec::new();
         refs.take_unreferenced(&mut free);
         assert_eq!(free, [cold]);
-        // Empty and needed again between two looks: not free.
+        // A segment that is referenced again between two checks is not reported.
         refs.remove(at(3), 10);
         refs.add(at(3), 7);
         refs.remove(at(4), 10);

@@ -1,4 +1,4 @@
-//! All buckets of all throttles: by value, by the time at which something happens to them.
+//! The buckets of all throttles, indexed by key and by timer.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -12,7 +12,7 @@ use crate::collections::chunks::Chunks;
 use crate::collections::table::SteadyTable;
 use crate::state::queue::entries::NIL;
 
-/// What a bucket counts: a throttle and the values of its key.
+/// Identifies a bucket: a throttle and the values of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BucketKey<'a> {
     pub(crate) throttle: u32,
@@ -22,7 +22,7 @@ pub(crate) struct BucketKey<'a> {
     pub(crate) values: &'a [u8],
 }
 
-/// Messages of one queue and priority that wait for a bucket.
+/// A queue and priority whose messages wait for a bucket.
 pub(crate) type Unit = (QueueIndex, u8);
 
 /// One bucket.
@@ -33,17 +33,17 @@ pub(crate) struct Bucket {
     pub(crate) shared: bool,
     pub(crate) values: Box<[u8]>,
     pub(crate) history: History,
-    /// Whose messages wait for it, in the order in which they are woken.
+    /// In wake-up order.
     pub(crate) units: VecDeque<Unit>,
-    /// The queue that was charged last: the others have their turn before it.
+    /// The queue charged last; the others go before it.
     pub(crate) served: QueueIndex,
-    /// It is in `open`.
+    /// Whether the bucket is in `open`.
     is_open: bool,
-    /// The time its timer is set to.
+    /// The timer's deadline.
     armed: Option<Millis>,
 }
 
-/// See the module.
+/// The buckets of all throttles.
 #[derive(Debug)]
 pub(crate) struct Buckets {
     slots: Chunks<Bucket>,
@@ -51,7 +51,7 @@ pub(crate) struct Buckets {
     table: SteadyTable<u32>,
     hasher: RandomState,
     timers: BTreeSet<(Millis, u32)>,
-    /// Buckets that may have room for those that wait.
+    /// Buckets that may have capacity for their waiters.
     open: VecDeque<u32>,
     /// Memory of histories and values.
     held_bytes: usize,
@@ -70,12 +70,11 @@ impl Buckets {
         }
     }
 
-    /// Buckets there are.
     pub(crate) const fn len(&self) -> usize {
         self.slots.len() - self.free.len()
     }
 
-    /// All numbers are below.
+    /// The exclusive upper bound of all bucket indices.
     pub(crate) fn end(&self) -> u32 {
         u32::try_from(self.slots.len()).unwrap_or(NIL)
     }
@@ -147,19 +146,17 @@ impl Buckets {
         &mut self.slots[bucket as usize]
     }
 
-    /// The bucket of a number, if there is one.
     pub(crate) fn live(&self, bucket: u32) -> Option<&Bucket> {
         let it = self.slots.get(bucket as usize)?;
         (it.throttle != NIL).then_some(it)
     }
 
-    /// The bucket of a number, if there is one.
     pub(crate) fn live_mut(&mut self, bucket: u32) -> Option<&mut Bucket> {
         let it = self.slots.get_mut(bucket as usize)?;
         (it.throttle != NIL).then_some(it)
     }
 
-    /// Changes a bucket's history, keeping count of its memory.
+    /// Modifies a bucket's history and updates the memory accounting.
     pub(crate) fn change(&mut self, bucket: u32, change: impl FnOnce(&mut History)) {
         let history = &mut self.at_mut(bucket).history;
         let before = history.memory_bytes();
@@ -168,8 +165,8 @@ impl Buckets {
         self.held_bytes = self.held_bytes + after - before;
     }
 
-    /// After anything that may have changed what a bucket waits for: sets its timer, or puts it
-    /// in line to wake those that wait. Removes it when nothing of it matters any more; true then.
+    /// Call after any change to a bucket: arms its timer, schedules it to wake its waiters, or
+    /// removes it if idle. Returns true if it was removed.
     pub(crate) fn follow(&mut self, bucket: u32, rules: &Rules, now: Millis) -> bool {
         let it = self.at_mut(bucket);
         let at = if it.units.is_empty() {
@@ -197,7 +194,7 @@ impl Buckets {
         false
     }
 
-    /// Sets a bucket's timer to when it has room, if it has none; it was just asked what it wakes.
+    /// After waking, arms an exhausted bucket's timer for when it regains capacity.
     pub(crate) fn rest(&mut self, bucket: u32, rules: &Rules, now: Millis) {
         let at = match self.at(bucket).history.next_room(rules, now) {
             NextRoom::At(at) => Some(at),
@@ -240,7 +237,7 @@ impl Buckets {
         }
     }
 
-    /// A bucket whose time has come.
+    /// Pops a bucket whose timer is due.
     pub(crate) fn pop_due(&mut self, now: Millis) -> Option<u32> {
         let (at, bucket) = self.timers.first().copied()?;
         if at > now {
@@ -251,7 +248,7 @@ impl Buckets {
         Some(bucket)
     }
 
-    /// A bucket that may have room for those that wait.
+    /// Pops a bucket that may have capacity for its waiters.
     pub(crate) fn pop_open(&mut self) -> Option<u32> {
         while let Some(bucket) = self.open.pop_front() {
             let it = self.slots.get_mut(bucket as usize);
@@ -271,12 +268,14 @@ impl Buckets {
         self.timers.first().map(|(at, _)| *at)
     }
 
-    /// Panics when the structures contradict each other.
     pub(crate) fn assert_invariants(&self) {
         let mut held_bytes = 0;
         for (at, it) in (0..).zip(self.slots.iter()) {
             if it.throttle == NIL {
-                assert!(it.armed.is_none() && !it.is_open, "bucket {at} is gone");
+                assert!(
+                    it.armed.is_none() && !it.is_open,
+                    "removed bucket {at} is still scheduled"
+                );
                 continue;
             }
             assert_eq!(self.find(it.key()), Some(at), "bucket {at} by its values");
@@ -291,7 +290,7 @@ impl Buckets {
 }
 
 impl Bucket {
-    /// Puts the queues that wait in the order of their turns. The first, if there are several.
+    /// Sorts the waiting queues into turn order. Returns the first if there are several.
     pub(crate) fn take_turns(&mut self) -> Option<QueueIndex> {
         let served = self.served;
         let units = self.units.make_contiguous();

@@ -1,9 +1,9 @@
-//! The deliveries of one bucket over time, and how many more fit its limits.
+//! A bucket's delivery history and remaining capacity.
 //!
-//! Limits of up to [`EXACT_MAX`] deliveries are exact to the millisecond: the newest deliveries'
-//! instants are kept. Larger ones are counted in slots of a 1024th of their window, and a slot
-//! leaves the window with its last millisecond, never earlier. A delivery that was granted and has
-//! not left the broker counts as happening now, whenever that is asked.
+//! Limits of up to [`EXACT_MAX`] deliveries are exact to the millisecond, from the timestamps of
+//! recent deliveries. Larger limits are counted in slots of 1/1024 of the window; a slot leaves the
+//! window only with its last millisecond. A delivery that was granted but not yet sent always
+//! counts as happening now.
 
 use std::collections::VecDeque;
 
@@ -13,28 +13,28 @@ use crate::{Millis, ThrottleLimit};
 /// Limits of at most this many deliveries are exact.
 pub(crate) const EXACT_MAX: u64 = 1024;
 
-/// Slots in a window of a larger limit.
+/// Slots per window for a larger limit.
 const SLOTS: u64 = 1024;
 
-/// When one more delivery fits.
+/// When the next delivery is allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum NextRoom {
     Now,
-    /// Then, if nothing else is delivered before.
+    /// At this time, absent other deliveries.
     At(Millis),
-    /// After a granted delivery left the broker, or came back.
+    /// After a granted delivery is sent or refunded.
     OnRelease,
 }
 
-/// See the module.
+/// One bucket's deliveries.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
-    /// The newest deliveries, oldest first.
+    /// Times of recent deliveries, oldest first.
     instants: VecDeque<Millis>,
-    /// Granted, and not yet left or come back.
+    /// Granted, and not yet sent or refunded.
     reserved: u64,
     coarse: Vec<Coarse>,
-    /// The version of the rules that `coarse` was made for.
+    /// The rules version that `coarse` was built for.
     version: u64,
 }
 
@@ -48,7 +48,7 @@ struct Coarse {
 }
 
 impl History {
-    /// How many more deliveries fit all limits.
+    /// How many more deliveries all limits allow now.
     pub(crate) fn room(&self, rules: &Rules, now: Millis) -> u64 {
         let room = |limit: &ThrottleLimit| {
             let taken = self.counted(*limit, now);
@@ -73,14 +73,14 @@ impl History {
         is_coarse.then(|| self.coarse.iter().find(of)).flatten()
     }
 
-    /// When one more delivery fits all limits.
+    /// When all limits allow another delivery.
     pub(crate) fn next_room(&self, rules: &Rules, now: Millis) -> NextRoom {
         let next = rules.limits().iter().map(|limit| {
             let max = limit.max_deliveries;
             let Some(left) = max.checked_sub(self.reserved).filter(|left| *left > 0) else {
                 return NextRoom::OnRelease;
             };
-            // The delivery that must have left the window: then `left - 1` are inside.
+            // Find the delivery whose expiry leaves `left - 1` in the window.
             let end = match self.coarse_of(*limit) {
                 Some(coarse) => coarse.end_of_last_but(left),
                 None => {
@@ -98,24 +98,24 @@ impl History {
         next.max().unwrap_or(NextRoom::Now)
     }
 
-    /// A delivery is granted.
+    /// Grants a delivery.
     pub(crate) fn reserve(&mut self, rules: &Rules, now: Millis) {
         self.follow(rules, now);
         self.reserved += 1;
     }
 
-    /// A granted delivery never left.
+    /// Refunds a granted delivery that was never sent.
     pub(crate) fn give_back(&mut self) {
         self.reserved = self.reserved.saturating_sub(1);
     }
 
-    /// A granted delivery left now.
+    /// Records a granted delivery as sent now.
     pub(crate) fn release(&mut self, rules: &Rules, now: Millis) {
         self.give_back();
         self.add(rules, now, 1);
     }
 
-    /// Deliveries that left at `at`; times only grow.
+    /// Records deliveries sent at `at`, which must not decrease.
     pub(crate) fn add(&mut self, rules: &Rules, at: Millis, count: u64) {
         self.follow(rules, at);
         let exact = usize::try_from(count).unwrap_or(usize::MAX);
@@ -132,7 +132,7 @@ impl History {
         self.reserved
     }
 
-    /// Forgets instants that no limit asks for.
+    /// Drops timestamps that no limit needs.
     fn trim(&mut self, rules: &Rules, now: Millis) {
         let surplus = self.instants.len().saturating_sub(rules.instants_max());
         self.instants.drain(..surplus);
@@ -144,8 +144,7 @@ impl History {
         {}
     }
 
-    /// Keeps one count per window that the rules count in slots. A new one begins with the
-    /// deliveries whose instants are known.
+    /// Syncs the slot counters with the rules. A new counter is seeded from the known timestamps.
     fn follow(&mut self, rules: &Rules, now: Millis) {
         if self.version == rules.version() {
             return;
@@ -171,7 +170,7 @@ impl History {
         self.trim(rules, now);
     }
 
-    /// From when on nothing of it matters; `None` while something is granted.
+    /// When the history no longer affects any limit; `None` while a grant is outstanding.
     pub(crate) fn idle_at(&self, rules: &Rules) -> Option<Millis> {
         if self.reserved > 0 {
             return None;
@@ -182,7 +181,7 @@ impl History {
         Some(exact.max(coarse).unwrap_or_default())
     }
 
-    /// Deliveries that left, oldest first, as far as their instants are known.
+    /// The known delivery times, oldest first.
     pub(crate) fn instants(&self) -> impl ExactSizeIterator<Item = Millis> {
         self.instants.iter().copied()
     }
@@ -192,13 +191,13 @@ impl History {
         self.coarse.iter().map(|it| (it.window_ms, &it.slots))
     }
 
-    /// Puts in what a snapshot says.
+    /// Restores a timestamp from a snapshot.
     pub(crate) fn load_instant(&mut self, at: Millis) {
         let last = self.instants.back().copied().unwrap_or_default();
         self.instants.push_back(at.max(last));
     }
 
-    /// Puts in what a snapshot says of one window.
+    /// Restores a slot from a snapshot.
     pub(crate) fn load_slot(&mut self, window_ms: u64, slot: (u64, u64)) {
         let known = self.coarse.iter_mut().find(|it| it.window_ms == window_ms);
         let coarse = match known {
@@ -213,12 +212,12 @@ impl History {
         coarse.inside = coarse.inside.saturating_add(slot.1);
     }
 
-    /// What a snapshot says is loaded, under rules of this version.
+    /// Completes loading from a snapshot under this rules version.
     pub(crate) const fn loaded(&mut self, version: u64) {
         self.version = version;
     }
 
-    /// Memory besides the structure itself.
+    /// Heap usage.
     pub(crate) fn memory_bytes(&self) -> usize {
         let slots = self.coarse.iter().map(|it| it.slots.capacity());
         self.instants.capacity() * size_of::<Millis>()
@@ -265,7 +264,7 @@ impl Coarse {
         self.inside.saturating_sub(left)
     }
 
-    /// When fewer than `left` deliveries are inside; `None` when so few were counted at all.
+    /// When fewer than `left` deliveries remain in the window; `None` if there already are fewer.
     fn end_of_last_but(&self, left: u64) -> Option<Millis> {
         let mut inside = self.inside;
         let mut end = None;

@@ -1,9 +1,9 @@
-//! Throttles in the log: what was charged, what came back, what has left; and their state in
-//! snapshots (docs/formats/records.md, kind 18).
+//! Throttle records: charges, refunds, releases and snapshot state (docs/formats/records.md, kind
+//! 18).
 //!
-//! A charge is recorded in the same write as the lease, before the delivery leaves. When it left
-//! is recorded later, as a bound for all charges up to a record. So a restart counts a charge as
-//! delivered when the bound says, or, where the log ends before that, when it starts.
+//! A charge is logged with its lease, before the delivery is sent. The send time is logged later,
+//! as an upper bound for all charges up to a position. Recovery counts a charge at that bound, or
+//! at startup if the log has none.
 
 use super::buckets::BucketKey;
 use super::permits::Released;
@@ -13,7 +13,7 @@ use crate::record::queue::encode_key;
 use crate::record::{Kind, RecordWriter, begin, put_len, put_long, put_short, put_varint};
 use crate::{Lsn, Millis, QueueId};
 
-/// What a record of throttles says.
+/// Subkinds of the `Throttle` record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 enum Says {
@@ -23,14 +23,14 @@ enum Says {
     State = 3,
 }
 
-/// Where the distance of a state from its record's position stands.
+/// The bytes of a state record that hold its offset from the snapshot position.
 const DISTANCE: core::ops::Range<usize> = 27..35;
 
-/// Most buckets in one record of a snapshot.
+/// Maximum buckets per snapshot record.
 const STATE_BUCKETS: u32 = 256;
 
 impl Throttles {
-    /// Writes what a turn charged. `charged` names each bucket as often as it was; it is emptied.
+    /// Logs a turn's charges and clears `charged`, which lists each bucket once per charge.
     pub(crate) fn write_charges(
         &mut self,
         log: &mut RecordWriter<'_>,
@@ -61,8 +61,8 @@ impl Throttles {
         permits_out.end_turn(first.unwrap_or(at), log.journal.end(), permits);
     }
 
-    /// Writes that charges came back, because their deliveries never left. `buckets` names each as
-    /// often as it was charged; they are still there.
+    /// Logs refunds for unsent deliveries. `buckets` lists each bucket once per charge; all must
+    /// still exist.
     pub(crate) fn write_came_back(&mut self, log: &mut RecordWriter<'_>, buckets: &mut [u32]) {
         if buckets.is_empty() {
             return;
@@ -72,7 +72,7 @@ impl Throttles {
         self.permits.on_written(log.journal.end());
     }
 
-    /// One record per throttle: `head`, the throttle, and its buckets with their numbers.
+    /// Writes one record per throttle: `head`, the throttle, and its buckets with their counts.
     fn write_buckets(
         &mut self,
         log: &mut RecordWriter<'_>,
@@ -105,7 +105,7 @@ impl Throttles {
         }
     }
 
-    /// Writes what has left since the newest record of charges, when it is time for that.
+    /// Logs the releases since the last record, if that is due.
     pub(crate) fn note_released(&mut self, log: &mut RecordWriter<'_>) {
         let permits = &mut self.permits;
         if permits.note_at().is_none_or(|at| at > log.now) {
@@ -119,8 +119,8 @@ impl Throttles {
         log.journal.append(log.record);
     }
 
-    /// The state of buckets from `from` on, as records of a snapshot at `position`. Returns where
-    /// to go on, `None` at the end.
+    /// Writes snapshot records for the buckets from `from` on. Returns the next index, or `None` at
+    /// the end.
     pub(crate) fn capture_buckets(
         &self,
         from: u32,
@@ -182,7 +182,7 @@ impl Throttles {
     }
 }
 
-/// In a backup the state is as of its own record: positions of the old log mean nothing there.
+/// Clears a state record's log offset, which is meaningless in a backup.
 pub(crate) fn detach_state(record: &mut [u8]) {
     let is_state = record.get(26) == Some(&(Says::State as u8));
     if is_state && let Some(distance) = record.get_mut(DISTANCE) {

@@ -1,14 +1,13 @@
-//! Throttles: named limits on deliveries, declared by subscribers, counted in buckets
-//! ([ADR 6](../../../../docs/adr/0006-throttles.md)).
+//! Throttles: named delivery rate limits, declared by subscribers and counted in buckets ([ADR
+//! 6](../../../../docs/adr/0006-throttles.md)).
 //!
-//! Owns what a declaration must look like, who declares what, the buckets with their histories,
-//! and when room comes back. What waits for a bucket is the queue's
-//! ([`crate::queue::throttled`]); who goes next is the scheduler's.
+//! This module has the declarations, buckets and histories. Waiting messages are tracked per queue
+//! ([`crate::queue::throttled`]).
 //!
 //! ```text
-//!  pick ── admit ──► charge ──► permit ── the delivery leaves ──► history, in its windows
-//!            │                     └───── it comes back ────────► as if it never was
-//!            └─► park, block a lane, close the queue ◄── wake ◄── room
+//!  pick ── admit ──► charge ──► permit ── delivery is sent ──► history
+//!            │                     └───── delivery is unsent ─► refund
+//!            └─► block the message, lane or queue ◄── wake ◄── capacity
 //! ```
 
 pub(crate) mod buckets;

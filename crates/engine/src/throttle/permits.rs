@@ -1,32 +1,32 @@
-//! Grants that have not left the broker yet.
+//! Permits for throttled deliveries that are granted but not yet sent.
 //!
-//! A delivery of a throttled message carries a permit: the buckets that were charged for it. When
-//! it leaves, the time of that is what the windows count; when it comes back, nothing was. The log
-//! learns of charges when they are granted, and later, up to which record all of them have left.
+//! A permit lists the buckets charged for a delivery. The windows count the time it is sent; an
+//! unsent delivery is refunded. Charges are logged when granted, and a later record states up to
+//! which position all were sent.
 
 use std::collections::VecDeque;
 
 use crate::state::queue::entries::NIL;
 use crate::{Lsn, Millis};
 
-/// How long a release may go unrecorded.
+/// Maximum delay before a release is logged.
 const NOTE_MS: u64 = 100;
 
-/// All permits that are out.
+/// All outstanding permits.
 #[derive(Debug, Default)]
 pub(crate) struct Permits {
     charges: Vec<Charge>,
     free: Vec<u32>,
-    /// Turns of which something is out, oldest first.
+    /// Turns with outstanding permits, oldest first.
     turns: VecDeque<Turn>,
     /// The number of the first of `turns`.
     first_turn: u64,
-    /// Position after the newest record of charges.
+    /// The end of the newest charge record.
     end: Lsn,
-    /// The log knows that all charges before this position have left.
+    /// The log records all charges before this position as sent.
     noted: Lsn,
     newest_release: Millis,
-    /// Permits that are out.
+    /// Outstanding permits.
     out: u64,
 }
 
@@ -39,14 +39,14 @@ struct Charge {
     turn: u64,
 }
 
-/// Charges that were recorded together.
+/// Charges that were logged together.
 #[derive(Clone, Copy, Debug)]
 struct Turn {
     at: Lsn,
     out: u32,
 }
 
-/// That all charges in records before a position left no later than a time.
+/// States that all charges logged before `before` were sent no later than `by`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Released {
     pub(crate) before: Lsn,
@@ -54,8 +54,7 @@ pub(crate) struct Released {
 }
 
 impl Permits {
-    /// Begins a permit of this turn; `charge` adds buckets to it. The number of a permit is never
-    /// 0.
+    /// Creates a permit for `buckets` in the current turn. Returns 0 if there are none.
     pub(crate) fn grant(&mut self, buckets: impl Iterator<Item = u32>) -> u32 {
         let turn = self.first_turn + self.turns.len() as u64;
         let mut head = NIL;
@@ -79,13 +78,13 @@ impl Permits {
         head.wrapping_add(1)
     }
 
-    /// The turn's charges were recorded from `at` to `end`.
+    /// Ends the turn, whose charges were logged from `at` to `end`.
     pub(crate) fn end_turn(&mut self, at: Lsn, end: Lsn, permits: u32) {
         self.turns.push_back(Turn { at, out: permits });
         self.end = end;
     }
 
-    /// A permit is over, because its delivery left or came back; its buckets go to `out`.
+    /// Ends a sent or refunded permit, appending its buckets to `out`.
     pub(crate) fn finish(&mut self, permit: u32, out: &mut Vec<u32>) {
         let mut walk = permit.wrapping_sub(1);
         let mut turn = None;
@@ -111,12 +110,12 @@ impl Permits {
         }
     }
 
-    /// Deliveries left now.
     pub(crate) const fn on_release(&mut self, now: Millis) {
         self.newest_release = now;
     }
 
-    /// After recovery: all charges of earlier runs count as left by now. `noted`: the log knows it.
+    /// After recovery, treats all earlier charges as sent by `now`. `logged` is true if the log
+    /// already says so.
     pub(crate) const fn start(&mut self, now: Millis, end: Lsn, noted: bool) {
         self.newest_release = now;
         self.end = end;
@@ -125,17 +124,16 @@ impl Permits {
         }
     }
 
-    /// A record about charges was written up to here.
+    /// Advances the end of the charge records.
     pub(crate) const fn on_written(&mut self, end: Lsn) {
         self.end = end;
     }
 
-    /// Position after the newest record about charges.
     pub(crate) const fn end(&self) -> Lsn {
         self.end
     }
 
-    /// What the log is to learn with the next record.
+    /// The release bound to include in the next record.
     pub(crate) fn released(&self) -> Released {
         Released {
             before: self.turns.front().map_or(self.end, |turn| turn.at),
@@ -143,12 +141,12 @@ impl Permits {
         }
     }
 
-    /// The log knows it now.
+    /// Marks a release bound as logged.
     pub(crate) const fn on_noted(&mut self, released: Released) {
         self.noted = released.before;
     }
 
-    /// When a release is to be recorded, if no record of charges does so before.
+    /// When a release must be logged, unless a charge record does so first.
     pub(crate) fn note_at(&self) -> Option<Millis> {
         let is_news = self.released().before > self.noted;
         is_news.then(|| self.newest_release.after_ms(NOTE_MS))
@@ -160,7 +158,7 @@ impl Permits {
             + self.turns.capacity() * size_of::<Turn>()
     }
 
-    /// Buckets of all permits that are out, with repeats.
+    /// The buckets of all outstanding permits, with repeats.
     pub(crate) fn charged(&self) -> Vec<u32> {
         let mut free = self.free.clone();
         free.sort_unstable();

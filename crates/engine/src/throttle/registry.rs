@@ -1,7 +1,7 @@
-//! All throttles of the shard: who declares them, where they apply, and their buckets.
+//! The registry of throttles, their subscribers and their buckets.
 //!
-//! A throttle is a name and a key. One of a name is declared at a time; others of the name, with
-//! other keys, may have histories that still bind whoever declares them again.
+//! A throttle is identified by name and key. Only one key per name can be declared at a time, but
+//! the histories of earlier keys are kept and apply again if they are redeclared.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -16,14 +16,14 @@ use crate::api::ids::QueueIndex;
 use crate::state::queue::entries::NIL;
 use crate::{KeyKind, KeyPart, Millis, SubscribeError, ThrottleSpec};
 
-/// What of a message decides its bucket.
+/// The granularity of a throttle's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// Nothing: all messages of a queue wait together.
+    /// No key: a queue's messages wait together.
     Queue,
-    /// The fairness key: those of a lane wait together.
+    /// The fairness key: a lane's messages wait together.
     Lane,
-    /// Its headers or attributes: each waits by itself.
+    /// Headers or attributes: each message waits individually.
     Message,
 }
 
@@ -34,22 +34,22 @@ pub(crate) struct Throttle {
     pub(crate) key: Arc<[KeyPart]>,
     pub(crate) scope: Scope,
     pub(crate) rules: Rules,
-    /// Queues with subscribers that declare it, and how many.
+    /// Declaring subscribers per queue.
     pub(crate) queues: BTreeMap<QueueIndex, u32>,
     pub(crate) subscribers: u32,
     pub(crate) buckets: u32,
 }
 
-/// See the module.
+/// All throttles of the shard.
 #[derive(Debug)]
 pub(crate) struct Throttles {
     slots: Vec<Option<Throttle>>,
     by_name: BTreeMap<Arc<str>, Vec<u32>>,
     pub(crate) buckets: Buckets,
     pub(crate) permits: Permits,
-    /// Throttles whose limits changed, with the next bucket to look at.
+    /// Throttles whose limits changed, with the next bucket to recheck.
     pub(crate) recheck: VecDeque<(u32, u32)>,
-    /// Queues on which a throttle applies no more while messages still wait for its buckets.
+    /// Queues with messages still waiting for a withdrawn throttle.
     pub(crate) draining: Vec<QueueIndex>,
 }
 
@@ -73,7 +73,6 @@ impl Throttles {
         self.slots.get_mut(throttle as usize)?.as_mut()
     }
 
-    /// All of them, with their numbers.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u32, &Throttle)> {
         let slots = (0..).zip(&self.slots);
         slots.filter_map(|(at, it)| Some((at, it.as_ref()?)))
@@ -83,7 +82,7 @@ impl Throttles {
         self.by_name.get(name).into_iter().flatten().copied()
     }
 
-    /// The one of this name that somebody declares.
+    /// The currently declared throttle with this name.
     pub(crate) fn declared(&self, name: &str) -> Option<u32> {
         let is_declared = |at: &u32| self.at(*at).is_some_and(|it| it.subscribers > 0);
         self.of_name(name).find(is_declared)
@@ -123,7 +122,7 @@ impl Throttles {
         at
     }
 
-    /// Whether these may be declared beside what others declare.
+    /// Checks declarations against those of other subscribers.
     pub(crate) fn check(
         &self,
         throttles: &[ThrottleSpec],
@@ -150,7 +149,7 @@ impl Throttles {
         Ok(())
     }
 
-    /// One more subscriber of a queue declares this; returns the throttle's number.
+    /// Adds a subscriber's declaration and returns the throttle's index.
     pub(crate) fn declare(&mut self, spec: &ThrottleSpec, queue: QueueIndex, now: Millis) -> u32 {
         let at = self.find_or_add(&spec.name, &spec.key);
         if let Some(it) = self.at_mut(at) {
@@ -164,7 +163,7 @@ impl Throttles {
         at
     }
 
-    /// A subscriber of a queue that declared this is gone.
+    /// Removes a subscriber's declaration.
     pub(crate) fn withdraw(&mut self, spec: &ThrottleSpec, queue: QueueIndex, now: Millis) {
         let Some(at) = self.find(&spec.name, &spec.key) else {
             return;
@@ -185,7 +184,7 @@ impl Throttles {
         self.drop_idle(at);
     }
 
-    /// A throttle that nobody declares and that has no bucket left is forgotten.
+    /// Drops a throttle without subscribers and buckets.
     pub(crate) fn drop_idle(&mut self, at: u32) {
         let Some(it) = self.at(at) else { return };
         if it.subscribers > 0 || it.buckets > 0 {
@@ -204,7 +203,6 @@ impl Throttles {
         self.recheck.retain(|(other, _)| *other != at);
     }
 
-    /// The throttle of a bucket.
     pub(crate) fn of_bucket(&self, bucket: u32) -> Option<&Throttle> {
         self.at(self.buckets.at(bucket).throttle)
     }
@@ -221,7 +219,7 @@ impl Throttles {
         rules.map_or(NextRoom::Now, |rules| it.history.next_room(rules, now))
     }
 
-    /// The bucket of a key, made if it is not there.
+    /// Finds or creates a bucket.
     pub(crate) fn bucket(&mut self, key: super::buckets::BucketKey<'_>) -> u32 {
         let before = self.buckets.len();
         let bucket = self.buckets.find_or_add(key);
@@ -233,7 +231,7 @@ impl Throttles {
         bucket
     }
 
-    /// Call after anything that may have changed what a bucket waits for.
+    /// Call after any change to a bucket or its waiters.
     pub(crate) fn follow(&mut self, bucket: u32, now: Millis) {
         let Some(throttle) = self.buckets.live(bucket).map(|it| it.throttle) else {
             return;
@@ -259,7 +257,7 @@ impl Throttles {
         }
     }
 
-    /// A granted delivery left now.
+    /// Records a granted delivery as sent now.
     pub(crate) fn release(&mut self, bucket: u32, now: Millis) {
         let throttle = self.buckets.at(bucket).throttle;
         let slot = self.slots.get(throttle as usize);
@@ -270,7 +268,7 @@ impl Throttles {
         }
     }
 
-    /// In replay: deliveries that left then.
+    /// In replay: records deliveries sent at `at`.
     pub(crate) fn add(&mut self, bucket: u32, at: Millis, count: u64) {
         let throttle = self.buckets.at(bucket).throttle;
         let slot = self.slots.get(throttle as usize);
@@ -281,14 +279,14 @@ impl Throttles {
         }
     }
 
-    /// After recovery: throttles that turned out to have no history are forgotten.
+    /// After recovery, drops throttles without history.
     pub(crate) fn drop_all_idle(&mut self) {
         for at in 0..self.slots.len() {
             self.drop_idle(u32::try_from(at).unwrap_or(NIL));
         }
     }
 
-    /// A bucket woke all that it can for now: it waits until something changes.
+    /// Idles a bucket that has woken all it can.
     pub(crate) fn rest(&mut self, bucket: u32, now: Millis) {
         let Some(throttle) = self.buckets.live(bucket).map(|it| it.throttle) else {
             return;
@@ -304,14 +302,13 @@ impl Throttles {
         }
     }
 
-    /// When something happens to a throttle by itself.
+    /// The next throttle timer deadline.
     pub(crate) fn next_time(&self) -> Option<Millis> {
         let note = self.permits.note_at();
         let bucket = self.buckets.next_time();
         [note, bucket].into_iter().flatten().min()
     }
 
-    /// There is something to do at once.
     pub(crate) fn has_work(&self, now: Millis) -> bool {
         self.buckets.has_open()
             || !self.recheck.is_empty()
@@ -323,7 +320,6 @@ impl Throttles {
         self.buckets.memory_bytes() + self.permits.memory_bytes()
     }
 
-    /// Panics when the structures contradict each other.
     pub(crate) fn assert_invariants(&self) {
         self.buckets.assert_invariants();
         let mut reserved = vec![0_u64; self.buckets.end() as usize];
@@ -335,7 +331,7 @@ impl Throttles {
         let mut buckets = BTreeMap::<u32, u32>::new();
         for (at, reserved) in (0..).zip(reserved) {
             let Some(it) = self.buckets.live(at) else {
-                assert_eq!(reserved, 0, "permits of bucket {at}, which is gone");
+                assert_eq!(reserved, 0, "permits of removed bucket {at}");
                 continue;
             };
             assert_eq!(reserved, it.history.reserved(), "permits of bucket {at}");
@@ -355,7 +351,7 @@ impl Throttles {
             );
             assert!(
                 it.subscribers > 0 || it.buckets > 0,
-                "{name} should be forgotten"
+                "idle throttle {name} was not dropped"
             );
         }
         assert!(buckets.is_empty(), "buckets without a throttle");

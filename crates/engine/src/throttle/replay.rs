@@ -31,7 +31,7 @@ impl ThrottleReplay {
         }
     }
 
-    /// Replicated: applies a record of throttles.
+    /// Replicated: applies a `Throttle` record.
     pub(crate) fn apply(
         &mut self,
         at: Lsn,
@@ -143,7 +143,7 @@ impl ThrottleReplay {
         Ok(())
     }
 
-    /// All charges of records before a position left no later than then.
+    /// Counts all charges before a position as sent at the recorded bound.
     fn apply_released(&mut self, released: Released) {
         self.newest_time = self.newest_time.max(released.by);
         let mut charges = core::mem::take(&mut self.charges);
@@ -157,7 +157,7 @@ impl ThrottleReplay {
         self.charges = charges;
     }
 
-    /// The end of recovery: what is not known to have left has left by now.
+    /// Ends recovery, counting the remaining charges as sent now.
     pub(crate) fn finish(mut self, now: Millis, end: Lsn) -> Throttles {
         let noted = self.charges.is_empty();
         self.throttles.permits.start(now, end, noted);
@@ -185,7 +185,7 @@ impl ThrottleReplay {
         Ok(self.throttles.find_or_add(name, &key))
     }
 
-    /// A bucket and the number behind it.
+    /// Reads a bucket and its count.
     fn read_bucket(
         &mut self,
         throttle: u32,
@@ -199,7 +199,7 @@ impl ThrottleReplay {
         let len = reader.u32()?;
         let values = reader.bytes(len)?;
         if values::iter(values).map(|it| it.len() + 2).sum::<usize>() != values.len() {
-            return Err(reader.problem("a bucket's values are cut short"));
+            return Err(reader.problem("a bucket's values are truncated"));
         }
         let bucket = self.throttles.bucket(BucketKey {
             throttle,
@@ -210,7 +210,7 @@ impl ThrottleReplay {
     }
 }
 
-/// Charges that replay does not yet know to have left, in log order.
+/// Replayed charges not yet known to have been sent.
 #[derive(Clone, Copy, Debug)]
 struct Pending {
     at: Lsn,
@@ -218,8 +218,8 @@ struct Pending {
     count: u64,
 }
 
-/// Charges of a bucket are taken back, the oldest first: which one it was is not recorded, and what
-/// is left then counts as late as any of them left.
+/// Refunds a bucket's oldest charges. The log does not say which were refunded, so this keeps the
+/// latest possible send times.
 fn take_back(charges: &mut [Pending], bucket: u32, count: u64) {
     let mut left = count;
     for it in charges.iter_mut().filter(|it| it.bucket == bucket) {

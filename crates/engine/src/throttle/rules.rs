@@ -1,39 +1,39 @@
-//! The limits of one throttle: those that apply, and those whose windows still run.
+//! A throttle's limits: the declared ones, and withdrawn ones whose windows are still open.
 
 use super::history::EXACT_MAX;
 use crate::{Millis, MissingThrottleKey, ThrottleLimit, ThrottleSpec};
 
-/// Limits that nobody declares any more and whose history is kept: each costs every bucket.
+/// Maximum withdrawn limits whose history is kept; each adds cost to every bucket.
 const WITHDRAWN_MAX: usize = 64;
 
-/// See the module.
+/// The combined limits of a throttle's declarations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules {
     declared: Vec<Declared>,
-    /// Those of `declared` that apply, by window and number.
+    /// The active limits, sorted.
     limits: Vec<ThrottleLimit>,
     /// Windows that are counted in slots.
     coarse: Vec<u64>,
-    /// Instants that a history keeps at most.
+    /// Maximum timestamps kept per history.
     instants_max: usize,
     longest_ms: u64,
-    /// Grows with every change.
+    /// Incremented on every change.
     version: u64,
     /// Declarations that want a shared bucket for messages without the key.
     shared: u32,
 }
 
-/// One limit and who declares it.
+/// A limit and its declaration count.
 #[derive(Clone, Copy, Debug)]
 struct Declared {
     limit: ThrottleLimit,
     declarations: u32,
-    /// Nobody declares it any more: its history is kept until then.
+    /// Once withdrawn, the limit's history is kept until this time.
     until: Millis,
 }
 
 impl Rules {
-    /// The limits that apply: of all declarations, each once, by window.
+    /// The distinct active limits, by window.
     pub(crate) fn limits(&self) -> &[ThrottleLimit] {
         &self.limits
     }
@@ -54,7 +54,7 @@ impl Rules {
         self.version
     }
 
-    /// A shared bucket wins over declarations that let such messages pass.
+    /// A shared bucket takes precedence over declarations that leave such messages unthrottled.
     pub(crate) const fn missing(&self) -> MissingThrottleKey {
         if self.shared > 0 {
             MissingThrottleKey::SharedBucket
@@ -68,7 +68,7 @@ impl Rules {
         self.declared.iter().map(|it| it.limit)
     }
 
-    /// Limits that would apply together with these.
+    /// How many limits would be active with `spec` added.
     pub(crate) fn with(&self, spec: &ThrottleSpec) -> usize {
         let fresh = |it: &&ThrottleLimit| !self.limits.contains(it);
         let mut fresh: Vec<_> = spec.limits.iter().filter(fresh).collect();
@@ -77,7 +77,6 @@ impl Rules {
         self.limits.len() + fresh.len()
     }
 
-    /// One more subscriber declares this.
     pub(crate) fn declare(&mut self, spec: &ThrottleSpec, now: Millis) {
         self.shared += u32::from(spec.missing == MissingThrottleKey::SharedBucket);
         for limit in distinct(&spec.limits) {
@@ -100,7 +99,6 @@ impl Rules {
         self.work_out(now);
     }
 
-    /// A subscriber that declared this is gone.
     pub(crate) fn withdraw(&mut self, spec: &ThrottleSpec, now: Millis) {
         self.shared -= u32::from(spec.missing == MissingThrottleKey::SharedBucket);
         for limit in distinct(&spec.limits) {
@@ -113,7 +111,7 @@ impl Rules {
         self.work_out(now);
     }
 
-    /// In replay: a limit under which there were deliveries.
+    /// In replay: retains a limit under which deliveries were made.
     pub(crate) fn keep(&mut self, limit: ThrottleLimit, now: Millis) {
         let until = now.after_ms(limit.window_ms);
         match self.declared.binary_search_by_key(&limit, |it| it.limit) {
@@ -135,7 +133,7 @@ impl Rules {
         self.work_out(now);
     }
 
-    /// Of too many, those go that would go first anyway.
+    /// Drops excess withdrawn limits, earliest expiry first.
     fn forget_withdrawn(&mut self) {
         let withdrawn = self.declared.iter().filter(|it| it.declarations == 0);
         let mut ends: Vec<_> = withdrawn.map(|it| (it.until, it.limit)).collect();

@@ -1,15 +1,14 @@
-//! The values of a throttle's key, as one string of bytes: each with its length before it.
+//! Encodes the values of a throttle key as length-prefixed bytes.
 
 use sha2::{Digest, Sha256};
 
 use crate::record::put_short;
 
-/// Longest value that a bucket keeps as it is: producers choose values, and buckets outlive them.
+/// Longer values are hashed, because producers choose them and buckets outlive the messages.
 const VALUE_BYTES_MAX: usize = 255;
-/// Of a longer one it keeps this much, before `#` and the hash of all of it.
+/// A hashed value keeps this prefix, followed by `#` and its SHA-256.
 const SHOWN_BYTES: usize = 32;
 
-/// Appends one value.
 pub(crate) fn push(out: &mut Vec<u8>, value: &[u8]) {
     if value.len() <= VALUE_BYTES_MAX {
         return put_short(out, value);
@@ -19,7 +18,6 @@ pub(crate) fn push(out: &mut Vec<u8>, value: &[u8]) {
     put_short(out, short.as_bytes());
 }
 
-/// The values in the order in which they were appended.
 pub(crate) fn iter(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     core::iter::from_fn(move || {
         let (len, after) = rest.split_first_chunk::<2>()?;
@@ -29,7 +27,7 @@ pub(crate) fn iter(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The values as texts, for operators.
+/// The values as strings, for statistics.
 pub(crate) fn texts(values: &[u8]) -> Vec<String> {
     iter(values)
         .map(|value| String::from_utf8_lossy(value).into_owned())

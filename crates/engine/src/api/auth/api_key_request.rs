@@ -1,34 +1,34 @@
-//! What is asked and answered about keys.
+//! Request and reply types for API keys.
 
 use std::sync::Arc;
 
 use crate::{ApiKey, ApiKeyId, Grant, KeyHash, Millis};
 
-/// A key to make.
+/// An API key to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewApiKey {
-    /// A name for people: at most 255 bytes without control characters.
+    /// A display name: at most 255 bytes, without control characters.
     pub name: String,
-    /// From then on it is no good; `None` = never. May be past.
+    /// Expiry time, possibly in the past; `None` = never.
     pub expires_at: Option<Millis>,
-    /// It may do everything.
+    /// Grants every permission.
     pub is_superadmin: bool,
-    /// The hash of its secret, which has 256 random bits.
+    /// The hash of the secret, which has 256 random bits.
     pub hash: KeyHash,
 }
 
-/// A key as a list shows it.
+/// An API key as listed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiKeyInfo {
-    /// Its id.
+    /// The id.
     pub id: ApiKeyId,
-    /// Its name.
+    /// The display name.
     pub name: Arc<str>,
-    /// When it was made.
+    /// Creation time.
     pub created_at: Millis,
-    /// From then on it is no good; `None` = never.
+    /// Expiry time; `None` = never.
     pub expires_at: Option<Millis>,
-    /// It may do everything.
+    /// Grants every permission.
     pub is_superadmin: bool,
 }
 
@@ -44,33 +44,33 @@ impl From<&ApiKey> for ApiKeyInfo {
     }
 }
 
-/// What a key may do.
+/// An API key and its permissions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AclOf {
-    /// The key.
+    /// The API key.
     pub key: ApiKeyInfo,
-    /// Its permissions, as they were set.
+    /// The permissions, as they were set.
     pub grants: Arc<[Grant]>,
 }
 
-/// What became of the bootstrap key.
+/// The outcome of creating the bootstrap key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Bootstrapped {
-    /// It was made; an earlier one with another secret is gone.
+    /// The key was created, replacing any earlier bootstrap key.
     Made {
         /// The new key.
         key: ApiKeyInfo,
-        /// The key in whose place it came.
+        /// The previous bootstrap key.
         replaced: Option<ApiKeyId>,
     },
-    /// It was made before, and revoked or not, that stays as it is.
+    /// The key was created earlier; nothing changed.
     Known {
         /// Whether it was revoked.
         is_revoked: bool,
     },
 }
 
-/// Why no key was made.
+/// Why an API key was not created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CreateApiKeyError {
     /// The name is too long, or has control characters.
@@ -80,9 +80,9 @@ pub enum CreateApiKeyError {
     },
     /// Another key has this secret.
     SecretInUse,
-    /// There are as many keys as may be.
+    /// `limits.api_keys_max` is reached.
     TooMany {
-        /// The most that may be.
+        /// The limit.
         max: u32,
     },
     /// The disk is full.
@@ -92,27 +92,27 @@ pub enum CreateApiKeyError {
 /// Why permissions were not set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SetAclError {
-    /// No key of that id.
+    /// The API key does not exist.
     NotFound,
-    /// More permissions than a key may have.
+    /// Too many permissions for one API key.
     TooMany {
-        /// The most that may be.
+        /// The limit.
         max: usize,
     },
     /// A pattern is empty or too long.
     BadPattern {
-        /// Its length in bytes.
+        /// The pattern's length in bytes.
         len: usize,
-        /// The most that is allowed.
+        /// The maximum length.
         max: usize,
     },
-    /// The patterns of all keys together would be too long.
+    /// The patterns of all API keys would exceed the total size limit.
     TooManyBytes {
-        /// The most that is allowed.
+        /// The limit in bytes.
         max: usize,
     },
 }
 
-/// No key of that id.
+/// The API key does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ApiKeyNotFound;

@@ -1,4 +1,4 @@
-//! The table of keys as of one version.
+//! An immutable table of API keys.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -8,15 +8,15 @@ use ahash::RandomState;
 
 use crate::{CredentialError, Grant, KeyHash, Millis, Permission};
 
-/// Longest secret that is looked at: a longer one is nobody's.
+/// Longer secrets are rejected without hashing.
 const SECRET_BYTES_MAX: usize = 4096;
 
-/// A key's identity; never reused. Operators see `k7`.
+/// An API key's id, displayed as `k7`; never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ApiKeyId(pub u64);
 
 impl ApiKeyId {
-    /// Reads what [`fmt::Display`] writes; `None` when it is anything else.
+    /// Parses exactly the [`fmt::Display`] form.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let digits = text.strip_prefix('k')?;
@@ -32,47 +32,47 @@ impl fmt::Display for ApiKeyId {
     }
 }
 
-/// One key.
+/// An API key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiKey {
-    /// Its identity.
+    /// The id.
     pub id: ApiKeyId,
-    /// A name for people.
+    /// The display name.
     pub name: Arc<str>,
-    /// When it was made.
+    /// Creation time.
     pub created_at: Millis,
-    /// From then on it is no good; `None` = never.
+    /// Expiry time; `None` = never.
     pub expires_at: Option<Millis>,
-    /// It may do everything.
+    /// Grants every permission.
     pub is_superadmin: bool,
-    /// It was configured as the first key.
+    /// Created from the configured bootstrap secret.
     pub is_bootstrap: bool,
-    /// What it may do.
+    /// The permissions.
     pub grants: Arc<[Grant]>,
     pub(crate) hash: KeyHash,
 }
 
 impl ApiKey {
-    /// Whether it is no good any more.
+    /// Whether the key has expired at `now`.
     #[must_use]
     pub fn is_expired(&self, now: Millis) -> bool {
         self.expires_at.is_some_and(|at| at <= now)
     }
 
-    /// Whether it may do this with the queue of this name.
+    /// Whether the key has `permission` on `queue`.
     #[must_use]
     pub fn may(&self, permission: Permission, queue: &str) -> bool {
         let covers = |grant: &Grant| grant.permission == permission && grant.covers(queue);
         self.is_superadmin || self.grants.iter().any(covers)
     }
 
-    /// Whether it may do anything with the queue of this name.
+    /// Whether the key has any permission on `queue`.
     #[must_use]
     pub fn may_touch(&self, queue: &str) -> bool {
         self.is_superadmin || self.grants.iter().any(|grant| grant.covers(queue))
     }
 
-    /// Whether it may do what concerns the whole broker: `admin` on `*`.
+    /// Whether the key may perform broker-wide operations (`admin` on `*`).
     #[must_use]
     pub fn may_administer_all(&self) -> bool {
         let is_all =
@@ -85,20 +85,20 @@ impl ApiKey {
     }
 }
 
-/// All keys as of one version. Cheap to share; never changes.
+/// An immutable version of all API keys; cheap to share.
 #[derive(Clone, Debug)]
 pub struct KeyTable {
     by_id: BTreeMap<ApiKeyId, Arc<ApiKey>>,
-    /// By a tag of the hash that nobody outside can compute, so that the time of a search tells
-    /// nothing of the hashes.
+    /// Indexed by a keyed hash of the secret's hash, so that lookup timing reveals nothing about
+    /// the stored hashes.
     by_tag: BTreeMap<(u64, ApiKeyId), Arc<ApiKey>>,
     hasher: RandomState,
-    /// Of the bootstrap key that was made last, whether it still exists or not.
+    /// The hash of the latest bootstrap key, even if it was revoked.
     pub(crate) bootstrap: Option<KeyHash>,
 }
 
 impl Default for KeyTable {
-    /// A table without keys: no secret is any good.
+    /// An empty table, which rejects every secret.
     fn default() -> Self {
         Self::new(RandomState::with_seeds(0, 0, 0, 0))
     }
@@ -114,10 +114,10 @@ impl KeyTable {
         }
     }
 
-    /// The key that a secret belongs to.
+    /// Finds the API key for a secret.
     ///
     /// # Errors
-    /// `CredentialError` when it belongs to none that is good at `now`.
+    /// `CredentialError` if the secret matches no key that is valid at `now`.
     pub fn authenticate(
         &self,
         secret: Option<&[u8]>,
@@ -142,13 +142,13 @@ impl KeyTable {
         Ok(found)
     }
 
-    /// The key of an id.
+    /// Finds an API key by id.
     #[must_use]
     pub fn find(&self, id: ApiKeyId) -> Option<&Arc<ApiKey>> {
         self.by_id.get(&id)
     }
 
-    /// All keys, in the order in which they were made.
+    /// All API keys, in creation order.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<ApiKey>> {
         self.by_id.values()
     }
@@ -159,7 +159,7 @@ impl KeyTable {
         self.by_id.len()
     }
 
-    /// Whether a bootstrap key was ever made.
+    /// Whether a bootstrap key was ever created.
     #[must_use]
     pub const fn was_bootstrapped(&self) -> bool {
         self.bootstrap.is_some()
@@ -200,7 +200,7 @@ impl KeyTable {
                 .by_id
                 .get(id)
                 .is_some_and(|other| Arc::ptr_eq(other, key));
-            assert!(same, "key {id} is another one in the other index");
+            assert!(same, "API key {id} differs between the indices");
         }
     }
 }

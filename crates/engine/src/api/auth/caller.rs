@@ -1,21 +1,21 @@
-//! Who asks, and what they may do.
+//! The authenticated principal and its permissions.
 
 use core::fmt;
 use std::sync::Arc;
 
 use crate::{ApiKey, ApiKeyId, Permission};
 
-/// Who asks.
+/// The principal of a request.
 #[derive(Clone, Debug)]
 pub enum Caller {
     /// Anybody: authentication is off.
     Anyone,
-    /// The holder of a key.
+    /// A client authenticated with an API key.
     Key(Arc<ApiKey>),
 }
 
 impl Caller {
-    /// Whether they may do this with the queue of this name.
+    /// Whether the caller has `permission` on `queue`.
     #[must_use]
     pub fn may(&self, permission: Permission, queue: &str) -> bool {
         match self {
@@ -24,7 +24,7 @@ impl Caller {
         }
     }
 
-    /// Whether they may do anything with the queue of this name.
+    /// Whether the caller has any permission on `queue`.
     #[must_use]
     pub fn may_touch(&self, queue: &str) -> bool {
         match self {
@@ -33,7 +33,7 @@ impl Caller {
         }
     }
 
-    /// Whether they may do what concerns the whole broker: `admin` on `*`.
+    /// Whether the caller may perform broker-wide operations (`admin` on `*`).
     #[must_use]
     pub fn may_administer_all(&self) -> bool {
         match self {
@@ -42,7 +42,7 @@ impl Caller {
         }
     }
 
-    /// Whether they may do everything, keys included.
+    /// Whether the caller has every permission, including API key management.
     #[must_use]
     pub fn is_superadmin(&self) -> bool {
         match self {
@@ -51,7 +51,7 @@ impl Caller {
         }
     }
 
-    /// Their key.
+    /// The caller's API key.
     #[must_use]
     pub const fn key(&self) -> Option<&Arc<ApiKey>> {
         match self {
@@ -61,21 +61,21 @@ impl Caller {
     }
 }
 
-/// Why a secret is no good.
+/// Why authentication failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CredentialError {
-    /// There was none.
+    /// No secret was presented.
     Missing,
-    /// It belongs to no key, or to one that was revoked.
+    /// The secret matches no API key; it may have been revoked.
     Unknown,
-    /// Its key has expired.
+    /// The API key has expired.
     Expired {
-        /// The key.
+        /// The API key's id.
         key: ApiKeyId,
     },
-    /// Its key was revoked while it was in use.
+    /// The API key was revoked while in use.
     Revoked {
-        /// The key.
+        /// The API key's id.
         key: ApiKeyId,
     },
 }
@@ -92,7 +92,7 @@ impl CredentialError {
         }
     }
 
-    /// The key, where it is known.
+    /// The API key's id, if known.
     #[must_use]
     pub const fn key(self) -> Option<ApiKeyId> {
         match self {
@@ -105,7 +105,7 @@ impl CredentialError {
 impl fmt::Display for CredentialError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Missing => f.write_str("this broker wants an API key, and none was given"),
+            Self::Missing => f.write_str("this broker requires an API key, and none was given"),
             Self::Unknown => f.write_str("the API key is unknown or was revoked"),
             Self::Expired { key } => write!(f, "the API key {key} has expired"),
             Self::Revoked { key } => write!(f, "the API key {key} was revoked"),

@@ -1,16 +1,16 @@
-//! Patterns over names of queues and keys.
+//! Glob patterns for queue and key names.
 //!
-//! `*` stands for any characters, dots included, also for none; `?` for exactly one character;
-//! everything else for itself.
+//! `*` matches any sequence of characters, including dots or nothing; `?` matches one character;
+//! everything else is literal.
 
 use core::str::Chars;
 
-/// Whether `name` follows `pattern`.
+/// Whether `name` matches `pattern`.
 ///
-/// Only the newest `*` is ever tried again, so the cost is at most the product of both lengths.
+/// Only the most recent `*` backtracks, so the cost is at most the product of the lengths.
 pub(crate) fn matches_glob(pattern: &str, name: &str) -> bool {
     let (mut pattern, mut name) = (pattern.chars(), name.chars());
-    // Behind the newest `*`, and where in the name it was last tried to end.
+    // The pattern after the most recent `*`, and the position in the name last tried for it.
     let mut star: Option<(Chars<'_>, Chars<'_>)> = None;
     loop {
         let mut pattern_rest = pattern.clone();
@@ -26,7 +26,7 @@ pub(crate) fn matches_glob(pattern: &str, name: &str) -> bool {
         let mut name_rest = name.clone();
         match (wanted, name_rest.next()) {
             (None, None) => return true,
-            // No `*` can make a name longer.
+            // Backtracking only consumes more of the name, so it cannot help.
             (Some(_), None) => return false,
             (Some(wanted), Some(found)) if wanted == '?' || wanted == found => {
                 (pattern, name) = (pattern_rest, name_rest);
@@ -42,7 +42,7 @@ pub(crate) fn matches_glob(pattern: &str, name: &str) -> bool {
     }
 }
 
-/// Whether every name follows `pattern`.
+/// Whether `pattern` matches every name.
 pub(crate) fn is_everything(pattern: &str) -> bool {
     !pattern.is_empty() && pattern.bytes().all(|byte| byte == b'*')
 }
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn many_stars_cost_no_more_than_the_product_of_the_lengths() {
-        // By trying every star again this would take longer than anybody waits.
+        // Full backtracking would take exponential time here.
         let pattern = "a*".repeat(120) + "b";
         assert!(!matches_glob(&pattern, &"a".repeat(255)));
     }
@@ -105,7 +105,7 @@ mod tests {
         assert!(!is_everything("") && !is_everything("*a") && !is_everything("?*"));
     }
 
-    /// By definition: a `*` takes any number of characters.
+    /// Reference implementation.
     fn naive(pattern: &[char], name: &[char]) -> bool {
         match (pattern.split_first(), name.split_first()) {
             (None, None) => true,

@@ -1,9 +1,9 @@
-//! One permission of a key.
+//! Permissions of API keys.
 
 use super::glob;
 use super::glob::matches_glob;
 
-/// What may be done with a queue.
+/// A class of operations on a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Permission {
@@ -16,7 +16,7 @@ pub enum Permission {
 }
 
 impl Permission {
-    /// All of them.
+    /// All permissions.
     pub const ALL: [Self; 3] = [Self::Produce, Self::Consume, Self::Admin];
 
     pub(crate) const fn from_byte(byte: u8) -> Option<Self> {
@@ -29,24 +29,24 @@ impl Permission {
     }
 }
 
-/// A permission for all queues whose names follow a pattern.
+/// A permission on all queues whose names match a pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// What may be done.
+    /// The permitted operations.
     pub permission: Permission,
-    /// With which queues: `*` stands for any characters (dots included, also none), `?` for one
+    /// The queue name pattern: `*` matches any sequence (including dots or nothing), `?` one
     /// character.
     pub pattern: Box<str>,
 }
 
 impl Grant {
-    /// Whether it covers the queue of this name.
+    /// Whether the pattern matches `queue`.
     #[must_use]
     pub fn covers(&self, queue: &str) -> bool {
         matches_glob(&self.pattern, queue)
     }
 
-    /// Whether it covers every queue there may ever be.
+    /// Whether the pattern matches every possible name.
     #[must_use]
     pub fn covers_everything(&self) -> bool {
         glob::is_everything(&self.pattern)

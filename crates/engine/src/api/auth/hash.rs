@@ -1,16 +1,15 @@
-//! What is kept of a secret.
+//! Hashes of API key secrets.
 
 use core::fmt;
 
 use sha2::{Digest, Sha256};
 
-/// SHA-256 of a key's secret. A secret has 256 random bits, so nothing slower is needed: nobody can
-/// try them all.
+/// SHA-256 of an API key's secret. Secrets have 256 random bits, so a slow hash is unnecessary.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct KeyHash([u8; 32]);
 
 impl KeyHash {
-    /// The hash of a secret.
+    /// Hashes a secret.
     #[must_use]
     pub fn of(secret: &[u8]) -> Self {
         Self(Sha256::digest(secret).into())
@@ -24,7 +23,7 @@ impl KeyHash {
         &self.0
     }
 
-    /// Compares in a time that does not depend on where they differ.
+    /// Constant-time comparison.
     #[must_use]
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let pairs = self.0.iter().zip(&other.0);
@@ -35,7 +34,7 @@ impl KeyHash {
     }
 }
 
-/// The hash of a weak bootstrap key would let others try words against it.
+/// Redacted: the hash of a weak bootstrap key would allow a dictionary attack.
 impl fmt::Debug for KeyHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("KeyHash(..)")

@@ -1,53 +1,53 @@
-//! What is asked and answered about users.
+//! Request and reply types for users.
 
 use crate::{PasswordHash, TopicPermissions, VhostPermissions};
 
-/// A request about users.
+/// A user management request.
 #[derive(Clone, Debug)]
 pub enum UserRequest {
-    /// Make a user, or change one.
+    /// Create or update a user.
     Put(Box<NewUser>),
-    /// Make the first user, with all permissions in the default virtual host, unless that was done
-    /// before.
+    /// Create the initial user, with full permissions on the default virtual host, unless that was
+    /// done before.
     Seed(Box<NewUser>),
-    /// Put another hash of the same password in the place of one.
+    /// Replace a password's hash with a new hash of the same password.
     Rehash {
         /// The user's name.
         user: String,
-        /// The hash that the user has.
+        /// The expected current hash.
         from: PasswordHash,
-        /// The one in its place.
+        /// The new hash.
         to: PasswordHash,
     },
     /// Delete a user with all its permissions.
     Delete {
-        /// Its name.
+        /// The user's name.
         name: String,
     },
-    /// Say what a user may do in a virtual host.
+    /// Set a user's permissions in a virtual host.
     SetPermissions(Box<NewVhostPermissions>),
-    /// Close a virtual host to a user.
+    /// Revoke a user's access to a virtual host.
     ClearPermissions {
         /// The user's name.
         user: String,
         /// The virtual host's name.
         vhost: String,
     },
-    /// Say which routing keys a user may use with an exchange.
+    /// Restrict the routing keys that a user may use with an exchange.
     SetTopicPermissions(Box<NewTopicPermissions>),
-    /// Let a user use any routing key.
+    /// Remove a user's routing key restrictions.
     ClearTopicPermissions {
         /// The user's name.
         user: String,
         /// The virtual host's name.
         vhost: String,
-        /// The exchange's name; `None` = all of the virtual host.
+        /// The exchange's name; `None` = all exchanges of the virtual host.
         exchange: Option<String>,
     },
 }
 
 impl UserRequest {
-    /// Rough size in memory of its texts.
+    /// Approximate size of the request's strings.
     #[must_use]
     pub fn weight_bytes(&self) -> usize {
         match self {
@@ -88,55 +88,55 @@ fn hash_bytes(change: &PasswordChange) -> usize {
     }
 }
 
-/// The answer to a [`UserRequest`].
+/// The reply to a [`UserRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UserReply {
-    /// The user is there; true when it is new.
+    /// True if the user was created rather than updated.
     Put(Result<bool, PutUserError>),
-    /// The first user was made; false when it was made before.
+    /// True if the initial user was created now.
     Seeded(Result<bool, PutUserError>),
-    /// Whether the hash was still the user's.
+    /// Whether the hash was replaced.
     Rehashed(bool),
-    /// Deleted.
+    /// The user was deleted.
     Deleted(Result<(), UserNotFound>),
-    /// Set or cleared.
+    /// The permissions were set or cleared.
     PermissionsChanged(Result<(), PermissionError>),
 }
 
-/// A user to make or change.
+/// A user to create or update.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewUser {
-    /// Its name: 1 to 255 bytes without control characters.
+    /// The name: 1 to 255 bytes without control characters.
     pub name: String,
-    /// What becomes of its password.
+    /// The password change.
     pub password: PasswordChange,
-    /// Its tags; `None` leaves those it has. At most 16 of 1 to 255 bytes.
+    /// At most 16 tags of 1 to 255 bytes; `None` keeps the current ones.
     pub tags: Option<Vec<String>>,
 }
 
-/// What becomes of a password.
+/// A change to a user's password.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PasswordChange {
-    /// It stays. There is none of a new user.
+    /// Keep the current password; a new user gets none.
     Keep,
-    /// No password lets the user in any more.
+    /// Disable password login.
     Remove,
-    /// Another one; whoever used the one before has to log in again.
+    /// Set a new password; clients using the old one must log in again.
     Set(PasswordHash),
 }
 
-/// Permissions of a user in a virtual host, in place of those it had.
+/// Replaces a user's permissions in a virtual host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewVhostPermissions {
     /// The user's name.
     pub user: String,
     /// The virtual host's name.
     pub vhost: String,
-    /// What is allowed.
+    /// The new permissions.
     pub permissions: VhostPermissions,
 }
 
-/// Permissions of a user for routing keys, in place of those it had.
+/// Replaces a user's topic permissions for an exchange.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewTopicPermissions {
     /// The user's name.
@@ -145,11 +145,11 @@ pub struct NewTopicPermissions {
     pub vhost: String,
     /// The exchange's name.
     pub exchange: String,
-    /// What is allowed.
+    /// The new permissions.
     pub permissions: TopicPermissions,
 }
 
-/// Why a user was not made or changed.
+/// Why a user was not created or updated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PutUserError {
     /// The name is empty, too long, or has control characters; or tags or hash are too long.
@@ -157,9 +157,9 @@ pub enum PutUserError {
         /// What is wrong and what is allowed.
         problem: String,
     },
-    /// There are as many users as may be.
+    /// `limits.users_max` is reached.
     TooMany {
-        /// The most that may be.
+        /// The limit.
         max: u32,
     },
     /// The disk is full.
@@ -169,24 +169,24 @@ pub enum PutUserError {
 /// Why permissions were not changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PermissionError {
-    /// No user of that name.
+    /// The user does not exist.
     UserNotFound,
-    /// No virtual host of that name.
+    /// The virtual host does not exist.
     VhostNotFound,
-    /// A text is too long.
+    /// A name or pattern is too long.
     Invalid {
         /// What is wrong and what is allowed.
         problem: String,
     },
-    /// The user, or all users together, would have more than may be.
+    /// A per-user or total limit would be exceeded.
     TooMany {
-        /// What would be too many, and the most that may be.
+        /// The limit and its value.
         problem: String,
     },
     /// The disk is full.
     Storage,
 }
 
-/// No user of that name.
+/// The user does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UserNotFound;

@@ -1,16 +1,15 @@
-//! The table of users as of one version.
+//! An immutable table of users.
 
 use core::fmt;
 use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A user's identity; never reused, so that a user who was deleted is not one of the same name who
-/// came later.
+/// A user's id. Never reused, so a recreated user differs from a deleted one with the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UserId(pub u64);
 
-/// What a password is checked against; made and understood outside. It does not show itself.
+/// A password hash, opaque to the engine and redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PasswordHash(Arc<str>);
 
@@ -21,7 +20,7 @@ impl PasswordHash {
         Self(text.into())
     }
 
-    /// The text, for whoever checks passwords.
+    /// The hash string, for password verification.
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0
@@ -34,18 +33,18 @@ impl fmt::Debug for PasswordHash {
     }
 }
 
-/// What a user may do in one virtual host: regular expressions of names of exchanges and queues.
+/// A user's permissions in one virtual host, as regular expressions over exchange and queue names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VhostPermissions {
-    /// What may be made and deleted.
+    /// Resources that may be created and deleted.
     pub configure: Arc<str>,
-    /// Where messages may be put.
+    /// Resources that may be written to.
     pub write: Arc<str>,
-    /// Where messages may be taken from.
+    /// Resources that may be read from.
     pub read: Arc<str>,
 }
 
-/// Which routing keys a user may use with one exchange: regular expressions.
+/// The routing keys that a user may use with one exchange, as regular expressions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicPermissions {
     /// When publishing.
@@ -54,18 +53,18 @@ pub struct TopicPermissions {
     pub read: Arc<str>,
 }
 
-/// One user.
+/// A user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User {
-    /// Its identity.
+    /// The id.
     pub id: UserId,
-    /// Its name: 1 to 255 bytes.
+    /// The name: 1 to 255 bytes.
     pub name: Arc<str>,
-    /// `None`: no password lets it in, only a certificate.
+    /// `None` if the user can log in only with a certificate.
     pub password: Option<PasswordHash>,
-    /// Changes with the password, but not when only its hash is made anew.
+    /// Changes with the password, but not on a rehash.
     pub password_version: u64,
-    /// What the user is besides: `administrator` and so on.
+    /// Tags such as `administrator`.
     pub tags: Arc<[Box<str>]>,
     /// By virtual host.
     pub permissions: BTreeMap<Arc<str>, VhostPermissions>,
@@ -74,13 +73,12 @@ pub struct User {
 }
 
 impl User {
-    /// Whether it has a tag.
+    /// Whether the user has `tag`.
     #[must_use]
     pub fn has_tag(&self, tag: &str) -> bool {
         self.tags.iter().any(|it| &**it == tag)
     }
 
-    /// Whether any permission is about a virtual host.
     pub(crate) fn speaks_of(&self, vhost: &str) -> bool {
         self.permissions.contains_key(vhost) || self.topics.keys().any(|(of, _)| &**of == vhost)
     }
@@ -97,7 +95,7 @@ impl User {
     }
 }
 
-/// All users as of one version. Cheap to share; never changes.
+/// An immutable version of all users; cheap to share.
 #[derive(Clone, Debug, Default)]
 pub struct UserTable {
     by_name: BTreeMap<Arc<str>, Arc<User>>,
@@ -117,7 +115,7 @@ impl FromIterator<User> for UserTable {
 }
 
 impl UserTable {
-    /// The user of a name.
+    /// Finds a user by name.
     #[must_use]
     pub fn find(&self, name: &str) -> Option<&Arc<User>> {
         self.by_name.get(name)
@@ -140,7 +138,7 @@ impl UserTable {
         self.by_name.is_empty()
     }
 
-    /// Whether the first user was ever made here, also when it is gone.
+    /// Whether the initial user was ever created, even if it was since deleted.
     #[must_use]
     pub const fn is_seeded(&self) -> bool {
         self.is_seeded

@@ -1,13 +1,12 @@
-//! The envelope around messages of AMQP and FireMQ.
+//! The envelope of AMQP and FireMQ messages.
 
-/// The parts of an envelope.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Envelope<'a> {
     pub(super) exchange: &'a [u8],
     pub(super) routing_key: &'a [u8],
     pub(super) properties: &'a [u8],
     pub(super) payload: &'a [u8],
-    /// What follows the payload.
+    /// The bytes after the payload.
     pub(super) attributes: &'a [u8],
 }
 
@@ -34,7 +33,7 @@ pub(super) fn address(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     Some((exchange, routing_key))
 }
 
-/// Where attributes begin, which may be beyond these bytes.
+/// Offset of the attributes; may exceed `bytes.len()`.
 pub(super) fn attributes_at(bytes: &[u8]) -> Option<usize> {
     let (_, rest) = take_short(bytes)?;
     let (_, rest) = take_short(rest)?;

@@ -1,6 +1,5 @@
-//! Fila's layout: headers as pairs of text, then the payload.
+//! The Fila content layout: string header pairs, then the payload.
 
-/// A content in Fila's layout.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fila<'a>(pub(super) &'a [u8]);
 
@@ -9,7 +8,7 @@ impl<'a> Fila<'a> {
         Pairs::new(self.0)
     }
 
-    /// Where attributes begin, which may be beyond these bytes.
+    /// Offset of the attributes; may exceed the length of the bytes.
     pub(super) fn attributes_at(self) -> Option<usize> {
         let rest = self.behind_headers()?;
         let (len, rest) = rest.split_first_chunk::<4>()?;
@@ -17,7 +16,7 @@ impl<'a> Fila<'a> {
         payload_at.checked_add(u32::from_be_bytes(*len) as usize)
     }
 
-    /// The payload and what follows it.
+    /// Returns the payload and the bytes after it.
     pub(super) fn split(self) -> Option<(&'a [u8], &'a [u8])> {
         let (len, rest) = self.behind_headers()?.split_first_chunk::<4>()?;
         rest.split_at_checked(u32::from_be_bytes(*len) as usize)
@@ -32,8 +31,7 @@ impl<'a> Fila<'a> {
     }
 }
 
-/// Pairs of strings behind their count: headers of Fila, and attributes. Ends early at malformed
-/// bytes.
+/// Iterates over count-prefixed string pairs (Fila headers, attributes). Stops at malformed bytes.
 #[derive(Clone, Debug)]
 pub(crate) struct Pairs<'a> {
     left: u16,

@@ -1,20 +1,18 @@
-//! The forms of a message's headers and body.
+//! Layouts of a message's headers and body.
 //!
-//! A content stays the bytes in which it came, from socket to disk to socket; it is looked into
-//! only when a key, a headers exchange, a script or another protocol asks. All integers are
-//! big-endian.
+//! A content keeps its wire encoding from socket to disk to socket. It is parsed only for a message
+//! key, a headers exchange, a script or protocol conversion. All integers are big-endian.
 //!
-//! - [`Form::Fila`]: `u16 count`, `count` times `u16 length, name, u16 length, value`, then
-//!   `u32 length, payload`.
-//! - [`Form::Amqp`] and [`Form::Fire`] share an envelope: `u8 length, exchange`,
-//!   `u8 length, routing key`, `u32 length, properties`, `u32 length, payload`. The properties of
-//!   AMQP are what follows the body's size in a content header: flags, then values. Those of
-//!   FireMQ are `u32 length, props` and then headers, each a MessagePack map as it came; the
-//!   highest bit of that length says persistent.
+//! - [`Form::Fila`]: `u16 count`, `count` times `u16 length, name, u16 length, value`, then `u32
+//!   length, payload`.
+//! - [`Form::Amqp`] and [`Form::Fire`] share an envelope: `u8 length, exchange`, `u8 length,
+//!   routing key`, `u32 length, properties`, `u32 length, payload`. AMQP properties are the flags
+//!   and values that follow the body size in a content header. FireMQ properties are `u32 length,
+//!   props` and then headers, each the original MessagePack map; the top bit of that length means
+//!   persistent.
 //!
-//! What a script says of a message follows its payload in the same bytes: `u16 count`, `count`
-//! times `u16 length, name, u16 length, value`. So it goes wherever the content goes; consumers
-//! are not shown it.
+//! Script attributes follow the payload: `u16 count`, `count` times `u16 length, name, u16 length,
+//! value`. They travel with the content but are hidden from consumers.
 
 pub(crate) mod envelope;
 pub(crate) mod fila;
@@ -28,23 +26,23 @@ use tanda_wire::mapping::{FireMessage, write_fila_headers_of_amqp, write_fila_he
 
 use self::fila::Pairs;
 
-/// Headers that are larger than this as texts are not looked at.
+/// Headers whose text form exceeds this are ignored.
 const TEXTS_BYTES_MAX: usize = 16 << 20;
 
 /// The layout of a content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Form {
-    /// It came through Fila.
+    /// Published over Fila.
     #[default]
     Fila,
-    /// It came through AMQP 0-9-1 or Amaquet.
+    /// Published over AMQP 0-9-1 or Amaquet.
     Amqp,
-    /// It came through FireMQ.
+    /// Published over FireMQ.
     Fire,
 }
 
 impl Form {
-    /// Its number in records; 0 is never written.
+    /// The form's code in records; 0 is never written.
     pub(crate) const fn byte(self) -> u8 {
         match self {
             Self::Fila => 0,
@@ -63,11 +61,11 @@ impl Form {
     }
 }
 
-/// Why bytes are not a content.
+/// The content is malformed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ContentError;
 
-/// A view on a content's bytes.
+/// A view of a content's bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Content<'a> {
     form: Form,
@@ -75,19 +73,19 @@ pub struct Content<'a> {
 }
 
 impl<'a> Content<'a> {
-    /// Views `bytes`; nothing is checked until it is asked for.
+    /// Wraps `bytes`; parsing is lazy.
     #[must_use]
     pub const fn new(form: Form, bytes: &'a [u8]) -> Self {
         Self { form, bytes }
     }
 
-    /// Its layout.
+    /// The layout.
     #[must_use]
     pub const fn form(self) -> Form {
         self.form
     }
 
-    /// The headers, in the order they were given, as text; ends early at malformed bytes.
+    /// The headers as text, in their original order. Stops at malformed bytes.
     #[must_use]
     pub fn headers(self) -> Headers<'a> {
         match self.form {
@@ -96,8 +94,8 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// The value of the header called `name`, as text. Of several, Fila's last counts, and the
-    /// first of others: there, properties come before headers.
+    /// The value of header `name` as text. Among duplicates the last wins for Fila and the first
+    /// otherwise, with properties before headers.
     #[must_use]
     pub fn header(self, name: &[u8]) -> Option<Cow<'a, [u8]>> {
         match self.form {
@@ -111,7 +109,7 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Exchange and routing key, without a look at the rest.
+    /// Returns exchange and routing key without parsing the rest.
     pub(crate) fn address(self) -> (&'a str, &'a str) {
         match self.form {
             Form::Fila => ("", ""),
@@ -122,21 +120,21 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// The exchange it was published to; empty when it has no envelope.
+    /// The exchange the message was published to; empty without an envelope.
     #[must_use]
     pub fn exchange(self) -> &'a str {
         self.envelope()
             .map_or("", |envelope| text(envelope.exchange))
     }
 
-    /// The routing key it was published with; empty when it has no envelope.
+    /// The routing key the message was published with; empty without an envelope.
     #[must_use]
     pub fn routing_key(self) -> &'a str {
         self.envelope()
             .map_or("", |envelope| text(envelope.routing_key))
     }
 
-    /// Its properties in their protocol's bytes; empty when it has no envelope.
+    /// The properties in their wire encoding; empty without an envelope.
     #[must_use]
     pub fn properties(self) -> &'a [u8] {
         self.envelope()
@@ -146,12 +144,12 @@ impl<'a> Content<'a> {
     /// The payload.
     ///
     /// # Errors
-    /// `ContentError` when the bytes are cut short.
+    /// `ContentError` if the content is truncated.
     pub fn payload(self) -> Result<&'a [u8], ContentError> {
         self.split().map(|(payload, _)| payload)
     }
 
-    /// The producer's part of the bytes: headers and payload. All of them when they are malformed.
+    /// The headers and payload, or all bytes if the content is malformed.
     #[must_use]
     pub fn without_attributes(self) -> &'a [u8] {
         let after = self.split().map_or(0, |(_, after)| after.len());
@@ -159,8 +157,8 @@ impl<'a> Content<'a> {
         self.bytes.get(..len).unwrap_or(self.bytes)
     }
 
-    /// The same in Fila's layout, as its consumers see it, without attributes; malformed bytes have
-    /// no headers and no payload.
+    /// The content as Fila consumers receive it, without attributes. Malformed content yields no
+    /// headers and no payload.
     #[must_use]
     pub fn in_fila_layout(self) -> Cow<'a, [u8]> {
         if self.form == Form::Fila {
@@ -171,15 +169,14 @@ impl<'a> Content<'a> {
         if out.is_empty() {
             out.extend_from_slice(&0_u16.to_be_bytes());
         }
-        // It is a part of bytes whose length is a u32.
+        // The payload is part of a content whose length fits a u32.
         let len = u32::try_from(payload.len()).unwrap_or(u32::MAX);
         out.extend_from_slice(&len.to_be_bytes());
         out.extend_from_slice(payload);
         Cow::Owned(out)
     }
 
-    /// The attributes that a script gave the message, in the order it gave them; none when none
-    /// did. Ends early at malformed bytes.
+    /// The attributes set by a script, in order. Stops at malformed bytes.
     pub fn attributes(self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
         Pairs::new(self.split().map_or(&[][..], |(_, after)| after))
     }
@@ -191,8 +188,8 @@ impl<'a> Content<'a> {
         all.find(|(n, _)| *n == name).map(|(_, value)| value)
     }
 
-    /// Where attributes begin, which may be beyond these bytes; `None` when what is before the
-    /// payload is cut short.
+    /// Offset of the attributes, which may exceed the length of the bytes; `None` if truncated
+    /// before the payload.
     pub(crate) fn attributes_at(self) -> Option<usize> {
         match self.form {
             Form::Fila => Fila(self.bytes).attributes_at(),
@@ -200,7 +197,7 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// The payload and what follows it.
+    /// Returns the payload and the bytes after it.
     fn split(self) -> Result<(&'a [u8], &'a [u8]), ContentError> {
         match self.form {
             Form::Fila => Fila(self.bytes).split().ok_or(ContentError),
@@ -218,13 +215,12 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// What it says of itself, when it is one of FireMQ.
+    /// Decodes the properties of a FireMQ message.
     pub(crate) fn fire_message(self) -> FireMessage<'a> {
         FireMessage::decode(self.properties())
     }
 
-    /// Properties and headers as texts, in the layout of Fila's headers. None when they are
-    /// malformed or become too large.
+    /// Properties and headers as text in the Fila header layout. Empty if malformed or too large.
     fn texts(self) -> Vec<u8> {
         let mut out = Vec::new();
         let written = match self.form {
@@ -243,7 +239,7 @@ impl<'a> Content<'a> {
         out
     }
 
-    /// Headers and properties that are no text in the bytes.
+    /// Decodes binary headers and properties into text pairs.
     fn decoded(self) -> Vec<Pair<'a>> {
         let texts = self.texts();
         let own = |bytes: &[u8]| Cow::Owned(bytes.to_vec());

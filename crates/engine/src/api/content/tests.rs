@@ -54,7 +54,7 @@ fn an_envelope_is_read_and_one_that_is_cut_short_is_not() {
     }
 }
 
-/// The bytes of a message with these properties, published to `ex` with `key`.
+/// Encodes a message with these properties, published to `ex` with `key`.
 fn envelope(properties: &[u8]) -> Vec<u8> {
     let len = u32::try_from(properties.len()).unwrap();
     let head = [b"\x02ex\x03key", &len.to_be_bytes()[..]].concat();

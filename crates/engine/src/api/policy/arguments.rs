@@ -1,7 +1,8 @@
-//! The arguments of a declaration: which are known, what they may be, and what they mean.
+//! Parses and validates queue declaration arguments.
 //!
-//! Texts and the order of the checks are RabbitMQ's (`rabbit_amqqueue`, 4.x). Arguments of both
-//! kinds of queue are taken for either, as there is one kind; unknown ones are kept.
+//! Error texts and the order of checks follow RabbitMQ 4.x (`rabbit_amqqueue`). Classic and quorum
+//! arguments are accepted for both types, since they share one implementation. Unknown arguments
+//! are kept.
 
 use core::fmt;
 
@@ -14,16 +15,15 @@ use crate::{
     TopologyError,
 };
 
-/// Returns of one message that a quorum queue allows when nothing is said of it.
+/// The default `x-delivery-limit` of a quorum queue.
 const QUORUM_DELIVERY_LIMIT: u32 = 20;
 
-/// A queue as texts name it.
+/// Displays as "queue 'q' in vhost '/'".
 pub(crate) struct QueueText<'a> {
     pub(crate) name: &'a str,
     pub(crate) vhost: &'a str,
 }
 
-/// "queue 'q' in vhost '/'".
 pub(crate) const fn queue_text<'a>(name: &'a str, vhost: &'a str) -> QueueText<'a> {
     QueueText { name, vhost }
 }
@@ -34,7 +34,7 @@ impl fmt::Display for QueueText<'_> {
     }
 }
 
-/// A declaration of a new queue that was found good.
+/// A validated queue declaration.
 #[derive(Clone, Debug)]
 pub(crate) struct Declared {
     pub(crate) policy: AmqpPolicy,
@@ -42,11 +42,11 @@ pub(crate) struct Declared {
     pub(crate) dedup_window_ms: u64,
 }
 
-/// Why an argument was refused, in the words of RabbitMQ.
+/// Why an argument was rejected, in RabbitMQ's wording.
 enum Wrong {
-    /// An atom or a tuple: as it is.
+    /// An Erlang atom or tuple, printed verbatim.
     Term(String),
-    /// A text: in quotes.
+    /// A string, printed in quotes.
     Text(String),
 }
 
@@ -60,18 +60,18 @@ impl fmt::Display for Wrong {
 }
 
 impl Declared {
-    /// Checks the arguments of a new queue.
+    /// Validates the arguments of a new queue.
     ///
     /// # Errors
-    /// What RabbitMQ answers; `text` names the queue.
+    /// The same errors as RabbitMQ; `text` names the queue.
     pub(crate) fn check(spec: &DeclareQueue, text: &QueueText<'_>) -> Result<Self, TopologyError> {
         let declared = Self::read(spec, text)?;
         Args::read(&spec.args, text)?.checked("x-consumer-timeout", positive)?;
         Ok(declared)
     }
 
-    /// Reads the arguments of a queue that may be a stored one. This must accept whatever a
-    /// release has stored: a new check belongs in [`Self::check`].
+    /// Parses the arguments of a new or stored queue. This must accept everything that any release
+    /// has stored, so new checks belong in [`Self::check`].
     pub(crate) fn read(spec: &DeclareQueue, text: &QueueText<'_>) -> Result<Self, TopologyError> {
         let args = Args::read(&spec.args, text)?;
         if let Some(value) = args.find("x-dead-letter-exchange")?
@@ -129,7 +129,7 @@ impl Declared {
         })
     }
 
-    /// The policies in force.
+    /// The effective queue configuration.
     pub(crate) fn resolve(self, defaults: &Defaults) -> QueueConfig {
         let policy = self.policy;
         let max_length = policy.max_messages.map(|messages| MaxLength {
@@ -160,7 +160,7 @@ impl Declared {
     }
 }
 
-/// RabbitMQ replicates quorum queues: they have to be durable and shared.
+/// As in RabbitMQ, quorum queues must be durable, non-exclusive and not auto-delete.
 fn check_quorum(
     policy: &AmqpPolicy,
     spec: &DeclareQueue,
@@ -180,7 +180,7 @@ fn check_quorum(
     })
 }
 
-/// A declaration's arguments, and the queue they are for.
+/// A declaration's arguments, with the queue name for error messages.
 pub(crate) struct Args<'a> {
     table: Table<'a>,
     text: &'a QueueText<'a>,
@@ -212,10 +212,10 @@ impl<'a> Args<'a> {
             .map_err(|wrong| refused(format!("invalid arg '{key}' for {}: {wrong}", self.text)))
     }
 
-    /// Which kind of queue is asked for.
+    /// Parses `x-queue-type`.
     pub(crate) fn kind(&self) -> Result<QueueKind, TopologyError> {
         let kind = self.checked("x-queue-type", |value| match string(value)?.as_str() {
-            // Definitions that RabbitMQ exports say "undefined" for the default.
+            // Definitions exported by RabbitMQ use "undefined" for the default.
             "classic" | "undefined" => Ok(Some(QueueKind::Classic)),
             "quorum" => Ok(Some(QueueKind::Quorum)),
             "stream" => Ok(None),
@@ -242,7 +242,7 @@ impl<'a> Args<'a> {
         Ok(strategy.as_deref() == Some("at-least-once"))
     }
 
-    /// A negative limit is none.
+    /// A negative limit means unlimited.
     fn delivery_limit(&self, kind: QueueKind) -> Result<Option<u32>, TopologyError> {
         let limit = self.checked("x-delivery-limit", integer)?;
         Ok(match (limit, kind) {
@@ -252,7 +252,7 @@ impl<'a> Args<'a> {
         })
     }
 
-    /// The arguments that give Fila's scheduling; the ordering and the deduplication window.
+    /// Parses Tanda's extension arguments; returns the ordering and the deduplication window.
     fn ours(&self, policy: &mut AmqpPolicy) -> Result<(Ordering, u64), TopologyError> {
         policy.fairness_key = self.checked("x-fairness-key", header_name)?;
         let ordering = match self.checked("x-ordering-key", header_name)? {
@@ -289,7 +289,7 @@ fn string(value: &Value<'_>) -> Result<String, Wrong> {
         .map_err(|error| Wrong::Text(error.to_string()))
 }
 
-/// What a delivery says as its exchange or routing key.
+/// A string that fits a delivery's exchange or routing key field.
 fn short_string(value: &Value<'_>) -> Result<String, Wrong> {
     let text = string(value)?;
     match text.len() {

@@ -1,4 +1,5 @@
-//! Whether a declaration means a queue that exists, as RabbitMQ decides it (`rabbit_misc`).
+//! Checks that a redeclaration is equivalent to the existing queue, as RabbitMQ does
+//! (`rabbit_misc`).
 
 use core::fmt;
 
@@ -8,7 +9,7 @@ use super::arguments::{Args, QueueText, refused};
 use super::{AmqpPolicy, QueueKind};
 use crate::{DeclareQueue, TopologyError};
 
-/// The arguments that have to agree, in the order in which they are compared. Others may differ.
+/// The arguments that must match, in comparison order. Others may differ.
 const COMPARED: [&str; 15] = [
     "x-expires",
     "x-message-ttl",
@@ -27,10 +28,10 @@ const COMPARED: [&str; 15] = [
     "x-dedup-window",
 ];
 
-/// Checks that a declaration means this queue. Who may see the queue is checked before.
+/// Checks that a declaration is equivalent to the queue. The caller checks exclusive access first.
 ///
 /// # Errors
-/// What RabbitMQ answers; `text` names the queue.
+/// The same errors as RabbitMQ; `text` names the queue.
 pub(crate) fn check_same(
     current: &AmqpPolicy,
     spec: &DeclareQueue,
@@ -107,7 +108,7 @@ fn differs(
     ))
 }
 
-/// The width of an integer does not matter.
+/// Compares values, ignoring integer width.
 fn is_same(a: &Value<'_>, b: &Value<'_>) -> bool {
     match (a.as_i64(), b.as_i64()) {
         (Some(a), Some(b)) => a == b,
@@ -116,12 +117,12 @@ fn is_same(a: &Value<'_>, b: &Value<'_>) -> bool {
     }
 }
 
-/// An argument's value in a text.
+/// An argument value in an error message.
 enum Given<'a> {
     None,
-    /// Beside another value.
+    /// Printed when both sides have a value.
     Plain(Value<'a>),
-    /// Beside none: with its type.
+    /// Printed with its type when the other side has none.
     Typed(Value<'a>),
 }
 
@@ -148,7 +149,7 @@ impl fmt::Display for Given<'_> {
     }
 }
 
-/// A value as RabbitMQ prints it, where it can be said in a line.
+/// Formats a value like RabbitMQ, abbreviating tables and arrays.
 struct Shown<'a>(&'a Value<'a>);
 
 impl fmt::Display for Shown<'_> {

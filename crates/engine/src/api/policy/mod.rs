@@ -1,8 +1,5 @@
-//! What AMQP and FireMQ say of a queue when they declare it.
-//!
-//! Owns: the policies that only such queues have, what their arguments mean, which arguments are
-//! refused, when a second declaration means the same queue, and how all that is recorded. It
-//! refuses to know what the policies do: that is the queue's and the engine's business.
+//! Policies of queues declared over AMQP and FireMQ: argument parsing, redeclaration equivalence
+//! and record encoding. The queue and engine modules enforce them.
 
 pub(crate) mod arguments;
 pub(crate) mod equivalence;
@@ -12,25 +9,25 @@ use bytes::Bytes;
 /// The policies of a queue that AMQP or FireMQ declared.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AmqpPolicy {
-    /// It survives a restart. Never together with `exclusive`.
+    /// The queue survives a restart. Never set together with `exclusive`.
     pub durable: bool,
-    /// It is its declaring connection's, and goes with it.
+    /// The queue belongs to the declaring connection and is deleted with it.
     pub exclusive: bool,
-    /// It goes with its last consumer.
+    /// The queue is deleted when its last consumer ends.
     pub auto_delete: bool,
-    /// What it was declared with: an AMQP field table without its length.
+    /// The declared arguments: an AMQP field table without its length prefix.
     pub args: Bytes,
     /// `x-queue-type`.
     pub kind: QueueKind,
-    /// `x-message-ttl`: messages leave so long after they came in. 0 = unless delivered at once.
+    /// `x-message-ttl`. With 0, messages expire unless delivered immediately.
     pub message_ttl_ms: Option<u64>,
-    /// `x-expires`: it is deleted when nobody used it for so long; at least 1.
+    /// `x-expires`: idle time after which the queue is deleted; at least 1.
     pub expires_ms: Option<u64>,
-    /// `x-max-length`: ready messages at most.
+    /// `x-max-length`: maximum ready messages.
     pub max_messages: Option<u64>,
-    /// `x-max-length-bytes`: bytes of the bodies of ready messages at most.
+    /// `x-max-length-bytes`: maximum total body size of ready messages.
     pub max_bytes: Option<u64>,
-    /// `x-overflow`: what gives way when one of both is reached.
+    /// `x-overflow`: the behaviour at either length limit.
     pub overflow: AmqpOverflow,
     /// `x-dead-letter-exchange`.
     pub dead_letter_exchange: Option<String>,
@@ -38,54 +35,54 @@ pub struct AmqpPolicy {
     pub dead_letter_routing_key: Option<String>,
     /// `x-dead-letter-strategy` is `at-least-once`.
     pub dead_letters_at_least_once: bool,
-    /// `x-max-priority`: a higher priority counts as this.
+    /// `x-max-priority`: higher priorities are clamped to this.
     pub max_priority: Option<u8>,
     /// `x-single-active-consumer`.
     pub single_active_consumer: bool,
-    /// `x-delivery-limit`: returns of one message before it is dead-lettered.
+    /// `x-delivery-limit`: requeues allowed before a message is dead-lettered.
     pub delivery_limit: Option<u32>,
-    /// `x-consumer-timeout`: how long a consumer may hold a message, whatever its door says.
+    /// `x-consumer-timeout`: the acknowledgement timeout, overriding the protocol's default.
     pub consumer_timeout_ms: Option<u64>,
-    /// `x-fairness-key`: the header whose value is a message's fairness key when it brings none.
+    /// `x-fairness-key`: the header that supplies the fairness key of messages without one.
     pub fairness_key: Option<String>,
 }
 
-/// `x-queue-type`. There is one kind of queue; the word decides what may be asked of it.
+/// `x-queue-type`. Both types share one implementation and differ in validation and defaults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum QueueKind {
-    /// `classic`, also when nothing is said.
+    /// `classic`, the default.
     #[default]
     Classic,
-    /// `quorum`: durable, not exclusive, not deleted with its last consumer.
+    /// `quorum`: durable, not exclusive, not auto-delete.
     Quorum,
 }
 
 /// `x-overflow`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AmqpOverflow {
-    /// The messages at the head are dropped, or dead-lettered where there is an exchange for it.
+    /// Drop the oldest messages, dead-lettering them if an exchange is configured.
     #[default]
     DropHead,
-    /// The new message is refused.
+    /// Reject the new message.
     Reject,
-    /// The new message is refused, and dead-lettered.
+    /// Reject and dead-letter the new message.
     RejectDeadLetter,
 }
 
 impl AmqpPolicy {
-    /// Its messages are in memory only, and it is gone after a restart.
+    /// Whether the queue is memory-only and deleted on restart.
     #[must_use]
     pub const fn is_transient(&self) -> bool {
         !self.durable
     }
 
-    /// Its consumers are told how often a message came back.
+    /// Whether consumers receive a delivery count.
     #[must_use]
     pub const fn counts_returns(&self) -> bool {
         matches!(self.kind, QueueKind::Quorum)
     }
 
-    /// Something limits its ready messages.
+    /// Whether the queue has a length limit.
     #[must_use]
     pub const fn is_limited(&self) -> bool {
         self.max_messages.is_some() || self.max_bytes.is_some()

@@ -1,4 +1,4 @@
-//! Keys are made, revoked and given permissions.
+//! Handles requests that create, revoke and authorize API keys.
 
 use crate::state::api_keys::record::encode_key;
 use std::sync::Arc;
@@ -10,15 +10,13 @@ use crate::{
     Grant, KeyHash, KeyTable, NewApiKey, SetAclError,
 };
 
-/// Longest name of a key in bytes.
 const NAME_BYTES_MAX: usize = 255;
 
-/// Name of the key that is configured.
 const BOOTSTRAP_NAME: &str = "bootstrap";
 
 impl Engine {
-    /// The table of keys, if it has changed since it was taken. It may be used once the journal is
-    /// durable up to its present end.
+    /// Returns the API key table if it changed since the last call. Use it only once the journal is
+    /// durable up to its current end.
     #[must_use]
     pub fn take_keys(&mut self) -> Option<Arc<KeyTable>> {
         core::mem::take(&mut self.state.api_keys.is_changed)
@@ -64,7 +62,7 @@ impl Engine {
             id: ApiKeyId(self.state.api_keys.next_id),
             name: new.name.as_str().into(),
             created_at: cx.now,
-            // 0 stands for never in its record; nothing is before 1.
+            // The record encodes "never" as 0.
             expires_at: new.expires_at.map(|at| at.max(crate::Millis(1))),
             is_superadmin: new.is_superadmin,
             is_bootstrap: origin == Origin::Configured,
@@ -78,8 +76,8 @@ impl Engine {
         info
     }
 
-    /// The configured key comes once: when its secret is new. Revoked, it stays revoked. Another
-    /// secret takes the place of the one before.
+    /// Creates the bootstrap key if its secret is new, replacing the previous one. A revoked
+    /// bootstrap key stays revoked.
     pub(crate) fn bootstrap(
         &mut self,
         cx: &mut Cx<'_>,
@@ -180,7 +178,7 @@ impl Engine {
     }
 }
 
-/// Where a key comes from.
+/// How an API key was created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Origin {
     Asked,
@@ -191,9 +189,9 @@ fn check_name(name: &str) -> Result<(), CreateApiKeyError> {
     let len = name.len();
     let bad = name.chars().find(|c| c.is_control());
     let problem = if len > NAME_BYTES_MAX {
-        format!("a key's name has at most {NAME_BYTES_MAX} bytes, this one has {len}")
+        format!("an API key name may have at most {NAME_BYTES_MAX} bytes, but this one has {len}")
     } else if let Some(bad) = bad {
-        format!("a key's name has no control characters, this one has {bad:?}")
+        format!("an API key name must not contain control characters, but this one has {bad:?}")
     } else {
         return Ok(());
     };

@@ -1,4 +1,4 @@
-//! Bindings are made and removed.
+//! Creates and removes bindings.
 
 use super::exchanges::refuse_default;
 use crate::leader::Cx;
@@ -48,7 +48,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Whether a new binding may be there.
+    /// Checks the limits for a new binding.
     fn check_binding(&self, spec: &BindingSpec) -> Result<(), TopologyError> {
         let refused = |code, text| Err(TopologyError::new(code, text));
         let len = spec.key.len();
@@ -125,13 +125,13 @@ impl Engine {
         }
     }
 
-    /// How texts name a queue.
+    /// Formats a queue's name for error messages.
     pub(crate) fn queue_text(&self, vhost: VhostId, name: &str) -> String {
         let vhost = self.state.topology.vhost_name(vhost);
         format!("queue '{name}' in vhost '{}'", vhost.map_or("", |it| it))
     }
 
-    /// Another connection's queue is not for this one, and a dead-letter queue for nobody.
+    /// Rejects bindings to another connection's exclusive queue or to a dead-letter queue.
     fn check_access(&self, conn: ConnId, target: Target) -> Result<(), TopologyError> {
         let Target::Queue(id) = target else {
             return Ok(());

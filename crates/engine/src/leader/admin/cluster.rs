@@ -1,4 +1,4 @@
-//! What the one node of a cluster remembers and says of it.
+//! Cluster status and rebalancing settings of a single node.
 
 use crate::leader::Cx;
 use crate::record::catalog::CatalogRecord;

@@ -1,4 +1,4 @@
-//! Exchanges are declared and deleted.
+//! Declares and deletes exchanges.
 
 use bytes::Bytes;
 
@@ -11,7 +11,7 @@ use crate::{
     Engine, ExchangeKind, ExchangeSpec, PublishError, TopologyCode, TopologyError, VhostId,
 };
 
-/// What names of the broker's own begin with.
+/// The reserved name prefix.
 const RESERVED: &str = "amq.";
 
 /// The exchange type of RabbitMQ's delayed message plugin, and the argument that says how such an
@@ -55,7 +55,7 @@ impl Engine {
             durable: spec.durable,
             auto_delete: spec.auto_delete,
             internal: spec.internal,
-            // Not a part of a buffer that is mostly something else's.
+            // Copy, to avoid pinning the receive buffer.
             args: Bytes::copy_from_slice(&spec.args),
         };
         if it.durable {
@@ -66,7 +66,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Whether a new exchange may be there.
+    /// Checks the name and limits for a new exchange.
     fn check_exchange(&self, spec: &ExchangeSpec, of: &str) -> Result<(), TopologyError> {
         let refused = |code, text| Err(TopologyError::new(code, text));
         let (name, len) = (spec.name.as_str(), spec.name.len());
@@ -79,7 +79,7 @@ impl Engine {
             return refused(TopologyCode::PreconditionFailed, text);
         }
         if self.state.topology.vhost_name(spec.vhost).is_none() {
-            let text = "the virtual host is gone".to_owned();
+            let text = "the virtual host no longer exists".to_owned();
             return refused(TopologyCode::NotFound, text);
         }
         if self.space.is_full {
@@ -125,13 +125,12 @@ impl Engine {
         Ok(())
     }
 
-    /// How texts name an exchange.
+    /// Formats an exchange's name for error messages.
     pub(crate) fn exchange_text(&self, vhost: VhostId, name: &str) -> String {
         let vhost = self.state.topology.vhost_name(vhost);
         format!("exchange '{name}' in vhost '{}'", vhost.map_or("", |it| it))
     }
 
-    /// An exchange that should be there is not.
     pub(crate) fn no_exchange(&self, vhost: VhostId, name: &str) -> TopologyError {
         let text = format!("no {}", self.exchange_text(vhost, name));
         TopologyError::new(TopologyCode::NotFound, text)
@@ -157,7 +156,7 @@ fn kind_of(spec: &ExchangeSpec) -> Result<ExchangeKind, TopologyError> {
     })
 }
 
-/// Nobody may do anything to the default exchange.
+/// Rejects any operation on the default exchange.
 pub(crate) fn refuse_default(name: &str) -> Result<(), TopologyError> {
     if name.is_empty() {
         let text = "operation not permitted on the default exchange".to_owned();
@@ -166,7 +165,7 @@ pub(crate) fn refuse_default(name: &str) -> Result<(), TopologyError> {
     Ok(())
 }
 
-/// Refuses to declare an exchange otherwise than it is.
+/// Checks that a redeclaration is equivalent to the existing exchange.
 fn check_equivalent(
     it: &Declaration,
     (spec, kind): (&ExchangeSpec, ExchangeKind),
@@ -194,7 +193,7 @@ fn check_equivalent(
 }
 
 impl Engine {
-    /// A topic exchange; a durable one is made when there is none.
+    /// Finds a topic exchange, or creates a durable one.
     pub(crate) fn open_topic(
         &mut self,
         cx: &mut Cx<'_>,
@@ -220,14 +219,17 @@ impl Engine {
     }
 
     pub(crate) fn not_topic(&self, vhost: VhostId, name: &str) -> TopologyError {
-        let text = format!("{} is no topic exchange", self.exchange_text(vhost, name));
+        let text = format!(
+            "{} is not a topic exchange",
+            self.exchange_text(vhost, name)
+        );
         TopologyError::new(TopologyCode::WrongType, text)
     }
 
-    /// The exchange of a message to a topic is there.
+    /// Ensures that a published message's topic exchange exists.
     ///
     /// # Errors
-    /// When it is of another kind, or cannot be made.
+    /// If the exchange has another type or cannot be created.
     pub(crate) fn open_published_topic(
         &mut self,
         cx: &mut Cx<'_>,

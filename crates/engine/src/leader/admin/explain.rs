@@ -1,4 +1,4 @@
-//! Why a queue, or one of its messages, is not being delivered now.
+//! Explains why a queue or a message is not being delivered.
 
 use super::find::Search;
 use super::jobs::{Job, Work};
@@ -12,7 +12,7 @@ use crate::{
     QueueNotFound, ReplyTo, VhostId,
 };
 
-/// Messages counted at most when asked how many go before one.
+/// Upper bound when counting the messages ahead of another.
 pub(crate) const AHEAD_MAX: u64 = 10_000;
 
 impl Engine {
@@ -29,7 +29,7 @@ impl Engine {
         let queue = self.state.queues.at(index);
         let leased = message.and_then(|id| queue.leases.find(id));
         if let (Some(id), None) = (message, leased) {
-            // Messages are looked up by id only while they are leased: the others are searched.
+            // Only leased messages are indexed by id; others need a scan.
             let work = Work::Find(Search::new(id));
             self.agenda.jobs.push_back(Job {
                 reply,
@@ -43,7 +43,6 @@ impl Engine {
         self.answer(cx, reply, AdminReply::Explained(Ok(explanation)));
     }
 
-    /// The explanation of a queue, and of a message that was looked for.
     pub(crate) fn explanation(
         &self,
         index: QueueIndex,
@@ -85,7 +84,7 @@ impl Engine {
         }
     }
 
-    /// Where a message of the queue is.
+    /// Describes a message's state.
     pub(crate) fn place_of(&self, cx: &mut Cx<'_>, index: QueueIndex, slot: Slot) -> MessagePlace {
         let queue = self.state.queues.at(index);
         let entry = queue.entries.at(slot);
@@ -110,7 +109,7 @@ impl Engine {
                     first_unclassified: queue.entries.at(first).id,
                     place: Box::new(parked_place(queue, first)),
                 },
-                // Its turn comes with the next step.
+                // The message is released in the next step.
                 None => MessagePlace::Unknown,
             },
             Place::Deciding => MessagePlace::Deciding {
@@ -138,7 +137,7 @@ impl Engine {
         }
     }
 
-    /// How many messages fit no frame of any consumer, and the first ready one.
+    /// Counts messages that exceed every consumer's frame size, and returns the first ready one.
     fn unfit(&self, index: QueueIndex) -> (u64, Option<Slot>) {
         let limits = self.frame_limits(index);
         if limits.is_empty() {
@@ -148,7 +147,7 @@ impl Engine {
         queue.lanes.unfit(&queue.state.entries, &limits)
     }
 
-    /// The sizes of the frames of a queue's consumers, each once.
+    /// The distinct frame limits of a queue's consumers.
     fn frame_limits(&self, index: QueueIndex) -> Vec<FrameLimit> {
         let mut limits = Vec::new();
         let consumers = self.state.queues.at(index).consumers.iter();
@@ -160,7 +159,7 @@ impl Engine {
         limits
     }
 
-    /// The bucket that a message waits for, if it waits for one.
+    /// Describes the bucket that a message waits for, if any.
     pub(crate) fn throttled_place(
         &self,
         cx: &mut Cx<'_>,

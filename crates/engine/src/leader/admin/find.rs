@@ -1,4 +1,4 @@
-//! Looking for one message of a queue by its id, in slices.
+//! Searches a queue for a message id, in slices.
 
 use super::explain::AHEAD_MAX;
 use super::jobs::SLICE_SLOTS;
@@ -12,7 +12,7 @@ use crate::storage::page::PagedMessage;
 use crate::storage::page_ref::PageRef;
 use crate::{AdminReply, Engine, MessageId, MessagePlace};
 
-/// How far a search has come.
+/// Progress of a search.
 #[derive(Debug)]
 pub(crate) struct Search {
     pub(crate) id: MessageId,
@@ -20,29 +20,29 @@ pub(crate) struct Search {
     stage: Stage,
 }
 
-/// Where a message is looked for.
+/// The queue being searched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Among {
-    /// In the queue that was asked about.
+    /// The requested queue.
     Messages,
-    /// In its dead-letter queue.
+    /// Its dead-letter queue.
     DeadLetters,
 }
 
-/// Pages come before memory, as messages come back from pages into memory; pages made meanwhile
-/// come last.
+/// Pages are searched before memory, because messages move from pages into memory. Pages written
+/// during the search come last.
 #[derive(Clone, Copy, Debug)]
 enum Stage {
     Pages { next: PageCursor, made_after: u64 },
     Memory { next: Slot, pages_before: u64 },
 }
 
-/// What one slice of a search found.
+/// The result of one slice.
 enum Found {
     Place(MessagePlace),
-    /// It is not where the search has been.
+    /// The message is not in this queue.
     Not,
-    /// The search goes on.
+    /// The search continues.
     More,
 }
 
@@ -100,7 +100,7 @@ impl Engine {
         Some(AdminReply::Explained(Ok(explanation)))
     }
 
-    /// The stage after the first pages.
+    /// The stage that follows the first page scan.
     const fn in_memory(&self) -> Stage {
         Stage::Memory {
             next: 0,
@@ -169,7 +169,7 @@ impl Engine {
     }
 }
 
-/// Where a message is that is in a page: `at` is its place there.
+/// The status of a paged message at index `at` of its page.
 fn place_in_page(
     queue: &Queue,
     lane: u32,
@@ -184,7 +184,7 @@ fn place_in_page(
         fairness_key: queue.keys.at(lane).name.to_string(),
         ahead_in_key: (ahead + at).min(AHEAD_MAX),
         keys_in_ring: u64::from(queue.lanes.ring_lanes(lane)),
-        // Those are never in pages.
+        // Oversized messages are never paged.
         is_unfit: false,
         attempts: message.failures,
     }

@@ -1,5 +1,4 @@
-//! Long work in slices: redrive, purge, looking for one message, counting keys, listing queues,
-//! taking deleted queues apart.
+//! Long operations that run in slices: redrive, purge, message search, statistics and listings.
 
 use super::declare::purge::Purge;
 use super::find::Search;
@@ -10,17 +9,16 @@ use crate::leader::script::redrive::{Candidates, Redrive};
 use crate::leader::throttle::stats::BucketWalk;
 use crate::{AdminReply, Engine, QueueId, QueueNotFound, ReplyTo, ThrottleNotFound};
 
-/// A piece of long work with the answer it owes.
+/// A long operation and the destination of its reply.
 #[derive(Debug)]
 pub(crate) struct Job {
     pub(crate) reply: ReplyTo,
-    /// The queue it works on, if it is one; the job ends when that is deleted.
+    /// The target queue, if any; deleting it ends the job.
     pub(crate) queue: Option<QueueId>,
     pub(crate) work: Work,
 }
 
-/// What a job does. Only messages with a position below `limit`, those present at the request,
-/// are touched.
+/// The operation. It affects only messages present when it was requested.
 #[derive(Debug)]
 pub(crate) enum Work {
     Redrive(Redrive),
@@ -32,14 +30,12 @@ pub(crate) enum Work {
     Buckets(Box<BucketWalk>),
 }
 
-/// What follows a slice of a job.
+/// The result of one slice.
 #[derive(Debug)]
 pub(crate) enum Sliced {
-    /// It is done.
     Done(Box<AdminReply>),
-    /// There is more to do.
     More,
-    /// It goes on when a script has run.
+    /// The job resumes after a script has classified these messages.
     Ask(Candidates),
 }
 
@@ -53,11 +49,11 @@ impl Sliced {
     }
 }
 
-/// Slots looked at in one slice.
+/// Slots scanned in one slice.
 pub(crate) const SLICE_SLOTS: u32 = 16 * 1024;
 
 impl Engine {
-    /// One slice of the job whose turn it is.
+    /// Runs one slice of the next job.
     pub(crate) fn run_jobs(&mut self, cx: &mut Cx<'_>) {
         let Some(mut job) = self.agenda.jobs.pop_front() else {
             return;
@@ -66,7 +62,6 @@ impl Engine {
         self.go_on(cx, job, sliced);
     }
 
-    /// One slice of a job.
     fn job_slice(&mut self, cx: &mut Cx<'_>, job: &mut Job) -> Sliced {
         if let Work::List(walk) = &mut job.work {
             return Sliced::of(self.list_slice(walk));
@@ -92,7 +87,7 @@ impl Engine {
         Sliced::of(reply)
     }
 
-    /// Answers at once what one slice does, and goes on with the rest in later passes.
+    /// Runs the first slice immediately and queues the job if it is not done.
     pub(crate) fn start_job(&mut self, cx: &mut Cx<'_>, mut job: Job) {
         let sliced = self.job_slice(cx, &mut job);
         self.go_on(cx, job, sliced);
@@ -108,7 +103,7 @@ impl Engine {
 }
 
 impl Job {
-    /// The answer of a job whose queue was deleted under it: what was done so far stays done.
+    /// The reply of a job whose queue was deleted. Completed work is not undone.
     pub(crate) fn abandoned(&self) -> AdminReply {
         match &self.work {
             Work::Redrive(work) => AdminReply::Redriven(Ok(work.done)),

@@ -1,4 +1,4 @@
-//! Queues are created, changed and deleted.
+//! Dispatches administrative requests; creates, updates and deletes queues.
 
 pub(crate) mod api_keys;
 pub(crate) mod bindings;
@@ -31,7 +31,7 @@ use crate::{
     UpdateQueueError, VhostCounts, VhostId,
 };
 
-/// Longest scripts that a queue can be given while the disk or memory is full.
+/// Maximum script size accepted while disk or memory is full.
 const SCRIPT_BYTES_WHEN_FULL: usize = 16 * 1024;
 
 impl Engine {
@@ -175,7 +175,7 @@ impl Engine {
         self.answer(cx, to, reply);
     }
 
-    /// Rare answers wait for everything written so far: whatever they speak of is on disk.
+    /// Sends an admin reply once everything logged so far is durable.
     pub(crate) fn answer(&self, cx: &mut Cx<'_>, to: ReplyTo, reply: AdminReply) {
         let after = cx.journal.end();
         cx.emit(
@@ -188,7 +188,6 @@ impl Engine {
         );
     }
 
-    /// Whether a queue could be created now.
     pub(crate) fn check_create(&self, spec: &QueueSpec) -> Result<(), CreateQueueError> {
         check_spec(spec, &self.config)?;
         if self.state.topology.vhost_name(spec.vhost).is_none() {
@@ -252,7 +251,6 @@ impl Engine {
         index
     }
 
-    /// Whether a queue could be changed so now.
     pub(crate) fn check_update(
         &self,
         (vhost, name): (VhostId, &str),
@@ -267,7 +265,7 @@ impl Engine {
         if self.state.queues.at(index).config().amqp.is_some() {
             check_declared_changes(changes)?;
         }
-        // With another script parked messages can leave: what is short is taken also now.
+        // A new script may release parked messages, so small ones are accepted even when full.
         if self.space.is_full && changes.script_bytes() > SCRIPT_BYTES_WHEN_FULL {
             return Err(UpdateQueueError::Storage);
         }

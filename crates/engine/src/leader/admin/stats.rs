@@ -1,4 +1,4 @@
-//! Counters for operators. What is long is gathered in slices.
+//! Queue statistics and listings, gathered in slices.
 
 use super::jobs::{Job, Work};
 use crate::api::ids::QueueIndex;
@@ -8,19 +8,19 @@ use crate::{
     VhostId,
 };
 
-/// Lanes looked at in one slice: well below a millisecond.
+/// Lanes visited per slice; takes well under a millisecond.
 const SLICE_LANES: u32 = 4096;
-/// Queues looked at in one slice.
+/// Queues visited per slice.
 const SLICE_QUEUES: QueueIndex = 1024;
 
-/// How far the statistics of a queue have come.
+/// Progress of collecting a queue's statistics.
 #[derive(Debug, Default)]
 pub(crate) struct KeyWalk {
     next: u32,
     keys: Vec<KeyStats>,
 }
 
-/// How far a list of the queues has come.
+/// Progress of a queue listing.
 #[derive(Debug, Default)]
 pub(crate) struct QueueWalk {
     vhost: VhostId,
@@ -57,7 +57,7 @@ impl Engine {
         self.start_job(cx, job);
     }
 
-    /// Counts some lanes; the answer when it has come to the last one.
+    /// Visits one slice of lanes; returns the reply when done.
     pub(crate) fn stats_slice(&self, index: QueueIndex, walk: &mut KeyWalk) -> Option<AdminReply> {
         let queue = self.state.queues.at(index);
         let (lanes, next) = queue.lanes.some(walk.next, SLICE_LANES);
@@ -68,7 +68,7 @@ impl Engine {
         // Highest priority first within a key.
         lanes.sort_by(|(a, _), (b, _)| a.name.cmp(&b.name).then(b.priority.cmp(&a.priority)));
         if walk.next == 0 {
-            // Growing it would copy it in one step.
+            // Reserve up front, since growing would copy everything in one step.
             walk.keys
                 .reserve(usize::try_from(queue.lanes.active()).unwrap_or(0));
         }
@@ -112,7 +112,7 @@ impl Engine {
         })
     }
 
-    /// Lists some queues; the answer when it has come to the last one.
+    /// Visits one slice of queues; returns the reply when done.
     pub(crate) fn list_slice(&self, walk: &mut QueueWalk) -> Option<AdminReply> {
         if walk.next == 0 {
             walk.queues.reserve(self.state.queues.len());

@@ -53,7 +53,7 @@ impl Engine {
         vhost: VhostId,
     ) -> Result<impl Iterator<Item = &Exchange>, TopologyError> {
         if self.state.topology.vhost_name(vhost).is_none() {
-            let text = "the virtual host is gone".to_owned();
+            let text = "the virtual host no longer exists".to_owned();
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         }
         let all = self.state.topology.ids.iter();

@@ -1,4 +1,4 @@
-//! Users are made, changed and deleted.
+//! Handles user and permission requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,16 +14,15 @@ use crate::{
     VhostPermissions,
 };
 
-/// Longest name of a user, of a tag, and of an exchange, in bytes.
+/// Applies to user names, tags and exchange names.
 const NAME_BYTES_MAX: usize = 255;
-/// Tags of a user.
+/// Maximum tags per user.
 const TAGS_MAX: usize = 16;
-/// Longest hash of a password, in bytes.
 const HASH_BYTES_MAX: usize = 1024;
 
 impl Engine {
-    /// The table of users, if it has changed since it was taken. It may be used once the journal
-    /// is durable up to its present end.
+    /// Returns the user table if it changed since the last call. Use it only once the journal is
+    /// durable up to its current end.
     #[must_use]
     pub fn take_users(&mut self) -> Option<Arc<UserTable>> {
         core::mem::take(&mut self.state.users.is_changed)
@@ -59,7 +58,7 @@ impl Engine {
         }
     }
 
-    /// Makes a user or changes one; true when it is new.
+    /// Creates or updates a user; returns true if it is new.
     fn put_user(&mut self, cx: &mut Cx<'_>, new: NewUser) -> Result<bool, PutUserError> {
         check(&new)?;
         let before = self.state.users.table.find(&new.name).map(Arc::clone);
@@ -115,8 +114,8 @@ impl Engine {
         Ok(())
     }
 
-    /// The first user is made once, with all permissions in the default virtual host: deleted, it
-    /// stays so. False when it was made before, or somebody has its name.
+    /// Creates the initial user with full permissions on the default virtual host, only once even
+    /// if it is later deleted. Returns false if that was done before or the name is taken.
     fn seed_user(&mut self, cx: &mut Cx<'_>, new: NewUser) -> Result<bool, PutUserError> {
         if self.state.users.table.is_seeded {
             return Ok(false);
@@ -138,7 +137,7 @@ impl Engine {
         Ok(!is_there)
     }
 
-    /// Another hash of the same password takes the place of one, if that is still the user's.
+    /// Replaces a password's hash if it still equals `from`.
     fn rehash_password(
         &mut self,
         cx: &mut Cx<'_>,
@@ -197,7 +196,7 @@ impl Engine {
         });
     }
 
-    /// What is not there is cleared already.
+    /// Idempotent.
     fn clear_permissions(
         &mut self,
         cx: &mut Cx<'_>,
@@ -223,8 +222,10 @@ impl Engine {
         let user = self.check_permission((&new.user, &new.vhost), &[&it.write, &it.read])?;
         let len = new.exchange.len();
         if len > NAME_BYTES_MAX {
-            let problem =
-                format!("an exchange's name has at most {NAME_BYTES_MAX} bytes, this one {len}");
+            let problem = format!(
+                "an exchange name may have at most {NAME_BYTES_MAX} bytes, but this \
+                     one has {len}"
+            );
             return Err(PermissionError::Invalid { problem });
         }
         let place = (Arc::from(new.vhost.as_str()), Arc::from(&*new.exchange));
@@ -232,7 +233,7 @@ impl Engine {
         let had = user.topics.get(&place);
         let max = self.config.limits.topic_permissions_max;
         if had.is_none() && user.topics.len() >= max {
-            let problem = format!("a user has topic permissions for at most {max} exchanges");
+            let problem = format!("a user may have topic permissions for at most {max} exchanges");
             return Err(PermissionError::TooMany { problem });
         }
         let had = had.map_or(0, |it| names + it.write.len() + it.read.len());
@@ -246,7 +247,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Of one exchange, or of all of the virtual host. What is not there is cleared already.
+    /// Clears the permissions for one exchange or all exchanges of the virtual host. Idempotent.
     fn clear_topic_permissions(
         &mut self,
         cx: &mut Cx<'_>,
@@ -270,7 +271,7 @@ impl Engine {
         Ok(())
     }
 
-    /// User and virtual host are there.
+    /// Checks that the user and the virtual host exist.
     fn check_place(&self, user: &str, vhost: &str) -> Result<&Arc<User>, PermissionError> {
         let user = self.state.users.table.find(user);
         let user = user.ok_or(PermissionError::UserNotFound)?;
@@ -292,7 +293,9 @@ impl Engine {
         let long = patterns.iter().find(|it| it.len() > max);
         if let Some(long) = long {
             let len = long.len();
-            let problem = format!("a regular expression has at most {max} bytes, this one {len}");
+            let problem = format!(
+                "a regular expression may have at most {max} bytes, but this one has {len}"
+            );
             return Err(PermissionError::Invalid { problem });
         }
         Ok(user)
@@ -301,7 +304,7 @@ impl Engine {
     fn check_room_for_permission(&self, had: usize, more: usize) -> Result<(), PermissionError> {
         let max = self.config.limits.regex_total_bytes_max;
         if self.state.users.text_bytes - had + more > max {
-            let problem = format!("the permissions of all users have at most {max} bytes");
+            let problem = format!("the permissions of all users may total at most {max} bytes");
             return Err(PermissionError::TooMany { problem });
         }
         Ok(())
@@ -317,7 +320,7 @@ fn check(new: &NewUser) -> Result<(), PutUserError> {
     if tags.len() > TAGS_MAX {
         let count = tags.len();
         return invalid(format!(
-            "a user has at most {TAGS_MAX} tags, this one {count}"
+            "a user may have at most {TAGS_MAX} tags, but this one has {count}"
         ));
     }
     let problems = tags.iter().map(|tag| name_problem("a tag", tag));
@@ -328,7 +331,7 @@ fn check(new: &NewUser) -> Result<(), PutUserError> {
         let len = hash.reveal().len();
         if len == 0 || len > HASH_BYTES_MAX {
             return invalid(format!(
-                "the hash of a password has 1 to {HASH_BYTES_MAX} bytes, not {len}"
+                "a password hash must have 1 to {HASH_BYTES_MAX} bytes, not {len}"
             ));
         }
     }
@@ -338,10 +341,12 @@ fn check(new: &NewUser) -> Result<(), PutUserError> {
 fn name_problem(what: &str, name: &str) -> Option<String> {
     let len = name.len();
     if len == 0 || len > NAME_BYTES_MAX {
-        return Some(format!("{what} has 1 to {NAME_BYTES_MAX} bytes, not {len}"));
+        return Some(format!(
+            "{what} must have 1 to {NAME_BYTES_MAX} bytes, not {len}"
+        ));
     }
     let bad = name.chars().find(|c| c.is_control())?;
     Some(format!(
-        "{what} has no control characters, this one has {bad:?}"
+        "{what} must not contain control characters, but this one has {bad:?}"
     ))
 }

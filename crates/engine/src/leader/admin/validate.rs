@@ -1,4 +1,4 @@
-//! What a queue may be called and which policies it may have.
+//! Validates queue names and policies.
 
 use crate::record::queue::DEAD_LETTER_SUFFIX;
 use crate::{
@@ -6,12 +6,11 @@ use crate::{
     UpdateQueueError,
 };
 
-/// Longest queue name in bytes.
 const NAME_BYTES_MAX: usize = 255;
-/// Longest duration that a policy may have: about 317 years, far from overflowing a time.
+/// Maximum duration in a policy: about 317 years, far from overflowing a timestamp.
 const DURATION_MS_MAX: u64 = 10_000_000_000_000;
 
-/// Checks everything about a new queue that does not depend on the other queues.
+/// Validates a new queue, independently of existing queues.
 pub(crate) fn check_spec(spec: &QueueSpec, engine: &EngineConfig) -> Result<(), CreateQueueError> {
     let limits = &engine.limits;
     check_name(&spec.name)?;
@@ -72,8 +71,8 @@ pub(crate) fn check_changes(
     Ok(())
 }
 
-/// Changes to a queue that AMQP or FireMQ declared: nothing fails there, so what follows a failure
-/// cannot be said, and scripts are for Fila's queues.
+/// Rejects retry, durability and script settings on a queue declared by AMQP or FireMQ; they apply
+/// only to Fila queues.
 pub(crate) fn check_declared_changes(changes: &QueueChanges) -> Result<(), UpdateQueueError> {
     let unfit = [
         ("on_enqueue", changes.on_enqueue.is_some()),
@@ -92,7 +91,8 @@ pub(crate) fn check_declared_changes(changes: &QueueChanges) -> Result<(), Updat
     let Some((setting, _)) = unfit.into_iter().find(|(_, is_given)| *is_given) else {
         return Ok(());
     };
-    let problem = format!("{setting} is not for a queue that was declared by AMQP or FireMQ");
+    let problem =
+        format!("{setting} does not apply to a queue that was declared by AMQP or FireMQ");
     Err(UpdateQueueError::InvalidSetting { setting, problem })
 }
 
@@ -100,7 +100,7 @@ fn check_script(script: &str, limits: &Limits) -> Result<(), String> {
     let (len, max) = (script.len(), limits.script_bytes_max);
     if len > max {
         return Err(format!(
-            "a script has at most {max} bytes, this one has {len}"
+            "a script may have at most {max} bytes, but this one has {len}"
         ));
     }
     Ok(())
@@ -109,11 +109,13 @@ fn check_script(script: &str, limits: &Limits) -> Result<(), String> {
 fn check_name(name: &str) -> Result<(), CreateQueueError> {
     if name.is_empty() || name.len() > NAME_BYTES_MAX {
         let len = name.len();
-        let problem = format!("a queue name has 1 to {NAME_BYTES_MAX} bytes, this one has {len}");
+        let problem =
+            format!("a queue name must have 1 to {NAME_BYTES_MAX} bytes, but this one has {len}");
         return Err(invalid("name", problem));
     }
     if let Some(bad) = name.chars().find(|c| c.is_control()) {
-        let problem = format!("a queue name has no control characters, this one has {bad:?}");
+        let problem =
+            format!("a queue name must not contain control characters, but this one has {bad:?}");
         return Err(invalid("name", problem));
     }
     if name.ends_with(DEAD_LETTER_SUFFIX) {
@@ -139,7 +141,7 @@ fn check_key(
     if count == 0 || count > max {
         return Err(invalid(
             setting,
-            format!("a key has 1 to {max} parts, this one has {count}"),
+            format!("a key must have 1 to {max} parts, but this one has {count}"),
         ));
     }
     for part in parts {
@@ -159,8 +161,12 @@ fn check_key(
             return Err(invalid(setting, problem));
         }
         if named == name.is_empty() {
-            let need = if named { "needs a name" } else { "has no name" };
-            let problem = format!("a part of kind {kind:?} {need}, given was \"{name}\"");
+            let need = if named {
+                "needs a name"
+            } else {
+                "must have no name"
+            };
+            let problem = format!("a part of kind {kind:?} {need}, got \"{name}\"");
             return Err(invalid(setting, problem));
         }
     }
@@ -170,7 +176,7 @@ fn check_key(
 fn check_duration(setting: &str, ms: u64) -> Result<(), String> {
     if ms > DURATION_MS_MAX {
         return Err(format!(
-            "{setting} is at most {DURATION_MS_MAX} ms, given were {ms}"
+            "{setting} must be at most {DURATION_MS_MAX} ms, not {ms}"
         ));
     }
     Ok(())

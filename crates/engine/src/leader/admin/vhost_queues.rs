@@ -1,4 +1,4 @@
-//! The queues of one virtual host, as whoever manages it sees them: gathered in slices.
+//! Lists a virtual host's queues for the management API, in slices.
 
 use bytes::Bytes;
 
@@ -11,10 +11,10 @@ use crate::{
     ReplyTo, TopologyCode, TopologyError, VhostId,
 };
 
-/// Queues looked at in one slice: well below a millisecond.
+/// Queues visited per slice; takes well under a millisecond.
 const SLICE_QUEUES: QueueIndex = 1024;
 
-/// How far such a list has come.
+/// Progress of a listing.
 #[derive(Debug)]
 pub(crate) struct VhostWalk {
     vhost: VhostId,
@@ -25,7 +25,7 @@ pub(crate) struct VhostWalk {
 impl Engine {
     pub(crate) fn list_queues_of(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, vhost: VhostId) {
         if self.state.topology.vhost_name(vhost).is_none() {
-            let text = "the virtual host is gone".to_owned();
+            let text = "the virtual host no longer exists".to_owned();
             let error = TopologyError::new(TopologyCode::NotFound, text);
             return self.answer(cx, reply, AdminReply::QueuesOf(Err(error)));
         }
@@ -38,7 +38,7 @@ impl Engine {
         self.start_job(cx, Job { reply, queue, work });
     }
 
-    /// Lists some queues; the answer, by name, when it has come to the last one.
+    /// Visits one slice of queues; returns the sorted reply when done.
     pub(crate) fn list_of_slice(&self, walk: &mut VhostWalk) -> Option<AdminReply> {
         let end = self.state.queues.end();
         let stop = walk.next.saturating_add(SLICE_QUEUES).min(end);
@@ -65,7 +65,7 @@ fn info(queue: &Queue) -> QueueInfo {
 }
 
 impl QueueDetails {
-    /// As the list of its virtual host has it.
+    /// Converts to a listing entry.
     #[must_use]
     pub fn info(self) -> QueueInfo {
         let is_dead_letter = self.parent.is_some();

@@ -1,4 +1,4 @@
-//! Virtual hosts are made and deleted.
+//! Creates and deletes virtual hosts.
 
 use crate::leader::Cx;
 use crate::state::topology::exchange::NAME_BYTES_MAX;
@@ -80,7 +80,7 @@ impl Engine {
         Ok(id)
     }
 
-    /// Appends the record under construction; everything that speaks of the catalog waits for it.
+    /// Appends the current record and makes topology replies wait for it.
     pub(crate) fn append_topology(&mut self, cx: &mut Cx<'_>) -> Lsn {
         let end = self.append(cx);
         self.catalog_lsn = end;

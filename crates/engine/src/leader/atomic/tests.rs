@@ -1,4 +1,4 @@
-//! What is done atomically reads back whole, contents included, and in no other way.
+//! Tests that an atomic step replays completely, including contents, or not at all.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,12 @@ use crate::{
     QueueSpec, Replica, ReplyTo, Request,
 };
 
-/// A log in memory.
+/// An in-memory log.
 #[derive(Default)]
 pub(crate) struct Memory {
     pub(crate) records: BTreeMap<u64, Vec<u8>>,
     end: u64,
-    /// No content can be read.
+    /// Makes every content read fail.
     pub(crate) is_unreadable: bool,
 }
 
@@ -144,8 +144,8 @@ fn replayed(records: &BTreeMap<u64, Vec<u8>>) -> Result<Engine, crate::ReplayErr
     Ok(engine)
 }
 
-/// One message in `a` and another in `b`; then, at once, the first leaves `a`, and a third one
-/// comes to both queues with one body.
+/// Stores one message each in `a` and `b`, then atomically removes the first and stores a third,
+/// with a shared body, in both.
 fn exchanged() -> (Engine, Memory) {
     let (mut engine, mut journal) = started();
     let [a, b] = ["a", "b"].map(|name| {
@@ -181,7 +181,7 @@ fn exchanged() -> (Engine, Memory) {
 fn an_atomic_step_is_one_record_that_reads_back() {
     let (engine, mut journal) = exchanged();
     assert_eq!(contents(&engine, &mut journal, "a"), ["third"]);
-    // What came over the length of `b` has left after the step.
+    // The length limit of `b` was enforced after the step.
     assert_eq!(contents(&engine, &mut journal, "b"), ["third"]);
     let kinds: Vec<_> = journal.records.values().map(|it| it[0]).collect();
     let (atomic, removed) = (Kind::Atomic as u8, Kind::Removed as u8);

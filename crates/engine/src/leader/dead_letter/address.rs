@@ -1,4 +1,4 @@
-//! Finds the queues that take a dead letter.
+//! Routes a dead letter to its target queues.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::leader::queue::Queue;
 use crate::state::queues::Queues;
 use crate::{Content, DeadLetterProblem, Engine, MessageId, PublishError};
 
-/// A message that died, wherever it is.
+/// A message to be dead-lettered.
 pub(super) struct Source<'a> {
     pub(super) index: QueueIndex,
     pub(super) id: MessageId,
@@ -23,19 +23,19 @@ pub(super) struct Source<'a> {
     pub(super) reason: Reason,
     pub(super) transient: bool,
     pub(super) priority: u8,
-    /// It is in its queue, which has not refused it.
+    /// False if the queue rejected the message instead of storing it.
     pub(super) is_stored: bool,
-    /// It goes to all of its queues or waits.
+    /// The message waits unless all target queues accept it.
     pub(super) at_least_once: bool,
-    /// It is stored on disk in durable queues, whatever its delivery mode.
+    /// Persist in durable queues regardless of the delivery mode.
     pub(super) stays_on_disk: bool,
 }
 
-/// A dead letter and the queues that take it.
+/// A dead letter and the queues that accept it.
 pub(super) struct Addressed {
     pub(super) letter: DeadLetter,
     pub(super) targets: Vec<Target>,
-    /// Why a queue on its route, or any queue, does not get it.
+    /// Why some or all target queues do not receive the dead letter.
     pub(super) dropped: Option<DeadLetterProblem>,
 }
 
@@ -60,12 +60,12 @@ impl Source<'_> {
 }
 
 impl Engine {
-    /// Turns a message into a dead letter and asks the queues on its route for room. Adds what
-    /// that costs to `work`.
+    /// Builds a message's dead letter and checks which target queues accept it. Adds the cost to
+    /// `work`.
     ///
     /// # Errors
-    /// Why the message has to wait. Only [`DeadLetterProblem::Storage`], which includes a lack of
-    /// `room`, applies to a message that is not at-least-once.
+    /// The reason the message must wait. Unless it is at-least-once, only
+    /// [`DeadLetterProblem::Storage`], which includes an exhausted `room`.
     pub(super) fn address(
         &mut self,
         cx: &mut Cx<'_>,
@@ -86,7 +86,7 @@ impl Engine {
             dropped => dropped,
         };
         if !self.has_storage_for(source, found.len()) {
-            // Copies that wait for memory would be what holds it.
+            // Copies waiting for memory would themselves prolong the shortage.
             if letter.copies == Copies::ONE || source.at_least_once || !self.space.lacks_only_memory
             {
                 return Err(DeadLetterProblem::Storage);
@@ -129,15 +129,15 @@ impl Engine {
         })
     }
 
-    /// Whether a dead letter can be stored in so many queues now. A stored message that moves to
-    /// one queue frees as much memory as it takes, and a consumer there can then end the shortage.
+    /// Whether a dead letter can be stored in `targets` queues now. Moving a stored message to one
+    /// queue needs no extra memory, and lets a consumer there end the shortage.
     const fn has_storage_for(&self, source: &Source<'_>, targets: usize) -> bool {
         let is_move = targets == 1 && source.is_stored;
         !self.space.is_full || targets == 0 || (self.space.lacks_only_memory && is_move)
     }
 
-    /// The dead letter of a message, and the queues that its exchange routes it to; `None` when
-    /// finding them takes too much work.
+    /// Builds a message's dead letter and routes it; the queues are `None` if routing exceeds its
+    /// budget.
     fn route_dead_letter(
         &mut self,
         cx: &Cx<'_>,
@@ -167,7 +167,7 @@ impl Engine {
         (letter, routed.ok().map(|()| found))
     }
 
-    /// Asks one queue to take a dead letter.
+    /// Checks whether one queue accepts a dead letter.
     fn dead_letter_target(
         &mut self,
         cx: &Cx<'_>,
@@ -176,8 +176,8 @@ impl Engine {
         new: &Incoming<'_>,
     ) -> Result<Target, PublishError> {
         let queue = self.state.queues.at(index);
-        // A message may return to a queue whatever waits there. Otherwise a work queue and its
-        // retry queue could each be full of dead letters that wait for the other.
+        // A message may always return to a queue in its history. Otherwise a work queue and its
+        // retry queue, both full of dead letters, could deadlock.
         if queue.is_full_of_dead_letters(new, 0) && !letter.history.has(&queue.identity().name) {
             return Err(PublishError::QueueFull);
         }

@@ -1,4 +1,4 @@
-//! A history in the headers of AMQP, and what else changes in the properties.
+//! Reads and writes `x-death` history in AMQP properties.
 
 use tanda_wire::amqp::{
     Array, ArrayWriter, LongStr, Properties, Property, PropertyKind, ShortStr, Table, TableWriter,
@@ -9,12 +9,12 @@ use super::death::{DEATHS, Death, FIRST, History, LAST, NewDeath};
 use super::{Burial, Buried};
 use crate::{MessageId, Millis};
 
-/// The header with more routing keys.
+/// The header with additional routing keys.
 const CC: &str = "CC";
 
-/// What a message's properties become.
+/// Rewrites a message's properties for dead-lettering.
 pub(super) fn bury(raw: &[u8], (routing_key, is_ours): (&str, bool), it: &Burial<'_>) -> Buried {
-    // What is no list of properties was never taken from a client.
+    // Malformed properties are rejected at publish time.
     let properties = Properties::decode(raw).unwrap_or(Properties::EMPTY);
     let headers = properties.headers().unwrap_or_default();
     let mut keys = vec![routing_key.to_owned()];
@@ -134,7 +134,7 @@ fn write(
         dropped.push(CC.as_bytes());
     }
     let mut writer = TableWriter::new(out);
-    // Entries behind one that cannot be read cannot be told apart.
+    // Entries after a malformed one cannot be delimited.
     let _cut_short = writer.copy_without(headers, &dropped);
     writer.array(ShortStr::clip(DEATHS), |items| {
         for death in &history.deaths {
@@ -172,7 +172,7 @@ fn write_death(items: &mut ArrayWriter<'_>, death: &Death) {
     });
 }
 
-/// The properties of a message that came through Fila: its headers as strings, its id and time.
+/// Builds AMQP properties from a Fila message's headers, id and enqueue time.
 pub(super) fn of_fila<'a>(
     headers: impl Iterator<Item = (&'a [u8], &'a [u8])>,
     id: MessageId,
@@ -180,7 +180,7 @@ pub(super) fn of_fila<'a>(
     let mut entries = Vec::new();
     let mut writer = TableWriter::new(&mut entries);
     for (name, value) in headers {
-        // A longer name has no place in a table.
+        // Skip names too long for a field table.
         if let (Ok(name), Ok(value)) = (ShortStr::new(name), LongStr::new(value)) {
             writer.value(name, &Value::LongString(value));
         }

@@ -1,23 +1,23 @@
-//! Bounds the dead letters that one message can cause without a consumer's help.
+//! Bounds the dead letters that one message can cause without consumer involvement.
 //!
 //! Cycle detection ends each path through the queues, but a fanout over n queues that dead-letter
-//! to it has n! paths. So each dead letter carries the number of copies that it is one of, and
-//! stops multiplying at a limit. A rejection starts the count again: a client pays for that step.
+//! to it has n! paths. Each dead letter therefore carries a copy count and stops multiplying at a
+//! limit. A rejection resets the count, since it costs the client a request.
 
 use crate::Content;
 
-/// The most copies that may be dead-lettered again.
+/// Maximum number of copies that may be dead-lettered again.
 const COPIES_MAX: usize = 10_000;
-/// The same on a route that leads back to a queue in which the message has died.
+/// The limit on a route that leads back to a queue in the message's history.
 const CYCLE_COPIES_MAX: u16 = 100;
-/// The most deaths in a row without a rejection: each one adds to the message's headers.
+/// Maximum consecutive dead-letterings without a rejection; each one grows the headers.
 const DEATHS_MAX: usize = 100;
 
 /// The start of a list of one attribute with an empty name, which no script can set.
 const ATTRIBUTE_START: [u8; 4] = [0, 1, 0, 0];
 
-/// How many copies of one message the dead letter is one of. Only copies in queues with a
-/// dead-letter exchange count, since the others cannot multiply.
+/// The number of copies of a dead-lettered message. Only copies in queues with a dead-letter
+/// exchange count, since the others cannot multiply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Copies(u16);
 
@@ -28,7 +28,7 @@ pub(super) struct Hop {
     pub(super) forwarders: usize,
     /// The route also includes a queue that cycle detection excluded.
     pub(super) is_cyclic: bool,
-    /// Deaths since the last rejection.
+    /// Dead-letterings since the last rejection.
     pub(super) deaths: usize,
 }
 

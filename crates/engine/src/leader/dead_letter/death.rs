@@ -1,28 +1,26 @@
-//! What a message says of the queues it died in.
+//! Dead-letter history and cycle detection, independent of protocol encodings.
 //!
-//! A message that is dead-lettered to an exchange carries its history in its headers, as RabbitMQ 4
-//! writes it (`mc:record_death`, `mc_amqpl:death_table`): `x-death` with one table per queue and
-//! reason, newest first, and the first and last death in headers of their own. Owns what becomes
-//! of that with another death, and whether a message goes round in a circle. It refuses to know
-//! the bytes of any protocol.
+//! A message dead-lettered to an exchange carries its history in headers, as RabbitMQ 4 writes it
+//! (`mc:record_death`, `mc_amqpl:death_table`): `x-death` with one table per queue and reason,
+//! newest first, plus `x-first-death-*` and `x-last-death-*`.
 
 use crate::Millis;
 
-/// Why a message died.
+/// Why a message was dead-lettered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reason {
-    /// A consumer said so.
+    /// A consumer rejected the message.
     Rejected,
-    /// Its time had come.
+    /// The TTL expired.
     Expired,
-    /// Its queue was full.
+    /// The queue was full.
     MaxLength,
-    /// It was returned too often.
+    /// The message was requeued too often.
     DeliveryLimit,
 }
 
 impl Reason {
-    /// Its word in headers.
+    /// The value used in headers.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Rejected => "rejected",
@@ -32,7 +30,8 @@ impl Reason {
         }
     }
 
-    /// The not-before time that records a death for this reason. No real time is so early.
+    /// The sentinel not-before time that encodes this reason in a record. No real time is this
+    /// early.
     pub(crate) const fn marker(self) -> Millis {
         Millis(match self {
             Self::Rejected => 1,
@@ -42,7 +41,7 @@ impl Reason {
         })
     }
 
-    /// The reason that a not-before time records, if any.
+    /// Decodes a sentinel not-before time.
     pub(crate) fn of_marker(marker: Millis) -> Option<Self> {
         let all = [
             Self::Rejected,
@@ -54,8 +53,7 @@ impl Reason {
     }
 }
 
-/// Headers that say of the first and the last death what the exchange, the queue and the reason
-/// was, in this order.
+/// Header names in the order exchange, queue, reason.
 pub(super) const FIRST: [&str; 3] = [
     "x-first-death-exchange",
     "x-first-death-queue",
@@ -67,7 +65,6 @@ pub(super) const LAST: [&str; 3] = [
     "x-last-death-reason",
 ];
 
-/// The header with all of them.
 pub(super) const DEATHS: &str = "x-death";
 
 /// One table of `x-death`.
@@ -76,24 +73,24 @@ pub(super) struct Death {
     pub(super) queue: String,
     pub(super) reason: String,
     pub(super) count: u64,
-    /// Where the message had been published to, at the first of these deaths.
+    /// The exchange the message had been published to at the first occurrence.
     pub(super) exchange: String,
-    /// By which keys: the routing key, and those of `CC`.
+    /// The routing key and the `CC` keys.
     pub(super) keys: Vec<String>,
-    /// When the first of these deaths was, in seconds since 1970.
+    /// Unix time of the first occurrence, in seconds.
     pub(super) time_s: u64,
-    /// The expiration, in milliseconds, that the message had when it died there first.
+    /// The message's expiration at the first occurrence.
     pub(super) expiration_ms: Option<u64>,
 }
 
-/// The history of a message.
+/// A message's `x-death` entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct History {
     /// Newest first.
     pub(super) deaths: Vec<Death>,
 }
 
-/// A death that just happened, as the message's envelope and properties describe it.
+/// A dead-lettering to add to the history.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NewDeath<'a> {
     pub(super) queue: &'a str,
@@ -105,7 +102,7 @@ pub(super) struct NewDeath<'a> {
 }
 
 impl History {
-    /// Adds a death: the same one again is counted and comes to the front.
+    /// Adds an entry. A repeated queue and reason is counted and moved to the front.
     pub(super) fn record(&mut self, new: &NewDeath<'_>) {
         let reason = new.reason.name();
         let same = |it: &Death| it.queue == new.queue && it.reason == reason;
@@ -127,7 +124,7 @@ impl History {
         self.deaths.insert(0, death);
     }
 
-    /// Whether the message has died in `queue`.
+    /// Whether the message was dead-lettered from `queue`.
     pub(super) fn has(&self, queue: &str) -> bool {
         self.deaths.iter().any(|it| it.queue == queue)
     }
@@ -138,8 +135,8 @@ impl History {
         deaths.take_while(|it| it.reason != rejected).count()
     }
 
-    /// A message that died last as the history says would go round in a circle in `queue`: it has
-    /// been there, and nobody rejected it since, so nobody would ever take it out.
+    /// Whether routing to `queue` forms a cycle: the message has been there and was not rejected
+    /// since, so it would loop forever.
     pub(super) fn is_cycle(&self, queue: &str) -> bool {
         let Some(last) = self.deaths.iter().position(|it| it.queue == queue) else {
             return false;
@@ -198,14 +195,14 @@ mod tests {
         assert!(history.is_cycle("a"));
         assert!(!history.is_cycle("b"));
         died(&mut history, "b", Reason::Rejected);
-        // Somebody rejects it again and again: that may end.
+        // A loop that contains a rejection is driven by a client, so it is allowed.
         assert!(!history.is_cycle("a"));
         assert!(!history.is_cycle("b"));
         died(&mut history, "c", Reason::MaxLength);
         assert!(history.is_cycle("c"));
         assert!(!history.is_cycle("a"));
         died(&mut history, "a", Reason::Expired);
-        // The newest time in `a` counts.
+        // Only the most recent visit to `a` counts.
         assert!(history.is_cycle("a"));
         assert!(history.is_cycle("c"));
     }

@@ -1,4 +1,4 @@
-//! Messages on their way from the queue they died in to an exchange.
+//! Moves dead letters from their source queue to its dead-letter exchange.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,39 +19,39 @@ use crate::{
     DeadLetterReports, Engine, Form, Millis, PublishError, QueueId,
 };
 
-/// The work of one pass. One unit is one queue on a dead letter's route, [`WORK_BYTES`] of its
-/// content, or [`WORK_STEPS`] of the search for its route.
+/// Work budget of one pass. One unit is one target queue, [`WORK_BYTES`] of content or
+/// [`WORK_STEPS`] routing steps.
 const PASS_WORK: usize = 256;
 const WORK_BYTES: usize = 32 << 10;
 pub(super) const WORK_STEPS: u64 = 1024;
-/// The bytes of one queue's dead letters that a transaction takes with it, and the work.
+/// Work and bytes of one queue's dead letters that a transaction may include.
 const TRANSACTION_WORK: usize = 16 * 1024;
 const TRANSACTION_BYTES: usize = 8 << 20;
 
-/// The routing steps for the dead letters of a queue that is deleted: enough for about 200,000
-/// with an ordinary route.
+/// Routing steps for the dead letters of a deleted queue: enough for about 200,000 with an ordinary
+/// route.
 const DELETE_STEPS: u64 = 4 << 20;
 
-/// Messages that wait for their turn, at which no more expire.
+/// Expiry pauses while this many messages await dead-lettering.
 const LINE_MAX: usize = 1024;
 
-/// Refused messages that wait to be dead-lettered; more are only refused. Queues that refuse each
-/// other's dead letters would multiply them without end.
+/// Maximum rejected publishes awaiting dead-lettering; the rest are dropped. Otherwise queues that
+/// reject each other's dead letters would multiply them forever.
 const REFUSED_MAX: usize = 1 << 15;
 
-/// Where a queue's dead letters go.
+/// A queue's dead-letter settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DeadLetterRules {
     pub(crate) exchange: String,
     pub(crate) routing_key: Option<String>,
-    /// Also new messages go there that the queue refuses as it is full.
+    /// Also dead-letter publishes rejected because the queue is full.
     pub(crate) takes_refused: bool,
     /// A dead letter waits until every queue on its route accepts it.
     pub(crate) at_least_once: bool,
 }
 
 impl DeadLetterRules {
-    /// What a queue was declared with; `None` when its dead letters go nowhere.
+    /// `None` if the queue has no dead-letter exchange.
     pub(crate) fn of(policy: &AmqpPolicy) -> Option<Arc<Self>> {
         let exchange = policy.dead_letter_exchange.clone()?;
         Some(Arc::new(Self {
@@ -63,19 +63,19 @@ impl DeadLetterRules {
     }
 }
 
-/// The departing messages of a queue.
+/// A queue's messages that are being dead-lettered.
 #[derive(Debug, Default)]
 pub(crate) struct Departures {
     line: VecDeque<(Slot, Reason)>,
-    /// Those that wait for another try.
+    /// Messages awaiting a retry.
     pub(crate) waiting: Waiting,
-    /// Dead letters since the start that did not reach every queue they were meant for.
+    /// Dead letters since startup that did not reach all their target queues.
     pub(crate) dropped: u64,
-    /// The queue is in the engine's list.
+    /// Whether the queue is in the engine's work list.
     listed: bool,
 }
 
-/// A new message that its queue refused, and that goes to the exchange for dead letters.
+/// A rejected publish awaiting dead-lettering.
 #[derive(Debug)]
 pub(crate) struct RefusedMessage {
     queue: QueueId,
@@ -94,7 +94,7 @@ pub(crate) struct DeadLettering {
     reports: DeadLetterReports,
     /// The last pass cost far more than its budget, so requests do not start another one.
     pub(crate) is_costly: bool,
-    /// Grows whenever an exchange, a binding or a queue is created or deleted.
+    /// Incremented whenever an exchange, a binding or a queue is created or deleted.
     pub(crate) topology_version: u64,
 }
 
@@ -107,12 +107,11 @@ impl Departures {
         self.line.capacity() * size_of::<(Slot, Reason)>() + self.waiting.memory_bytes()
     }
 
-    /// How many more messages may be put in line before others have left it.
+    /// How many more messages may be queued for dead-lettering.
     pub(crate) fn room(&self) -> usize {
         LINE_MAX.saturating_sub(self.line.len())
     }
 
-    /// Why a message departs.
     pub(crate) fn reason_of(&self, slot: Slot, entry: &Entry) -> Option<&'static str> {
         let waiting = self.waiting.at(entry.position).map(|it| it.reason);
         let in_line = || Some(self.line.iter().find(|(it, _)| *it == slot)?.1);
@@ -121,8 +120,8 @@ impl Departures {
 }
 
 impl Engine {
-    /// Messages die that are leased, or already taken out of their lane or waiting list: they go to
-    /// the queue's exchange for dead letters, or away when it has none.
+    /// Dead-letters messages, or removes them if the queue has no dead-letter exchange. They must
+    /// be leased or already taken from their lane or wait list.
     pub(crate) fn die(
         &mut self,
         cx: &mut Cx<'_>,
@@ -153,19 +152,19 @@ impl Engine {
         }
     }
 
-    /// Messages that waited for another try may have it.
+    /// Starts a round of retries if one is due.
     pub(crate) fn retry_departures(&mut self, index: QueueIndex, now: Millis) {
         let waiting = &mut self.state.queues.at_mut(index).departures.waiting;
         waiting.wake(now, self.dead_lettering.topology_version);
         self.list_departures(index);
     }
 
-    /// Dead letters are left for the next pass.
+    /// Whether dead letters remain for the next pass.
     pub(crate) fn has_departures(&self) -> bool {
         !self.dead_lettering.queues.is_empty() || !self.dead_lettering.refused.is_empty()
     }
 
-    /// Whether [`Self::take_dead_letter_reports`] has anything.
+    /// Whether [`Self::take_dead_letter_reports`] would return any reports.
     #[must_use]
     pub fn has_dead_letter_reports(&self) -> bool {
         !self.dead_lettering.reports.is_empty()
@@ -177,10 +176,10 @@ impl Engine {
         core::mem::take(&mut self.dead_lettering.reports)
     }
 
-    /// Sends dead letters on their way, as many as one pass may.
+    /// Sends dead letters up to the budget of one pass.
     pub(crate) fn run_departures(&mut self, cx: &mut Cx<'_>) {
         let mut work = 0;
-        // Half of the pass is kept for those that were stored.
+        // Reserve half of the budget for stored messages.
         while work < PASS_WORK / 2
             && let Some(refused) = self.dead_lettering.refused.pop_front()
         {
@@ -202,14 +201,14 @@ impl Engine {
             }
         }
         self.dead_lettering.is_costly = work > 2 * PASS_WORK;
-        // The queue that used up this pass is not the first of the next.
+        // Let another queue go first in the next pass.
         self.dead_lettering
             .queues
             .rotate_left(self.dead_lettering.queues.len().min(1));
     }
 
-    /// Within a transaction: what died by it goes on its way with the rest of it. What is too much
-    /// for one record goes later.
+    /// Sends a transaction's dead letters as part of it. Those that exceed the record's budget are
+    /// sent later.
     pub(crate) fn send_within(&mut self, cx: &mut Cx<'_>, index: QueueIndex, room: &mut Room) {
         let (mut bytes, mut work) = (0, 0);
         while bytes < TRANSACTION_BYTES
@@ -222,8 +221,8 @@ impl Engine {
         }
     }
 
-    /// Before a queue is deleted: what waits for its turn goes on its way, unless routing it would
-    /// stall the broker. The rest, and what waits for another try, is dropped with the queue.
+    /// Sends a queue's pending dead letters before it is deleted, within a routing budget. The
+    /// rest, including those awaiting a retry, are dropped.
     pub(crate) fn send_all(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let steps_end = self.routing_steps() + DELETE_STEPS;
         while self.routing_steps() < steps_end
@@ -245,7 +244,8 @@ impl Engine {
         let queue = self.state.queues.get_mut(index)?;
         let (slot, reason) = queue.departures.line.pop_front()?;
         let waiter = queue.waiter(slot, reason);
-        // With one routing key all dead letters go to the same full queue: none may overtake.
+        // With a fixed routing key all dead letters target the same full queue, so preserve their
+        // order.
         let rules = queue.dead_letters.as_ref();
         let is_behind = rules.is_some_and(|it| it.routing_key.is_some())
             && queue.departures.waiting.problem() == Some(DeadLetterProblem::Refused)
@@ -283,8 +283,8 @@ impl Engine {
         Some(work.max(1))
     }
 
-    /// Keeps a dead letter that could not be sent. A problem with its route can last, so the log
-    /// records the death, and the next message of its ordering group may go.
+    /// Keeps a dead letter for a retry. Routing problems can persist, so the dead-lettering is
+    /// logged and the message's ordering group is released.
     fn keep_waiting(
         &mut self,
         cx: &mut Cx<'_>,
@@ -334,7 +334,7 @@ impl Engine {
             id: entry.id,
             content: Content::new(entry.flags.form(), &bytes),
             reason,
-            // A message of a transient queue may have been a persistent one.
+            // A transient queue may hold persistent messages.
             transient: entry.flags.has(Flags::TRANSIENT) && !queue.is_transient(),
             priority: queue.keys.priority(entry.lane),
             is_stored: true,
@@ -387,7 +387,7 @@ impl Engine {
         self.dead_lettering.reports.add(identity.id, report);
     }
 
-    /// The content of a departing message.
+    /// Reads the content of a message being dead-lettered.
     fn content_of(&self, cx: &mut Cx<'_>, index: QueueIndex, slot: Slot) -> Option<bytes::Bytes> {
         let queue = self.state.queues.at(index);
         let entry = queue.entries.at(slot);
@@ -399,7 +399,7 @@ impl Engine {
         read.is_read().then(|| bytes.into())
     }
 
-    /// A queue refused a new message: it may want it to be dead-lettered.
+    /// Queues a rejected publish for dead-lettering if the queue is configured for it.
     pub(crate) fn refuse(&mut self, index: QueueIndex, new: &Incoming<'_>, error: PublishError) {
         let queue = self.state.queues.at(index);
         let takes = queue
@@ -412,7 +412,7 @@ impl Engine {
         if self.dead_lettering.refused.len() >= REFUSED_MAX {
             return self.report(index, DeadLetterProblem::Limit, DeadLetterFate::Dropped, 1);
         }
-        // A message that many queues refuse is kept once.
+        // Share the content when several queues reject the same message.
         let last = self.dead_lettering.refused.back().map(|it| &it.content);
         let same = last.filter(|it| it.strip_suffix(new.attributes) == Some(new.content));
         let copy = || [new.content, new.attributes].concat().into();
@@ -426,8 +426,8 @@ impl Engine {
         });
     }
 
-    /// Sends a message on its way that its queue never took, so it never waits: no client was told
-    /// that it is stored. Returns the work done.
+    /// Dead-letters a rejected publish. It was never confirmed, so it is not retried. Returns the
+    /// work done.
     fn send_refused(&mut self, cx: &mut Cx<'_>, refused: &RefusedMessage) -> usize {
         self.finish_store(cx);
         let Some(index) = self.state.queues.index_of(refused.queue) else {

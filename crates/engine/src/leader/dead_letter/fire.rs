@@ -1,6 +1,6 @@
-//! A history in the headers of FireMQ, and what else changes in the properties.
+//! Reads and writes `x-death` history in FireMQ properties.
 //!
-//! The tables of `x-death` are maps with the same keys; times are seconds, as an unsigned integer.
+//! Entries are maps with the same keys as in AMQP; times are unsigned seconds.
 
 use tanda_wire::firemq::writer::{ArrayWriter, MapWriter};
 use tanda_wire::firemq::{RawMap, Value};
@@ -9,14 +9,14 @@ use tanda_wire::mapping::FireMessage;
 use super::death::{DEATHS, Death, FIRST, History, LAST, NewDeath};
 use super::{Burial, Buried};
 
-/// What a message's properties become.
+/// Rewrites a message's properties for dead-lettering.
 pub(super) fn bury(raw: &[u8], (routing_key, is_ours): (&str, bool), it: &Burial<'_>) -> Buried {
     let FireMessage {
         persistent,
         props,
         headers,
     } = FireMessage::decode(raw);
-    // A header CC is the application's here: messages were not routed by it either.
+    // FireMQ does not route by `CC`; it is an ordinary header.
     let keys = vec![routing_key.to_owned()];
     let fields = props.fields();
     let expiration_ms = fields.expiration_ms;
@@ -120,7 +120,7 @@ fn write(
         |key: &str| key == DEATHS || LAST.contains(&key) || (!is_ours && FIRST.contains(&key));
     let mut writer = MapWriter::begin(out);
     for (key, value) in headers {
-        // Keys of other types are the application's, too.
+        // Keep non-string keys too.
         if !text(&key).is_some_and(is_dropped) {
             value.encode(writer.any_key(&key));
         }

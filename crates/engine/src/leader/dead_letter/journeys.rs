@@ -1,4 +1,4 @@
-//! Tests: dead letters on their way, whatever comes in between.
+//! Tests of dead-lettering under faults and restarts.
 
 use super::departures::DeadLetterRules;
 use super::*;
@@ -23,7 +23,7 @@ struct World {
     out: Vec<Output>,
 }
 
-/// Queues by name; each of the first has a rule where its dead letters go.
+/// Creates `queues`; `rules` gives the dead-letter routing key per source queue.
 fn world(queues: &[&str], rules: &[(&str, Option<&str>)]) -> World {
     let (mut journal, now) = (Memory::default(), Millis(1_700_000_000_000));
     let replica = Replica::new(EngineConfig::default());
@@ -65,7 +65,7 @@ fn world(queues: &[&str], rules: &[(&str, Option<&str>)]) -> World {
             .find_in(crate::VhostId::DEFAULT, name)
             .unwrap();
         let queue = world.engine.state.queues.at_mut(index);
-        // Like a queue that has no partner.
+        // Simulate a queue without a paired dead-letter queue.
         queue.state.set_role(Role::DeadLetter {
             source: crate::QueueId(u32::MAX),
         });
@@ -102,7 +102,7 @@ impl World {
                 return;
             }
         }
-        panic!("it never comes to rest");
+        panic!("the engine never became idle");
     }
 
     fn advance(&mut self, ms: u64) {
@@ -137,7 +137,7 @@ impl World {
             ..PublishBatch::default()
         };
         self.out.clear();
-        // The queue is dressed up as one that cannot be published to.
+        // The queue has the dead-letter role, which rejects publishes; switch it temporarily.
         let role = self.engine.state.queues.at(index).identity().role;
         let plain = Role::Source {
             dead_letters: crate::QueueId(u32::MAX),
@@ -192,7 +192,7 @@ impl World {
         self.handle(Request::Settle { reply, batch });
     }
 
-    /// Each message: its queue, its body, and its deaths as `queue reason count`.
+    /// Lists each message's queue, body and history (`queue reason count`).
     fn messages(&mut self) -> Vec<String> {
         let was = core::mem::take(&mut self.journal.is_unreadable);
         let mut lines = Vec::new();
@@ -215,7 +215,7 @@ impl World {
         lines
     }
 
-    /// Where the only message of a queue is.
+    /// The state of the queue's only message.
     fn place(&mut self, name: &str) -> MessagePlace {
         let index = self
             .engine
@@ -244,7 +244,7 @@ impl World {
         (counts.depth, counts.departing, counts.dead_lettered)
     }
 
-    /// Another engine that replays the log.
+    /// The messages of a new engine after replaying the log.
     fn replayed(&mut self) -> Vec<String> {
         let mut replica = Replica::new(EngineConfig::default());
         for (at, record) in &self.journal.records {
@@ -312,7 +312,7 @@ fn a_message_that_cannot_be_read_or_stored_now_stays() {
         assert_eq!(w.figures("in"), (0, 1, 0));
         w.journal.is_unreadable = false;
         w.engine.set_storage_full(false);
-        // A restart finds it where it was.
+        // After a restart the message is still in its source queue.
         assert_eq!(w.replayed(), ["in: m"]);
         w.advance(1);
         assert_eq!(w.messages(), ["dead: m, in rejected 1"]);
@@ -342,7 +342,7 @@ fn what_is_over_the_length_goes_there_too() {
     assert_eq!(w.messages(), ["dead: m, short maxlen 1", "short: n"]);
     let mut w = world(&["shortest", "dead"], &[("shortest", Some("dead"))]);
     w.publish("shortest", "m", None);
-    // In one of several queues it is not there for one alone to refuse.
+    // Simulate one of several target queues rejecting the message.
     let index = w
         .engine
         .state
@@ -373,7 +373,7 @@ fn a_circle_without_a_rejection_ends() {
     let rules = [("a", Some("b")), ("b", Some("a"))];
     let mut w = world(&["a", "b"], &rules);
     for (name, _) in rules {
-        // Queues of dead letters would not get any.
+        // Queues with the dead-letter role are excluded from routing.
         let index = w
             .engine
             .state
@@ -393,7 +393,7 @@ fn a_circle_without_a_rejection_ends() {
     w.run();
     assert_eq!(w.messages(), ["b: m, a expired 1"]);
     w.subscribe("b");
-    // Rejected in `b`, it may come back to `a`.
+    // After a rejection in `b`, the message may return to `a`.
     let batch = w.reject("b");
     w.settle(batch);
     assert_eq!(w.messages(), ["a: m, b rejected 1, a expired 1"]);

@@ -1,14 +1,13 @@
-//! Messages that die in a queue with an `x-dead-letter-exchange` go to that exchange.
+//! Dead-lettering to an exchange (`x-dead-letter-exchange`).
 //!
-//! A message that leaves for an exchange is *departing*: it is in its queue, out of every list,
-//! until a later moment of the same step or pass routes it. Then it is read, its history is written
-//! into its headers, and one atomic step stores it as a new message where the exchange says and
-//! takes it out of the queue it died in. Nothing is recorded before that: after a crash it is where
-//! it was, and dies again. What cannot be read now, or cannot be stored as the disk is full, waits.
-//! With `x-dead-letter-strategy: at-least-once`, so does a message that has no route or that a
-//! queue refuses; the log records that death, so that a restart does not deliver the message again.
+//! The message stays in its queue, outside every list, until it is routed later in the same step or
+//! pass. Its history is then added to its headers, and one atomic step stores it as a new message
+//! in the target queues and removes it from the source. Nothing is logged before that, so after a
+//! crash it is still in the source queue and is dead-lettered again.
 //!
-//! Owns: what a dead letter looks like, and the way there. It refuses to know why messages die.
+//! A message that cannot be read or stored waits for a retry. With `x-dead-letter-strategy:
+//! at-least-once`, so does one that is unroutable or rejected by a target; its state is logged so
+//! that a restart does not redeliver it.
 
 pub(crate) mod address;
 pub(crate) mod amqp;
@@ -33,38 +32,36 @@ use crate::{Content, Form, MessageId, Millis};
 /// The header with a message's fairness key.
 const FAIRNESS_KEY: &[u8] = b"x-fairness-key";
 
-/// A death, and where the message goes.
+/// A dead-lettering and its destination.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Death<'a> {
     pub(crate) reason: Reason,
     pub(crate) at: Millis,
-    /// The queue it died in.
+    /// The source queue.
     pub(crate) queue: &'a str,
     /// `x-dead-letter-exchange`.
     pub(crate) exchange: &'a str,
-    /// `x-dead-letter-routing-key`; `None` = the keys it was published with.
+    /// `x-dead-letter-routing-key`; `None` = the original routing keys.
     pub(crate) routing_key: Option<&'a str>,
 }
 
-/// What the forms of messages know of a death.
+/// Input to the protocol-specific property rewriting.
 #[derive(Clone, Copy, Debug)]
 struct Burial<'a> {
     reason: Reason,
     at: Millis,
     queue: &'a str,
-    /// Where it had been published to.
+    /// The exchange the message was published to.
     exchange: &'a str,
     routing_key: Option<&'a str>,
 }
 
-/// New properties.
 struct Buried {
     properties: Vec<u8>,
-    /// The keys it was published with.
+    /// The original routing keys.
     keys: Vec<String>,
-    /// Whether it outlives a restart; `None` when its properties do not say.
+    /// `None` if the properties have no delivery mode.
     persistent: Option<bool>,
-    /// Its priority, if they say one.
     priority: Option<u8>,
     history: History,
 }
@@ -75,9 +72,9 @@ pub(crate) struct DeadLetter {
     pub(crate) form: Form,
     /// Without [`Self::attributes`].
     pub(crate) content: Vec<u8>,
-    /// What follows the content when it is stored.
+    /// Appended to the content when it is stored.
     pub(crate) attributes: [u8; 9],
-    /// The count before it is routed.
+    /// The copy count before routing.
     copies: Copies,
     /// Routing keys.
     pub(crate) keys: Vec<String>,
@@ -89,7 +86,6 @@ pub(crate) struct DeadLetter {
 }
 
 impl DeadLetter {
-    /// Makes a dead letter of a message.
     pub(crate) fn new(content: Content<'_>, id: MessageId, death: &Death<'_>) -> Self {
         let copies = Copies::of(content);
         let is_ours = copies.is_some();
@@ -150,13 +146,13 @@ impl DeadLetter {
         }
     }
 
-    /// It would go round in a circle in this queue.
+    /// Whether routing to `queue` forms a cycle.
     pub(crate) fn is_cycle(&self, reason: Reason, queue: &str) -> bool {
         reason != Reason::Rejected && self.history.is_cycle(queue)
     }
 }
 
-/// Appends a name with its u8 length; names are never longer.
+/// Appends a name with a u8 length prefix; names never exceed 255 bytes.
 fn put_name(out: &mut Vec<u8>, name: &str) {
     let len = u8::try_from(name.len()).unwrap_or(u8::MAX);
     out.push(len);

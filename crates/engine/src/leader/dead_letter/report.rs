@@ -1,34 +1,34 @@
-//! Dead letters that did not reach their queues, summed up for the log.
+//! Aggregated reports of undelivered dead letters, for the server log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::QueueId;
 
-/// Reports that are kept until the server takes them. The queues' own counters miss nothing.
+/// Maximum reports kept until the server takes them. Queue counters remain exact.
 const REPORTS_MAX: usize = 100;
 
-/// Why a dead letter did not reach the queues that it was meant for.
+/// Why a dead letter did not reach its target queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DeadLetterProblem {
     /// The exchange does not exist, or routes the message to no queue.
     NoRoute,
-    /// Finding the route takes more work than one message may cause.
+    /// Routing exceeds the per-message work limit.
     RouteTooCostly,
-    /// A target queue refused the message.
+    /// A target queue rejected the message.
     Refused,
-    /// The message has already died in every target queue.
+    /// The message was already dead-lettered from every target queue.
     Cycle,
     /// The message has been copied or forwarded too often.
     Limit,
     /// The message cannot be read or stored now.
     Storage,
-    /// Its queue was deleted before it could be sent.
+    /// The source queue was deleted before the message could be sent.
     QueueDeleted,
 }
 
 impl DeadLetterProblem {
-    /// A stable name for programs.
+    /// A stable machine-readable name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -56,8 +56,8 @@ impl DeadLetterProblem {
             }
             Self::Refused => "a target queue is full or refuses the message; consume from it",
             Self::Cycle => {
-                "the dead-letter exchange leads only to queues in which the message has already \
-                 died; bind another queue"
+                "the dead-letter exchange routes only to queues that already dead-lettered the \
+                 message; bind another queue"
             }
             Self::Limit => {
                 "the message was copied or forwarded too often between queues with dead-letter \
@@ -69,27 +69,27 @@ impl DeadLetterProblem {
     }
 }
 
-/// What became of a dead letter with a problem.
+/// The outcome for a dead letter that had a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DeadLetterFate {
-    /// It is gone, and at least one queue did not get it.
+    /// At least one target queue did not receive the message.
     Dropped,
-    /// It stays in its queue and is retried.
+    /// The message stays in its source queue and is retried.
     Waiting,
 }
 
-/// Dead letters of one queue with the same problem and fate.
+/// Dead letters of one queue with the same problem and outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadLetterReport {
     /// The queue's virtual host.
     pub vhost: Arc<str>,
-    /// The queue in which they died.
+    /// The source queue.
     pub queue: Arc<str>,
-    /// Why they did not arrive.
+    /// The cause.
     pub problem: DeadLetterProblem,
-    /// What became of them.
+    /// The outcome.
     pub fate: DeadLetterFate,
-    /// How many they are.
+    /// The number of messages.
     pub count: u64,
 }
 
@@ -112,7 +112,7 @@ impl DeadLetterReports {
         self.by_queue.values()
     }
 
-    /// Dead letters with a problem for which the list had no room.
+    /// Dead letters omitted because the report list was full.
     #[must_use]
     pub const fn unlisted(&self) -> u64 {
         self.unlisted

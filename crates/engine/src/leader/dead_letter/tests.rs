@@ -1,4 +1,4 @@
-//! Dead letters as whole bytes: what is written, and that all else stays as it came.
+//! Byte-level tests: history is added and everything else is preserved.
 
 use tanda_wire::amqp::{LongStr, Properties, Property, ShortStr, Table, TableWriter, Value};
 use tanda_wire::firemq::writer::{ArrayWriter, MapWriter};
@@ -30,7 +30,7 @@ fn envelope(exchange: &str, key: &str, properties: &[u8], payload: &[u8]) -> Vec
     clippy::wildcard_enum_match_arm,
     reason = "others are shown as they are"
 )]
-/// A value as text: tables `{k: v}`, arrays `[v]`, times `@s`.
+/// Formats tables as `{k: v}`, arrays as `[v]` and timestamps as `@s`.
 fn shown(value: &Value<'_>) -> String {
     match value {
         Value::LongString(text) => String::from_utf8_lossy(text.as_bytes()).into_owned(),
@@ -61,7 +61,7 @@ fn amqp_content() -> Vec<u8> {
     writer.array(ShortStr::clip("CC"), |keys| {
         keys.value(&Value::text("copy"));
     });
-    // What a client says of deaths counts for nothing.
+    // History headers supplied by a client are ignored.
     writer.value(ShortStr::clip("x-death"), &Value::text("nonsense"));
     writer.value(ShortStr::clip("x-first-death-queue"), &Value::text("lie"));
     writer.value(ShortStr::clip("b"), &Value::text("é"));
@@ -174,7 +174,7 @@ fn a_message_without_properties_gets_headers() {
 
 #[test]
 fn bytes_that_nobody_can_read_do_no_harm() {
-    // Headers whose second entry is cut.
+    // The second header entry is truncated.
     let mut headers = Vec::new();
     TableWriter::new(&mut headers).value(ShortStr::clip("a"), &Value::text("1"));
     headers.extend_from_slice(&[5, b'b']);

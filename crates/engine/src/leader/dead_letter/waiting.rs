@@ -10,28 +10,27 @@ use super::death::Reason;
 use crate::state::queue::entries::Slot;
 use crate::{DeadLetterProblem, Millis};
 
-/// The pause after a round that sent something, and after a full queue refused a message. It
-/// doubles with each round that sends nothing.
+/// The pause after a successful round or a rejection by a full queue. It doubles with each round
+/// that sends nothing.
 const RETRY_MS_MIN: u64 = 10;
 const RETRY_MS_MAX: u64 = 1_000;
 
-/// What failed probes may cost per second, in the units of a pass, and what they may always cost
-/// per round.
+/// Work budget for failed probes: per second, and the minimum per round.
 const PROBES_WORK_PER_S: u64 = 256;
 const PROBES_WORK_MIN: u64 = 2;
 
-/// A dead letter that waits.
+/// A dead letter awaiting a retry.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Waiter {
     pub(crate) slot: Slot,
     pub(crate) reason: Reason,
-    /// What its body counts against `x-max-length-bytes`.
+    /// Counts against `x-max-length-bytes`.
     pub(crate) body_bytes: u64,
-    /// The log says that it is dead, so a restart does not deliver it again.
+    /// The dead-lettering is logged, so a restart does not redeliver the message.
     pub(crate) is_recorded: bool,
 }
 
-/// How far a round of retries has come.
+/// Progress of a round of retries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Round {
     /// No message waits.
@@ -45,12 +44,12 @@ enum Round {
     Probing(usize),
 }
 
-/// See the module.
+/// A queue's dead letters awaiting a retry.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     by_position: BTreeMap<u64, Waiter>,
     body_bytes: u64,
-    /// Why the first message failed last.
+    /// The first message's most recent failure.
     problem: Option<DeadLetterProblem>,
     round: Round,
     pause_ms: u64,
@@ -92,7 +91,7 @@ impl Waiting {
         self.len() * (size_of::<(u64, Waiter)>() + 16)
     }
 
-    /// Adds a message, or replaces what is known of one.
+    /// Adds or replaces a message.
     pub(crate) fn insert(&mut self, position: u64, waiter: Waiter) {
         if self.by_position.insert(position, waiter).is_none() {
             self.body_bytes += waiter.body_bytes;
@@ -111,13 +110,13 @@ impl Waiting {
         }
     }
 
-    /// Takes out the first message if its position is below `limit`.
+    /// Removes the first message if its position is below `limit`.
     pub(crate) fn take_before(&mut self, limit: u64) -> Option<Slot> {
         let (position, _) = self.by_position.range(..limit).next()?;
         self.remove(*position).map(|waiter| waiter.slot)
     }
 
-    /// Starts a round if its time has come.
+    /// Starts a round if one is due.
     pub(super) fn wake(&mut self, now: Millis, topology_version: u64) {
         if self.next_deadline().is_none_or(|until| until > now) {
             return;
@@ -132,7 +131,6 @@ impl Waiting {
         }
     }
 
-    /// Whether a round is running.
     pub(super) const fn is_retrying(&self) -> bool {
         matches!(self.round, Round::Head | Round::Probing(_))
     }
@@ -158,7 +156,7 @@ impl Waiting {
         next.map(|(position, waiter)| (*position, *waiter))
     }
 
-    /// A dead letter was sent, which may be one that waited.
+    /// Removes a sent dead letter if it was waiting.
     pub(super) fn on_sent(&mut self, position: u64) {
         if self.remove(position).is_some() && self.is_retrying() {
             self.pause_ms = RETRY_MS_MIN;

@@ -1,5 +1,4 @@
-//! What must hold of consumers, their queues and connections at any time. For tests and the
-//! simulator.
+//! Invariant checks of consumers, queues and connections, for tests and the simulator.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +9,7 @@ use crate::state::queue::entries::{Place, Slot};
 use crate::{Engine, LeaseMode};
 
 impl Engine {
-    /// Panics when a queue and its consumers contradict each other.
+    /// Panics if a queue and its consumers are inconsistent.
     pub(crate) fn assert_consumers(&self, index: QueueIndex, queue: &Queue) {
         let name = &queue.identity().name;
         for consumer in queue.turns.iter() {
@@ -18,26 +17,33 @@ impl Engine {
             let waits = it.is_some_and(|it| it.is_ready && it.queue == index);
             assert!(
                 waits,
-                "{name}: consumer {consumer} is in line for no reason"
+                "{name}: consumer {consumer} is scheduled but not ready"
             );
             let known = queue.consumers.contains(&consumer) && queue.may_serve(consumer);
             assert!(
                 known,
-                "{name}: consumer {consumer} is in line and not to be served"
+                "{name}: consumer {consumer} is scheduled but not eligible"
             );
         }
         let held = held_by_number(queue);
         for consumer in queue.consumers.iter().chain(&queue.kept) {
             let is_kept = queue.kept.contains(consumer);
             let it = self.consumers.at(*consumer);
-            assert!(it.is_some(), "{name} has a consumer that is gone");
+            assert!(it.is_some(), "{name} refers to a removed consumer");
             let Some(it) = it else { continue };
             assert_eq!(it.standing != Standing::Live, is_kept, "{name}: standing");
             let is_there = queue.turns.iter().any(|other| other == *consumer);
-            assert_eq!(it.is_ready, is_there, "{name}: consumer {consumer} in line");
+            assert_eq!(
+                it.is_ready, is_there,
+                "{name}: scheduling state of consumer {consumer}"
+            );
             let slots = held.get(&it.number).map_or(&[][..], Vec::as_slice);
             if it.terms.lease == LeaseMode::Timed {
-                assert_eq!(it.holds.len(), 0, "{name}: holds with a lease of its own");
+                assert_eq!(
+                    it.holds.len(),
+                    0,
+                    "{name}: a consumer with timed leases tracks unacknowledged messages"
+                );
                 continue;
             }
             assert_eq!(
@@ -45,32 +51,47 @@ impl Engine {
                 slots.len(),
                 "{name}: messages held"
             );
-            assert!(!is_kept || !slots.is_empty(), "{name}: kept for nothing");
+            assert!(
+                !is_kept || !slots.is_empty(),
+                "{name}: a cancelled consumer has no unacknowledged messages"
+            );
             for slot in slots {
                 let is_known = it
                     .holds
                     .iter()
                     .any(|(at, other)| other == *slot && queue.is_held(it.number, (at, other)));
-                assert!(is_known, "{name}: nobody knows who holds slot {slot}");
+                assert!(
+                    is_known,
+                    "{name}: slot {slot} is not tracked by its consumer"
+                );
             }
             let is_watched = it
                 .alarm
                 .is_some_and(|at| self.agenda.alarms.contains(&(at, *consumer)));
             let is_limited = it.terms.ack_timeout_ms.is_some() && it.holds.len() > 0;
-            assert!(is_watched || !is_limited, "{name}: holds without an end");
+            assert!(
+                is_watched || !is_limited,
+                "{name}: an acknowledgement timeout has no timer"
+            );
         }
         let both = [queue.active, queue.exclusive];
         let known = both
             .into_iter()
             .flatten()
             .all(|consumer| queue.consumers.contains(&consumer) || queue.kept.contains(&consumer));
-        assert!(known, "{name}: serves a consumer that is gone");
+        assert!(
+            known,
+            "{name}: the active or exclusive consumer was removed"
+        );
         let idle = queue.has_single_active() && queue.active.is_none() && !queue.hands_over;
-        assert!(!idle || queue.consumers.is_empty(), "{name}: serves nobody");
+        assert!(
+            !idle || queue.consumers.is_empty(),
+            "{name}: no active consumer"
+        );
         if let Some(owner) = queue.owner {
             let conn = self.consumers.conn(owner);
             let knows = conn.is_some_and(|it| it.owned.contains(&queue.identity().id));
-            assert!(knows, "{name}: its owner does not know of it");
+            assert!(knows, "{name}: not listed by its owning connection");
         }
     }
 }

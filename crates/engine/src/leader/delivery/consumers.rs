@@ -12,74 +12,72 @@ use crate::{
     ConnId, ConnLimits, FrameLimit, LeaseMode, Millis, PoolChange, QueueId, SubId, ThrottleSpec,
 };
 
-/// A connection as the scheduler sees it.
+/// The scheduler's view of a connection.
 #[derive(Debug)]
 pub(crate) struct Conn {
     id: ConnId,
     pub(crate) limits: ConnLimits,
-    /// Budget bytes of deliveries that have not left for the peer.
+    /// Bytes of deliveries not yet written to the socket.
     pub(crate) outbound_bytes: u64,
-    /// Its consumers, whatever their standing.
+    /// Consumers in any state.
     pub(crate) consumers: Vec<u32>,
-    /// How many of them are subscriptions.
+    /// Number of active subscriptions.
     pub(crate) subscriptions: u32,
-    /// Deliveries to all of them so far.
+    /// Total deliveries so far.
     deliveries: u64,
-    /// Its watches.
     pub(crate) watches: u32,
-    /// Its exclusive queues.
+    /// Exclusive queues.
     pub(crate) owned: Vec<QueueId>,
-    /// Limits that several of its consumers share: deliveries still allowed. Others have none.
+    /// Remaining credit per shared prefetch pool. Unlimited pools have no entry.
     pools: BTreeMap<u32, i64>,
 }
 
-/// A consumer that ends with the first turn in which it gets something.
+/// A one-shot consumer, which ends after the first turn that delivers to it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Once {
-    /// How long its leases last; `None` = the queue's visibility timeout.
+    /// Lease duration; `None` = the queue's visibility timeout.
     pub(crate) lease_ms: Option<u64>,
 }
 
-/// What a consumer is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// A subscription.
+    /// An active subscription.
     Live,
-    /// A subscription that has ended; its connection still holds messages.
+    /// A cancelled subscription with unacknowledged messages.
     Kept,
-    /// Holds what its connection got without a subscription.
+    /// Holds the unacknowledged messages that a connection fetched with `Get`.
     Getter,
 }
 
-/// A subscription, or what is left of one.
+/// A subscription, or a holder of unacknowledged messages.
 #[derive(Debug)]
 pub(crate) struct Consumer {
     pub(crate) sub: SubId,
-    /// Where its connection stands.
+    /// Index of the connection.
     conn: u32,
     pub(crate) queue: QueueIndex,
-    /// Never used again; what operators see.
+    /// Public id; never reused.
     pub(crate) number: u64,
     /// `None` = unlimited.
     pub(crate) credit: Option<u32>,
     pub(crate) terms: Terms,
     pub(crate) standing: Standing,
-    /// Which delivery of its connection was its last; 0 = it had none.
+    /// The connection's delivery count at this consumer's last delivery; 0 = none yet.
     pub(crate) last_delivery: u64,
-    /// It is in its queue's `turns`.
+    /// Whether the consumer is in its queue's `turns`.
     pub(crate) is_ready: bool,
-    /// Index of its batch in this pass; `NIL` = none.
+    /// Index of the consumer's batch in this pass; `NIL` = none.
     pub(crate) batch: u32,
     /// Messages whose lease ends with the connection.
     pub(crate) holds: Holds,
-    /// When it is looked at whether it holds a message for too long.
+    /// When to next check the acknowledgement timeout.
     pub(crate) alarm: Option<Millis>,
 }
 
 /// All connections and subscriptions.
 #[derive(Debug)]
 pub(crate) struct Consumers {
-    /// Where each connection stands in `conns`.
+    /// Index of each connection in `conns`.
     by_conn: HashMap<ConnId, u32, RandomState>,
     conns: Vec<Option<Conn>>,
     free_conns: Vec<u32>,
@@ -151,16 +149,15 @@ impl Consumers {
         self.slots.get_mut(consumer as usize)?.as_mut()
     }
 
-    /// A consumer together with its connection.
     pub(crate) fn with_conn(&mut self, consumer: u32) -> Option<(&mut Consumer, &mut Conn)> {
         let it = self.slots.get_mut(consumer as usize)?.as_mut()?;
         let conn = self.conns.get_mut(it.conn as usize)?.as_mut()?;
-        // Its own may be gone, and another one in its place.
+        // The connection may have closed and its slot been reused.
         (conn.id == it.sub.conn).then_some((it, conn))
     }
 
-    /// What a consumer that was in line takes messages for, if it can take one; it is not in line
-    /// any more if it cannot.
+    /// Returns a scheduled consumer's delivery parameters, or marks it not ready if it cannot take
+    /// a message.
     pub(crate) fn ready(&mut self, consumer: u32) -> Option<Taker> {
         let (it, conn) = self.with_conn(consumer)?;
         if !it.can_take(conn) {
@@ -179,7 +176,7 @@ impl Consumers {
         self.by_sub.get(&sub).copied()
     }
 
-    /// Those of a connection that asked once and wait.
+    /// The connection's waiting one-shot consumers.
     pub(crate) fn asking_of(&self, conn: ConnId) -> Vec<u32> {
         let all = self.conn(conn).map_or(&[][..], |it| &it.consumers);
         let asks = |consumer: &u32| self.at(*consumer).is_some_and(|it| it.terms.once.is_some());
@@ -190,8 +187,7 @@ impl Consumers {
         self.by_number.get(&number).copied()
     }
 
-    /// Adds a subscription, or one who holds what its connection gets; returns its index and
-    /// number.
+    /// Adds a consumer and returns its index and number.
     pub(crate) fn insert(
         &mut self,
         sub: SubId,
@@ -239,7 +235,7 @@ impl Consumers {
         (index, number)
     }
 
-    /// A subscription ends; its connection still holds messages. Its token may be used again.
+    /// Cancels a subscription that still has unacknowledged messages. Its token may be reused.
     pub(crate) fn keep(&mut self, consumer: u32) {
         let Some((it, conn)) = self.with_conn(consumer) else {
             return;
@@ -269,42 +265,41 @@ impl Consumers {
     }
 }
 
-/// A subscription's terms.
+/// Subscription options.
 #[derive(Clone, Debug)]
 pub(crate) struct Terms {
-    /// What it may take at first; `None` = unlimited.
+    /// Initial credit; `None` = unlimited.
     pub(crate) credit: Option<u32>,
     pub(crate) lease: LeaseMode,
-    /// It asked once, and is no subscription.
+    /// Set for a one-shot consumer.
     pub(crate) once: Option<Once>,
-    /// The limit that it shares with others of its connection.
+    /// The prefetch pool shared with other consumers of the connection.
     pub(crate) pool: Option<u32>,
-    /// Higher ones are served first.
+    /// Higher priorities are served first.
     pub(crate) priority: i32,
-    /// The largest message that it can be sent.
+    /// The largest message the consumer can receive.
     pub(crate) frame_limit: FrameLimit,
-    /// It ends when it holds a message for so long.
+    /// The consumer is cancelled if a delivery stays unacknowledged this long.
     pub(crate) ack_timeout_ms: Option<u64>,
-    /// The throttles it declares.
     pub(crate) throttles: Box<[ThrottleSpec]>,
 }
 
 impl Terms {
-    /// By what it stands in its queue's line.
+    /// The consumer's scheduling class in its queue.
     pub(crate) const fn place_in_line(&self) -> (i32, FrameLimit) {
         (self.priority, self.frame_limit)
     }
 }
 
 impl Consumer {
-    /// It can be given a message, if it is its turn.
+    /// Whether the consumer has credit and its connection has capacity.
     pub(crate) fn can_take(&self, conn: &Conn) -> bool {
         self.credit != Some(0)
             && conn.has_room()
             && self.terms.pool.is_none_or(|pool| conn.pool_has_room(pool))
     }
 
-    /// A message was delivered to it.
+    /// Charges one delivery.
     pub(crate) fn take_credit(&mut self, conn: &mut Conn) {
         conn.deliveries += 1;
         self.last_delivery = conn.deliveries;
@@ -314,8 +309,8 @@ impl Consumer {
         }
     }
 
-    /// What a delivery took away, `count` deliveries that never left give back. Who only holds what
-    /// it has, or got one message, takes no other for it.
+    /// Refunds `count` deliveries that were never sent. Cancelled consumers and getters regain only
+    /// pool credit.
     pub(crate) fn give_credit(&mut self, conn: &mut Conn, count: u32) {
         if self.standing == Standing::Live {
             self.credit = self.credit.map(|left| left.saturating_add(count));
@@ -327,7 +322,7 @@ impl Consumer {
 }
 
 impl Conn {
-    /// The scheduler may hand it more.
+    /// Whether the outbound budget allows more deliveries.
     pub(crate) const fn has_room(&self) -> bool {
         self.outbound_bytes < self.limits.outbound_bytes_max
     }

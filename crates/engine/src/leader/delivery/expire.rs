@@ -1,4 +1,4 @@
-//! Messages whose time has come leave.
+//! Message expiry.
 
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
@@ -8,13 +8,13 @@ use crate::leader::queue::expiry::Expired;
 use crate::leader::throttle::admit::CONTENT_READS_MAX;
 use crate::{Engine, Millis};
 
-/// Turns of a queue with messages that are to be delivered at once or never.
+/// Maximum delivery turns for a queue with messages whose TTL is zero.
 const INSTANT_TURNS: usize = 64;
-/// Messages that leave before them in one step.
+/// Maximum older messages expired ahead of them in one step.
 const INSTANT_STEPS: usize = 4096;
 
 impl Engine {
-    /// Messages of a queue whose time has come by `until` leave, in `budget` steps at most.
+    /// Expires a queue's messages that are due by `until`, in at most `budget` steps.
     pub(crate) fn expire_messages(
         &mut self,
         cx: &mut Cx<'_>,
@@ -46,7 +46,7 @@ impl Engine {
         self.die(cx, index, &slots, Reason::Expired);
     }
 
-    /// A message that came at this time is to be delivered at once, or never.
+    /// Registers a message published at `at` that must be delivered immediately or expire.
     pub(crate) fn note_instant(&mut self, index: QueueIndex, at: Millis) {
         let instant = (index, Millis(at.0.saturating_sub(1)));
         if self.agenda.instant.last() != Some(&instant) {
@@ -54,8 +54,9 @@ impl Engine {
         }
     }
 
-    /// Delivers messages that leave with this step if nobody takes them. What expired before goes
-    /// first; very many of those take several steps, in which nothing else of the queue expires.
+    /// Delivers messages that would otherwise expire in this step. Older expired messages are
+    /// removed first; a large backlog takes several steps, during which the queue's regular expiry
+    /// pauses.
     pub(crate) fn deliver_instant(&mut self, cx: &mut Cx<'_>) {
         if self.agenda.instant.is_empty() {
             return;
@@ -91,7 +92,7 @@ impl Engine {
         }
     }
 
-    /// Messages of a queue whose time has come leave, unless some are to be delivered before.
+    /// Expires a queue's due messages, unless some still await immediate delivery.
     pub(crate) fn expire_due(&mut self, cx: &mut Cx<'_>, index: QueueIndex, budget: usize) {
         if !self.agenda.instant.iter().any(|(of, _)| *of == index) {
             self.expire_messages(cx, index, cx.now, budget);

@@ -1,7 +1,7 @@
-//! One message at once, without a subscription; limits that consumers share.
+//! Fetching messages without a subscription, and shared prefetch pools.
 //!
-//! What a connection got and has not settled hangs on a consumer that is none: one for each queue
-//! it gets from, there while it holds something.
+//! A connection's unacknowledged fetched messages belong to a pseudo-consumer, one per queue, that
+//! exists while it holds any.
 
 use super::consumers::{Standing, Terms};
 use super::{PassScratch, Picked, Taker, add_item, new_batch};
@@ -14,8 +14,8 @@ use crate::{
 };
 
 impl Engine {
-    /// What the next pass would do for a queue, now: what is over leaves, and consumers get what
-    /// they can take. Whether requests come in one read or in two must not change what they find.
+    /// Runs the queue's pending expiry and deliveries now, so that results do not depend on how
+    /// requests are split across socket reads.
     pub(crate) fn catch_up(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         self.finish_store(cx);
         self.expire_due(cx, index, self.config.slice());
@@ -50,7 +50,7 @@ impl Engine {
                     self.shown(index, batch)
                 }
                 Take::NoAck => {
-                    // What may not fit is held until its session has sent it.
+                    // A possibly oversized message is held until its session has sent it.
                     let may_hold = spec.frame_limit != FrameLimit::None;
                     let getter = may_hold.then(|| self.getter(index, (reply, None)));
                     let how = (LeaseMode::NoAck, spec.frame_limit);
@@ -73,7 +73,7 @@ impl Engine {
         cx.emit(reply.conn, after, Event::Got { token, result });
     }
 
-    /// What is answered with messages that are only shown.
+    /// The reply to a peek.
     fn shown(
         &self,
         index: QueueIndex,
@@ -104,7 +104,8 @@ impl Engine {
         let after = self.write_leases(cx, index, &mut pass);
         self.pass = pass;
         if let (Some(batch), Some(conn)) = (&batch, self.consumers.conn_mut(reply.conn)) {
-            // It goes whatever else is on its way, and counts: its session reports when it left.
+            // Sent regardless of the outbound budget, but charged to it until the session reports
+            // it drained.
             conn.outbound_bytes += batch.budget_bytes();
         }
         if let Some((consumer, _)) = getter {
@@ -115,7 +116,7 @@ impl Engine {
         (after, Got { batch, remaining })
     }
 
-    /// Takes the next message, if one can go.
+    /// Takes the next deliverable message.
     fn get_one(
         &mut self,
         cx: &mut Cx<'_>,
@@ -123,10 +124,10 @@ impl Engine {
         taker: Taker,
         pass: &mut PassScratch,
     ) -> Option<DeliveryBatch> {
-        /// Messages that wait for a throttle each by itself are passed over up to here.
+        /// Maximum individually throttled messages to skip.
         const STEPS_MAX: u32 = 1024;
         if self.state.queues.at(index).has_expired(cx.now) {
-            // More than one step puts away, and the next message may be one of them.
+            // Expiry has a backlog, which may include the next message.
             return None;
         }
         for _ in 0..STEPS_MAX {
@@ -162,7 +163,7 @@ impl Engine {
         None
     }
 
-    /// The one that holds what a connection gets from a queue.
+    /// Finds or creates the pseudo-consumer for a connection and queue.
     fn getter(
         &mut self,
         index: QueueIndex,

@@ -1,8 +1,8 @@
-//! What left a fast queue, for those who keep it where the end of the process does not lose it.
+//! The delivery journal of fast queues.
 //!
-//! Nobody waits until the records of these deliveries are on disk, so a process that is killed
-//! loses the newest of them. What was delivered has to say so when it comes again nevertheless:
-//! the journal is told of it apart, and at the next start tells what the log does not know.
+//! Their deliveries do not wait for the log, so a killed process loses the newest lease records.
+//! Redeliveries must still be flagged, so deliveries are also journaled separately and merged in at
+//! the next start.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,8 @@ use crate::state::queue::entries::{Flags, Slot};
 use crate::{Engine, Millis, QueueId};
 
 impl Engine {
-    /// Messages leave a fast queue for good, and the record of that is not waited for.
+    /// Journals messages removed from a fast queue on delivery, since their removal record is not
+    /// awaited.
     pub(crate) fn note_gone(&mut self, cx: &mut Cx<'_>, index: QueueIndex, gone: &[Slot]) {
         let queue = self.state.queues.at(index);
         let entries = gone.iter().map(|slot| queue.entries.at(*slot));
@@ -28,7 +29,7 @@ impl Engine {
         cx.journal.note_deliveries(&self.record);
     }
 
-    /// The log says from here on what was known from notes only.
+    /// Copies deliveries known only from the delivery journal into the log.
     pub(crate) fn write_noted(&mut self, cx: &mut Cx<'_>, noted: BTreeMap<QueueIndex, Vec<u64>>) {
         for (index, mut positions) in noted {
             let id = self.state.queues.at(index).identity().id;
@@ -40,7 +41,7 @@ impl Engine {
         }
     }
 
-    /// The record under construction becomes one that says that these were delivered.
+    /// Encodes a record that marks these positions as delivered.
     fn put_delivered(&mut self, cx: &Cx<'_>, id: QueueId, positions: &[u64]) {
         begin(&mut self.record, Kind::Leased, id, cx.now);
         self.record

@@ -1,8 +1,8 @@
-//! Deliveries: which queue, which message, which consumer.
+//! The delivery scheduler.
 //!
-//! Queues with something to deliver and somebody to take it wait in line, each gets a bounded turn.
-//! Within a queue the lanes pick the message, and the consumers that can take one take turns. A
-//! turn's leases are one record; its deliveries wait for it.
+//! Queues with a ready message and an available consumer each get a bounded turn, round robin.
+//! Within a queue the lanes pick the message and the consumers take turns. A turn's leases form one
+//! record, which its deliveries wait for.
 
 pub(crate) mod consumer_checks;
 pub(crate) mod consumers;
@@ -37,7 +37,7 @@ use crate::{
     Lsn, Millis, Ordering, Span, SubId,
 };
 
-/// Buffers used again in every pass.
+/// Buffers reused across passes.
 #[derive(Debug, Default)]
 pub(crate) struct PassScratch {
     pub(crate) positions: Vec<u64>,
@@ -47,52 +47,50 @@ pub(crate) struct PassScratch {
     batches: Vec<OpenBatch>,
     /// Positions leased without a timeout.
     pub(crate) untimed: Vec<u64>,
-    /// Ends of leases that are as long as was asked for, with their positions.
+    /// Expiry times and positions of leases with a client-chosen duration.
     asked: Vec<(Millis, u64)>,
-    /// Consumers that asked once and were given something.
+    /// One-shot consumers that were served.
     served: Vec<u32>,
-    /// Messages that are gone once they are delivered.
+    /// Messages removed on delivery.
     pub(crate) gone: Vec<Slot>,
     /// Pages that this pass may still read.
     pub(crate) reads: u32,
     pub(crate) throttle: Scratch,
 }
 
-/// Who a message is taken for.
+/// The consumer that a message is taken for.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Taker {
-    /// The consumer's number; of one without a lease it does not matter.
+    /// The consumer's number; irrelevant without a lease.
     pub(crate) number: u64,
     pub(crate) lease: LeaseMode,
-    /// The largest message that it can be sent.
+    /// The largest message the consumer can receive.
     pub(crate) frame_limit: FrameLimit,
     /// How long a timed lease lasts; `None` = the queue's visibility timeout.
     pub(crate) lease_ms: Option<u64>,
 }
 
-/// What was taken out of a queue.
+/// The result of picking a message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Picked {
-    /// A message.
     Message {
         slot: Slot,
-        /// What throttles were charged for it.
+        /// The throttle permit.
         permit: u32,
-        /// The end of its lease.
+        /// The end of the lease.
         expires_at: Millis,
     },
-    /// The next message waits for a throttle; there may be another one.
+    /// The next message was throttled; try again for another.
     Again,
     /// The next message is in the first page of this lane.
     InPage(u32),
-    /// There is none.
     Nothing,
 }
 
-/// What became of one step of a queue's turn.
+/// The result of one step of a queue's turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Served {
-    /// A message was delivered, or a consumer that can take none left the line.
+    /// A message was delivered or throttled, or a consumer was descheduled.
     One,
     /// The next message is in the first page of this lane.
     InPage(u32),
@@ -108,13 +106,13 @@ struct OpenBatch {
     batch: DeliveryBatch,
 }
 
-/// Messages a queue may deliver before the next one has its turn.
+/// Maximum deliveries per turn of a queue.
 const TURN_MESSAGES: u32 = 1024;
 /// Turns in one pass.
 const PASS_TURNS: usize = 8;
 
 impl PassScratch {
-    /// A new pass may read pages.
+    /// Resets the page read budget.
     pub(crate) const fn allow_reads(&mut self) {
         self.reads = READS_MAX;
         self.throttle.reads = CONTENT_READS_MAX;
@@ -122,7 +120,7 @@ impl PassScratch {
 }
 
 impl Engine {
-    /// One pass over the line of queues.
+    /// Gives the next runnable queues one turn each.
     pub(crate) fn deliver(&mut self, cx: &mut Cx<'_>) {
         self.pass.allow_reads();
         for _ in 0..PASS_TURNS.min(self.agenda.runnable.len()) {
@@ -135,7 +133,7 @@ impl Engine {
         }
     }
 
-    /// One turn of a queue, unless messages are left that expired by `expired_by`: those leave
+    /// Runs one turn of a queue, unless messages that expired by `expired_by` must be removed
     /// first.
     pub(crate) fn serve(&mut self, cx: &mut Cx<'_>, index: QueueIndex, expired_by: Millis) {
         if self.state.queues.at(index).has_expired(expired_by) {
@@ -202,7 +200,7 @@ impl Engine {
         }
     }
 
-    /// Takes the next message of a queue that no throttle holds.
+    /// Takes a queue's next unthrottled message.
     pub(crate) fn pick_for(
         &mut self,
         cx: &mut Cx<'_>,
@@ -240,7 +238,7 @@ impl Engine {
         }
     }
 
-    /// A leased message joins the deliveries of its consumer in this turn.
+    /// Adds a message to its consumer's batch for this turn.
     fn put_delivery(
         &mut self,
         index: QueueIndex,
@@ -303,7 +301,7 @@ impl Engine {
         }
     }
 
-    /// Writes what the turn charged and its leases; returns the log position its deliveries wait
+    /// Logs the turn's throttle charges and leases. Returns the log position its deliveries wait
     /// for.
     pub(crate) fn write_leases(
         &mut self,
@@ -313,7 +311,7 @@ impl Engine {
     ) -> Lsn {
         let charged = !pass.throttle.charged.is_empty();
         if charged {
-            // Also of a fast queue: a crash must not let more go than the limits say.
+            // Fast queues too: a crash must not allow deliveries beyond the limits.
             let permits = core::mem::take(&mut pass.throttle.permits);
             self.throttles.write_charges(
                 &mut cx.writer(&mut self.record),
@@ -343,12 +341,12 @@ impl Engine {
         if !fast {
             return queue.last_lsn;
         }
-        // Nobody waits for what a fast queue says of its leases.
+        // Nothing waits for a fast queue's lease records.
         queue.last_lsn = before;
         if queue.config().ordering == Ordering::None && !charged {
             queue.stored_lsn
         } else {
-            // The next of a group goes only when the one before it left for good.
+            // A group's next message may be sent only once its predecessor's removal is durable.
             queue.last_lsn
         }
     }
@@ -405,7 +403,7 @@ impl Queue {
         (expires_at, taken)
     }
 
-    /// What may not fit a frame has a lease, whatever was asked for: it could not come back.
+    /// A possibly oversized message is leased even in no-ack mode, so that it can be requeued.
     fn is_leased_to(&self, taker: Taker, slot: Slot) -> bool {
         let entry = self.entries.at(slot);
         match taker.lease {
@@ -477,7 +475,7 @@ pub(crate) fn add_item(
     item
 }
 
-/// The number of a buffer among the chunks of a batch. Neighbours mostly share one.
+/// The index of a buffer in a batch's chunks. Consecutive messages usually share one.
 fn chunk_of(buffer: &Bytes, chunks: &mut Vec<Bytes>) -> u32 {
     let is_last = chunks
         .last()

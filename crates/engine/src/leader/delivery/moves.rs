@@ -1,4 +1,4 @@
-//! Messages leave: for good, or to another queue.
+//! Removes messages or moves them to another queue.
 
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
@@ -131,10 +131,10 @@ impl Engine {
     }
 }
 
-/// What decides when a failed message is due again.
+/// Inputs for computing a retry time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Retry {
     pub(crate) now: Millis,
-    /// Replaces the policy's delay.
+    /// Overrides the policy's delay.
     pub(crate) delay_ms: Option<u64>,
 }

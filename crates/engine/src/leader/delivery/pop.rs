@@ -1,9 +1,7 @@
-//! Messages for who asks once: leased for a time, maybe after a wait; and a look at what comes
-//! next.
+//! One-shot requests for timed leases, optionally blocking, and peeks.
 //!
-//! Who asks for leases stands in the queue's line of consumers like a subscription that ends with
-//! its first turn in which it gets something. So waiting is fair in the order of arrival, beside
-//! subscriptions too.
+//! A one-shot request is scheduled like a subscription that ends after its first delivery, so
+//! waiting is fair in arrival order, also relative to subscriptions.
 
 use super::consumers::{Once, Standing, Terms};
 use super::settle::LEASE_MS_MAX;
@@ -18,18 +16,17 @@ use crate::{
     ReplyTo, SubId,
 };
 
-/// Messages that expired and are in the way of who asks.
+/// Maximum expired messages removed before serving a request.
 const EXPIRED_MAX: usize = 1024;
 
-/// A look ends with the message that brings it to this size.
+/// A peek stops at the message that reaches this size.
 const SHOWN_BYTES_MAX: u64 = 16 << 20;
 
-/// Who does not want to wait does so, until its connection has room or the queue has put away what
-/// expired; and no longer than this.
+/// How long a non-blocking request may wait for outbound capacity or an expiry backlog.
 const HELD_UP_MS: u64 = 1000;
 
 impl Engine {
-    /// Answers at once, or leaves a consumer that is answered later.
+    /// Replies immediately or registers a one-shot consumer.
     pub(crate) fn pop(
         &mut self,
         cx: &mut Cx<'_>,
@@ -83,7 +80,7 @@ impl Engine {
         }
     }
 
-    /// Who asked once has waited for long enough.
+    /// Ends a one-shot consumer's wait with an empty reply.
     pub(crate) fn end_wait(&mut self, cx: &mut Cx<'_>, consumer: u32) {
         let Some(it) = self.consumers.at(consumer) else {
             return;
@@ -93,7 +90,7 @@ impl Engine {
         self.end_consumer(cx, consumer, Held::Requeue);
     }
 
-    /// Who waits, for messages or for a key, is to wait no longer.
+    /// Cancels a blocked pop or key-value command.
     pub(crate) fn on_cancel_wait(&mut self, cx: &mut Cx<'_>, reply: ReplyTo) {
         if self.cancel_keys(cx, reply) {
             return;
@@ -111,25 +108,24 @@ impl Engine {
         }
     }
 
-    /// Messages that were popped never reached their client, whose connection is gone.
+    /// Requeues popped messages whose connection closed before they were sent.
     pub(crate) fn on_got_undelivered(
         &mut self,
         cx: &mut Cx<'_>,
         conn: ConnId,
         mut batch: DeliveryBatch,
     ) {
-        // Nobody of the same connection may get them.
+        // Do not deliver them to another request on the same connection.
         for consumer in self.consumers.asking_of(conn) {
             self.end_consumer(cx, consumer, Held::Requeue);
         }
         for item in &mut batch.items {
-            // It left, as far as throttles know.
+            // Throttles have already counted the delivery as sent.
             item.permit = 0;
         }
         self.on_undelivered(cx, conn, &batch);
     }
 
-    /// Nothing is ready.
     fn answer_empty(&self, cx: &mut Cx<'_>, index: QueueIndex, sub: SubId) {
         let queue = self.state.queues.at(index);
         let (batch, remaining) = (None, queue.depth());
@@ -140,14 +136,14 @@ impl Engine {
         cx.emit(sub.conn, queue.last_lsn, event);
     }
 
-    /// Those who asked once and got something have what they wanted.
+    /// Ends the one-shot consumers that were served.
     pub(crate) fn end_served(&mut self, cx: &mut Cx<'_>, served: &mut Vec<u32>) {
         for consumer in served.drain(..) {
             self.end_consumer(cx, consumer, Held::Requeue);
         }
     }
 
-    /// The messages that would be delivered next; nothing changes.
+    /// Peeks at the messages that would be delivered next.
     pub(crate) fn look(
         &mut self,
         cx: &mut Cx<'_>,
@@ -168,7 +164,7 @@ impl Engine {
         self.show(cx.now, index, &slots)
     }
 
-    /// The oldest message that could be delivered now; nothing changes.
+    /// Peeks at the oldest deliverable message.
     pub(crate) fn look_at_oldest(
         &mut self,
         cx: &mut Cx<'_>,
@@ -190,10 +186,10 @@ impl Engine {
         self.show(cx.now, index, &slots)
     }
 
-    /// Messages as they are delivered, but without leases.
+    /// Builds a delivery batch without leases.
     fn show(&self, now: Millis, index: QueueIndex, slots: &[Slot]) -> Option<DeliveryBatch> {
         let queue = self.state.queues.at(index);
-        // No lease is of a consumer of this number.
+        // This consumer number matches no lease.
         let mut batch = new_batch(queue, u64::MAX, (now, Millis(0)));
         let mut bytes = 0;
         for slot in slots {
@@ -206,7 +202,7 @@ impl Engine {
     }
 }
 
-/// The answer to who waits when the queue is deleted.
+/// The reply to a blocked pop whose queue was deleted.
 pub(crate) const fn queue_gone(token: u32) -> Event {
     Event::Got {
         token,

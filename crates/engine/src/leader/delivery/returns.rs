@@ -1,9 +1,9 @@
-//! What consumers held that are gone goes back to its queue.
+//! Requeues the unacknowledged messages of ended consumers.
 //!
-//! A few messages at once, many in slices. The queue delivers nothing until all are back: so they
-//! come in their order, as if they had come back in one step. Other queues go on. Only where a
-//! queue is longer than it may be, the oldest give way with each slice, and which key's turn is
-//! next may be another one.
+//! Large sets are requeued in slices. The queue pauses delivery meanwhile, so the order is the same
+//! as for a single step; other queues are unaffected. The exception is a queue over its length
+//! limit, which drops its oldest messages after each slice and may end up with a different next
+//! fairness key.
 
 use crate::api::ids::QueueIndex;
 use crate::collections::line::Line;
@@ -11,21 +11,21 @@ use crate::leader::Cx;
 use crate::state::queue::entries::Slot;
 use crate::{Engine, Millis, QueueId};
 
-/// So many slices go back at once.
+/// Up to this many slices are requeued immediately.
 const SLICES_AT_ONCE: usize = 4;
 
-/// Messages on their way back.
+/// A requeue in progress.
 #[derive(Debug)]
 pub(crate) struct Return {
     queue: QueueId,
-    /// The number of the consumer that is gone.
+    /// The ended consumer's number.
     consumer: u64,
-    /// What it may have held.
+    /// The consumer's held messages, including stale entries.
     held: Line<(Millis, Slot)>,
 }
 
 impl Engine {
-    /// What a consumer holds until its connection is gone goes back to the queue.
+    /// Requeues a consumer's connection-scoped leases.
     pub(crate) fn requeue_held(&mut self, cx: &mut Cx<'_>, index: QueueIndex, consumer: u32) {
         let Some(it) = self.consumers.at_mut(consumer) else {
             return;
@@ -44,7 +44,7 @@ impl Engine {
         });
     }
 
-    /// Looks at so many of them, and returns those that the consumer held.
+    /// Requeues those of the next `most` entries that the consumer still holds.
     fn return_some(
         &mut self,
         cx: &mut Cx<'_>,
@@ -56,19 +56,18 @@ impl Engine {
         let some = core::iter::from_fn(|| held.pop_front()).take(most);
         let some = some.filter(|hold| queue.is_held(consumer, *hold));
         let mut slots: Vec<_> = some.map(|(_, slot)| slot).collect();
-        // In their old order. A slot whose message was settled and that holds another one now may
-        // be there twice.
+        // Restore position order. A reused slot may appear twice.
         slots.sort_unstable_by_key(|slot| queue.entries.at(*slot).position);
         slots.dedup();
         self.requeue_all(cx, index, &slots);
     }
 
-    /// A slice of what is on its way back.
+    /// Runs one slice of the pending requeues.
     pub(crate) fn run_returns(&mut self, cx: &mut Cx<'_>) {
         let Some(mut it) = self.agenda.returns.pop_front() else {
             return;
         };
-        // It goes with its queue.
+        // The queue may have been deleted.
         let Some(index) = self.state.queues.index_of(it.queue) else {
             return;
         };

@@ -1,4 +1,4 @@
-//! Consumers settle what they hold.
+//! Handles settlements: ack, nack, reject, requeue and lease extension.
 
 use super::moves::{Move, Retry};
 use crate::api::ids::QueueIndex;
@@ -20,20 +20,22 @@ use crate::{
 pub(crate) struct SettleScratch {
     acked: Vec<Slot>,
     dead: Vec<Slot>,
-    /// Rejected ones of a queue with an exchange for dead letters, and those returned too often.
+    /// Rejected messages of a queue with a dead-letter exchange; `spent` holds those over the
+    /// delivery limit.
     rejected: Vec<Slot>,
     spent: Vec<Slot>,
     failed: Timed,
     extended: Timed,
     requeued: Vec<u64>,
-    /// Those whose delivery does not count.
+    /// Messages whose delivery is not counted.
     uncounted: Vec<u64>,
-    /// Some message went back to its place.
+    /// Whether any message was requeued.
     came_back: bool,
 }
 
 impl SettleScratch {
-    /// A message failed and is due again then; without a position nothing is written.
+    /// Records a failure with its retry time. A transient message has no position and is not
+    /// logged.
     pub(crate) fn push_failed(&mut self, position: Option<u64>, due: Millis) {
         self.failed.push(position, due);
     }
@@ -80,7 +82,7 @@ impl Engine {
         self.answer_settle(cx, answer, results, after);
     }
 
-    /// Settles items of one queue; returns the log position their answers wait for.
+    /// Settles items of one queue and returns the log position the reply waits for.
     fn settle_run(
         &mut self,
         cx: &mut Cx<'_>,
@@ -99,7 +101,7 @@ impl Engine {
         };
         let Some(index) = index else {
             results.extend(items.iter().map(|item| match item.settlement {
-                // Whether the queue exists is not said to who may not know.
+                // Do not reveal to an unauthorized client whether the queue exists.
                 Settlement::Refused(error) => Err(error),
                 Settlement::Ack
                 | Settlement::Fail { .. }
@@ -120,7 +122,7 @@ impl Engine {
                 if let Some(lease) = self.asks_script(index, item) {
                     let owed = self.scripts.answers.owe(answer, results.len());
                     self.ask_about_nack(index, (lease, owed), item, &batch.data);
-                    // Stands for what is decided later.
+                    // Placeholder until the script decides.
                     results.push(Ok(Millis(0)));
                     continue;
                 }
@@ -172,7 +174,7 @@ impl Engine {
                 scratch.came_back = true;
             }
             Settlement::Ack => {
-                // Out of the leases at once: the same id later in the batch is not leased.
+                // Remove the lease now, so that a repeated id in the batch is not found.
                 queue.leases.remove(item.id);
                 scratch.acked.push(lease.slot);
             }
@@ -208,7 +210,7 @@ impl Engine {
                 }
                 return Ok(expires_at);
             }
-            // A nack is one of the others by now.
+            // A nack was already converted to another settlement.
             Settlement::Nack { .. } | Settlement::Refused(_) => {}
         }
         if lease.consumer != 0 {
@@ -217,7 +219,7 @@ impl Engine {
         Ok(Millis(0))
     }
 
-    /// The lease that an item says failed, when a script decides what follows.
+    /// The failed lease, if `on_failure` decides what happens to it.
     fn asks_script(&self, index: QueueIndex, item: &SettleItem) -> Option<Lease> {
         let queue = self.state.queues.at(index);
         let fails = matches!(item.settlement, Settlement::Fail { .. });
@@ -259,7 +261,7 @@ impl Engine {
         self.unhold(lease.consumer, lease.slot);
     }
 
-    /// A message whose delivery failed by a script's word goes to the dead-letter queue.
+    /// Sends a message to the dead-letter queue or exchange, or drops it if there is neither.
     pub(crate) fn push_dead(&self, index: QueueIndex, slot: Slot, scratch: &mut SettleScratch) {
         if self.state.queues.dead_letters_of(index).is_some() {
             scratch.dead.push(slot);
@@ -270,7 +272,7 @@ impl Engine {
         }
     }
 
-    /// The message goes to the dead-letter queue, or away when there is none.
+    /// Ends the lease and dead-letters the message.
     fn set_dead(
         &mut self,
         index: QueueIndex,
@@ -288,7 +290,7 @@ impl Engine {
         index: QueueIndex,
         scratch: &mut SettleScratch,
     ) {
-        // First: a message may be extended and then settled, but not the other way round.
+        // Extensions go first: a message may be extended and then settled, but not the reverse.
         if self.state.queues.at(index).config().durability == DeliveryDurability::Committed {
             self.write_timed(cx, index, Kind::Extended, &mut scratch.extended);
         }
@@ -337,7 +339,7 @@ impl Engine {
         self.state.queues.at_mut(index).last_lsn = self.append(cx);
     }
 
-    /// Writes that leases ended as requeues. A fast queue's leases were never written.
+    /// Logs requeued leases. Skipped for fast queues.
     pub(crate) fn write_requeued(
         &mut self,
         cx: &mut Cx<'_>,
@@ -359,7 +361,7 @@ impl Engine {
         positions.clear();
     }
 
-    /// Writes that leases ended without a delivery.
+    /// Logs leases that ended without a delivery.
     pub(crate) fn write_returned(
         &mut self,
         cx: &mut Cx<'_>,
@@ -384,7 +386,7 @@ impl Engine {
         positions.clear();
     }
 
-    /// Leases whose time is over fail, `budget` at most; those of the reclaim grace just end.
+    /// Fails at most `budget` expired leases. Reclaim-grace leases end without counting a failure.
     pub(crate) fn expire_leases(&mut self, cx: &mut Cx<'_>, index: QueueIndex, budget: usize) {
         let mut scratch = core::mem::take(&mut self.pass.settle);
         let mut came_back = false;

@@ -1,4 +1,4 @@
-//! Connections and subscriptions come, and are given credit.
+//! Handles subscribe requests, credit and outbound budget.
 
 use super::consumers::{Standing, Terms};
 use crate::api::ids::QueueIndex;
@@ -81,7 +81,7 @@ impl Engine {
         Ok(index)
     }
 
-    /// One consumer may want to be the only one.
+    /// Enforces exclusive consumers.
     fn check_exclusive(
         &self,
         index: QueueIndex,
@@ -102,7 +102,7 @@ impl Engine {
         policy.and_then(|it| it.consumer_timeout_ms).or(asked_ms)
     }
 
-    /// Puts a consumer in line if it can take a message.
+    /// Schedules a consumer if it can take a message.
     pub(crate) fn refresh_consumer(&mut self, consumer: u32) {
         let Some((it, conn)) = self.consumers.with_conn(consumer) else {
             return;
@@ -145,7 +145,8 @@ impl Engine {
         let Some(it) = self.consumers.conn_mut(conn) else {
             return;
         };
-        // Who is first may take all the room that they share: it is who has waited longest.
+        // The first consumer may use all the shared capacity, so start with the one that has waited
+        // longest.
         let mut consumers = it.consumers.clone();
         consumers.sort_by_key(|it| self.consumers.at(*it).map(|it| it.last_delivery));
         for consumer in consumers {
@@ -170,12 +171,12 @@ impl Engine {
         if let Some(index) = self.state.queues.index_of(batch.queue_id) {
             self.take_back(cx, index, batch);
         }
-        // The subscription may go on (its content could not be read), and so do others of the
-        // connection: they have room again.
+        // The subscription may continue (if the content was unreadable), and the connection's other
+        // consumers have capacity again.
         self.refresh_consumers_of(conn);
     }
 
-    /// Messages of a delivery that did not leave return to their places, the attempt not counted.
+    /// Requeues the messages of an unsent delivery without counting the attempt.
     fn take_back(&mut self, cx: &mut Cx<'_>, index: QueueIndex, batch: &DeliveryBatch) {
         let mut positions = Vec::new();
         let mut came_back = false;
@@ -185,7 +186,7 @@ impl Engine {
                 continue;
             };
             let entry = queue.entries.at(lease.slot);
-            // This lease may have ended while the delivery waited, and another have begun.
+            // The lease may have ended, and another begun, while the delivery waited.
             let lease_of = (lease.consumer, entry.deliveries, u32::from(entry.redrives));
             if lease_of != (batch.consumer, item.deliveries, item.redrives) {
                 continue;

@@ -1,9 +1,7 @@
-//! Subscriptions end: by their session's word, with their connection or queue, or because they held
-//! a message for too long.
+//! Ends subscriptions: on cancel, disconnect, queue deletion or acknowledgement timeout.
 //!
-//! Messages whose lease ends with the connection stay with it when their subscription is cancelled,
-//! if its session wants so: the consumer is *kept* until they are settled. A queue with a single
-//! active consumer waits for that before the next one is served.
+//! If the session requests it, a cancelled consumer is *kept* until its unacknowledged messages are
+//! settled. A queue with a single active consumer waits for that before activating the next.
 
 use super::consumers::{Consumer, Standing};
 use super::pop::queue_gone;
@@ -19,7 +17,7 @@ use crate::{
     SubscriptionEnd,
 };
 
-/// Consumers that one pass looks at whether they hold a message for too long.
+/// Acknowledgement timeouts checked per pass.
 const ALARMS_MAX: usize = 64;
 
 impl Engine {
@@ -35,9 +33,9 @@ impl Engine {
         let Some(it) = self.consumers.conn_mut(conn) else {
             return;
         };
-        // Nothing goes to it any more, also when one of its consumers makes room for another.
+        // Prevent deliveries to this connection while its consumers are being ended.
         it.limits.outbound_bytes_max = 0;
-        // Taken out first: each is then removed without looking for it.
+        // Take the list first, so that removing each consumer needs no search.
         for consumer in core::mem::take(&mut it.consumers) {
             self.end_consumer(cx, consumer, Held::Requeue);
         }
@@ -45,7 +43,8 @@ impl Engine {
         self.consumers.disconnect(conn);
     }
 
-    /// Ends a consumer: leases with a timeout stay, those of the connection are requeued, or kept.
+    /// Ends a consumer. Timed leases continue; connection leases are requeued or kept according to
+    /// `held`.
     pub(crate) fn end_consumer(&mut self, cx: &mut Cx<'_>, consumer: u32, held: Held) {
         let Some(it) = self.consumers.at(consumer) else {
             return;
@@ -73,7 +72,7 @@ impl Engine {
         self.touch(index);
     }
 
-    /// A subscription takes nothing more from its queue.
+    /// Stops deliveries to a subscription.
     fn leave_queue(&mut self, cx: &Cx<'_>, index: QueueIndex, consumer: u32) {
         let Some(it) = self.consumers.at_mut(consumer) else {
             return;
@@ -93,7 +92,7 @@ impl Engine {
         self.withdraw(cx.now, index, &throttles);
     }
 
-    /// Nothing is left of a consumer.
+    /// Removes a consumer completely.
     fn drop_consumer(&mut self, index: QueueIndex, consumer: u32) {
         if let Some(gone) = self.consumers.remove(consumer) {
             self.forget_alarm(&gone, consumer);
@@ -105,7 +104,7 @@ impl Engine {
         }
     }
 
-    /// Leased messages go back to their old positions: nacked, or their consumer is gone.
+    /// Requeues leased messages at their original positions.
     pub(crate) fn requeue_all(&mut self, cx: &mut Cx<'_>, index: QueueIndex, slots: &[Slot]) {
         if slots.is_empty() {
             return;
@@ -127,7 +126,7 @@ impl Engine {
         self.make_way(cx, index);
     }
 
-    /// A message was leased to a consumer until its connection is gone.
+    /// Tracks a message leased for the lifetime of the consumer's connection.
     pub(crate) fn hold(&mut self, now: Millis, number: u64, slot: Slot) {
         let Some(consumer) = self.consumers.index_of(number) else {
             return;
@@ -141,7 +140,7 @@ impl Engine {
         }
     }
 
-    /// Nothing was got.
+    /// Removes a pseudo-consumer that holds no messages.
     pub(crate) fn drop_idle_getter(&mut self, index: QueueIndex, consumer: u32) {
         let it = self.consumers.at(consumer);
         if it.is_some_and(|it| it.holds.len() == 0) {
@@ -149,7 +148,7 @@ impl Engine {
         }
     }
 
-    /// A message that a consumer held until its connection is gone has been settled.
+    /// Stops tracking a settled message.
     pub(crate) fn unhold(&mut self, number: u64, slot: Slot) {
         let Some(consumer) = self.consumers.index_of(number) else {
             return;
@@ -171,8 +170,8 @@ impl Engine {
         }
     }
 
-    /// The next consumer of a queue that serves one at a time, when the one before has settled what
-    /// it held: the first that came of those with the highest priority.
+    /// Activates the next single active consumer once the previous one has settled its messages:
+    /// the earliest with the highest priority.
     pub(crate) fn choose_active(&mut self, index: QueueIndex) {
         let queue = self.state.queues.at_mut(index);
         queue.hands_over &= queue.leases.len() > 0;
@@ -195,7 +194,7 @@ impl Engine {
         }
     }
 
-    /// Ends every subscription of a queue that is deleted.
+    /// Ends every subscription of a deleted queue.
     pub(crate) fn end_subscriptions(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let after = self.catalog_lsn;
         let queue = self.state.queues.at_mut(index);
@@ -224,7 +223,7 @@ impl Engine {
         }
     }
 
-    /// A consumer that may hold a message only for so long is looked at when that is over.
+    /// Schedules a consumer's timeout check.
     pub(crate) fn arm_alarm(&mut self, consumer: u32, at: Millis) {
         if let Some(it) = self.consumers.at_mut(consumer) {
             it.alarm = Some(at);
@@ -238,7 +237,7 @@ impl Engine {
         }
     }
 
-    /// Consumers that held a message for too long end.
+    /// Ends consumers whose acknowledgement or wait timeout has passed.
     pub(crate) fn run_alarms(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..ALARMS_MAX {
             let Some((at, consumer)) = self
@@ -286,7 +285,7 @@ impl Engine {
 }
 
 impl Queue {
-    /// A message that was leased to a consumer at that time still is.
+    /// Whether the message leased to `consumer` at `at` is still leased to it.
     pub(crate) fn is_held(&self, consumer: u64, (at, slot): (Millis, Slot)) -> bool {
         let entry = self.entries.live(slot);
         let Some(entry) = entry.filter(|it| it.place == Place::Leased) else {
@@ -296,25 +295,23 @@ impl Queue {
         lease.is_some_and(|it| it.consumer == consumer && it.slot == slot && it.since == at)
     }
 
-    /// The lease that a settlement means.
+    /// The lease that a settlement refers to.
     pub(crate) fn lease_meant(&self, item: &SettleItem) -> Option<Lease> {
         let lease = self.leases.find(item.id);
         lease.filter(|lease| item.queue.means(lease.consumer))
     }
 
-    /// It serves one consumer at a time.
     pub(crate) fn has_single_active(&self) -> bool {
         let policy = self.config().amqp.as_ref();
         policy.is_some_and(|policy| policy.single_active_consumer)
     }
 
-    /// This consumer is served when it is its turn.
+    /// Whether the consumer is eligible under the single active consumer rule.
     pub(crate) fn may_serve(&self, consumer: u32) -> bool {
         !self.has_single_active() || self.active == Some(consumer)
     }
 
-    /// That messages were delivered is written down: so that a lease holds after a restart, or that
-    /// the next consumer is told.
+    /// Whether deliveries are logged, so that leases or the redelivered flag survive a restart.
     pub(crate) fn remembers_deliveries(&self) -> bool {
         self.config().durability == DeliveryDurability::Committed || self.config().amqp.is_some()
     }

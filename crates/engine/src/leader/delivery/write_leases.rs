@@ -1,4 +1,4 @@
-//! The leases of a queue that becomes a committed one are written down.
+//! Logs the existing leases of a queue that changes from fast to committed.
 
 use super::settle::Timed;
 use crate::Engine;
@@ -9,7 +9,7 @@ use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Place;
 
 impl Engine {
-    /// A fast queue's leases were never written; a committed queue's have to be on disk.
+    /// A fast queue does not log its leases, but a committed queue needs them on disk.
     pub(crate) fn write_leases_now_committed(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let queue = self.state.queues.at(index);
 

@@ -1,4 +1,4 @@
-//! A message on its way in: its properties, and what the queue's keys make of them.
+//! A message being published, and the computation of its deduplication and ordering keys.
 
 use bytes::Bytes;
 
@@ -13,29 +13,29 @@ use crate::{
     Overflow, PublishError, PublishItem, idempotency_hash,
 };
 
-/// A message's properties, out of the bytes it came in, or as a script has it.
+/// A new message's properties, from the publish request or a script result.
 #[derive(Clone, Debug)]
 pub(crate) struct Incoming<'a> {
     /// Headers and payload.
     pub(crate) content: &'a [u8],
-    /// The buffer that the content lies in, and where, if it may be kept.
+    /// The buffer holding the content and the offset in it, if the buffer may be retained.
     pub(crate) buffer: Option<(&'a Bytes, u32)>,
     pub(crate) form: Form,
-    /// What a script says of it, as it follows the content; empty = nothing.
+    /// Encoded script attributes; empty = none.
     pub(crate) attributes: &'a [u8],
     pub(crate) key: &'a str,
     pub(crate) weight: u32,
     pub(crate) idempotency_key: &'a [u8],
     pub(crate) delay_ms: u64,
-    /// It leaves undelivered so long after it came in.
+    /// Time to live.
     pub(crate) ttl_ms: Option<u64>,
     pub(crate) priority: u8,
     pub(crate) transient: bool,
-    /// It is unclassified.
+    /// Set if the message is unclassified.
     pub(crate) parked: Option<NewParked>,
 }
 
-/// What is known of a new message on which the script failed.
+/// The state of a new message whose script failed.
 #[derive(Clone, Debug)]
 pub(crate) struct NewParked {
     pub(crate) known: Unclassified,
@@ -43,7 +43,7 @@ pub(crate) struct NewParked {
     pub(crate) error: String,
 }
 
-/// What the queue's keys say of a message.
+/// Hashes of a message's deduplication and ordering keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Keys {
     pub(crate) dedup: Option<u128>,
@@ -51,7 +51,7 @@ pub(crate) struct Keys {
 }
 
 impl<'a> Incoming<'a> {
-    /// As its producer has it.
+    /// Uses the producer's values.
     pub(crate) fn new(item: &PublishItem, data: &'a Bytes) -> Self {
         Self {
             content: item.content.of(data),
@@ -80,7 +80,7 @@ impl<'a> Incoming<'a> {
     }
 }
 
-/// A part of the key may be returned by a script.
+/// Whether a script may supply a part of the key.
 fn needs_script(parts: &[KeyPart]) -> bool {
     parts.iter().any(|part| match part.kind {
         KeyKind::FairnessKey | KeyKind::Attribute => true,
@@ -89,7 +89,7 @@ fn needs_script(parts: &[KeyPart]) -> bool {
 }
 
 impl Engine {
-    /// The keys the queue asks for; refuses what the queue refuses.
+    /// Computes the message's keys; fails if it is too large or lacks a required ordering key.
     pub(crate) fn keys_of(
         &self,
         index: QueueIndex,
@@ -118,8 +118,8 @@ impl Engine {
         }
     }
 
-    /// The keys of a message that is stored unclassified: what its producer's values make of them,
-    /// where a script may still change it. So a group may be missing that the queue asks for.
+    /// Computes provisional keys for an unclassified message from the producer's values. A required
+    /// ordering key may be missing if a script can still supply it.
     pub(crate) fn keys_of_unclassified(
         &self,
         index: QueueIndex,
@@ -141,7 +141,7 @@ impl Engine {
 
     pub(crate) fn check_size(&self, new: &Incoming<'_>) -> Result<(), PublishError> {
         let max = self.config.limits.message_bytes_max as usize;
-        // A dead letter was taken once, and has grown by its history since.
+        // A dead letter passed this check before its history was added.
         let is_dead_letter = marks_dead_letter(new.attributes);
         if new.content.len() <= max || is_dead_letter {
             return Ok(());
@@ -154,7 +154,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Refuses a new message of a full queue that refuses. A duplicate needs no room.
+    /// Fails if the queue is full and rejects overflow. Not called for duplicates, which need no
+    /// space.
     pub(crate) fn check_room(
         &self,
         index: QueueIndex,
@@ -162,7 +163,7 @@ impl Engine {
     ) -> Result<(), PublishError> {
         let queue = self.state.queues.at(index);
         let refuses = queue.overflow() == Some(Overflow::Reject);
-        // For a dead letter, `dead_letter_target` decides whether those that wait count.
+        // For a dead letter, `dead_letter_target` decides whether waiting dead letters count.
         let counts_waiting = !marks_dead_letter(new.attributes);
         if (refuses && queue.is_full_for(new.form, new.content, 0))
             || (counts_waiting && queue.is_full_of_dead_letters(new, 0))
@@ -172,7 +173,7 @@ impl Engine {
         Ok(())
     }
 
-    /// The message that a deduplication key is remembered from.
+    /// The id of the earlier message with this deduplication key.
     pub(crate) fn remembered(
         &mut self,
         cx: &Cx<'_>,

@@ -1,16 +1,16 @@
-//! Keys made of a message's properties, as 128-bit hashes.
+//! 128-bit hashes of message keys (ordering, deduplication and throttle keys).
 
 use sha2::{Digest, Sha256};
 
 use crate::api::content::fila::Pairs;
 use crate::{Content, Form, KeyKind, KeyPart};
 
-/// The properties a key can ask for.
+/// The message properties that a key can use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Properties<'a> {
     pub(crate) form: Form,
     pub(crate) content: &'a [u8],
-    /// What a script said of it, in the layout of headers; empty = nothing.
+    /// Script attributes in the header layout; empty = none.
     pub(crate) attributes: &'a [u8],
     /// Empty = unkeyed.
     pub(crate) fairness_key: &'a [u8],
@@ -18,10 +18,10 @@ pub(crate) struct Properties<'a> {
     pub(crate) idempotency_key: &'a [u8],
 }
 
-/// The hash of the values of `parts`; `None` when the message lacks one of them.
+/// Hashes the values of `parts`; `None` if the message lacks one.
 ///
-/// 128 bits of SHA-256 over each part's kind and value, lengths included, so that no two
-/// different sequences of values hash the same input.
+/// The hash is 128 bits of SHA-256 over each part's kind, length and value, so the input is
+/// unambiguous.
 pub(crate) fn key_hash(parts: &[KeyPart], properties: Properties<'_>) -> Option<u128> {
     let mut hasher = Sha256::new();
     let content = Content::new(properties.form, properties.content);
@@ -43,7 +43,7 @@ pub(crate) fn key_hash(parts: &[KeyPart], properties: Properties<'_>) -> Option<
     Some(truncate(hasher))
 }
 
-/// The hash of a producer's idempotency key, for queues without a key of their own.
+/// The hash of a producer's idempotency key, for queues without a configured deduplication key.
 #[must_use]
 pub fn idempotency_hash(key: &[u8]) -> u128 {
     let mut hasher = Sha256::new();
@@ -51,7 +51,7 @@ pub fn idempotency_hash(key: &[u8]) -> u128 {
     truncate(hasher)
 }
 
-/// The one group of a queue that is ordered as a whole.
+/// The single group of a queue that is ordered as a whole.
 pub(crate) const WHOLE_QUEUE: u128 = 0;
 
 fn present(value: &[u8]) -> Option<&[u8]> {
@@ -64,7 +64,7 @@ fn add(hasher: &mut Sha256, kind: u8, value: &[u8]) {
     hasher.update(value);
 }
 
-/// Headers count as a set of pairs: the order in which they were given does not matter.
+/// Hashes headers independently of their order.
 fn add_headers(hasher: &mut Sha256, content: Content<'_>) {
     let mut pairs: Vec<_> = content.headers().collect();
     pairs.sort_unstable();

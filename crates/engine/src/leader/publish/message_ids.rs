@@ -2,7 +2,7 @@
 
 use crate::{MessageId, Millis};
 
-/// Makes ids that only grow: within a millisecond the random part counts up.
+/// Generates increasing ids: within a millisecond the random part is incremented.
 #[derive(Debug)]
 pub(crate) struct MessageIds {
     last: Millis,
@@ -11,7 +11,7 @@ pub(crate) struct MessageIds {
     random: SplitMix,
 }
 
-/// Bits of `rand_b`, and the room left in them for counting up within one millisecond.
+/// Bits of `rand_b`, and the bits of its random start value; the rest is headroom for increments.
 const TAIL_BITS: u32 = 62;
 const TAIL_START_BITS: u32 = 61;
 
@@ -24,7 +24,7 @@ impl MessageIds {
         }
     }
 
-    /// Ids made from now on are newer than every id of that time.
+    /// Ensures that future ids are later than `newest`.
     pub(crate) const fn start_after(&mut self, newest: Millis) {
         if newest.0 >= self.last.0 {
             self.last = Millis(newest.0.saturating_add(1));
@@ -32,7 +32,7 @@ impl MessageIds {
         }
     }
 
-    /// The time of the newest id, or what it must be newer than.
+    /// The timestamp of the newest id, or the lower bound set at startup.
     pub(crate) const fn newest(&self) -> Millis {
         self.last
     }

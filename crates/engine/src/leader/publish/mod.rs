@@ -1,4 +1,4 @@
-//! Messages come in.
+//! Handles publish requests.
 
 pub(crate) mod incoming;
 pub(crate) mod key_hash;
@@ -24,15 +24,15 @@ use crate::{
     PublishTarget, QueueId, QueueKind, ReplyTo, Span,
 };
 
-/// Bytes of a fairness key at most, as in records.
+/// The limit of the record format.
 const FAIRNESS_KEY_BYTES_MAX: usize = 65_535;
-/// From this priority on a message goes first in a quorum queue, as in RabbitMQ 4.0.
+/// The lowest priority that counts as high in a quorum queue, as in RabbitMQ 4.0.
 const QUORUM_HIGH_PRIORITY: u8 = 5;
 
 impl Engine {
     pub(crate) fn on_publish(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: &PublishBatch) {
         if self.scripts.are_used() && !self.has_room_to_wait(batch) {
-            // Before anything of it is taken: the producer is told to come again with all of it.
+            // Reject before storing anything, so that the producer can retry the whole batch.
             let overloaded = PublishResult::Refused(PublishError::Overloaded);
             let results = vec![overloaded; batch.items.len()];
             let token = reply.token;
@@ -53,7 +53,7 @@ impl Engine {
                         after = after.max(self.state.queues.at(*index).last_lsn);
                     }
                     if item.target == PublishTarget::Topic {
-                        // The exchange may be as new.
+                        // The exchange may have just been created.
                         after = after.max(self.catalog_lsn);
                     }
                     stored.unwrap_or_else(PublishResult::Refused)
@@ -89,7 +89,7 @@ impl Engine {
                 PublishResult::Stored(_) | PublishResult::Sent { .. }
             )
         }) {
-            // When all that is stored is in memory only, nothing was written.
+            // Transient messages write no record.
             let end = cx.journal.end();
             after = if end == begin { after } else { end };
         }
@@ -122,8 +122,8 @@ impl Engine {
         last.index
     }
 
-    /// One body for several queues: the message is stored in all of them, or in none. Queues with
-    /// scripts decide later, each on its own, with a body of their own.
+    /// Stores a message with a shared body in all queues or none. Queues with scripts decide later
+    /// and independently, with their own copy.
     fn store_in_all(
         &mut self,
         cx: &mut Cx<'_>,
@@ -141,15 +141,13 @@ impl Engine {
         targets.dedup_by_key(|(index, _)| *index);
         let mut room = self.atomic_room();
         room.take_message(&incoming, &self.state.queues, targets.iter().map(|it| it.0))?;
-        // One record, so that the second queue's content is where the first one's is wherever a
-        // start moves it.
+        // One record keeps the shared content reference valid if recovery relocates it.
         self.atomically(cx, |engine, cx| {
             engine.store_in_targets(cx, targets, new, answer)
         })
     }
 
-    /// One of several targets: it must take the message, or none gets it. Without keys when a
-    /// script decides.
+    /// Checks one of several targets. Returns no keys if a script will decide.
     pub(crate) fn check_target(
         &mut self,
         cx: &Cx<'_>,
@@ -194,7 +192,7 @@ impl Engine {
         Ok(UNDECIDED)
     }
 
-    /// Stores a message whose values are known, unless it is a duplicate.
+    /// Stores a classified message unless it is a duplicate.
     pub(crate) fn store_one(
         &mut self,
         cx: &mut Cx<'_>,
@@ -214,7 +212,7 @@ impl Engine {
         Ok(PublishResult::Stored(id))
     }
 
-    /// Ends the record under construction when the next message is not to be put into it.
+    /// Finishes the current record if it is full or belongs to another queue.
     pub(crate) fn store_into(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         if self.store.queue != index || self.store.record.len() >= RECORD_BYTES {
             self.finish_store(cx);
@@ -300,7 +298,7 @@ pub(crate) fn routes_of(batch: &PublishBatch, routes: Span) -> &[QueueId] {
         .unwrap_or_default()
 }
 
-/// The queue of the item before: most batches have one.
+/// Caches the previous item's queue, since most batches target only one.
 #[derive(Debug)]
 pub(crate) struct LastTarget {
     name: Option<Span>,
@@ -323,7 +321,7 @@ impl LastTarget {
 }
 
 impl Queue {
-    /// A message's fairness key: its own, or the value of the header that the queue names.
+    /// The message's own fairness key, or else the value of the queue's `x-fairness-key` header.
     pub(crate) fn fairness_key<'a>(&self, new: &Incoming<'a>) -> Cow<'a, str> {
         let policy = self.config().amqp.as_ref().filter(|_| new.key.is_empty());
         let name = policy.and_then(|policy| policy.fairness_key.as_ref());
@@ -333,7 +331,7 @@ impl Queue {
             Some(Cow::Owned(value)) => String::from_utf8_lossy(&value).into_owned().into(),
             None => Cow::Borrowed(new.key),
         };
-        // Headers may be longer than a key can be; those that differ only behind that share a turn.
+        // Truncate long header values; those with the same prefix share a key.
         let len = key.floor_char_boundary(FAIRNESS_KEY_BYTES_MAX);
         match key {
             Cow::Borrowed(key) => Cow::Borrowed(key.get(..len).unwrap_or_default()),
@@ -353,8 +351,8 @@ impl Queue {
         }
     }
 
-    /// A message's priority. A queue that AMQP or FireMQ declared has as many as it was declared
-    /// with, or one; a quorum queue two.
+    /// The effective priority. Declared queues clamp it to `x-max-priority` (default 0); quorum
+    /// queues without that argument have two levels.
     fn priority(&self, new: &Incoming<'_>) -> u8 {
         match &self.config().amqp {
             None => new.priority,
@@ -365,7 +363,7 @@ impl Queue {
         }
     }
 
-    /// New messages wait for a script, or for others that do.
+    /// Whether new messages must wait for a script, or behind others that do.
     pub(crate) fn holds_publishes(&self) -> bool {
         let hooks = self.hooks.as_ref();
         hooks.is_some_and(|hooks| hooks.holds_publishes())

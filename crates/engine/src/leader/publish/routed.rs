@@ -1,4 +1,4 @@
-//! Messages go to the queues that exchanges give them to.
+//! Publishes through exchanges.
 
 use super::incoming::{Incoming, Keys};
 use super::store::SharedBody;
@@ -30,7 +30,7 @@ impl Engine {
         self.routes.charge_copies(route.copies());
         for index in route.queues()? {
             let queue = self.state.queues.at(*index);
-            // What a consumer can take now takes no room.
+            // Deliver first, since messages that consumers can take do not count against the limit.
             if queue.overflow() == Some(Overflow::Reject)
                 && queue.can_deliver()
                 && queue.is_full_for(item.form, item.content.of(&batch.data), 0)
@@ -67,7 +67,7 @@ impl Engine {
         Ok(PublishResult::Sent { receivers })
     }
 
-    /// A message that was taken passes watches; returns how many took it.
+    /// Sends an accepted message to the matching watches and returns how many received it.
     pub(crate) fn tell_of(
         &mut self,
         cx: &mut Cx<'_>,
@@ -84,7 +84,7 @@ impl Engine {
         self.tell_watches(cx, content, &keys, seen)
     }
 
-    /// Stores a message in queues that take it, unless they remember it.
+    /// Stores a message in checked targets, skipping those for which it is a duplicate.
     pub(crate) fn store_in_targets(
         &mut self,
         cx: &mut Cx<'_>,
@@ -117,9 +117,8 @@ impl Engine {
             .ok_or(PublishError::QueueNotFound)
     }
 
-    /// One body for several queues: every queue that takes the message gets it, also when another
-    /// one refuses; then it is refused. Queues with scripts decide later, each on its own, with a
-    /// body of their own.
+    /// Stores a message with a shared body in every queue that accepts it, and fails if any rejects
+    /// it. Queues with scripts decide later and independently, with their own copy.
     fn store_in_each(
         &mut self,
         cx: &mut Cx<'_>,
@@ -131,8 +130,8 @@ impl Engine {
         let incoming = Incoming::new(item, &batch.data);
         let mut room = self.atomic_room();
         room.take_message(&incoming, &self.state.queues, queues.iter().copied())?;
-        // One record: a start may move the newest records, and what points from one into another
-        // would then point nowhere.
+        // Use one record: recovery may relocate the newest records, which would break references
+        // between them.
         self.atomically(cx, |engine, cx| {
             engine.store_in_several(cx, queues, new, answer)
         })
@@ -186,7 +185,7 @@ impl Engine {
     }
 }
 
-/// What became of a message that so many watches took as well.
+/// Adjusts a result for the watches that received the message.
 pub(crate) fn watched(stored: PublishResult, receivers: u32) -> PublishResult {
     match stored {
         PublishResult::Unroutable => PublishResult::Sent { receivers },

@@ -1,4 +1,4 @@
-//! The record that stores messages: put together message by message, then appended.
+//! Builds `Stored` records and enforces length limits.
 
 use bytes::Bytes;
 
@@ -12,21 +12,21 @@ use crate::record::stored::{StoredAt, StoredHead};
 use crate::state::queue::entries::{NIL, Slot};
 use crate::{Engine, Lsn, MessageId, Ordering, Overflow};
 
-/// The `Stored` record under construction: messages of one queue, one after the other.
+/// The `Stored` record under construction: consecutive messages of one queue.
 #[derive(Debug)]
 pub(crate) struct StoreScratch {
     pub(crate) queue: QueueIndex,
     pub(crate) record: Vec<u8>,
     pub(crate) head: StoredHead,
-    /// Messages stored since the start.
+    /// Messages stored since startup.
     pub(crate) stored: u64,
-    /// Transient messages came for that queue, which is to be looked at when all are there.
+    /// The queue received transient messages and needs a `touch` when the record is finished.
     pub(crate) transient: bool,
-    /// Messages and the offsets of their contents: positions in the log are known at the end.
+    /// Messages with their content offsets, resolved once the record is appended.
     pub(crate) contents: Vec<(Slot, StoredAt)>,
 }
 
-/// The one content of a message for several queues, once the first of them has it.
+/// The shared content of a multi-queue message, set by the first queue that stores it.
 #[derive(Debug, Default)]
 pub(crate) struct SharedBody {
     /// In the log.
@@ -48,11 +48,11 @@ impl Default for StoreScratch {
     }
 }
 
-/// A record is closed when it has grown to this, so that one batch is not one huge record.
+/// Target size of a record, so that a large batch is split.
 pub(crate) const RECORD_BYTES: usize = 1 << 20;
 
 impl Engine {
-    /// Stores a message in one more of several queues, within an atomic step.
+    /// Stores a multi-queue message in one more queue. Call within an atomic step.
     pub(crate) fn store_shared(
         &mut self,
         cx: &mut Cx<'_>,
@@ -67,8 +67,8 @@ impl Engine {
         id
     }
 
-    /// Appends the record under construction and tells its messages where their contents lie;
-    /// returns where the last one's does. Transient messages that came are all there, too.
+    /// Appends the current record, updates its messages' content locations and returns the last
+    /// one. Also completes any pending transient messages.
     pub(crate) fn finish_store(&mut self, cx: &mut Cx<'_>) -> Option<Lsn> {
         let store = &mut self.store;
         let index = core::mem::replace(&mut store.queue, NIL);
@@ -121,8 +121,8 @@ impl Engine {
         last
     }
 
-    /// A transient message goes into a queue. Those of one request are looked at together, unless
-    /// each may push others out.
+    /// Stores a transient body. Post-processing is batched per request unless the queue has a
+    /// length limit.
     pub(crate) fn store_transient(
         &mut self,
         cx: &mut Cx<'_>,
@@ -147,7 +147,7 @@ impl Engine {
         }
     }
 
-    /// What came back to a queue counts again: in one that was declared the first ones give way.
+    /// Enforces a declared queue's length limit after a requeue.
     pub(crate) fn make_way(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         if self.state.queues.at(index).config().amqp.is_some() {
             self.drop_overflow(cx, index);
@@ -160,22 +160,21 @@ impl Engine {
         if queue.overflow() != Some(Overflow::DropHead) || !queue.is_over(0, 0) {
             return;
         }
-        // What came back after its time leaves for that, pushes nobody out, and holds up no
-        // consumer.
+        // Expire first, so that requeued expired messages neither displace others nor block
+        // consumers.
         queue.look_at_oldest();
         self.expire_due(cx, index, self.config.slice());
         let queue = self.state.queues.at_mut(index);
         if queue.config().amqp.is_some() && queue.can_deliver() {
-            // What a consumer can take now does not wait, and is not over anything.
+            // Deliver first, since messages that consumers can take do not count against the limit.
             self.serve(cx, index, cx.now);
         }
         let queue = self.state.queues.at(index);
-        // In an ordered queue the next of a group is ready, and may be the oldest, only once the
-        // one
-        // before it left.
+        // In an ordered queue, dropping a message makes its successor ready, which may then be the
+        // oldest.
         let one_by_one = queue.config().ordering != Ordering::None;
         let mut dropped = Vec::new();
-        // What is left over then goes with the next messages that come.
+        // If the read budget runs out, later publishes drop the rest.
         let mut reads = READS_MAX;
         loop {
             let mut bytes = 0;

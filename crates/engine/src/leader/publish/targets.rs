@@ -1,8 +1,8 @@
-//! One message into several queues within an atomic step: first all of them are asked, then it is
-//! stored in all.
+//! Stores one message in several queues within an atomic step: checks all targets first, then
+//! stores.
 //!
-//! Queues with an `on_enqueue` script cannot be asked at once. They store the message unclassified,
-//! and their script sees it next.
+//! A queue with an `on_enqueue` script cannot decide synchronously, so it stores the message
+//! unclassified for the script to process next.
 
 use super::incoming::{Incoming, Keys, NewParked};
 use super::store::SharedBody;
@@ -12,7 +12,7 @@ use crate::leader::queue::parking::NextTry;
 use crate::state::queue::unclassified::Unclassified;
 use crate::{Engine, KeyKind, MessageId, PublishError};
 
-/// A queue that takes a message.
+/// A queue that accepts a message.
 #[derive(Debug)]
 pub(crate) struct Target {
     pub(crate) index: QueueIndex,
@@ -20,17 +20,17 @@ pub(crate) struct Target {
     parked: Option<NewParked>,
 }
 
-/// What became of a message that was put into queues.
+/// The result of storing a message in its targets.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Placed {
-    /// Its id in the first queue that stored it.
+    /// The id in the first queue that stored the message.
     pub(crate) stored: Option<MessageId>,
-    /// The message that a queue remembers its key from.
+    /// The earlier message with the same deduplication key.
     pub(crate) duplicate: Option<MessageId>,
 }
 
 impl Engine {
-    /// Asks a queue for a message; it must take it later in the same step.
+    /// Checks that a queue accepts a message, which must then be stored in the same step.
     pub(crate) fn target(
         &mut self,
         cx: &Cx<'_>,
@@ -43,7 +43,7 @@ impl Engine {
         self.target_despite_shortage(cx, index, new)
     }
 
-    /// Like [`Self::target`], for a message that frees as much as it takes.
+    /// Like [`Self::target`], for a move that needs no extra space.
     pub(crate) fn target_despite_shortage(
         &mut self,
         cx: &Cx<'_>,
@@ -88,7 +88,7 @@ impl Engine {
         Ok((keys, Some(parked)))
     }
 
-    /// Stores a message in queues that were asked for it, with one body, within an atomic step.
+    /// Stores a message with a shared body in checked targets. Call within an atomic step.
     pub(crate) fn put_in_all(
         &mut self,
         cx: &mut Cx<'_>,

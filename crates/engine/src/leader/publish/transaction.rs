@@ -1,8 +1,8 @@
-//! Messages and settlements that take effect together or not at all.
+//! Atomic publishes and settlements.
 //!
-//! First everything is looked at without changing anything; when nothing is refused, everything is
-//! done in one atomic step. A settlement of what is not leased any more refuses nothing: its
-//! message has left another way, and whoever commits is not to lose what else he said.
+//! Everything is validated first, then applied in one atomic step. Settling a message that is no
+//! longer leased does not fail the transaction: the message is gone anyway, and the client should
+//! not lose the rest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,18 +23,18 @@ use crate::{
     SettleResult, Settlement,
 };
 
-/// Stands for messages of a transaction that was refused for something else.
+/// The result of valid messages in a transaction that failed for another reason.
 const NOT_STORED: PublishResult = PublishResult::Stored(MessageId::NIL);
 
-/// Routing steps of one transaction, which is one step of the engine and cannot yield: a fixed
-/// part, and a part for each message. Copies in queues are limited by [`Room`] instead.
+/// Routing budget of a transaction, which cannot yield: a fixed part plus a part per message.
+/// Copies to queues are limited by [`AtomicBudget`] instead.
 const ROUTING_STEPS_MAX: u64 = 8 << 20;
 const ROUTING_STEPS_PER_MESSAGE: u64 = 32;
 
-/// What is to be stored, before anything is.
+/// The validated targets and watches of one message.
 type Checked = Result<(Vec<Target>, Vec<Seen>), PublishError>;
 
-/// Nothing may be done because of this settlement.
+/// Whether this settlement fails the transaction.
 fn is_refusal(result: &SettleResult) -> bool {
     !matches!(result, Ok(_) | Err(SettleError::MessageNotFound))
 }
@@ -50,7 +50,7 @@ impl Engine {
         let mut room = self.atomic_room();
         let checked = match room.take_settlements(settle.items.len()) {
             Ok(()) => self.check_publishes(cx, publish, &mut room),
-            // Also of a transaction without messages: a refusal is told by a message's result.
+            // Errors are reported as message results, even if there are no messages.
             Err(error) => vec![Err(error)],
         };
         let settled = self.check_settlements(settle);
@@ -89,7 +89,7 @@ impl Engine {
         let mut steps_limit = self.routing_steps() + ROUTING_STEPS_MAX;
         for item in &batch.items {
             checked.push(match checked.last() {
-                // Routing the rest would only keep others waiting.
+                // Skip routing the rest, which would only block other clients.
                 Some(Err(error @ (PublishError::TooLarge | PublishError::RouteTooCostly))) => {
                     Err(*error)
                 }
@@ -122,7 +122,7 @@ impl Engine {
         room.take_message(&new, &self.state.queues, indexes.iter().copied())?;
         let targets = indexes.into_iter().map(|index| {
             let target = self.target(cx, index, &new)?;
-            // Those of the same transaction are not in the queue yet.
+            // Count earlier messages of this transaction, which are not stored yet.
             let before = coming.entry(index).or_default();
             let queue = self.state.queues.at(index);
             let rejects = queue.overflow() == Some(Overflow::Reject);
@@ -138,7 +138,7 @@ impl Engine {
         Ok((targets, watches.to_vec()))
     }
 
-    /// The queues that an item goes to, each once.
+    /// An item's distinct target queues.
     fn transaction_targets(
         &mut self,
         item: &PublishItem,
@@ -250,7 +250,7 @@ impl Engine {
                 continue;
             };
             for (_, item) in run {
-                // No script is asked: what it says would come too late.
+                // `on_failure` is skipped, because its result would arrive after the commit.
                 let declared = self.state.queues.at(*index).config().amqp.is_some();
                 let item = &item.on_queue_of(declared);
                 results.push(self.settle_one(cx.now, *index, item, &mut scratch));

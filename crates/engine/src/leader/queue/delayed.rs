@@ -1,4 +1,4 @@
-//! The messages of a queue that wait for a time.
+//! A queue's delayed messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -13,12 +13,12 @@ const ELEMENT_BYTES: usize = size_of::<(Millis, Slot)>() + 16;
 #[derive(Debug, Default)]
 pub(crate) struct Delayed {
     by_due: BTreeSet<(Millis, Slot)>,
-    /// Present only in a queue that drops its oldest messages when it is full.
+    /// Only for queues that drop their oldest messages on overflow.
     by_position: Option<BTreeMap<u64, (Millis, Slot)>>,
 }
 
 impl Delayed {
-    /// Builds or drops the index behind [`Self::oldest`].
+    /// Builds or drops the index used by [`Self::oldest`].
     pub(super) fn track_oldest(&mut self, entries: &Entries, is_tracked: bool) {
         let all = self.by_due.iter();
         let positions = all.map(|it| (entries.at(it.1).position, *it));

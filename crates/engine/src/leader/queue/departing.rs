@@ -1,4 +1,4 @@
-//! A message leaves its place in the queue for an exchange.
+//! Queue state of messages being dead-lettered to an exchange.
 
 use super::Queue;
 use crate::Millis;
@@ -7,8 +7,7 @@ use crate::leader::dead_letter::waiting::Waiter;
 use crate::state::queue::entries::{NIL, Place, Slot};
 
 impl Queue {
-    /// A message that was delivered so often may not come back once more. Every delivery but those
-    /// that never left is one return.
+    /// Whether requeueing would exceed `x-delivery-limit`. Unsent deliveries do not count.
     pub(crate) fn is_spent(&self, slot: Slot) -> bool {
         let policy = self.config().amqp.as_ref();
         let limit = policy.and_then(|policy| policy.delivery_limit);
@@ -21,13 +20,13 @@ impl Queue {
         self.state.entries.set_place(slot, Place::Departing);
     }
 
-    /// Dead letters stay until their target queues accept them.
+    /// Whether dead-lettering is at-least-once.
     pub(crate) fn keeps_dead_letters(&self) -> bool {
         let rules = self.dead_letters.as_ref();
         rules.is_some_and(|rules| rules.at_least_once)
     }
 
-    /// A departing message as one that waits, should it have to.
+    /// The retry entry for a dead letter.
     pub(crate) fn waiter(&self, slot: Slot, reason: Reason) -> Waiter {
         Waiter {
             slot,
@@ -46,7 +45,7 @@ impl Queue {
         }
     }
 
-    /// Leader, after a restart: a message whose death is recorded waits again. Returns false for
+    /// Leader, after a restart: restores a logged dead letter to the retry list. Returns false for
     /// any other message.
     pub(crate) fn resume_waiting(&mut self, slot: Slot, due: Millis, now: Millis) -> bool {
         let Some(reason) = Reason::of_marker(due).filter(|_| self.keeps_dead_letters()) else {

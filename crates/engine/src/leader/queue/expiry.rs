@@ -1,15 +1,12 @@
-//! When messages are to leave undelivered, and which is next.
+//! Tracks which message of a queue expires next.
 //!
-//! A message's time is its own, or its queue's: so long after it came in. The TTL of a delayed
-//! message starts when the delay ends, so it always has a time of its own. Where the queue's
-//! counts, ready messages cost no index: lanes are in the order of positions, so the next one is
-//! the first such message of some lane.
+//! A message expires at its own time or by the queue's TTL. A delayed message's TTL starts when the
+//! delay ends, so it always has its own time. Ready messages under the queue's TTL need no index:
+//! lanes are ordered by position, so the next to expire is the first such message of some lane.
 //!
-//! All others that wait are in an index: those with a time of their own, and those that are out of
-//! their lane. A message with its own time is never in a page, and never in the middle of a chain:
-//! it can leave from anywhere.
-//!
-//! Owns that order. It refuses to know what becomes of a message whose time has come.
+//! All other pending messages are indexed: those with their own time and those outside their lane.
+//! A message with its own time is never paged or linked into a FIFO, so it can be removed from
+//! anywhere.
 
 use std::collections::BTreeMap;
 
@@ -19,45 +16,44 @@ use super::throttled::Hold;
 use crate::state::queue::entries::{Flags, Place, Slot};
 use crate::{MessageId, Millis};
 
-/// See the module.
+/// A queue's expiry state.
 #[derive(Debug)]
 pub(crate) struct Expiry {
-    /// Messages leave so long after they came in. 0 = unless they are delivered at once.
+    /// The queue's TTL. With 0, messages expire unless delivered immediately.
     pub(crate) ttl_ms: Option<u64>,
-    /// Messages that wait and are not found by their position, and where they are to be found. A
-    /// message that is leased since may be here too.
+    /// Pending messages that cannot be found by position, with their locations. May include
+    /// messages leased since.
     index: BTreeMap<(Millis, Slot), Whereabouts>,
-    /// When the oldest ready message goes by its queue's time; `Millis(0)` while it is in a page,
-    /// which has to be read.
+    /// When the oldest ready message reaches the queue's TTL; `Millis(0)` if a page must be read to
+    /// find out.
     oldest: Option<Millis>,
 }
 
-/// What is to be known of a message that waits to take it out of its place.
+/// The extra information needed to remove an indexed message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Whereabouts {
-    /// Its entry says all.
+    /// The entry is sufficient.
     Known,
-    /// Among the delayed ones, until this time.
+    /// Delayed until this time.
     Delayed(Millis),
-    /// In a line of this bucket.
+    /// In a wait list of this bucket.
     InLine(Hold),
 }
 
-/// A step towards messages whose time has come.
+/// The result of looking for an expired message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Expired {
-    /// This one is out of its lane or list.
+    /// This message was taken from its lane or list.
     Message(Slot),
-    /// The oldest is in the first page of this lane, which is to be read.
+    /// The first page of this lane must be read.
     InPage(u32),
-    /// One is leased, or cannot leave now: it is looked at again when it comes back.
+    /// The message is leased or cannot be removed now; it is checked again when requeued.
     NotNow,
-    /// There is none.
     Nothing,
 }
 
-/// Messages of an ordering group that are walked over to find one in its middle. One that is
-/// farther behind leaves when its group lets it go.
+/// Maximum messages walked to remove one from the middle of an ordering group. One further back
+/// expires when it becomes the head.
 const WALK_MAX: usize = 1024;
 
 impl Expiry {
@@ -69,13 +65,13 @@ impl Expiry {
         }
     }
 
-    /// When the next message goes, or a page has to be read to know.
+    /// When the next message expires, or a page must be read to find out.
     pub(super) fn next(&self) -> Option<Millis> {
         let listed = self.index.first_key_value().map(|((at, _), _)| *at);
         [listed, self.oldest].into_iter().flatten().min()
     }
 
-    /// Rough bytes of memory.
+    /// Approximate memory usage.
     pub(super) fn memory_bytes(&self) -> usize {
         let node = size_of::<((Millis, Slot), Whereabouts)>() + 8;
         self.index.len() * node
@@ -96,7 +92,7 @@ impl Queue {
         is_own.then(|| due.unwrap_or_else(|| id.enqueued_at()).after_ms(shortest))
     }
 
-    /// When a message leaves undelivered.
+    /// A message's effective expiry time.
     pub(crate) fn expires_at(&self, slot: Slot) -> Option<Millis> {
         let entry = self.entries.at(slot);
         if entry.flags.has(Flags::EXPIRES) {
@@ -106,15 +102,15 @@ impl Queue {
         Some(entry.id.enqueued_at().after_ms(ttl_ms))
     }
 
-    /// A message waits at this place, out of its lane.
+    /// Indexes a pending message.
     pub(super) fn list_expiry(&mut self, slot: Slot, whereabouts: Whereabouts) {
         if let Some(at) = self.expires_at(slot) {
             self.expiry.index.insert((at, slot), whereabouts);
         }
     }
 
-    /// A message is delayed until `due`. One that lives until then is listed when it is ready, so
-    /// that it cannot expire before consumers could take it.
+    /// Indexes a delayed message only if it expires before `due`. Otherwise it is indexed once
+    /// ready, so that consumers get a chance to take it.
     pub(super) fn list_delayed(&mut self, slot: Slot, due: Millis) {
         if self.expires_at(slot).is_some_and(|at| at < due) {
             self.list_expiry(slot, Whereabouts::Delayed(due));
@@ -123,7 +119,7 @@ impl Queue {
         }
     }
 
-    /// A message is in its lane.
+    /// Updates the index for a message that entered its lane.
     pub(super) fn list_ready(&mut self, slot: Slot) {
         if self.entries.at(slot).flags.has(Flags::EXPIRES) {
             self.list_expiry(slot, Whereabouts::Known);
@@ -140,7 +136,7 @@ impl Queue {
         }
     }
 
-    /// Notes when the oldest ready message goes.
+    /// Recomputes when the oldest ready message expires.
     pub(crate) fn look_at_oldest(&mut self) {
         let Some(ttl_ms) = self.expiry.ttl_ms else {
             return;
@@ -154,12 +150,12 @@ impl Queue {
         });
     }
 
-    /// Some message's time had come at `now`, and it waits, or a page has to be read to know.
+    /// Whether a pending message has expired at `now`, or a page must be read to find out.
     pub(crate) fn has_expired(&self, now: Millis) -> bool {
         self.expiry.next().is_some_and(|at| at <= now)
     }
 
-    /// Leader: takes a message whose time has come by `now` out of its place.
+    /// Leader: takes a message that has expired by `now` from its lane or list.
     pub(crate) fn take_expired(&mut self, now: Millis) -> Expired {
         let first = self.expiry.index.first_entry();
         if let Some(first) = first.filter(|it| it.key().0 <= now) {
@@ -196,7 +192,7 @@ impl Queue {
                 self.groups
                     .take_waiting(&mut self.state.entries, group, slot, WALK_MAX)
             }
-            // What removes them takes them out.
+            // These are unlisted when the message is removed.
             (Place::Parked | Place::Stopped, _) => true,
             (
                 Place::Delayed
@@ -212,7 +208,7 @@ impl Queue {
         }
     }
 
-    /// Panics when a message that waits would not be found in time.
+    /// Panics if a pending message would not expire on time.
     pub(super) fn assert_expiry(&self) {
         let name = &self.identity().name;
         let slots = || self.entries.live_slots(0, self.entries.slots());
@@ -231,7 +227,7 @@ impl Queue {
                 Place::Ready => entry.flags.has(Flags::EXPIRES),
                 Place::Delayed => due.get(&slot).is_none_or(|due| at < *due),
                 Place::Throttled | Place::Parked | Place::Stopped => true,
-                // One far behind was looked at in vain.
+                // A message too far back was dropped from the index.
                 Place::Behind => self.groups.waiting() <= WALK_MAX as u64,
                 Place::Free
                 | Place::New
@@ -241,7 +237,11 @@ impl Queue {
                 | Place::Aside => false,
             };
             let found = self.expiry.index.contains_key(&(at, slot));
-            assert!(found || !listed, "{name}: {} expires unseen", entry.id);
+            assert!(
+                found || !listed,
+                "{name}: {} is missing from the expiry index",
+                entry.id
+            );
         }
         if let Some(ttl_ms) = self.expiry.ttl_ms {
             let oldest = slots().filter(|slot| {
@@ -256,7 +256,7 @@ impl Queue {
                 let in_time = noted.is_some_and(|at| at <= oldest.after_ms(ttl_ms));
                 assert!(
                     in_time,
-                    "{name}: the oldest expires unseen, noted {noted:?}"
+                    "{name}: the oldest message expires before the tracked time {noted:?}"
                 );
             }
         }

@@ -1,4 +1,4 @@
-//! What a queue counts, when it has something to do, and what must always hold of it.
+//! A queue's counters, deadlines and invariant checks.
 
 use super::Queue;
 use super::turns::Turn;
@@ -6,7 +6,7 @@ use crate::state::queue::entries::Place;
 use crate::{MessageId, Millis, QueueCounts};
 
 impl Queue {
-    /// When something here happens by itself.
+    /// The queue's next timer deadline.
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         let due = self.delayed.first().map(|(due, _)| due);
         let lease = self.leases.next_end();
@@ -22,23 +22,23 @@ impl Queue {
         waits.into_iter().chain(ends).flatten().min()
     }
 
-    /// Waiting messages have something to be delivered and somebody to take it.
+    /// Whether there is a deliverable message and a consumer able to take it.
     pub(crate) fn can_deliver(&self) -> bool {
         let open = self.throttled.closed == 0 && self.returning == 0;
         open && self.next_turn().is_some()
     }
 
-    /// The consumer whose turn it is, of those that can take one of the ready messages.
+    /// The next consumer that can take one of the ready messages.
     pub(crate) fn next_turn(&self) -> Option<Turn> {
         self.turns.front(|limit| self.lanes.has_turn(limit))
     }
 
-    /// Messages that are neither leased nor on their way elsewhere.
+    /// Messages that are neither in flight nor being dead-lettered.
     pub(crate) fn depth(&self) -> u64 {
         self.messages() - self.in_flight() - self.departures.len() as u64
     }
 
-    /// Messages that are leased, or whose failure is decided on.
+    /// Messages that are leased or await an `on_failure` decision.
     pub(crate) fn in_flight(&self) -> u64 {
         (self.leases.len() + self.deciding.len()) as u64
     }
@@ -67,7 +67,7 @@ impl Queue {
         }
     }
 
-    /// Messages that wait for room in a bucket, in lanes or by themselves.
+    /// Messages waiting for a throttle, in blocked lanes or individually.
     const fn throttled(&self) -> u64 {
         let in_lanes = if self.throttled.closed > 0 {
             self.lanes.ready()
@@ -77,13 +77,12 @@ impl Queue {
         in_lanes + self.throttled.in_lines
     }
 
-    /// Forgets what is left of leases that are settled.
+    /// Drops stale lease entries and refreshes the oldest expiry time.
     pub(crate) fn sweep(&mut self) {
         self.leases.sweep(&self.state.entries);
         self.look_at_oldest();
     }
 
-    /// Panics when the queue's structures contradict each other.
     pub(crate) fn assert_invariants(&self) {
         self.lanes.assert_invariants(&self.state);
         self.groups.assert_invariants(&self.state.entries);
@@ -103,7 +102,7 @@ impl Queue {
         assert_eq!(
             pending,
             self.depth(),
-            "{}: a message is in no place or two",
+            "{}: a message is in no list or in two",
             self.identity().name
         );
         let slots = self.entries.live_slots(0, self.entries.slots());
@@ -111,7 +110,7 @@ impl Queue {
         assert_eq!(departing.count(), self.departures.len(), "departing");
         for slot in self.entries.live_slots(0, self.entries.slots()) {
             let entry = self.entries.at(slot);
-            assert!(entry.place != Place::New, "{} has no place", entry.id);
+            assert!(entry.place != Place::New, "{} was never admitted", entry.id);
         }
     }
 }

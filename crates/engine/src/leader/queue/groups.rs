@@ -1,4 +1,4 @@
-//! Ordering groups: at most one message of a group is out of the waiting list at a time.
+//! Ordering groups: only the head of each group can be delivered.
 
 use ahash::RandomState;
 
@@ -16,11 +16,11 @@ struct Group {
     waiting: u32,
 }
 
-/// How far a purge has come.
+/// Progress of a purge.
 #[derive(Debug, Default)]
 pub(crate) struct PurgeCursor {
     group: u32,
-    /// How many more groups may be looked at.
+    /// Remaining visit budget.
     pub(crate) looks: u32,
 }
 
@@ -72,18 +72,17 @@ impl Groups {
         &mut self.groups[group as usize]
     }
 
-    /// The head of a group.
     pub(crate) fn head(&self, group: u32) -> Slot {
         self.at(group).head
     }
 
-    /// Whether a message is the head of a group, which may be gone.
+    /// Whether `slot` is the head of `group`, which may no longer exist.
     pub(crate) fn is_head(&self, group: u32, slot: Slot) -> bool {
         let group = self.groups.get(group as usize);
         group.is_some_and(|group| group.head == slot)
     }
 
-    /// Adds a message at the back of its group. True when it is the head and may go on.
+    /// Appends a message to its group. Returns true if it is the head.
     pub(crate) fn join(&mut self, entries: &mut Entries, slot: Slot, key: u128) -> bool {
         let group = match self.by_key.get(&key) {
             Some(group) => *group,
@@ -133,7 +132,7 @@ impl Groups {
         group
     }
 
-    /// The head leaves its group for good; returns the message that becomes the head.
+    /// Removes the head and returns the new one.
     pub(crate) fn leave(&mut self, entries: &mut Entries, group: u32) -> Option<Slot> {
         let next = self.pop_waiting(entries, group);
         let it = self.at_mut(group);
@@ -148,7 +147,7 @@ impl Groups {
         next
     }
 
-    /// A queue without messages keeps no memory for the groups it had.
+    /// Frees the slab once it is empty.
     fn give_back(&mut self) {
         const KEPT: usize = 1024;
         if self.by_key.is_empty() && self.groups.len() > KEPT {
@@ -157,7 +156,7 @@ impl Groups {
         }
     }
 
-    /// Takes the first waiting message out of a group, leaving the head where it is.
+    /// Removes the first message behind the head.
     pub(crate) fn pop_waiting(&mut self, entries: &mut Entries, group: u32) -> Option<Slot> {
         let it = self.at_mut(group);
         let slot = it.first;
@@ -176,8 +175,7 @@ impl Groups {
         Some(slot)
     }
 
-    /// Takes a message out of the waiting list of its group; false when more than `most` are before
-    /// it.
+    /// Removes a message from its group's wait list. Returns false if more than `most` precede it.
     pub(crate) fn take_waiting(
         &mut self,
         entries: &mut Entries,
@@ -204,14 +202,14 @@ impl Groups {
         if it.last == slot {
             it.last = before;
         }
-        // One is still before it.
+        // A predecessor remains, so `held` is unchanged.
         it.waiting -= 1;
         self.waiting -= 1;
         true
     }
 
-    /// Takes the next waiting message with a position below `limit` out of its group, walking all
-    /// groups once, as far as the cursor may look.
+    /// Removes the next waiting message with a position below `limit`, visiting each group once
+    /// within the cursor's budget.
     pub(crate) fn purge_next(
         &mut self,
         entries: &mut Entries,
@@ -231,7 +229,7 @@ impl Groups {
         None
     }
 
-    /// Groups from `from` on, for walking all of them in slices.
+    /// Live groups from `from` on.
     pub(crate) fn live_from(&self, from: u32) -> impl Iterator<Item = u32> {
         #[expect(
             clippy::cast_possible_truncation,
@@ -241,13 +239,12 @@ impl Groups {
         (from..end).filter(|group| self.at(*group).head != NIL)
     }
 
-    /// Rough bytes of memory that the groups take.
+    /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.groups.capacity() * (size_of::<Group>() + size_of::<u32>())
             + self.by_key.memory_bytes()
     }
 
-    /// Panics when a group contradicts its messages.
     pub(crate) fn assert_invariants(&self, entries: &Entries) {
         let mut waiting = 0;
         for group in self.live_from(0) {

@@ -1,4 +1,4 @@
-//! What must hold of rings and lanes at any time. For tests and the simulator.
+//! Invariant checks of rings and lanes, for tests and the simulator.
 
 use super::lanes::{Lane, Lanes};
 use crate::state::queue::QueueState;
@@ -6,7 +6,6 @@ use crate::state::queue::entries::{Entries, NIL, Slot};
 use crate::state::queue::keys::FairnessKey;
 
 impl Lanes {
-    /// Panics when rings and lanes contradict each other.
     pub(crate) fn assert_invariants(&self, queue: &QueueState) {
         let (entries, keys) = (&queue.entries, &queue.keys);
         let mut on_rings = 0;
@@ -44,12 +43,15 @@ impl Lanes {
                 .map_while(|lane| keys.get(lane))
                 .filter(|it| it.size_class == width);
             let held = lanes.map(|it| u64::from(it.held)).sum::<u64>();
-            assert_eq!(held, messages, "messages of width {width}");
+            assert_eq!(held, messages, "messages of size class {width}");
         }
         for lane in self.lanes.iter().filter(|it| it.width != 0) {
-            assert!(lane.behind.is_none(), "a lane of unfit messages is long");
+            assert!(
+                lane.behind.is_none(),
+                "a lane of oversized messages is paged"
+            );
             let of_width = self.widths.iter().find(|it| it.0 == lane.width);
-            assert!(of_width.is_some(), "a lane of a width that is gone");
+            assert!(of_width.is_some(), "a lane has a removed size class");
         }
         self.assert_notes(entries);
     }
@@ -72,7 +74,7 @@ impl Lane {
         );
     }
 
-    /// Front, pages and back follow each other; the others are counted.
+    /// Checks that front, pages and back are in position order and that the counts match.
     fn assert_order(&self, entries: &Entries, key: &FairnessKey, lane: u32) {
         let mut last = None;
         let mut follow = |first: u64, end: u64| {
@@ -92,7 +94,7 @@ impl Lane {
         }
         if let Some(behind) = &self.behind {
             let there = behind.paged > 0 || (self.front.head != NIL && behind.back_len > 0);
-            assert!(there, "lane {lane} is long without reason");
+            assert!(there, "lane {lane} has an empty paged part");
             let paged = key.pages().iter().map(|page| page.count).sum::<u32>();
             assert_eq!(paged, behind.paged, "pages of lane {lane}");
             let first = key.pages().front().map(|page| page.first);

@@ -1,10 +1,9 @@
-//! Fairness: one lane per fairness key and priority, and the rings that give each its turn.
+//! Fair scheduling: one lane per fairness key and priority, served in turns by rings.
 //!
-//! A lane's ready messages go in position order: a FIFO of those that came in order (a long one is
-//! mostly pages, see [`super::long_lane`]), and a small ordered set of those that came back. Rings
-//! are deficit round robin in messages: a turn adds
-//! `weight * quantum`, a delivery costs 1, an emptied lane leaves its ring and loses its deficit.
-//! Every step is O(1) in the number of keys.
+//! A lane delivers in position order from a FIFO (mostly paged out when long, see
+//! [`super::long_lane`]) and a small ordered set of requeued messages. Rings use deficit round
+//! robin, counted in messages: a turn adds `weight * quantum`, a delivery costs 1, and an emptied
+//! lane leaves its ring and loses its deficit. Every step is O(1) in the number of keys.
 
 use super::long_lane::{Behind, Fifo};
 use super::oldest::{Among, Oldest};
@@ -20,23 +19,23 @@ use crate::state::queue::keys::{FairnessKey, FairnessKeys};
 #[derive(Debug)]
 pub(crate) struct Lane {
     pub(crate) front: Fifo,
-    /// Only a long lane has anything behind its front.
+    /// The pages and back of a long lane.
     pub(crate) behind: Option<Box<Behind>>,
-    /// What is left of its turn.
+    /// Deliveries left in the current turn.
     pub(crate) deficit: i64,
-    /// Ready messages, wherever in the lane they are.
+    /// Ready messages, including paged ones.
     pub(super) ready: u32,
-    /// Its neighbours on the ring; `NIL` = it is on none.
+    /// Neighbours on the ring; `NIL` if not on a ring.
     pub(super) prev: u32,
     pub(super) next: u32,
-    /// Messages that came back to an old position, or that have an expiry time of their own.
+    /// Messages requeued at an old position, or with their own expiry time.
     pub(super) returned: Option<Box<Returned>>,
     /// Pending messages: ready, delayed, behind, throttled.
     pub(crate) pending: u32,
     pub(crate) priority: u8,
-    /// Which frames its messages do not fit, see [`super::widths`].
+    /// The frame sizes that the lane's messages exceed; 0 = none.
     pub(super) width: u8,
-    /// It has no turns until something unblocks it.
+    /// A blocked lane gets no turns.
     pub(crate) blocked: bool,
 }
 
@@ -55,22 +54,21 @@ impl Lane {
         blocked: false,
     };
 
-    /// It has turns.
     pub(super) const fn is_on_ring(&self) -> bool {
         self.next != NIL
     }
 
-    /// It has turns, or will have them when it is unblocked.
+    /// Whether the lane is on a ring, or will be when unblocked.
     pub(super) const fn has_first(&self) -> bool {
         self.is_on_ring() || self.blocked
     }
 
-    /// Its first page could not be read, and it has no turns until that is tried again.
+    /// Whether the lane is waiting to retry an unreadable first page.
     pub(super) fn is_stalled(&self) -> bool {
         self.behind.as_ref().is_some_and(|behind| behind.stalled)
     }
 
-    /// Messages that came back to a position before this one.
+    /// Counts requeued messages before `position`.
     pub(crate) fn returned_before(&self, position: u64) -> u64 {
         let set = self.returned.as_ref();
         set.map_or(0, |set| set.count_before(position) as u64)
@@ -81,12 +79,12 @@ impl Lane {
 #[derive(Debug)]
 pub(crate) struct Lanes {
     pub(crate) lanes: Chunks<Lane>,
-    /// Highest priority first, then by width.
+    /// Highest priority first, then by size class.
     pub(super) rings: Vec<Ring>,
     pub(super) widths: Widths,
     pub(super) ready: u64,
     pub(super) quantum: i64,
-    /// A larger weight counts as this.
+    /// Weights are clamped to this.
     pub(super) weight_max: u32,
     /// Lanes with pending messages.
     pub(super) active: u64,
@@ -95,9 +93,9 @@ pub(crate) struct Lanes {
     /// Ready messages of blocked lanes.
     pub(super) blocked_ready: u64,
     pub(super) page_messages: u32,
-    /// A lane is long from this many messages on; `u32::MAX` where none is to be.
+    /// Lane length from which paging starts; `u32::MAX` disables paging.
     pub(super) lane_hot: u32,
-    /// With so many in memory, lanes are long from a page on.
+    /// With this many messages in memory, lanes start paging after one page.
     pub(super) queue_hot: u64,
     /// Lanes whose back is long enough for a page.
     pub(super) full: Vec<u32>,
@@ -127,7 +125,7 @@ impl Lanes {
         }
     }
 
-    /// What the queue asks of its lanes.
+    /// Sets the paging threshold and which oldest-message indexes to maintain.
     pub(super) fn set_rules(
         &mut self,
         entries: &Entries,
@@ -141,7 +139,7 @@ impl Lanes {
         }
     }
 
-    /// A lane becomes long from this many messages on.
+    /// The current lane length from which paging starts.
     pub(super) fn hot(&self) -> u32 {
         let in_memory = self.ready.saturating_sub(self.paged);
         if self.lane_hot == u32::MAX || in_memory < self.queue_hot {
@@ -151,7 +149,7 @@ impl Lanes {
         }
     }
 
-    /// Rough memory of all lanes but for their messages.
+    /// Approximate memory of all lanes, excluding their messages.
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.lanes.len() * size_of::<Lane>()
     }
@@ -160,12 +158,11 @@ impl Lanes {
         self.lanes.get(lane as usize)
     }
 
-    /// Ready messages.
     pub(crate) const fn ready(&self) -> u64 {
         self.ready
     }
 
-    /// Those of them that are in blocked lanes.
+    /// Ready messages in blocked lanes.
     pub(crate) const fn blocked_ready(&self) -> u64 {
         self.blocked_ready
     }
@@ -180,7 +177,7 @@ impl Lanes {
         self.active
     }
 
-    /// Lanes that take turns with `lane`.
+    /// Number of lanes sharing turns with `lane`.
     pub(crate) fn ring_lanes(&self, lane: u32) -> u32 {
         let priority = self.at(lane).priority;
         let rings = self.rings.iter().filter(|ring| ring.priority == priority);
@@ -255,7 +252,6 @@ impl Lanes {
         self.at_mut(lane).pending += 1;
     }
 
-    /// A message of the lane is no longer pending.
     pub(crate) fn remove_pending(&mut self, lane: u32) {
         let it = self.at_mut(lane);
         it.pending -= 1;

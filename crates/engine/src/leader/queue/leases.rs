@@ -1,4 +1,4 @@
-//! Leased messages and when their leases end.
+//! Leases and their expiry times.
 
 use crate::collections::line::Line;
 use std::collections::BTreeSet;
@@ -9,29 +9,28 @@ use crate::collections::map::SteadyMap;
 use crate::state::queue::entries::{Entries, Place, Slot};
 use crate::{MessageId, Millis};
 
-/// Who holds a message and until when.
+/// A message's holder and lease period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lease {
     pub(crate) slot: Slot,
     /// The consumer's number; 0 = from before a restart.
     pub(crate) consumer: u64,
-    /// When it began.
     pub(crate) since: Millis,
-    /// When it ends; `Millis(u64::MAX)` = with its connection.
+    /// `Millis(u64::MAX)` = when the connection closes.
     pub(crate) expires_at: Millis,
-    /// A message of a fast queue from before a restart, whose lease, if any, is not known: it is
-    /// held back for the reclaim grace, then delivered without having failed.
+    /// Set after a restart for messages of a fast queue, whose leases are unknown. They are held
+    /// for the reclaim grace and then delivered without counting a failure.
     pub(crate) reclaim: bool,
 }
 
-/// Chunks of the line that one step sweeps: more than one step settles.
+/// Chunks of `ends` swept per step; more than one step can settle.
 const SWEEP_CHUNKS: usize = 4;
 
-/// All leases of a queue, by message id, and their ends.
+/// A queue's leases, by message id and by expiry time.
 ///
-/// Ends mostly come in order (one timeout per queue), so they are a line; the others (extensions)
-/// go to a set. Entries of settled leases are skipped in the line when they come up, and swept, a
-/// bit at a time, while they are most of it.
+/// Expiry times mostly arrive in order (one timeout per queue), so they are kept in a list; the
+/// others (extensions) go to a set. Entries of settled leases are skipped at the front and swept
+/// incrementally once they are the majority.
 #[derive(Debug)]
 pub(crate) struct Leases {
     by_id: SteadyMap<MessageId, Lease>,
@@ -96,8 +95,7 @@ impl Leases {
                 .is_some_and(|l| l.expires_at == at && l.slot == slot)
     }
 
-    /// Drops ends of settled leases from the front, and some of those behind it while they are most
-    /// of the line.
+    /// Drops stale entries from the front, and some others while they are the majority.
     pub(crate) fn sweep(&mut self, entries: &Entries) {
         while let Some(end) = self.ends.front() {
             if self.is_live(entries, *end) {
@@ -124,8 +122,7 @@ impl Leases {
         }
     }
 
-    /// A message whose lease has ended; its lease is still there. Ends of settled leases are
-    /// skipped.
+    /// The next message whose lease has expired. The lease itself is not removed.
     pub(crate) fn pop_ended(&mut self, entries: &Entries, now: Millis) -> Option<Slot> {
         loop {
             let next = self.next_end().filter(|at| *at <= now)?;
@@ -140,7 +137,6 @@ impl Leases {
         }
     }
 
-    /// Panics when a lease contradicts its message.
     pub(crate) fn assert_invariants(&self, entries: &Entries) {
         let mut leased = 0;
         for slot in entries.live_slots(0, entries.slots()) {
@@ -158,7 +154,7 @@ impl Leases {
             let armed = end.0 == Millis::NEVER
                 || self.ends.iter().any(|it| *it == end)
                 || self.odd_ends.contains(&end);
-            assert!(armed, "the lease of {} has no end", entry.id);
+            assert!(armed, "the lease of {} has no timer", entry.id);
         }
         assert_eq!(leased, self.len(), "leases without a message");
     }

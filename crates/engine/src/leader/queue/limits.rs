@@ -1,9 +1,8 @@
-//! How full a queue is: its pending messages, and the bytes of their bodies where these are
-//! limited.
+//! Queue length limits, in messages and body bytes.
 //!
-//! A body's length is not in a message's entry. Queues that limit bytes keep it beside, and in the
-//! message's records. Where an older record has none it counts as 0: a guess that is too high would
-//! drop messages.
+//! Entries do not store the body length, so queues with a byte limit keep it in a side table and in
+//! the message's records. An older record without it counts as 0, since an overestimate would drop
+//! messages.
 
 use super::Queue;
 use crate::leader::publish::incoming::Incoming;
@@ -15,23 +14,21 @@ impl Queue {
         self.config().amqp.as_ref()?.max_bytes
     }
 
-    /// The bytes of bodies are limited.
     pub(crate) fn limits_bytes(&self) -> bool {
         self.max_bytes().is_some()
     }
 
-    /// The length of a content's body, if the queue has to know it.
+    /// The body length of a content, if the queue has a byte limit.
     pub(crate) fn measure_body(&self, form: Form, content: &[u8]) -> Option<u32> {
         self.max_bytes()?;
         u32::try_from(body_bytes(form, content)).ok()
     }
 
-    /// Bytes that a message counts.
+    /// A message's size for the byte limit.
     pub(crate) fn body_bytes(&self, slot: Slot) -> u64 {
         self.body_len(slot).map_or(0, u64::from)
     }
 
-    /// A message becomes pending.
     pub(super) fn add_pending(&mut self, slot: Slot) {
         self.lanes
             .add_pending(self.entries.at(slot).lane, &self.state.keys);
@@ -40,7 +37,6 @@ impl Queue {
         }
     }
 
-    /// A message is no longer pending.
     pub(super) fn remove_pending(&mut self, slot: Slot) {
         self.lanes.remove_pending(self.entries.at(slot).lane);
         if self.max_bytes().is_some() {
@@ -49,7 +45,7 @@ impl Queue {
         }
     }
 
-    /// What gives way when it is full; `None` = nothing limits it.
+    /// The overflow behaviour; `None` if the queue is unlimited.
     pub(crate) fn overflow(&self) -> Option<Overflow> {
         match &self.config().amqp {
             None => self.config().max_length.map(|max| max.overflow),
@@ -61,7 +57,7 @@ impl Queue {
         }
     }
 
-    /// It holds more than it may, also when so many messages and bytes are gone.
+    /// Whether the queue would still exceed a limit without these messages and bytes.
     pub(crate) fn is_over(&self, messages: u64, bytes: u64) -> bool {
         let depth = self.depth().saturating_sub(messages);
         let pending_bytes = self.pending_body_bytes.saturating_sub(bytes);
@@ -71,7 +67,7 @@ impl Queue {
             || self.max_bytes().is_some_and(|max| pending_bytes > max)
     }
 
-    /// It would hold more than it may with this message, and so many that are to come before it.
+    /// Whether this message, after `before` others, would exceed a limit.
     pub(crate) fn is_full_for(&self, form: Form, content: &[u8], before: u64) -> bool {
         let depth = self.depth().saturating_add(before);
         self.config()
@@ -82,8 +78,8 @@ impl Queue {
                 .is_some_and(|max| self.pending_body_bytes + body_bytes(form, content) > max)
     }
 
-    /// At-least-once dead letters that wait count against the limits, or nothing would bound them.
-    /// A queue that drops its head cannot make room that way: it refuses messages once its dead
+    /// Waiting at-least-once dead letters count against the limits, or they would be unbounded.
+    /// Dropping the head cannot free them, so a drop-head queue rejects messages once its dead
     /// letters alone reach a limit.
     pub(crate) fn is_full_of_dead_letters(&self, new: &Incoming<'_>, before: u64) -> bool {
         let waiting = &self.departures.waiting;

@@ -1,4 +1,4 @@
-//! Messages in lines, lanes and queues that wait, and how they go on.
+//! Blocks and wakes the messages, lanes and queues that wait for throttles.
 
 use super::Queue;
 use super::expiry::Whereabouts;
@@ -6,24 +6,24 @@ use super::throttled::Hold;
 use crate::Millis;
 use crate::state::queue::entries::{NIL, Place, Slot};
 
-/// How far a walk over the lines has come.
+/// Progress of a scan of the wait lists.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LineCursor {
     from: (u32, u32),
 }
 
-/// What became of waking.
+/// The result of waking.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Woken {
-    /// Messages that are back in their lanes.
+    /// Messages returned to their lanes.
     pub(crate) moved: u64,
-    /// More of them could be.
+    /// Whether more could be woken.
     pub(crate) more: bool,
 }
 
 impl Queue {
-    /// Leader: a message that is out of its lane waits for a bucket. True when the bucket is to be
-    /// told.
+    /// Leader: adds a message, already out of its lane, to a bucket's wait list. Returns true if
+    /// the queue must register with the bucket.
     pub(crate) fn line_up(&mut self, hold: Hold, slot: Slot) -> bool {
         self.state.entries.set_place(slot, Place::Throttled);
         self.state.entries.set_next(slot, NIL);
@@ -46,7 +46,7 @@ impl Queue {
         self.throttled.list(hold, priority)
     }
 
-    /// Leader: a lane waits for a bucket. True when the bucket is to be told.
+    /// Leader: blocks a lane on a bucket. Returns true if the queue must register with the bucket.
     pub(crate) fn block_lane(&mut self, hold: Hold, lane: u32) -> bool {
         self.lanes.block(lane);
         let priority = self.keys.priority(lane);
@@ -58,8 +58,8 @@ impl Queue {
         self.throttled.list(hold, priority)
     }
 
-    /// Leader: a bucket has room for so many. Lanes and the queue that wait for it go on, and so
-    /// many messages of its lines come back into their lanes that no more than `room` are woken.
+    /// Leader: handles a bucket regaining capacity. Unblocks the waiting lanes and queue, and
+    /// returns waiting messages to their lanes until `room` are woken.
     pub(crate) fn wake(&mut self, hold: Hold, priority: u8, room: u64) -> Woken {
         let Some(wait) = self.throttled.wait_mut(hold, priority) else {
             return Woken::default();
@@ -78,8 +78,8 @@ impl Queue {
         {
             moved += 1;
             let lane = self.entries.at(slot).lane;
-            // In a lane that waits as a whole, or that some consumers cannot take from, it takes no
-            // room from those that could go.
+            // Messages in a blocked or oversized lane do not use up capacity that others could
+            // take.
             if !self.lanes.at(lane).blocked && !self.lanes.is_wide(lane) {
                 woken += 1;
                 self.throttled.woken.insert((lane, slot), hold);
@@ -95,7 +95,7 @@ impl Queue {
         }
     }
 
-    /// A message that is out of its line is ready again.
+    /// Makes a message taken from a wait list ready again.
     pub(crate) fn rejoin_lane(&mut self, slot: Slot) {
         self.state.entries.set_place(slot, Place::Ready);
         self.state.entries.set_next(slot, NIL);
@@ -103,7 +103,7 @@ impl Queue {
         self.list_ready(slot);
     }
 
-    /// Takes the next message out of its line, by turn and position.
+    /// Takes the next waiting message, by turn and position.
     fn next_in_line(&mut self, hold: Hold, priority: u8) -> Option<Slot> {
         let line = self.throttled.wait(hold, priority)?.current;
         if line == NIL {
@@ -127,7 +127,7 @@ impl Queue {
         slot
     }
 
-    /// Takes the first message of a line; an empty line goes.
+    /// Takes the first message of a wait list.
     fn pop_line(&mut self, hold: Hold, priority: u8, line: u32) -> Option<Slot> {
         let it = self.throttled.line_mut(line);
         let head = it.fifo.head;
@@ -148,7 +148,7 @@ impl Queue {
         Some(slot)
     }
 
-    /// A message is out of its line; an empty line goes.
+    /// Uncounts a message taken from a wait list, and removes the list if it is empty.
     fn left_line(&mut self, hold: Hold, priority: u8, line: u32) {
         let it = self.throttled.line(line);
         let is_empty = it.fifo.head == NIL && it.returned.is_empty();
@@ -161,7 +161,7 @@ impl Queue {
         }
     }
 
-    /// Leader: takes a message that expires out of its line, wherever it is there.
+    /// Leader: takes an expiring message from anywhere in its wait list.
     pub(super) fn take_from_line(&mut self, hold: Hold, slot: Slot) -> bool {
         let entry = self.entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
@@ -174,8 +174,8 @@ impl Queue {
         found.is_some()
     }
 
-    /// Leader: takes any message with a position below `limit` out of its line, going over the
-    /// lines once, `looks` of them at most.
+    /// Leader: takes any waiting message with a position below `limit`, visiting each wait list
+    /// once within the budget.
     pub(crate) fn take_from_lines(
         &mut self,
         cursor: &mut LineCursor,
@@ -201,8 +201,8 @@ impl Queue {
         None
     }
 
-    /// Leader: what waits for throttles that apply no more goes on, `budget` messages at most.
-    /// Buckets that are to forget a unit of this queue go to `out`. True when there is no more.
+    /// Leader: releases at most `budget` messages waiting for throttles that no longer apply.
+    /// Buckets to deregister from are added to `out`. Returns true when done.
     pub(crate) fn drain_throttled(&mut self, budget: u64, out: &mut Vec<(u32, u8)>) -> bool {
         let mut left = budget;
         while let Some(at) = self
@@ -252,7 +252,7 @@ impl Queue {
         true
     }
 
-    /// Messages that wait for a bucket at a priority.
+    /// Number of messages waiting for a bucket at a priority.
     pub(crate) fn waiting_for(&self, hold: Hold, priority: u8) -> u64 {
         let Some(wait) = self.throttled.wait(hold, priority) else {
             return 0;
@@ -264,7 +264,7 @@ impl Queue {
         wait.in_lines + lanes.sum::<u64>()
     }
 
-    /// Leader: lanes that waited for memory try again.
+    /// Leader: unblocks lanes that were waiting for bucket memory.
     pub(crate) fn end_holds(&mut self, now: Millis) {
         while let Some((_, lane)) = self.throttled.held.pop_front_if(|(at, _)| *at <= now) {
             self.lanes.unblock(lane);
@@ -273,7 +273,6 @@ impl Queue {
 }
 
 impl Queue {
-    /// Panics when what waits contradicts lanes and messages.
     pub(crate) fn assert_throttled(&self) {
         let it = &self.throttled;
         let name = &self.identity().name;
@@ -288,11 +287,17 @@ impl Queue {
         let sum = waits().map(|it| it.in_lines).sum::<u64>();
         assert_eq!(sum, it.in_lines, "{name}: messages that wait for buckets");
         let closed = waits().filter(|it| it.closed).count();
-        assert_eq!(closed, it.closed as usize, "{name}: buckets that close it");
+        assert_eq!(
+            closed, it.closed as usize,
+            "{name}: buckets that block the queue"
+        );
         let lines = waits().map(|it| it.lines as usize).sum::<usize>();
         assert_eq!(lines, it.by_lane.len(), "{name}: lines");
         for wait in waits() {
-            assert!(wait.listed || !wait.waits(), "{name}: nobody wakes a unit");
+            assert!(
+                wait.listed || !wait.waits(),
+                "{name}: a waiter is not registered with its bucket"
+            );
         }
         let woken = waits().map(|it| it.woken).sum::<u64>();
         let known = it.woken.values().filter(|hold| {
@@ -312,7 +317,7 @@ impl Queue {
         for (lane, _) in self.lanes.blocked() {
             let waits = waits().any(|it| it.lanes.contains(&lane))
                 || it.held.iter().any(|(_, held)| *held == lane);
-            assert!(waits, "{name}: nobody unblocks lane {lane}");
+            assert!(waits, "{name}: lane {lane} is blocked without a waker");
         }
     }
 }

@@ -1,7 +1,7 @@
-//! A long lane: its front in memory, pages in the middle, its back in memory.
+//! Long lanes: an in-memory front, pages on disk, and an in-memory back.
 //!
-//! Positions grow from front to pages to back. Pages are made of the first messages of the back and
-//! come back as the front when that has run empty; when there is none, the back becomes the front.
+//! Positions increase from front to pages to back. Pages are written from the start of the back and
+//! loaded when the front is empty. Without pages, the back becomes the front.
 
 use super::lanes::Lanes;
 use crate::state::queue::QueueState;
@@ -23,7 +23,6 @@ impl Fifo {
         tail_position: 0,
     };
 
-    /// Adds a message behind all others.
     pub(crate) fn push(&mut self, entries: &mut Entries, slot: Slot, position: u64) {
         if self.head == NIL {
             self.head = slot;
@@ -34,18 +33,17 @@ impl Fifo {
     }
 }
 
-/// What a long lane has behind its front. There is always a page, or a message in the back.
+/// The pages and back of a long lane; never both empty.
 #[derive(Debug)]
 pub(crate) struct Behind {
     /// The first and last position in pages, while there are any.
     pub(super) first_paged: u64,
     last_paged: u64,
-    /// Messages in pages.
     pub(crate) paged: u32,
     pub(crate) back: Fifo,
     /// Messages in the back.
     pub(crate) back_len: u32,
-    /// Its first page could not be read: the lane is off its ring until that is tried again.
+    /// The first page was unreadable, so the lane is off its ring until the retry.
     pub(crate) stalled: bool,
 }
 
@@ -61,7 +59,7 @@ impl Behind {
         }
     }
 
-    /// The first position behind the front.
+    /// The first position after the front.
     pub(crate) fn first(&self, entries: &Entries) -> u64 {
         if self.paged > 0 {
             self.first_paged
@@ -83,7 +81,7 @@ impl Behind {
 }
 
 impl Lanes {
-    /// Puts a message into a long lane, or into one that becomes long. Not yet counted.
+    /// Adds a message to a lane that is or becomes long. The caller updates the counts.
     pub(crate) fn push_long(&mut self, entries: &mut Entries, slot: Slot) {
         let entry = entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
@@ -107,13 +105,13 @@ impl Lanes {
         behind.back.push(entries, slot, position);
         behind.back_len += 1;
         let enough = behind.back_len >= 2 * page_messages;
-        // Told again and again while pages cannot be written.
+        // Repeats for every further page's worth, in case pages cannot be written.
         if enough && behind.back_len.is_multiple_of(page_messages) {
             self.full.push(lane);
         }
     }
 
-    /// The front has run empty: the back becomes the front when there are no pages.
+    /// Replaces an empty front with the back if there are no pages.
     pub(crate) fn move_up(&mut self, lane: u32) {
         let it = self.at_mut(lane);
         if let Some(behind) = it.behind.take_if(|behind| behind.paged == 0) {
@@ -126,12 +124,11 @@ impl Lanes {
         self.full.pop()
     }
 
-    /// The lane's back may be long enough for another page.
+    /// Queues a lane for paging again.
     pub(crate) fn push_full(&mut self, lane: u32) {
         self.full.push(lane);
     }
 
-    /// There are lanes whose back is long enough for a page.
     pub(crate) const fn has_full(&self) -> bool {
         !self.full.is_empty()
     }
@@ -211,7 +208,10 @@ impl Lanes {
     /// Makes the messages of a lane's first page, which has been loaded, its front.
     pub(crate) fn take_page(&mut self, queue: &mut QueueState, lane: u32, front: &[Slot]) {
         let it = self.at_mut(lane);
-        debug_assert!(it.front.head == NIL, "a page is read over the front");
+        debug_assert!(
+            it.front.head == NIL,
+            "a page was loaded into a non-empty front"
+        );
         for slot in front {
             let position = queue.entries.at(*slot).position;
             queue.entries.set_place(*slot, Place::Ready);
@@ -226,14 +226,13 @@ impl Lanes {
         self.drop_behind(lane);
     }
 
-    /// A lane with nothing behind its front is not long any more.
+    /// Makes a lane short again if it has no pages and no back.
     fn drop_behind(&mut self, lane: u32) {
         let it = self.at_mut(lane);
         it.behind.take_if(|behind| behind.is_empty());
     }
 
-    /// The first page of a lane cannot be read: the lane loses its turns until
-    /// [`Lanes::end_stall`].
+    /// Takes a lane with an unreadable first page off its ring until [`Lanes::end_stall`].
     pub(crate) fn stall(&mut self, lane: u32) {
         let it = self.at_mut(lane);
         if let Some(behind) = it.behind.as_deref_mut() {
@@ -245,7 +244,7 @@ impl Lanes {
         }
     }
 
-    /// A stalled lane has its turns again. Other lanes are left as they are.
+    /// Resumes a lane if it is stalled.
     pub(crate) fn end_stall(&mut self, entries: &Entries, lane: u32) {
         let Some(it) = self.lanes.get_mut(lane as usize) else {
             return;

@@ -1,4 +1,4 @@
-//! What would come next, without taking it.
+//! Peeks at the next messages without taking them.
 
 use std::collections::BTreeMap;
 
@@ -7,36 +7,34 @@ use super::returned::Returned;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, NIL, Slot};
 
-/// What a look came to.
+/// The result of a peek.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Look {
-    /// The messages found are the first ones.
     Done,
-    /// The first messages of this lane are in its first page, which is to be read before.
+    /// The first page of this lane must be loaded first.
     InPage(u32),
 }
 
-/// How far a look has come in one lane.
+/// A peek's cursor in one lane.
 struct Reader<'a> {
-    /// The next message of the lane's chain in memory.
+    /// The next message of the in-memory FIFO.
     chain: Slot,
-    /// The chain of its back, when nothing lies between.
+    /// The head of the back, if no pages lie in between.
     back: Slot,
     returned: Option<&'a Returned>,
-    /// The position from which `returned` has not been seen.
+    /// The next position to visit in `returned`.
     returned_from: u64,
-    /// What is left of its turn.
+    /// Deliveries left in the simulated turn.
     deficit: i64,
-    /// Its next lane on the ring.
+    /// The next lane on the ring.
     next: u32,
-    /// Messages in memory have all been seen.
+    /// All in-memory messages were visited.
     is_over: bool,
 }
 
 impl Lanes {
-    /// Finds the ready messages that would be picked next, by priority, turn and position, `most`
-    /// at most. A lane whose messages in memory have all been seen is passed over from then on,
-    /// whatever pages it has.
+    /// Finds at most `most` ready messages in delivery order. A lane is skipped once its in-memory
+    /// messages are exhausted, even if it has pages.
     pub(crate) fn look(&self, queue: &QueueState, most: u32, found: &mut Vec<Slot>) -> Look {
         let entries = &queue.entries;
         for ring in &self.rings {

@@ -53,70 +53,68 @@ use crate::{ConnId, EngineConfig, Lsn, Millis, Ordering, Overflow};
 #[derive(Debug)]
 pub(crate) struct Queue {
     pub(crate) state: QueueState,
-    /// Position after the newest record that concerns the queue: answers about it wait for it.
+    /// The end of the queue's newest record; replies about the queue wait for it.
     pub(crate) last_lsn: Lsn,
-    /// Position after the newest record that stores a message here.
+    /// The end of the newest record that stores a message in this queue.
     pub(crate) stored_lsn: Lsn,
     pub(crate) lanes: Lanes,
     pub(crate) groups: Groups,
     pub(crate) leases: Leases,
-    /// When messages leave undelivered.
     pub(crate) expiry: Expiry,
-    /// Messages that did since the start.
+    /// Messages expired since startup.
     pub(crate) expired: u64,
-    /// Where messages that die here go; `None` = nowhere, or to a dead-letter queue.
+    /// The dead-letter exchange settings, if any.
     pub(crate) dead_letters: Option<Arc<DeadLetterRules>>,
-    /// Those on their way there.
+    /// Messages being sent to the dead-letter exchange.
     pub(crate) departures: Departures,
-    /// Messages that went there since the start.
+    /// Messages sent to the dead-letter exchange since startup.
     pub(crate) dead_lettered: u64,
-    /// Messages waiting for a time.
     pub(crate) delayed: Delayed,
-    /// Unclassified messages, and those behind them.
+    /// Unclassified messages and those stopped behind them.
     pub(crate) parking: Parking,
-    /// Messages whose failed delivery a script decides on, with the end of their recorded lease.
+    /// Messages awaiting an `on_failure` decision, with the end of their logged lease.
     pub(crate) deciding: SteadyMap<Slot, Option<Millis>>,
-    /// Messages that a redrive took out of their place.
+    /// Messages held by a redrive.
     pub(super) aside: u32,
-    /// Its scripts and what waits for them.
+    /// The queue's scripts and their pending work.
     pub(crate) hooks: Option<Box<Hooks>>,
-    /// Classified messages dropped since the start, as their key was remembered from another one.
+    /// Messages dropped since startup because late classification made them duplicates.
     pub(crate) late_duplicates: u64,
-    /// Not-before times of messages that are behind their group's head, parked, stopped or aside.
+    /// Not-before times of messages that are behind a group head, parked, stopped or held by a
+    /// redrive.
     pub(crate) behind_due: SteadyMap<Slot, Millis>,
-    /// Consumers of this queue, in the order they came.
+    /// Active consumers, in subscription order.
     pub(crate) consumers: Vec<u32>,
-    /// Those that can take a message now, in the order of their turns.
+    /// Consumers able to take a message, in scheduling order.
     pub(crate) turns: Turns,
-    /// Consumers that are none any more, and still hold messages.
+    /// Cancelled consumers with unacknowledged messages.
     pub(crate) kept: Vec<u32>,
-    /// The consumer that wants to be the only one.
+    /// The exclusive consumer.
     pub(crate) exclusive: Option<u32>,
-    /// Where one consumer is served at a time: that one, until it has settled what it held.
+    /// The single active consumer; it remains active until its messages are settled.
     pub(crate) active: Option<u32>,
-    /// That one has gone and left leases behind: the next one waits until they have ended.
+    /// The previous active consumer left timed leases, which must end before the next is activated.
     pub(crate) hands_over: bool,
-    /// The connection that it belongs to, and goes with.
+    /// The owning connection of an exclusive queue.
     pub(crate) owner: Option<ConnId>,
-    /// When it was declared, asked or left by its last consumer.
+    /// The last declaration, get or consumer cancellation, for `x-expires`.
     pub(crate) used_at: Millis,
-    /// It is in the engine's list of queues to serve.
+    /// Whether the queue is scheduled for delivery.
     pub(crate) runnable: bool,
-    /// It is in the engine's list of queues to make pages for.
+    /// Whether the queue is scheduled for paging.
     pub(crate) fills_pages: bool,
-    /// What waits for throttles.
+    /// Messages and lanes waiting for throttles.
     pub(crate) throttled: Throttled,
-    /// Lanes whose first page could not be read, with the time to try again.
+    /// Lanes with an unreadable first page, with their retry times.
     pub(crate) stalled: VecDeque<(Millis, u32)>,
-    /// What [`Queue::memory_bytes`] was when the engine last counted it.
+    /// The value of [`Queue::memory_bytes`] included in the engine's total.
     pub(crate) memory_counted: usize,
     lane_hot: u32,
-    /// The time the engine's timer is set to.
+    /// The deadline registered with the engine's timers.
     pub(crate) armed: Option<Millis>,
-    /// Bodies of pending messages, where their bytes are limited.
     pending_body_bytes: u64,
-    /// Consumers that are gone and whose messages are on their way back: nothing is delivered until
-    /// all are there, so that they come in their order.
+    /// Ended consumers whose messages are still being requeued. Delivery pauses meanwhile to
+    /// preserve order.
     pub(crate) returning: u32,
 }
 
@@ -186,13 +184,13 @@ impl Deref for Queue {
 }
 
 impl Queue {
-    /// Leader: gives a message without a place its place, at the back of its group if it has one.
+    /// Leader: admits a new message, at the back of its ordering group if it has one.
     pub(crate) fn admit(&mut self, slot: Slot, due: Option<Millis>) {
         self.add_pending(slot);
         self.enter(slot, due);
     }
 
-    /// Leader: gives a pending message its place, unless it waits behind an unclassified one.
+    /// Leader: places a pending message, stopping it if an unclassified one precedes it.
     fn enter(&mut self, slot: Slot, due: Option<Millis>) {
         if self.is_stopped(self.entries.at(slot).position) {
             return self.stop(slot, due);
@@ -205,7 +203,7 @@ impl Queue {
         self.settle_place(slot, due);
     }
 
-    /// Leader: gives a pending message that its group lets go its place.
+    /// Leader: makes a message ready or delayed once its group allows it.
     pub(super) fn settle_place(&mut self, slot: Slot, due: Option<Millis>) {
         if let Some(due) = due {
             self.postpone(slot, due);
@@ -220,15 +218,15 @@ impl Queue {
         }
     }
 
-    /// Leader: a pending message that is out of its lane waits until `due`.
+    /// Leader: delays a pending message that is not in its lane.
     pub(crate) fn postpone(&mut self, slot: Slot, due: Millis) {
         self.state.entries.set_place(slot, Place::Delayed);
         self.delayed.insert(&self.state.entries, due, slot);
         self.list_delayed(slot, due);
     }
 
-    /// Leader, after a restart: a message without a place is leased, as the head of its group. If
-    /// its group has another head it waits behind that, and the lease is void.
+    /// Leader, after a restart: restores a lease. If the message's group already has a head, the
+    /// lease is void and the message waits behind it.
     pub(crate) fn admit_leased(&mut self, slot: Slot, lease: Lease) {
         if !self.join_group(slot) {
             self.add_pending(slot);
@@ -249,7 +247,8 @@ impl Queue {
         order.into_iter().map(|(_, slot)| slot).collect()
     }
 
-    /// Messages of groups are never in pages. Redrives and the maximum length take the oldest.
+    /// Applies the configuration to the lanes. Ordered queues are never paged; redrives, drop-head
+    /// and TTLs need the oldest message.
     fn set_lane_rules(&mut self) {
         let policy = self.state.config().amqp.as_ref();
         self.expiry.ttl_ms = policy.and_then(|policy| policy.message_ttl_ms);
@@ -260,14 +259,14 @@ impl Queue {
             self.expiry.ttl_ms.map(|_| Among::QueueTtl),
         ];
         self.delayed.track_oldest(&self.state.entries, drops_head);
-        // What a page holds is counted whole, and its bodies would not be known.
+        // Pages do not store body lengths, which a byte limit needs.
         let is_paged = self.config().ordering == Ordering::None && !self.limits_bytes();
         let lane_hot = if is_paged { self.lane_hot } else { u32::MAX };
         self.lanes
             .set_rules(&self.state.entries, lane_hot, oldest.into_iter().flatten());
     }
 
-    /// Leader: a leased message becomes pending again, at its old position.
+    /// Leader: requeues a leased message at its original position.
     pub(crate) fn give_back(&mut self, slot: Slot, due: Option<Millis>) {
         let entry = self.state.entries.at(slot);
         if entry.place == Place::Deciding {

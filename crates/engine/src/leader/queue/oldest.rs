@@ -1,5 +1,4 @@
-//! The oldest ready message of a queue, for what drops or redrives the oldest first, or asks how
-//! old it is.
+//! Finds a queue's oldest ready message, for drop-head, redrives, expiry and peeks.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -9,24 +8,24 @@ use super::lanes::{Lane, Lanes};
 use super::picks::Taken;
 use crate::state::queue::entries::{Entries, Slot};
 
-/// The messages among which the oldest is looked for.
+/// The subset in which to find the oldest message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Among {
     All,
-    /// Those that expire by the queue's TTL: the oldest of them expires first.
+    /// Messages that expire by the queue's TTL; the oldest expires first.
     QueueTtl,
 }
 
 const BOTH: [Among; 2] = [Among::All, Among::QueueTtl];
 
-/// Positions of first messages with their lanes, lowest first.
+/// A min-heap of lanes by the position of their first message.
 type Notes = BinaryHeap<Reverse<(u64, u32)>>;
 
-/// Lanes by the position of their first message, for each subset that the queue asks about.
+/// One heap per subset that the queue needs.
 ///
-/// A lane is noted when a message becomes its first one; when its first one leaves, the note is
-/// left too low and corrected when it comes up. So every lane on a ring, or blocked, has a note at
-/// or below its first message.
+/// A lane is pushed when it gets a new first message. When that message is removed, the entry goes
+/// stale and is corrected on reaching the top. Every lane on a ring, or blocked, thus has an entry
+/// at or below its first position.
 #[derive(Debug, Default)]
 pub(crate) struct Oldest {
     all: Option<Notes>,
@@ -50,8 +49,8 @@ impl Oldest {
 }
 
 impl Queue {
-    /// The lane of the oldest ready message, and the message unless it is in a page. Lanes are
-    /// noted from the first question on, until the queue's configuration changes.
+    /// The lane of the oldest ready message, and its slot unless paged. The heap is built on first
+    /// use and kept until the configuration changes.
     pub(crate) fn oldest_ready(&mut self) -> Option<(u32, Option<Slot>)> {
         if self.lanes.oldest.all.is_none() {
             self.lanes.note_all(&self.state.entries, Among::All);
@@ -61,14 +60,14 @@ impl Queue {
 }
 
 impl Lanes {
-    /// Notes a lane, which is on a ring, with its first message.
+    /// Pushes a lane's first position onto the heaps.
     pub(super) fn note_first(&mut self, entries: &Entries, lane: u32) {
         for among in BOTH {
             self.note(entries, lane, among);
         }
     }
 
-    /// Notes a lane where the message that it just got at `position` is its first one.
+    /// Pushes the lane if the message just added at `position` is its first.
     #[inline]
     pub(super) fn note_if_first(&mut self, entries: &Entries, lane: u32, position: u64) {
         for among in BOTH {
@@ -93,7 +92,7 @@ impl Lanes {
         }
     }
 
-    /// Notes all lanes that are on a ring, and none twice.
+    /// Rebuilds a heap with one entry per lane.
     pub(super) fn note_all(&mut self, entries: &Entries, among: Among) {
         let turns = (0..)
             .zip(self.lanes.iter())
@@ -105,8 +104,7 @@ impl Lanes {
         *self.oldest.notes_mut(among) = Some(notes.collect());
     }
 
-    /// Takes the oldest ready message if its position is below `limit`. A lane whose page cannot
-    /// be read is passed over.
+    /// Takes the oldest ready message if its position is below `limit`. Skips stalled lanes.
     pub(crate) fn take_oldest(&mut self, entries: &Entries, limit: u64) -> Taken {
         let oldest = self.peek_oldest(entries, Among::All);
         let below = |lane| self.first(entries, lane).is_some_and(|it| it.0 < limit);
@@ -116,8 +114,7 @@ impl Lanes {
         }
     }
 
-    /// The lane of the oldest ready message, and the message unless it is in a page. A lane whose
-    /// page cannot be read is passed over.
+    /// The lane of the oldest ready message, and its slot unless paged. Skips stalled lanes.
     pub(super) fn peek_oldest(
         &mut self,
         entries: &Entries,
@@ -139,7 +136,7 @@ impl Lanes {
         }
     }
 
-    /// Panics when a lane on a ring has no note.
+    /// Panics if a lane is missing from a heap.
     pub(super) fn assert_notes(&self, entries: &Entries) {
         for among in BOTH {
             let Some(notes) = self.oldest.notes(among) else {
@@ -154,7 +151,7 @@ impl Lanes {
                 let mut below = notes.range(..=(first, lane));
                 assert!(
                     below.any(|(_, other)| *other == lane),
-                    "lane {lane} is not noted at or below {first} among {among:?}"
+                    "lane {lane} has no heap entry at or below {first} for {among:?}"
                 );
             }
         }
@@ -162,7 +159,7 @@ impl Lanes {
 }
 
 impl Lane {
-    /// It has ready messages that can be read.
+    /// Whether the lane has readable ready messages.
     fn is_waiting(&self) -> bool {
         self.has_first() && !self.is_stalled()
     }

@@ -4,17 +4,17 @@ use super::Queue;
 use super::leases::Lease;
 use crate::Millis;
 
-/// Rough bytes of one element in a tree or a hash table besides the element.
+/// Approximate per-element overhead of a tree or hash table.
 const NODE_BYTES: usize = 16;
 
 impl Queue {
-    /// Leader: the first page of a lane cannot be read; it is tried again at `again`.
+    /// Leader: stalls a lane with an unreadable first page until `again`.
     pub(crate) fn stall(&mut self, lane: u32, again: Millis) {
         self.lanes.stall(lane);
         self.stalled.push_back((again, lane));
     }
 
-    /// Leader: pages that could not be read are tried again.
+    /// Leader: resumes stalled lanes whose retry is due.
     pub(crate) fn end_stalls(&mut self, now: Millis) {
         while let Some((_, lane)) = self.stalled.pop_front_if(|(at, _)| *at <= now) {
             self.lanes.end_stall(&self.state.entries, lane);

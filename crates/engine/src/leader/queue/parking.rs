@@ -1,7 +1,5 @@
-//! Unclassified messages, and those that wait behind them.
-//!
-//! Owns who is tried again and when, and which messages of an ordered queue wait until the first
-//! unclassified one is classified. It refuses to know scripts.
+//! Parked (unclassified) messages and their retry schedule, and the messages of an ordered queue
+//! that are stopped behind them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,16 +8,16 @@ use super::expiry::Whereabouts;
 use crate::state::queue::entries::{Entries, Flags, Place, Slot};
 use crate::{MessageId, Millis, Ordering};
 
-/// When an unclassified message is tried again.
+/// When classification is retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NextTry {
-    /// As soon as its turn comes.
+    /// At the next opportunity.
     Soon,
     /// Not before this time.
     At(Millis),
     /// When the script changes.
     OnChange,
-    /// A try is under way.
+    /// An attempt is in progress.
     Running,
 }
 
@@ -28,7 +26,7 @@ pub(crate) enum NextTry {
 pub(crate) struct Parked {
     pub(crate) slot: Slot,
     next: NextTry,
-    /// What the last try said.
+    /// The last attempt's error.
     pub(crate) error: Box<str>,
 }
 
@@ -37,28 +35,28 @@ pub(crate) struct Parked {
 pub(crate) struct Parking {
     /// By position.
     parked: BTreeMap<u64, Parked>,
-    /// All of them: the first is the oldest.
+    /// Ids, oldest first.
     ids: BTreeSet<MessageId>,
-    /// Positions of those that are tried soon, at a time, and when the script changes.
+    /// Positions by kind of [`NextTry`].
     soon: BTreeSet<u64>,
     timed: BTreeSet<(Millis, u64)>,
     on_change: BTreeSet<u64>,
-    /// The script changed: those that wait are looked at again.
+    /// Set while messages are being rescheduled after a script change.
     retry: Option<Retry>,
-    /// Classified messages behind the first unclassified one, by position; of ordered queues only.
+    /// Classified messages behind the first unclassified one, by position. Ordered queues only.
     stopped: BTreeMap<u64, Slot>,
 }
 
-/// How far the messages that wait have been told of a change of their script.
+/// Progress of rescheduling after a script change.
 #[derive(Debug)]
 struct Retry {
-    /// Positions before this one have.
+    /// Positions below this are done.
     next: u64,
-    /// From here on messages came after the change.
+    /// Positions from here on were enqueued after the change.
     end: u64,
 }
 
-/// Rough bytes of one message here.
+/// Approximate memory per message.
 const PARKED_BYTES: usize = 256;
 const STOPPED_BYTES: usize = 128;
 
@@ -76,12 +74,12 @@ impl Parking {
         self.ids.first().copied()
     }
 
-    /// The first unclassified message in the queue's order.
+    /// The unclassified message with the lowest position.
     pub(crate) fn first(&self) -> Option<Slot> {
         self.parked.first_key_value().map(|(_, it)| it.slot)
     }
 
-    /// The last one in the queue's order.
+    /// The unclassified message with the highest position.
     pub(crate) fn newest(&self) -> Option<Slot> {
         self.parked.last_key_value().map(|(_, it)| it.slot)
     }
@@ -90,7 +88,6 @@ impl Parking {
         self.parked.get(&position)
     }
 
-    /// When a message is tried again.
     pub(crate) fn next_try(&self, position: u64) -> Option<NextTry> {
         let next = self.parked.get(&position)?.next;
         let retry = self.retry.as_ref();
@@ -101,12 +98,12 @@ impl Parking {
         })
     }
 
-    /// When the next message becomes one to try.
+    /// When the next timed retry is due.
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         self.timed.first().map(|(at, _)| *at)
     }
 
-    /// Messages whose time has come are to be tried soon, `budget` at most.
+    /// Makes at most `budget` due retries runnable.
     pub(crate) fn release_timed(&mut self, now: Millis, budget: usize) {
         for _ in 0..budget {
             let Some((_, position)) = self.timed.pop_first_if_due(now) else {
@@ -116,17 +113,18 @@ impl Parking {
         }
     }
 
-    /// Some can be tried, or are to be looked at whether they can.
+    /// Whether any message is runnable or awaits rescheduling.
     pub(crate) fn has_soon(&self) -> bool {
         !self.soon.is_empty() || self.retry.is_some()
     }
 
-    /// Takes the next message to try: its position and slot. It counts as tried until
+    /// Takes the next runnable message's position and slot. It stays `Running` until
     /// [`Self::set_next`].
     pub(crate) fn begin_try(&mut self) -> Option<(u64, Slot)> {
         let position = *self.soon.first()?;
         if self.retry.as_ref().is_some_and(|it| position >= it.next) {
-            // Not before those in front of it; and once tried it would be tried again.
+            // Wait for rescheduling to pass this position, or the message would run out of order
+            // and twice.
             return None;
         }
         self.soon.remove(&position);
@@ -149,15 +147,15 @@ impl Parking {
         }
     }
 
-    /// The script changed: all but those under way are tried soon. Messages from position `end` on
-    /// come later. Next: [`Self::retry_some`].
+    /// After a script change, starts rescheduling all idle messages below `end`. Continue with
+    /// [`Self::retry_some`].
     pub(crate) fn try_all_soon(&mut self, end: u64) {
         if !self.parked.is_empty() {
             self.retry = Some(Retry { next: 0, end });
         }
     }
 
-    /// After a change of the script: looks at the next messages, `budget` at most.
+    /// Reschedules at most `budget` more messages after a script change.
     pub(crate) fn retry_some(&mut self, budget: usize) {
         let Some(retry) = self.retry.take() else {
             return;
@@ -212,7 +210,7 @@ impl Parking {
             .any(|it| it < position)
     }
 
-    /// Messages that are behind no unclassified one any more.
+    /// Whether a stopped message no longer has an unclassified one ahead of it.
     pub(crate) fn has_passable(&self) -> bool {
         self.first_passable().is_some()
     }
@@ -223,7 +221,7 @@ impl Parking {
         barrier.is_none_or(|at| *first < at).then_some(*first)
     }
 
-    /// Rough bytes of memory.
+    /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.parked.len() * PARKED_BYTES + self.stopped.len() * STOPPED_BYTES
     }
@@ -232,7 +230,7 @@ impl Parking {
         for (position, it) in &self.parked {
             let entry = entries.at(it.slot);
             assert_eq!(entry.position, *position, "position of {}", entry.id);
-            assert_eq!(entry.place, Place::Parked, "place of {}", entry.id);
+            assert_eq!(entry.place, Place::Parked, "location of {}", entry.id);
             assert!(self.ids.contains(&entry.id), "{} is not listed", entry.id);
             let lists = [
                 self.soon.contains(position),
@@ -244,17 +242,20 @@ impl Parking {
             assert_eq!(listed, expected, "lists that {} is on", entry.id);
         }
         let listed = self.soon.len() + self.on_change.len() + self.timed.len();
-        assert!(listed <= self.parked.len(), "tries of messages not here");
+        assert!(
+            listed <= self.parked.len(),
+            "retries are scheduled for missing messages"
+        );
         assert_eq!(self.ids.len(), self.parked.len(), "ids of messages");
         for (position, slot) in &self.stopped {
             let entry = entries.at(*slot);
             assert_eq!(entry.position, *position, "position of {}", entry.id);
-            assert_eq!(entry.place, Place::Stopped, "place of {}", entry.id);
+            assert_eq!(entry.place, Place::Stopped, "location of {}", entry.id);
         }
     }
 }
 
-/// Taking the first element of a set if its time has come.
+/// Pops the first element of a set if it is due.
 trait PopDue {
     fn pop_first_if_due(&mut self, now: Millis) -> Option<(Millis, u64)>;
 }
@@ -272,8 +273,8 @@ impl Queue {
         self.config().ordering != Ordering::None && self.parking.is_before(position)
     }
 
-    /// Leader: a message without a place waits for a script. Its group and its not-before time are
-    /// kept until then; `error` is what the last try said.
+    /// Leader: parks a new message for classification, retaining its group and not-before time.
+    /// `error` is the last attempt's error.
     pub(crate) fn park(&mut self, slot: Slot, due: Option<Millis>, next: NextTry, error: &str) {
         self.state.entries.set_place(slot, Place::Parked);
         let entry = self.entries.at(slot);
@@ -315,7 +316,7 @@ impl Queue {
         }
     }
 
-    /// Leader: messages that are behind no unclassified one any more go on, `budget` at most.
+    /// Leader: admits at most `budget` messages that are no longer stopped.
     pub(crate) fn release_stopped(&mut self, budget: usize) {
         for _ in 0..budget {
             let Some(position) = self.parking.first_passable() else {
@@ -329,7 +330,7 @@ impl Queue {
         }
     }
 
-    /// Messages with a position below `limit` that are stopped or parked. They stay there.
+    /// Lists, without removing, stopped and parked messages with a position below `limit`.
     pub(crate) fn parked_below(&self, limit: u64, most: usize) -> Vec<Slot> {
         let stopped = self.parking.stopped.range(..limit);
         let parked = self.parking.parked.range(..limit);
@@ -338,23 +339,23 @@ impl Queue {
         slots.take(most).collect()
     }
 
-    /// Leader: a dead letter that was taken out of its lane, or out of the delayed ones with its
-    /// time, waits for the end of a redrive.
+    /// Leader: holds a dead letter, already taken from its lane or the delayed set, until a redrive
+    /// ends.
     pub(crate) fn set_aside(&mut self, slot: Slot, due: Option<Millis>) {
         self.state.entries.set_place(slot, Place::Aside);
         self.aside += 1;
         self.keep_due(slot, due);
     }
 
-    /// Leader: a message that was set aside goes back to its place.
+    /// Leader: restores a message held by a redrive.
     pub(crate) fn put_back(&mut self, slot: Slot) {
         self.aside -= 1;
         let due = self.behind_due.remove(&slot);
         self.settle_place(slot, due);
     }
 
-    /// Leader: a script decides what follows the failed delivery of a leased message. The record of
-    /// its lease stands until then.
+    /// Leader: hands a failed delivery to `on_failure`. The logged lease remains in effect until
+    /// the decision.
     pub(crate) fn begin_deciding(&mut self, slot: Slot) {
         self.state.entries.set_place(slot, Place::Deciding);
         let lease = self.leases.remove(self.entries.at(slot).id);
@@ -363,7 +364,6 @@ impl Queue {
         self.deciding.insert(slot, end);
     }
 
-    /// Panics when parked messages contradict the rest of the queue.
     pub(super) fn assert_parking(&self) {
         self.parking.assert_invariants(&self.state.entries);
         let (mut deciding, mut aside, mut parked) = (0, 0, 0);
@@ -373,7 +373,11 @@ impl Queue {
             match entry.place {
                 Place::Deciding => {
                     deciding += 1;
-                    assert!(self.deciding.contains_key(&slot), "{} decides", entry.id);
+                    assert!(
+                        self.deciding.contains_key(&slot),
+                        "{} is missing from `deciding`",
+                        entry.id
+                    );
                 }
                 Place::Aside => aside += 1,
                 Place::Parked => parked += 1,

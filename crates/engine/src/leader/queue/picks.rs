@@ -1,4 +1,4 @@
-//! Ready messages go into their lanes and come out: the next one by priority, turn and position.
+//! Adds ready messages to lanes and picks the next one by priority, turn and position.
 
 use super::lanes::{Lane, Lanes};
 use super::lines::LineCursor;
@@ -9,30 +9,28 @@ use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Flags, NIL, Slot};
 use crate::storage::page_ref::PageRef;
 
-/// How far [`Lanes::take_before`] has come.
+/// Progress of [`Lanes::take_before`].
 #[derive(Debug, Default)]
 pub(crate) struct LaneWalk {
-    /// Lanes before this one have been looked at.
+    /// The next lane to visit.
     lane: u32,
-    /// How many more lanes and lines may be looked at.
+    /// Remaining budget of lanes and wait lists to visit.
     pub(crate) looks: u32,
-    /// Among the messages that are in no lane.
+    /// Progress through the throttle wait lists.
     pub(crate) lines: LineCursor,
 }
 
-/// What was taken out of the lanes.
+/// The result of taking a message from the lanes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Taken {
-    /// This message.
     Message(Slot),
-    /// Nothing yet: the message is in the first page of this lane, which is to be read first.
+    /// The first page of this lane must be loaded first.
     InPage(u32),
-    /// There is none.
     Nothing,
 }
 
 impl Lanes {
-    /// Puts a message into its lane, at the place its position gives it.
+    /// Inserts a message into its lane in position order.
     pub(crate) fn push(&mut self, entries: &mut Entries, slot: Slot) {
         entries.set_next(slot, NIL);
         let entry = entries.at(slot);
@@ -40,7 +38,8 @@ impl Lanes {
         let is_transient = entry.flags.has(Flags::TRANSIENT);
         let hot = self.hot();
         let it = self.at_mut(lane);
-        // What never leaves memory makes no lane long. Of two lanes of one key, one has pages.
+        // Transient messages and oversized lanes are never paged, so only one lane per key has
+        // pages.
         let stays = is_transient || it.width != 0;
         if it.behind.is_none() && (stays || it.ready < hot) {
             self.push_front(entries, slot);
@@ -50,7 +49,7 @@ impl Lanes {
         self.count_ready(entries, lane, position);
     }
 
-    /// Puts a message that was picked before back to its position, which may be anywhere.
+    /// Reinserts a message at an arbitrary position of its lane.
     pub(crate) fn push_returned(&mut self, entries: &Entries, slot: Slot) {
         let entry = entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
@@ -59,7 +58,7 @@ impl Lanes {
         self.count_ready(entries, lane, position);
     }
 
-    /// A message at `position` is in its lane.
+    /// Counts a message added at `position` and schedules its lane.
     fn count_ready(&mut self, entries: &Entries, lane: u32, position: u64) {
         self.ready += 1;
         let it = self.at_mut(lane);
@@ -75,7 +74,7 @@ impl Lanes {
         }
     }
 
-    /// Puts a message before everything that is behind the front. Not yet counted.
+    /// Adds a message ahead of the pages and back. The caller updates the counts.
     pub(super) fn push_front(&mut self, entries: &mut Entries, slot: Slot) {
         let entry = entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
@@ -87,7 +86,7 @@ impl Lanes {
         }
     }
 
-    /// The first message of a lane, by position; without a slot when it is in a page.
+    /// A lane's first position, and its slot unless paged.
     pub(super) fn first(&self, entries: &Entries, lane: u32) -> Option<(u64, Option<Slot>)> {
         self.first_among(entries, lane, Among::All)
     }
@@ -117,7 +116,7 @@ impl Lanes {
         }
     }
 
-    /// Takes the first message out of a lane; the lane stays on its ring.
+    /// Takes a lane's first message, leaving the lane on its ring.
     fn pop_first(&mut self, entries: &Entries, lane: u32) -> Option<Slot> {
         let it = self.at(lane);
         let slot = if it.returned.is_none() {
@@ -128,7 +127,7 @@ impl Lanes {
         self.pop_slot(entries, lane, slot).then_some(slot)
     }
 
-    /// Takes out a message that is the head of its lane's FIFO or outside that FIFO.
+    /// Takes a message that is the head of its lane's FIFO or not in the FIFO.
     #[inline]
     fn pop_slot(&mut self, entries: &Entries, lane: u32, slot: Slot) -> bool {
         let it = self.at_mut(lane);
@@ -148,7 +147,7 @@ impl Lanes {
         true
     }
 
-    /// The next message by priority, turn and position, for a consumer with such frames.
+    /// Picks the next message by priority, turn and position for a consumer with this frame limit.
     pub(crate) fn pick(&mut self, queue: &QueueState, limit: FrameLimit) -> Taken {
         let entries = &queue.entries;
         let Some((ring, lane)) = self.turn(queue, limit) else {
@@ -181,7 +180,6 @@ impl Lanes {
         Taken::Message(slot)
     }
 
-    /// The first message of a lane is in a page.
     fn is_first_paged(&self, entries: &Entries, lane: u32) -> bool {
         let it = self.at(lane);
         it.front.head == NIL
@@ -189,7 +187,7 @@ impl Lanes {
             && self.first(entries, lane).is_some_and(|it| it.1.is_none())
     }
 
-    /// The first message of the lane whose turn it is.
+    /// Peeks at a lane's first message.
     pub(crate) fn head_of(&self, entries: &Entries, lane: u32) -> Taken {
         match self.first(entries, lane) {
             Some((_, Some(slot))) => Taken::Message(slot),
@@ -210,7 +208,7 @@ impl Lanes {
         Taken::Message(slot)
     }
 
-    /// A message left its lane out of turn.
+    /// Unschedules a lane emptied out of turn.
     fn leave_if_empty(&mut self, lane: u32) {
         let it = self.at_mut(lane);
         if it.ready == 0 {
@@ -234,7 +232,6 @@ impl Lanes {
         found
     }
 
-    /// A message is out of its lane.
     fn count_taken(&mut self, lane: u32) {
         let it = self.at_mut(lane);
         it.ready -= 1;
@@ -243,9 +240,8 @@ impl Lanes {
         self.ready -= 1;
     }
 
-    /// Takes any ready message with a position below `limit`, going over the lanes once, as far as
-    /// `walk` may look. Turns are left as they are; lanes whose page cannot be read are passed
-    /// over.
+    /// Takes any ready message with a position below `limit`, visiting each lane once within the
+    /// budget of `walk`. Does not affect turns; skips stalled lanes.
     pub(crate) fn take_before(
         &mut self,
         entries: &Entries,
@@ -266,7 +262,7 @@ impl Lanes {
         Taken::Nothing
     }
 
-    /// Messages of the slot's lane that go before it, counted up to `most`.
+    /// Counts the messages ahead of `slot` in its lane, up to `most`.
     pub(crate) fn ahead(&self, queue: &QueueState, slot: Slot, most: u64) -> u64 {
         let entries = &queue.entries;
         let entry = entries.at(slot);
@@ -315,7 +311,7 @@ impl Lanes {
 }
 
 impl Lane {
-    /// A message at `position` came: the lane, which is on no ring, has something to deliver.
+    /// Whether an unscheduled lane can deliver after receiving a message at `position`.
     fn may_join(&mut self, entries: &Entries, position: u64) -> bool {
         match self.behind.as_deref_mut() {
             Some(behind) if behind.stalled => {

@@ -1,5 +1,4 @@
-//! The rings that give each lane its turn, one per priority and width: circular lists through the
-//! lanes.
+//! Scheduling rings: circular lists of lanes, one per priority and size class.
 
 use super::lanes::Lanes;
 use super::long_lane::Fifo;
@@ -7,23 +6,23 @@ use crate::FrameLimit;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, NIL, Slot};
 
-/// The lanes of one priority and width that have ready messages.
+/// The lanes of one priority and size class that have ready messages.
 #[derive(Debug)]
 pub(super) struct Ring {
     pub(super) priority: u8,
     pub(super) width: u8,
-    /// Whose turn it is; `NIL` = empty.
+    /// The lane whose turn it is; `NIL` = empty.
     pub(super) current: u32,
     pub(super) lanes: u32,
-    /// Rounds that rings of this priority have had; the one with the fewest is next. Counted while
-    /// there are several.
+    /// Completed rounds; among rings of one priority, the lowest goes next. Counted only while size
+    /// classes exist.
     rounds: u64,
-    /// Turns that are left in this round.
+    /// Turns left in this round.
     left: u32,
 }
 
 impl Lanes {
-    /// A new lane goes to the end of the round: it waits for one turn of each other at most.
+    /// Adds a lane at the end of the round, so it waits at most one turn of every other lane.
     pub(super) fn join_ring(&mut self, lane: u32) {
         let it = self.at(lane);
         let (priority, width) = (it.priority, it.width);
@@ -61,13 +60,13 @@ impl Lanes {
         self.at_mut(current).prev = lane;
     }
 
-    /// A lane without ready messages in memory has no turns any more.
+    /// Removes a lane with no ready messages in memory from its ring.
     pub(super) fn leave_ring(&mut self, ring: usize, lane: u32) {
         self.at_mut(lane).front = Fifo::EMPTY;
         self.unlink(ring, lane);
     }
 
-    /// A lane has no turns any more.
+    /// Unlinks a lane and resets its deficit.
     fn unlink(&mut self, ring: usize, lane: u32) {
         let it = self.at_mut(lane);
         it.deficit = 0;
@@ -81,7 +80,7 @@ impl Lanes {
         ring.lanes -= 1;
         if ring.lanes == 0 {
             ring.current = NIL;
-            // Priorities are few and come again.
+            // Keep the default rings: priorities are few and recur.
             if ring.width != 0 {
                 self.rings.remove(index);
             }
@@ -94,12 +93,12 @@ impl Lanes {
         self.at_mut(next).prev = prev;
     }
 
-    /// The lane whose turn it is, for a consumer with such frames.
+    /// The next lane for a consumer with this frame limit.
     pub(crate) fn turn_lane(&self, queue: &QueueState, limit: FrameLimit) -> Option<u32> {
         self.turn(queue, limit).map(|(_, lane)| lane)
     }
 
-    /// Some lane can have its turn, for a consumer with such frames.
+    /// Whether any lane can serve a consumer with this frame limit.
     pub(crate) fn has_turn(&self, limit: FrameLimit) -> bool {
         if self.widths.is_empty() {
             return self.on_rings > 0;
@@ -111,7 +110,7 @@ impl Lanes {
         ring.lanes > 0 && self.widths.fits(ring.width, limit)
     }
 
-    /// The ring and the lane whose turn it is, for a consumer with such frames.
+    /// The next ring and lane for a consumer with this frame limit.
     pub(super) fn turn(&self, queue: &QueueState, limit: FrameLimit) -> Option<(usize, u32)> {
         let ring = if self.widths.is_empty() {
             self.rings.iter().position(|ring| ring.lanes > 0)?
@@ -121,9 +120,9 @@ impl Lanes {
         Some((ring, self.rings.get(ring)?.current))
     }
 
-    /// Of the rings of the highest priority that a consumer may take from the one whose turn it is:
-    /// they take turns by rounds, so that every lane has as many turns. Where all of them are of
-    /// one fairness key, its messages go by position.
+    /// Chooses among the highest-priority rings that fit `limit`. They alternate by rounds, so that
+    /// every lane gets equally many turns. If they all hold the same single fairness key, position
+    /// order decides.
     fn ring_for(&self, queue: &QueueState, limit: FrameLimit) -> Option<usize> {
         let may_turn = |ring: &&Ring| self.may_turn(ring, limit);
         let priority = self.rings.iter().find(may_turn)?.priority;
@@ -137,7 +136,7 @@ impl Lanes {
         let next = if is_one_key {
             rings().min_by_key(|(_, ring)| self.first(&queue.entries, ring.current).map(|it| it.0))
         } else {
-            // One that nobody could take from for long does not make up for all of it.
+            // A ring that was long unservable catches up by one round at most.
             let least = rings()
                 .map(|(_, ring)| ring.rounds)
                 .max()?
@@ -147,7 +146,7 @@ impl Lanes {
         next.map(|(index, _)| index)
     }
 
-    /// A lane of a ring has had its turn. Counted where there may be several rings of a priority.
+    /// Counts a finished turn if a priority may have several rings.
     pub(super) fn end_turn(&mut self, ring: usize) {
         if self.widths.is_empty() {
             return;
@@ -170,8 +169,8 @@ impl Lanes {
         rings.map(|ring| ring.rounds).max().unwrap_or(0)
     }
 
-    /// Messages that fit no frame of these sizes, wherever they are; and the first of those that
-    /// are ready, if it is in memory.
+    /// Counts messages in any state that exceed all `limits`, and returns the first ready one if it
+    /// is in memory.
     pub(crate) fn unfit(&self, entries: &Entries, limits: &[FrameLimit]) -> (u64, Option<Slot>) {
         let fits_nobody = |width: u8| limits.iter().all(|it| !self.widths.fits(width, *it));
         let all = self.widths.iter().filter(|(width, _)| fits_nobody(*width));
@@ -184,18 +183,18 @@ impl Lanes {
         (messages, first.and_then(|(_, slot)| slot))
     }
 
-    /// Whether messages of a lane fit a frame of one of these sizes.
+    /// Whether a lane's messages fit any of `limits`.
     pub(crate) fn fits_any(&self, lane: u32, limits: &[FrameLimit]) -> bool {
         let width = self.at(lane).width;
         limits.iter().any(|it| self.widths.fits(width, *it))
     }
 
-    /// Messages of a lane are kept from some consumers.
+    /// Whether a lane's messages are oversized for some consumers.
     pub(crate) fn is_wide(&self, lane: u32) -> bool {
         self.at(lane).width != 0
     }
 
-    /// The lane has no turns until it is unblocked; its messages stay.
+    /// Takes a lane off its ring until it is unblocked.
     pub(crate) fn block(&mut self, lane: u32) {
         let it = self.at(lane);
         let (on_ring, ready) = (it.is_on_ring(), it.ready);
@@ -209,7 +208,7 @@ impl Lanes {
         self.blocked_ready += u64::from(ready);
     }
 
-    /// A blocked lane has its turns again; others are left as they are.
+    /// Reschedules a lane if it is blocked.
     pub(crate) fn unblock(&mut self, lane: u32) {
         let Some(it) = self.lanes.get_mut(lane as usize).filter(|it| it.blocked) else {
             return;
@@ -222,25 +221,25 @@ impl Lanes {
         }
     }
 
-    /// Blocked lanes with their ready messages.
+    /// Blocked lanes with their ready counts.
     pub(crate) fn blocked(&self) -> impl Iterator<Item = (u32, u32)> {
         let lanes = (0..).zip(self.lanes.iter()).filter(|(_, it)| it.blocked);
         lanes.map(|(lane, it)| (lane, it.ready))
     }
 
-    /// Ready messages of a lane if it is blocked.
+    /// A lane's ready count if it is blocked, otherwise 0.
     pub(crate) fn blocked_in(&self, lane: u32) -> u64 {
         let lane = self.lane(lane).filter(|it| it.blocked);
         lane.map_or(0, |it| u64::from(it.ready))
     }
 
-    /// The ring that a lane is on, or would be.
+    /// The index of a lane's ring, if it exists.
     pub(super) fn ring_of(&self, lane: u32) -> Option<usize> {
         let it = self.at(lane);
         self.find_ring(it.priority, it.width).ok()
     }
 
-    /// Where a ring is, or would be.
+    /// Binary-searches for a ring.
     fn find_ring(&self, priority: u8, width: u8) -> Result<usize, usize> {
         let place = |ring: &Ring| {
             let by_priority = priority.cmp(&ring.priority);

@@ -1,5 +1,4 @@
-//! Messages leave their place: to be delivered, as their time has come, or for a purge or a
-//! redrive.
+//! Takes messages for delivery, when their delay ends, or for a purge or redrive.
 
 use super::Queue;
 use super::leases::Lease;
@@ -26,7 +25,7 @@ impl Queue {
         }
     }
 
-    /// Leader: a message's lease ends at another time.
+    /// Leader: changes a lease's expiry time.
     pub(crate) fn extend_lease(&mut self, id: MessageId, lease: Lease, expires_at: Millis) {
         let renewed = Lease {
             expires_at,
@@ -36,7 +35,7 @@ impl Queue {
         self.leases.insert(id, renewed);
     }
 
-    /// Leader: a message that was taken is leased.
+    /// Leader: leases a message from [`Self::take_next`].
     pub(crate) fn lease(&mut self, slot: Slot, consumer: u64, since: Millis, expires_at: Millis) {
         self.state.entries.set_place(slot, Place::Leased);
         self.leases.insert(
@@ -51,8 +50,7 @@ impl Queue {
         );
     }
 
-    /// Leader: takes the next message, which is delivered and has no place any more: the same step
-    /// leases it, or removes it.
+    /// Leader: takes the next message for delivery. The same step must lease or remove it.
     pub(crate) fn take_next(&mut self, limit: FrameLimit) -> Taken {
         let taken = self.lanes.pick(&self.state, limit);
         if let Taken::Message(slot) = taken {
@@ -62,8 +60,8 @@ impl Queue {
         taken
     }
 
-    /// Leader: messages whose time has come become ready, `budget` at most. Returns the due time
-    /// of the first one with a TTL of 0, which expires unless it is delivered in this step.
+    /// Leader: makes at most `budget` due messages ready. Returns the due time of the first with a
+    /// TTL of 0, which expires unless it is delivered in this step.
     pub(crate) fn release_due(&mut self, now: Millis, budget: usize) -> Option<Millis> {
         let mut instant = None;
         for _ in 0..budget {
@@ -79,7 +77,7 @@ impl Queue {
         instant
     }
 
-    /// Leader: takes a message out of the delayed ones; false when it is not delayed until `due`.
+    /// Leader: removes a message from the delayed set; false if it is not delayed until `due`.
     pub(super) fn take_delayed(&mut self, due: Millis, slot: Slot) -> bool {
         self.delayed.remove(&self.state.entries, due, slot)
     }
@@ -97,14 +95,14 @@ impl Queue {
         Some(self.entries.at(slot).position)
     }
 
-    /// Leader: takes that message.
+    /// Leader: takes the oldest delayed message.
     pub(crate) fn take_oldest_delayed(&mut self) -> Option<Slot> {
         let (due, slot) = self.delayed.oldest()?;
         self.take_delayed(due, slot).then_some(slot)
     }
 
-    /// Leader: takes the next delayed message after `cursor` with a position below `limit`, looking
-    /// at `looks` of them at most.
+    /// Leader: takes the next delayed message after `cursor` with a position below `limit`, within
+    /// the visit budget.
     pub(crate) fn take_delayed_after(
         &mut self,
         cursor: &mut Option<(Millis, Slot)>,

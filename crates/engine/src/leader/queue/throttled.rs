@@ -1,10 +1,9 @@
-//! Messages that wait for room in a bucket.
+//! A queue's messages that wait for throttle capacity.
 //!
-//! What waits depends on the throttle's key: the whole queue (no key), a lane (the fairness key:
-//! its messages share the bucket, so they stay where they are), or one message. It is then out of
-//! its lane, in a line per bucket and lane, and the lines of a bucket take turns by weight
-//! as lanes do. When a bucket has room, as many of them as fit are *woken*: back in their lanes, at
-//! their positions, to be picked in their turn.
+//! The throttle's key decides what waits: the whole queue (no key), a lane (the fairness key), or a
+//! single message. A single message leaves its lane for a wait list per bucket and lane; a bucket's
+//! wait lists take weighted turns like lanes. When a bucket has capacity, as many messages as fit
+//! are *woken*: returned to their lanes at their positions.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -21,22 +20,22 @@ pub(crate) struct Hold {
     pub(crate) bucket: u32,
 }
 
-/// See the module.
+/// A queue's throttle state.
 #[derive(Debug, Default)]
 pub(crate) struct Throttled {
-    /// Throttles that apply to the queue, and those for whose buckets messages still wait.
+    /// Throttles that apply to the queue or still have waiting messages.
     pub(crate) active: Vec<Active>,
     lines: Chunks<Line>,
     free_lines: Vec<u32>,
-    /// Lines by bucket and lane.
+    /// Wait lists by bucket and lane.
     pub(super) by_lane: BTreeMap<(u32, u32), u32>,
-    /// Woken messages that were not picked yet, by lane.
+    /// Woken messages not yet picked, by lane.
     pub(super) woken: BTreeMap<(u32, Slot), Hold>,
-    /// Messages that wait each by itself.
+    /// Messages waiting individually.
     pub(crate) in_lines: u64,
-    /// Buckets that the whole queue waits for.
+    /// Number of buckets that block the whole queue.
     pub(crate) closed: u32,
-    /// Lanes that wait for memory, with the time to try again.
+    /// Lanes waiting for bucket memory, with their retry times.
     pub(crate) held: VecDeque<(Millis, u32)>,
 }
 
@@ -45,35 +44,35 @@ pub(crate) struct Throttled {
 pub(crate) struct Active {
     pub(crate) throttle: u32,
     pub(crate) scope: Scope,
-    /// Subscribers of this queue that declare it; 0 = it applies no more.
+    /// Subscribers of this queue that declare the throttle; 0 = it no longer applies.
     pub(crate) subscribers: u32,
     /// By bucket and priority.
     pub(super) waits: BTreeMap<(u32, u8), Wait>,
 }
 
-/// What waits for one bucket at one priority.
+/// Everything that waits for one bucket at one priority.
 #[derive(Debug)]
 pub(super) struct Wait {
-    /// The bucket knows of it.
+    /// Whether this is registered with the bucket.
     pub(super) listed: bool,
     pub(super) closed: bool,
-    /// Lanes that wait as a whole; each may have left meanwhile.
+    /// Blocked lanes; entries may be stale.
     pub(super) lanes: Vec<u32>,
-    /// The line whose turn it is.
+    /// The wait list whose turn it is.
     pub(super) current: u32,
     pub(super) lines: u32,
-    /// Messages in the lines.
+    /// Messages in the wait lists.
     pub(super) in_lines: u64,
     pub(super) woken: u64,
 }
 
-/// Parked messages of one lane, by position.
+/// One lane's waiting messages, by position.
 #[derive(Debug)]
 pub(super) struct Line {
     pub(super) throttle: u32,
     pub(super) lane: u32,
     pub(super) fifo: Fifo,
-    /// Those that came after a later one.
+    /// Messages that arrived out of position order.
     pub(super) returned: BTreeMap<u64, Slot>,
     pub(super) deficit: i64,
     pub(super) prev: u32,
@@ -105,13 +104,12 @@ impl Wait {
 }
 
 impl Throttled {
-    /// Throttles that apply.
     pub(crate) fn applying(&self) -> impl Iterator<Item = (u32, Scope)> {
         let applying = self.active.iter().filter(|it| it.subscribers > 0);
         applying.map(|it| (it.throttle, it.scope))
     }
 
-    /// Some throttle applies, or messages wait for one that did.
+    /// Whether a throttle applies or still has waiting messages.
     pub(crate) const fn is_any(&self) -> bool {
         !self.active.is_empty()
     }
@@ -130,7 +128,7 @@ impl Throttled {
         });
     }
 
-    /// One subscriber less declares it. True when it applies no more.
+    /// Removes one subscriber's declaration. Returns true if the throttle no longer applies.
     pub(crate) fn withdraw(&mut self, throttle: u32) -> bool {
         let known = self.active.iter_mut().find(|it| it.throttle == throttle);
         let Some(it) = known else { return false };
@@ -161,15 +159,15 @@ impl Throttled {
         }
     }
 
-    /// A message of this lane would overtake one that waits for the bucket, if it went now that
-    /// the bucket has this much room.
+    /// Whether delivering from this lane now, with `room` capacity, would overtake a message
+    /// waiting for the bucket.
     pub(crate) fn has_others(&self, hold: Hold, (lane, priority): (u32, u8), room: u64) -> bool {
         let waiting = self.wait(hold, priority);
         waiting.is_some_and(|it| it.in_lines.saturating_add(it.woken) >= room)
             || self.by_lane.contains_key(&(hold.bucket, lane))
     }
 
-    /// The message was woken and not picked yet.
+    /// Whether the message was woken and not yet picked.
     pub(crate) fn is_woken(&self, lane: u32, slot: Slot) -> bool {
         !self.woken.is_empty() && self.woken.contains_key(&(lane, slot))
     }
@@ -178,7 +176,7 @@ impl Throttled {
         !self.woken.is_empty()
     }
 
-    /// A woken message left its lane; the bucket that woke it may wake another one.
+    /// Untracks a woken message that left its lane and returns its bucket, which may wake another.
     pub(crate) fn unwake(&mut self, (lane, priority): (u32, u8), slot: Slot) -> Option<Hold> {
         let hold = self.woken.remove(&(lane, slot))?;
         if let Some(it) = self.wait_mut(hold, priority) {
@@ -188,7 +186,7 @@ impl Throttled {
         Some(hold)
     }
 
-    /// Woken messages of a lane that is to wait as a whole: they are like others.
+    /// Untracks the woken messages of a lane that is being blocked.
     pub(crate) fn unwake_lane(&mut self, lane: u32, priority: u8, out: &mut Vec<Hold>) {
         while let Some((key, _)) = self.woken.range((lane, 0)..=(lane, NIL)).next() {
             let slot = key.1;
@@ -196,13 +194,14 @@ impl Throttled {
         }
     }
 
-    /// Notes that the bucket knows of what waits here; true when it did not.
+    /// Marks the wait as registered with the bucket. Returns true if it was not.
     pub(super) fn list(&mut self, hold: Hold, priority: u8) -> bool {
         let it = self.wait_mut(hold, priority);
         it.is_some_and(|it| !core::mem::replace(&mut it.listed, true))
     }
 
-    /// The bucket forgets this unit; true when something still waits, and it has to be told again.
+    /// Marks the wait as deregistered. Returns true if something still waits and it must register
+    /// again.
     pub(crate) fn unlist(&mut self, hold: Hold, priority: u8) -> bool {
         let Some(it) = self.wait_mut(hold, priority) else {
             return false;
@@ -213,12 +212,12 @@ impl Throttled {
         waits
     }
 
-    /// Notes that the bucket was told of what waits here.
+    /// Marks the wait as registered again.
     pub(crate) fn relist(&mut self, hold: Hold, priority: u8) {
         self.list(hold, priority);
     }
 
-    /// The whole queue waits for a bucket. True when the bucket is to be told.
+    /// Blocks the whole queue on a bucket. Returns true if it must register with the bucket.
     pub(crate) fn close(&mut self, hold: Hold) -> bool {
         let Some(it) = self.wait_mut(hold, 0) else {
             return false;
@@ -229,14 +228,14 @@ impl Throttled {
         self.list(hold, 0)
     }
 
-    /// Buckets that know of units of this queue.
+    /// Buckets that this queue is registered with.
     pub(crate) fn listed(&self) -> impl Iterator<Item = u32> {
         let waits = self.active.iter().flat_map(|it| &it.waits);
         waits.filter(|(_, it)| it.listed).map(|(key, _)| key.0)
     }
 
-    /// Takes some of what waits out of the books of a deleted queue; the buckets that know of it go
-    /// to `out`. True when nothing is left.
+    /// Drops some waits of a deleted queue, adding their registered buckets to `out`. Returns true
+    /// when done.
     pub(crate) fn forget_some(&mut self, budget: usize, out: &mut Vec<u32>) -> bool {
         for _ in 0..budget {
             let Some(active) = self.active.last_mut() else {
@@ -262,7 +261,7 @@ impl Throttled {
 
     #[expect(
         clippy::indexing_slicing,
-        reason = "line numbers come from add_line and stay valid until removed"
+        reason = "wait list indices stay valid until removed"
     )]
     pub(super) fn line(&self, line: u32) -> &Line {
         &self.lines[line as usize]
@@ -270,13 +269,13 @@ impl Throttled {
 
     #[expect(
         clippy::indexing_slicing,
-        reason = "line numbers come from add_line and stay valid until removed"
+        reason = "wait list indices stay valid until removed"
     )]
     pub(super) fn line_mut(&mut self, line: u32) -> &mut Line {
         &mut self.lines[line as usize]
     }
 
-    /// The line of a bucket and lane; a new one goes to the end of the round.
+    /// Finds or creates the wait list of a bucket and lane. A new one joins the end of the round.
     pub(super) fn line_of(&mut self, hold: Hold, lane: u32, priority: u8) -> u32 {
         if let Some(line) = self.by_lane.get(&(hold.bucket, lane)) {
             return *line;

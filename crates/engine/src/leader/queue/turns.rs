@@ -1,35 +1,35 @@
-//! Consumers that can take a message, in the order of their turns: those of higher priority first,
-//! equals one after the other.
+//! Schedules the consumers that can take a message: higher priority first, round robin among
+//! equals.
 
 use std::collections::VecDeque;
 
 use crate::FrameLimit;
 
-/// The line of consumers. Almost always all have one priority and frames of one size.
+/// A queue's ready consumers. Usually all have the same priority and frame limit.
 #[derive(Debug, Default)]
 pub(crate) struct Turns {
-    /// Highest priority first; none is empty but the only one, which stays.
+    /// Highest priority first. Empty levels are removed unless only one remains.
     levels: Vec<Level>,
-    /// That of who joins next.
+    /// The most recently issued ticket.
     ticket: u64,
 }
 
 #[derive(Debug)]
 struct Level {
     priority: i32,
-    /// None is empty but the only one, which stays.
+    /// Empty lists are removed unless only one remains.
     lines: Vec<Line>,
 }
 
-/// Those of one priority whose frames have one size.
+/// The consumers with one priority and frame limit.
 #[derive(Debug)]
 struct Line {
     limit: FrameLimit,
-    /// Consumers, each with the ticket by which those of other sizes come before or after it.
+    /// Consumers with their tickets, which order them across frame limits.
     line: VecDeque<(u64, u32)>,
 }
 
-/// A consumer whose turn it is, and where it stands.
+/// The next consumer and its location.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Turn {
     pub(crate) consumer: u32,
@@ -38,7 +38,7 @@ pub(crate) struct Turn {
 }
 
 impl Turns {
-    /// Whose turn it is, of those whose frames can carry something.
+    /// The next consumer whose frame limit satisfies `may`.
     pub(crate) fn front(&self, may: impl Fn(FrameLimit) -> bool) -> Option<Turn> {
         self.levels.iter().enumerate().find_map(|(level, it)| {
             let fronts = it.lines.iter().enumerate().filter_map(|(line, it)| {
@@ -61,7 +61,7 @@ impl Turns {
         Some(&mut line.line)
     }
 
-    /// The consumer whose turn it is leaves the line.
+    /// Removes the consumer whose turn it is.
     pub(crate) fn pop(&mut self, turn: Turn) {
         if let Some(line) = self.line_mut(turn.level, turn.line) {
             line.pop_front();
@@ -69,7 +69,7 @@ impl Turns {
         self.drop_if_empty(turn.level, turn.line);
     }
 
-    /// The consumer whose turn it was goes behind its equals.
+    /// Moves the consumer behind the others of its priority.
     pub(crate) fn rotate(&mut self, turn: Turn) {
         let ticket = self.new_ticket();
         if let Some(line) = self.line_mut(turn.level, turn.line)
@@ -84,7 +84,7 @@ impl Turns {
         self.ticket
     }
 
-    /// A consumer goes behind its equals.
+    /// Adds a consumer behind the others of its priority.
     pub(crate) fn push(&mut self, (priority, limit): (i32, FrameLimit), consumer: u32) {
         let ticket = self.new_ticket();
         let place = (ticket, consumer);
@@ -116,7 +116,7 @@ impl Turns {
         self.levels.insert(at, Level { priority, lines });
     }
 
-    /// A consumer leaves the line, wherever it is.
+    /// Removes a consumer from any position.
     pub(crate) fn remove(&mut self, (priority, limit): (i32, FrameLimit), consumer: u32) {
         let at = self
             .levels
@@ -133,7 +133,7 @@ impl Turns {
         self.drop_if_empty(at, line);
     }
 
-    /// The only one stays: consumers that come and go with each message are to cost no memory.
+    /// Keeps the last list, so that consumers rescheduled after every message cause no allocation.
     fn drop_if_empty(&mut self, level: usize, line: usize) {
         let is_only = self.levels.len() == 1;
         let Some(it) = self.levels.get_mut(level) else {
@@ -149,7 +149,7 @@ impl Turns {
         }
     }
 
-    /// Everybody in line, by priority, in the order of their turns.
+    /// All ready consumers in scheduling order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = u32> {
         self.levels.iter().flat_map(|level| {
             let lines = level.lines.iter().flat_map(|line| line.line.iter());
@@ -161,7 +161,7 @@ impl Turns {
 }
 
 impl Level {
-    /// The memory of a line in which nobody stands, which goes.
+    /// Takes an empty list's buffer for reuse.
     fn unused_line(&mut self) -> VecDeque<(u64, u32)> {
         let is_unused = |it: &mut Line| it.line.is_empty();
         self.lines

@@ -1,17 +1,16 @@
-//! Messages that do not fit the frames of every consumer, kept apart from the others.
+//! Size classes separate messages that exceed some consumers' frame size.
 //!
-//! Whether a message fits a frame is only known once it was encoded: a session that could not send
-//! one says so. From then on it stands in a lane of its own *width*, beside the lane that its
-//! fairness key has at its priority, and the lanes of a width have a ring of their own. Consumers
-//! whose frames are too small pass over the whole ring, others take turns with it. So nothing is
-//! looked at twice, and a queue without such messages pays nothing.
+//! Only encoding shows whether a message fits, so the session reports an oversized one. It then
+//! moves to a lane of its size class, alongside the regular lane for its key and priority. Each
+//! size class has its own ring, which consumers with small frames skip entirely. No message is
+//! tried twice with the same limit, and queues without oversized messages pay nothing.
 
 use crate::FrameLimit;
 
-/// Widths that are told apart in one queue; what is over that fits no frame at all.
+/// Maximum size classes per queue; messages beyond them are treated as fitting no frame.
 const WIDTHS_MAX: usize = 32;
 
-/// The largest frame, of each protocol, that a message did not fit; 0 = none yet.
+/// Per protocol, the largest frame size that a message exceeded; 0 = none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Width {
     amqp: u32,
@@ -22,13 +21,13 @@ struct Width {
 #[derive(Clone, Copy, Debug, Default)]
 struct Used {
     width: Width,
-    /// Lanes of this width; 0 = it is free.
+    /// Lanes in this class; 0 = unused.
     lanes: u32,
-    /// Messages in them, wherever they are.
+    /// Messages in this class, in any state.
     messages: u64,
 }
 
-/// The widths in use, numbered from 1; 0 is that of messages that fitted every frame so far.
+/// The size classes in use, numbered from 1. Class 0 has not exceeded any frame size.
 #[derive(Debug, Default)]
 pub(super) struct Widths {
     used: Vec<Used>,
@@ -70,7 +69,7 @@ impl Width {
 }
 
 impl Widths {
-    /// No message has been found not to fit.
+    /// Whether no message is known to be oversized.
     #[inline]
     pub(super) const fn is_empty(&self) -> bool {
         self.used.is_empty()
@@ -87,12 +86,12 @@ impl Widths {
         self.used.get_mut(index)
     }
 
-    /// Whether messages of a width fit frames of this size, as far as is known.
+    /// Whether a class fits `limit`, as far as is known.
     pub(super) fn fits(&self, number: u8, limit: FrameLimit) -> bool {
         number == 0 || self.at(number).fits(limit)
     }
 
-    /// The number for messages of a width that did not fit a frame of this size either.
+    /// The class for a message of class `number` that also exceeded `limit`.
     pub(super) fn over(&mut self, number: u8, limit: FrameLimit) -> u8 {
         let wanted = self.at(number).over(limit);
         if wanted == Width::default() {
@@ -107,7 +106,7 @@ impl Widths {
         index.map_or(number, number_of)
     }
 
-    /// The last place is for what is over all the others.
+    /// The last slot is a catch-all that fits no frame.
     fn add(&mut self, width: Width) -> Option<usize> {
         let free = self.used.iter().position(|it| it.lanes == 0);
         let index = free.unwrap_or(self.used.len());
@@ -144,7 +143,7 @@ impl Widths {
         }
     }
 
-    /// A lane is gone; the last one takes its width along.
+    /// Uncounts a lane; the last one frees its class.
     pub(super) fn remove_lane(&mut self, number: u8) {
         if let Some(used) = self.used_mut(number) {
             used.lanes -= 1;
@@ -155,7 +154,7 @@ impl Widths {
         }
     }
 
-    /// Widths in use with the messages of each, wherever they are.
+    /// The classes in use, with their message counts.
     pub(super) fn iter(&self) -> impl Iterator<Item = (u8, u64)> {
         let used = self.used.iter().enumerate().filter(|(_, it)| it.lanes > 0);
         used.map(|(index, it)| (number_of(index), it.messages))
@@ -166,7 +165,10 @@ fn number_of(index: usize) -> u8 {
     u8::try_from(index + 1).unwrap_or(u8::MAX)
 }
 
-const _: () = assert!(WIDTHS_MAX < 255, "numbers are bytes, and 0 is taken");
+const _: () = assert!(
+    WIDTHS_MAX < 255,
+    "class numbers are bytes, and 0 is reserved"
+);
 
 #[cfg(test)]
 mod tests {

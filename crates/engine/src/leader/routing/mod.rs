@@ -1,4 +1,4 @@
-//! Which queues a message goes to: over exchanges, each at most once, to queues, each once.
+//! Routes a message, visiting each exchange and selecting each queue at most once.
 
 pub(crate) mod plan;
 
@@ -18,13 +18,13 @@ use crate::{Content, Engine, PublishBatch, PublishError, PublishItem, VhostId};
 /// Steps charged for entering an exchange.
 const EXCHANGE_STEPS: usize = 4;
 
-/// What routing works with; kept from message to message.
+/// Routing buffers reused across messages.
 #[derive(Debug, Default)]
 pub(crate) struct RouteScratch {
     index: IndexScratch,
     visited: Visited,
     targets: Vec<Target>,
-    /// Watches that the message has come to, each once.
+    /// The distinct watches that the message matched.
     pub(crate) watches: Vec<Seen>,
     found: Vec<WatchId>,
     pub(crate) plan: Plan,
@@ -32,14 +32,14 @@ pub(crate) struct RouteScratch {
     steps: u64,
 }
 
-/// The route of the item before: most batches have one exchange and one key.
+/// Caches the previous item's route, since most batches use one exchange and key.
 #[derive(Debug, Default)]
 pub(crate) struct LastRoute {
     /// Start and length of exchange and key in the batch's data, if they alone decide the route.
     pub(crate) address: Option<(usize, usize)>,
     error: Option<PublishError>,
     pub(crate) queues: Vec<QueueIndex>,
-    /// Watches that it comes to.
+    /// The matching watches.
     pub(crate) watches: Vec<Seen>,
     /// How many routes of the [`Plan`] were used.
     pub(crate) recalled: usize,
@@ -64,12 +64,11 @@ struct Walk<'a> {
 }
 
 impl Topology {
-    /// Replaces `out` with the queues that an exchange gives a message to, each once; an exchange
-    /// that is not there gives it to none. The search and the copies count towards
-    /// [`Engine::routing_steps`].
+    /// Replaces `out` with the distinct queues that an exchange routes a message to; a missing
+    /// exchange routes to none. The search and the copies count towards [`Engine::routing_steps`].
     ///
     /// # Errors
-    /// `RouteTooCostly` when the search is over the limit for one message.
+    /// `RouteTooCostly` if the search exceeds the per-message limit.
     pub(crate) fn route(
         &self,
         queues: &Queues<Queue>,
@@ -116,16 +115,15 @@ impl Topology {
 }
 
 impl Engine {
-    /// The work of all routing since the start, in steps of about one hash lookup: searching
-    /// bindings, and copying messages to the queues and watches found. The difference between two
-    /// readings is the cost of what happened in between.
+    /// Total routing work since startup, in steps of about one hash lookup, covering binding
+    /// searches and copies to queues and watches. Subtract two readings to measure an operation.
     #[must_use]
     pub const fn routing_steps(&self) -> u64 {
         self.routes.steps
     }
 
-    /// Finds where an item with [`crate::PublishTarget::Route`] goes. `last` is new for the first
-    /// item of a batch, and the same for all that follow.
+    /// Routes an item with [`crate::PublishTarget::Route`] into `last`, which must be fresh for
+    /// each batch and reused within it.
     pub(crate) fn find_route(
         &mut self,
         batch: &PublishBatch,
@@ -177,7 +175,8 @@ impl Engine {
         last.error = walk.run(first, &mut last.queues).err();
         last.watches.extend_from_slice(&walk.scratch.watches);
         if !headers.were_read() && extra.is_empty() {
-            // The lengths are in it: what begins alike is of one exchange and key.
+            // The range includes the length prefixes, so equal bytes mean an equal exchange and
+            // key.
             let start = item.content.start as usize;
             last.address = Some((start, 2 + exchange.len() + key.len()));
         }
@@ -193,7 +192,7 @@ impl RouteScratch {
 }
 
 impl LastRoute {
-    /// Where the item goes; none when it goes nowhere.
+    /// The item's target queues; empty if it is unroutable.
     pub(crate) fn queues(&self) -> Result<&[QueueIndex], PublishError> {
         match self.error {
             Some(error) => Err(error),

@@ -1,6 +1,6 @@
-//! Routes that are found before a batch is handled, to learn how much of it fits a budget.
+//! Pre-routes a batch to find how much of it fits a budget.
 //!
-//! The routes are kept for the request that follows, so that no message is routed twice.
+//! The routes are cached for the following request, so that no message is routed twice.
 
 use core::ops::Range;
 
@@ -13,8 +13,8 @@ use crate::{Engine, PublishBatch, PublishError, PublishItem, PublishTarget, Span
 /// A plan keeps buffers of up to this many entries for the next one.
 const KEPT_MAX: usize = 1 << 14;
 
-/// The routes of one batch, in the order of its items. An item that goes where the one before it
-/// went has none.
+/// The routes of one batch, in item order. An item with the same route as its predecessor has no
+/// entry.
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
     batch: BatchId,
@@ -23,7 +23,7 @@ pub(crate) struct Plan {
     watches: Vec<Seen>,
 }
 
-/// Tells batches apart that exist at the same time; pieces of one batch share it.
+/// Distinguishes concurrent batches; pieces of one batch share it.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct BatchId {
     vhost: VhostId,
@@ -79,7 +79,7 @@ impl Engine {
 }
 
 impl Plan {
-    /// Forgets the routes; call it whenever the topology or the set of queues may have changed.
+    /// Clears the routes. Call whenever the topology or the set of queues may have changed.
     #[inline]
     pub(crate) fn clear(&mut self) {
         if self.routes.is_empty() {

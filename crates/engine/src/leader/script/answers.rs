@@ -1,17 +1,17 @@
-//! Answers that wait until scripts have decided on all items of a batch.
+//! Replies deferred until scripts have decided every item of a batch.
 
 use crate::leader::Cx;
 use crate::{Engine, Event, Lsn, PublishError, PublishResult, ReplyTo, SettleResult};
 
-/// An item of an answer that is owed.
+/// A reference to an undecided item of a deferred reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Owed {
     answer: u32,
-    /// Which item of the batch.
+    /// The item's index in the batch.
     item: u32,
 }
 
-/// All answers that wait.
+/// All deferred replies.
 #[derive(Debug, Default)]
 pub(crate) struct Answers {
     slots: Vec<Option<Answer>>,
@@ -23,7 +23,7 @@ struct Answer {
     reply: ReplyTo,
     results: Results,
     sent: Vec<Sent>,
-    /// Items that are not decided.
+    /// Undecided items.
     left: u32,
     after: Lsn,
 }
@@ -34,21 +34,20 @@ enum Results {
     Settled(Vec<SettleResult>),
 }
 
-/// Stands for an item that is not decided; an item of several queues may be decided in part.
+/// Placeholder for an undecided item. An item for several queues may be partly decided.
 pub(crate) const UNDECIDED: PublishResult = PublishResult::Refused(PublishError::Overloaded);
 
-/// An answer under construction: becomes one that waits with the first item that does.
+/// A reply under construction; deferred as soon as any item is.
 #[derive(Debug)]
 pub(crate) struct NewAnswer {
     reply: ReplyTo,
     answer: Option<u32>,
-    /// Queues that stored the message before, or will when their script says so, if several were
-    /// asked.
+    /// For the latest multi-queue message, the queues that stored it or passed it to a script.
     pub(crate) stored_in: u32,
     sent: Vec<Sent>,
 }
 
-/// An item whose answer says how many got it.
+/// An item whose result reports its receiver count.
 #[derive(Clone, Copy, Debug)]
 struct Sent {
     item: usize,
@@ -65,14 +64,14 @@ impl NewAnswer {
         }
     }
 
-    /// An item that is not decided went to so many.
+    /// Sets the receiver count of an undecided item.
     pub(crate) fn note_sent(&mut self, item: usize, receivers: u32) {
         self.sent.push(Sent { item, receivers });
     }
 }
 
 impl Answers {
-    /// Item number `item` of an answer is decided later.
+    /// Defers one item of a reply.
     pub(crate) fn owe(&mut self, new: &mut NewAnswer, item: usize) -> Owed {
         let answer = *new.answer.get_or_insert_with(|| {
             let empty = Answer {
@@ -117,18 +116,18 @@ impl Answers {
         self.slots.get_mut(owed.answer as usize)?.as_mut()
     }
 
-    /// Whom answers are owed to.
+    /// The destinations of all deferred replies.
     pub(crate) fn replies(&self) -> impl Iterator<Item = ReplyTo> {
         self.slots.iter().flatten().map(|it| it.reply)
     }
 
-    /// Rough bytes of memory.
+    /// Approximate memory usage.
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.slots.capacity() * size_of::<Option<Answer>>()
     }
 }
 
-/// An item of several queues is refused when one of them refused it, and else stored when one did.
+/// Merges the results of several queues: a rejection wins, then a store.
 fn merge(before: PublishResult, now: PublishResult) -> PublishResult {
     let rank = |result| match result {
         PublishResult::Stored(_) | PublishResult::Sent { .. } => 3,
@@ -145,7 +144,7 @@ fn merge(before: PublishResult, now: PublishResult) -> PublishResult {
 }
 
 impl Engine {
-    /// Answers a publish, now or when its last item is decided.
+    /// Replies to a publish, now or when its last item is decided.
     pub(crate) fn answer_publish(
         &mut self,
         cx: &mut Cx<'_>,
@@ -172,7 +171,7 @@ impl Engine {
         self.emit_decided(cx, answer);
     }
 
-    /// Answers a settlement, now or when its last item is decided.
+    /// Replies to a settlement, now or when its last item is decided.
     pub(crate) fn answer_settle(
         &mut self,
         cx: &mut Cx<'_>,
@@ -193,7 +192,7 @@ impl Engine {
         self.emit_decided(cx, answer);
     }
 
-    /// An item of a publish is decided.
+    /// Sets the result of a deferred publish item.
     pub(crate) fn decide_publish(
         &mut self,
         cx: &mut Cx<'_>,
@@ -213,7 +212,7 @@ impl Engine {
         }
     }
 
-    /// An item of a settlement is decided.
+    /// Sets the result of a deferred settlement item.
     pub(crate) fn decide_settle(
         &mut self,
         cx: &mut Cx<'_>,

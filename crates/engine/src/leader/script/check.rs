@@ -1,4 +1,4 @@
-//! A queue gets scripts, or others: they are loaded before it does.
+//! Validates scripts before a queue is created or updated with them.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::{
     QueueSpec, ReplyTo, ScriptOutcome, ScriptTask, UpdateQueueError, VhostId,
 };
 
-/// What is done once its scripts are checked.
+/// The action to perform once the scripts are validated.
 #[derive(Debug)]
 pub(super) enum Wanted {
     Create(Box<QueueSpec>),
@@ -18,7 +18,7 @@ pub(super) enum Wanted {
 }
 
 impl Engine {
-    /// A new queue, once its scripts are checked; at once when it has none.
+    /// Creates a queue, after validating its scripts if it has any.
     pub(crate) fn on_create_queue(&mut self, cx: &mut Cx<'_>, to: ReplyTo, spec: Box<QueueSpec>) {
         let on_enqueue = spec.on_enqueue.as_deref().map(Arc::from);
         let on_failure = spec.on_failure.as_deref().map(Arc::from);
@@ -33,7 +33,7 @@ impl Engine {
         self.check_scripts(of, (on_enqueue, on_failure), (to, Wanted::Create(spec)));
     }
 
-    /// Changes of a queue, once new scripts are checked; at once when there are none.
+    /// Updates a queue, after validating any new scripts.
     pub(crate) fn on_update_queue(
         &mut self,
         cx: &mut Cx<'_>,
@@ -61,7 +61,7 @@ impl Engine {
         }
     }
 
-    /// Scripts are checked for their own sake.
+    /// Validates scripts without applying them.
     pub(crate) fn on_check_scripts(
         &mut self,
         cx: &mut Cx<'_>,
@@ -73,7 +73,7 @@ impl Engine {
         let refused = match longest.into_iter().max() {
             _ if !self.config.has_script_host => Some(CheckScriptsError::Unsupported),
             Some(len) if len > max => Some(CheckScriptsError::Refused {
-                problem: format!("a script has at most {max} bytes, this one has {len}"),
+                problem: format!("a script may have at most {max} bytes, but this one has {len}"),
             }),
             _ => None,
         };
@@ -100,8 +100,7 @@ impl Engine {
         self.send_job(of, Arc::new(scripts), ScriptTask::Check, purpose);
     }
 
-    /// The scripts of a new or changed queue were loaded, or cannot be. What has changed meanwhile
-    /// is looked at again.
+    /// Handles a validation result. The request is checked again, since the state may have changed.
     pub(super) fn on_checked(
         &mut self,
         cx: &mut Cx<'_>,
@@ -113,7 +112,7 @@ impl Engine {
             ScriptOutcome::Checked(Ok(())) => None,
             ScriptOutcome::Checked(Err(problem)) => Some(problem),
             ScriptOutcome::Enqueue(_) | ScriptOutcome::Failure(_) => {
-                Some("the host of scripts gave no result".to_owned())
+                Some("the script host returned no result".to_owned())
             }
         };
         let reply = match (wanted, problem) {

@@ -1,8 +1,8 @@
-//! What a producer said of a message, kept where a script said something else.
+//! Preserves a producer's fairness key and weight when a script overrides them.
 //!
-//! A redrive runs the script again, which must see the producer's claims and not its own earlier
-//! answer (`fila-semantics`, Lua hooks). They follow the payload like attributes, under names that
-//! are no UTF-8, so no script can give them and no key can ask for them.
+//! A redrive reruns the script, which must see the producer's values rather than its own earlier
+//! result. They are stored as attributes with non-UTF-8 names, which no script can set and no key
+//! can reference.
 
 use crate::record::put_short;
 use crate::{Classification, Content, EnqueueCall};
@@ -14,8 +14,8 @@ const WEIGHT: &[u8] = &[0xfe];
 pub(super) type Claims<'a> = (&'a str, u32);
 
 impl EnqueueCall {
-    /// The fairness key (empty = none) and weight (at least 1) that the producer claimed: what the
-    /// script is to see.
+    /// The producer's fairness key (empty = none) and weight (at least 1), as the script must see
+    /// them.
     #[must_use]
     pub fn claims(&self) -> (&str, u32) {
         let content = Content::new(self.form, self.content.bytes());
@@ -23,7 +23,7 @@ impl EnqueueCall {
     }
 }
 
-/// The claims of a message that has this fairness key and weight now.
+/// The producer's claims, given the message's current key and weight.
 pub(super) fn claims_of<'a>(content: Content<'a>, now: Claims<'a>) -> Claims<'a> {
     let (mut key, mut weight) = now;
     for (name, value) in content.attributes() {
@@ -36,8 +36,8 @@ pub(super) fn claims_of<'a>(content: Content<'a>, now: Claims<'a>) -> Claims<'a>
     (key, weight)
 }
 
-/// What follows the payload of a classified message; empty when nothing does: the script's
-/// attributes, the claims that it overrules, and `history`, the mark of a dead letter.
+/// Encodes the script's attributes, the claims it overrides, and the dead-letter marker `history`.
+/// Empty if there are none.
 pub(super) fn attributes_of(
     it: &Classification,
     (key, weight): Claims<'_>,
@@ -57,7 +57,7 @@ pub(super) fn attributes_of(
     let named = it.attributes.iter().filter(|(name, _)| !name.is_empty());
     let named = named.map(|(name, value)| (name.as_bytes(), value.as_bytes()));
     let pairs = own.into_iter().flatten().chain(named);
-    // Each of the script's takes at least four bytes of fewer than 65,536.
+    // Script attributes total under 65,536 bytes and take at least four each, so the count fits.
     let Ok(count @ 1..) = u16::try_from(pairs.clone().count()) else {
         return Vec::new();
     };
@@ -70,7 +70,7 @@ pub(super) fn attributes_of(
     out
 }
 
-/// Fairness key, weight and attributes of a stored message that is classified, maybe again.
+/// The fairness key, weight and attributes of a stored message after classification.
 pub(super) fn reclassified(
     it: Classification,
     content: Content<'_>,

@@ -1,5 +1,4 @@
-//! What results say: their bounds, when a failed try is repeated, and how the classification of a
-//! stored message is written down.
+//! Validates script results, schedules retries and logs classifications.
 
 use std::sync::Arc;
 
@@ -16,12 +15,12 @@ use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{Entry, Flags, Slot};
 use crate::{Classification, Content, Engine, Lsn, Millis, QueueScripts, ScriptFault};
 
-/// Longest text of an error that is kept.
+/// Error texts are truncated to this.
 const ERROR_BYTES: usize = 512;
 /// The first delay after a timeout; it doubles with each of them.
 const BACKOFF_MS: u64 = 1_000;
 const BACKOFF_MS_MAX: u64 = 60_000;
-/// What cannot be read is tried again after this.
+/// Retry delay for an unreadable message.
 const UNREADABLE_MS: u64 = 60_000;
 
 /// A call without a usable result.
@@ -29,7 +28,7 @@ const UNREADABLE_MS: u64 = 60_000;
 pub(crate) struct Faulted {
     pub(crate) error: String,
     pub(crate) timed_out: bool,
-    /// It was never run: does not count as a try.
+    /// The script never ran, so this does not count as an attempt.
     pub(crate) unreadable: bool,
 }
 
@@ -49,7 +48,7 @@ impl Faulted {
     }
 }
 
-/// A result within its bounds, or what is wrong with it.
+/// Checks a result against the size limits.
 pub(super) fn checked(it: Classification) -> Result<Classification, ScriptFault> {
     let max = usize::from(u16::MAX);
     let key = it.fairness_key.as_ref().map_or(0, String::len);
@@ -70,7 +69,7 @@ pub(super) fn checked(it: Classification) -> Result<Classification, ScriptFault>
     Ok(it)
 }
 
-/// The queue's version of the script that a job ran; 0 when that was not the present one.
+/// The version of the script that a job ran; 0 if it has since been replaced.
 pub(super) fn version_of(queue: &Queue, ran: &QueueScripts) -> u64 {
     let present = queue
         .hooks
@@ -82,8 +81,7 @@ pub(super) fn version_of(queue: &Queue, ran: &QueueScripts) -> u64 {
     }
 }
 
-/// When a message is tried again on which this version of the script failed, `timeouts` times in a
-/// row not in time.
+/// When to retry a message on which script `version` failed, after `timeouts` consecutive timeouts.
 pub(crate) fn next_try(queue: &Queue, version: u64, timeouts: u32, now: Millis) -> NextTry {
     if version != queue.config().script_version {
         return NextTry::Soon;
@@ -96,7 +94,6 @@ pub(crate) fn next_try(queue: &Queue, version: u64, timeouts: u32, now: Millis) 
     NextTry::At(now.after_ms(delay_ms))
 }
 
-/// When a message is tried again that could not be read.
 pub(super) fn unreadable_try(now: Millis) -> NextTry {
     NextTry::At(now.after_ms(UNREADABLE_MS))
 }
@@ -110,19 +107,19 @@ pub(super) struct ClassifiedRecord {
     contents: Vec<(Slot, usize)>,
 }
 
-/// The new values of a message that is stored.
+/// The new values of a stored message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NewValues<'a> {
     pub(super) key: &'a str,
     pub(super) weight: u32,
     pub(super) group: Option<u128>,
     pub(super) dedup: Option<u128>,
-    /// As they follow the content; empty = none.
+    /// Encoded attributes; empty = none.
     pub(super) attributes: &'a [u8],
 }
 
 impl Engine {
-    /// A script failed on a stored message.
+    /// Counts and logs a failed attempt.
     pub(super) fn record_try(
         &mut self,
         cx: &mut Cx<'_>,
@@ -135,8 +132,8 @@ impl Engine {
         self.add_classified(cx, (index, slot), entry, out);
     }
 
-    /// A stored message gets its values. Without its `content` it keeps the one
-    /// it has, which then must have no attributes.
+    /// Applies and logs a classification. Without `content` the message keeps its current one,
+    /// which must have no attributes.
     pub(super) fn record_classified(
         &mut self,
         cx: &mut Cx<'_>,
@@ -149,7 +146,7 @@ impl Engine {
         let Entry { lane, flags, .. } = *queue.entries.at(slot);
         let mut bytes = Vec::new();
         let mut attributes = flags.has(Flags::ATTRIBUTES);
-        // With the same attributes the content stays where it is.
+        // Rewrite the content only if the attributes changed.
         if let Some(content) = content
             && !content.attributes().eq(Pairs::new(new.attributes))
         {
@@ -199,7 +196,7 @@ impl Engine {
         }
     }
 
-    /// Appends the record under construction and tells its messages where their contents lie.
+    /// Appends the record and updates its messages' content locations.
     pub(super) fn finish_classified(
         &mut self,
         cx: &mut Cx<'_>,

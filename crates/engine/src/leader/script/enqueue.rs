@@ -1,4 +1,4 @@
-//! New messages wait for `on_enqueue` and are stored as it says.
+//! Runs `on_enqueue` on new messages and stores them according to its result.
 
 use std::collections::BTreeMap;
 
@@ -21,12 +21,11 @@ use crate::{
     ScriptJob, ScriptTask, Span,
 };
 
-/// What a message costs while it waits, besides its bytes.
+/// Memory overhead per waiting message.
 const WAITING_BYTES: usize = 256;
 
 impl Engine {
-    /// All messages of a batch that have to wait for scripts find room. A queue for which nothing
-    /// waits takes any number.
+    /// Whether the script backlogs have capacity for the batch. An empty backlog accepts any batch.
     pub(crate) fn has_room_to_wait(&mut self, batch: &PublishBatch) -> bool {
         let (mut target, mut route) = (LastTarget::default(), LastRoute::default());
         let mut more = BTreeMap::<QueueIndex, (usize, usize)>::new();
@@ -71,7 +70,7 @@ impl Engine {
         })
     }
 
-    /// A message whose deduplication key no script can change, and that is remembered.
+    /// Detects a duplicate before running the script, if the script cannot affect the key.
     pub(crate) fn early_duplicate(
         &mut self,
         cx: &Cx<'_>,
@@ -85,7 +84,7 @@ impl Engine {
         self.remembered(cx, index, dedup)
     }
 
-    /// A message waits for its queue's script, or for others that do.
+    /// Queues a message for the script, or behind others waiting for it.
     pub(crate) fn wait_for_script(
         &mut self,
         index: QueueIndex,
@@ -98,7 +97,7 @@ impl Engine {
         };
         let bytes = item.content.len as usize + WAITING_BYTES;
         let (item, data) = if bytes.saturating_mul(batch.items.len()) < batch.data.len() / 2 {
-            // It must not keep all of a frame that is mostly others' bytes.
+            // Copy, so that the message does not pin a frame that mostly holds other data.
             own(item, &batch.data)
         } else {
             (*item, batch.data.clone())
@@ -114,7 +113,7 @@ impl Engine {
         self.touch(index);
     }
 
-    /// The next new messages go to the host; without a script they are stored as they are.
+    /// Sends the next new messages to the host, or stores them unchanged if there is no script.
     pub(super) fn begin_enqueue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let queue = self.state.queues.at_mut(index);
         let id = queue.identity().id;
@@ -162,8 +161,8 @@ impl Engine {
         self.store_decided(cx, index, items, (results, version));
     }
 
-    /// Stores messages as their results say, and answers for them. `version` is that of the script
-    /// that was run; 0 = none, or not the present one.
+    /// Stores messages according to their results and replies. `version` is the script that ran; 0
+    /// = none or since replaced.
     fn store_decided(
         &mut self,
         cx: &mut Cx<'_>,
@@ -274,7 +273,7 @@ impl Engine {
         Ok(PublishResult::Stored(id))
     }
 
-    /// Unclassified messages with too many failed tries become dead letters.
+    /// Dead-letters unclassified messages with too many failed attempts.
     pub(super) fn dead_letter_unclassified(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let mut slots = core::mem::take(&mut self.scripts.too_many_tries);
         if let Some(to) = self.state.queues.dead_letters_of(index)
@@ -310,7 +309,7 @@ fn call_of(waiting: &Waiting) -> EnqueueCall {
     }
 }
 
-/// An item with bytes of its own.
+/// Copies an item into its own buffer.
 fn own(item: &PublishItem, data: &[u8]) -> (PublishItem, bytes::Bytes) {
     let mut own = Vec::new();
     let mut keep = |span: Span| {

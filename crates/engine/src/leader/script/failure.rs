@@ -1,4 +1,4 @@
-//! `on_failure` decides what follows a failed delivery.
+//! Runs `on_failure` to decide what happens after a failed delivery.
 
 use super::classify::Faulted;
 use super::hooks::Failing;
@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl Engine {
-    /// The next failures go to the host; without a script the retry policy decides.
+    /// Sends the next failures to the host, or applies the retry policy if there is no script.
     pub(super) fn begin_failure(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let queue = self.state.queues.at_mut(index);
         let Some(hooks) = &mut queue.hooks else {
@@ -95,7 +95,7 @@ impl Engine {
         }
     }
 
-    /// What follows one failure. False when the message is not there any more.
+    /// Applies the decision for one failure. Returns false if the message no longer exists.
     fn decide(
         &mut self,
         now: Millis,
@@ -143,13 +143,13 @@ impl Queue {
         }
     }
 
-    /// Whether a script decides what follows a failed delivery here.
+    /// Whether the queue has an `on_failure` script.
     pub(crate) fn decides_failures(&self) -> bool {
         let hooks = self.hooks.as_ref();
         hooks.is_some_and(|hooks| hooks.decides_failures())
     }
 
-    /// A leased message's delivery failed, and its script decides what follows.
+    /// Queues a failed delivery for `on_failure`.
     pub(crate) fn ask_about_failure(&mut self, failing: Failing) {
         self.begin_deciding(failing.slot);
         if let Some(hooks) = &mut self.hooks {

@@ -1,4 +1,4 @@
-//! What a queue has of scripts: their texts, and what waits for their results.
+//! A queue's scripts and the work waiting for them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,34 +9,33 @@ use super::answers::Owed;
 use crate::state::queue::entries::Slot;
 use crate::{FailureReason, MessageId, PublishItem, QueueScripts};
 
-/// Of one queue that has scripts, or had some since the start.
+/// Script state of a queue that has had scripts since startup.
 #[derive(Debug, Default)]
 pub(crate) struct Hooks {
     pub(crate) scripts: Arc<QueueScripts>,
-    /// New messages that are in no job yet, in the order they came.
+    /// New messages not yet in a job, in arrival order.
     pub(crate) waiting: VecDeque<Waiting>,
-    /// Failed deliveries that are in no job yet.
+    /// Failed deliveries not yet in a job.
     pub(crate) failures: VecDeque<Failing>,
-    /// Messages that wait, those in a job included, and their bytes.
+    /// All waiting new messages, including those in a job.
     pub(crate) held: Held,
-    /// Bytes of the consumers' words that wait.
+    /// Bytes of the error texts in `failures`.
     pub(crate) error_bytes: usize,
-    /// A job of this kind is out.
     pub(crate) out: Out,
-    /// It is in the engine's list of queues with something to run.
+    /// Whether the queue is in the engine's script work list.
     pub(crate) listed: bool,
-    /// What its script said when it failed last.
+    /// The script's most recent error.
     pub(crate) last_error: Option<Box<str>>,
 }
 
-/// A number of messages and their bytes.
+/// A message count and total size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Held {
     pub(crate) messages: usize,
     pub(crate) bytes: usize,
 }
 
-/// Jobs of a queue that are out: one of each kind at most.
+/// Which kinds of job are in flight; at most one of each per queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Out {
     pub(crate) publish: bool,
@@ -44,47 +43,46 @@ pub(crate) struct Out {
     pub(crate) failure: bool,
 }
 
-/// A new message that waits for its script.
+/// A new message waiting for `on_enqueue`.
 #[derive(Clone, Debug)]
 pub(crate) struct Waiting {
     pub(crate) owed: Owed,
     pub(crate) item: PublishItem,
-    /// What the item's spans point into.
+    /// The buffer that the item's spans refer to.
     pub(crate) data: Bytes,
-    /// What it counts for in [`Hooks::held`].
+    /// The amount charged to [`Hooks::held`].
     pub(crate) bytes: usize,
 }
 
-/// A message whose delivery failed, and whose script decides what follows.
+/// A failed delivery waiting for `on_failure`.
 #[derive(Clone, Debug)]
 pub(crate) struct Failing {
     pub(crate) slot: Slot,
     pub(crate) id: MessageId,
     pub(crate) reason: FailureReason,
     pub(crate) error: Bytes,
-    /// Replaces the delay before a retry.
+    /// Overrides the retry delay.
     pub(crate) retry_after_ms: Option<u64>,
-    /// A nack's answer waits for it.
+    /// The deferred nack reply, if any.
     pub(crate) owed: Option<Owed>,
 }
 
-/// Bytes of consumers' words that wait at one queue; beyond it they are cut.
+/// Total size of a queue's waiting error texts, above which new ones are truncated.
 const ERROR_BYTES: usize = 16 << 20;
-/// What is left of them then.
+/// The length they are truncated to.
 const CUT_ERROR: usize = 256;
 
 impl Hooks {
-    /// New messages wait for a script, or for others that do.
+    /// Whether new messages must wait for a script, or behind others that do.
     pub(crate) fn holds_publishes(&self) -> bool {
         self.scripts.on_enqueue.is_some() || self.held.messages > 0
     }
 
-    /// Failed deliveries wait for a script.
     pub(crate) fn decides_failures(&self) -> bool {
         self.scripts.on_failure.is_some()
     }
 
-    /// The consumer's words, copied: the frame they came in may be large.
+    /// Copies a consumer's error text, so that it does not pin its frame.
     pub(crate) fn keep_error(&mut self, error: &[u8]) -> Bytes {
         let is_full = self.error_bytes.saturating_add(error.len()) > ERROR_BYTES;
         let text = core::str::from_utf8(error).unwrap_or_default();
@@ -102,7 +100,7 @@ impl Hooks {
         self.last_error = Some(error.into());
     }
 
-    /// Rough bytes of memory.
+    /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
         let texts = [&self.scripts.on_enqueue, &self.scripts.on_failure];
         let texts = texts.into_iter().flatten().map(|text| text.len());

@@ -1,20 +1,17 @@
-//! Lua hooks, as far as the engine knows them.
+//! Scheduling of Lua hooks and handling of their results.
 //!
-//! Owns *what* is to be run, for whom, and what follows from the results. It refuses to know how a
-//! script is run: a host outside (threads of the server, a fake in tests) takes jobs, runs the
-//! calls of each in order and gives them back with their results. The engine never waits for it:
-//! what depends on a result has a place of its own until then.
+//! The engine never runs a script or waits for one. An external host (server threads, or a fake in
+//! tests) takes jobs, runs their calls in order and returns the results.
 //!
 //! ```text
-//!  Engine ── ScriptJob ──► node (puts in contents that lie in the log) ──► host
-//!    ▲                                                                      │
-//!    └──────────────── Request::ScriptDone { job, outcome } ◄───────────────┘
+//!  Engine ── ScriptJob ──► node (reads contents from the log) ──► host
+//!    ▲                                                              │
+//!    └──────────── Request::ScriptDone { job, outcome } ◄───────────┘
 //! ```
 //!
-//! New messages of a queue with `on_enqueue` wait in memory, in their order, and are stored when
-//! they are decided. Messages whose delivery failed are [`Place::Deciding`], unclassified ones are
-//! [`Place::Parked`]. Of each kind of work one job of a queue is out at a time: a slow script
-//! delays its own queue only.
+//! New messages of a queue with `on_enqueue` wait in memory, in order, and are stored once decided.
+//! Failed deliveries are [`Place::Deciding`] and unclassified messages are [`Place::Parked`]. A
+//! queue has at most one job of each kind in flight, so a slow script delays only its own queue.
 //!
 //! [`Place::Deciding`]: crate::queue::entries::Place::Deciding
 //! [`Place::Parked`]: crate::queue::entries::Place::Parked
@@ -46,44 +43,43 @@ use crate::{
     ScriptFault, ScriptJob, ScriptOutcome, ScriptTask, SettleError,
 };
 
-/// Calls of one job: a script that always uses up its time holds a host's thread for about two
-/// seconds.
+/// Calls per job. If every call times out, the job occupies a host thread for about two seconds.
 const JOB_CALLS: usize = 256;
-/// Bytes of contents of one job, unless it has one call only.
+/// Content bytes per job, unless it has a single call.
 const JOB_BYTES: usize = 4 << 20;
-/// Queues looked at in one step.
+/// Queues served per step.
 const STEP_QUEUES: usize = 64;
 /// Messages handled without a script in one step.
 const STEP_MESSAGES: usize = 1024;
 
-/// Everything about scripts that belongs to no queue.
+/// Shard-wide script state.
 #[derive(Debug, Default)]
 pub(crate) struct Scripts {
-    /// Jobs that were not taken yet.
+    /// Jobs not yet taken by the host.
     jobs: Vec<ScriptJob>,
     newest_ticket: u64,
     newest_version: u64,
-    /// Jobs that are out, and what they are for.
+    /// Jobs in flight, by ticket.
     out: BTreeMap<u64, Purpose>,
     pub(crate) answers: Answers,
-    /// Queues with something to run.
+    /// Queues with script work.
     listed: VecDeque<QueueIndex>,
-    /// Queues with hooks: while there are none, nothing asks for them.
+    /// Number of queues with hooks; at 0, script checks are skipped.
     hooked: u32,
-    /// Unclassified messages of the queue at hand that are to become dead letters.
+    /// The current queue's unclassified messages that must be dead-lettered.
     too_many_tries: Vec<Slot>,
 }
 
-/// What a job that is out is for.
+/// What to do with a job's result.
 #[derive(Debug)]
 enum Purpose {
-    /// This request goes on when its scripts are fine.
+    /// Continue this request if the scripts are valid.
     Check(ReplyTo, Wanted),
     Publish(QueueId, Vec<Waiting>),
     /// Positions and ids of unclassified messages.
     Reclassify(QueueId, Vec<(u64, MessageId)>),
     Failure(QueueId, Vec<Failing>),
-    /// Of the dead-letter queue that the job is about.
+    /// The `Job` targets the dead-letter queue.
     Redrive(Box<Job>, Vec<Candidate>),
 }
 
@@ -93,12 +89,11 @@ impl Scripts {
         self.hooked > 0
     }
 
-    /// Queues have something to run.
     pub(crate) fn has_work(&self) -> bool {
         !self.listed.is_empty()
     }
 
-    /// Rough bytes of memory besides that of queues.
+    /// Approximate memory usage, excluding per-queue state.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.answers.memory_bytes()
     }
@@ -110,14 +105,14 @@ impl Scripts {
 }
 
 impl Engine {
-    /// Moves the jobs that the host is to run to the end of `out`. Ask after each request and each
-    /// pass. Every job must come back in a [`crate::Request::ScriptDone`].
+    /// Appends the pending script jobs to `out`. Call after each request and each pass. Every job
+    /// must be returned in a [`crate::Request::ScriptDone`].
     pub fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
         out.append(&mut self.scripts.jobs);
     }
 
-    /// Whom answers are owed to that wait for a script or for a piece of long work. When the log
-    /// has failed they will not come.
+    /// The destinations of replies that wait for a script or a long operation. They will never be
+    /// sent if the log has failed.
     pub fn waiting_replies(&self) -> impl Iterator<Item = ReplyTo> {
         let of_purposes = self.scripts.out.values().filter_map(|it| match it {
             Purpose::Check(reply, _) => Some(*reply),
@@ -132,7 +127,7 @@ impl Engine {
             .chain(of_jobs)
     }
 
-    /// A job came back. One of a queue that is gone meanwhile is dropped.
+    /// Handles a finished job; ignored if its queue was deleted.
     pub(crate) fn on_script_done(
         &mut self,
         cx: &mut Cx<'_>,
@@ -159,7 +154,7 @@ impl Engine {
         }
     }
 
-    /// Begins what queues have to run, and what follows from scripts that are gone.
+    /// Starts the queues' pending script work, and completes work whose script was removed.
     pub(crate) fn run_scripts(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..STEP_QUEUES.min(self.scripts.listed.len()) {
             let Some(index) = self.scripts.listed.pop_front() else {
@@ -179,7 +174,7 @@ impl Engine {
         }
     }
 
-    /// Puts a queue with something to run into the list of those.
+    /// Adds a queue to the script work list if it has work.
     pub(crate) fn list_for_scripts(&mut self, index: QueueIndex) {
         let queue = self.state.queues.at_mut(index);
         let wants = queue.wants_script();
@@ -192,7 +187,7 @@ impl Engine {
         }
     }
 
-    /// The queue gets its scripts, or others.
+    /// Applies the scripts in a queue's configuration.
     pub(crate) fn set_scripts(&mut self, index: QueueIndex) {
         let queue = self.state.queues.at_mut(index);
         let (on_enqueue, on_failure) = (&queue.config().on_enqueue, &queue.config().on_failure);
@@ -212,7 +207,6 @@ impl Engine {
         queue.hooks.get_or_insert_default().scripts = Arc::new(scripts);
     }
 
-    /// Sends a job out.
     fn send_job(
         &mut self,
         (queue_id, queue): (QueueId, Arc<str>),
@@ -233,7 +227,7 @@ impl Engine {
         });
     }
 
-    /// Sends a job of a queue out.
+    /// Sends a job with the queue's current scripts.
     fn send_job_of(&mut self, index: QueueIndex, task: ScriptTask, purpose: Purpose) {
         let queue = self.state.queues.at(index);
         let of = (queue.identity().id, Arc::clone(&queue.identity().name));
@@ -243,7 +237,7 @@ impl Engine {
         }
     }
 
-    /// A queue is about to be deleted: what waits for its scripts is answered.
+    /// Replies to everything waiting for the scripts of a queue being deleted.
     pub(crate) fn abandon_scripts(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let queue = self.state.queues.at_mut(index);
         let id = queue.identity().id;
@@ -291,7 +285,7 @@ impl Engine {
 }
 
 impl Queue {
-    /// Something is to be run, or follows from a script that is gone.
+    /// Whether the queue has script work, or stopped messages to release.
     pub(crate) fn wants_script(&self) -> bool {
         let Some(hooks) = &self.hooks else {
             return false;
@@ -310,7 +304,7 @@ fn enqueue_results(outcome: ScriptOutcome) -> Vec<Result<Classification, ScriptF
     }
 }
 
-/// Stands for a result that the host owes.
+/// The fault used when the host omits a result.
 fn no_result() -> ScriptFault {
-    ScriptFault::Failed("the host of scripts gave no result".to_owned())
+    ScriptFault::Failed("the script host returned no result".to_owned())
 }

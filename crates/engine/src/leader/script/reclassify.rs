@@ -1,4 +1,4 @@
-//! Unclassified messages are tried again: when their script changes, and after timeouts.
+//! Retries unclassified messages after a script change or a timeout.
 
 use super::claims::reclassified;
 use super::classify::{ClassifiedRecord, Faulted, NewValues};
@@ -15,17 +15,17 @@ use crate::{
     QueueId, ScriptFault, ScriptJob, ScriptTask,
 };
 
-/// What the tries of one job come to besides their record.
+/// The accumulated results of one job.
 #[derive(Debug, Default)]
 struct Tried {
     record: ClassifiedRecord,
-    /// Their key is remembered from other messages.
+    /// Messages that turned out to be duplicates.
     duplicates: Vec<Slot>,
 }
 
 impl Engine {
-    /// The next unclassified messages that are due go to the host; without a script the values of
-    /// their producers count.
+    /// Sends the next due unclassified messages to the host, or applies the producer's values if
+    /// there is no script.
     pub(super) fn begin_reclassify(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let slice = self.config.slice();
         let queue = self.state.queues.at_mut(index);
@@ -104,13 +104,13 @@ impl Engine {
             let result = results.next().unwrap_or_else(|| Err(no_result()));
             let (result, content) = with_content(result, calls.get(n));
             let queue = self.state.queues.at_mut(index);
-            // It may have been purged meanwhile.
+            // The message may have been purged meanwhile.
             let it = queue.parking.get(position).map(|it| it.slot);
             let Some(slot) = it.filter(|slot| queue.entries.at(*slot).id == id) else {
                 continue;
             };
             if version == 0 {
-                // What another script said does not count.
+                // Discard the result of a replaced script.
                 queue.parking.set_next(position, NextTry::Soon);
                 continue;
             }
@@ -148,7 +148,7 @@ impl Engine {
         Ok(())
     }
 
-    /// The keys of a stored message with new values.
+    /// Computes a stored message's keys from its new values.
     pub(super) fn late_keys(
         &self,
         index: QueueIndex,
@@ -173,7 +173,7 @@ impl Engine {
             let why = if error == PublishError::OrderingKeyMissing {
                 "on_enqueue left no value for the ordering key"
             } else {
-                "the message is larger than the broker takes now"
+                "the message exceeds the broker's current size limit"
             };
             ScriptFault::Failed(why.to_owned())
         })
@@ -236,7 +236,7 @@ impl Engine {
     }
 }
 
-/// A result with the content it is about, without which it is none.
+/// Pairs a result with its content; an unreadable content makes it a fault.
 pub(super) fn with_content(
     result: Result<Classification, ScriptFault>,
     call: Option<&EnqueueCall>,
@@ -251,7 +251,7 @@ pub(super) fn with_content(
 }
 
 impl Queue {
-    /// A stored message as its script sees it.
+    /// Builds the `on_enqueue` call for a stored message.
     pub(super) fn call_of(&self, slot: Slot) -> EnqueueCall {
         let (key, weight) = self.producers_values(slot);
         EnqueueCall {
@@ -262,7 +262,6 @@ impl Queue {
         }
     }
 
-    /// Where a script finds a message's content.
     pub(super) fn call_content(&self, slot: Slot) -> CallContent {
         let entry = self.entries.at(slot);
         if entry.flags.has(Flags::TRANSIENT) {
@@ -277,14 +276,15 @@ impl Queue {
         }
     }
 
-    /// Fairness key and weight: its producer's, or those that a script gave it.
+    /// The message's current fairness key and weight.
     pub(super) fn producers_values(&self, slot: Slot) -> (String, u32) {
         let entry = self.entries.at(slot);
         let key = self.keys.at(entry.lane).name.to_string();
         (key, entry.weight)
     }
 
-    /// Its deduplication key is known only with the script's result. A redrive is not checked.
+    /// Whether deduplication had to wait for the script's result. Redriven messages are not
+    /// checked.
     fn checks_dedup_late(&self, slot: Slot) -> bool {
         let entry = self.entries.at(slot);
         debug_assert!(entry.place == Place::Parked, "{} is not parked", entry.id);

@@ -1,4 +1,4 @@
-//! Dead letters go back to their queue, some of them by way of its script.
+//! Redrives dead letters to their source queue, optionally through its script.
 
 use super::claims::reclassified;
 use super::classify::{ClassifiedRecord, Faulted, NewValues};
@@ -19,38 +19,38 @@ use crate::{
     Redriven, ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
 };
 
-/// A dead letter that a redrive took out of its place.
+/// A dead letter held by a redrive.
 #[derive(Debug)]
 pub(super) struct Candidate {
     slot: Slot,
     id: MessageId,
-    /// A script classifies it first.
+    /// A script must classify it first.
     asks_script: bool,
 }
 
-/// Dead letters that are out of their place until a script has run.
+/// Dead letters held until a script has run.
 #[derive(Debug)]
 pub(crate) struct Candidates(Vec<Candidate>);
 
-/// A job that came back, and its results.
+/// A finished job and its results.
 #[derive(Debug)]
 pub(super) struct Ran<'a> {
     pub(super) job: &'a ScriptJob,
     pub(super) results: Vec<Result<Classification, ScriptFault>>,
 }
 
-/// A redrive under way. Only dead letters with a position below `limit`, those present at the
-/// request, are touched.
+/// A redrive in progress. It affects only positions below `limit`: the dead letters present when it
+/// was requested.
 #[derive(Debug)]
 pub(crate) struct Redrive {
     pub(crate) limit: u64,
-    /// As many more are to be moved.
+    /// How many more may be moved.
     pub(crate) left: u64,
     pub(crate) reclassify: Reclassify,
     pub(crate) done: Redriven,
-    /// Dead letters that stay, out of their place until the end so that none comes twice.
+    /// Skipped dead letters, held until the end so that none is visited twice.
     pub(crate) aside: Line<Slot>,
-    /// No more are moved: those go back.
+    /// Moving is done; the skipped ones are being restored.
     pub(crate) is_over: bool,
 }
 
@@ -58,7 +58,6 @@ pub(crate) struct Redrive {
 const SLICE: usize = 1024;
 
 impl Engine {
-    /// One slice.
     pub(crate) fn redrive_slice(
         &mut self,
         cx: &mut Cx<'_>,
@@ -122,7 +121,7 @@ impl Engine {
         Sliced::More
     }
 
-    /// Takes the next dead letter out of its place, with the time that it waits for.
+    /// Takes the next dead letter, with its not-before time.
     fn take_dead_letter(
         &mut self,
         cx: &mut Cx<'_>,
@@ -140,7 +139,7 @@ impl Engine {
         }
     }
 
-    /// A redrive goes on when its queue's script has run.
+    /// Sends candidates to the source queue's script; the redrive resumes with the result.
     pub(crate) fn ask_about_dead_letters(&mut self, job: Job, candidates: Candidates) {
         let Candidates(candidates) = candidates;
         let from = job.queue.and_then(|id| self.state.queues.index_of(id));
@@ -170,12 +169,12 @@ impl Engine {
         {
             self.redrive(cx, (from, to), (candidates, Some(ran)), work);
         }
-        // The next slice sees whether more is to do.
+        // The next slice checks whether more remains.
         self.agenda.jobs.push_back(job);
         self.touch(from);
     }
 
-    /// Moves candidates as their scripts say.
+    /// Moves candidates according to their script results.
     fn redrive(
         &mut self,
         cx: &mut Cx<'_>,
@@ -226,7 +225,7 @@ impl Engine {
         work.done.redriven += moved;
     }
 
-    /// An unclassified dead letter that no script is asked about has its producer's values.
+    /// Without a script call, an unclassified dead letter keeps its producer's values.
     fn classify_as_it_is(
         &mut self,
         cx: &mut Cx<'_>,
@@ -248,7 +247,7 @@ impl Engine {
         self.record_classified(cx, (from, slot), new, None, record);
     }
 
-    /// A dead letter that a script was asked about. False when it stays.
+    /// Applies a script result to a dead letter. Returns false if it must not be moved.
     fn redrive_asked(
         &mut self,
         cx: &mut Cx<'_>,
@@ -299,7 +298,7 @@ impl Engine {
         }
     }
 
-    /// Dead letters that stay go back to their places, some in each slice.
+    /// Restores one slice of the skipped dead letters.
     fn end_redrive(&mut self, from: QueueIndex, work: &mut Redrive) -> Sliced {
         for _ in 0..self.config.slice() {
             let Some(slot) = work.aside.pop_front() else {

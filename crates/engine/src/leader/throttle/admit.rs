@@ -1,7 +1,7 @@
-//! Whether the next message of a queue may go, and what it is charged to.
+//! Decides whether a queue's next message may be delivered, and charges its buckets.
 //!
-//! Keys are looked at when a message's turn comes, so that declaring a throttle reads no backlog.
-//! All buckets of a message must have room; then all are charged, or none.
+//! Keys are evaluated when a message's turn comes, so declaring a throttle reads no backlog. A
+//! message is charged to all its buckets or to none.
 
 use super::wanted::{Scratch, Wanted};
 use crate::api::ids::QueueIndex;
@@ -13,31 +13,30 @@ use crate::throttle::history::NextRoom;
 use crate::throttle::registry::Scope;
 use crate::{ContentRead, Engine, FrameLimit, Millis};
 
-/// What became of a look at the next message.
+/// The result of checking the next message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
-    /// It may go: `wanted` names its buckets.
+    /// The message may be delivered; `wanted` lists its buckets.
     Go,
-    /// It has to wait, or something like that: look at the next one.
+    /// The message or its lane must wait; try the next.
     Again,
     /// The next message is in the first page of this lane.
     InPage(u32),
-    /// There is none, or this pass may read no more.
+    /// There is no message, or the read budget is exhausted.
     Nothing,
 }
 
-/// Contents that one pass reads from the disk at most, to look at headers.
+/// Maximum contents read from disk per pass to evaluate headers.
 pub(crate) const CONTENT_READS_MAX: u32 = 64;
 
-/// A lane that waits for memory, and a message whose content cannot be read, is tried again after
-/// this time.
+/// Retry delay for a lane waiting for memory or an unreadable content.
 const RETRY_MS: u64 = 1_000;
 
-/// A throttle is small with less than one in so many of the buckets that there may be.
+/// A throttle is small if it has fewer than 1/`SMALL_SHARE` of the bucket limit.
 const SMALL_SHARE: usize = 1024;
 
 impl Engine {
-    /// Looks at the message whose turn it is, for a consumer with such frames.
+    /// Checks the next message for a consumer with this frame limit.
     pub(crate) fn admit(
         &mut self,
         cx: &mut Cx<'_>,
@@ -70,7 +69,7 @@ impl Engine {
         }
     }
 
-    /// Charges the message that was admitted; returns its permit, 0 when no throttle applies to it.
+    /// Charges the admitted message and returns its permit; 0 if no throttle applies.
     pub(crate) fn charge(&mut self, now: Millis, index: QueueIndex, scratch: &mut Scratch) -> u32 {
         let before = scratch.charged.len();
         for wanted in &scratch.wanted {
@@ -90,7 +89,7 @@ impl Engine {
         permit
     }
 
-    /// A bucket has no room any more: what waits for it as a whole does so from now on.
+    /// Blocks the queue when an unkeyed bucket becomes exhausted.
     fn on_full(&mut self, now: Millis, index: QueueIndex, wanted: &Wanted, bucket: u32) {
         let hold = Hold {
             throttle: wanted.throttle,
@@ -102,7 +101,7 @@ impl Engine {
         }
     }
 
-    /// A bucket has to know what waits for it.
+    /// Registers a new waiter with its bucket and updates the bucket's timer.
     fn tell(
         &mut self,
         now: Millis,
@@ -117,7 +116,7 @@ impl Engine {
         self.throttles.follow(hold.bucket, now);
     }
 
-    /// Throttles without a key: true when one has no room, and the queue waits.
+    /// Checks unkeyed throttles. Returns true if the queue is now blocked.
     fn close_queue(&mut self, now: Millis, index: QueueIndex, scratch: &mut Scratch) -> bool {
         self.want_queue(index, scratch);
         let Some(hold) = self.full(&scratch.wanted, now) else {
@@ -128,7 +127,7 @@ impl Engine {
         true
     }
 
-    /// The first bucket without room.
+    /// The first exhausted bucket.
     fn full(&self, wanted: &[Wanted], now: Millis) -> Option<Hold> {
         wanted.iter().find_map(|it| {
             let bucket = it.bucket?;
@@ -137,7 +136,7 @@ impl Engine {
         })
     }
 
-    /// Throttles by fairness key: true when one has no room, and the lane waits.
+    /// Checks throttles keyed by fairness key. Returns true if the lane is now blocked.
     fn block_lane(
         &mut self,
         now: Millis,
@@ -172,7 +171,7 @@ impl Engine {
         self.tell(now, index, priority, (hold, is_news));
     }
 
-    /// Woken messages of a lane that waits would keep others from being woken as long as it does.
+    /// Woken messages in a blocked lane would prevent others from being woken.
     fn unwake_lane(
         &mut self,
         now: Millis,
@@ -189,7 +188,7 @@ impl Engine {
         scratch.holds = woken;
     }
 
-    /// There is no memory for another bucket that is wanted, or for more history.
+    /// Whether the bucket count or memory limit prevents this charge.
     fn lacks_memory(&self, scratch: &Scratch) -> bool {
         let limits = &self.config.limits;
         let buckets = &self.throttles.buckets;
@@ -198,7 +197,7 @@ impl Engine {
             buckets.memory_bytes() / times >= limits.throttle_bytes_max
                 || fresh && buckets.len() / times >= limits.throttle_buckets_max
         };
-        // Throttles of few buckets have as much again, so that one of many does not stop them all.
+        // Small throttles get twice the limit, so that one large throttle cannot stop them all.
         let is_large = |it: &Wanted| {
             let few = limits.throttle_buckets_max / SMALL_SHARE;
             let throttle = self.throttles.at(it.throttle);
@@ -211,7 +210,7 @@ impl Engine {
         self.state.queues.at(index).throttled.in_lines >= u64::from(self.config.throttled_hot)
     }
 
-    /// A lane waits for memory.
+    /// Blocks a lane until memory may be available.
     fn hold_lane(&mut self, now: Millis, (index, lane): (QueueIndex, u32), scratch: &mut Scratch) {
         let queue = self.state.queues.at_mut(index);
         queue.lanes.block(lane);
@@ -220,7 +219,7 @@ impl Engine {
         self.unwake_lane(now, (index, lane), scratch);
     }
 
-    /// Throttles by header or attribute: the message goes, or waits by itself.
+    /// Checks throttles keyed by header or attribute; a throttled message waits individually.
     fn admit_message(
         &mut self,
         cx: &mut Cx<'_>,
@@ -239,7 +238,7 @@ impl Engine {
                 self.state.queues.at_mut(index).postpone(slot, due);
                 return Admission::Again;
             }
-            // Whoever reads it to send it finds the damage, and leaves it to its lease.
+            // The delivery path detects the corruption and lets the lease expire.
             Some(ContentRead::Damaged) => return Admission::Go,
             None => return Admission::Nothing,
         }
@@ -272,7 +271,7 @@ impl Engine {
         Admission::Again
     }
 
-    /// A message left its lane: if it was woken, the bucket that did so may wake another one.
+    /// Call when a message leaves its lane: if it was woken, its bucket may wake another.
     pub(crate) fn unwake(&mut self, now: Millis, index: QueueIndex, slot: Slot) {
         let queue = self.state.queues.at_mut(index);
         if !queue.throttled.has_woken() {
@@ -285,8 +284,8 @@ impl Engine {
         }
     }
 
-    /// What a message waits for, for operators: of the buckets without room the one that has room
-    /// last. Of a message in a page only its lane and queue are known.
+    /// Of a message's exhausted buckets, the last to regain capacity. For a paged message only lane
+    /// and queue throttles are considered.
     pub(crate) fn waits_for(
         &self,
         cx: &mut Cx<'_>,

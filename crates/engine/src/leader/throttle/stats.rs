@@ -1,4 +1,4 @@
-//! Throttles and buckets as operators see them. Buckets are counted in slices.
+//! Throttle and bucket statistics, gathered in slices.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -16,7 +16,7 @@ use crate::{
     ThrottleSummary,
 };
 
-/// How far the statistics of a throttle have come.
+/// Progress of collecting a throttle's statistics.
 #[derive(Debug)]
 pub(crate) struct BucketWalk {
     name: String,
@@ -25,18 +25,18 @@ pub(crate) struct BucketWalk {
     active: u64,
     at_limit: u64,
     waiting: u64,
-    /// The buckets that most wait for; least first.
+    /// A min-heap of the buckets with the most waiting messages.
     most: BinaryHeap<Reverse<(u64, Reverse<u32>)>>,
-    /// Those of them that are still to be shown, most first, and what was said of others.
+    /// Top buckets not yet reported in `shown`, in descending order.
     rest: VecDeque<u32>,
     shown: Vec<BucketStats>,
 }
 
-/// Buckets that statistics show at most.
+/// Maximum buckets reported.
 const TOP_MAX: usize = 10_000;
-/// Buckets looked at in one slice.
+/// Buckets visited per slice.
 const SLICE_BUCKETS: u32 = 4096;
-/// Buckets shown in one slice.
+/// Buckets reported per slice.
 const SLICE_SHOWN: usize = 256;
 
 impl Engine {
@@ -65,7 +65,7 @@ impl Engine {
         self.start_job(cx, job);
     }
 
-    /// Counts some buckets; the answer when it has come to the last one.
+    /// Visits one slice of buckets; returns the reply when done.
     pub(crate) fn bucket_slice(&self, now: Millis, walk: &mut BucketWalk) -> Option<AdminReply> {
         let declared = self.throttles.declared(&walk.name);
         let found = declared.and_then(|at| Some((at, self.throttles.at(at)?)));
@@ -128,7 +128,7 @@ impl Engine {
         })))
     }
 
-    /// The state of the bucket with these values; one that is not there is empty.
+    /// The state of the bucket with these values; a missing bucket is reported as empty.
     pub(crate) fn throttle_bucket(
         &self,
         now: Millis,
@@ -167,7 +167,7 @@ impl Engine {
             if next != NextRoom::OnRelease {
                 return next;
             }
-            // As if all that is under way left now.
+            // Estimate as if all outstanding deliveries were sent now.
             let mut history = bucket.history.clone();
             for _ in 0..history.reserved() {
                 history.release(rules, now);

@@ -1,20 +1,21 @@
-//! Room comes back: deliveries leave or return, windows pass, throttles end.
+//! Wakes waiting messages when deliveries are sent or refunded, windows pass or throttles are
+//! withdrawn.
 
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::throttled::Hold;
 use crate::{DeliveryBatch, Engine, Millis, ThrottleSpec};
 
-/// Messages that one pass puts back into their lanes at most.
+/// Maximum messages woken per pass.
 const WAKE_MESSAGES: u64 = 4096;
-/// What the turn of a queue counts of them.
+/// The part of that budget charged for a queue's turn.
 const TURN_COST: u64 = WAKE_MESSAGES / 16;
-/// Buckets that one pass looks at at most.
+/// Maximum buckets visited per pass.
 const WAKE_BUCKETS: usize = 1024;
 
 impl Engine {
-    /// A delivery leaves the broker now: this is when its throttles count it. Call it for every
-    /// batch that [`DeliveryBatch::throttled`] is set of, once, unless it comes back through
+    /// Reports that a delivery is being sent, which is when its throttles count it. Call once for
+    /// every batch with [`DeliveryBatch::throttled`] set, unless it goes to
     /// [`Engine::undelivered`].
     pub fn released(&mut self, now: Millis, batch: &mut DeliveryBatch) {
         if core::mem::replace(&mut batch.throttled, false) {
@@ -25,8 +26,8 @@ impl Engine {
         }
     }
 
-    /// Ends permits; returns the buckets that were charged, each as often as it was, for
-    /// [`Self::follow_buckets`]: until then they are all there.
+    /// Ends permits and returns their buckets, once per charge. The buckets exist until passed to
+    /// [`Self::follow_buckets`].
     pub(crate) fn end_permits(
         &mut self,
         now: Millis,
@@ -52,7 +53,7 @@ impl Engine {
         buckets
     }
 
-    /// What follows from the end of permits; buckets of which nothing matters any more go.
+    /// Updates buckets after their permits ended, removing idle ones.
     pub(crate) fn follow_buckets(&mut self, now: Millis, mut buckets: Vec<u32>) {
         buckets.sort_unstable();
         buckets.dedup();
@@ -61,7 +62,7 @@ impl Engine {
         }
     }
 
-    /// A subscriber declares these.
+    /// Adds a subscriber's throttle declarations.
     pub(crate) fn declare(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
         for spec in throttles {
             let at = self.throttles.declare(spec, index, now);
@@ -72,7 +73,7 @@ impl Engine {
         }
     }
 
-    /// A subscriber that declared these is gone.
+    /// Removes a subscriber's throttle declarations.
     pub(crate) fn withdraw(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
         for spec in throttles {
             let at = self.throttles.find(&spec.name, &spec.key);
@@ -87,7 +88,7 @@ impl Engine {
         }
     }
 
-    /// Timers of throttles, and what follows of them; a bounded part of it.
+    /// Runs one bounded pass of throttle timers and wake-ups.
     pub(crate) fn run_throttles(&mut self, cx: &mut Cx<'_>) {
         if !self.throttles.has_work(cx.now) {
             return;
@@ -110,7 +111,8 @@ impl Engine {
             };
             let first = self.throttles.buckets.at_mut(bucket).take_turns();
             self.open(cx.now, bucket, &mut left);
-            // At once: a busy queue stands in line already, and would always be there before it.
+            // Serve it now; otherwise a busy queue that is already scheduled would always take the
+            // capacity first.
             if let Some(index) = first.filter(|it| self.state.queues.get(*it).is_some()) {
                 self.catch_up(cx, index);
                 left = left.saturating_sub(TURN_COST);
@@ -120,7 +122,7 @@ impl Engine {
             .note_released(&mut cx.writer(&mut self.record));
     }
 
-    /// After a change of limits: room may have come, or be later than a timer says.
+    /// Updates one slice of buckets after their limits changed.
     fn recheck_buckets(&mut self, now: Millis) {
         let Some((throttle, from)) = self.throttles.recheck.pop_front() else {
             return;
@@ -139,7 +141,7 @@ impl Engine {
         }
     }
 
-    /// What waits for throttles that apply no more goes on.
+    /// Releases messages waiting for withdrawn throttles.
     fn drain_queues(&mut self, now: Millis) {
         let Some(index) = self.throttles.draining.pop() else {
             return;
@@ -160,8 +162,8 @@ impl Engine {
         self.touch(index);
     }
 
-    /// A bucket may have room: each queue that waits for it gets as many messages back as fit. Who
-    /// is first takes the room; the others wait again.
+    /// Wakes as many messages as fit in each waiting queue. The first to deliver takes the
+    /// capacity; the others wait again.
     fn open(&mut self, now: Millis, bucket: u32, left: &mut u64) {
         let Some(it) = self.throttles.buckets.live(bucket) else {
             return;
@@ -198,7 +200,7 @@ impl Engine {
         }
     }
 
-    /// Panics when buckets and queues do not agree on who waits.
+    /// Panics if buckets and queues disagree about waiters.
     pub(crate) fn assert_units(&self) {
         self.throttles.assert_invariants();
         let mut listed = Vec::new();
@@ -226,10 +228,10 @@ impl Engine {
         }
         listed.sort_unstable();
         known.sort_unstable();
-        assert_eq!(listed, known, "who waits for buckets");
+        assert_eq!(listed, known, "waiters of buckets");
     }
 
-    /// Buckets forget the units of a queue that was deleted. Some may have found out themselves.
+    /// Deregisters a deleted queue from buckets, which may already have dropped it.
     pub(crate) fn forget_units(&mut self, now: Millis, index: QueueIndex, buckets: &[u32]) {
         for bucket in buckets {
             if let Some(it) = self.throttles.buckets.live_mut(*bucket) {
@@ -240,11 +242,11 @@ impl Engine {
     }
 }
 
-/// What became of a granted delivery.
+/// The outcome of a granted delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// It left for its consumer.
+    /// Sent to the consumer.
     Left,
-    /// It never left.
+    /// Never sent.
     CameBack,
 }

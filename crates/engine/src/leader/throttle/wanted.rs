@@ -1,4 +1,4 @@
-//! The buckets that a message needs: its queue's, its lane's, and those of its own properties.
+//! Determines the buckets a message needs: by queue, by lane and by its own properties.
 
 use core::ops::Range;
 
@@ -12,23 +12,23 @@ use crate::throttle::registry::Scope;
 use crate::throttle::values;
 use crate::{Content, ContentRead, Engine, Form, KeyKind, Lsn, MissingThrottleKey};
 
-/// Headers are looked for in this many bytes of a content first.
+/// Size of the content prefix read first to find the headers.
 const HEADER_BYTES: u32 = 4096;
 
-/// What a pass works with.
+/// Throttle buffers reused across passes.
 #[derive(Debug, Default)]
 pub(crate) struct Scratch {
-    /// Buckets of the message that is looked at.
+    /// The current message's buckets.
     pub(crate) wanted: Vec<Wanted>,
-    /// Their values.
+    /// The encoded key values of `wanted`.
     pub(crate) bytes: Vec<u8>,
-    /// Its content, or the beginning of it.
+    /// The message's content, or a prefix of it.
     pub(crate) content: Vec<u8>,
-    /// What a script said of it, as headers are laid out.
+    /// The message's script attributes, in the header layout.
     pub(crate) attributes: Vec<u8>,
-    /// Contents that this pass may still read from the disk.
+    /// Remaining disk reads in this pass.
     pub(crate) reads: u32,
-    /// Buckets charged in this turn, each as often as it was.
+    /// Buckets charged in this turn, once per charge.
     pub(crate) charged: Vec<u32>,
     /// Permits granted in this turn.
     pub(crate) permits: u32,
@@ -42,7 +42,7 @@ pub(crate) struct Wanted {
     pub(crate) scope: Scope,
     shared: bool,
     values: Range<usize>,
-    /// It is there.
+    /// `None` if the bucket does not exist yet.
     pub(crate) bucket: Option<u32>,
 }
 
@@ -79,8 +79,8 @@ impl Engine {
         }
     }
 
-    /// Reads what keys ask of a message into `scratch`; `None` when this pass may not read any
-    /// more.
+    /// Reads the headers and attributes that the throttle keys need; `None` if the read budget is
+    /// exhausted.
     pub(crate) fn read_headers(
         &self,
         cx: &mut Cx<'_>,
@@ -134,7 +134,7 @@ impl Engine {
         Some(read)
     }
 
-    /// The buckets that the message needs because of its own properties.
+    /// Adds the buckets keyed by the message's headers or attributes.
     pub(crate) fn want_message(&self, index: QueueIndex, slot: Slot, scratch: &mut Scratch) {
         let queue = self.state.queues.at(index);
         let entry = queue.entries.at(slot);
@@ -184,7 +184,7 @@ impl Engine {
 }
 
 impl Scratch {
-    /// The content is there as a whole: what follows its payload are the attributes.
+    /// Copies the attributes out of a complete content.
     fn split_attributes(&mut self, form: Form) {
         let behind = Content::new(form, &self.content).attributes_at();
         let behind = behind.and_then(|at| self.content.get(at..));

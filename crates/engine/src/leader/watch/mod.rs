@@ -1,8 +1,8 @@
-//! Watches: best-effort bindings of connections to topic exchanges.
+//! Watches: best-effort subscriptions to topic exchanges.
 //!
-//! Owns who watches, how much is on the way to them, and what they lost. Who watches is told of a
-//! message as it passes, in the step that stores it: nothing is kept for it, written, or waited
-//! for. It refuses to know how patterns match: each topic exchange knows its own watches.
+//! A watch is notified in the step that routes a message; nothing is queued, logged or awaited for
+//! it. This module tracks in-flight and dropped events; each topic exchange matches its own
+//! watches.
 
 pub(crate) mod notify;
 pub(crate) mod requests;
@@ -18,16 +18,16 @@ struct Watch {
     sub: SubId,
     exchange: ExchangeId,
     pattern: Box<str>,
-    /// Most events under way; at least one.
+    /// Maximum events in flight; at least one.
     buffer: u32,
-    /// Events that have not left for the peer: at most `buffer`.
+    /// Events not yet sent.
     under_way: u32,
-    /// Messages lost since the last event.
+    /// Messages dropped since the last event.
     dropped: u64,
 }
 
 impl Watch {
-    /// Rough bytes of memory, with its part of the exchange's tree.
+    /// Approximate memory usage, including the watch's nodes in the exchange's tree.
     fn memory_bytes(&self) -> usize {
         512 + 4 * self.pattern.len() + 160 * self.pattern.matches('.').count()
     }
@@ -39,7 +39,7 @@ pub(crate) struct Watches {
     slots: Vec<Option<Watch>>,
     free: Vec<WatchId>,
     by_sub: BTreeMap<SubId, WatchId>,
-    /// Rough bytes of memory.
+    /// Approximate memory usage.
     bytes: usize,
 }
 
@@ -63,7 +63,7 @@ impl Watches {
         self.bytes = self.bytes.saturating_sub(watch.memory_bytes());
         self.free.push(id);
         if self.by_sub.is_empty() {
-            // Idle memory is none.
+            // Free the tables when empty.
             *self = Self::default();
         }
         Some(watch)
@@ -77,7 +77,6 @@ impl Watches {
         self.by_sub.get(&sub).copied()
     }
 
-    /// Those of a connection.
     fn of_conn(&self, conn: ConnId) -> impl Iterator<Item = WatchId> {
         let sub = |token| SubId { conn, token };
         let all = self.by_sub.range(sub(0)..=sub(u32::MAX));
@@ -92,8 +91,8 @@ impl Watches {
         self.bytes
     }
 
-    /// Panics when the state contradicts itself. `is_known` says whether an exchange knows a watch
-    /// by its pattern; `in_exchanges` how many all of them know.
+    /// Panics if the state is inconsistent. `is_known` reports whether an exchange has a watch;
+    /// `in_exchanges` is their total count.
     pub(crate) fn assert_invariants(
         &self,
         in_exchanges: usize,
@@ -107,9 +106,9 @@ impl Watches {
         for (sub, id) in &self.by_sub {
             let watch = self.slots.get(id.0 as usize).and_then(Option::as_ref);
             let Some(watch) = watch else {
-                unreachable!("{sub:?} is not there");
+                unreachable!("{sub:?} does not exist");
             };
-            assert_eq!(watch.sub, *sub, "whose watch it is");
+            assert_eq!(watch.sub, *sub, "owner of the watch");
             assert!(
                 watch.under_way <= watch.buffer,
                 "{sub:?} is over its buffer"

@@ -1,4 +1,4 @@
-//! Who watches is told of messages.
+//! Delivers messages to watches.
 
 use bytes::Bytes;
 
@@ -7,7 +7,8 @@ use crate::state::topology::watched::Seen;
 use crate::{Content, Engine, Event, Lsn, WatchedMessage};
 
 impl Engine {
-    /// A message passes watches. Those that take no more lose it. Returns how many took it.
+    /// Sends a message to watches, dropping it for those that are full. Returns how many received
+    /// it.
     pub(crate) fn tell_watches(
         &mut self,
         cx: &mut Cx<'_>,
@@ -15,7 +16,7 @@ impl Engine {
         keys: &[&str],
         seen: &[Seen],
     ) -> u32 {
-        // One copy for all, and not a part of a buffer that is mostly something else's.
+        // Share one copy, which also avoids pinning the receive buffer.
         let mut shared: Option<Bytes> = None;
         let mut taken = 0;
         for Seen { watch: id, key } in seen {

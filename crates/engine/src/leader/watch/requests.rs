@@ -1,4 +1,4 @@
-//! Watches begin and end.
+//! Starts and ends watches.
 
 use super::Watch;
 use crate::leader::Cx;
@@ -7,7 +7,7 @@ use crate::{
     ConnId, Engine, Event, ExchangeKind, SubId, TopologyCode, TopologyError, VhostId, WatchSpec,
 };
 
-/// Longest pattern: AMQP has no longer keys.
+/// AMQP's limit for binding keys.
 const PATTERN_BYTES_MAX: usize = 255;
 
 impl Engine {
@@ -51,12 +51,12 @@ impl Engine {
         }
         check_pattern(&spec.pattern)?;
         let Some(conn) = self.consumers.conn(conn) else {
-            let text = "the connection is gone".to_owned();
+            let text = "the connection is closed".to_owned();
             return refused(TopologyCode::NotFound, text);
         };
         let max = conn.limits.subscriptions_max;
         if conn.watches >= max {
-            let text = format!("a connection watches at most {max} patterns");
+            let text = format!("a connection may watch at most {max} patterns");
             return refused(TopologyCode::ResourceError, text);
         }
         let max = self.config.limits.bindings_max;
@@ -88,7 +88,7 @@ impl Engine {
         }
     }
 
-    /// A connection is gone, and its watches with it.
+    /// Removes a closed connection's watches.
     pub(crate) fn forget_watches(&mut self, conn: ConnId) {
         let gone: Vec<_> = self.watches.of_conn(conn).collect();
         for id in gone {
@@ -100,7 +100,7 @@ impl Engine {
         }
     }
 
-    /// Exchanges that were watched are gone: who watched is told.
+    /// Ends and notifies the watches of deleted exchanges.
     pub(crate) fn end_watches(&mut self, cx: &mut Cx<'_>) {
         if self.state.topology.unwatched.is_empty() {
             return;
@@ -117,7 +117,7 @@ impl Engine {
         }
     }
 
-    /// The patterns by which an exchange is watched.
+    /// The patterns of an exchange's watches.
     pub(crate) fn list_channels(
         &self,
         (vhost, name): (VhostId, &str),
@@ -134,7 +134,7 @@ impl Engine {
         let mut all = Vec::new();
         for pattern in patterns {
             let Some(less) = left.checked_sub(pattern.len()) else {
-                let text = format!("its channels are more than {bytes_max} bytes");
+                let text = format!("the list of channels exceeds {bytes_max} bytes");
                 return Err(TopologyError::new(TopologyCode::ResourceError, text));
             };
             left = less;

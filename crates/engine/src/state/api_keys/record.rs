@@ -1,24 +1,24 @@
-//! Records of keys (docs/formats/records.md).
+//! API key records (docs/formats/records.md).
 
 use super::Keys;
 use crate::record::reader::Reader;
 use crate::record::{Kind, begin, put_len, put_short};
 use crate::{ApiKey, ApiKeyId, Grant, KeyHash, Millis, Permission, QueueId, ReplayError};
 
-/// What an `ApiKey` record says.
+/// Subkinds of the `ApiKey` record.
 mod what {
     pub(crate) const KEY: u8 = 1;
     pub(crate) const REVOKED: u8 = 2;
     pub(crate) const COUNTERS: u8 = 3;
 }
 
-/// Bits of a key.
+/// API key flags.
 mod flag {
     pub(crate) const SUPERADMIN: u8 = 1;
     pub(crate) const BOOTSTRAP: u8 = 2;
 }
 
-/// Most permissions in one record that are read.
+/// Maximum permissions accepted in one record.
 const GRANTS_MAX: usize = 1 << 20;
 
 fn begin_key(out: &mut Vec<u8>, now: Millis, what: u8) {
@@ -26,7 +26,7 @@ fn begin_key(out: &mut Vec<u8>, now: Millis, what: u8) {
     out.push(what);
 }
 
-/// A key, without its permissions.
+/// Encodes an API key without its permissions.
 pub(crate) fn encode_key(out: &mut Vec<u8>, now: Millis, key: &ApiKey) {
     begin_key(out, now, what::KEY);
     out.extend_from_slice(&key.id.0.to_be_bytes());
@@ -48,13 +48,11 @@ pub(crate) fn encode_key(out: &mut Vec<u8>, now: Millis, key: &ApiKey) {
     out.extend_from_slice(key.hash.bytes());
 }
 
-/// A key is gone.
 pub(crate) fn encode_revoked(out: &mut Vec<u8>, now: Millis, id: ApiKeyId) {
     begin_key(out, now, what::REVOKED);
     out.extend_from_slice(&id.0.to_be_bytes());
 }
 
-/// A key's permissions.
 pub(crate) fn encode_acl(out: &mut Vec<u8>, now: Millis, id: ApiKeyId, grants: &[Grant]) {
     begin(out, Kind::Acl, QueueId(0), now);
     out.extend_from_slice(&id.0.to_be_bytes());
@@ -66,7 +64,7 @@ pub(crate) fn encode_acl(out: &mut Vec<u8>, now: Millis, id: ApiKeyId, grants: &
 }
 
 impl Keys {
-    /// What the records of the keys that exist do not say.
+    /// Encodes the state that outlives revoked keys: the next id and the bootstrap hash.
     pub(crate) fn encode_counters(&self, out: &mut Vec<u8>, now: Millis) {
         begin_key(out, now, what::COUNTERS);
         out.extend_from_slice(&self.next_id.to_be_bytes());
@@ -85,7 +83,7 @@ impl Keys {
             }
             what::REVOKED => {
                 let id = ApiKeyId(reader.u64()?);
-                // Keys of a log without its beginning may be unknown.
+                // The API key may be unknown if the start of the log was truncated.
                 self.remove(id);
                 self.next_id = self.next_id.max(id.0.saturating_add(1));
             }
@@ -98,12 +96,12 @@ impl Keys {
                     None
                 };
             }
-            n => return Err(reader.problem(&format!("an ApiKey record of what is unknown ({n})"))),
+            n => return Err(reader.problem(&format!("unknown ApiKey record subkind ({n})"))),
         }
         Ok(())
     }
 
-    /// Applies an `Acl` record. It may be of a key whose revocation follows.
+    /// Applies an `Acl` record. An unknown API key is ignored: its revocation follows in the log.
     pub(crate) fn apply_acl(&mut self, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
         let id = ApiKeyId(reader.u64()?);
         let count = reader.u32()? as usize;

@@ -38,7 +38,7 @@ fn apply(keys: &mut Keys, record: &[u8]) -> Result<(), ReplayError> {
     keys.apply_acl(&mut reader)
 }
 
-/// The bytes after the 26 of every record's head.
+/// The bytes after the 26-byte record header.
 fn body(record: &[u8]) -> &[u8] {
     &record[26..]
 }

@@ -1,5 +1,5 @@
-//! Deduplication keys: remembered while their message is in the queue or its dead-letter queue,
-//! and for a window after it left.
+//! Deduplication keys, retained while their message is in the queue or its dead-letter queue and
+//! for a window afterwards.
 
 use ahash::RandomState;
 
@@ -9,7 +9,7 @@ use crate::collections::table::SteadyTable;
 use crate::record::image::KeyImage;
 use crate::{MessageId, Millis};
 
-/// What is remembered of a key.
+/// A retained deduplication key.
 #[derive(Clone, Copy, Debug)]
 struct Remembered {
     key: u128,
@@ -17,28 +17,28 @@ struct Remembered {
     state: State,
 }
 
-/// Where the message of a key is.
+/// The state of a key's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// The slot holds no key.
+    /// Unused slot.
     Free,
     /// In the queue or its dead-letter queue.
     Here,
-    /// It left; the key's window began.
+    /// Removed at this time, which starts the window.
     Left(Millis),
 }
 
-/// All keys of a queue and its dead-letter queue: a slab, so that they can be walked in slices,
-/// with an index by key and one by message.
+/// The deduplication keys of a queue and its dead-letter queue. A slab, so that it can be scanned
+/// in slices, indexed by key and by message id.
 #[derive(Debug)]
 pub(crate) struct Dedup {
     keys: Chunks<Remembered>,
     free: Vec<u32>,
     by_key: SteadyTable<u32>,
-    /// Only keys whose message is here.
+    /// Only keys whose message is still queued.
     by_id: SteadyTable<u32>,
-    /// Keys whose message left, in the order they left. Those whose key was taken over by another
-    /// message since are skipped.
+    /// Keys in the order their messages were removed. Entries since reused by another message are
+    /// skipped.
     left: Line<(Millis, u32)>,
     hasher: RandomState,
 }
@@ -77,18 +77,17 @@ impl Dedup {
         found.copied()
     }
 
-    /// The message a key is remembered from.
+    /// The id of the message that has this key.
     pub(crate) fn find(&self, key: u128) -> Option<MessageId> {
         self.slot_of(key).map(|slot| self.at(slot).id)
     }
 
-    /// Keys remembered now.
     pub(crate) fn len(&self) -> usize {
         self.by_key.len()
     }
 
-    /// Remembers the key of a message. In replay, which knows no clock, it may take over a key that
-    /// is remembered from a message that left.
+    /// Adds a message's key. Replay does not expire keys, so this may replace a removed message's
+    /// entry.
     pub(in crate::state) fn insert(&mut self, key: u128, id: MessageId) {
         let fresh = Remembered {
             key,
@@ -139,7 +138,7 @@ impl Dedup {
         self.by_id.remove(hash, |other| *other == slot);
     }
 
-    /// The message left the queue and its dead-letter queue.
+    /// Starts the window of a removed message's key.
     pub(in crate::state) fn on_left(&mut self, id: MessageId, now: Millis) {
         let hash = self.hasher.hash_one(id);
         let found = self.by_id.find(hash, |slot| self.at(*slot).id == id);
@@ -159,12 +158,12 @@ impl Dedup {
         }
     }
 
-    /// When the next key is forgotten.
+    /// When the next key expires.
     pub(crate) fn next_end(&self, window_ms: u64) -> Option<Millis> {
         self.left.front().map(|(at, _)| at.after_ms(window_ms))
     }
 
-    /// Forgets the next key whose window has passed; false when there is none.
+    /// Drops the next expired key. Returns false if there is none.
     pub(crate) fn pop_ended(&mut self, window_ms: u64, now: Millis) -> bool {
         while self.next_end(window_ms).is_some_and(|end| end <= now) {
             let Some((left, slot)) = self.left.pop_front() else {
@@ -184,7 +183,7 @@ impl Dedup {
         false
     }
 
-    /// A queue that remembers nothing keeps little memory for what it remembered.
+    /// Frees the tables once they are empty.
     fn give_back(&mut self) {
         const KEPT: usize = 64;
         if self.by_key.is_empty() && self.keys.len() > KEPT {
@@ -196,7 +195,7 @@ impl Dedup {
         }
     }
 
-    /// Slots to look at when walking all keys.
+    /// The upper bound for a scan of all slots.
     pub(in crate::state) fn slots(&self) -> usize {
         self.keys.len()
     }
@@ -224,7 +223,7 @@ impl Dedup {
         slots.filter_map(live)
     }
 
-    /// Bytes of memory it holds, about.
+    /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.keys.capacity() * size_of::<Remembered>()
             + self.free.capacity() * size_of::<u32>()
@@ -232,7 +231,6 @@ impl Dedup {
             + self.left.memory_bytes()
     }
 
-    /// Panics when slab and indexes disagree.
     pub(crate) fn assert_invariants(&self) {
         let (mut live, mut here) = (0, 0);
         for it in self.keys.iter().filter(|it| it.state != State::Free) {
@@ -246,6 +244,9 @@ impl Dedup {
             }
         }
         assert_eq!((live, here), (self.by_key.len(), self.by_id.len()), "keys");
-        assert!(live - here <= self.left.len(), "keys nobody will forget");
+        assert!(
+            live - here <= self.left.len(),
+            "deduplication keys that never expire"
+        );
     }
 }

@@ -13,14 +13,14 @@ pub(crate) type Slot = u32;
 /// No slot, lane or group.
 pub(crate) const NIL: u32 = u32::MAX;
 
-/// The one place a message is in.
+/// Where a message is in its queue; always exactly one of these.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Place {
-    /// The slot holds no message.
+    /// Unused slot.
     #[default]
     Free,
-    /// Stored, not yet given a place: only between two lines of one function, and in replay.
+    /// Stored but not yet admitted; occurs only within a step and during replay.
     New,
     /// In its lane, deliverable.
     Ready,
@@ -28,7 +28,7 @@ pub(crate) enum Place {
     Delayed,
     /// Behind the head of its ordering group.
     Behind,
-    /// Waits for room in a throttle's bucket, out of its lane (others wait with their lane).
+    /// Out of its lane, waiting for a throttle bucket. Messages in a blocked lane stay `Ready`.
     Throttled,
     /// In the queue's `leases`.
     Leased,
@@ -36,37 +36,36 @@ pub(crate) enum Place {
     Parked,
     /// Behind the first unclassified message of an ordered queue. In the queue's `parking`.
     Stopped,
-    /// Its delivery failed, and a script decides what follows. In the queue's `deciding`.
+    /// The delivery failed and a script is deciding what happens next. In the queue's `deciding`.
     Deciding,
-    /// It died, and is on its way to an exchange. In the queue's `departures`.
+    /// Being sent to a dead-letter exchange. In the queue's `pending_dead_letters`.
     Departing,
-    /// A dead letter that a redrive took out of its place: it waits for a script, or stays.
+    /// A dead letter held by a redrive: waiting for a script, or skipped.
     Aside,
 }
 
-/// What the engine remembers of one message besides its content.
+/// A message's metadata.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Entry {
     pub(crate) id: MessageId,
     /// Order within the queue; unlike `id` it changes when the message moves.
     pub(crate) position: u64,
-    /// Where its content lies in the log; a transient message's: in the queue's buffers, see
+    /// The content's log position. For a transient message, its buffer location; see
     /// [`super::bodies`].
     pub(crate) at: Lsn,
-    /// Bytes of its content.
+    /// Content length.
     pub(crate) len: u32,
-    /// Its fairness key's lane.
+    /// The lane of the fairness key.
     pub(crate) lane: u32,
-    /// The next one in its lane, its group's waiting list or the free list.
+    /// The next slot in the lane, the group's wait list or the free list.
     pub(crate) next: Slot,
     pub(crate) weight: u32,
-    /// Its ordering group; `NIL` = none.
+    /// The ordering group; `NIL` = none.
     pub(crate) group: u32,
-    /// Times it was delivered, not counting deliveries that never left.
+    /// Deliveries, excluding unsent ones.
     pub(crate) deliveries: u32,
-    /// Times a delivery failed.
+    /// Failed deliveries.
     pub(crate) failures: u32,
-    /// Times it was redriven.
     pub(crate) redrives: u16,
     pub(crate) place: Place,
     pub(crate) flags: Flags,
@@ -77,27 +76,26 @@ const _: () = assert!(
     "a queued message costs one cache line"
 );
 
-/// Rare properties of a message.
+/// Per-message flags.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Flags(u8);
 
 impl Flags {
-    /// Its deduplication key is remembered.
+    /// The message has a deduplication key.
     pub(crate) const DEDUP: Self = Self(1);
-    /// Its content lives in memory only.
+    /// The content is only in memory.
     pub(crate) const TRANSIENT: Self = Self(2);
-    /// See [`super::capture`].
+    /// The snapshot generation bit.
     pub(crate) const GENERATION: Self = Self(4);
-    /// No script has classified it yet, and one is to.
+    /// The message awaits classification by a script.
     pub(crate) const UNCLASSIFIED: Self = Self(8);
-    /// A script's attributes follow the payload in its content.
+    /// Script attributes follow the payload.
     pub(crate) const ATTRIBUTES: Self = Self(16);
-    /// It has a time of its own to leave undelivered, see [`super::expiry`].
+    /// The message has its own expiry time; see [`super::expiry`].
     pub(crate) const EXPIRES: Self = Self(128);
     const AMQP: Self = Self(32);
     const FIRE: Self = Self(64);
 
-    /// That its content has this form.
     pub(crate) const fn of_form(form: Form) -> Self {
         match form {
             Form::Fila => Self(0),
@@ -106,7 +104,6 @@ impl Flags {
         }
     }
 
-    /// The form of its content.
     pub(crate) const fn form(self) -> Form {
         if self.has(Self::AMQP) {
             Form::Amqp
@@ -117,7 +114,7 @@ impl Flags {
         }
     }
 
-    /// What the message is, without its generation.
+    /// The flags without the generation bit.
     pub(crate) const fn bits(self) -> u8 {
         self.0 & !Self::GENERATION.0
     }
@@ -126,7 +123,7 @@ impl Flags {
         Self(bits)
     }
 
-    /// Those that are set.
+    /// Combines the flags whose condition is true.
     pub(crate) fn of(flags: &[(bool, Self)]) -> Self {
         let set = flags.iter().filter(|(is_set, _)| *is_set);
         set.fold(Self::default(), |flags, (_, flag)| flags.with(*flag))
@@ -147,52 +144,51 @@ impl Flags {
 
 const CHUNK: usize = 1024;
 
-/// Entries of the first chunk at first: a broker may hold very many queues with a message or two.
+/// Initial size of the first chunk; a broker may have very many nearly empty queues.
 const FIRST: usize = 8;
 
 /// An empty queue keeps its first chunk up to this many entries.
 const KEPT: usize = 64;
 
-/// A slab of entries. Slots of the chunk used last are used first, and a chunk without messages
-/// gives its memory back, so that a backlog that became pages costs none.
+/// A slab of entries. The most recently used chunk is reused first and empty chunks are freed, so a
+/// paged-out backlog costs no memory.
 #[derive(Debug, Default)]
 pub(crate) struct Entries {
-    /// All of `CHUNK` entries, but for the first while it is the only one.
+    /// Each has `CHUNK` entries, except the first while it is the only one.
     chunks: Vec<Chunk>,
-    /// Chunks that had free slots when they were put here; those without memory are skipped.
+    /// Chunks that had free slots when added; deallocated ones are skipped.
     open: Vec<u32>,
-    /// Chunks without memory.
+    /// Deallocated chunks.
     bare: Vec<u32>,
-    /// Slots ever used: all live ones are below.
+    /// High-water mark: all live slots are below it.
     used: u32,
     len: u32,
-    /// Entries there is memory for.
+    /// Allocated entries.
     capacity: usize,
 }
 
 #[derive(Debug)]
 struct Chunk {
-    /// None while it holds no message and others have room.
+    /// Empty while the chunk is deallocated.
     entries: Box<[Entry]>,
-    /// Slots that were used and are not any more.
+    /// Head of the free list.
     free: Slot,
     live: u32,
-    /// It is in `open`.
+    /// Whether the chunk is in `open`.
     listed: bool,
 }
 
 impl Entries {
-    /// Live messages.
     pub(crate) const fn len(&self) -> u32 {
         self.len
     }
 
-    /// Slots to look at when walking all messages.
+    /// The upper bound for a scan of all slots.
     pub(crate) const fn slots(&self) -> u32 {
         self.used
     }
 
-    /// Memory that the entries take.
+    /// Memory usage.
     pub(crate) const fn bytes(&self) -> usize {
         self.capacity * size_of::<Entry>()
     }
@@ -214,7 +210,7 @@ impl Entries {
         self.chunks.get_mut(slot as usize / CHUNK)
     }
 
-    /// A slot that was used before.
+    /// Takes a slot from a free list.
     fn reuse(&mut self) -> Option<Slot> {
         loop {
             let Some(number) = self.open.last().copied() else {
@@ -241,7 +237,7 @@ impl Entries {
         }
     }
 
-    /// Gives a chunk its memory back, all slots free.
+    /// Reallocates a chunk with all slots free.
     fn fill(&mut self, number: u32) {
         let Some(chunk) = self.chunks.get_mut(number as usize) else {
             return;
@@ -259,7 +255,7 @@ impl Entries {
         chunk.free = last;
     }
 
-    /// A slot that was never used.
+    /// Takes a slot above the high-water mark.
     fn extend(&mut self) -> Slot {
         let slot = self.used;
         assert!(slot < NIL - 1, "a queue holds at most 2^32 - 2 messages");
@@ -320,8 +316,8 @@ impl Entries {
         chunk.free = slot;
         let list = !chunk.listed;
         chunk.listed = true;
-        // The last one may have slots that were never used. Some room stays, so that a queue
-        // around a border does not take and give memory all the time.
+        // The last chunk may have never-used slots. Keep some spare capacity so that a queue near a
+        // chunk boundary does not keep reallocating.
         if chunk.live == 0 && !is_last && unused > 2 * CHUNK {
             chunk.entries = Box::default();
             self.capacity -= CHUNK;
@@ -332,7 +328,7 @@ impl Entries {
         entry
     }
 
-    /// A drained backlog gives its memory back, but for a little that the next messages need.
+    /// Frees a drained queue's memory, except for a small first chunk.
     fn reset(&mut self) {
         self.chunks.truncate(1);
         self.chunks
@@ -347,7 +343,7 @@ impl Entries {
         self.used = 0;
     }
 
-    /// The entry of a slot; `None` when it holds no message.
+    /// The entry of a slot, or `None` if it is unused.
     pub(crate) fn live(&self, slot: Slot) -> Option<&Entry> {
         let chunk = self.chunks.get(slot as usize / CHUNK)?;
         let entry = chunk.entries.get(slot as usize % CHUNK)?;
@@ -382,7 +378,7 @@ impl Entries {
         self.at_mut(slot).place = place;
     }
 
-    /// Live slots from `from` on, at most `budget` slots looked at.
+    /// The live slots among at most `budget` slots from `from` on.
     pub(crate) fn live_slots(&self, from: Slot, budget: u32) -> impl Iterator<Item = Slot> {
         (from..self.used.min(from.saturating_add(budget))).filter(|slot| self.live(*slot).is_some())
     }

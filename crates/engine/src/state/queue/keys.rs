@@ -69,7 +69,6 @@ pub(crate) struct FairnessKeys {
     hasher: RandomState,
     /// The lane that got the last message. Most messages have the key of the one before.
     last: u32,
-    /// Messages in pages.
     paged: u64,
     memory_bytes: usize,
 }

@@ -230,7 +230,7 @@ impl QueueState {
             let entry = self.entries.at(slot);
             assert!(
                 entry.position < self.next_position,
-                "{} is from the future",
+                "{} has a position beyond the end of the queue",
                 entry.id
             );
             bytes += u64::from(entry.len);

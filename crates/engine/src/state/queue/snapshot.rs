@@ -20,12 +20,12 @@ use crate::record::image::{
 use crate::storage::page_ref::PageRef;
 use crate::{DeliveryDurability, Millis};
 
-/// The engine's present generation, seen by all its queues.
+/// The engine's current snapshot generation, shared by all queues.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Generation(Arc<AtomicBool>);
 
 impl Generation {
-    /// Turns it over: nothing is captured any more.
+    /// Flips the generation, marking every entry as not yet saved.
     pub(crate) fn turn(&self) {
         self.0.fetch_xor(true, Ordering::Relaxed);
     }
@@ -34,7 +34,7 @@ impl Generation {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// The flags of a message that is captured, or needs not to be.
+    /// Marks `flags` as saved in the current generation.
     pub(crate) fn mark(&self, flags: Flags) -> Flags {
         if self.is_odd() {
             flags.with(Flags::GENERATION)
@@ -43,16 +43,15 @@ impl Generation {
         }
     }
 
-    /// Whether flags carry its mark.
     pub(crate) fn is_marked(&self, flags: Flags) -> bool {
         flags.has(Flags::GENERATION) == self.is_odd()
     }
 }
 
-/// An `Image` record is closed when it has grown to this.
+/// Target size of an `Image` record.
 const RECORD_BYTES: usize = 256 << 10;
 
-/// Images that were taken and not yet handed on.
+/// Saved message images awaiting collection by the snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct Images {
     /// The record under construction; empty when there is none.

@@ -1,33 +1,32 @@
-//! Bodies of transient messages: in memory only, and counted.
+//! In-memory bodies of transient messages.
 //!
-//! They stay in the buffers they came in. What one request puts into a queue is a *lot*: messages
-//! that share its buffer, each of which knows the lot and its place there (in [`Entry::at`], which
-//! has no other meaning while nothing of a message is in the log). So a message costs no memory of
-//! its own and a delivery of neighbours one reference count, as with bodies in the log.
+//! Bodies stay in their receive buffers. The messages that one request adds to a queue form a *lot*
+//! that shares the buffer; each stores its lot and offset in [`Entry::at`], which is otherwise
+//! unused for them. A message thus needs no allocation, and delivering neighbours costs one
+//! reference count.
 //!
-//! A buffer lives as long as one of its messages. Two rules keep what is pinned in proportion to
-//! what is stored: a lot that has less than half of its buffer is copied at once into a buffer of
-//! its own, and one that was left behind with less than a quarter is copied then.
+//! A buffer lives as long as any of its messages. To bound pinned memory, a lot is copied into its
+//! own buffer if it starts with less than half of the buffer, or when removals move on from it with
+//! less than a quarter left.
 
 use bytes::Bytes;
 
 use super::entries::{Entries, Entry, Flags, Slot};
 use crate::Lsn;
 
-/// Buffers that are not worth a copy.
+/// Buffers up to this size are never copied.
 const SMALL_BYTES: usize = 1024;
-/// No lot.
 const NO_LOT: u32 = u32::MAX;
 
-/// See the module.
+/// The bodies of a queue's transient messages.
 #[derive(Debug)]
 pub(crate) struct TransientBodies {
     lots: Vec<Lot>,
-    /// Numbers of lots without messages.
+    /// Indices of empty lots.
     free: Vec<u32>,
-    /// The lot that further messages of its buffer join.
+    /// The lot still accepting messages from its buffer.
     open: u32,
-    /// The lot of the message that left last.
+    /// The lot of the most recently removed message.
     left: u32,
     len: usize,
     memory_bytes: usize,
@@ -37,7 +36,7 @@ pub(crate) struct TransientBodies {
 #[derive(Debug, Default)]
 struct Lot {
     bytes: Bytes,
-    /// Those that came with it; some may have left.
+    /// The lot's messages, possibly including removed ones.
     slots: Vec<Slot>,
     live: u32,
     live_bytes: usize,
@@ -56,10 +55,10 @@ impl Default for TransientBodies {
     }
 }
 
-/// Where a body lies: the lot, and the first byte there.
+/// Decodes an [`Entry::at`] into lot and offset.
 #[expect(
     clippy::cast_possible_truncation,
-    reason = "two halves of a number, taken apart"
+    reason = "splits a u64 into its halves"
 )]
 const fn place_of(at: Lsn) -> (u32, u32) {
     ((at.0 >> 32) as u32, at.0 as u32)
@@ -70,24 +69,23 @@ const fn at(lot: u32, start: u32) -> Lsn {
 }
 
 impl TransientBodies {
-    /// Messages.
     pub(crate) const fn len(&self) -> usize {
         self.len
     }
 
-    /// Memory that they take, buffers that others share counted whole.
+    /// Memory used, counting shared buffers in full.
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.memory_bytes
     }
 
-    /// The body of a message that has one.
+    /// A transient message's body.
     pub(crate) fn of(&self, entry: &Entry) -> Option<&[u8]> {
         let (bytes, start) = self.buffer_of(entry)?;
         let start = start as usize;
         bytes.get(start..start.checked_add(entry.len as usize)?)
     }
 
-    /// The buffer that a body lies in, and where it begins there.
+    /// A body's buffer and offset.
     pub(crate) fn buffer_of(&self, entry: &Entry) -> Option<(&Bytes, u32)> {
         if !entry.flags.has(Flags::TRANSIENT) {
             return None;
@@ -96,8 +94,7 @@ impl TransientBodies {
         Some((&self.lots.get(lot as usize)?.bytes, start))
     }
 
-    /// Keeps a body of `len` bytes that begins at `start` of a buffer; returns what its message's
-    /// entry says of it.
+    /// Retains `len` bytes at `start` of `buffer` and returns the value for [`Entry::at`].
     pub(super) fn keep(&mut self, slot: Slot, buffer: &Bytes, start: u32, len: u32) -> Lsn {
         let joins = self.lots.get(self.open as usize).is_some_and(|open| {
             (open.bytes.as_ptr(), open.bytes.len()) == (buffer.as_ptr(), buffer.len())
@@ -131,13 +128,13 @@ impl TransientBodies {
         u32::try_from(self.lots.len() - 1).unwrap_or(NO_LOT)
     }
 
-    /// The buffer's messages are all there.
+    /// Closes the open lot.
     pub(super) fn close(&mut self, entries: &mut Entries) {
         let number = core::mem::replace(&mut self.open, NO_LOT);
         self.copy_if_below(number, 2, entries);
     }
 
-    /// A message of which `len` bytes were kept is gone; its entry may be, too.
+    /// Releases a body. Its entry may already be removed.
     pub(super) fn leave(&mut self, place: Lsn, len: u32, entries: &mut Entries) {
         let (number, _) = place_of(place);
         let Some(lot) = self.lots.get_mut(number as usize) else {
@@ -171,8 +168,7 @@ impl TransientBodies {
         }
     }
 
-    /// Copies a lot's messages into a buffer of their own if that takes less than the `part`th of
-    /// the old one.
+    /// Copies a lot into its own buffer if it uses less than 1/`part` of the current one.
     fn copy_if_below(&mut self, number: u32, part: usize, entries: &mut Entries) {
         let Some(lot) = self.lots.get_mut(number as usize) else {
             return;
@@ -183,7 +179,7 @@ impl TransientBodies {
         }
         let mut copy = Vec::with_capacity(lot.live_bytes);
         let listed = lot.slots.len();
-        // A slot may have been given back and used again, also by this lot.
+        // A slot may have been freed and reused, even by this lot.
         lot.slots.sort_unstable();
         lot.slots.dedup();
         lot.slots.retain(|slot| {

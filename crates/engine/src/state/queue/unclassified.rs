@@ -2,23 +2,23 @@
 
 use crate::record::classified::UnclassifiedFields;
 
-/// What is kept of an unclassified message besides its entry.
+/// Extra state of an unclassified message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unclassified {
-    /// Tries that failed.
+    /// Failed classification attempts.
     pub(crate) tries: u32,
-    /// The last so many of them did not end in time.
+    /// How many of the most recent attempts timed out.
     pub(crate) timeouts: u32,
-    /// The version of the queue's script that failed last.
+    /// The script version that failed last.
     pub(crate) version: u64,
-    /// The deduplication key's hash by the producer's values, while the key is not known.
+    /// The provisional deduplication key hash, from the producer's values.
     pub(crate) dedup: Option<u128>,
     /// The producer's idempotency key, if the deduplication key needs it later.
     pub(crate) idempotency_key: Box<[u8]>,
 }
 
 impl Unclassified {
-    /// As it is recorded.
+    /// Converts to the record form.
     pub(crate) fn fields(&self) -> UnclassifiedFields<'_> {
         UnclassifiedFields {
             tries: self.tries,
@@ -29,7 +29,7 @@ impl Unclassified {
         }
     }
 
-    /// As it was recorded.
+    /// Converts from the record form.
     pub(crate) fn of(fields: UnclassifiedFields<'_>) -> Self {
         Self {
             tries: fields.tries,

@@ -1,13 +1,13 @@
-//! Arguments: field tables as they came, their one order, and when two of them are the same.
+//! Validation, canonical ordering and comparison of argument tables.
 
 use tanda_wire::amqp::{Table, Value};
 
 use crate::{TopologyCode, TopologyError};
 
-/// Longest arguments of one exchange or binding.
+/// Maximum size of an exchange's or binding's arguments.
 pub(crate) const BYTES_MAX: usize = 64 << 10;
 
-/// The table of these bytes, checked.
+/// Parses and validates a table.
 pub(crate) fn table(args: &[u8]) -> Result<Table<'_>, TopologyError> {
     let refused = |text| TopologyError::new(TopologyCode::PreconditionFailed, text);
     if args.len() > BYTES_MAX {
@@ -21,7 +21,7 @@ pub(crate) fn table(args: &[u8]) -> Result<Table<'_>, TopologyError> {
     Ok(table)
 }
 
-/// The same entries ordered by key, as a binding stores them. Entries of one key keep their order.
+/// Sorts entries by key, stably, as bindings store them.
 pub(crate) fn canonical(table: Table<'_>) -> Box<[u8]> {
     let mut entries: Vec<_> = table.iter().map_while(Result::ok).collect();
     entries.sort_by_key(|entry| entry.key.as_bytes());
@@ -79,7 +79,7 @@ fn write_nested(out: &mut Vec<u8>, tag: u8, inner: impl FnOnce(&mut Vec<u8>)) {
     }
 }
 
-/// An argument as RabbitMQ speaks of it.
+/// Formats an argument value as RabbitMQ does.
 pub(crate) fn said(value: &Value<'_>) -> String {
     match value {
         Value::LongString(text) | Value::Bytes(text) => {
@@ -106,7 +106,7 @@ pub(crate) fn said(value: &Value<'_>) -> String {
     }
 }
 
-/// One side of a comparison, with its type when the other side has none.
+/// Formats a value with its type, or "none".
 fn described(value: Option<&Value<'_>>) -> String {
     value.map_or_else(
         || "none".to_owned(),
@@ -117,7 +117,7 @@ fn described(value: Option<&Value<'_>>) -> String {
     )
 }
 
-/// Refuses an argument that is not as it was declared. `of` names what was declared.
+/// Fails if an argument differs from the existing declaration, which `of` names.
 pub(crate) fn check_same(
     (current, received): (Table<'_>, Table<'_>),
     key: &str,
@@ -134,7 +134,7 @@ pub(crate) fn check_same(
     Err(inequivalent(key, of, (&was, &is)))
 }
 
-/// The refusal of what is declared otherwise than it is. Both sides come as they are shown.
+/// The error for an inequivalent redeclaration. Both values are already formatted.
 pub(crate) fn inequivalent(
     key: &str,
     of: &str,

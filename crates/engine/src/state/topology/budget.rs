@@ -1,6 +1,6 @@
 //! The cost of routing, counted in steps: one step is about one hash lookup.
 
-/// Most steps spent on finding the queues of one message, with all its keys and exchanges.
+/// Maximum steps to route one message, across all its keys and exchanges.
 pub(crate) const MESSAGE_STEPS_MAX: usize = 4 << 20;
 
 /// Steps charged for each queue or watch that a message is copied to.
@@ -25,7 +25,7 @@ impl Budget {
         Self { max, left: max }
     }
 
-    /// Call before the work that the steps stand for.
+    /// Call before doing the work.
     #[inline]
     pub(crate) fn spend(&mut self, steps: usize) -> Result<(), Exhausted> {
         self.left = self.left.checked_sub(steps).ok_or(Exhausted)?;

@@ -1,4 +1,4 @@
-//! An exchange: what it is, its bindings, and how it chooses among them.
+//! An exchange, its bindings and its routing index.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use super::watched::Watched;
 use crate::api::ids::ExchangeId;
 use crate::{ExchangeKind, QueueId, TopologyError, VhostId};
 
-/// Longest name of an exchange or a virtual host, and longest key: AMQP has no longer ones.
+/// AMQP's limit for exchange names, virtual host names and binding keys.
 pub(crate) const NAME_BYTES_MAX: usize = 255;
 
-/// Where a binding leads.
+/// A binding's destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Target {
     Queue(QueueId),
@@ -36,7 +36,7 @@ pub(crate) enum Target {
 pub(crate) struct Binding {
     pub(crate) target: Target,
     pub(crate) key: Box<str>,
-    /// [`args::normal`] of `args`. It stands before them so that equivalent bindings are adjacent.
+    /// [`args::normal`] of `args`. Declared first so that equivalent bindings sort adjacently.
     normal_args: Box<[u8]>,
     /// In the order of [`args::canonical`].
     pub(crate) args: Box<[u8]>,
@@ -52,13 +52,12 @@ impl Binding {
         }
     }
 
-    /// Before all bindings to a target.
+    /// The lower bound of all bindings to `target`.
     pub(crate) fn first_to(target: Target) -> Self {
         Self::new(target, "".into(), [].into())
     }
 
-    /// Rough bytes of memory: it is kept in order, and once more in an index, word by word or
-    /// argument by argument.
+    /// Approximate memory usage, including the per-word or per-argument index entries.
     pub(crate) fn memory_bytes(&self) -> usize {
         let words = self.key.split('.').count();
         let arguments = Table::new(&self.args).unwrap_or_default().iter().count();
@@ -67,7 +66,7 @@ impl Binding {
     }
 }
 
-/// What an exchange was declared as.
+/// An exchange's declared properties.
 #[derive(Clone, Debug)]
 pub(crate) struct Declaration {
     pub(crate) id: ExchangeId,
@@ -77,24 +76,24 @@ pub(crate) struct Declaration {
     pub(crate) durable: bool,
     pub(crate) auto_delete: bool,
     pub(crate) internal: bool,
-    /// As they came.
+    /// As received.
     pub(crate) args: Bytes,
 }
 
 #[derive(Debug)]
 pub(crate) struct Exchange {
     pub(crate) it: Declaration,
-    /// Takes what goes nowhere here.
+    /// The alternate exchange, for unroutable messages.
     pub(crate) alternate: Option<Arc<str>>,
-    /// All of them, with whether they survive a restart.
+    /// All bindings, each with whether it is durable.
     bindings: BTreeMap<Binding, bool>,
     found_by: FoundBy,
-    /// Who watches; `None` = nobody.
+    /// `None` if there are no watches.
     pub(crate) watched: Option<Box<Watched>>,
 }
 
-/// The bindings as routing looks for them. Of bindings that differ in their arguments only, which
-/// mean nothing to all kinds but one, one is here.
+/// The routing index. Except in a headers exchange, bindings that differ only in their arguments
+/// share one entry.
 #[derive(Debug)]
 enum FoundBy {
     Key(HashMap<Box<str>, Vec<Target>, RandomState>),
@@ -110,7 +109,7 @@ pub(crate) struct IndexScratch {
     headers: HeaderScratch,
 }
 
-/// What routing one message works with.
+/// The parts of a message that routing uses.
 pub(crate) struct Message<'a> {
     pub(crate) keys: &'a [&'a str],
     pub(crate) headers: &'a MessageHeaders<'a>,
@@ -141,14 +140,13 @@ impl Exchange {
         self.bindings.len()
     }
 
-    /// All bindings with whether they survive a restart.
+    /// All bindings, each with whether it is durable.
     pub(crate) fn bindings(&self) -> impl Iterator<Item = (&Binding, bool)> {
         self.bindings
             .iter()
             .map(|(binding, durable)| (binding, *durable))
     }
 
-    /// The bindings after `after`.
     pub(crate) fn bindings_after(
         &self,
         after: Option<&Binding>,
@@ -159,7 +157,7 @@ impl Exchange {
         bindings.map(|(binding, durable)| (binding, *durable))
     }
 
-    /// The bindings that are equivalent to this one, with whether they survive a restart.
+    /// The bindings equivalent to `to`, each with whether it is durable.
     pub(crate) fn equivalents(&self, to: &Binding) -> impl Iterator<Item = (&Binding, bool)> {
         let first = Binding {
             args: [].into(),
@@ -172,17 +170,16 @@ impl Exchange {
         equivalent.map(|(binding, durable)| (binding, *durable))
     }
 
-    /// The bindings to one target.
     pub(crate) fn bindings_to(&self, target: Target) -> Vec<Binding> {
         let from = self.bindings.range(Binding::first_to(target)..);
         let to = from.take_while(|(binding, _)| binding.target == target);
         to.map(|(binding, _)| binding.clone()).collect()
     }
 
-    /// True when it was not there.
+    /// Returns true if the binding is new.
     ///
     /// # Errors
-    /// When the arguments make no sense to this kind of exchange.
+    /// If the arguments are invalid for this exchange type.
     pub(crate) fn bind(&mut self, binding: Binding, durable: bool) -> Result<bool, TopologyError> {
         if self.bindings.contains_key(&binding) {
             return Ok(false);
@@ -202,7 +199,7 @@ impl Exchange {
         Ok(true)
     }
 
-    /// True when it was there.
+    /// Returns true if the binding existed.
     pub(crate) fn unbind(&mut self, binding: &Binding) -> bool {
         if self.bindings.remove(binding).is_none() {
             return false;
@@ -230,7 +227,7 @@ impl Exchange {
         true
     }
 
-    /// Whether bindings are there (0 = none) that this kind of exchange finds as it finds this one.
+    /// 1 if an existing binding has the same index entry as this one, otherwise 0.
     fn found_here(&self, binding: &Binding) -> usize {
         let mut from = Binding::first_to(binding.target);
         let by_key = !matches!(self.found_by, FoundBy::Everything(_));
@@ -244,7 +241,7 @@ impl Exchange {
         usize::from(is_like)
     }
 
-    /// Appends where the message goes from here; a target may come more than once.
+    /// Appends the matching targets, possibly with duplicates.
     pub(crate) fn route(
         &self,
         message: &Message<'_>,
@@ -278,7 +275,7 @@ impl Exchange {
         Ok(())
     }
 
-    /// Panics when its two views of its bindings differ.
+    /// Panics if the bindings and their index disagree.
     pub(crate) fn assert_invariants(&self) {
         let name = &self.it.name;
         if let Some(watched) = &self.watched {

@@ -14,10 +14,10 @@ use super::exchange::Target;
 use super::headers::{MessageHeaders, Mode, Rule};
 use super::multiset::Multiset;
 
-/// See the module.
+/// The routing index of a headers exchange.
 #[derive(Debug)]
 pub(crate) struct HeaderIndex {
-    /// By [`write_key`]. A condition on a header's value keeps the one on its presence alive.
+    /// Keyed by [`write_key`]. A value condition keeps the header's presence condition alive.
     conditions: HashMap<Box<[u8]>, Condition, RandomState>,
     next_id: u64,
     /// Targets of bindings that match every message.
@@ -29,7 +29,7 @@ pub(crate) struct HeaderIndex {
 #[derive(Debug)]
 struct Condition {
     id: u64,
-    /// Arguments of bindings that refer to it.
+    /// Reference count from binding arguments.
     uses: usize,
     candidates: Multiset<Candidate>,
 }
@@ -108,7 +108,7 @@ impl HeaderIndex {
         }
     }
 
-    /// Appends the targets of the bindings that match; a target may come more than once.
+    /// Appends the targets of matching bindings, possibly with duplicates.
     pub(crate) fn matches(
         &self,
         headers: &MessageHeaders<'_>,
@@ -140,7 +140,7 @@ impl HeaderIndex {
         assert!(bindings > 0 || is_empty, "conditions without a binding");
         let mut all = self.conditions.values();
         let is_counted = all.all(|it| it.candidates.total() <= it.uses);
-        assert!(is_counted, "a condition lists a binding that is gone");
+        assert!(is_counted, "a condition lists a removed binding");
     }
 
     /// The conditions that these headers meet, ordered by id.
@@ -156,7 +156,7 @@ impl HeaderIndex {
             budget.spend_on(key)?;
             known.extend(self.conditions.get(key.as_slice()).map(|it| (it, header)));
         }
-        // Of headers with one name the first counts.
+        // Among duplicate header names the first wins.
         budget.spend(known.len())?;
         known.sort_by_key(|(present, _)| present.id);
         known.dedup_by_key(|(present, _)| present.id);
@@ -203,7 +203,7 @@ fn key_of(name: &[u8], value: &Value<'_>) -> Box<[u8]> {
     key.into()
 }
 
-/// Replaces `key` with the key of a condition; a void value asks for presence only.
+/// Replaces `key` with a condition's key; a void value tests presence only.
 fn write_key(key: &mut Vec<u8>, name: &[u8], value: &Value<'_>) {
     key.clear();
     args::write_normal_entry(key, name, value);

@@ -1,4 +1,4 @@
-//! What a binding of a headers exchange asks for, and the headers of a message.
+//! Headers exchange matching rules, and message headers.
 
 use core::cell::OnceCell;
 use std::borrow::Cow;
@@ -10,41 +10,40 @@ use super::args;
 use super::budget::{Budget, Exhausted};
 use crate::{Content, Form, TopologyCode, TopologyError};
 
-/// Headers that become larger than this in AMQP's form match nothing.
+/// Headers larger than this in AMQP encoding match nothing.
 const HEADERS_BYTES_MAX: usize = 1 << 20;
 
-/// The argument that says how a binding matches.
 const MATCH: &[u8] = b"x-match";
 
-/// Most arguments of a new binding of a headers exchange.
+/// Maximum arguments of a new headers binding.
 const ARGUMENTS_MAX: usize = 256;
 
-/// How many of a binding's arguments must be among the headers.
+/// Whether all or any of a binding's arguments must match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
     All,
     Any,
 }
 
-/// A binding's arguments as they match headers.
+/// A parsed headers binding.
 #[derive(Debug)]
 pub(crate) struct Rule<'a> {
     args: Table<'a>,
     pub(crate) mode: Mode,
-    /// Arguments that begin with `x-` count like others.
+    /// Arguments starting with `x-` are matched too.
     with_x: bool,
 }
 
 impl<'a> Rule<'a> {
     /// # Errors
-    /// When the arguments do not say how to match as they should.
+    /// If the arguments or `x-match` are invalid.
     pub(crate) fn new(args: &'a [u8]) -> Result<Self, TopologyError> {
         let args = args::table(args)?;
         let (mode, with_x) = mode_of(args)?;
         Ok(Self { args, mode, with_x })
     }
 
-    /// Refuses a new binding that no application needs.
+    /// Rejects a new binding with too many arguments.
     pub(crate) fn check_size(&self) -> Result<(), TopologyError> {
         let count = self.args.iter().count();
         if count <= ARGUMENTS_MAX {
@@ -57,7 +56,7 @@ impl<'a> Rule<'a> {
         Err(TopologyError::new(TopologyCode::PreconditionFailed, text))
     }
 
-    /// The headers that the binding asks for; a void value asks for presence only.
+    /// The headers to match; a void value tests presence only.
     pub(crate) fn conditions(&self) -> impl Iterator<Item = (&'a [u8], Value<'a>)> {
         let entries = self.args.iter().map_while(Result::ok);
         let all = entries.map(|entry| (entry.key.as_bytes(), entry.value));
@@ -92,7 +91,7 @@ fn mode_of(args: Table<'_>) -> Result<(Mode, bool), TopologyError> {
     }
 }
 
-/// A message's headers, decoded when the first headers exchange asks for them.
+/// A message's headers, decoded lazily.
 #[derive(Debug)]
 pub(crate) struct MessageHeaders<'a> {
     content: Content<'a>,
@@ -107,7 +106,7 @@ impl<'a> MessageHeaders<'a> {
         }
     }
 
-    /// The headers in AMQP's form. The first call pays for decoding them.
+    /// The headers as an AMQP table. The first call is charged for decoding.
     pub(crate) fn table(&self, budget: &mut Budget) -> Result<Table<'_>, Exhausted> {
         if !self.were_read() {
             let properties = self.content.properties();
@@ -121,13 +120,12 @@ impl<'a> MessageHeaders<'a> {
         Ok(Table::new(table).unwrap_or_default())
     }
 
-    /// Whether an exchange has asked for the headers.
     pub(crate) fn were_read(&self) -> bool {
         self.table.get().is_some()
     }
 }
 
-/// The entries of a message's headers as a table of AMQP.
+/// Converts a message's headers to the entries of an AMQP table.
 fn table_of(content: Content<'_>) -> Cow<'_, [u8]> {
     match content.form() {
         Form::Amqp => {

@@ -1,7 +1,6 @@
-//! Virtual hosts, exchanges and bindings: which queues a message goes to.
+//! Virtual hosts, exchanges, bindings and routing.
 //!
-//! Owns the catalog of them, its records and limits, and routing. It refuses to know queues but by
-//! id and name, and who may do what: sessions ask that before.
+//! Maintains the catalog, its records and its limits. Sessions check permissions beforehand.
 //!
 //! ```text
 //!  AdminRequest ──► on_vhost, on_exchange, on_bind ──► records 22 to 24 ──► Journal
@@ -9,8 +8,8 @@
 //!  PublishTarget::Route ──► router ──► queues
 //! ```
 //!
-//! Routing happens where messages are stored, in the engine, not on copies in sessions
-//! ([ADR 7](../../../../docs/adr/0007-routing-in-the-engine.md)).
+//! Routing runs in the engine, where messages are stored, rather than in sessions ([ADR
+//! 7](../../../../docs/adr/0007-routing-in-the-engine.md)).
 
 pub(crate) mod args;
 pub(crate) mod budget;
@@ -35,7 +34,6 @@ use super::queues::{Name, Named};
 use crate::api::ids::ExchangeId;
 use crate::{ExchangeKind, QueueId, VhostId};
 
-/// The argument that names the exchange that takes what goes nowhere.
 pub(crate) const ALTERNATE: &str = "alternate-exchange";
 
 /// The name of the virtual host that always exists.
@@ -51,27 +49,27 @@ const PREDECLARED: [(&str, ExchangeKind); 6] = [
     ("amq.match", ExchangeKind::Headers),
 ];
 
-/// The catalog.
+/// The catalog of virtual hosts, exchanges and bindings.
 #[derive(Debug)]
 pub(crate) struct Topology {
     hasher: RandomState,
     pub(crate) vhosts: BTreeMap<VhostId, Arc<str>>,
-    /// The next virtual host's id: ids are never used twice.
+    /// Ids are never reused.
     pub(crate) next_vhost: u32,
     exchanges: HashMap<ExchangeId, Exchange, RandomState>,
-    /// Their ids, in order.
+    /// Exchange ids, in order.
     pub(crate) ids: BTreeSet<ExchangeId>,
-    /// All but default exchanges.
+    /// Excludes default exchanges.
     by_name: HashMap<Name, ExchangeId, RandomState>,
-    /// The next exchange's id: ids are never used twice.
+    /// Ids are never reused.
     pub(crate) next_exchange: u64,
-    /// How many bindings each exchange has to a target; targets without any are not here.
+    /// Per target, the number of bindings from each exchange.
     sources: HashMap<Target, BTreeMap<ExchangeId, usize>, RandomState>,
-    /// All bindings.
+    /// Total number of bindings.
     pub(crate) bindings: usize,
-    /// Rough bytes of memory.
+    /// Approximate memory usage.
     bytes: usize,
-    /// Watches of exchanges that are gone in this step.
+    /// Watches of exchanges deleted in this step.
     pub(crate) unwatched: Vec<WatchId>,
 }
 
@@ -99,13 +97,13 @@ impl Topology {
     }
 
     pub(crate) fn find_vhost(&self, name: &str) -> Option<VhostId> {
-        // There are few, and a connection asks once.
+        // A scan suffices: there are few, and each connection looks up once.
         let mut all = self.vhosts.iter();
         all.find(|(_, known)| &***known == name).map(|(id, _)| *id)
     }
 
-    /// Replicated: a virtual host exists, with the exchanges that all have. Of two of one name the
-    /// older was deleted before the newer was made; its name is returned.
+    /// Replicated: adds a virtual host with its predeclared exchanges. An older one with the same
+    /// name must have been deleted, so it is removed and its name returned.
     pub(crate) fn add_vhost(&mut self, id: VhostId, name: Arc<str>) -> Option<Arc<str>> {
         self.next_vhost = self.next_vhost.max(id.0.saturating_add(1));
         if self.vhosts.contains_key(&id) {
@@ -136,8 +134,7 @@ impl Topology {
         older
     }
 
-    /// At the end of recovery, when a part of the log was lost: a virtual host that has queues gets
-    /// a name.
+    /// At the end of recovery, names a virtual host whose record was lost.
     pub(crate) fn name_lost_vhost(&mut self, id: VhostId) {
         if self.vhosts.contains_key(&id) {
             return;
@@ -149,7 +146,7 @@ impl Topology {
         self.add_vhost(id, name.into());
     }
 
-    /// Replicated: a virtual host is gone with its exchanges and bindings. Returns its name.
+    /// Replicated: removes a virtual host with its exchanges and bindings, and returns its name.
     pub(crate) fn remove_vhost(&mut self, vhost: VhostId) -> Option<Arc<str>> {
         self.next_vhost = self.next_vhost.max(vhost.0.saturating_add(1));
         let name = self.vhosts.remove(&vhost)?;
@@ -170,14 +167,13 @@ impl Topology {
         self.exchanges.get(&id)
     }
 
-    /// An exchange by name; the default exchange is none of these.
+    /// Finds an exchange other than the default one.
     pub(crate) fn find(&self, vhost: VhostId, name: &str) -> Option<&Exchange> {
         let id = self.by_name.get(&Named(vhost, name))?;
         self.at(*id)
     }
 
-    /// Replicated: an exchange exists. Of two of one name the older was deleted before the newer
-    /// was made.
+    /// Replicated: adds an exchange. Of two with the same name, the newer wins.
     pub(crate) fn add_exchange(&mut self, it: Declaration) {
         let id = it.id;
         if !id.is_predeclared() {
@@ -198,7 +194,7 @@ impl Topology {
         self.exchanges.insert(id, exchange);
     }
 
-    /// Replicated: an exchange is gone with all bindings from and to it.
+    /// Replicated: removes an exchange and all bindings from and to it.
     fn remove_exchange(&mut self, id: ExchangeId) {
         if !id.is_predeclared() {
             self.next_exchange = self.next_exchange.max(id.0.saturating_add(1));
@@ -219,7 +215,7 @@ impl Topology {
         }
     }
 
-    /// Replicated: all bindings to a target are gone.
+    /// Replicated: removes all bindings to a target.
     fn remove_bindings_to(&mut self, target: Target) {
         let Some(sources) = self.sources.get(&target) else {
             return;
@@ -233,20 +229,18 @@ impl Topology {
         }
     }
 
-    /// Replicated: a queue is gone.
+    /// Replicated: removes a deleted queue's bindings.
     pub(crate) fn remove_queue(&mut self, queue: QueueId) {
         self.remove_bindings_to(Target::Queue(queue));
     }
 
-    /// Replicated: exchanges are gone.
     pub(crate) fn remove_exchanges(&mut self, gone: &[ExchangeId]) {
         for id in gone {
             self.remove_exchange(*id);
         }
     }
 
-    /// Replicated: a binding exists. One whose arguments make no sense, or whose exchange is not
-    /// there, does not.
+    /// Replicated: adds a binding, unless its arguments are invalid or an exchange is missing.
     pub(crate) fn add_binding(&mut self, source: ExchangeId, binding: Binding, durable: bool) {
         if let Target::Exchange(to) = binding.target
             && !self.exchanges.contains_key(&to)
@@ -269,7 +263,6 @@ impl Topology {
         }
     }
 
-    /// Replicated: a binding is gone.
     pub(crate) fn remove_binding(&mut self, source: ExchangeId, binding: &Binding) {
         let exchange = self.exchanges.get_mut(&source);
         if exchange.is_some_and(|exchange| exchange.unbind(binding)) {
@@ -294,9 +287,9 @@ impl Topology {
         }
     }
 
-    /// The exchanges that go when these bindings go: auto-deleted ones that have no other, and so
-    /// on along what leads to them. `lost` are bindings from an exchange that go, by their number;
-    /// `gone` exchanges go anyway, and are returned first.
+    /// Computes the auto-delete exchanges that lose their last binding, transitively. `lost` counts
+    /// the removed bindings per source; the exchanges in `gone` are deleted regardless and returned
+    /// first.
     pub(crate) fn cascade(
         &self,
         lost: BTreeMap<ExchangeId, usize>,
@@ -309,7 +302,8 @@ impl Topology {
         let mut empty: Vec<_> = lost.keys().copied().collect();
         loop {
             for id in empty.drain(..) {
-                // In a ring the binding that went first is counted again when its target goes.
+                // In a cycle, the first removed binding is counted again when its target is
+                // deleted.
                 let Some(exchange) = self.at(id).filter(|_| !known.contains(&id)) else {
                     continue;
                 };
@@ -335,7 +329,7 @@ impl Topology {
         }
     }
 
-    /// The exchanges that go with a queue.
+    /// The auto-delete exchanges that deleting a queue removes.
     pub(crate) fn cascade_of_queue(&self, queue: QueueId) -> Vec<ExchangeId> {
         match self.sources.get(&Target::Queue(queue)) {
             Some(sources) => self.cascade(sources.clone(), Vec::new()),
@@ -343,18 +337,18 @@ impl Topology {
         }
     }
 
-    /// Whether the log knows one of these.
+    /// Whether any of these exchanges is durable.
     pub(crate) fn is_written(&self, exchanges: &[ExchangeId]) -> bool {
         let mut all = exchanges.iter();
         all.any(|id| self.at(*id).is_some_and(|it| it.it.durable))
     }
 
-    /// Rough bytes of memory. Cheap.
+    /// Approximate memory usage.
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Panics when the catalog contradicts itself. `is_live` says which queues there are.
+    /// Panics if the catalog is inconsistent. `is_live` reports whether a queue exists.
     pub(crate) fn assert_invariants(&self, is_live: impl Fn(QueueId, VhostId) -> bool) {
         assert_eq!(self.ids.len(), self.exchanges.len(), "ids of exchanges");
         assert_eq!(
@@ -366,7 +360,7 @@ impl Topology {
         let (mut bindings, mut bytes) = (0, 0);
         for id in &self.ids {
             let Some(exchange) = self.at(*id) else {
-                assert!(self.exchanges.contains_key(id), "{id:?} is not there");
+                assert!(self.exchanges.contains_key(id), "{id:?} does not exist");
                 continue;
             };
             exchange.assert_invariants();

@@ -18,7 +18,7 @@ impl<T: Ord> Multiset<T> {
                     *count += 1;
                 }
             }
-            // Most sets have one value for good: `insert` would reserve room for four.
+            // Most sets only ever have one value, and `insert` would allocate for four.
             Err(_) if self.0.is_empty() => self.0 = vec![(value, 1)],
             Err(at) => self.0.insert(at, (value, 1)),
         }

@@ -13,20 +13,20 @@ use crate::record::reader::Reader;
 use crate::record::{Kind, begin, put_long, put_short};
 use crate::{ExchangeKind, Millis, QueueId, ReplayError, VhostId};
 
-/// What a `Vhost` record says.
+/// Subkinds of the `Vhost` record.
 mod vhost {
     pub(crate) const THERE: u8 = 1;
     pub(crate) const GONE: u8 = 2;
     pub(crate) const COUNTERS: u8 = 3;
 }
 
-/// What an `Exchange` or `Binding` record says.
+/// Subkinds of the `Exchange` and `Binding` records.
 mod what {
     pub(crate) const THERE: u8 = 1;
     pub(crate) const GONE: u8 = 2;
 }
 
-/// Bits of an exchange.
+/// Exchange flags.
 mod flag {
     pub(crate) const AUTO_DELETE: u8 = 1;
     pub(crate) const INTERNAL: u8 = 2;
@@ -46,14 +46,14 @@ pub(crate) fn encode_vhost_gone(out: &mut Vec<u8>, now: Millis, id: VhostId) {
     out.extend_from_slice(&id.0.to_be_bytes());
 }
 
-/// The virtual host that a record of one says is gone.
+/// The id in a `Vhost` record, if it is a deletion.
 pub(crate) fn vhost_gone(mut reader: Reader<'_>) -> Option<VhostId> {
     let what = reader.u8().ok()?;
     let id = reader.u32().ok()?;
     (what == vhost::GONE).then_some(VhostId(id))
 }
 
-/// An exchange; all that are written survive a restart.
+/// Encodes a durable exchange.
 pub(crate) fn encode_exchange(out: &mut Vec<u8>, now: Millis, it: &Declaration) {
     begin(out, Kind::Exchange, QueueId(0), now);
     out.push(what::THERE);
@@ -87,7 +87,7 @@ pub(crate) fn encode_binding(out: &mut Vec<u8>, now: Millis, of: (ExchangeId, &B
     put_binding(out, of);
 }
 
-/// A binding is gone, and with it exchanges.
+/// Encodes an unbind and the exchanges that it auto-deletes.
 pub(crate) fn encode_binding_gone(
     out: &mut Vec<u8>,
     now: Millis,
@@ -122,14 +122,14 @@ fn read_binding(reader: &mut Reader<'_>) -> Result<(ExchangeId, Binding), Replay
             Target::Queue(QueueId(id))
         }
         2 => Target::Exchange(ExchangeId(id)),
-        n => return Err(reader.problem(&format!("destination of a kind that is unknown ({n})"))),
+        n => return Err(reader.problem(&format!("unknown destination kind ({n})"))),
     };
     let key = reader.short()?.into();
     let args = reader.long_bytes()?.into();
     Ok((source, Binding::new(target, key, args)))
 }
 
-/// How far a capture has come.
+/// Progress of a topology snapshot.
 #[derive(Clone, Debug)]
 pub(crate) enum Cursor {
     Vhosts,
@@ -138,7 +138,7 @@ pub(crate) enum Cursor {
     Bindings(After),
 }
 
-/// Bindings of exchanges from one on; of this one, those after a binding.
+/// Resumes at exchange `from`, after `binding`.
 #[derive(Clone, Debug)]
 pub(crate) struct After {
     from: ExchangeId,
@@ -146,7 +146,7 @@ pub(crate) struct After {
 }
 
 impl Topology {
-    /// Captures a bit more, about `left` records; `None` when all of it is captured.
+    /// Writes about `left` more records; `None` when done.
     pub(crate) fn capture(
         &self,
         now: Millis,
@@ -230,9 +230,7 @@ impl Topology {
         None
     }
 
-    /// Applies a `Vhost` record.
-    ///
-    /// Returns the name of the virtual host that is gone by it.
+    /// Applies a `Vhost` record and returns the name of any virtual host it removes.
     pub(crate) fn apply_vhost(
         &mut self,
         reader: &mut Reader<'_>,
@@ -245,7 +243,7 @@ impl Topology {
             vhost::GONE => {
                 let id = VhostId(reader.u32()?);
                 if id == VhostId::DEFAULT {
-                    return Err(reader.problem("the default virtual host is gone"));
+                    return Err(reader.problem("a record deletes the default virtual host"));
                 }
                 return Ok(self.remove_vhost(id));
             }
@@ -253,7 +251,7 @@ impl Topology {
                 self.next_vhost = self.next_vhost.max(reader.u32()?);
                 self.next_exchange = self.next_exchange.max(reader.u64()?);
             }
-            n => return Err(reader.problem(&format!("a Vhost record of what is unknown ({n})"))),
+            n => return Err(reader.problem(&format!("unknown Vhost record subkind ({n})"))),
         }
         Ok(None)
     }
@@ -270,14 +268,14 @@ impl Topology {
                 self.remove_exchanges(&gone);
             }
             n => {
-                let problem = format!("an Exchange record of what is unknown ({n})");
+                let problem = format!("unknown Exchange record subkind ({n})");
                 return Err(reader.problem(&problem));
             }
         }
         Ok(())
     }
 
-    /// Applies a `Binding` record. Whether a queue is there is known only in the end
+    /// Applies a `Binding` record. Target queues are checked at the end of recovery
     /// ([`Self::forget_lost`]).
     pub(crate) fn apply_binding(&mut self, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
         match reader.u8()? {
@@ -291,12 +289,12 @@ impl Topology {
                 self.remove_binding(source, &binding);
                 self.remove_exchanges(&gone);
             }
-            n => return Err(reader.problem(&format!("a Binding record of what is unknown ({n})"))),
+            n => return Err(reader.problem(&format!("unknown Binding record subkind ({n})"))),
         }
         Ok(())
     }
 
-    /// At the end of recovery: bindings to queues that are not there go.
+    /// At the end of recovery, removes bindings to missing queues.
     pub(crate) fn forget_lost(&mut self, is_there: impl Fn(QueueId, VhostId) -> bool) {
         let mut lost: Vec<_> = self.sources.keys().copied().collect();
         lost.sort_unstable();
@@ -317,7 +315,7 @@ impl Topology {
 fn read_exchange(reader: &mut Reader<'_>) -> Result<Declaration, ReplayError> {
     let id = ExchangeId(reader.u64()?);
     if id.is_predeclared() {
-        return Err(reader.problem("an exchange with an id of those that are always there"));
+        return Err(reader.problem("an exchange record has a predeclared id"));
     }
     let vhost = VhostId(reader.u32()?);
     let name = reader.short()?.into();
@@ -326,7 +324,7 @@ fn read_exchange(reader: &mut Reader<'_>) -> Result<Declaration, ReplayError> {
         2 => ExchangeKind::Fanout,
         3 => ExchangeKind::Topic,
         4 => ExchangeKind::Headers,
-        n => return Err(reader.problem(&format!("an exchange of a kind that is unknown ({n})"))),
+        n => return Err(reader.problem(&format!("unknown exchange kind ({n})"))),
     };
     let flags = reader.u8()?;
     if flags & !flag::ALL != 0 {

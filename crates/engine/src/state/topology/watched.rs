@@ -1,4 +1,4 @@
-//! The watches of a topic exchange, as routing looks for them.
+//! The routing index of a topic exchange's watches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,11 +9,11 @@ use super::budget::{Budget, Exhausted};
 use super::topic::{TopicScratch, TopicTree};
 use crate::api::ids::ExchangeId;
 
-/// They have a tree of their own: bindings are found as if nobody watched.
+/// Watches have their own tree, so that they do not affect binding lookups.
 #[derive(Debug)]
 pub(crate) struct Watched {
     tree: TopicTree<WatchId>,
-    /// With how many watches each has.
+    /// The number of watches per pattern.
     patterns: BTreeMap<Box<str>, u32>,
     ids: BTreeSet<WatchId>,
 }
@@ -47,8 +47,7 @@ impl Watched {
         }
     }
 
-    /// Appends the watches that a message with these keys comes to, each once, with the first key
-    /// that matches.
+    /// Appends each matching watch once, with the first key that matches.
     pub(crate) fn find(
         &self,
         keys: &[&str],
@@ -74,7 +73,7 @@ impl Watched {
         Ok(())
     }
 
-    /// What is watched, in order.
+    /// The watched patterns, sorted.
     pub(crate) fn patterns(&self) -> impl Iterator<Item = &str> {
         self.patterns.keys().map(|pattern| &**pattern)
     }
@@ -87,12 +86,11 @@ impl Watched {
         self.ids.contains(&id) && self.patterns.contains_key(pattern)
     }
 
-    /// Panics when its views of its watches differ.
     pub(crate) fn assert_invariants(&self) {
         let counted = self.patterns.values().map(|count| *count as usize);
         assert_eq!(counted.sum::<usize>(), self.ids.len(), "watched patterns");
         assert_eq!(self.tree.len(), self.ids.len(), "tree of watches");
-        assert!(!self.ids.is_empty(), "nobody watches");
+        assert!(!self.ids.is_empty(), "an empty watch index was kept");
     }
 }
 
@@ -118,7 +116,7 @@ impl Topology {
         }
     }
 
-    /// An exchange is gone: its watches are to be told.
+    /// Queues a deleted exchange's watches for notification.
     pub(crate) fn note_unwatched(&mut self, gone: Option<Box<Watched>>) {
         self.unwatched
             .extend(gone.into_iter().flat_map(|it| it.ids));
@@ -128,7 +126,7 @@ impl Topology {
         self.bindings
     }
 
-    /// All watches of all exchanges.
+    /// Counts the watches of all exchanges.
     pub(crate) fn watches_len(&self) -> usize {
         let all = self.ids.iter().filter_map(|id| self.at(*id));
         all.map(|it| it.watched.as_ref().map_or(0, |it| it.len()))
@@ -141,11 +139,11 @@ impl Topology {
     }
 }
 
-/// A watch's place among all.
+/// An index into [`Watches`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct WatchId(pub(crate) u32);
 
-/// A watch that a message has come to, and which of its routing keys matched.
+/// A matching watch, with the index of the routing key that matched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Seen {
     pub(crate) watch: WatchId,

@@ -1,15 +1,13 @@
-//! Users: who may log in with a password or a certificate, and what they may do in which virtual
-//! host.
+//! Users, their credentials and their per-virtual-host permissions.
 //!
-//! Owns the catalog of users with their permissions: its records, its limits, and the immutable
-//! table of it ([`UserTable`]) on which doors decide without asking. It refuses to know passwords
-//! and regular expressions: hashes and patterns are made, checked and applied outside, here they
-//! are texts.
+//! Maintains the catalog, its records and limits, and an immutable [`UserTable`] that the server
+//! uses to authorize clients locally. Password hashes and regular expressions are opaque strings
+//! here.
 //!
 //! ```text
 //!  AdminRequest ──► on_users ──► records (User, Permission) ──► Journal
 //!                       │
-//!                       └──► UserTable ──► (once it is on disk) doors
+//!                       └──► UserTable ──► (once durable) listeners
 //! ```
 
 pub(crate) mod record;
@@ -22,11 +20,11 @@ use crate::{User, UserTable};
 #[derive(Debug)]
 pub(crate) struct Users {
     pub(crate) table: UserTable,
-    /// The next user's id, and the next version of a password: never used twice.
+    /// The next user id or password version; never reused.
     pub(crate) next_id: u64,
-    /// The table has changed since it was taken.
+    /// The table has changed since it was last taken.
     pub(crate) is_changed: bool,
-    /// Bytes of all texts of permissions.
+    /// Total size of all permission strings.
     pub(crate) text_bytes: usize,
 }
 
@@ -40,8 +38,8 @@ impl Users {
         }
     }
 
-    /// Replicated: a user is there from now on, or has another password or other tags. One with
-    /// another id takes the place of its namesake, whose permissions it does not have.
+    /// Replicated: adds or updates a user. A user with the same name and another id is replaced,
+    /// and its permissions are dropped.
     pub(crate) fn insert(&mut self, mut user: User) {
         let newest = user.id.0.max(user.password_version);
         self.next_id = self.next_id.max(newest.saturating_add(1));
@@ -61,8 +59,8 @@ impl Users {
         self.is_changed = true;
     }
 
-    /// Replicated: a user is gone, with all its permissions. Of a log without its beginning it may
-    /// be unknown.
+    /// Replicated: removes a user and its permissions. The user may be unknown if the start of the
+    /// log was truncated.
     pub(crate) fn remove(&mut self, name: &str) {
         if let Some(user) = self.table.remove(name) {
             self.text_bytes -= user.text_bytes();
@@ -70,7 +68,7 @@ impl Users {
         }
     }
 
-    /// Replicated: changes what a user may do, if there is such a user.
+    /// Replicated: modifies a user, if it exists.
     pub(crate) fn change(&mut self, name: &str, change: impl FnOnce(&mut User)) {
         let Some(user) = self.table.find(name) else {
             return;
@@ -80,7 +78,7 @@ impl Users {
         self.replace(changed);
     }
 
-    /// Replicated: a virtual host is gone, and with it what anybody may do there.
+    /// Replicated: removes all permissions for a deleted virtual host.
     pub(crate) fn forget_vhost(&mut self, vhost: &str) {
         let names: Vec<Arc<str>> = self
             .table
@@ -96,13 +94,12 @@ impl Users {
         }
     }
 
-    /// Rough bytes in memory.
+    /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
         const USER: usize = 1024;
         self.table.len() * USER + self.text_bytes * 2
     }
 
-    /// Panics when the state contradicts itself.
     pub(crate) fn assert_invariants(&self) {
         let bytes: usize = self.table.iter().map(|user| user.text_bytes()).sum();
         assert_eq!(bytes, self.text_bytes, "bytes of permissions");

@@ -1,4 +1,4 @@
-//! Records of users (docs/formats/records.md).
+//! User and permission records (docs/formats/records.md).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use crate::{
     Millis, PasswordHash, QueueId, ReplayError, TopicPermissions, User, UserId, VhostPermissions,
 };
 
-/// What a `User` record says.
+/// Subkinds of the `User` record.
 mod what {
     pub(crate) const USER: u8 = 1;
     pub(crate) const GONE: u8 = 2;
     pub(crate) const COUNTERS: u8 = 3;
 }
 
-/// What a `Permission` record says.
+/// Subkinds of the `Permission` record.
 mod of {
     pub(crate) const VHOST: u8 = 1;
     pub(crate) const VHOST_CLEARED: u8 = 2;
@@ -36,7 +36,7 @@ fn put_texts(out: &mut Vec<u8>, texts: &[&str]) {
     }
 }
 
-/// A user, without its permissions.
+/// Encodes a user without its permissions.
 pub(crate) fn encode_user(out: &mut Vec<u8>, now: Millis, user: &User) {
     begin_user(out, now, what::USER);
     out.extend_from_slice(&user.id.0.to_be_bytes());
@@ -49,7 +49,6 @@ pub(crate) fn encode_user(out: &mut Vec<u8>, now: Millis, user: &User) {
     }
 }
 
-/// A user is gone.
 pub(crate) fn encode_gone(out: &mut Vec<u8>, now: Millis, name: &str) {
     begin_user(out, now, what::GONE);
     put_short(out, name.as_bytes());
@@ -60,7 +59,7 @@ fn begin_permission(out: &mut Vec<u8>, now: Millis, of: u8) {
     out.push(of);
 }
 
-/// What a user may do in a virtual host; `None`: nothing any more.
+/// Encodes a user's permissions in a virtual host; `None` clears them.
 pub(crate) fn encode_permissions(
     out: &mut Vec<u8>,
     now: Millis,
@@ -75,7 +74,7 @@ pub(crate) fn encode_permissions(
     put_texts(out, &[user, vhost, &it.configure, &it.write, &it.read]);
 }
 
-/// Which routing keys a user may use with an exchange of a virtual host; `None`: any again.
+/// Encodes a user's topic permissions for an exchange; `None` clears them.
 pub(crate) fn encode_topic_permissions(
     out: &mut Vec<u8>,
     now: Millis,
@@ -91,22 +90,22 @@ pub(crate) fn encode_topic_permissions(
 }
 
 impl Users {
-    /// What the records of the users that exist do not say.
+    /// Encodes the state that outlives deleted users: the next id and the seeded flag.
     fn encode_counters(&self, out: &mut Vec<u8>, now: Millis) {
         begin_user(out, now, what::COUNTERS);
         out.extend_from_slice(&self.next_id.to_be_bytes());
         out.push(u8::from(self.table.is_seeded));
     }
 
-    /// Appends the record that the first user was made, whatever becomes of it.
+    /// Marks the initial user as created and encodes that.
     pub(crate) fn encode_seeded(&mut self, out: &mut Vec<u8>, now: Millis) {
         self.table.is_seeded = true;
         self.is_changed = true;
         self.encode_counters(out, now);
     }
 
-    /// The records of the first user after `after`, the counters before all; returns its name when
-    /// there is one.
+    /// Writes the user following `after`, preceded by the counters on the first call. Returns its
+    /// name, or `None` when done.
     pub(crate) fn capture(
         &self,
         now: Millis,
@@ -149,12 +148,12 @@ impl Users {
                 self.table.is_seeded |= reader.u8()? != 0;
                 self.is_changed = true;
             }
-            n => return Err(reader.problem(&format!("a User record of what is unknown ({n})"))),
+            n => return Err(reader.problem(&format!("unknown User record subkind ({n})"))),
         }
         Ok(())
     }
 
-    /// Applies a `Permission` record. It may be of a user whose end follows.
+    /// Applies a `Permission` record. An unknown user is ignored: its deletion follows in the log.
     pub(crate) fn apply_permission(&mut self, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
         let kind = reader.u8()?;
         let (user, vhost) = (reader.short()?, reader.short()?);
@@ -189,7 +188,7 @@ impl Users {
                     user.topics.remove(&place);
                 });
             }
-            n => return Err(reader.problem(&format!("permissions of what is unknown ({n})"))),
+            n => return Err(reader.problem(&format!("unknown Permission record subkind ({n})"))),
         }
         Ok(())
     }

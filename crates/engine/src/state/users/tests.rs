@@ -34,7 +34,7 @@ fn apply(users: &mut Users, record: &[u8]) -> Result<(), ReplayError> {
     users.apply_permission(&mut reader)
 }
 
-/// The bytes after the 26 of every record's head.
+/// The bytes after the 26-byte record header.
 fn body(record: &[u8]) -> &[u8] {
     &record[26..]
 }

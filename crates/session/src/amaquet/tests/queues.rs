@@ -367,7 +367,7 @@ fn a_message_of_fila_is_bytes_with_its_headers() {
     let mut peer = Peer::open();
     peer.ask(5, r#"{"command":"queue.peek","queue":"q"}"#);
     let (token, take) = peer.get_request();
-    assert_eq!(take, "Look { max: 1 }");
+    assert_eq!(take, "PeekNext { max: 1 }");
     let told = format!(
         "{{\"messages\":[{{\"id\":\"{ID}\",\"payload\":{{\"type\":\"bytes\",\"data\":\"eA==\"\
             }},\"headers\":{{\"amqp.delivery_mode\":\"2\"}},\"attempts\":2,\"fairness_key\":\"\

@@ -1,7 +1,7 @@
-//! Queues are declared, removed and purged as AMQP and FireMQ do.
+//! Queue declaration, deletion and purging for AMQP and FireMQ.
 //!
-//! Owns: who may see an exclusive queue, when a declaration finds a queue that is there, and when
-//! queues go by themselves: with their connection, with their last consumer, or unused for a while.
+//! Covers exclusive access, redeclaration, and automatic deletion: on disconnect, after the last
+//! consumer, or after an idle period.
 
 pub(crate) mod purge;
 pub(crate) mod remove;
@@ -19,7 +19,6 @@ use crate::{
     QueueId, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
 
-/// Longest name of a queue.
 const NAME_BYTES_MAX: usize = 255;
 
 impl Engine {
@@ -62,7 +61,8 @@ impl Engine {
             let name = self.new_name(cx.now, vhost);
             return self.make_declared(cx, conn, declare, name);
         }
-        // Sessions make these for direct replies, and pass no such name on for their peers.
+        // Sessions declare these queues for direct reply-to and never forward such names from
+        // clients.
         if !(declare.exclusive && name.starts_with(REPLY_QUEUE)) {
             check_name(name)?;
         }
@@ -75,7 +75,7 @@ impl Engine {
         Ok(index)
     }
 
-    /// The queue of a name, if it is there and this connection may use it.
+    /// Finds a queue and checks that the connection may use it.
     pub(crate) fn named_queue(
         &self,
         conn: ConnId,
@@ -89,7 +89,7 @@ impl Engine {
         Ok(index)
     }
 
-    /// An exclusive queue is its declaring connection's.
+    /// Fails if the queue is exclusive to another connection.
     pub(crate) fn check_owner(&self, index: QueueIndex, conn: ConnId) -> Result<(), TopologyError> {
         let owner = self.state.queues.at(index).owner;
         if owner.is_none_or(|owner| owner == conn) {
@@ -108,15 +108,15 @@ impl Engine {
         TopologyError::new(TopologyCode::ResourceLocked, text)
     }
 
-    /// "queue 'q' in vhost '/'", for texts.
+    /// Formats "queue 'q' in vhost '/'" for error messages.
     pub(crate) fn text_of(&self, index: QueueIndex) -> String {
         let identity = &self.state.queues.at(index).identity();
         let vhost = self.vhost_text(identity.vhost);
         queue_text(&identity.name, &vhost).to_string()
     }
 
-    /// Whether a declaration means the queue that is there. One that Fila made is as durable and
-    /// without arguments as one can be declared.
+    /// Checks that a declaration is equivalent to the existing queue. A Fila queue counts as
+    /// durable and without arguments.
     fn check_declared(
         &self,
         index: QueueIndex,
@@ -149,7 +149,7 @@ impl Engine {
         let text = queue_text(&name, &vhost);
         let declared = Declared::check(declare, &text)?;
         if self.state.topology.vhost_name(declare.vhost).is_none() {
-            let text = "the virtual host is gone".to_owned();
+            let text = "the virtual host no longer exists".to_owned();
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         }
         self.check_room_for_queue(&text)?;
@@ -192,7 +192,7 @@ impl Engine {
         Err(TopologyError::new(TopologyCode::PreconditionFailed, text))
     }
 
-    /// A name that nobody has: "amq.gen-" and 22 characters.
+    /// Generates an unused name: "amq.gen-" and 22 characters.
     fn new_name(&mut self, now: Millis, vhost: VhostId) -> String {
         loop {
             self.names_given += 1;
@@ -209,20 +209,20 @@ impl Engine {
         }
     }
 
-    /// A queue that goes when nobody uses it was used.
+    /// Resets the queue's `x-expires` timer.
     pub(crate) fn note_use(&mut self, index: QueueIndex, now: Millis) {
         self.state.queues.at_mut(index).used_at = now;
         self.touch(index);
     }
 
-    /// A virtual host's name, for texts.
+    /// The virtual host's name, for error messages.
     pub(crate) fn vhost_text(&self, vhost: VhostId) -> Arc<str> {
         let name = self.state.topology.vhost_name(vhost);
         name.map_or_else(|| format!("#{}", vhost.0).into(), Arc::clone)
     }
 }
 
-/// Answers about one queue wait for what was written of it, and for nothing else.
+/// Sends an admin reply once `after` is durable, so that it waits only for the queue's own records.
 fn say(cx: &mut Cx<'_>, to: ReplyTo, after: Lsn, reply: AdminReply) {
     let event = Event::Admin {
         token: to.token,
@@ -231,7 +231,7 @@ fn say(cx: &mut Cx<'_>, to: ReplyTo, after: Lsn, reply: AdminReply) {
     cx.emit(to.conn, after, event);
 }
 
-/// What names of queues for direct replies begin with.
+/// Name prefix of direct reply-to queues.
 const REPLY_QUEUE: &str = "amq.rabbitmq.reply-to.";
 
 fn check_name(name: &str) -> Result<(), TopologyError> {
@@ -251,7 +251,7 @@ fn check_name(name: &str) -> Result<(), TopologyError> {
     Err(TopologyError::new(code, problem))
 }
 
-/// 22 characters that stand for the number; letters, digits, `-` and `_`.
+/// Encodes the number as 22 URL-safe base64 characters.
 fn base64(number: u128) -> String {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let digit = |at: u32| {

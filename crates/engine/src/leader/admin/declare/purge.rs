@@ -1,4 +1,4 @@
-//! A queue's ready messages are deleted, for whoever asks.
+//! Purges a queue's pending messages in slices.
 
 use super::say;
 use crate::api::ids::QueueIndex;
@@ -10,11 +10,11 @@ use crate::leader::queue::picks::LaneWalk;
 use crate::state::queue::entries::Slot;
 use crate::{AdminReply, Engine, Millis, PurgeQueueError, ReplyTo, VhostId};
 
-/// What one slice looks at of each kind: lanes, groups, delayed messages.
+/// Maximum lanes, groups and delayed messages (each) visited per slice.
 const LOOKS: u32 = 16 * 1024;
 
-/// A purge under way. Only messages with a position below `limit`, those present at the request,
-/// are touched.
+/// A purge in progress. It affects only positions below `limit`: the messages present when it was
+/// requested.
 #[derive(Debug)]
 pub(crate) struct Purge {
     limit: u64,
@@ -23,8 +23,8 @@ pub(crate) struct Purge {
     round: Round,
 }
 
-/// Once over all places of the queue. Between slices messages may go from one place to another, so
-/// there are rounds until one of them finds nothing.
+/// One scan of all the queue's lists. Messages may move between lists between slices, so rounds
+/// repeat until one finds nothing.
 #[derive(Debug, Default)]
 struct Round {
     slices: u32,
@@ -34,7 +34,7 @@ struct Round {
     delayed_after: Option<(Millis, Slot)>,
 }
 
-/// Who waits for a purge.
+/// Selects the reply variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PurgedFor {
     /// Fila, or an operator.
@@ -44,7 +44,7 @@ enum PurgedFor {
 }
 
 impl Purge {
-    /// The answer, for what has been done by now.
+    /// The reply for the messages purged so far.
     pub(crate) const fn reply(&self) -> AdminReply {
         match self.purged_for {
             PurgedFor::Operator => AdminReply::Purged(Ok(self.done)),
@@ -54,7 +54,7 @@ impl Purge {
 }
 
 impl Engine {
-    /// As Fila and operators do.
+    /// Purges a queue for Fila or an operator.
     pub(crate) fn purge(&mut self, cx: &mut Cx<'_>, to: ReplyTo, (vhost, name): (VhostId, &str)) {
         match self.state.queues.find_in(vhost, name) {
             None => self.answer(cx, to, AdminReply::Purged(Err(PurgeQueueError::NotFound))),
@@ -68,7 +68,7 @@ impl Engine {
         }
     }
 
-    /// As AMQP and FireMQ do.
+    /// Purges a queue for AMQP or FireMQ.
     pub(crate) fn purge_named(&mut self, cx: &mut Cx<'_>, to: ReplyTo, name: (VhostId, &str)) {
         match self.named_queue(to.conn, name) {
             Err(error) => {
@@ -83,7 +83,7 @@ impl Engine {
         }
     }
 
-    /// Messages that come after this are not touched.
+    /// Messages published later are not purged.
     fn purge_job(&self, reply: ReplyTo, index: QueueIndex, purged_for: PurgedFor) -> Job {
         let queue = self.state.queues.at(index);
         let work = Work::Purge(Purge {
@@ -99,7 +99,7 @@ impl Engine {
         }
     }
 
-    /// Deletes some messages; the answer when none is left.
+    /// Deletes one slice of messages; returns the reply when done.
     pub(crate) fn purge_slice(
         &mut self,
         cx: &mut Cx<'_>,
@@ -117,12 +117,11 @@ impl Engine {
             return None;
         }
         let round = core::mem::take(&mut work.round);
-        // Within one slice nothing changes its place.
+        // No message moves within a single slice.
         (round.found == 0 || round.slices == 1).then(|| work.reply())
     }
 
-    /// Takes the next messages that are to be deleted out of their places. True at the end of a
-    /// round.
+    /// Takes the next messages to delete out of their lists. Returns true at the end of a round.
     fn find_purged(
         &mut self,
         cx: &mut Cx<'_>,

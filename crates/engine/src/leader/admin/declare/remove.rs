@@ -1,4 +1,4 @@
-//! Queues go: removed, or by themselves.
+//! Explicit and automatic queue deletion.
 
 use super::say;
 use crate::api::ids::QueueIndex;
@@ -9,12 +9,12 @@ use crate::{
     AdminReply, ConnId, Engine, Lsn, Millis, QueueId, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
 
-/// When a queue is to be removed.
+/// Preconditions for deleting a queue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OnlyIf {
-    /// Only when nobody consumes from it.
+    /// The queue has no consumers.
     pub(crate) unused: bool,
-    /// Only when it has no ready messages.
+    /// The queue has no ready messages.
     pub(crate) empty: bool,
 }
 
@@ -33,13 +33,13 @@ impl Engine {
         say(cx, to, after, AdminReply::QueueRemoved(result));
     }
 
-    /// A connection is about to be closed, and its exclusive queues go before it hears of that.
+    /// Deletes a closing connection's exclusive queues before the close is confirmed.
     pub(crate) fn on_remove_own_queues(&mut self, cx: &mut Cx<'_>, to: ReplyTo) {
         let (after, messages) = self.delete_owned(cx, to.conn);
         say(cx, to, after, AdminReply::QueueRemoved(Ok(messages)));
     }
 
-    /// Removes a queue; the position its answer waits for, and the messages that went with it.
+    /// Returns the log position the reply waits for and the number of messages deleted.
     fn remove_queue(
         &mut self,
         cx: &mut Cx<'_>,
@@ -56,7 +56,9 @@ impl Engine {
         let precondition = TopologyCode::PreconditionFailed;
         if queue.is_dead_letter() {
             let text = self.text_of(index);
-            let text = format!("{text} has the dead letters of another one and goes with it");
+            let text = format!(
+                "{text} holds the dead letters of another queue; delete that queue instead"
+            );
             return Err(TopologyError::new(precondition, text));
         }
         if only.unused && !queue.consumers.is_empty() {
@@ -71,8 +73,8 @@ impl Engine {
         Ok((self.delete_queue(cx, index), messages))
     }
 
-    /// Deletes a queue, and its dead-letter queue if it has one, with all their messages, and the
-    /// exchanges that go with the last binding to it; returns what an answer about it waits for.
+    /// Deletes a queue, its dead-letter queue, their messages, and auto-delete exchanges that lose
+    /// their last binding. Returns the log position the reply waits for.
     pub(crate) fn delete_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Lsn {
         self.send_all(cx, index);
         let dead_letters = self.state.queues.dead_letters_of(index);
@@ -87,7 +89,7 @@ impl Engine {
         };
         // Applied last: consumers and scripts are notified while the queue is still there.
         let end = self.log(cx, &record);
-        // A queue that does not survive a restart is gone, whatever the log says of it.
+        // A restart deletes a transient queue anyway, so the reply need not wait.
         let after = if is_transient { Lsn::ZERO } else { end };
         self.catalog_lsn = self.catalog_lsn.max(after);
         for index in [Some(index), dead_letters].into_iter().flatten() {
@@ -109,7 +111,7 @@ impl Engine {
         after
     }
 
-    /// An exclusive queue's connection knows nothing of it any more.
+    /// Removes an exclusive queue from its connection's list.
     fn disown(&mut self, index: QueueIndex) {
         let queue = self.state.queues.at_mut(index);
         let id = queue.identity().id;
@@ -120,8 +122,8 @@ impl Engine {
         }
     }
 
-    /// A connection is gone: its exclusive queues go with it. Returns what an answer about them
-    /// waits for, and the messages that went with them.
+    /// Deletes a connection's exclusive queues. Returns the log position the reply waits for and
+    /// the number of messages deleted.
     pub(crate) fn delete_owned(&mut self, cx: &mut Cx<'_>, conn: ConnId) -> (Lsn, u64) {
         let owned = self.consumers.conn_mut(conn);
         let owned = owned.map(|it| core::mem::take(&mut it.owned));
@@ -135,7 +137,7 @@ impl Engine {
         (after, messages)
     }
 
-    /// A queue's last consumer is gone: true when the queue went with it.
+    /// Deletes an auto-delete queue that has no consumers left. Returns whether it did.
     pub(crate) fn delete_if_left(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> bool {
         let queue = self.state.queues.at(index);
         let goes = queue.consumers.is_empty()
@@ -150,7 +152,7 @@ impl Engine {
         goes
     }
 
-    /// Nobody used a queue for so long that it goes: true when it went.
+    /// Deletes a queue whose `x-expires` has elapsed. Returns whether it did.
     pub(crate) fn delete_if_unused(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> bool {
         let goes = self
             .state
@@ -168,12 +170,13 @@ impl Engine {
         goes
     }
 
-    /// The end of recovery: queues that do not survive a restart go.
+    /// Deletes transient queues at the end of recovery.
     pub(crate) fn delete_transient(&mut self, cx: &mut Cx<'_>) {
         let queues = self.state.queues.iter();
         let transient = queues.filter(|(_, queue)| queue.is_transient());
         for index in transient.map(|(index, _)| index).collect::<Vec<_>>() {
-            // A record may claim a dead-letter queue for one, which has gone with it.
+            // A record may name a transient queue as a dead-letter queue, already deleted with its
+            // source.
             if self.state.queues.get(index).is_some() {
                 self.delete_queue(cx, index);
             }
@@ -182,7 +185,7 @@ impl Engine {
 }
 
 impl Queue {
-    /// When it goes if nobody uses it before. At-least-once dead letters keep it.
+    /// When the queue expires unless it is used. Pending at-least-once dead letters prevent expiry.
     pub(crate) fn unused_until(&self) -> Option<Millis> {
         let expires_ms = self.config().amqp.as_ref()?.expires_ms?;
         let holds_dead_letters = self.keeps_dead_letters() && self.departures.len() > 0;

@@ -1,10 +1,10 @@
-//! The index of topic patterns: which of them match a routing key.
+//! An index of topic patterns.
 //!
-//! Words are what stands between dots; an empty key has none. In a pattern `*` stands for one word
-//! and `#` for any number, also none (AMQP 0-9-1, 3.1.3.3, as RabbitMQ reads it).
+//! Words are separated by dots; an empty key has none. In a pattern `*` matches one word and `#`
+//! zero or more (AMQP 0-9-1, 3.1.3.3, as RabbitMQ interprets it).
 //!
-//! The patterns form a trie of words. A search visits each node at most once, however many `#`
-//! lead to it ([`search`]).
+//! The patterns form a trie of words. A search visits each node at most once, however many `#` lead
+//! to it ([`search`]).
 
 pub(crate) mod positions;
 pub(crate) mod search;
@@ -22,10 +22,10 @@ use super::multiset::Multiset;
 use crate::{TopologyCode, TopologyError};
 use search::Search;
 
-/// Most `#` in a new pattern.
+/// Maximum `#` wildcards in a new pattern.
 const HASHES_MAX: usize = 8;
 
-/// Most words of a key that is matched. A routing key has at most 256; a `CC` key can have more.
+/// Maximum words in a matched key. A routing key has at most 256; a `CC` key can have more.
 const WORDS_MAX: usize = 5 * 64 - 1;
 
 type NodeId = u32;
@@ -66,7 +66,7 @@ pub(crate) struct TopicScratch {
     words: Vec<Range<usize>>,
 }
 
-/// Refuses a new pattern that no application needs.
+/// Rejects a new pattern with too many `#` wildcards.
 pub(crate) fn check_pattern(pattern: &str) -> Result<(), TopologyError> {
     let hashes = pattern.split('.').filter(|word| *word == "#").count();
     if hashes <= HASHES_MAX {

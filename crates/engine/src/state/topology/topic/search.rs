@@ -63,7 +63,7 @@ impl<'a, T: Copy + Ord, const N: usize> Search<'a, T, N> {
         if node.star != NIL {
             self.visit(node.star, before_word.advanced())?;
         }
-        // Going over the smaller side keeps the whole search within the size of the tree.
+        // Iterating over the smaller side bounds the search by the size of the tree.
         if node.literals.len() < before_word.len() {
             self.visit_by_child(node, before_word)?;
         } else {

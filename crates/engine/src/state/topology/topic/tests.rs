@@ -1,4 +1,4 @@
-//! The tree against the definition of matching, and what a search costs.
+//! Tests the tree against a reference matcher, and its search cost.
 
 use proptest::prelude::*;
 
@@ -8,7 +8,7 @@ fn hasher() -> RandomState {
     RandomState::with_seeds(1, 2, 3, 4)
 }
 
-/// By definition: each `#` tries all numbers of words.
+/// Reference matcher: each `#` tries every number of words.
 fn naive(pattern: &[&[u8]], key: &[&[u8]]) -> bool {
     match (pattern.split_first(), key.split_first()) {
         (None, None) => true,
@@ -44,7 +44,6 @@ fn matched(patterns: &[&str], key: &str) -> Vec<usize> {
     search(&tree_of(patterns), key.as_bytes()).0
 }
 
-/// Pitfall 34, line by line.
 #[test]
 fn topics_match_as_rabbitmq_matches_them() {
     for (pattern, key, matches) in [
@@ -86,7 +85,7 @@ fn topics_match_as_rabbitmq_matches_them() {
 
 #[test]
 fn many_hashes_and_a_long_key_take_few_steps() {
-    // By trying, this would take longer than the universe has.
+    // Backtracking would take exponential time here.
     let pattern = format!("{}x", "#.a.".repeat(60));
     let key = "a.".repeat(126);
     let tree = tree_of(&[pattern.as_str(), "#"]);
