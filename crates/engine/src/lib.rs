@@ -29,10 +29,10 @@ pub use api::admin::{
 pub use api::auth::api_key_request::{
     AclOf, ApiKeyInfo, ApiKeyNotFound, Bootstrapped, CreateApiKeyError, NewApiKey, SetAclError,
 };
-pub use api::auth::api_key_table::{ApiKey, ApiKeyId, KeyTable};
+pub use api::auth::api_key_table::{ApiKey, ApiKeyId, ApiKeyTable};
 pub use api::auth::caller::{Caller, CredentialError};
 pub use api::auth::grant::{Grant, Permission};
-pub use api::auth::hash::KeyHash;
+pub use api::auth::hash::ApiKeyHash;
 pub use api::auth::user_request::{
     NewTopicPermissions, NewUser, NewVhostPermissions, PasswordChange, PermissionError,
     PutUserError, UserNotFound, UserReply, UserRequest,
@@ -43,7 +43,7 @@ pub use api::auth::user_table::{
 pub use api::config::{Defaults, EngineConfig, Limits};
 pub use api::content::{Content, ContentError, Form, Headers};
 pub use api::counts::QueueCounts;
-pub use api::explanation::{MessagePlace, QueueExplanation};
+pub use api::explanation::{MessageStatus, QueueExplanation};
 pub use api::ids::{
     ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId,
 };
@@ -77,8 +77,8 @@ pub use api::topology::{
 pub use api::watch::{WatchSpec, WatchedMessage};
 pub use kv::datum::{Datum, DatumForm, KeyType};
 pub use kv::op::{
-    AddedPart, Condition, KeyAnswer, KeyError, KeyOp, KeyRead, KeyRequest, KeyScan, KeyWrite,
-    ListSide, Places, RankingPart, RankingSpan, RemovedPart, TakenFrom, VersionedDatum,
+    AddedPart, Condition, KeyScan, KvError, KvOp, KvRead, KvReply, KvRequest, KvWrite, ListSide,
+    Places, RankingPart, RankingSpan, RemovedPart, TakenFrom, VersionedDatum,
 };
 pub use leader::Engine;
 pub use leader::cleanup::Garbage;

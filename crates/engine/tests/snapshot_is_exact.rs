@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::harness::{CONN, Harness, Msg, batch, deliveries, settle_batch};
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, ConnId, DeliveryBatch, DeliveryDurability, EngineConfig,
-    Event, KeyKind, KeyPart, LeaseMode, Lsn, MaxLength, MessageId, MessagePlace,
+    Event, KeyKind, KeyPart, LeaseMode, Lsn, MaxLength, MessageId, MessageStatus,
     MissingThrottleKey, Moved, Ordering, Output, Overflow, PublishResult, QueueChanges, QueueSpec,
     Rebalancing, Reclassify, ReplyTo, Request, ScriptJob, SegmentUse, Settlement, Span, SubId,
     SubscribeSpec, SurvivorCursor, ThrottleLimit, ThrottleSpec, VhostId,
@@ -566,14 +566,14 @@ impl World {
     fn capture(&mut self) {
         let Some((from, mut records)) = self.capture.take() else {
             if self.random.chance(25) {
-                let from = self.h.engine.begin_capture(self.h.now, &self.h.journal);
+                let from = self.h.engine.begin_snapshot(self.h.now, &self.h.journal);
                 self.capture = Some((from, Vec::new()));
             }
             return;
         };
         if self.random.chance(40) {
             let budget = usize::try_from(self.random.pick(&[1, 5, 20, 60])).unwrap();
-            if self.h.engine.capture_slice(budget, &mut records) {
+            if self.h.engine.snapshot_slice(budget, &mut records) {
                 self.compare(from, &records);
                 return;
             }
@@ -733,11 +733,11 @@ fn observe(h: &mut Harness, ids: &[MessageId], of: Of<'_>) -> Vec<String> {
                 message,
             });
             if let AdminReply::Explained(Ok(mut place)) = place {
-                if let Some(MessagePlace::Ready { ahead_in_key, .. }) = &mut place.message {
+                if let Some(MessageStatus::Ready { ahead_in_key, .. }) = &mut place.message {
                     // The position within a page is unknown until the page is read.
                     *ahead_in_key = 0;
                 }
-                if let Some(MessagePlace::Parked { next_try_at, .. }) = &mut place.message {
+                if let Some(MessageStatus::Parked { next_try_at, .. }) = &mut place.message {
                     // Relative to the engine's start.
                     *next_try_at = None;
                 }

@@ -73,7 +73,7 @@ impl Found {
         for entry in &self.entries {
             let mut rest = entry.as_slice();
             while let Some((record, after)) = split_record(rest) {
-                replica.replay_noted(record)?;
+                replica.replay_delivery_journal(record)?;
                 rest = after;
             }
         }

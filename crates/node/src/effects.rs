@@ -12,7 +12,7 @@ use std::collections::vec_deque;
 
 use hashbrown::HashMap;
 use tanda_engine::{
-    AdminReply, ConnId, DeliveryBatch, DeliveryItem, Event, KeyAnswer, Lsn, Output, SubId, VhostId,
+    AdminReply, ConnId, DeliveryBatch, DeliveryItem, Event, KvReply, Lsn, Output, SubId, VhostId,
 };
 
 /// Fixed seeds: the map is never iterated, its keys are the broker's own numbers.
@@ -227,7 +227,7 @@ pub(crate) enum Undelivered {
     Key {
         token: u32,
         vhost: VhostId,
-        answer: KeyAnswer,
+        answer: KvReply,
     },
 }
 
@@ -299,7 +299,7 @@ fn event_bytes(event: &Event) -> usize {
                 .map_or(0, delivery_bytes)
         }
         Event::Admin { reply, .. } => reply_bytes(reply),
-        Event::Keys { result, .. } => result.as_ref().map_or(0, KeyAnswer::memory_bytes),
+        Event::Keys { result, .. } => result.as_ref().map_or(0, KvReply::memory_bytes),
         // The content is shared with other watchers.
         Event::Watched { message, .. } => message.budget_bytes().try_into().unwrap_or(0),
         Event::Subscribed { .. }

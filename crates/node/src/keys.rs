@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tanda_engine::{Engine, KeyTable, Lsn, UserTable};
+use tanda_engine::{ApiKeyTable, Engine, Lsn, UserTable};
 use tanda_wal::Disk;
 
 use crate::Node;
@@ -42,14 +42,14 @@ impl<T> Published<T> {
 /// The tables used for authentication and authorization.
 #[derive(Debug, Default)]
 pub(crate) struct PublishedTables {
-    keys: Published<KeyTable>,
+    keys: Published<ApiKeyTable>,
     users: Published<UserTable>,
 }
 
 impl PublishedTables {
     /// Takes the engine's changed tables, which take effect once the log is durable up to `end`.
     pub(crate) fn take_from(&mut self, engine: &mut Engine, end: Lsn, durable: Lsn) {
-        let (keys, users) = (engine.take_keys(), engine.take_users());
+        let (keys, users) = (engine.take_api_keys(), engine.take_users());
         if keys.is_none() && users.is_none() {
             return;
         }
@@ -79,7 +79,7 @@ impl<D: Disk> Node<D> {
     /// The durable API keys. A change appears here, as a new `Arc`, before its response is
     /// released.
     #[must_use]
-    pub const fn keys(&self) -> &Arc<KeyTable> {
+    pub const fn keys(&self) -> &Arc<ApiKeyTable> {
         &self.tables.keys.current
     }
 

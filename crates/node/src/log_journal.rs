@@ -64,7 +64,7 @@ impl<D: Disk> Journal for LogJournal<'_, D> {
         self.pages.read(slot, into).is_ok()
     }
 
-    fn note_deliveries(&mut self, record: &[u8]) {
+    fn journal_deliveries(&mut self, record: &[u8]) {
         self.delivery_journal.add(record);
     }
 

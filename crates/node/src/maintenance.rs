@@ -121,7 +121,7 @@ impl<D: Disk> Node<D> {
             return;
         }
         let mut slices = core::mem::take(&mut self.slices);
-        let done = self.engine.capture_slice(SLICE_MESSAGES, &mut slices);
+        let done = self.engine.snapshot_slice(SLICE_MESSAGES, &mut slices);
         self.snapshots.on_slice(&mut slices, end, done);
         self.slices = slices;
         if done {
@@ -136,7 +136,7 @@ impl<D: Disk> Node<D> {
 
     fn begin_snapshot(&mut self) {
         let (now, stored) = (self.now, self.engine.stored());
-        let at = self.with_engine(|engine, journal, _| engine.begin_capture(now, journal));
+        let at = self.with_engine(|engine, journal, _| engine.begin_snapshot(now, journal));
         let sequence = self.snapshots.begin(now, self.log_id, at, stored);
         self.snapshot_reserve.on_begun(self.state_size());
         self.pages.on_begun(sequence);

@@ -4,6 +4,6 @@ use tanda_engine::{ConnId, Event, ReplyTo, Request};
 
 /// Returns the failure response for a request that expects a response.
 pub(crate) fn storage_failed(request: &Request) -> Option<(ConnId, Event)> {
-    let ReplyTo { conn, token } = request.answer_to()?;
+    let ReplyTo { conn, token } = request.reply_to()?;
     Some((conn, Event::StorageFailed { token }))
 }

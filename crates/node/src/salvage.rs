@@ -261,10 +261,10 @@ fn write<D: Disk>(
         let found = bodies.read(tanda_wal::Lsn(at.0), len);
         found.inspect(|bytes| (*bytes).clone_into(into)).is_some()
     };
-    engine.begin_capture(newest, &NullJournal::default());
+    engine.begin_snapshot(newest, &NullJournal::default());
     let (mut records, mut inlined) = (Vec::new(), Vec::new());
     loop {
-        let is_complete = engine.capture_slice(SLICE_MESSAGES, &mut records);
+        let is_complete = engine.snapshot_slice(SLICE_MESSAGES, &mut records);
         for record in records.drain(..) {
             let Inlined {
                 messages,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Bootstrapped, ConnId, CreateApiKeyError, Event, KeyHash, ReplyTo,
+    AdminReply, AdminRequest, ApiKeyHash, Bootstrapped, ConnId, CreateApiKeyError, Event, ReplyTo,
     Request,
 };
 use tanda_node::Node;
@@ -87,7 +87,7 @@ pub(crate) fn prepare<D: Disk>(
     node: &mut Node<D>,
 ) -> Result<Authentication, BootstrapError> {
     if let Some(secret) = secret {
-        match create_bootstrap_key(KeyHash::of(secret.reveal().as_bytes()), node)? {
+        match create_bootstrap_key(ApiKeyHash::of(secret.reveal().as_bytes()), node)? {
             Bootstrapped::Made { key, replaced } => {
                 let replaced = replaced.map(|id| id.to_string());
                 tracing::info!(
@@ -144,7 +144,7 @@ pub(crate) fn how_to_require_credentials(mode: Authenticate) -> String {
 }
 
 fn create_bootstrap_key<D: Disk>(
-    hash: KeyHash,
+    hash: ApiKeyHash,
     node: &mut Node<D>,
 ) -> Result<Bootstrapped, BootstrapError> {
     match ask(node, AdminRequest::Bootstrap { hash }) {

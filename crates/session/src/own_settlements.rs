@@ -25,7 +25,7 @@ impl OwnSettlements {
         self.items.push(SettleItem {
             queue: SettleQueue::Id(batch.queue_id),
             id: item.id,
-            settlement: Settlement::Unfit {
+            settlement: Settlement::Oversized {
                 consumer: batch.consumer,
                 deliveries: item.deliveries,
                 redrives: item.redrives,

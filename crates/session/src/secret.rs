@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use tanda_engine::KeyHash;
+use tanda_engine::ApiKeyHash;
 
 /// The prefix of every secret, so that secret scanners can find leaked keys.
 pub const SECRET_PREFIX: &str = "tanda_";
@@ -42,8 +42,8 @@ impl Secret {
 
     /// The hash that the broker stores.
     #[must_use]
-    pub fn hash(&self) -> KeyHash {
-        KeyHash::of(self.0.as_bytes())
+    pub fn hash(&self) -> ApiKeyHash {
+        ApiKeyHash::of(self.0.as_bytes())
     }
 
     /// The secret text. Show it only to the client that created the key.
@@ -81,6 +81,6 @@ mod tests {
     fn debug_output_redacts_the_secret() {
         let secret = Secret::of([7; 32]);
         assert_eq!(format!("{secret:?}"), "Secret(..)");
-        assert_eq!(secret.hash(), KeyHash::of(secret.reveal().as_bytes()));
+        assert_eq!(secret.hash(), ApiKeyHash::of(secret.reveal().as_bytes()));
     }
 }

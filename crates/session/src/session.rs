@@ -14,7 +14,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{Event, KeyTable, Millis, Request, VhostId};
+use tanda_engine::{ApiKeyTable, Event, Millis, Request, VhostId};
 
 use crate::audit::AuditEvent;
 use crate::login::{Identity, Login, LoginError};
@@ -91,7 +91,7 @@ pub trait Session {
     fn close(&mut self);
 
     /// Updates the API key table. Protocols without API keys ignore it.
-    fn on_keys(&mut self, _now: Millis, _keys: &Arc<KeyTable>) {}
+    fn on_keys(&mut self, _now: Millis, _keys: &Arc<ApiKeyTable>) {}
 
     /// Takes the pending audit events, oldest first.
     fn take_audit(&mut self) -> Vec<AuditEvent> {

@@ -8,8 +8,8 @@
 use std::sync::Arc;
 
 use tanda_engine::{
-    AddedPart, AdminReply, AdminRequest, ConnId, ContentRead, Datum, Engine, EngineConfig, Event,
-    Grant, Journal, KeyAnswer, KeyHash, KeyOp, KeyRequest, KeyTable, KeyWrite, ListSide, Lsn,
+    AddedPart, AdminReply, AdminRequest, ApiKeyHash, ApiKeyTable, ConnId, ContentRead, Datum,
+    Engine, EngineConfig, Event, Grant, Journal, KvOp, KvReply, KvRequest, KvWrite, ListSide, Lsn,
     Millis, NewApiKey, PageSlot, Permission, Replica, ReplyTo, Request, VhostId,
 };
 
@@ -74,7 +74,7 @@ impl Keys {
             name: name.to_owned(),
             expires_at,
             is_superadmin: name == "root",
-            hash: KeyHash::of(name.as_bytes()),
+            hash: ApiKeyHash::of(name.as_bytes()),
         };
         match self.ask(AdminRequest::CreateApiKey(Box::new(new))) {
             AdminReply::ApiKeyCreated(Ok(key)) => key.id.to_string(),
@@ -99,13 +99,13 @@ impl Keys {
         assert!(matches!(reply, AdminReply::ApiKeyRevoked(Ok(_))));
     }
 
-    pub(crate) fn table(&mut self) -> Arc<KeyTable> {
-        self.engine.take_keys().expect("the keys have changed")
+    pub(crate) fn table(&mut self) -> Arc<ApiKeyTable> {
+        self.engine.take_api_keys().expect("the keys have changed")
     }
 }
 
 /// The engine's reply to popping `item`.
-pub(crate) fn taken(item: Datum) -> KeyAnswer {
+pub(crate) fn taken(item: Datum) -> KvReply {
     let mut engine =
         Engine::start(Replica::new(EngineConfig::default()), START, &mut NoJournal).unwrap();
     let mut out = Vec::new();
@@ -113,17 +113,17 @@ pub(crate) fn taken(item: Datum) -> KeyAnswer {
         values: vec![item],
         side: ListSide::Back,
     };
-    let push = KeyOp::Write {
+    let push = KvOp::Write {
         key: "l".into(),
-        write: KeyWrite::Add { part, ttl_ms: None },
+        write: KvWrite::Add { part, ttl_ms: None },
     };
-    let pop = KeyOp::Pop {
+    let pop = KvOp::Pop {
         key: "l".into(),
         side: ListSide::Front,
         wait_ms: 0,
     };
     for op in [push, pop] {
-        let request = KeyRequest {
+        let request = KvRequest {
             vhost: VhostId::DEFAULT,
             answer_bytes_max: usize::MAX,
             op,

@@ -1,9 +1,9 @@
 //! Administrative requests and their replies.
 
 use crate::{
-    AclOf, ApiKeyInfo, ApiKeyNotFound, BindingInfo, BindingSpec, Bootstrapped, BucketStats,
-    CreateApiKeyError, DeclareQueue, DeclaredQueue, Destination, ExchangeInfo, ExchangeSpec, Grant,
-    KeyHash, MessageId, Millis, NewApiKey, QueueChanges, QueueConfig, QueueCounts,
+    AclOf, ApiKeyHash, ApiKeyInfo, ApiKeyNotFound, BindingInfo, BindingSpec, Bootstrapped,
+    BucketStats, CreateApiKeyError, DeclareQueue, DeclaredQueue, Destination, ExchangeInfo,
+    ExchangeSpec, Grant, MessageId, Millis, NewApiKey, QueueChanges, QueueConfig, QueueCounts,
     QueueExplanation, QueueInfo, QueueSpec, QueueStats, QueueSummary, SetAclError,
     ThrottleNotFound, ThrottleStats, TopologyError, UserReply, UserRequest, VhostCounts, VhostId,
     VhostInfo,
@@ -122,7 +122,7 @@ pub enum AdminRequest {
     /// Create the configured bootstrap API key, a superadmin, unless it was created before.
     Bootstrap {
         /// The hash of the secret.
-        hash: KeyHash,
+        hash: ApiKeyHash,
     },
     /// Revoke an API key.
     RevokeApiKey {

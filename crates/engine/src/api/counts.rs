@@ -37,7 +37,7 @@ pub struct QueueCounts {
     /// Messages that expired undelivered since startup.
     pub expired: u64,
     /// Messages being dead-lettered to an exchange; not included in other counters.
-    pub departing: u64,
+    pub dead_lettering: u64,
     /// Messages sent to the dead-letter exchange since startup.
     pub dead_lettered: u64,
     /// Of `dead_lettering`: messages that could not be sent and await a retry.

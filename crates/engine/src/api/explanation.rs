@@ -26,18 +26,18 @@ pub struct QueueExplanation {
     /// Why the first waiting dead letter could not be sent.
     pub dead_letter_problem: Option<DeadLetterProblem>,
     /// Messages found so far to exceed every consumer's frame size.
-    pub unfit: u64,
+    pub oversized: u64,
     /// The first ready oversized message, if it is in memory.
-    pub first_unfit: Option<MessageId>,
+    pub first_oversized: Option<MessageId>,
     /// Throttles that apply to the queue.
     pub throttles: Vec<ThrottleSummary>,
     /// The status of the requested message, if one was given.
-    pub message: Option<MessagePlace>,
+    pub message: Option<MessageStatus>,
 }
 
 /// Where a message is and what it waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MessagePlace {
+pub enum MessageStatus {
     /// Not in this queue: never published, acknowledged, expired or moved elsewhere.
     Unknown,
     /// Deliverable now: waits for its turn and a consumer.
@@ -49,7 +49,7 @@ pub enum MessagePlace {
         /// Fairness keys in the same ring.
         keys_in_ring: u64,
         /// The message exceeds every consumer's frame size.
-        is_unfit: bool,
+        is_oversized: bool,
         /// Deliveries so far.
         attempts: u32,
     },
@@ -111,7 +111,7 @@ pub enum MessagePlace {
     /// A dead letter held by a redrive in progress.
     Redriving,
     /// Being sent to the queue's dead-letter exchange.
-    Departing {
+    DeadLettering {
         /// The reason, as written to `x-death`.
         reason: &'static str,
     },

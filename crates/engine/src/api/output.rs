@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::settle::holder_of;
 use crate::{
-    AdminReply, ConnId, Content, Form, GetError, Got, KeyAnswer, KeyError, Lsn, MessageId, Millis,
+    AdminReply, ConnId, Content, Form, GetError, Got, KvError, KvReply, Lsn, MessageId, Millis,
     PublishResult, QueueId, SettleResult, Span, SubscribeError, TopologyError, VhostId,
     WatchedMessage,
 };
@@ -97,7 +97,7 @@ pub enum Event {
         /// The virtual host.
         vhost: VhostId,
         /// The command's result.
-        result: Result<KeyAnswer, KeyError>,
+        result: Result<KvReply, KvError>,
     },
     /// Reply to `Watch`; precedes the first `Watched`.
     Watching {

@@ -1,7 +1,7 @@
 //! Requests from connections to the engine.
 
 use crate::{
-    AdminRequest, ConnId, DeliveryBatch, GetSpec, Held, KeyAnswer, KeyRequest, PoolChange,
+    AdminRequest, ConnId, DeliveryBatch, GetSpec, Held, KvReply, KvRequest, PoolChange,
     PublishBatch, ReplyTo, ScriptJob, ScriptOutcome, SettleBatch, SubId, SubscribeSpec, VhostId,
     WatchSpec,
 };
@@ -110,7 +110,7 @@ pub enum Request {
         /// The reply destination; also identifies a blocked command.
         reply: ReplyTo,
         /// The command.
-        request: KeyRequest,
+        request: KvRequest,
     },
     /// Makes a blocked key-value command reply `Cancelled`, or a blocked `Get` reply without
     /// messages. Other requests are unaffected. No reply of its own.
@@ -156,7 +156,7 @@ pub enum Request {
         /// The event's virtual host.
         vhost: VhostId,
         /// The undelivered result.
-        answer: Box<KeyAnswer>,
+        answer: Box<KvReply>,
     },
     /// Completes a job from [`crate::Engine::take_script_jobs`]. Must never be rejected for lack of
     /// capacity, because replies wait for it. No reply.
@@ -171,7 +171,7 @@ pub enum Request {
 impl Request {
     /// The reply destination, if the request has a reply.
     #[must_use]
-    pub const fn answer_to(&self) -> Option<ReplyTo> {
+    pub const fn reply_to(&self) -> Option<ReplyTo> {
         match self {
             Self::Publish { reply, .. }
             | Self::Settle { reply, .. }

@@ -59,7 +59,7 @@ impl SettleQueue {
     }
 
     /// Whether a lease of `consumer` matches.
-    pub(crate) fn means(self, consumer: u64) -> bool {
+    pub(crate) fn matches_consumer(self, consumer: u64) -> bool {
         match self {
             Self::Name(_) | Self::Id(_) => true,
             Self::Held { holder, .. } => holder == holder_of(consumer),
@@ -98,7 +98,7 @@ pub enum Settlement {
     },
     /// The message exceeds this consumer's frame size. The lease ends as for [`Self::Unsent`], the
     /// delivery is not counted, and the message is offered only to consumers with larger frames.
-    Unfit {
+    Oversized {
         /// [`crate::DeliveryBatch::consumer`]
         consumer: u64,
         /// [`crate::DeliveryItem::deliveries`]
@@ -146,7 +146,7 @@ impl Settlement {
                 deliveries,
                 redrives,
             }
-            | Self::Unfit {
+            | Self::Oversized {
                 consumer,
                 deliveries,
                 redrives,
@@ -191,7 +191,7 @@ impl SettleItem {
             | Settlement::Fail { .. }
             | Settlement::Requeue
             | Settlement::Unsent { .. }
-            | Settlement::Unfit { .. }
+            | Settlement::Oversized { .. }
             | Settlement::Reject
             | Settlement::Extend { .. }
             | Settlement::Refused(_)) => other,

@@ -153,7 +153,7 @@ pub enum Take {
         wait_ms: u64,
     },
     /// Peeks at the messages that would be delivered next.
-    Look {
+    PeekNext {
         /// Maximum number of messages; fewer are returned if the rest are paged out.
         max: u32,
     },

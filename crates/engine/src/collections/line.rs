@@ -6,14 +6,14 @@ const CHUNK: usize = 1024;
 
 /// A FIFO queue in chunks, which can be swept one chunk at a time.
 #[derive(Debug)]
-pub(crate) struct Line<T> {
+pub(crate) struct ChunkedDeque<T> {
     chunks: VecDeque<VecDeque<T>>,
     len: usize,
     /// The next chunk to sweep.
     swept: usize,
 }
 
-impl<T> Line<T> {
+impl<T> ChunkedDeque<T> {
     pub(crate) const fn new() -> Self {
         Self {
             chunks: VecDeque::new(),
@@ -108,7 +108,7 @@ impl<T> Line<T> {
     }
 }
 
-impl<T> Default for Line<T> {
+impl<T> Default for ChunkedDeque<T> {
     fn default() -> Self {
         Self::new()
     }
@@ -140,8 +140,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_line(ops in prop::collection::vec(op(), 1..60)) {
-            let (mut line, mut model, mut next) = (Line::new(), VecDeque::new(), 0_u32);
+        fn it_behaves_like_a_deque(ops in prop::collection::vec(op(), 1..60)) {
+            let (mut line, mut model, mut next) = (ChunkedDeque::new(), VecDeque::new(), 0_u32);
             for op in ops {
                 match op {
                     Op::Push(count) => for _ in 0..count {

@@ -4,22 +4,22 @@ use core::hash::Hash;
 
 use ahash::RandomState;
 
-use super::table::SteadyTable;
+use super::table::IncrementalTable;
 
 /// Parts that an empty map keeps.
 const PARTS_KEPT: usize = 4;
 
 /// A hash map that grows one part at a time and frees most of its memory when empty.
 #[derive(Debug)]
-pub(crate) struct SteadyMap<K, V> {
-    table: SteadyTable<(K, V)>,
+pub(crate) struct IncrementalMap<K, V> {
+    table: IncrementalTable<(K, V)>,
     hasher: RandomState,
 }
 
-impl<K: Hash + Eq, V> SteadyMap<K, V> {
+impl<K: Hash + Eq, V> IncrementalMap<K, V> {
     pub(crate) const fn new(hasher: RandomState) -> Self {
         Self {
-            table: SteadyTable::new(),
+            table: IncrementalTable::new(),
             hasher,
         }
     }
@@ -71,12 +71,12 @@ impl<K: Hash + Eq, V> SteadyMap<K, V> {
         }
         let hash = self.hasher.hash_one(key);
         let gone = self.table.remove(hash, |it| it.0 == *key)?;
-        self.table.give_back(PARTS_KEPT);
+        self.table.shrink_if_empty(PARTS_KEPT);
         Some(gone.1)
     }
 
     pub(crate) fn clear(&mut self) {
-        self.table = SteadyTable::new();
+        self.table = IncrementalTable::new();
     }
 
     /// In arbitrary order.
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn it_is_a_map() {
-        let mut map = SteadyMap::new(RandomState::with_seeds(1, 2, 3, 4));
+        let mut map = IncrementalMap::new(RandomState::with_seeds(1, 2, 3, 4));
         assert_eq!((map.remove(&1), map.memory_bytes()), (None, 0));
         assert_eq!(map.get(&1), None);
         for key in 0..10_000_u32 {

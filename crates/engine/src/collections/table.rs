@@ -9,7 +9,7 @@ const DEPTH_MAX: u32 = 24;
 
 /// A hash table that grows by splitting one part at a time.
 #[derive(Debug)]
-pub(crate) struct SteadyTable<T> {
+pub(crate) struct IncrementalTable<T> {
     parts: Vec<Part<T>>,
     /// Maps `depth` hash bits to a part; empty while there is at most one.
     directory: Vec<u32>,
@@ -30,7 +30,7 @@ const fn bits(hash: u64) -> usize {
     (hash >> 32) as usize & ((1 << DEPTH_MAX) - 1)
 }
 
-impl<T> SteadyTable<T> {
+impl<T> IncrementalTable<T> {
     pub(crate) const fn new() -> Self {
         Self {
             parts: Vec::new(),
@@ -143,7 +143,7 @@ impl<T> SteadyTable<T> {
     }
 
     /// Frees an empty table that has more than `parts_kept` parts.
-    pub(crate) fn give_back(&mut self, parts_kept: usize) {
+    pub(crate) fn shrink_if_empty(&mut self, parts_kept: usize) {
         if self.is_empty() && self.parts.len() > parts_kept {
             *self = Self::new();
         }
@@ -154,7 +154,7 @@ impl<T> SteadyTable<T> {
     }
 }
 
-impl<T> Default for SteadyTable<T> {
+impl<T> Default for IncrementalTable<T> {
     fn default() -> Self {
         Self::new()
     }
@@ -181,7 +181,7 @@ mod tests {
             ops in prop::collection::vec((0_u8..8, 0_u32..6000, 1_u32..2000), 1..40),
             coarse: bool,
         ) {
-            let mut table = SteadyTable::new();
+            let mut table = IncrementalTable::new();
             let mut model = BTreeMap::new();
             let hash = |key: u32| hash_of(key, coarse);
             for (op, from, count) in ops {
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn no_part_is_large_and_no_step_touches_another_one() {
-        let mut table = SteadyTable::new();
+        let mut table = IncrementalTable::new();
         let hash = |key: &u32| hash_of(*key, false);
         let mut parts = 0;
         for key in 0..200_000 {
@@ -230,9 +230,9 @@ mod tests {
         for key in 0..200_000 {
             assert_eq!(table.remove(hash(&key), |it| *it == key), Some(key));
         }
-        table.give_back(1000);
+        table.shrink_if_empty(1000);
         assert!(table.capacity() > 0);
-        table.give_back(8);
+        table.shrink_if_empty(8);
         assert_eq!(table.capacity(), 0);
     }
 }

@@ -183,7 +183,7 @@ impl Key {
         size_of::<Self>() + self.name.len() + INDEX + timer + self.body.memory_bytes()
     }
 
-    pub(crate) const fn is_over(&self, now: crate::Millis) -> bool {
+    pub(crate) const fn is_expired(&self, now: crate::Millis) -> bool {
         self.expires_at <= now.0
     }
 }

@@ -9,7 +9,7 @@ use super::Keyspaces;
 use super::body::{Body, Key};
 use super::change::Change;
 use super::space::Keyspace;
-use crate::leader::kv::begin_keys;
+use crate::leader::kv::begin_kv_record;
 use crate::{Millis, VhostId};
 
 /// Target record size.
@@ -44,7 +44,7 @@ enum Part {
 
 impl Keyspaces {
     /// Writes about `budget` more keys and elements. Returns the next cursor, or `None` when done.
-    pub(crate) fn capture(
+    pub(crate) fn snapshot(
         &self,
         now: Millis,
         mut cursor: KvCursor,
@@ -68,7 +68,7 @@ impl Keyspaces {
             out,
         };
         while slice.left > 0 {
-            if !space.capture_key(&mut cursor, &mut slice) {
+            if !space.snapshot_key(&mut cursor, &mut slice) {
                 *budget = slice.end();
                 self.begin_vhost(&mut cursor, now, Some(vhost), out)?;
                 return Some(cursor);
@@ -96,7 +96,7 @@ impl Keyspaces {
             part: Part::Whole,
         };
         let mut record = Vec::new();
-        begin_keys(&mut record, now, *vhost);
+        begin_kv_record(&mut record, now, *vhost);
         Change::Counters(counters).encode(0, &mut record);
         out.push(record);
         Some(*vhost)
@@ -115,7 +115,7 @@ struct Slice<'a> {
 impl Slice<'_> {
     fn put(&mut self, id: u64, change: &Change) {
         if self.record.is_empty() {
-            begin_keys(&mut self.record, self.now, self.vhost);
+            begin_kv_record(&mut self.record, self.now, self.vhost);
         }
         let before = self.record.len();
         change.encode(id, &mut self.record);
@@ -136,7 +136,7 @@ impl Slice<'_> {
 
 impl Keyspace {
     /// Writes the next key or a part of it. Returns false if none is left.
-    fn capture_key(&self, cursor: &mut KvCursor, slice: &mut Slice<'_>) -> bool {
+    fn snapshot_key(&self, cursor: &mut KvCursor, slice: &mut Slice<'_>) -> bool {
         let next = cursor.id.saturating_add(1);
         let mut keys = self.store.keys.range(next..);
         let Some((id, key)) = keys.next().filter(|(id, _)| *id <= cursor.end) else {
@@ -149,9 +149,9 @@ impl Keyspace {
         }
         cursor.id = id - 1;
         if matches!(cursor.part, Part::Whole) {
-            capture_head(key, slice);
+            snapshot_head(key, slice);
         }
-        match capture_part(key, &cursor.part, slice) {
+        match snapshot_part(key, &cursor.part, slice) {
             Some(part) => cursor.part = part,
             None => (cursor.id, cursor.part) = (id, Part::Whole),
         }
@@ -159,7 +159,7 @@ impl Keyspace {
     }
 }
 
-fn capture_head(key: &Key, slice: &mut Slice<'_>) {
+fn snapshot_head(key: &Key, slice: &mut Slice<'_>) {
     let created = Change::Created {
         of: key.body.key_type(),
         expires_at: key.expires_at,
@@ -183,7 +183,7 @@ fn capture_head(key: &Key, slice: &mut Slice<'_>) {
 }
 
 /// Writes more elements of a key; `None` when it is complete.
-fn capture_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> {
+fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> {
     let id = key.id;
     let after = match part {
         Part::After(name) => Excluded(&**name),

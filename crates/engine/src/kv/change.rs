@@ -18,7 +18,7 @@ pub(crate) enum Change {
         name: Box<str>,
     },
     /// The key was deleted.
-    Gone,
+    Deleted,
     Renamed {
         name: Box<str>,
     },
@@ -36,7 +36,7 @@ pub(crate) enum Change {
         field: Box<str>,
         datum: Datum,
     },
-    FieldGone {
+    FieldRemoved {
         field: Box<str>,
     },
     /// Items at consecutive positions.
@@ -44,7 +44,7 @@ pub(crate) enum Change {
         first: i64,
         items: Vec<Datum>,
     },
-    ItemGone {
+    ItemRemoved {
         position: i64,
     },
     /// The list was trimmed to these positions.
@@ -60,14 +60,14 @@ pub(crate) enum Change {
     Members {
         members: Vec<Box<str>>,
     },
-    MembersGone {
+    MembersRemoved {
         members: Vec<Box<str>>,
     },
     Score {
         member: Box<str>,
         score: f64,
     },
-    ScoreGone {
+    ScoreRemoved {
         member: Box<str>,
     },
     Lock {
@@ -125,21 +125,21 @@ impl Change {
     const fn tag(&self) -> u8 {
         match self {
             Self::Created { .. } => 1,
-            Self::Gone => 2,
+            Self::Deleted => 2,
             Self::Renamed { .. } => 3,
             Self::Expires { .. } => 4,
             Self::Value { .. } => 5,
             Self::Counter { .. } => 6,
             Self::Field { .. } => 7,
-            Self::FieldGone { .. } => 8,
+            Self::FieldRemoved { .. } => 8,
             Self::Items { .. } => 9,
-            Self::ItemGone { .. } => 10,
+            Self::ItemRemoved { .. } => 10,
             Self::Kept { .. } => 11,
             Self::Bounds { .. } => 12,
             Self::Members { .. } => 13,
-            Self::MembersGone { .. } => 14,
+            Self::MembersRemoved { .. } => 14,
             Self::Score { .. } => 15,
-            Self::ScoreGone { .. } => 16,
+            Self::ScoreRemoved { .. } => 16,
             Self::Lock { .. } => 17,
             Self::Counters(_) => 18,
             Self::Version { .. } => 19,
@@ -160,10 +160,10 @@ impl Change {
                 put_varint(out, expires_at.wrapping_add(1));
                 put_short(out, name.as_bytes());
             }
-            Self::Gone => {}
+            Self::Deleted => {}
             Self::Renamed { name: text }
-            | Self::FieldGone { field: text }
-            | Self::ScoreGone { member: text } => put_short(out, text.as_bytes()),
+            | Self::FieldRemoved { field: text }
+            | Self::ScoreRemoved { member: text } => put_short(out, text.as_bytes()),
             Self::Expires { expires_at } => put_varint(out, expires_at.wrapping_add(1)),
             Self::Value { version, datum } => {
                 put_varint(out, *version);
@@ -181,12 +181,12 @@ impl Change {
                     put_datum(out, item);
                 }
             }
-            Self::ItemGone { position } => put_varint(out, zigzag(*position)),
+            Self::ItemRemoved { position } => put_varint(out, zigzag(*position)),
             Self::Kept { low, high } | Self::Bounds { low, high } => {
                 put_varint(out, zigzag(*low));
                 put_varint(out, zigzag(*high));
             }
-            Self::Members { members } | Self::MembersGone { members } => put_texts(out, members),
+            Self::Members { members } | Self::MembersRemoved { members } => put_texts(out, members),
             Self::Score { member, score } => {
                 put_short(out, member.as_bytes());
                 out.extend_from_slice(&score.to_bits().to_be_bytes());
@@ -225,7 +225,7 @@ impl Change {
                     name: reader.short()?.into(),
                 }
             }
-            2 => Self::Gone,
+            2 => Self::Deleted,
             3 => Self::Renamed {
                 name: reader.short()?.into(),
             },
@@ -243,7 +243,7 @@ impl Change {
                 field: reader.short()?.into(),
                 datum: datum(reader)?,
             },
-            8 => Self::FieldGone {
+            8 => Self::FieldRemoved {
                 field: reader.short()?.into(),
             },
             tag => return Err(reader.problem(&format!("change {tag} of a key is unknown"))),
@@ -254,7 +254,7 @@ impl Change {
     fn decode_part(tag: u8, reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
         Ok(match tag {
             9 => items(reader)?,
-            10 => Self::ItemGone {
+            10 => Self::ItemRemoved {
                 position: unzigzag(reader.varint()?),
             },
             11 | 12 => {
@@ -268,7 +268,7 @@ impl Change {
             13 => Self::Members {
                 members: texts(reader)?,
             },
-            14 => Self::MembersGone {
+            14 => Self::MembersRemoved {
                 members: texts(reader)?,
             },
             15 => {
@@ -279,7 +279,7 @@ impl Change {
                 }
                 Self::Score { member, score }
             }
-            16 => Self::ScoreGone {
+            16 => Self::ScoreRemoved {
                 member: reader.short()?.into(),
             },
             17 => Self::Lock {
@@ -361,7 +361,7 @@ mod tests {
                 },
                 vec![1, 7, 3, 0, 0, 1, b'k'],
             ),
-            (Change::Gone, vec![2, 7]),
+            (Change::Deleted, vec![2, 7]),
             (
                 Change::Renamed { name: name.clone() },
                 vec![3, 7, 0, 1, b'k'],
@@ -382,7 +382,7 @@ mod tests {
                 },
                 vec![7, 7, 0, 1, b'k', 2, 2, b'h', b'i'],
             ),
-            (Change::FieldGone { field: name }, vec![8, 7, 0, 1, b'k']),
+            (Change::FieldRemoved { field: name }, vec![8, 7, 0, 1, b'k']),
             (
                 Change::Items {
                     first: -1,
@@ -390,7 +390,7 @@ mod tests {
                 },
                 vec![9, 7, 1, 1, 2, 2, b'h', b'i'],
             ),
-            (Change::ItemGone { position: 1 }, vec![10, 7, 2]),
+            (Change::ItemRemoved { position: 1 }, vec![10, 7, 2]),
             (Change::Kept { low: 0, high: 1 }, vec![11, 7, 0, 2]),
             (Change::Bounds { low: -1, high: 0 }, vec![12, 7, 1, 0]),
         ]
@@ -407,7 +407,7 @@ mod tests {
                 vec![13, 7, 1, 0, 1, b'k'],
             ),
             (
-                Change::MembersGone {
+                Change::MembersRemoved {
                     members: Vec::new(),
                 },
                 vec![14, 7, 0],
@@ -419,7 +419,10 @@ mod tests {
                 },
                 vec![15, 7, 0, 1, b'k', 0x3f, 0xf0, 0, 0, 0, 0, 0, 0],
             ),
-            (Change::ScoreGone { member: name }, vec![16, 7, 0, 1, b'k']),
+            (
+                Change::ScoreRemoved { member: name },
+                vec![16, 7, 0, 1, b'k'],
+            ),
             (Change::Lock { token: 9 }, vec![17, 7, 9]),
             (
                 Change::Counters(Counters {
@@ -450,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_of_either_sign_come_back() {
+    fn signed_numbers_round_trip() {
         for value in [0, -1, 1, i64::MIN, i64::MAX] {
             assert_eq!(unzigzag(zigzag(value)), value);
         }

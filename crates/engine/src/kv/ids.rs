@@ -7,7 +7,7 @@
 use core::ops::{Bound, RangeBounds};
 use std::collections::BTreeSet;
 
-use crate::collections::table::SteadyTable;
+use crate::collections::table::IncrementalTable;
 
 const PAGE_IDS: u64 = 64;
 const PAGE_SLOTS: usize = 64;
@@ -16,7 +16,7 @@ const _: () = assert!(PAGE_IDS == PAGE_SLOTS as u64, "one slot per id");
 #[derive(Debug)]
 pub(crate) struct IdMap<T> {
     /// Pages by number.
-    pages: SteadyTable<(u64, Box<Page<T>>)>,
+    pages: IncrementalTable<(u64, Box<Page<T>>)>,
     /// Page numbers, for ordered iteration.
     numbers: BTreeSet<u64>,
     len: usize,
@@ -38,7 +38,7 @@ impl<T> Page<T> {
 }
 
 /// The page number and slot of an id.
-const fn place(id: u64) -> (u64, usize) {
+const fn locate(id: u64) -> (u64, usize) {
     (id / PAGE_IDS, (id % PAGE_IDS) as usize)
 }
 
@@ -51,7 +51,7 @@ const fn hash(number: u64) -> u64 {
 impl<T> IdMap<T> {
     pub(crate) const fn new() -> Self {
         Self {
-            pages: SteadyTable::new(),
+            pages: IncrementalTable::new(),
             numbers: BTreeSet::new(),
             len: 0,
         }
@@ -75,19 +75,19 @@ impl<T> IdMap<T> {
 
     #[inline]
     pub(crate) fn get(&self, id: u64) -> Option<&T> {
-        let (page, slot) = place(id);
+        let (page, slot) = locate(id);
         self.page(page)?.slots.get(slot)?.as_deref()
     }
 
     #[inline]
     pub(crate) fn get_mut(&mut self, id: u64) -> Option<&mut T> {
-        let (page, slot) = place(id);
+        let (page, slot) = locate(id);
         self.page_mut(page)?.slots.get_mut(slot)?.as_deref_mut()
     }
 
     /// Inserts or replaces an entry.
     pub(crate) fn insert(&mut self, id: u64, entry: T) {
-        let (number, slot) = place(id);
+        let (number, slot) = locate(id);
         if self.numbers.insert(number) {
             let page = (number, Box::new(Page::new()));
             self.pages
@@ -103,7 +103,7 @@ impl<T> IdMap<T> {
     }
 
     pub(crate) fn remove(&mut self, id: u64) -> Option<T> {
-        let (number, slot) = place(id);
+        let (number, slot) = locate(id);
         let page = self.page_mut(number)?;
         let entry = page.slots.get_mut(slot)?.take()?;
         page.used -= 1;

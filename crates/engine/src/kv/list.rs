@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn room_goes_with_the_items() {
+    fn capacity_shrinks_with_the_list() {
         let long = || {
             let mut list = List::new();
             (0..10_000).for_each(|at| list.put(at, datum(at)));
@@ -396,8 +396,8 @@ mod tests {
         trimmed.keep(0, 0);
         (1..10_000).for_each(|at| drop(popped.take(at)));
         for list in [trimmed, popped] {
-            let room = (list.parts.capacity(), list.parts[0].items.capacity());
-            assert!(room.0 <= 4 && room.1 <= 4, "{room:?}");
+            let budget = (list.parts.capacity(), list.parts[0].items.capacity());
+            assert!(budget.0 <= 4 && budget.1 <= 4, "{budget:?}");
         }
     }
 

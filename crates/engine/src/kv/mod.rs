@@ -66,7 +66,7 @@ impl Keyspaces {
         let (hasher, is_live, start) = (&self.hasher, self.is_live, self.start);
         self.spaces.entry(vhost).or_insert_with(|| {
             let mut space = Keyspace::new(hasher);
-            (space.gone_at, space.newest) = (start, start);
+            (space.deleted_lsn, space.newest) = (start, start);
             if is_live {
                 // Cannot fail: an empty store has no duplicate names.
                 drop(space.store.start());
@@ -90,7 +90,7 @@ impl Keyspaces {
     }
 
     /// Replays the deletion of a virtual host.
-    pub(crate) fn apply_vhost_gone(&mut self, vhost: VhostId) {
+    pub(crate) fn apply_vhost_deleted(&mut self, vhost: VhostId) {
         drop(self.forget_vhost(vhost));
     }
 
@@ -100,9 +100,9 @@ impl Keyspaces {
     }
 
     /// Removes inconsistent entries after salvaging a log with gaps.
-    pub(crate) fn mend(&mut self) {
+    pub(crate) fn repair(&mut self) {
         for space in self.spaces.values_mut() {
-            space.store.mend();
+            space.store.repair();
         }
     }
 
@@ -114,7 +114,7 @@ impl Keyspaces {
             started.map_err(|problem| ReplayError {
                 problem: format!("virtual host {}: {problem}", vhost.0),
             })?;
-            (space.gone_at, space.newest) = (end, end);
+            (space.deleted_lsn, space.newest) = (end, end);
             space.store.keys.change_all(|key| key.written = end);
         }
         Ok(())
@@ -129,7 +129,7 @@ impl Keyspaces {
     pub(crate) fn has_work(&self, now: Millis) -> bool {
         let is_due = |space: &Keyspace| space.next_time().is_some_and(|at| at <= now);
         let mut spaces = self.spaces.values();
-        spaces.any(|space| space.store.has_buried() || is_due(space))
+        spaces.any(|space| space.store.has_garbage() || is_due(space))
     }
 
     /// Drops a closed connection's waits.

@@ -2,16 +2,16 @@
 
 use super::change::Change;
 use super::datum::{Datum, KeyType};
-use super::on_request::{Room, count};
-use super::op::{KeyAnswer, KeyError, RankingPart, RankingSpan};
+use super::on_request::{ReplyBudget, count};
+use super::op::{KvError, KvReply, RankingPart, RankingSpan};
 use super::space::{Keyspace, Outcome, Step};
 use crate::Millis;
 
 /// Maps `NotFound` to `None`.
-fn or_absent<T>(found: Result<T, KeyError>) -> Result<Option<T>, KeyError> {
+fn or_absent<T>(found: Result<T, KvError>) -> Result<Option<T>, KvError> {
     match found {
         Ok(found) => Ok(Some(found)),
-        Err(KeyError::NotFound) => Ok(None),
+        Err(KvError::NotFound) => Ok(None),
         Err(error) => Err(error),
     }
 }
@@ -19,17 +19,17 @@ fn or_absent<T>(found: Result<T, KeyError>) -> Result<Option<T>, KeyError> {
 impl Keyspace {
     pub(crate) fn map_get(&self, now: Millis, key: &str, field: &str) -> Outcome {
         let map = self.map(now, key)?;
-        let datum = map.fields().get(field).ok_or(KeyError::NotFound)?;
-        Ok(KeyAnswer::Datum(datum.clone()))
+        let datum = map.fields().get(field).ok_or(KvError::NotFound)?;
+        Ok(KvReply::Datum(datum.clone()))
     }
 
-    pub(crate) fn map_all(&self, now: Millis, key: &str, mut room: Room) -> Outcome {
+    pub(crate) fn map_all(&self, now: Millis, key: &str, mut budget: ReplyBudget) -> Outcome {
         let mut fields = Vec::new();
         for (field, datum) in self.map(now, key)?.fields() {
-            room.take(field.len() + datum.bytes.len())?;
+            budget.take(field.len() + datum.bytes.len())?;
             fields.push((field.clone(), datum.clone()));
         }
-        Ok(KeyAnswer::Fields(fields))
+        Ok(KvReply::Fields(fields))
     }
 
     pub(crate) fn map_set(
@@ -43,7 +43,7 @@ impl Keyspace {
         let is_new = !map.is_some_and(|map| map.fields().contains_key(&field));
         let id = self.open(step, key, KeyType::Map, ttl_ms)?;
         self.put(step, id, Change::Field { field, datum });
-        Ok(KeyAnswer::Bool(is_new))
+        Ok(KvReply::Bool(is_new))
     }
 
     pub(crate) fn map_add(
@@ -56,15 +56,15 @@ impl Keyspace {
         let map = or_absent(self.map(step.now, key))?;
         let value = match map.and_then(|map| map.fields().get(&field)) {
             None => 0,
-            Some(datum) => datum.integer().ok_or(KeyError::WrongType {
+            Some(datum) => datum.integer().ok_or(KvError::WrongType {
                 found: KeyType::Map,
             })?,
         };
-        let sum = value.checked_add(by).ok_or(KeyError::Overflow { value })?;
+        let sum = value.checked_add(by).ok_or(KvError::Overflow { value })?;
         let id = self.open(step, key, KeyType::Map, ttl_ms)?;
         let datum = Datum::of_integer(sum);
         self.put(step, id, Change::Field { field, datum });
-        Ok(KeyAnswer::Integer(sum))
+        Ok(KvReply::Integer(sum))
     }
 
     pub(crate) fn map_remove(
@@ -76,19 +76,19 @@ impl Keyspace {
         let map = or_absent(self.map(step.now, key))?;
         let is_there = map.is_some_and(|map| map.fields().contains_key(&field));
         if is_there && let Some(id) = self.live(step.now, key).map(|key| key.id) {
-            self.put(step, id, Change::FieldGone { field });
+            self.put(step, id, Change::FieldRemoved { field });
             self.remove_if_empty(step, id);
         }
-        Ok(KeyAnswer::Bool(is_there))
+        Ok(KvReply::Bool(is_there))
     }
 
-    pub(crate) fn set_members(&self, now: Millis, key: &str, mut room: Room) -> Outcome {
+    pub(crate) fn set_members(&self, now: Millis, key: &str, mut budget: ReplyBudget) -> Outcome {
         let mut members = Vec::new();
         for member in self.set(now, key)?.members() {
-            room.take(member.len())?;
+            budget.take(member.len())?;
             members.push(member.clone());
         }
-        Ok(KeyAnswer::Members(members))
+        Ok(KvReply::Members(members))
     }
 
     pub(crate) fn set_add(
@@ -124,7 +124,7 @@ impl Keyspace {
         if removed > 0
             && let Some(id) = self.live(step.now, key).map(|key| key.id)
         {
-            self.put(step, id, Change::MembersGone { members });
+            self.put(step, id, Change::MembersRemoved { members });
             self.remove_if_empty(step, id);
         }
         Ok(count(removed))
@@ -132,7 +132,7 @@ impl Keyspace {
 
     pub(crate) fn ranking_score(&self, now: Millis, key: &str, member: &str) -> Outcome {
         let score = self.ranking(now, key)?.score(member);
-        score.map(KeyAnswer::Score).ok_or(KeyError::NotFound)
+        score.map(KvReply::Score).ok_or(KvError::NotFound)
     }
 
     pub(crate) fn ranking_rank(
@@ -142,7 +142,7 @@ impl Keyspace {
         (member, reverse): (&str, bool),
     ) -> Outcome {
         let ranking = self.ranking(now, key)?;
-        let rank = ranking.rank(member).ok_or(KeyError::NotFound)?;
+        let rank = ranking.rank(member).ok_or(KvError::NotFound)?;
         let last = ranking.len().saturating_sub(1);
         Ok(count(if reverse {
             last.saturating_sub(rank)
@@ -156,7 +156,7 @@ impl Keyspace {
         now: Millis,
         key: &str,
         part: RankingPart,
-        mut room: Room,
+        mut budget: ReplyBudget,
     ) -> Outcome {
         let ranking = self.ranking(now, key)?;
         let len = ranking.len();
@@ -183,10 +183,10 @@ impl Keyspace {
             let Some((member, score)) = ranking.select(place) else {
                 break;
             };
-            room.take(member.len() + size_of::<f64>())?;
+            budget.take(member.len() + size_of::<f64>())?;
             members.push((member.into(), score));
         }
-        Ok(KeyAnswer::Ranked(members))
+        Ok(KvReply::Ranked(members))
     }
 
     pub(crate) fn ranking_add(
@@ -204,7 +204,7 @@ impl Keyspace {
         if before != Some(score) {
             self.put(step, id, Change::Score { member, score });
         }
-        Ok(KeyAnswer::Bool(before.is_none()))
+        Ok(KvReply::Bool(before.is_none()))
     }
 
     pub(crate) fn ranking_remove(
@@ -216,9 +216,9 @@ impl Keyspace {
         let ranking = or_absent(self.ranking(step.now, key))?;
         let is_there = ranking.is_some_and(|ranking| ranking.score(&member).is_some());
         if is_there && let Some(id) = self.live(step.now, key).map(|key| key.id) {
-            self.put(step, id, Change::ScoreGone { member });
+            self.put(step, id, Change::ScoreRemoved { member });
             self.remove_if_empty(step, id);
         }
-        Ok(KeyAnswer::Bool(is_there))
+        Ok(KvReply::Bool(is_there))
     }
 }

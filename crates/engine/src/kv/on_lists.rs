@@ -4,8 +4,8 @@ use super::body::{Body, Key};
 use super::change::Change;
 use super::datum::{Datum, KeyType};
 use super::list::List;
-use super::on_request::{Room, count};
-use super::op::{KeyAnswer, KeyError, ListSide, Places, TakenFrom};
+use super::on_request::{ReplyBudget, count};
+use super::op::{KvError, KvReply, ListSide, Places, TakenFrom};
 use super::space::{Keyspace, Outcome, Step};
 use crate::Millis;
 
@@ -23,16 +23,16 @@ impl Keyspace {
         now: Millis,
         key: &str,
         places: Places,
-        mut room: Room,
+        mut budget: ReplyBudget,
     ) -> Outcome {
         let list = self.list(now, key)?;
         let (first, end) = places.within(list.len());
         let mut items = Vec::new();
         for (_, item) in list.skip_to(first).take(end.saturating_sub(first)) {
-            room.take(item.bytes.len())?;
+            budget.take(item.bytes.len())?;
             items.push(item.clone());
         }
-        Ok(KeyAnswer::Items(items))
+        Ok(KvReply::Items(items))
     }
 
     pub(crate) fn list_push(
@@ -64,12 +64,12 @@ impl Keyspace {
 
     /// Pops an item from a non-empty list.
     pub(crate) fn take_item(&mut self, step: &mut Step<'_>, id: u64, side: ListSide) -> Outcome {
-        let (key, list) = self.list_of(id).ok_or(KeyError::NotFound)?;
+        let (key, list) = self.list_of(id).ok_or(KvError::NotFound)?;
         let item = match side {
             ListSide::Front => list.front(),
             ListSide::Back => list.back(),
         };
-        let (position, item) = item.cloned().ok_or(KeyError::NotFound)?;
+        let (position, item) = item.cloned().ok_or(KvError::NotFound)?;
         let place = Box::new(TakenFrom {
             key: key.name.clone(),
             side,
@@ -78,9 +78,9 @@ impl Keyspace {
             bounds: list.bounds(),
             expires_at: key.expires_at,
         });
-        self.put(step, id, Change::ItemGone { position });
+        self.put(step, id, Change::ItemRemoved { position });
         self.remove_if_empty(step, id);
-        Ok(KeyAnswer::Taken { item, place })
+        Ok(KvReply::Taken { item, place })
     }
 
     /// Restores a popped item that never reached its client.

@@ -1,7 +1,7 @@
 //! Dispatches key-value commands.
 
 use super::body::Key;
-use super::op::{AddedPart, KeyAnswer, KeyError, KeyOp, KeyRead, KeyWrite, ListSide, RemovedPart};
+use super::op::{AddedPart, KvError, KvOp, KvRead, KvReply, KvWrite, ListSide, RemovedPart};
 use super::space::{Keyspace, Outcome, Step};
 use super::waits::Wanted;
 use crate::{Lsn, Millis, ReplyTo};
@@ -11,20 +11,20 @@ const ENTRY_BYTES_MIN: usize = 16;
 
 /// The remaining size of a reply.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Room {
+pub(crate) struct ReplyBudget {
     left: usize,
     max: usize,
 }
 
-impl Room {
+impl ReplyBudget {
     pub(crate) const fn new(max: usize) -> Self {
         Self { left: max, max }
     }
 
     /// Charges one entry.
-    pub(crate) fn take(&mut self, bytes: usize) -> Result<(), KeyError> {
+    pub(crate) fn take(&mut self, bytes: usize) -> Result<(), KvError> {
         let left = self.left.checked_sub(bytes.max(ENTRY_BYTES_MIN));
-        self.left = left.ok_or(KeyError::AnswerTooLarge {
+        self.left = left.ok_or(KvError::AnswerTooLarge {
             bytes_max: self.max,
         })?;
         Ok(())
@@ -33,29 +33,29 @@ impl Room {
 
 /// A command and the destination of its reply.
 #[derive(Debug)]
-pub(crate) struct Asked {
+pub(crate) struct Command {
     pub(crate) reply: ReplyTo,
-    pub(crate) room: Room,
-    pub(crate) op: KeyOp,
+    pub(crate) budget: ReplyBudget,
+    pub(crate) op: KvOp,
 }
 
 impl Keyspace {
     /// Executes a command; `None` if it blocks. It may also complete other clients' waits.
-    pub(crate) fn on_asked(&mut self, step: &mut Step<'_>, asked: Asked) -> Option<Outcome> {
-        let Asked { reply, room, op } = asked;
+    pub(crate) fn execute(&mut self, step: &mut Step<'_>, command: Command) -> Option<Outcome> {
+        let Command { reply, budget, op } = command;
         Some(match op {
-            KeyOp::Read { key, read } => self.read(step.now, &key, &read, room),
-            KeyOp::Write { key, write } => {
+            KvOp::Read { key, read } => self.read(step.now, &key, &read, budget),
+            KvOp::Write { key, write } => {
                 // Log the removal of an expired key before writing to it.
                 self.expire(step, &key);
                 self.write(step, &key, write)
             }
-            KeyOp::GetMany { keys } => self.value_get_many(step.now, &keys, room),
-            KeyOp::Scan(scan) => self.scan(step.now, &scan, room),
-            KeyOp::Pop { key, side, wait_ms } => {
+            KvOp::GetMany { keys } => self.value_get_many(step.now, &keys, budget),
+            KvOp::Scan(scan) => self.scan(step.now, &scan, budget),
+            KvOp::Pop { key, side, wait_ms } => {
                 return self.list_pop(step, reply, (key, side), wait_ms);
             }
-            KeyOp::Acquire {
+            KvOp::Acquire {
                 key,
                 ttl_ms,
                 wait_ms,
@@ -63,25 +63,25 @@ impl Keyspace {
         })
     }
 
-    fn write(&mut self, step: &mut Step<'_>, key: &str, write: KeyWrite) -> Outcome {
+    fn write(&mut self, step: &mut Step<'_>, key: &str, write: KvWrite) -> Outcome {
         match write {
-            KeyWrite::Delete => Ok(self.delete(step, key)),
-            KeyWrite::Expire { ttl_ms } => self.set_expiry(step, key, ttl_ms),
-            KeyWrite::Persist => self.persist(step, key),
-            KeyWrite::Rename { to } => self.rename(step, key, to),
-            KeyWrite::SetValue {
+            KvWrite::Delete => Ok(self.delete(step, key)),
+            KvWrite::Expire { ttl_ms } => self.set_expiry(step, key, ttl_ms),
+            KvWrite::Persist => self.persist(step, key),
+            KvWrite::Rename { to } => self.rename(step, key, to),
+            KvWrite::SetValue {
                 value,
                 ttl_ms,
                 condition,
             } => self.value_set(step, key, (value, ttl_ms), condition),
-            KeyWrite::DeleteValue { if_version } => self.value_delete(step, key, if_version),
-            KeyWrite::SwapValue { value, ttl_ms } => self.value_swap(step, key, value, ttl_ms),
-            KeyWrite::AddCounter { by, ttl_ms } => self.counter_add(step, key, by, ttl_ms),
-            KeyWrite::SetCounter { value, ttl_ms } => self.counter_set(step, key, value, ttl_ms),
-            KeyWrite::RenewLock { token, ttl_ms } => self.lock_renew(step, key, token, ttl_ms),
-            KeyWrite::ReleaseLock { token } => self.lock_release(step, key, token),
-            KeyWrite::Add { part, ttl_ms } => self.add(step, key, part, ttl_ms),
-            KeyWrite::Remove(part) => self.remove_part(step, key, part),
+            KvWrite::DeleteValue { if_version } => self.value_delete(step, key, if_version),
+            KvWrite::SwapValue { value, ttl_ms } => self.value_swap(step, key, value, ttl_ms),
+            KvWrite::AddCounter { by, ttl_ms } => self.counter_add(step, key, by, ttl_ms),
+            KvWrite::SetCounter { value, ttl_ms } => self.counter_set(step, key, value, ttl_ms),
+            KvWrite::RenewLock { token, ttl_ms } => self.lock_renew(step, key, token, ttl_ms),
+            KvWrite::ReleaseLock { token } => self.lock_release(step, key, token),
+            KvWrite::Add { part, ttl_ms } => self.add(step, key, part, ttl_ms),
+            KvWrite::Remove(part) => self.remove_part(step, key, part),
         }
     }
 
@@ -112,48 +112,48 @@ impl Keyspace {
         }
     }
 
-    fn read(&self, now: Millis, key: &str, read: &KeyRead, room: Room) -> Outcome {
+    fn read(&self, now: Millis, key: &str, read: &KvRead, budget: ReplyBudget) -> Outcome {
         match read {
-            KeyRead::Exists => Ok(KeyAnswer::Bool(self.live(now, key).is_some())),
-            KeyRead::Kind => self.kind(now, key),
-            KeyRead::Ttl => self.ttl(now, key),
-            KeyRead::Value => self.value_get(now, key),
-            KeyRead::Counter => self.counter(now, key).copied().map(KeyAnswer::Integer),
-            KeyRead::Field(field) => self.map_get(now, key, field),
-            KeyRead::Fields => self.map_all(now, key, room),
-            KeyRead::Items(places) => self.list_range(now, key, *places, room),
-            KeyRead::Contains(member) => {
+            KvRead::Exists => Ok(KvReply::Bool(self.live(now, key).is_some())),
+            KvRead::Kind => self.kind(now, key),
+            KvRead::Ttl => self.ttl(now, key),
+            KvRead::Value => self.value_get(now, key),
+            KvRead::Counter => self.counter(now, key).copied().map(KvReply::Integer),
+            KvRead::Field(field) => self.map_get(now, key, field),
+            KvRead::Fields => self.map_all(now, key, budget),
+            KvRead::Items(places) => self.list_range(now, key, *places, budget),
+            KvRead::Contains(member) => {
                 let set = self.set(now, key)?;
-                Ok(KeyAnswer::Bool(set.members().contains(member)))
+                Ok(KvReply::Bool(set.members().contains(member)))
             }
-            KeyRead::Members => self.set_members(now, key, room),
-            KeyRead::Score(member) => self.ranking_score(now, key, member),
-            KeyRead::Rank { member, reverse } => self.ranking_rank(now, key, (member, *reverse)),
-            KeyRead::Range(part) => self.ranking_range(now, key, *part, room),
-            KeyRead::Length(of) => {
+            KvRead::Members => self.set_members(now, key, budget),
+            KvRead::Score(member) => self.ranking_score(now, key, member),
+            KvRead::Rank { member, reverse } => self.ranking_rank(now, key, (member, *reverse)),
+            KvRead::Range(part) => self.ranking_range(now, key, *part, budget),
+            KvRead::Length(of) => {
                 let found = self.live_of(now, key, *of)?;
-                let key = found.ok_or(KeyError::NotFound)?;
+                let key = found.ok_or(KvError::NotFound)?;
                 Ok(count(key.body.len()))
             }
         }
     }
 
     /// The newest record affecting the keys of `op`.
-    pub(crate) fn spoken_of(&self, op: &KeyOp) -> Lsn {
+    pub(crate) fn depends_on(&self, op: &KvOp) -> Lsn {
         match op {
-            KeyOp::Scan(_) => self.newest,
-            KeyOp::GetMany { keys } => {
+            KvOp::Scan(_) => self.newest,
+            KvOp::GetMany { keys } => {
                 let written = keys.iter().map(|key| self.written(key));
                 written.max().unwrap_or(Lsn::ZERO)
             }
-            KeyOp::Write {
+            KvOp::Write {
                 key,
-                write: KeyWrite::Rename { to },
+                write: KvWrite::Rename { to },
             } => self.written(key).max(self.written(to)),
-            KeyOp::Read { key, .. }
-            | KeyOp::Write { key, .. }
-            | KeyOp::Pop { key, .. }
-            | KeyOp::Acquire { key, .. } => self.written(key),
+            KvOp::Read { key, .. }
+            | KvOp::Write { key, .. }
+            | KvOp::Pop { key, .. }
+            | KvOp::Acquire { key, .. } => self.written(key),
         }
     }
 
@@ -188,7 +188,7 @@ impl Keyspace {
             Ok(None) => {
                 let wanted = (key, Wanted::Item { side });
                 let waits = self.wait(step, reply, wanted, wait_ms);
-                (!waits).then_some(Err(KeyError::NotFound))
+                (!waits).then_some(Err(KvError::NotFound))
             }
         }
     }
@@ -204,7 +204,7 @@ impl Keyspace {
         let found = self.live_of(step.now, &key, super::datum::KeyType::Lock);
         match found.map(|found| found.map(|key: &Key| key.expires_at)) {
             Err(error) => Some(Err(error)),
-            Ok(None) => Some(match self.check_room(step, true) {
+            Ok(None) => Some(match self.check_capacity(step, true) {
                 Ok(()) => Ok(self.grant(step, &key, ttl_ms, false)),
                 Err(error) => Err(error),
             }),
@@ -212,12 +212,12 @@ impl Keyspace {
                 let wanted = (key, Wanted::Lock { ttl_ms });
                 let waits = self.wait(step, reply, wanted, wait_ms);
                 let until = Millis(until);
-                (!waits).then_some(Err(KeyError::Held { until }))
+                (!waits).then_some(Err(KvError::Held { until }))
             }
         }
     }
 }
 
-pub(crate) const fn count(len: usize) -> KeyAnswer {
-    KeyAnswer::Count(len as u64)
+pub(crate) const fn count(len: usize) -> KvReply {
+    KvReply::Count(len as u64)
 }

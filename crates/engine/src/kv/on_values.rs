@@ -3,13 +3,13 @@
 use super::body::{Body, NEVER};
 use super::change::Change;
 use super::datum::{Datum, KeyType};
-use super::on_request::Room;
-use super::op::{Condition, KeyAnswer, KeyError, VersionedDatum};
+use super::on_request::ReplyBudget;
+use super::op::{Condition, KvError, KvReply, VersionedDatum};
 use super::space::{Keyspace, Outcome, Step};
 use crate::Millis;
 
 impl Keyspace {
-    fn value(&self, now: Millis, key: &str) -> Result<Option<VersionedDatum>, KeyError> {
+    fn value(&self, now: Millis, key: &str) -> Result<Option<VersionedDatum>, KvError> {
         let found = self.live_of(now, key, KeyType::Value)?;
         let Some(Body::Value { version, datum }) = found.map(|key| &key.body) else {
             return Ok(None);
@@ -21,18 +21,23 @@ impl Keyspace {
     }
 
     pub(crate) fn value_get(&self, now: Millis, key: &str) -> Outcome {
-        let value = self.value(now, key)?.ok_or(KeyError::NotFound)?;
-        Ok(KeyAnswer::Value(value))
+        let value = self.value(now, key)?.ok_or(KvError::NotFound)?;
+        Ok(KvReply::Value(value))
     }
 
-    pub(crate) fn value_get_many(&self, now: Millis, keys: &[Box<str>], mut room: Room) -> Outcome {
+    pub(crate) fn value_get_many(
+        &self,
+        now: Millis,
+        keys: &[Box<str>],
+        mut budget: ReplyBudget,
+    ) -> Outcome {
         let mut values = Vec::with_capacity(keys.len());
         for key in keys {
             let value = self.value(now, key)?;
-            room.take(value.as_ref().map_or(0, |it| it.value.bytes.len()))?;
+            budget.take(value.as_ref().map_or(0, |it| it.value.bytes.len()))?;
             values.push(value);
         }
-        Ok(KeyAnswer::Values(values))
+        Ok(KvReply::Values(values))
     }
 
     pub(crate) fn value_set(
@@ -44,11 +49,11 @@ impl Keyspace {
     ) -> Outcome {
         let found = self.value(step.now, key)?.map(|it| it.version);
         if condition.if_absent && found.is_some() {
-            return Err(KeyError::Exists);
+            return Err(KvError::Exists);
         }
         let version = found.unwrap_or_default();
         if condition.if_version.is_some_and(|wanted| wanted != version) {
-            return Err(KeyError::VersionConflict { found: version });
+            return Err(KvError::VersionConflict { found: version });
         }
         let id = self.open(step, key, KeyType::Value, ttl_ms)?;
         let expires_at = step.ends_at(ttl_ms);
@@ -58,7 +63,7 @@ impl Keyspace {
         if before != expires_at {
             self.put(step, id, Change::Expires { expires_at });
         }
-        Ok(KeyAnswer::Version(version))
+        Ok(KvReply::Version(version))
     }
 
     /// The next version, never one that a deleted value had.
@@ -79,7 +84,7 @@ impl Keyspace {
         let version = self.next_version(found.as_ref().map(|it| it.version));
         self.put(step, id, Change::Value { version, datum });
         let previous = found.map(|it| it.value);
-        Ok(KeyAnswer::Swapped { previous, version })
+        Ok(KvReply::Swapped { previous, version })
     }
 
     pub(crate) fn value_delete(
@@ -89,11 +94,11 @@ impl Keyspace {
         if_version: Option<u64>,
     ) -> Outcome {
         let Some(found) = self.value(step.now, key)? else {
-            return Ok(KeyAnswer::Bool(false));
+            return Ok(KvReply::Bool(false));
         };
         if if_version.is_some_and(|wanted| wanted != found.version) {
             let found = found.version;
-            return Err(KeyError::VersionConflict { found });
+            return Err(KvError::VersionConflict { found });
         }
         Ok(self.delete(step, key))
     }
@@ -107,10 +112,10 @@ impl Keyspace {
     ) -> Outcome {
         let value = match self.counter(step.now, key) {
             Ok(value) => *value,
-            Err(KeyError::NotFound) => 0,
+            Err(KvError::NotFound) => 0,
             Err(error) => return Err(error),
         };
-        let sum = value.checked_add(by).ok_or(KeyError::Overflow { value })?;
+        let sum = value.checked_add(by).ok_or(KvError::Overflow { value })?;
         self.counter_set(step, key, sum, ttl_ms)
     }
 
@@ -123,7 +128,7 @@ impl Keyspace {
     ) -> Outcome {
         let id = self.open(step, key, KeyType::Counter, ttl_ms)?;
         self.put(step, id, Change::Counter { value });
-        Ok(KeyAnswer::Integer(value))
+        Ok(KvReply::Integer(value))
     }
 
     /// Grants a free lock.
@@ -133,12 +138,12 @@ impl Keyspace {
         key: &str,
         ttl_ms: u64,
         waited: bool,
-    ) -> KeyAnswer {
+    ) -> KvReply {
         let expires_at = step.ends_at(Some(ttl_ms));
         let id = self.create(step, key, KeyType::Lock, expires_at);
         let token = self.store.counters.token.saturating_add(1);
         self.put(step, id, Change::Lock { token });
-        KeyAnswer::Locked {
+        KvReply::Locked {
             key: key.into(),
             token,
             expires_at: Millis(expires_at),
@@ -147,11 +152,11 @@ impl Keyspace {
     }
 
     /// The id of the lock, if it is held with `token`.
-    fn held(&self, now: Millis, key: &str, token: u64) -> Result<u64, KeyError> {
+    fn held(&self, now: Millis, key: &str, token: u64) -> Result<u64, KvError> {
         let found = self.live_of(now, key, KeyType::Lock)?;
-        let lock = found.ok_or(KeyError::NotFound)?;
+        let lock = found.ok_or(KvError::NotFound)?;
         let is_token = matches!(lock.body, Body::Lock { token: held } if held == token);
-        is_token.then_some(lock.id).ok_or(KeyError::StaleToken)
+        is_token.then_some(lock.id).ok_or(KvError::StaleToken)
     }
 
     pub(crate) fn lock_renew(
@@ -168,6 +173,6 @@ impl Keyspace {
     pub(crate) fn lock_release(&mut self, step: &mut Step<'_>, key: &str, token: u64) -> Outcome {
         let id = self.held(step.now, key, token)?;
         self.remove(step, id);
-        Ok(KeyAnswer::Bool(true))
+        Ok(KvReply::Bool(true))
     }
 }

@@ -5,13 +5,13 @@ use crate::{Caller, Millis, VhostId};
 
 /// A key-value request.
 #[derive(Clone, Debug)]
-pub struct KeyRequest {
+pub struct KvRequest {
     /// The virtual host.
     pub vhost: VhostId,
     /// Maximum bytes of payloads and names in the reply.
     pub answer_bytes_max: usize,
     /// The command.
-    pub op: KeyOp,
+    pub op: KvOp,
 }
 
 /// An end of a list.
@@ -70,20 +70,20 @@ pub struct Condition {
 
 /// A key-value command. Key names have at most 65,535 bytes.
 #[derive(Clone, Debug)]
-pub enum KeyOp {
+pub enum KvOp {
     /// Reads a key.
     Read {
         /// The key.
         key: Box<str>,
         /// The read operation.
-        read: KeyRead,
+        read: KvRead,
     },
     /// Changes a key.
     Write {
         /// The key.
         key: Box<str>,
         /// The write operation.
-        write: KeyWrite,
+        write: KvWrite,
     },
     /// Reads several values. Reply: `Values`.
     GetMany {
@@ -114,7 +114,7 @@ pub enum KeyOp {
 
 /// A read of one key.
 #[derive(Clone, Debug)]
-pub enum KeyRead {
+pub enum KvRead {
     /// Whether the key exists. Reply: `Bool`.
     Exists,
     /// The key's type. Reply: `Kind`.
@@ -153,7 +153,7 @@ pub enum KeyRead {
 /// A write to one key. `ttl_ms` is above zero and, unless stated otherwise, applies only if the
 /// write creates the key.
 #[derive(Clone, Debug)]
-pub enum KeyWrite {
+pub enum KvWrite {
     /// Deletes the key. Reply: `Bool`.
     Delete,
     /// Sets the key's TTL. Reply: `ExpiresAt`.
@@ -309,7 +309,7 @@ pub struct VersionedDatum {
 
 /// The result of a successful command.
 #[derive(Clone, Debug, PartialEq)]
-pub enum KeyAnswer {
+pub enum KvReply {
     /// Whether the key or element exists, or was deleted, persisted, renamed, created or released.
     Bool(bool),
     /// A key's type.
@@ -389,7 +389,7 @@ pub struct TakenFrom {
 
 /// Why a command failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeyError {
+pub enum KvError {
     /// The key, field or member does not exist.
     NotFound,
     /// The key has another type, is a lock and cannot be renamed, or the field is not an integer.
@@ -438,7 +438,7 @@ pub enum KeyError {
     Storage,
 }
 
-impl KeyAnswer {
+impl KvReply {
     /// Whether the command must be undone if this reply is not delivered.
     #[must_use]
     pub const fn is_taken(&self) -> bool {
@@ -477,19 +477,19 @@ impl KeyAnswer {
     }
 }
 
-impl KeyRequest {
+impl KvRequest {
     /// Approximate memory usage.
     pub(crate) fn weight_bytes(&self) -> usize {
         let held = match &self.op {
-            KeyOp::GetMany { keys } => texts_bytes(keys),
-            KeyOp::Write { write, .. } => write.weight_bytes(),
-            KeyOp::Read { .. } | KeyOp::Scan(_) | KeyOp::Pop { .. } | KeyOp::Acquire { .. } => 0,
+            KvOp::GetMany { keys } => texts_bytes(keys),
+            KvOp::Write { write, .. } => write.weight_bytes(),
+            KvOp::Read { .. } | KvOp::Scan(_) | KvOp::Pop { .. } | KvOp::Acquire { .. } => 0,
         };
         size_of::<Self>() + held
     }
 }
 
-impl KeyWrite {
+impl KvWrite {
     fn weight_bytes(&self) -> usize {
         match self {
             Self::SetValue { value, .. } | Self::SwapValue { value, .. } => value.memory_bytes(),

@@ -8,7 +8,7 @@ use core::cmp::Ordering;
 use ahash::RandomState;
 
 use crate::collections::chunks::Chunks;
-use crate::collections::table::SteadyTable;
+use crate::collections::table::IncrementalTable;
 
 /// No node.
 const NIL: u32 = u32::MAX;
@@ -32,7 +32,7 @@ pub(crate) struct Ranking {
     nodes: Chunks<Node>,
     free: Vec<u32>,
     root: u32,
-    by_member: SteadyTable<u32>,
+    by_member: IncrementalTable<u32>,
     hasher: RandomState,
     text_bytes: usize,
 }
@@ -48,7 +48,7 @@ impl Ranking {
             nodes: Chunks::new(),
             free: Vec::new(),
             root: NIL,
-            by_member: SteadyTable::new(),
+            by_member: IncrementalTable::new(),
             hasher: hasher.clone(),
             text_bytes: 0,
         }
@@ -234,23 +234,23 @@ impl Ranking {
         if r > HEAVIER * l {
             let (inner, outer) = (self.at(right).left, self.at(right).right);
             if u64::from(self.size(inner)) >= DOUBLE * u64::from(self.size(outer)) {
-                let right = self.turned_right(right);
+                let right = self.rotate_right(right);
                 self.at_mut(tree).right = right;
             }
-            return self.turned_left(tree);
+            return self.rotate_left(tree);
         }
         if l > HEAVIER * r {
             let (outer, inner) = (self.at(left).left, self.at(left).right);
             if u64::from(self.size(inner)) >= DOUBLE * u64::from(self.size(outer)) {
-                let left = self.turned_left(left);
+                let left = self.rotate_left(left);
                 self.at_mut(tree).left = left;
             }
-            return self.turned_right(tree);
+            return self.rotate_right(tree);
         }
         tree
     }
 
-    fn turned_left(&mut self, tree: u32) -> u32 {
+    fn rotate_left(&mut self, tree: u32) -> u32 {
         let top = self.at(tree).right;
         self.at_mut(tree).right = self.at(top).left;
         self.count(tree);
@@ -259,7 +259,7 @@ impl Ranking {
         top
     }
 
-    fn turned_right(&mut self, tree: u32) -> u32 {
+    fn rotate_right(&mut self, tree: u32) -> u32 {
         let top = self.at(tree).left;
         self.at_mut(tree).left = self.at(top).right;
         self.count(tree);

@@ -6,14 +6,14 @@ use super::body::{Body, Key, Map, NEVER, Set};
 use super::change::{Change, Counters};
 use super::datum::KeyType;
 use super::list::List;
-use super::op::{KeyAnswer, KeyError};
+use super::op::{KvError, KvReply};
 use super::ranking::Ranking;
 use super::store::Store;
-use super::waits::{Line, Waits, Wanted};
+use super::waits::{WaitKind, Waits, Wanted};
 use crate::{Lsn, Millis, ReplyTo};
 
 /// The result of a command.
-pub(crate) type Outcome = Result<KeyAnswer, KeyError>;
+pub(crate) type Outcome = Result<KvReply, KvError>;
 
 /// The key-value store of one virtual host.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub(crate) struct Keyspace {
     pub(crate) store: Store,
     pub(crate) waits: Waits,
     /// The newest record that deleted or renamed a key.
-    pub(crate) gone_at: Lsn,
+    pub(crate) deleted_lsn: Lsn,
     /// The newest record of this keyspace.
     pub(crate) newest: Lsn,
 }
@@ -40,9 +40,9 @@ pub(crate) struct Step<'a> {
     /// Ids of the keys that the record changes.
     touched: Vec<u64>,
     /// The record deletes or renames a key.
-    takes_names: bool,
+    frees_names: bool,
     /// Replies to waits that this step completed.
-    pub(crate) answers: Vec<(ReplyTo, Outcome)>,
+    pub(crate) replies: Vec<(ReplyTo, Outcome)>,
 }
 
 impl<'a> Step<'a> {
@@ -54,8 +54,8 @@ impl<'a> Step<'a> {
             may_add: true,
             keys_max: u32::MAX,
             touched: Vec::new(),
-            takes_names: false,
-            answers: Vec::new(),
+            frees_names: false,
+            replies: Vec::new(),
         }
     }
 
@@ -73,11 +73,11 @@ impl<'a> Step<'a> {
 /// Defines an accessor that returns a key's body if it has the given type.
 macro_rules! typed {
     ($name:ident, $variant:ident, $type:ty) => {
-        pub(crate) fn $name(&self, now: Millis, name: &str) -> Result<&$type, KeyError> {
-            let key = self.live(now, name).ok_or(KeyError::NotFound)?;
+        pub(crate) fn $name(&self, now: Millis, name: &str) -> Result<&$type, KvError> {
+            let key = self.live(now, name).ok_or(KvError::NotFound)?;
             match &key.body {
                 Body::$variant(body) => Ok(body),
-                other => Err(KeyError::WrongType {
+                other => Err(KvError::WrongType {
                     found: other.key_type(),
                 }),
             }
@@ -90,7 +90,7 @@ impl Keyspace {
         Self {
             store: Store::new(hasher),
             waits: Waits::default(),
-            gone_at: Lsn::ZERO,
+            deleted_lsn: Lsn::ZERO,
             newest: Lsn::ZERO,
         }
     }
@@ -103,7 +103,7 @@ impl Keyspace {
 
     /// Finds a key that has not expired.
     pub(crate) fn live(&self, now: Millis, name: &str) -> Option<&Key> {
-        self.store.find(name).filter(|key| !key.is_over(now))
+        self.store.find(name).filter(|key| !key.is_expired(now))
     }
 
     /// Like [`Self::live`], but fails if the key has another type.
@@ -112,9 +112,9 @@ impl Keyspace {
         now: Millis,
         name: &str,
         of: KeyType,
-    ) -> Result<Option<&Key>, KeyError> {
+    ) -> Result<Option<&Key>, KvError> {
         match self.live(now, name) {
-            Some(key) if key.body.key_type() != of => Err(KeyError::WrongType {
+            Some(key) if key.body.key_type() != of => Err(KvError::WrongType {
                 found: key.body.key_type(),
             }),
             found => Ok(found),
@@ -124,14 +124,14 @@ impl Keyspace {
     /// The log position that a reply about `name` must wait for.
     pub(crate) fn written(&self, name: &str) -> Lsn {
         let found = self.store.find(name);
-        found.map_or(self.gone_at, |key| key.written)
+        found.map_or(self.deleted_lsn, |key| key.written)
     }
 
     /// Appends a change to the record and applies it.
     pub(crate) fn put(&mut self, step: &mut Step<'_>, id: u64, change: Change) {
         change.encode(id, step.record);
         step.has_changes = true;
-        step.takes_names |= matches!(change, Change::Gone | Change::Renamed { .. });
+        step.frees_names |= matches!(change, Change::Deleted | Change::Renamed { .. });
         if step.touched.last() != Some(&id) {
             step.touched.push(id);
         }
@@ -143,20 +143,20 @@ impl Keyspace {
         for id in &step.touched {
             self.store.note_written(*id, at);
         }
-        if step.takes_names {
-            self.gone_at = at;
+        if step.frees_names {
+            self.deleted_lsn = at;
         }
         self.newest = at;
     }
 
     /// Checks the storage state and the key limit.
-    pub(crate) fn check_room(&self, step: &Step<'_>, is_new: bool) -> Result<(), KeyError> {
+    pub(crate) fn check_capacity(&self, step: &Step<'_>, is_new: bool) -> Result<(), KvError> {
         if !step.may_add {
-            return Err(KeyError::Storage);
+            return Err(KvError::Storage);
         }
         let max = step.keys_max;
         if is_new && self.store.keys.len() >= max as usize {
-            return Err(KeyError::TooManyKeys { max });
+            return Err(KvError::TooManyKeys { max });
         }
         Ok(())
     }
@@ -187,9 +187,9 @@ impl Keyspace {
         name: &str,
         of: KeyType,
         ttl_ms: Option<u64>,
-    ) -> Result<u64, KeyError> {
+    ) -> Result<u64, KvError> {
         let found = self.live_of(step.now, name, of)?.map(|key| key.id);
-        self.check_room(step, found.is_none())?;
+        self.check_capacity(step, found.is_none())?;
         Ok(match found {
             Some(id) => id,
             None => self.create(step, name, of, step.ends_at(ttl_ms)),
@@ -203,7 +203,7 @@ impl Keyspace {
         };
         let name = key.name.clone();
         self.keep_version(step, id);
-        self.put(step, id, Change::Gone);
+        self.put(step, id, Change::Deleted);
         self.serve_lock(step, &name);
     }
 
@@ -231,40 +231,43 @@ impl Keyspace {
     /// Removes the key if it has expired, so that a write does not find it.
     pub(crate) fn expire(&mut self, step: &mut Step<'_>, name: &str) {
         let found = self.store.find(name);
-        if let Some(id) = found.filter(|key| key.is_over(step.now)).map(|key| key.id) {
+        if let Some(id) = found
+            .filter(|key| key.is_expired(step.now))
+            .map(|key| key.id)
+        {
             self.remove(step, id);
         }
     }
 
     /// Hands list items to waiting clients.
     pub(crate) fn serve_items(&mut self, step: &mut Step<'_>, name: &str) {
-        while self.waits.has(Line::Items, name) {
+        while self.waits.has(WaitKind::Items, name) {
             let Ok(Some(key)) = self.live_of(step.now, name, KeyType::List) else {
                 return;
             };
             let id = key.id;
-            let Some(wait) = self.next_wait(step, Line::Items, name) else {
+            let Some(wait) = self.next_wait(step, WaitKind::Items, name) else {
                 return;
             };
             let Wanted::Item { side } = wait.1 else {
                 continue;
             };
             let taken = self.take_item(step, id, side);
-            step.answers.push((wait.0, taken));
+            step.replies.push((wait.0, taken));
         }
     }
 
     /// Grants a free lock to the next waiter.
     pub(crate) fn serve_lock(&mut self, step: &mut Step<'_>, name: &str) {
-        let is_wanted = self.waits.has(Line::Locks, name);
+        let is_wanted = self.waits.has(WaitKind::Locks, name);
         if !is_wanted || self.live(step.now, name).is_some() {
             return;
         }
-        if let Some((reply, wanted)) = self.next_wait(step, Line::Locks, name)
+        if let Some((reply, wanted)) = self.next_wait(step, WaitKind::Locks, name)
             && let Wanted::Lock { ttl_ms } = wanted
         {
             let granted = self.grant(step, name, ttl_ms, true);
-            step.answers.push((reply, Ok(granted)));
+            step.replies.push((reply, Ok(granted)));
         }
     }
 
@@ -272,7 +275,7 @@ impl Keyspace {
     fn next_wait(
         &mut self,
         step: &mut Step<'_>,
-        line: Line,
+        line: WaitKind,
         name: &str,
     ) -> Option<(ReplyTo, Wanted)> {
         self.end_waits(step, usize::MAX);
@@ -283,10 +286,10 @@ impl Keyspace {
     /// Times out at most `max` overdue waits. Returns true if more may be due.
     fn end_waits(&mut self, step: &mut Step<'_>, max: usize) -> bool {
         for _ in 0..max {
-            let Some(wait) = self.waits.take_over(step.now) else {
+            let Some(wait) = self.waits.take_timed_out(step.now) else {
                 return false;
             };
-            step.answers.push((wait.reply, Err(KeyError::TimedOut)));
+            step.replies.push((wait.reply, Err(KvError::TimedOut)));
         }
         true
     }
@@ -301,7 +304,7 @@ impl Keyspace {
             };
             self.remove(step, id);
         }
-        self.store.dig(budget);
+        self.store.free_garbage(budget);
     }
 
     /// The next key expiry or wait timeout.

@@ -10,7 +10,7 @@ use super::change::{Change, Counters};
 use super::datum::KeyType;
 use super::ids::IdMap;
 use crate::Lsn;
-use crate::collections::table::SteadyTable;
+use crate::collections::table::IncrementalTable;
 
 /// Deleted collections larger than this are freed incrementally.
 const DROPPED_AT_ONCE: usize = 1_000;
@@ -24,7 +24,7 @@ pub(crate) struct Store {
     pub(crate) counters: Counters,
     /// Name hashes with ids, so that growing the table reads no names. Empty during recovery, when
     /// two keys may briefly share a name.
-    index: SteadyTable<(u64, u64)>,
+    index: IncrementalTable<(u64, u64)>,
     /// Caches the last lookup, since a command looks up its key several times.
     found_last: Cell<Option<u64>>,
     /// Expiry times with key ids.
@@ -33,7 +33,7 @@ pub(crate) struct Store {
     hasher: RandomState,
     bytes: usize,
     /// Deleted collections awaiting incremental cleanup, with their sizes.
-    buried: Vec<(usize, Body)>,
+    garbage: Vec<(usize, Body)>,
 }
 
 impl Store {
@@ -41,13 +41,13 @@ impl Store {
         Self {
             keys: IdMap::new(),
             counters: Counters::default(),
-            index: SteadyTable::new(),
+            index: IncrementalTable::new(),
             found_last: Cell::new(None),
             timers: BTreeSet::new(),
             is_live: false,
             hasher: hasher.clone(),
             bytes: 0,
-            buried: Vec::new(),
+            garbage: Vec::new(),
         }
     }
 
@@ -81,7 +81,7 @@ impl Store {
     }
 
     /// After salvage: removes empty collections and all but the newest key of each name.
-    pub(crate) fn mend(&mut self) {
+    pub(crate) fn repair(&mut self) {
         let mut newest: BTreeMap<&str, u64> = BTreeMap::new();
         let mut bad = Vec::new();
         for (id, key) in self.keys.iter() {
@@ -143,7 +143,7 @@ impl Store {
         self.timers.remove(&(key.expires_at, id));
         let hash = self.hasher.hash_one(&*key.name);
         self.index.remove(hash, |(_, other)| *other == id);
-        self.index.give_back(PARTS_KEPT);
+        self.index.shrink_if_empty(PARTS_KEPT);
     }
 
     /// Applies one change. A change to a missing key or one of another type is ignored: a snapshot
@@ -156,7 +156,7 @@ impl Store {
                 expires_at,
                 name,
             } => self.create(id, of, expires_at, name),
-            Change::Gone => self.remove(id),
+            Change::Deleted => self.remove(id),
             Change::Renamed { name } => {
                 self.leave(id);
                 self.change(id, |key| key.name = name);
@@ -183,14 +183,14 @@ impl Store {
             | Change::Version { .. }
             | Change::Counter { .. }
             | Change::Field { .. }
-            | Change::FieldGone { .. }
+            | Change::FieldRemoved { .. }
             | Change::Items { .. }
-            | Change::ItemGone { .. }
+            | Change::ItemRemoved { .. }
             | Change::Bounds { .. }
             | Change::Members { .. }
-            | Change::MembersGone { .. }
+            | Change::MembersRemoved { .. }
             | Change::Score { .. }
-            | Change::ScoreGone { .. }) => {
+            | Change::ScoreRemoved { .. }) => {
                 self.change(id, |key| apply_to(&mut key.body, change));
             }
         }
@@ -224,7 +224,7 @@ impl Store {
         self.leave(id);
         if let Some(key) = self.keys.remove(id) {
             self.bytes -= key.memory_bytes();
-            self.bury(key.body);
+            self.defer_drop(key.body);
         }
     }
 
@@ -239,30 +239,30 @@ impl Store {
             }
         });
         if let Some(left) = left {
-            self.bury(Body::List(Box::new(left)));
+            self.defer_drop(Body::List(Box::new(left)));
         }
     }
 
-    fn bury(&mut self, body: Body) {
+    fn defer_drop(&mut self, body: Body) {
         if body.len() > DROPPED_AT_ONCE {
             let bytes = body.memory_bytes();
             self.bytes += bytes;
-            self.buried.push((bytes, body));
+            self.garbage.push((bytes, body));
         }
     }
 
-    pub(crate) const fn has_buried(&self) -> bool {
-        !self.buried.is_empty()
+    pub(crate) const fn has_garbage(&self) -> bool {
+        !self.garbage.is_empty()
     }
 
     /// Frees about `budget` elements of deleted collections.
-    pub(crate) fn dig(&mut self, budget: usize) {
+    pub(crate) fn free_garbage(&mut self, budget: usize) {
         for _ in 0..budget {
-            let Some((_, body)) = self.buried.last_mut() else {
+            let Some((_, body)) = self.garbage.last_mut() else {
                 return;
             };
             if !body.shrink()
-                && let Some((bytes, _)) = self.buried.pop()
+                && let Some((bytes, _)) = self.garbage.pop()
             {
                 self.bytes -= bytes;
             }
@@ -271,9 +271,9 @@ impl Store {
 
     pub(crate) fn assert_invariants(&self) {
         let keys = self.keys.iter().map(|(_, key)| key.memory_bytes());
-        let buried = self.buried.iter().map(|(bytes, _)| *bytes);
+        let garbage = self.garbage.iter().map(|(bytes, _)| *bytes);
         assert_eq!(
-            keys.chain(buried).sum::<usize>(),
+            keys.chain(garbage).sum::<usize>(),
             self.bytes,
             "bytes of keys"
         );
@@ -311,26 +311,26 @@ fn apply_to(body: &mut Body, change: Change) {
         }
         (Body::Counter(counter), Change::Counter { value }) => *counter = value,
         (Body::Map(map), Change::Field { field, datum }) => map.set(field, datum),
-        (Body::Map(map), Change::FieldGone { field }) => map.remove(&field),
+        (Body::Map(map), Change::FieldRemoved { field }) => map.remove(&field),
         (Body::List(list), Change::Items { first, items }) => {
             for (position, item) in (first..=i64::MAX).zip(items) {
                 list.put(position, item);
             }
         }
-        (Body::List(list), Change::ItemGone { position }) => _ = list.take(position),
+        (Body::List(list), Change::ItemRemoved { position }) => _ = list.take(position),
         (Body::List(list), Change::Bounds { low, high }) => list.widen((low, high)),
         (Body::Set(set), Change::Members { members }) => {
             for member in members {
                 set.add(member);
             }
         }
-        (Body::Set(set), Change::MembersGone { members }) => {
+        (Body::Set(set), Change::MembersRemoved { members }) => {
             for member in members {
                 set.remove(&member);
             }
         }
         (Body::Ranking(ranking), Change::Score { member, score }) => ranking.set(&member, score),
-        (Body::Ranking(ranking), Change::ScoreGone { member }) => _ = ranking.remove(&member),
+        (Body::Ranking(ranking), Change::ScoreRemoved { member }) => _ = ranking.remove(&member),
         (Body::Lock { token }, Change::Lock { token: t }) => *token = t,
         (Body::Value { version, .. }, Change::Version { version: v }) => *version = v,
         _ => {}

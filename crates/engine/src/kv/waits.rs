@@ -16,7 +16,7 @@ pub(crate) enum Wanted {
 
 /// A key has one wait list per kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Line {
+pub(crate) enum WaitKind {
     Items,
     Locks,
 }
@@ -31,10 +31,10 @@ pub(crate) struct Wait {
 }
 
 impl Wanted {
-    const fn line(self) -> Line {
+    const fn line(self) -> WaitKind {
         match self {
-            Self::Item { .. } => Line::Items,
-            Self::Lock { .. } => Line::Locks,
+            Self::Item { .. } => WaitKind::Items,
+            Self::Lock { .. } => WaitKind::Locks,
         }
     }
 }
@@ -44,7 +44,7 @@ impl Wanted {
 pub(crate) struct Waits {
     /// By arrival number.
     all: BTreeMap<u64, Wait>,
-    lines: BTreeMap<(Line, Box<str>), BTreeSet<u64>>,
+    lines: BTreeMap<(WaitKind, Box<str>), BTreeSet<u64>>,
     by_reply: BTreeMap<ReplyTo, u64>,
     ends: BTreeSet<(Millis, u64)>,
     arrived: u64,
@@ -68,11 +68,11 @@ impl Waits {
         self.all.insert(number, wait);
     }
 
-    pub(crate) fn has(&self, line: Line, key: &str) -> bool {
+    pub(crate) fn has(&self, line: WaitKind, key: &str) -> bool {
         !self.lines.is_empty() && self.lines.contains_key(&(line, key.into()))
     }
 
-    pub(crate) fn take_first(&mut self, line: Line, key: &str) -> Option<Wait> {
+    pub(crate) fn take_first(&mut self, line: WaitKind, key: &str) -> Option<Wait> {
         if self.lines.is_empty() {
             return None;
         }
@@ -88,7 +88,7 @@ impl Waits {
     }
 
     /// Removes a wait whose deadline has passed.
-    pub(crate) fn take_over(&mut self, now: Millis) -> Option<Wait> {
+    pub(crate) fn take_timed_out(&mut self, now: Millis) -> Option<Wait> {
         let (ends_at, number) = self.ends.first().copied()?;
         if ends_at > now {
             return None;
@@ -132,8 +132,8 @@ impl Waits {
     pub(crate) fn assert_invariants(&self) {
         assert_eq!(self.all.len(), self.by_reply.len());
         assert_eq!(self.all.len(), self.ends.len());
-        let in_lines = self.lines.values().map(BTreeSet::len);
-        assert_eq!(self.all.len(), in_lines.sum::<usize>());
+        let in_wait_lists = self.lines.values().map(BTreeSet::len);
+        assert_eq!(self.all.len(), in_wait_lists.sum::<usize>());
         assert!(self.lines.values().all(|line| !line.is_empty()));
     }
 }

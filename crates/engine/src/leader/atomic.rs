@@ -22,9 +22,9 @@ const MESSAGE_BYTES_MAX: usize = 160;
 /// Bytes remaining in an atomic step's record. An oversized record fails the log, so any step whose
 /// size a client controls must reserve here first.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Room(usize);
+pub(crate) struct AtomicBudget(usize);
 
-impl Room {
+impl AtomicBudget {
     pub(crate) fn take_settlements(&mut self, count: usize) -> Result<(), PublishError> {
         self.take(count.saturating_mul(MESSAGE_BYTES_MAX))
     }
@@ -96,13 +96,13 @@ impl Atomic {
 }
 
 /// A journal that buffers appended records and delegates everything else.
-struct Gather<'a> {
+struct BufferedJournal<'a> {
     journal: &'a mut dyn Journal,
     record: Vec<u8>,
     count: u32,
 }
 
-impl Journal for Gather<'_> {
+impl Journal for BufferedJournal<'_> {
     fn append(&mut self, record: &[u8]) -> Lsn {
         put_long(&mut self.record, record);
         self.count += 1;
@@ -141,8 +141,8 @@ impl Journal for Gather<'_> {
         self.journal.read_page(slot, into)
     }
 
-    fn note_deliveries(&mut self, record: &[u8]) {
-        self.journal.note_deliveries(record);
+    fn journal_deliveries(&mut self, record: &[u8]) {
+        self.journal.journal_deliveries(record);
     }
 
     fn free_page(&mut self, slot: PageSlot) {
@@ -151,8 +151,8 @@ impl Journal for Gather<'_> {
 }
 
 impl Engine {
-    pub(crate) const fn atomic_room(&self) -> Room {
-        Room(self.config.limits.atomic_bytes_max)
+    pub(crate) const fn atomic_budget(&self) -> AtomicBudget {
+        AtomicBudget(self.config.limits.atomic_bytes_max)
     }
 
     /// Runs a step whose records survive a crash together or not at all. What it stores must fit
@@ -170,19 +170,19 @@ impl Engine {
         self.atomic.is_open = true;
         let mut record = core::mem::take(&mut self.atomic.record);
         begin(&mut record, Kind::Atomic, QueueId(0), cx.now);
-        let mut gather = Gather {
+        let mut buffered = BufferedJournal {
             journal: cx.journal,
             record,
             count: 0,
         };
         let inner = &mut Cx {
             now: cx.now,
-            journal: &mut gather,
+            journal: &mut buffered,
             out: cx.out,
         };
         let result = step(self, inner);
         self.finish_store(inner);
-        let (record, count) = (gather.record, gather.count);
+        let (record, count) = (buffered.record, buffered.count);
         self.atomic.is_open = false;
         self.finish_atomic(cx, &record, count);
         if record.capacity() <= 4 << 20 {

@@ -13,14 +13,14 @@ use crate::{Engine, Millis};
 const SLICE_BUCKETS: usize = 1024;
 /// Deleted queues awaiting cleanup.
 #[derive(Debug, Default)]
-pub(crate) struct Graveyard {
-    graves: Vec<Grave>,
-    garbage: Vec<Grave>,
+pub(crate) struct DeletedQueues {
+    pending: Vec<DeletedQueue>,
+    garbage: Vec<DeletedQueue>,
 }
 
 /// A deleted queue and its cleanup progress.
 #[derive(Debug)]
-struct Grave {
+struct DeletedQueue {
     index: QueueIndex,
     queue: Box<Queue>,
     cursor: ReleaseCursor,
@@ -30,12 +30,12 @@ struct Grave {
 #[derive(Debug)]
 pub struct Garbage {
     #[expect(dead_code, reason = "it is only dropped")]
-    graves: Vec<Grave>,
+    pending: Vec<DeletedQueue>,
 }
 
-impl Graveyard {
+impl DeletedQueues {
     pub(crate) fn add(&mut self, index: QueueIndex, queue: Box<Queue>) {
-        self.graves.push(Grave {
+        self.pending.push(DeletedQueue {
             index,
             queue,
             cursor: ReleaseCursor::default(),
@@ -43,17 +43,17 @@ impl Graveyard {
     }
 
     pub(crate) const fn is_empty(&self) -> bool {
-        self.graves.is_empty()
+        self.pending.is_empty()
     }
 
     /// The queues not yet cleaned up.
     pub(crate) fn queues(&self) -> impl Iterator<Item = &Queue> {
-        self.graves.iter().map(|grave| &*grave.queue)
+        self.pending.iter().map(|deleted| &*deleted.queue)
     }
 
     /// Whether a deleted queue still occupies this index.
     pub(crate) fn holds(&self, index: QueueIndex) -> bool {
-        self.graves.iter().any(|grave| grave.index == index)
+        self.pending.iter().any(|deleted| deleted.index == index)
     }
 }
 
@@ -61,41 +61,43 @@ impl Engine {
     /// Takes the memory of cleaned-up queues, if any. Drop it on a background thread.
     #[must_use]
     pub fn take_garbage(&mut self) -> Option<Garbage> {
-        let graves = core::mem::take(&mut self.graveyard.garbage);
-        (!graves.is_empty()).then_some(Garbage { graves })
+        let pending = core::mem::take(&mut self.deleted_queues.garbage);
+        (!pending.is_empty()).then_some(Garbage { pending })
     }
 
     /// Runs one cleanup slice on the most recently deleted queue.
-    pub(crate) fn dismantle(&mut self, cx: &mut Cx<'_>) {
-        let Some(mut grave) = self.graveyard.graves.pop() else {
+    pub(crate) fn clean_up_deleted(&mut self, cx: &mut Cx<'_>) {
+        let Some(mut deleted) = self.deleted_queues.pending.pop() else {
             return;
         };
-        if !self.dismantle_slice(cx, &mut grave) {
-            self.graveyard.graves.push(grave);
+        if !self.clean_up_slice(cx, &mut deleted) {
+            self.deleted_queues.pending.push(deleted);
             return;
         }
-        self.queue_bytes = self.queue_bytes.saturating_sub(grave.queue.memory_counted);
-        self.state.queues.free_index(grave.index);
-        self.graveyard.garbage.push(grave);
+        self.queue_bytes = self
+            .queue_bytes
+            .saturating_sub(deleted.queue.memory_counted);
+        self.state.queues.free_index(deleted.index);
+        self.deleted_queues.garbage.push(deleted);
     }
 
     /// Returns true when only memory remains to be freed.
-    fn dismantle_slice(&mut self, cx: &mut Cx<'_>, grave: &mut Grave) -> bool {
-        if !self.forget_some_units(cx.now, grave) {
+    fn clean_up_slice(&mut self, cx: &mut Cx<'_>, deleted: &mut DeletedQueue) -> bool {
+        if !self.forget_some_waiters(cx.now, deleted) {
             return false;
         }
         let free_page = |slot| cx.journal.free_page(slot);
-        grave
+        deleted
             .queue
             .state
-            .release(&mut grave.cursor, &mut self.storage.segments, free_page)
+            .release(&mut deleted.cursor, &mut self.storage.segments, free_page)
     }
 
-    fn forget_some_units(&mut self, now: Millis, grave: &mut Grave) -> bool {
+    fn forget_some_waiters(&mut self, now: Millis, deleted: &mut DeletedQueue) -> bool {
         let mut buckets = Vec::new();
-        let throttled = &mut grave.queue.throttled;
+        let throttled = &mut deleted.queue.throttled;
         let done = throttled.forget_some(SLICE_BUCKETS, &mut buckets);
-        self.forget_units(now, grave.index, &buckets);
+        self.forget_waiters(now, deleted.index, &buckets);
         done
     }
 }

@@ -25,7 +25,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use self::admin::jobs::Job;
 use self::atomic::Atomic;
-use self::cleanup::Graveyard;
+use self::cleanup::DeletedQueues;
 use self::dead_letter::departures::DeadLettering;
 use self::delivery::PassScratch;
 use self::delivery::consumers::Consumers;
@@ -40,12 +40,11 @@ use self::watch::Watches;
 use crate::api::ids::QueueIndex;
 use crate::record::RecordWriter;
 use crate::record::catalog::CatalogRecord;
-use crate::state::Change;
-use crate::state::State;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::Slot;
-use crate::state::snapshot::Capture;
+use crate::state::snapshot::SnapshotProgress;
 use crate::state::topology::Topology;
+use crate::state::{Change, State};
 use crate::storage::Storage;
 use crate::throttle::registry::Throttles;
 use crate::{ConnId, DeliveryBatch, EngineConfig, Event, Journal, Lsn, Millis, Output, Request};
@@ -63,8 +62,8 @@ pub struct Engine {
     throttles: Throttles,
     scripts: Scripts,
     dead_lettering: DeadLettering,
-    graveyard: Graveyard,
-    capture: Option<Capture>,
+    deleted_queues: DeletedQueues,
+    snapshot: Option<SnapshotProgress>,
     space: Space,
     ids: MessageIds,
     /// The log position after the newest record that changed a queue, an exchange or a binding.
@@ -72,7 +71,7 @@ pub struct Engine {
     /// Approximate memory of all queues, deleted ones included.
     queue_bytes: usize,
     /// The number of queue names generated so far.
-    names_given: u64,
+    names_generated: u64,
     /// See [`Self::on_preparing`].
     is_preparing: bool,
 
@@ -89,7 +88,7 @@ pub struct Engine {
 pub(crate) struct Agenda {
     timers: BTreeSet<(Millis, QueueIndex)>,
     /// Consumers with an acknowledgement timeout or a limited wait.
-    alarms: BTreeSet<(Millis, u32)>,
+    ack_timers: BTreeSet<(Millis, u32)>,
     /// Queues with a ready message and a consumer that can take it, in the order of their turns.
     runnable: VecDeque<QueueIndex>,
     /// Queues with messages that expire unless they are delivered in this step, and the time
@@ -104,8 +103,8 @@ pub(crate) struct Agenda {
 impl Agenda {
     fn next_timer(&self) -> Option<Millis> {
         let queue = self.timers.first().map(|(at, _)| *at);
-        let alarm = self.alarms.first().map(|(at, _)| *at);
-        [queue, alarm].into_iter().flatten().min()
+        let ack_timer = self.ack_timers.first().map(|(at, _)| *at);
+        [queue, ack_timer].into_iter().flatten().min()
     }
 
     fn has_work(&self, now: Millis) -> bool {
@@ -176,7 +175,7 @@ impl Engine {
                 settle,
             } => self.on_transaction(cx, reply, (&publish, &settle)),
             Request::Admin { reply, request } => self.on_admin(cx, reply, request),
-            Request::Keys { reply, request } => self.on_keys(cx, reply, request),
+            Request::Keys { reply, request } => self.on_kv(cx, reply, request),
             Request::CancelWait { reply } => self.on_cancel_wait(cx, reply),
             Request::GotUndelivered { conn, batch } => {
                 self.on_got_undelivered(cx, conn, *batch);
@@ -188,17 +187,17 @@ impl Engine {
                 reply,
                 vhost,
                 answer,
-            } => self.on_keys_undelivered(cx, reply, (vhost, *answer)),
+            } => self.on_kv_undelivered(cx, reply, (vhost, *answer)),
             Request::ScriptDone { job, outcome } => self.on_script_done(cx, *job, outcome),
         }
         self.routes.plan.clear();
         if !self.dead_lettering.is_costly {
-            self.run_departures(cx);
+            self.run_dead_letters(cx);
         }
         self.end_watches(cx);
         self.deliver_instant(cx);
         self.run_scripts(cx);
-        self.make_pages(cx, WRITES_MAX);
+        self.write_pages(cx, WRITES_MAX);
     }
 
     /// Runs one bounded pass: due timers, slices of long operations, then deliveries. Returns true
@@ -207,33 +206,37 @@ impl Engine {
     pub fn run(&mut self, now: Millis, journal: &mut dyn Journal, out: &mut Vec<Output>) -> bool {
         let cx = &mut Cx { now, journal, out };
         self.routes.plan.clear();
-        self.run_alarms(cx);
+        self.run_ack_timers(cx);
         self.run_timers(cx);
-        self.run_keys(cx);
+        self.run_kv(cx);
         self.run_throttles(cx);
-        self.dismantle(cx);
+        self.clean_up_deleted(cx);
         self.run_returns(cx);
         self.run_jobs(cx);
-        self.run_departures(cx);
+        self.run_dead_letters(cx);
         self.end_watches(cx);
         self.deliver_instant(cx);
         self.run_scripts(cx);
         self.deliver(cx);
-        self.make_pages(cx, WRITES_MAX);
+        self.write_pages(cx, WRITES_MAX);
         self.agenda.has_work(now)
             || self.throttles.has_work(now)
             || self.state.keyspaces.has_work(now)
-            || self.has_departures()
+            || self.has_pending_dead_letters()
             || self.dead_lettering.is_costly
             || self.scripts.has_work()
-            || !self.graveyard.is_empty()
+            || !self.deleted_queues.is_empty()
     }
 
     /// When `run` must next be called if no request arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
-        let keys = self.state.keyspaces.next_time();
-        let times = [self.agenda.next_timer(), self.throttles.next_time(), keys];
+        let kv = self.state.keyspaces.next_time();
+        let times = [
+            self.agenda.next_timer(),
+            self.throttles.next_time(),
+            kv,
+        ];
         times.into_iter().flatten().min()
     }
 
@@ -331,7 +334,12 @@ impl Engine {
 
     /// Call after changing a queue: sweeps it, arms its timer and schedules it for delivery.
     pub(crate) fn touch(&mut self, index: QueueIndex) {
-        if self.state.queues.get(index).is_some_and(|it| it.hands_over) {
+        if self
+            .state
+            .queues
+            .get(index)
+            .is_some_and(|it| it.awaits_handover)
+        {
             self.choose_active(index);
         }
         let queue = self.state.queues.at_mut(index);
@@ -375,7 +383,7 @@ impl Engine {
                 self.state.topology.knows_watch(exchange, pattern, id)
             });
         let mut needed = self
-            .graveyard
+            .deleted_queues
             .queues()
             .map(|queue| queue.segment_refs())
             .sum::<u64>();
@@ -406,7 +414,7 @@ impl Engine {
             });
             assert!(armed, "{name} has a deadline without a timer");
         }
-        self.assert_units();
+        self.assert_waiters();
         assert_eq!(
             needed,
             self.storage.segments.total(),
@@ -414,7 +422,7 @@ impl Engine {
         );
         let all = self.state.queues.iter().map(|(_, queue)| queue);
         let counted = all
-            .chain(self.graveyard.queues())
+            .chain(self.deleted_queues.queues())
             .map(|it| it.memory_counted);
         assert_eq!(counted.sum::<usize>(), self.queue_bytes, "memory of queues");
         let left = (self.pass.positions.len(), self.pass.untimed.len());

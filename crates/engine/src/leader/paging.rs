@@ -5,7 +5,7 @@
 
 use super::Cx;
 use super::queue::Queue;
-use super::queue::lines::LineCursor;
+use super::queue::lines::WaitListCursor;
 use super::queue::picks::{LaneWalk, Taken};
 use crate::api::ids::QueueIndex;
 use crate::record::image::encode_page_loaded;
@@ -32,7 +32,7 @@ pub(crate) enum Next<'a> {
 
 /// The result of taking a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Took<T = Slot> {
+pub(crate) enum TakeResult<T = Slot> {
     Message(T),
     Nothing,
     /// A page must be read, but this step's read budget is exhausted.
@@ -49,7 +49,7 @@ impl Engine {
     /// The slots of all pages that the engine needs, unordered.
     pub fn page_slots(&self) -> impl Iterator<Item = PageSlot> {
         let queues = self.state.queues.iter().map(|(_, queue)| queue);
-        let queues = queues.chain(self.graveyard.queues());
+        let queues = queues.chain(self.deleted_queues.queues());
         queues
             .flat_map(|queue| queue.keys.pages())
             .map(|(_, page)| page.slot)
@@ -62,18 +62,18 @@ impl Engine {
         (index, limit): (QueueIndex, u64),
         next: &mut Next<'_>,
         reads: &mut u32,
-    ) -> Took {
+    ) -> TakeResult {
         loop {
             let queue = self.state.queues.at_mut(index);
-            let (mut fresh, mut all) = (LineCursor::default(), u32::MAX);
-            let (lines, looks) = match next {
+            let (mut fresh, mut all) = (WaitListCursor::default(), u32::MAX);
+            let (wait_lists, visits) = match next {
                 Next::Oldest => (&mut fresh, &mut all),
-                Next::Any(walk) => (&mut walk.lines, &mut walk.looks),
+                Next::Any(walk) => (&mut walk.wait_lists, &mut walk.visits),
             };
-            if queue.throttled.in_lines > 0
-                && let Some(slot) = queue.take_from_lines(lines, limit, looks)
+            if queue.throttled.in_wait_lists > 0
+                && let Some(slot) = queue.take_from_wait_lists(wait_lists, limit, visits)
             {
-                return Took::Message(slot);
+                return TakeResult::Message(slot);
             }
             let taken = match next {
                 Next::Oldest => queue.lanes.take_oldest(&queue.state.entries, limit),
@@ -82,10 +82,10 @@ impl Engine {
             match taken {
                 Taken::Message(slot) => {
                     self.unwake(cx.now, index, slot);
-                    return Took::Message(slot);
+                    return TakeResult::Message(slot);
                 }
-                Taken::Nothing => return Took::Nothing,
-                Taken::InPage(_) if *reads == 0 => return Took::OutOfReads,
+                Taken::Nothing => return TakeResult::Nothing,
+                Taken::InPage(_) if *reads == 0 => return TakeResult::OutOfReads,
                 Taken::InPage(lane) => {
                     *reads -= 1;
                     self.load_page(cx, index, lane);
@@ -127,7 +127,7 @@ impl Engine {
 
     /// Makes pages of what is far behind in its lane, `most` at most. The record under construction is finished: before that its
     /// messages have no place in the log.
-    pub(crate) fn make_pages(&mut self, cx: &mut Cx<'_>, most: u32) {
+    pub(crate) fn write_pages(&mut self, cx: &mut Cx<'_>, most: u32) {
         let mut left = most;
         while left > 0
             && let Some(index) = self.agenda.to_page.pop()
@@ -139,7 +139,7 @@ impl Engine {
             while left > 0
                 && let Some(lane) = self.state.queues.at_mut(index).lanes.pop_full()
             {
-                while left > 0 && self.make_page(cx, index, lane) {
+                while left > 0 && self.page_out(cx, index, lane) {
                     left -= 1;
                 }
                 if left == 0 {
@@ -151,7 +151,7 @@ impl Engine {
     }
 
     /// Writes one page from a lane's back. False if that is too short or the write fails.
-    fn make_page(&mut self, cx: &mut Cx<'_>, index: QueueIndex, lane: u32) -> bool {
+    fn page_out(&mut self, cx: &mut Cx<'_>, index: QueueIndex, lane: u32) -> bool {
         let Queue { state, lanes, .. } = self.state.queues.at_mut(index);
         let Some(slots) = lanes.next_page(&state.entries, lane) else {
             return false;

@@ -17,7 +17,7 @@ use crate::{Engine, Journal, Lsn, QueueId};
 pub struct Survivor {
     queue: QueueId,
     position: u64,
-    place: SurvivorPlace,
+    place: SurvivorLocation,
     /// The content's location.
     pub at: Lsn,
     /// The content's length.
@@ -26,7 +26,7 @@ pub struct Survivor {
 
 /// Where a survivor was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum SurvivorPlace {
+enum SurvivorLocation {
     Memory(Slot),
     /// In the page with this id and first position.
     Page {
@@ -104,24 +104,24 @@ impl Engine {
             cursor.among_pages = true;
             return;
         };
-        let looks = (*left + 1).saturating_mul(SLOTS_PER_COST);
-        for slot in queue.entries.live_slots(cursor.slot, looks) {
+        let visits = (*left + 1).saturating_mul(SLOTS_PER_COST);
+        for slot in queue.entries.live_slots(cursor.slot, visits) {
             let entry = queue.entries.at(slot);
             let durable = !entry.flags.has(Flags::TRANSIENT);
             if durable && victims.contains(&segments.segment_of(entry.at)) {
                 out.push(Survivor {
                     queue: queue.identity().id,
                     position: entry.position,
-                    place: SurvivorPlace::Memory(slot),
+                    place: SurvivorLocation::Memory(slot),
                     at: entry.at,
                     len: entry.len,
                 });
             }
         }
         let slots = queue.entries.slots();
-        let looked = looks.min(slots.saturating_sub(cursor.slot));
+        let looked = visits.min(slots.saturating_sub(cursor.slot));
         *left = left.saturating_sub(looked / SLOTS_PER_COST);
-        cursor.slot = cursor.slot.saturating_add(looks);
+        cursor.slot = cursor.slot.saturating_add(visits);
         cursor.among_pages = cursor.slot >= slots;
     }
 
@@ -139,16 +139,16 @@ impl Engine {
                 return true;
             };
             let id = queue.identity().id;
-            let mut looks = left.saturating_add(1);
-            let before = looks;
+            let mut visits = left.saturating_add(1);
+            let before = visits;
             let is_wanted = |page: &PageRef| page.segments.iter().any(|it| victims.contains(&it.0));
             let found = queue
                 .keys
-                .next_page(&mut cursor.page, &mut looks, is_wanted)
+                .next_page(&mut cursor.page, &mut visits, is_wanted)
                 .cloned();
-            *left = left.saturating_sub(before - looks);
+            *left = left.saturating_sub(before - visits);
             let Some(page) = found else {
-                return looks > 0;
+                return visits > 0;
             };
             *left = left.saturating_sub(page.count);
             let lane = cursor.page.lane;
@@ -167,7 +167,7 @@ impl Engine {
         victims: &BTreeSet<u64>,
         out: &mut Vec<Survivor>,
     ) {
-        let place = SurvivorPlace::Page {
+        let place = SurvivorLocation::Page {
             lane,
             id: page.id,
             first: page.first,
@@ -204,8 +204,8 @@ impl Engine {
                 continue;
             };
             match of.1 {
-                SurvivorPlace::Memory(slot) => self.relocate_entry(index, slot, first),
-                SurvivorPlace::Page { lane, id, first } => {
+                SurvivorLocation::Memory(slot) => self.relocate_entry(index, slot, first),
+                SurvivorLocation::Page { lane, id, first } => {
                     self.relocate_page(journal, index, (lane, id, first), these);
                 }
             }

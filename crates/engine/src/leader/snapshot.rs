@@ -1,6 +1,6 @@
 //! Snapshots, and the log segments that the engine still needs.
 
-use crate::state::snapshot::Capture;
+use crate::state::snapshot::SnapshotProgress;
 use crate::{Engine, Journal, Lsn, Millis, SegmentUse};
 
 impl Engine {
@@ -22,14 +22,14 @@ impl Engine {
     }
 
     /// Begins a snapshot of the state at the end of the journal, and returns that position.
-    /// Call [`Self::capture_slice`] until the snapshot is complete.
+    /// Call [`Self::snapshot_slice`] until the snapshot is complete.
     ///
     /// # Panics
     /// If a snapshot is in progress.
-    pub fn begin_capture(&mut self, now: Millis, journal: &dyn Journal) -> Lsn {
-        assert!(self.capture.is_none(), "one snapshot at a time");
+    pub fn begin_snapshot(&mut self, now: Millis, journal: &dyn Journal) -> Lsn {
+        assert!(self.snapshot.is_none(), "one snapshot at a time");
         let now = now.max(self.ids.newest());
-        self.capture = Some(Capture::begin(&self.state, now, journal.end()));
+        self.snapshot = Some(SnapshotProgress::begin(&self.state, now, journal.end()));
         journal.end()
     }
 
@@ -37,10 +37,10 @@ impl Engine {
     /// progress any more.
     ///
     /// Replaying all its records, and then the log from its position, gives the current state.
-    pub fn capture_slice(&mut self, budget: usize, out: &mut Vec<Vec<u8>>) -> bool {
-        let capture = self.capture.take();
-        self.capture =
-            capture.and_then(|it| it.advance(&mut self.state, &self.throttles, budget, out));
-        self.capture.is_none()
+    pub fn snapshot_slice(&mut self, budget: usize, out: &mut Vec<Vec<u8>>) -> bool {
+        let snapshot = self.snapshot.take();
+        self.snapshot =
+            snapshot.and_then(|it| it.advance(&mut self.state, &self.throttles, budget, out));
+        self.snapshot.is_none()
     }
 }

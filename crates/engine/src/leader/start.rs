@@ -1,7 +1,7 @@
 //! Ends recovery by deriving the leader state from the replicated state.
 
 use super::atomic::Atomic;
-use super::cleanup::Graveyard;
+use super::cleanup::DeletedQueues;
 use super::dead_letter::departures::DeadLettering;
 use super::delivery::PassScratch;
 use super::delivery::consumers::Consumers;
@@ -43,8 +43,8 @@ impl Engine {
             throttles: replica.throttles.finish(now, end),
             scripts: Scripts::default(),
             dead_lettering: DeadLettering::default(),
-            graveyard: Graveyard::default(),
-            capture: None,
+            deleted_queues: DeletedQueues::default(),
+            snapshot: None,
             space: Space {
                 is_full: false,
                 lacks_only_memory: false,
@@ -53,7 +53,7 @@ impl Engine {
             ids,
             catalog_lsn: end,
             queue_bytes: 0,
-            names_given: 0,
+            names_generated: 0,
             is_preparing: false,
             record: Vec::new(),
             store: StoreScratch::default(),
@@ -77,12 +77,12 @@ impl Engine {
             journal,
             out: &mut Vec::new(),
         };
-        engine.write_noted(cx, replica.journaled);
+        engine.write_journaled(cx, replica.journaled);
         engine.delete_transient(cx);
         engine.run_timers(cx);
-        engine.run_keys(cx);
+        engine.run_kv(cx);
         engine.drop_overflows(cx);
-        engine.make_pages(cx, u32::MAX);
+        engine.write_pages(cx, u32::MAX);
         Ok(engine)
     }
 

@@ -41,12 +41,12 @@ impl Engine {
         }
         self.expire_leases(cx, index, TIMER_STEPS);
         self.expire_due(cx, index, TIMER_STEPS);
-        self.retry_departures(index, cx.now);
+        self.retry_dead_letters(index, cx.now);
         self.state
             .queues
             .at_mut(index)
             .state
-            .forget_keys(cx.now, TIMER_STEPS);
+            .expire_dedup_keys(cx.now, TIMER_STEPS);
         self.touch(index);
     }
 }

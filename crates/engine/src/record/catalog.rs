@@ -112,7 +112,7 @@ impl CatalogRecord {
 }
 
 /// Maximum deleted exchanges accepted in one record.
-const GONE_MAX: usize = 1 << 20;
+const DELETED_MAX: usize = 1 << 20;
 
 /// Appends the exchanges removed by a cascading delete.
 pub(crate) fn put_exchanges(out: &mut Vec<u8>, gone: &[ExchangeId]) {
@@ -125,7 +125,7 @@ pub(crate) fn put_exchanges(out: &mut Vec<u8>, gone: &[ExchangeId]) {
 /// Reads the exchanges removed by a cascading delete.
 pub(crate) fn read_exchanges(reader: &mut Reader<'_>) -> Result<Vec<ExchangeId>, ReplayError> {
     let count = reader.u32()? as usize;
-    if count > GONE_MAX {
+    if count > DELETED_MAX {
         return Err(reader.problem(&format!("{count} exchanges in one record")));
     }
     (0..count).map(|_| reader.u64().map(ExchangeId)).collect()

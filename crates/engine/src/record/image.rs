@@ -305,9 +305,9 @@ impl<'a> Reader<'a> {
         Ok(image)
     }
 
-    pub(super) fn small<T: TryFrom<u64>>(&mut self, what: &str) -> Result<T, ReplayError> {
+    pub(super) fn small<T: TryFrom<u64>>(&mut self, description: &str) -> Result<T, ReplayError> {
         let number = self.varint()?;
-        T::try_from(number).map_err(|_large| self.problem(&format!("{number} {what}")))
+        T::try_from(number).map_err(|_large| self.problem(&format!("{number} {description}")))
     }
 
     /// The lane of a `Pages` record and how many pages follow.

@@ -290,8 +290,8 @@ fn put_u64(out: &mut Vec<u8>, value: u64) {
     out.extend_from_slice(&value.to_be_bytes());
 }
 
-fn unknown(reader: &Reader<'_>, what: &str, byte: u8) -> ReplayError {
-    reader.problem(&format!("{what} {byte} is unknown"))
+fn unknown(reader: &Reader<'_>, description: &str, byte: u8) -> ReplayError {
+    reader.problem(&format!("{description} {byte} is unknown"))
 }
 
 /// A queue's role in a pair of source and dead-letter queue.

@@ -23,10 +23,10 @@ impl<'a> Reader<'a> {
         Self { record, at: 0 }
     }
 
-    pub(crate) fn problem(&self, what: &str) -> ReplayError {
+    pub(crate) fn problem(&self, description: &str) -> ReplayError {
         let (at, len) = (self.at, self.record.len());
         ReplayError {
-            problem: format!("{what} at byte {at} of a record of {len} bytes"),
+            problem: format!("{description} at byte {at} of a record of {len} bytes"),
         }
     }
 
@@ -146,8 +146,9 @@ impl<'a> Reader<'a> {
         let kind = self.u8()?;
         let version = self.u8()?;
         if version != VERSION {
-            let what = format!("record version {version}, this build reads version {VERSION}");
-            return Err(self.problem(&what));
+            let description =
+                format!("record version {version}, this build reads version {VERSION}");
+            return Err(self.problem(&description));
         }
         let kind = Kind::from_byte(kind)
             .ok_or_else(|| self.problem(&format!("record kind {kind} is unknown")))?;

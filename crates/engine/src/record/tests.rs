@@ -18,7 +18,7 @@ fn positions_of(list: &[u64]) -> (Vec<u64>, usize) {
 }
 
 #[test]
-fn positions_come_back_in_their_order() {
+fn positions_round_trip_in_order() {
     let lists: [&[u64]; 6] = [
         &[],
         &[7],
@@ -54,7 +54,7 @@ fn known() -> UnclassifiedFields<'static> {
 }
 
 #[test]
-fn what_scripts_said_comes_back_and_cut_records_are_errors() {
+fn classifications_round_trip_and_truncated_ones_are_errors() {
     let failed = FailedTry {
         version: 9,
         timed_out: true,
@@ -119,7 +119,7 @@ fn what_scripts_said_comes_back_and_cut_records_are_errors() {
 }
 
 #[test]
-fn records_cut_anywhere_are_errors() {
+fn truncated_records_are_errors() {
     let mut out = Vec::new();
     StoredHead::begin(&mut out, QueueId(3), Millis(9));
     let first = StoredMessage {
@@ -188,7 +188,7 @@ fn every_kind_has_its_byte() {
 }
 
 #[test]
-fn lying_position_runs_are_errors() {
+fn invalid_position_runs_are_errors() {
     let mut out = Vec::new();
     put_len(&mut out, 2);
     put_varint(&mut out, 2);
@@ -242,7 +242,7 @@ fn image(n: u64) -> Image<'static> {
 }
 
 #[test]
-fn images_come_back_whole_and_cut_ones_are_errors() {
+fn images_round_trip_and_truncated_ones_are_errors() {
     let mut out = Vec::new();
     begin_counted(&mut out, Kind::Image, QueueId(3), Millis(9));
     image(0).encode(&mut out);
@@ -280,7 +280,7 @@ fn images_come_back_whole_and_cut_ones_are_errors() {
 }
 
 #[test]
-fn pages_and_keys_come_back_whole_and_cut_ones_are_errors() {
+fn pages_and_dedup_keys_round_trip_and_truncated_ones_are_errors() {
     let needed = |messages| SegmentUse {
         messages,
         bytes: messages * 100,

@@ -29,7 +29,7 @@ pub fn expand_state(
 ) -> Result<(), ReplayError> {
     let mut reader = Reader::new(record);
     let header = reader.header()?;
-    let mut cut = Cut {
+    let mut splitter = Splitter {
         header,
         record: Vec::new(),
         count: 0,
@@ -38,7 +38,7 @@ pub fn expand_state(
     };
     if header.kind == Kind::Image {
         for _ in 0..reader.u32()? {
-            cut.push(&reader.image()?);
+            splitter.push(&reader.image()?);
         }
     } else if header.kind == Kind::Pages {
         let (lane, count) = reader.paged_lane()?;
@@ -53,7 +53,7 @@ pub fn expand_state(
                 return Err(reader.problem(&problem));
             };
             for message in messages {
-                cut.push(&Image::of_paged(lane, &message));
+                splitter.push(&Image::of_paged(lane, &message));
             }
         }
     } else {
@@ -61,14 +61,14 @@ pub fn expand_state(
         if header.kind == Kind::Throttle {
             detach_state(&mut record);
         }
-        cut.out.push(record);
+        splitter.out.push(record);
     }
-    cut.end();
+    splitter.end();
     Ok(())
 }
 
 /// The record under construction.
-struct Cut<'a> {
+struct Splitter<'a> {
     header: Header,
     record: Vec<u8>,
     count: u32,
@@ -76,7 +76,7 @@ struct Cut<'a> {
     out: &'a mut Vec<Vec<u8>>,
 }
 
-impl Cut<'_> {
+impl Splitter<'_> {
     fn push(&mut self, image: &Image<'_>) {
         let len = image.content.len() as usize;
         let bytes = MESSAGE_BYTES + image.key.len() + len;

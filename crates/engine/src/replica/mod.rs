@@ -20,7 +20,7 @@ use crate::state::Change;
 use crate::state::State;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::location::ReleaseCursor;
-use crate::state::topology::record::vhost_gone;
+use crate::state::topology::record::deleted_vhost;
 use crate::storage::Storage;
 use crate::throttle::replay::ThrottleReplay;
 use crate::{EngineConfig, Lsn, MessageId, Millis, PageSlot, QueueId, ReplayError, SegmentUse};
@@ -123,7 +123,7 @@ impl Replica {
     ///
     /// # Errors
     /// The record is not one of deliveries. Do not serve from this state.
-    pub fn replay_noted(&mut self, record: &[u8]) -> Result<(), ReplayError> {
+    pub fn replay_delivery_journal(&mut self, record: &[u8]) -> Result<(), ReplayError> {
         let mut reader = Reader::new(record);
         let header = reader.header()?;
         if header.kind != Kind::Leased {
@@ -163,11 +163,11 @@ impl Replica {
                 self.apply_catalog(record);
                 Ok(())
             }
-            Kind::ApiKey => state.api_keys.apply_key(reader),
+            Kind::ApiKey => state.api_keys.apply_api_key(reader),
             Kind::Acl => state.api_keys.apply_acl(reader),
             Kind::Vhost => {
-                if let Some(gone) = vhost_gone(*reader) {
-                    state.keyspaces.apply_vhost_gone(gone);
+                if let Some(gone) = deleted_vhost(*reader) {
+                    state.keyspaces.apply_vhost_deleted(gone);
                 }
                 if let Some(gone) = state.topology.apply_vhost(reader)? {
                     state.users.forget_vhost(&gone);
@@ -247,7 +247,7 @@ impl Replica {
             .into_iter()
             .flatten()
         {
-            if record.id == record.dead_letters || self.state.queues.is_another(&identity) {
+            if record.id == record.dead_letters || self.state.queues.conflicts_with(&identity) {
                 let Identity { id, name, .. } = identity;
                 return Err(reader.problem(&format!(
                     "queue {id}, {name}, conflicts with an existing queue"

@@ -107,7 +107,7 @@ impl Replica {
     /// Gives each queue whose own record is lost a name and default policies, and returns the
     /// names. Call it after the last record.
     pub fn name_lost_queues(&mut self) -> Vec<String> {
-        self.state.keyspaces.mend();
+        self.state.keyspaces.repair();
         let queues = self.state.queues.iter().map(|(_, queue)| &queue.state);
         let unnamed = queues.filter(|queue| !queue.is_named());
         let unnamed: BTreeMap<_, _> = unnamed

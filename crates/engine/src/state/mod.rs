@@ -16,7 +16,7 @@ pub(crate) mod snapshot;
 pub(crate) mod topology;
 pub(crate) mod users;
 
-use self::api_keys::Keys;
+use self::api_keys::ApiKeys;
 use self::messages::MessageChange;
 use self::queue::entries::{NIL, Slot};
 use self::queues::{QueueRole, Queues};
@@ -34,7 +34,7 @@ use crate::{EngineConfig, Lsn, ReplayError};
 pub(crate) struct State<Q> {
     pub(crate) queues: Queues<Q>,
     pub(crate) settings: Settings,
-    pub(crate) api_keys: Keys,
+    pub(crate) api_keys: ApiKeys,
     pub(crate) users: Users,
     pub(crate) topology: Topology,
     pub(crate) keyspaces: Keyspaces,
@@ -53,7 +53,7 @@ impl<Q: QueueRole> State<Q> {
         Self {
             queues: Queues::new(config),
             settings: Settings::default(),
-            api_keys: Keys::new(&hasher),
+            api_keys: ApiKeys::new(&hasher),
             users: Users::new(),
             topology: Topology::new(&hasher),
             keyspaces: Keyspaces::new(&hasher),

@@ -184,7 +184,7 @@ impl<Q: QueueRole> Queues<Q> {
     }
 
     /// Whether this id or name belongs to a different queue. An identity never changes.
-    pub(crate) fn is_another(&self, identity: &Identity) -> bool {
+    pub(crate) fn conflicts_with(&self, identity: &Identity) -> bool {
         let by_name = self.find_in(identity.vhost, &identity.name);
         let index = self.index_of(identity.id);
         if by_name.is_some() && by_name != index {

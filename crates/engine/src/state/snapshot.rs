@@ -10,8 +10,8 @@ use core::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use super::State;
-use super::api_keys::Keys;
-use super::api_keys::record::{encode_acl, encode_key};
+use super::api_keys::ApiKeys;
+use super::api_keys::record::{encode_acl, encode_api_key};
 use super::queue::snapshot::QueueStage;
 use super::queues::{QueueRole, Queues};
 use super::settings::Settings;
@@ -24,7 +24,7 @@ use crate::{ApiKeyId, Lsn, Millis, QueueId};
 
 /// A snapshot in progress.
 #[derive(Debug)]
-pub(crate) struct Capture {
+pub(crate) struct SnapshotProgress {
     now: Millis,
     /// The snapshot holds the state at this log position.
     position: Lsn,
@@ -39,7 +39,7 @@ enum Stage {
     Shard,
     /// Runtime configuration after this key.
     Config(Option<String>),
-    KeyCounters,
+    ApiKeyCounters,
     /// API keys after this one.
     ApiKeys(ApiKeyId),
     Topology(Cursor),
@@ -52,7 +52,7 @@ enum Stage {
     Queue(QueueIndex, Option<QueueStage>),
 }
 
-impl Capture {
+impl SnapshotProgress {
     pub(crate) fn begin<Q: QueueRole>(state: &State<Q>, now: Millis, position: Lsn) -> Self {
         state.queues.generation.turn();
         Self {
@@ -91,7 +91,7 @@ impl Capture {
                     Stage::Config(None)
                 }
                 Stage::Config(after) => self.config(&state.settings, after, &mut left, out),
-                Stage::KeyCounters => {
+                Stage::ApiKeyCounters => {
                     let mut record = Vec::new();
                     state.api_keys.encode_counters(&mut record, now);
                     out.push(record);
@@ -101,20 +101,20 @@ impl Capture {
                 Stage::Topology(cursor) => {
                     // One more, so that every step makes progress.
                     let mut budget = left.saturating_add(1);
-                    let next = state.topology.capture(now, cursor, &mut budget, out);
+                    let next = state.topology.snapshot(now, cursor, &mut budget, out);
                     left = left.min(budget);
                     next.map_or(Stage::Users(None), Stage::Topology)
                 }
-                Stage::Users(after) => match state.users.capture(now, after.as_deref(), out) {
+                Stage::Users(after) => match state.users.snapshot(now, after.as_deref(), out) {
                     None => Stage::Keyspaces(KvCursor::default()),
                     next => Stage::Users(next),
                 },
                 Stage::Keyspaces(cursor) => {
-                    let next = state.keyspaces.capture(now, cursor, &mut left, out);
+                    let next = state.keyspaces.snapshot(now, cursor, &mut left, out);
                     next.map_or(Stage::Buckets(0), Stage::Keyspaces)
                 }
                 Stage::Buckets(from) => {
-                    let next = throttles.capture_buckets(from, now, self.position, out);
+                    let next = throttles.snapshot_buckets(from, now, self.position, out);
                     let examined = next.unwrap_or_else(|| throttles.buckets.end()) - from;
                     left = left.saturating_sub(examined as usize);
                     next.map_or(Stage::Queue(0, None), Stage::Buckets)
@@ -149,15 +149,17 @@ impl Capture {
             *left = left.saturating_sub(1);
             last = Some(key);
         }
-        last.map_or(Stage::KeyCounters, |key| Stage::Config(Some(key.clone())))
+        last.map_or(Stage::ApiKeyCounters, |key| {
+            Stage::Config(Some(key.clone()))
+        })
     }
 
-    fn api_key(&self, keys: &Keys, after: ApiKeyId, out: &mut Vec<Vec<u8>>) -> Stage {
-        let Some(key) = keys.after(after) else {
+    fn api_key(&self, api_keys: &ApiKeys, after: ApiKeyId, out: &mut Vec<Vec<u8>>) -> Stage {
+        let Some(key) = api_keys.after(after) else {
             return Stage::Topology(Cursor::Vhosts);
         };
         let mut record = Vec::new();
-        encode_key(&mut record, self.now, key);
+        encode_api_key(&mut record, self.now, key);
         out.push(record);
         if !key.grants.is_empty() {
             let mut record = Vec::new();

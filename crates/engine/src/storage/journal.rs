@@ -31,7 +31,7 @@ pub trait Journal {
     /// [`Engine::replay_delivery_journal`](crate::Engine::replay_delivery_journal). The
     /// implementation must store `record` where it survives a process crash before it releases
     /// them. An in-memory journal does nothing.
-    fn note_deliveries(&mut self, _record: &[u8]) {}
+    fn journal_deliveries(&mut self, _record: &[u8]) {}
 
     /// Releases a page. A snapshot may still reference it.
     fn free_page(&mut self, slot: PageSlot);

@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn segments_are_told_once_when_nothing_needs_them() {
+    fn unreferenced_segments_are_reported_once() {
         let mut refs = SegmentRefs::new(SHIFT);
         let cold = 1 << 37;
         for segment in [3, 3, cold, 4, 3] {
@@ -238,7 +238,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "segment 9 holds less than")]
-    fn more_cannot_leave_than_came() {
+    fn removing_more_than_was_added_panics() {
         let mut refs = SegmentRefs::new(SHIFT);
         refs.add(at(9), 4);
         refs.remove(at(9), 5);

@@ -4,12 +4,12 @@ use std::collections::{BTreeSet, VecDeque};
 
 use ahash::RandomState;
 
-use super::history::{History, NextRoom};
+use super::history::{History, NextAvailable};
 use super::rules::Rules;
 use crate::Millis;
 use crate::api::ids::QueueIndex;
 use crate::collections::chunks::Chunks;
-use crate::collections::table::SteadyTable;
+use crate::collections::table::IncrementalTable;
 use crate::state::queue::entries::NIL;
 
 /// Identifies a bucket: a throttle and the values of its key.
@@ -23,7 +23,7 @@ pub(crate) struct BucketKey<'a> {
 }
 
 /// A queue and priority whose messages wait for a bucket.
-pub(crate) type Unit = (QueueIndex, u8);
+pub(crate) type Waiter = (QueueIndex, u8);
 
 /// One bucket.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ pub(crate) struct Bucket {
     pub(crate) values: Box<[u8]>,
     pub(crate) history: History,
     /// In wake-up order.
-    pub(crate) units: VecDeque<Unit>,
+    pub(crate) waiters: VecDeque<Waiter>,
     /// The queue charged last; the others go before it.
     pub(crate) served: QueueIndex,
     /// Whether the bucket is in `open`.
@@ -48,7 +48,7 @@ pub(crate) struct Bucket {
 pub(crate) struct Buckets {
     slots: Chunks<Bucket>,
     free: Vec<u32>,
-    table: SteadyTable<u32>,
+    table: IncrementalTable<u32>,
     hasher: RandomState,
     timers: BTreeSet<(Millis, u32)>,
     /// Buckets that may have capacity for their waiters.
@@ -62,7 +62,7 @@ impl Buckets {
         Self {
             slots: Chunks::new(),
             free: Vec::new(),
-            table: SteadyTable::new(),
+            table: IncrementalTable::new(),
             hasher: hasher.clone(),
             timers: BTreeSet::new(),
             open: VecDeque::new(),
@@ -104,7 +104,7 @@ impl Buckets {
             shared: key.shared,
             values: key.values.into(),
             history: History::default(),
-            units: VecDeque::new(),
+            waiters: VecDeque::new(),
             served: NIL,
             is_open: false,
             armed: None,
@@ -169,7 +169,7 @@ impl Buckets {
     /// removes it if idle. Returns true if it was removed.
     pub(crate) fn follow(&mut self, bucket: u32, rules: &Rules, now: Millis) -> bool {
         let it = self.at_mut(bucket);
-        let at = if it.units.is_empty() {
+        let at = if it.waiters.is_empty() {
             match it.history.idle_at(rules) {
                 Some(at) if at <= now => {
                     self.remove(bucket);
@@ -178,16 +178,16 @@ impl Buckets {
                 at => at,
             }
         } else {
-            match it.history.next_room(rules, now) {
-                NextRoom::Now => {
+            match it.history.next_available(rules, now) {
+                NextAvailable::Now => {
                     if !it.is_open {
                         it.is_open = true;
                         self.open.push_back(bucket);
                     }
                     None
                 }
-                NextRoom::At(at) => Some(at),
-                NextRoom::OnRelease => None,
+                NextAvailable::At(at) => Some(at),
+                NextAvailable::OnRelease => None,
             }
         };
         self.arm(bucket, at);
@@ -196,9 +196,9 @@ impl Buckets {
 
     /// After waking, arms an exhausted bucket's timer for when it regains capacity.
     pub(crate) fn rest(&mut self, bucket: u32, rules: &Rules, now: Millis) {
-        let at = match self.at(bucket).history.next_room(rules, now) {
-            NextRoom::At(at) => Some(at),
-            NextRoom::Now | NextRoom::OnRelease => None,
+        let at = match self.at(bucket).history.next_available(rules, now) {
+            NextAvailable::At(at) => Some(at),
+            NextAvailable::Now | NextAvailable::OnRelease => None,
         };
         self.arm(bucket, at);
     }
@@ -224,7 +224,7 @@ impl Buckets {
         it.throttle = NIL;
         it.values = Box::default();
         it.history = History::default();
-        it.units = VecDeque::new();
+        it.waiters = VecDeque::new();
         it.is_open = false;
         self.held_bytes -= freed;
         self.table.remove(hash, |at| *at == bucket);
@@ -232,7 +232,7 @@ impl Buckets {
         if self.free.len() == self.slots.len() {
             self.slots = Chunks::new();
             self.free = Vec::new();
-            self.table = SteadyTable::new();
+            self.table = IncrementalTable::new();
             self.open.clear();
         }
     }
@@ -293,9 +293,9 @@ impl Bucket {
     /// Sorts the waiting queues into turn order. Returns the first if there are several.
     pub(crate) fn take_turns(&mut self) -> Option<QueueIndex> {
         let served = self.served;
-        let units = self.units.make_contiguous();
-        units.sort_by_key(|(index, _)| (*index <= served, *index));
-        let (first, last) = (units.first()?.0, units.last()?.0);
+        let waiters = self.waiters.make_contiguous();
+        waiters.sort_by_key(|(index, _)| (*index <= served, *index));
+        let (first, last) = (waiters.first()?.0, waiters.last()?.0);
         (first != last).then_some(first)
     }
 

@@ -18,7 +18,7 @@ const SLOTS: u64 = 1024;
 
 /// When the next delivery is allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum NextRoom {
+pub(crate) enum NextAvailable {
     Now,
     /// At this time, absent other deliveries.
     At(Millis),
@@ -49,12 +49,17 @@ struct Coarse {
 
 impl History {
     /// How many more deliveries all limits allow now.
-    pub(crate) fn room(&self, rules: &Rules, now: Millis) -> u64 {
-        let room = |limit: &ThrottleLimit| {
+    pub(crate) fn available(&self, rules: &Rules, now: Millis) -> u64 {
+        let available = |limit: &ThrottleLimit| {
             let taken = self.counted(*limit, now);
             limit.max_deliveries.saturating_sub(taken)
         };
-        rules.limits().iter().map(room).min().unwrap_or(u64::MAX)
+        rules
+            .limits()
+            .iter()
+            .map(available)
+            .min()
+            .unwrap_or(u64::MAX)
     }
 
     /// Deliveries and grants inside a limit's window.
@@ -74,11 +79,11 @@ impl History {
     }
 
     /// When all limits allow another delivery.
-    pub(crate) fn next_room(&self, rules: &Rules, now: Millis) -> NextRoom {
+    pub(crate) fn next_available(&self, rules: &Rules, now: Millis) -> NextAvailable {
         let next = rules.limits().iter().map(|limit| {
             let max = limit.max_deliveries;
             let Some(left) = max.checked_sub(self.reserved).filter(|left| *left > 0) else {
-                return NextRoom::OnRelease;
+                return NextAvailable::OnRelease;
             };
             // Find the delivery whose expiry leaves `left - 1` in the window.
             let end = match self.coarse_of(*limit) {
@@ -91,11 +96,11 @@ impl History {
                 }
             };
             match end.filter(|end| *end > now) {
-                Some(end) => NextRoom::At(end),
-                None => NextRoom::Now,
+                Some(end) => NextAvailable::At(end),
+                None => NextAvailable::Now,
             }
         });
-        next.max().unwrap_or(NextRoom::Now)
+        next.max().unwrap_or(NextAvailable::Now)
     }
 
     /// Grants a delivery.
@@ -105,13 +110,13 @@ impl History {
     }
 
     /// Refunds a granted delivery that was never sent.
-    pub(crate) fn give_back(&mut self) {
+    pub(crate) fn refund(&mut self) {
         self.reserved = self.reserved.saturating_sub(1);
     }
 
     /// Records a granted delivery as sent now.
     pub(crate) fn release(&mut self, rules: &Rules, now: Millis) {
-        self.give_back();
+        self.refund();
         self.add(rules, now, 1);
     }
 

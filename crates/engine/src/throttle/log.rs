@@ -16,9 +16,9 @@ use crate::{Lsn, Millis, QueueId};
 /// Subkinds of the `Throttle` record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-enum Says {
+enum Subkind {
     Charged = 0,
-    CameBack = 1,
+    Refunded = 1,
     Released = 2,
     State = 3,
 }
@@ -47,7 +47,7 @@ impl Throttles {
             log,
             charged,
             |record, rules| {
-                record.push(Says::Charged as u8);
+                record.push(Subkind::Charged as u8);
                 put_released(record, released);
                 if let Some(rules) = rules {
                     put_limits(record, rules);
@@ -57,17 +57,17 @@ impl Throttles {
         );
         charged.clear();
         let permits_out = &mut self.permits;
-        permits_out.on_noted(released);
+        permits_out.on_logged(released);
         permits_out.end_turn(first.unwrap_or(at), log.journal.end(), permits);
     }
 
     /// Logs refunds for unsent deliveries. `buckets` lists each bucket once per charge; all must
     /// still exist.
-    pub(crate) fn write_came_back(&mut self, log: &mut RecordWriter<'_>, buckets: &mut [u32]) {
+    pub(crate) fn write_refunded(&mut self, log: &mut RecordWriter<'_>, buckets: &mut [u32]) {
         if buckets.is_empty() {
             return;
         }
-        let head = |record: &mut Vec<u8>, _: Option<&Rules>| record.push(Says::CameBack as u8);
+        let head = |record: &mut Vec<u8>, _: Option<&Rules>| record.push(Subkind::Refunded as u8);
         self.write_buckets(log, buckets, head, &mut None);
         self.permits.on_written(log.journal.end());
     }
@@ -106,22 +106,22 @@ impl Throttles {
     }
 
     /// Logs the releases since the last record, if that is due.
-    pub(crate) fn note_released(&mut self, log: &mut RecordWriter<'_>) {
+    pub(crate) fn log_released(&mut self, log: &mut RecordWriter<'_>) {
         let permits = &mut self.permits;
-        if permits.note_at().is_none_or(|at| at > log.now) {
+        if permits.log_due_at().is_none_or(|at| at > log.now) {
             return;
         }
         let released = permits.released();
-        permits.on_noted(released);
+        permits.on_logged(released);
         begin(&mut *log.record, Kind::Throttle, QueueId(0), log.now);
-        log.record.push(Says::Released as u8);
+        log.record.push(Subkind::Released as u8);
         put_released(&mut *log.record, released);
         log.journal.append(log.record);
     }
 
     /// Writes snapshot records for the buckets from `from` on. Returns the next index, or `None` at
     /// the end.
-    pub(crate) fn capture_buckets(
+    pub(crate) fn snapshot_buckets(
         &self,
         from: u32,
         now: Millis,
@@ -142,7 +142,7 @@ impl Throttles {
             };
             let mut record = Vec::new();
             begin(&mut record, Kind::Throttle, QueueId(0), now);
-            record.push(Says::State as u8);
+            record.push(Subkind::State as u8);
             record.extend_from_slice(&distance.to_be_bytes());
             put_limits(&mut record, &it.rules);
             put_short(&mut record, it.name.as_bytes());
@@ -184,7 +184,7 @@ impl Throttles {
 
 /// Clears a state record's log offset, which is meaningless in a backup.
 pub(crate) fn detach_state(record: &mut [u8]) {
-    let is_state = record.get(26) == Some(&(Says::State as u8));
+    let is_state = record.get(26) == Some(&(Subkind::State as u8));
     if is_state && let Some(distance) = record.get_mut(DISTANCE) {
         distance.fill(0);
     }

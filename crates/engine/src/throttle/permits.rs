@@ -10,7 +10,7 @@ use crate::state::queue::entries::NIL;
 use crate::{Lsn, Millis};
 
 /// Maximum delay before a release is logged.
-const NOTE_MS: u64 = 100;
+const LOG_DELAY_MS: u64 = 100;
 
 /// All outstanding permits.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ pub(crate) struct Permits {
     /// The end of the newest charge record.
     end: Lsn,
     /// The log records all charges before this position as sent.
-    noted: Lsn,
+    logged: Lsn,
     newest_release: Millis,
     /// Outstanding permits.
     out: u64,
@@ -116,11 +116,11 @@ impl Permits {
 
     /// After recovery, treats all earlier charges as sent by `now`. `logged` is true if the log
     /// already says so.
-    pub(crate) const fn start(&mut self, now: Millis, end: Lsn, noted: bool) {
+    pub(crate) const fn start(&mut self, now: Millis, end: Lsn, logged: bool) {
         self.newest_release = now;
         self.end = end;
-        if noted {
-            self.noted = end;
+        if logged {
+            self.logged = end;
         }
     }
 
@@ -142,14 +142,14 @@ impl Permits {
     }
 
     /// Marks a release bound as logged.
-    pub(crate) const fn on_noted(&mut self, released: Released) {
-        self.noted = released.before;
+    pub(crate) const fn on_logged(&mut self, released: Released) {
+        self.logged = released.before;
     }
 
     /// When a release must be logged, unless a charge record does so first.
-    pub(crate) fn note_at(&self) -> Option<Millis> {
-        let is_news = self.released().before > self.noted;
-        is_news.then(|| self.newest_release.after_ms(NOTE_MS))
+    pub(crate) fn log_due_at(&self) -> Option<Millis> {
+        let is_new = self.released().before > self.logged;
+        is_new.then(|| self.newest_release.after_ms(LOG_DELAY_MS))
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use ahash::RandomState;
 
 use super::buckets::Buckets;
-use super::history::NextRoom;
+use super::history::NextAvailable;
 use super::permits::Permits;
 use super::rules::Rules;
 use crate::api::ids::QueueIndex;
@@ -207,16 +207,18 @@ impl Throttles {
         self.at(self.buckets.at(bucket).throttle)
     }
 
-    pub(crate) fn room(&self, bucket: u32, now: Millis) -> u64 {
+    pub(crate) fn available(&self, bucket: u32, now: Millis) -> u64 {
         let it = self.buckets.at(bucket);
         let rules = self.at(it.throttle).map(|throttle| &throttle.rules);
-        rules.map_or(u64::MAX, |rules| it.history.room(rules, now))
+        rules.map_or(u64::MAX, |rules| it.history.available(rules, now))
     }
 
-    pub(crate) fn next_room(&self, bucket: u32, now: Millis) -> NextRoom {
+    pub(crate) fn next_available(&self, bucket: u32, now: Millis) -> NextAvailable {
         let it = self.buckets.at(bucket);
         let rules = self.at(it.throttle).map(|throttle| &throttle.rules);
-        rules.map_or(NextRoom::Now, |rules| it.history.next_room(rules, now))
+        rules.map_or(NextAvailable::Now, |rules| {
+            it.history.next_available(rules, now)
+        })
     }
 
     /// Finds or creates a bucket.
@@ -295,7 +297,7 @@ impl Throttles {
         let Some(rules) = rules.map(|it| &it.rules) else {
             return;
         };
-        if self.buckets.at(bucket).units.is_empty() {
+        if self.buckets.at(bucket).waiters.is_empty() {
             self.follow(bucket, now);
         } else {
             self.buckets.rest(bucket, rules, now);
@@ -304,7 +306,7 @@ impl Throttles {
 
     /// The next throttle timer deadline.
     pub(crate) fn next_time(&self) -> Option<Millis> {
-        let note = self.permits.note_at();
+        let note = self.permits.log_due_at();
         let bucket = self.buckets.next_time();
         [note, bucket].into_iter().flatten().min()
     }

@@ -61,7 +61,7 @@ impl ThrottleReplay {
                     let (bucket, count) = self.read_bucket(throttle, reader)?;
                     let known = self.throttled_until.get(bucket as usize).copied();
                     if known.is_none_or(|until| at >= until) {
-                        take_back(&mut self.charges, bucket, count);
+                        refund_charges(&mut self.charges, bucket, count);
                     }
                 }
                 Ok(())
@@ -159,8 +159,8 @@ impl ThrottleReplay {
 
     /// Ends recovery, counting the remaining charges as sent now.
     pub(crate) fn finish(mut self, now: Millis, end: Lsn) -> Throttles {
-        let noted = self.charges.is_empty();
-        self.throttles.permits.start(now, end, noted);
+        let logged = self.charges.is_empty();
+        self.throttles.permits.start(now, end, logged);
         for it in self.charges.drain(..) {
             self.throttles.add(it.bucket, now, it.count);
         }
@@ -220,7 +220,7 @@ struct Pending {
 
 /// Refunds a bucket's oldest charges. The log does not say which were refunded, so this keeps the
 /// latest possible send times.
-fn take_back(charges: &mut [Pending], bucket: u32, count: u64) {
+fn refund_charges(charges: &mut [Pending], bucket: u32, count: u64) {
     let mut left = count;
     for it in charges.iter_mut().filter(|it| it.bucket == bucket) {
         let taken = it.count.min(left);

@@ -96,7 +96,7 @@ impl Rules {
                 ),
             }
         }
-        self.work_out(now);
+        self.recompute(now);
     }
 
     pub(crate) fn withdraw(&mut self, spec: &ThrottleSpec, now: Millis) {
@@ -108,7 +108,7 @@ impl Rules {
                 it.until = now.after_ms(limit.window_ms);
             }
         }
-        self.work_out(now);
+        self.recompute(now);
     }
 
     /// In replay: retains a limit under which deliveries were made.
@@ -130,7 +130,7 @@ impl Rules {
                 },
             ),
         }
-        self.work_out(now);
+        self.recompute(now);
     }
 
     /// Drops excess withdrawn limits, earliest expiry first.
@@ -144,7 +144,7 @@ impl Rules {
         }
     }
 
-    fn work_out(&mut self, now: Millis) {
+    fn recompute(&mut self, now: Millis) {
         self.declared
             .retain(|it| it.declarations > 0 || it.until > now);
         self.forget_withdrawn();

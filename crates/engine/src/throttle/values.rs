@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn long_values_stay_apart_and_are_found_by_what_is_shown_of_them() {
+    fn long_values_stay_distinct_and_match_their_displayed_form() {
         let long = "\u{20ac}".repeat(30_000);
         let [a, b] = ["a", "b"].map(|end| kept(&format!("{long}{end}")));
         assert_ne!(a, b);

@@ -59,7 +59,7 @@ fn a_dead_letter_waits_for_its_exchange_and_its_binding() {
     w.advance(1_000);
     assert_eq!(w.all_names(&["dead"])["dead"], ["a", "b"]);
     let counts = w.counts("q");
-    assert_eq!((counts.departing, counts.dead_letters_dropped), (0, 0));
+    assert_eq!((counts.dead_lettering, counts.dead_letters_dropped), (0, 0));
     assert_eq!(problem(&mut w, "q"), None);
 }
 
@@ -283,7 +283,7 @@ fn waiting_dead_letters_prevent_a_delete_if_empty_and_a_purge_removes_them() {
     let reply = w.h.admin(AdminRequest::Purge { vhost, name });
     assert_eq!(reply, AdminReply::QueuePurged(Ok(2)));
     w.h.restart(10);
-    assert_eq!(w.counts("q").departing, 0);
+    assert_eq!(w.counts("q").dead_lettering, 0);
 }
 
 #[test]

@@ -46,7 +46,7 @@ fn a_fanout_cycle_ends_for_every_dead_letter_reason() {
         let counts: Vec<_> = queues.iter().map(|queue| w.counts(queue)).collect();
         let deaths: u64 = counts.iter().map(|it| it.dead_lettered).sum();
         assert!((13..=13 * 12).contains(&deaths), "{args:?}: {deaths}");
-        assert!(counts.iter().all(|it| it.departing == 0), "{args:?}");
+        assert!(counts.iter().all(|it| it.dead_lettering == 0), "{args:?}");
         let reported = dropped(&mut w);
         assert!(reported.iter().any(|it| it.0 == DeadLetterProblem::Limit));
         let counted: u64 = counts.iter().map(|it| it.dead_letters_dropped).sum();

@@ -185,7 +185,7 @@ fn in_flight_dead_letters_survive_deletion_of_their_queue() {
     w.h.now = w.h.now.after_ms(1_000);
     w.pass();
     let counts = w.counts_now("in");
-    assert!(counts.departing > 300, "{counts:?}");
+    assert!(counts.dead_lettering > 300, "{counts:?}");
     w.delete("in");
     assert_eq!(w.depths(["dead"]), [700]);
 }
@@ -203,7 +203,7 @@ fn mass_dead_lettering_runs_in_bounded_steps() {
     w.h.now = w.h.now.after_ms(1_000);
     let mut most = 0;
     while w.pass() {
-        most = most.max(w.counts_now("in").departing);
+        most = most.max(w.counts_now("in").dead_lettering);
     }
     assert!((500..=1024).contains(&most), "{most} at once");
     assert_eq!(w.depths(["in", "dead"]), [0, 1_500]);

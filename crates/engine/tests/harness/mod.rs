@@ -503,9 +503,9 @@ impl Harness {
     /// Takes a snapshot and discards the records that neither a restart nor a message needs.
     pub(crate) fn take_snapshot(&mut self) {
         self.journal.pages_kept = true;
-        let from = self.engine.begin_capture(self.now, &self.journal);
+        let from = self.engine.begin_snapshot(self.now, &self.journal);
         let mut records = Vec::new();
-        while !self.engine.capture_slice(10, &mut records) {}
+        while !self.engine.snapshot_slice(10, &mut records) {}
         let needed: BTreeSet<_> = self.engine.segments().map(|(segment, _)| segment).collect();
         let shift = self.config.segment_shift;
         let journal = &mut self.journal.records;

@@ -1,8 +1,8 @@
 //! Maps, lists, sets and rankings.
 
 use tanda_engine::{
-    AddedPart, Datum, DatumForm, KeyAnswer, KeyError, KeyRead, KeyType, ListSide, Places,
-    RankingPart, RankingSpan, RemovedPart,
+    AddedPart, Datum, DatumForm, KeyType, KvError, KvRead, KvReply, ListSide, Places, RankingPart,
+    RankingSpan, RemovedPart,
 };
 
 use super::world::{
@@ -15,21 +15,21 @@ fn maps_hold_fields() {
     assert_eq!(w.write("m", field("b", "1")), bool(true));
     assert_eq!(w.write("m", field("b", "2")), bool(false));
     assert_eq!(w.write("m", field("", "empty")), bool(true));
-    let got = |text: &str| Ok(KeyAnswer::Datum(datum(text)));
-    assert_eq!(w.read("m", KeyRead::Field("b".into())), got("2"));
+    let got = |text: &str| Ok(KvReply::Datum(datum(text)));
+    assert_eq!(w.read("m", KvRead::Field("b".into())), got("2"));
     assert_eq!(
-        w.read("m", KeyRead::Field("x".into())),
-        Err(KeyError::NotFound)
+        w.read("m", KvRead::Field("x".into())),
+        Err(KvError::NotFound)
     );
-    assert_eq!(w.read("m", KeyRead::Length(KeyType::Map)), count(2));
+    assert_eq!(w.read("m", KvRead::Length(KeyType::Map)), count(2));
     let all = vec![("".into(), datum("empty")), ("b".into(), datum("2"))];
-    assert_eq!(w.read("m", KeyRead::Fields), Ok(KeyAnswer::Fields(all)));
+    assert_eq!(w.read("m", KvRead::Fields), Ok(KvReply::Fields(all)));
     let gone = |field: &str| remove(RemovedPart::Field(field.into()));
     assert_eq!(w.write("m", gone("b")), bool(true));
     assert_eq!(w.write("m", gone("b")), bool(false));
     assert_eq!(w.write("m", gone("")), bool(true));
     assert_eq!(
-        w.read("m", KeyRead::Exists),
+        w.read("m", KvRead::Exists),
         bool(false),
         "empty ones vanish"
     );
@@ -42,26 +42,26 @@ fn map_fields_can_be_incremented() {
         let field = field.into();
         add(AddedPart::ToField { field, by })
     };
-    assert_eq!(w.write("m", to("n", 2)), Ok(KeyAnswer::Integer(2)));
-    assert_eq!(w.write("m", to("n", -5)), Ok(KeyAnswer::Integer(-3)));
-    let json = Ok(KeyAnswer::Datum(Datum::new(DatumForm::Json, b"-3")));
-    assert_eq!(w.read("m", KeyRead::Field("n".into())), json);
-    let overflow = Err(KeyError::Overflow { value: -3 });
+    assert_eq!(w.write("m", to("n", 2)), Ok(KvReply::Integer(2)));
+    assert_eq!(w.write("m", to("n", -5)), Ok(KvReply::Integer(-3)));
+    let json = Ok(KvReply::Datum(Datum::new(DatumForm::Json, b"-3")));
+    assert_eq!(w.read("m", KvRead::Field("n".into())), json);
+    let overflow = Err(KvError::Overflow { value: -3 });
     assert_eq!(w.write("m", to("n", i64::MIN)), overflow);
     w.did("m", field("t", "1"));
     let found = KeyType::Map;
-    assert_eq!(w.write("m", to("t", 1)), Err(KeyError::WrongType { found }));
+    assert_eq!(w.write("m", to("t", 1)), Err(KvError::WrongType { found }));
     for other in ["1.0", "18446744073709551615", "\"1\"", "null"] {
         let value = Datum::new(DatumForm::Json, other.as_bytes());
         let field = "o".into();
         w.did("m", add(AddedPart::Field { field, value }));
-        assert_eq!(w.write("m", to("o", 1)), Err(KeyError::WrongType { found }));
+        assert_eq!(w.write("m", to("o", 1)), Err(KvError::WrongType { found }));
     }
 }
 
 fn items(w: &mut World, start: i64, stop: i64) -> String {
-    match w.read("l", KeyRead::Items(Places { start, stop })) {
-        Ok(KeyAnswer::Items(items)) => items.iter().map(super::world::text).collect(),
+    match w.read("l", KvRead::Items(Places { start, stop })) {
+        Ok(KvReply::Items(items)) => items.iter().map(super::world::text).collect(),
         other => format!("{other:?}"),
     }
 }
@@ -79,7 +79,7 @@ fn lists_grow_and_shrink_at_both_ends() {
     assert_eq!(items(&mut w, 3, 1), "");
     assert_eq!(items(&mut w, 4, 9), "");
     assert_eq!(items(&mut w, i64::MIN, i64::MAX), "abcd");
-    assert_eq!(w.read("l", KeyRead::Length(KeyType::List)), count(4));
+    assert_eq!(w.read("l", KvRead::Length(KeyType::List)), count(4));
     assert_eq!(item(&w.does(pop("l", ListSide::Front, 0))), "a");
     assert_eq!(item(&w.does(pop("l", ListSide::Back, 0))), "d");
     assert_eq!(w.write("l", push(&["x"], ListSide::Front)), count(3));
@@ -87,11 +87,8 @@ fn lists_grow_and_shrink_at_both_ends() {
     for left in ["x", "b", "c"] {
         assert_eq!(item(&w.does(pop("l", ListSide::Front, 0))), left);
     }
-    assert_eq!(
-        w.does(pop("l", ListSide::Front, 0)),
-        Err(KeyError::NotFound)
-    );
-    assert_eq!(w.read("l", KeyRead::Exists), bool(false));
+    assert_eq!(w.does(pop("l", ListSide::Front, 0)), Err(KvError::NotFound));
+    assert_eq!(w.read("l", KvRead::Exists), bool(false));
 }
 
 #[test]
@@ -107,7 +104,7 @@ fn lists_are_trimmed() {
     w.did("l", push(&["z"], ListSide::Front));
     assert_eq!(items(&mut w, 0, -1), "zd");
     assert_eq!(w.write("l", trim(5, 9)), count(0));
-    assert_eq!(w.read("l", KeyRead::Exists), bool(false));
+    assert_eq!(w.read("l", KvRead::Exists), bool(false));
 }
 
 #[test]
@@ -115,22 +112,22 @@ fn sets_hold_each_member_once() {
     let mut w = World::new();
     let more = |names: &[&str]| add(AddedPart::Members(members(names)));
     assert_eq!(w.write("s", more(&[])), count(0));
-    assert_eq!(w.read("s", KeyRead::Exists), bool(false));
+    assert_eq!(w.read("s", KvRead::Exists), bool(false));
     assert_eq!(w.write("s", more(&["b", "a", "b"])), count(2));
     assert_eq!(w.write("s", more(&["c", "a"])), count(1));
-    let all = Ok(KeyAnswer::Members(members(&["a", "b", "c"])));
-    assert_eq!(w.read("s", KeyRead::Members), all);
-    assert_eq!(w.read("s", KeyRead::Contains("b".into())), bool(true));
-    assert_eq!(w.read("s", KeyRead::Contains("x".into())), bool(false));
-    assert_eq!(w.read("s", KeyRead::Length(KeyType::Set)), count(3));
+    let all = Ok(KvReply::Members(members(&["a", "b", "c"])));
+    assert_eq!(w.read("s", KvRead::Members), all);
+    assert_eq!(w.read("s", KvRead::Contains("b".into())), bool(true));
+    assert_eq!(w.read("s", KvRead::Contains("x".into())), bool(false));
+    assert_eq!(w.read("s", KvRead::Length(KeyType::Set)), count(3));
     let fewer = |names: &[&str]| remove(RemovedPart::Members(members(names)));
     assert_eq!(w.write("s", fewer(&["x", "a", "a"])), count(1));
     assert_eq!(w.write("s", fewer(&["b", "c"])), count(2));
-    assert_eq!(w.read("s", KeyRead::Exists), bool(false));
+    assert_eq!(w.read("s", KvRead::Exists), bool(false));
 }
 
 fn ranked(outcome: Outcome) -> String {
-    let Ok(KeyAnswer::Ranked(members)) = outcome else {
+    let Ok(KvReply::Ranked(members)) = outcome else {
         return format!("{outcome:?}");
     };
     let replies = members.iter().map(|(name, score)| format!("{name}{score}"));
@@ -150,9 +147,9 @@ fn rankings_are_in_order() {
         assert_eq!(w.write("r", score(member, at)), bool(created));
     }
     assert_eq!(w.write("r", score("zero", -0.0)), bool(true));
-    let zero = w.read("r", KeyRead::Score("zero".into()));
-    assert!(matches!(zero, Ok(KeyAnswer::Score(at)) if at.is_sign_positive()));
-    let rank = |member: &str, reverse| KeyRead::Rank {
+    let zero = w.read("r", KvRead::Score("zero".into()));
+    assert!(matches!(zero, Ok(KvReply::Score(at)) if at.is_sign_positive()));
+    let rank = |member: &str, reverse| KvRead::Rank {
         member: member.into(),
         reverse,
     };
@@ -160,19 +157,19 @@ fn rankings_are_in_order() {
     assert_eq!(w.read("r", rank("a", false)), count(2));
     assert_eq!(w.read("r", rank("b", false)), count(3));
     assert_eq!(w.read("r", rank("d", true)), count(0));
-    assert_eq!(w.read("r", rank("x", true)), Err(KeyError::NotFound));
+    assert_eq!(w.read("r", rank("x", true)), Err(KvError::NotFound));
     assert_eq!(
-        w.read("r", KeyRead::Score("d".into())),
-        Ok(KeyAnswer::Score(3.0))
+        w.read("r", KvRead::Score("d".into())),
+        Ok(KvReply::Score(3.0))
     );
     assert_eq!(
-        w.read("r", KeyRead::Score("x".into())),
-        Err(KeyError::NotFound)
+        w.read("r", KvRead::Score("x".into())),
+        Err(KvError::NotFound)
     );
     let all = Places { start: 0, stop: -1 };
     assert_eq!(ranked(w.read("r", range(all))), "c-1.5 zero0 a2 b2 d3");
     let part = |span, reverse, limit| {
-        KeyRead::Range(RankingPart {
+        KvRead::Range(RankingPart {
             span,
             reverse,
             limit,
@@ -202,5 +199,5 @@ fn rankings_are_in_order() {
         assert_eq!(w.write("r", gone(member)), bool(true));
         assert_eq!(w.write("r", gone(member)), bool(false));
     }
-    assert_eq!(w.read("r", KeyRead::Exists), bool(false));
+    assert_eq!(w.read("r", KvRead::Exists), bool(false));
 }

@@ -1,8 +1,8 @@
 //! Key-value limits and memory accounting.
 
 use tanda_engine::{
-    AddedPart, EngineConfig, KeyError, KeyOp, KeyRead, KeyRequest, KeyType, KeyWrite, Limits,
-    ListSide, Places, RemovedPart, Request, VhostId,
+    AddedPart, EngineConfig, KeyType, KvError, KvOp, KvRead, KvRequest, KvWrite, Limits, ListSide,
+    Places, RemovedPart, Request, VhostId,
 };
 
 use super::world::{World, acquire, add, bool, count, field, pop, push, remove, score, set};
@@ -16,12 +16,12 @@ fn a_full_disk_rejects_writes_but_serves_reads() {
     w.engine.set_storage_full(true);
     for write in [
         set("b"),
-        KeyWrite::SwapValue {
+        KvWrite::SwapValue {
             value: super::world::datum("b"),
             ttl_ms: None,
         },
     ] {
-        assert_eq!(w.write("v", write), Err(KeyError::Storage));
+        assert_eq!(w.write("v", write), Err(KvError::Storage));
     }
     let names = super::world::members(&["a"]);
     for write in [
@@ -29,21 +29,21 @@ fn a_full_disk_rejects_writes_but_serves_reads() {
         score("m", 1.0),
         add(AddedPart::Members(names)),
         push(&["a"], ListSide::Back),
-        KeyWrite::AddCounter {
+        KvWrite::AddCounter {
             by: 1,
             ttl_ms: None,
         },
     ] {
-        assert_eq!(w.write("new", write), Err(KeyError::Storage));
+        assert_eq!(w.write("new", write), Err(KvError::Storage));
     }
-    assert_eq!(w.does(acquire("other", 1_000, 0)), Err(KeyError::Storage));
-    let renew = KeyWrite::RenewLock {
+    assert_eq!(w.does(acquire("other", 1_000, 0)), Err(KvError::Storage));
+    let renew = KvWrite::RenewLock {
         token: 1,
         ttl_ms: 5,
     };
     assert!(w.write("lock", renew).is_ok());
     assert!(w.does(pop("l", ListSide::Front, 0)).is_ok());
-    assert_eq!(w.write("v", KeyWrite::Delete), bool(true));
+    assert_eq!(w.write("v", KvWrite::Delete), bool(true));
 }
 
 #[test]
@@ -58,12 +58,9 @@ fn keys_are_counted() {
     });
     assert!(w.write("a", set("1")).is_ok());
     assert!(w.write("b", set("1")).is_ok());
-    assert_eq!(
-        w.write("c", set("1")),
-        Err(KeyError::TooManyKeys { max: 2 })
-    );
+    assert_eq!(w.write("c", set("1")), Err(KvError::TooManyKeys { max: 2 }));
     assert!(w.write("a", set("2")).is_ok());
-    assert_eq!(w.write("b", KeyWrite::Delete), bool(true));
+    assert_eq!(w.write("b", KvWrite::Delete), bool(true));
     assert!(w.write("c", set("1")).is_ok());
 }
 
@@ -74,12 +71,12 @@ fn replies_are_bounded() {
     w.did("l", push(&[&big, &big], ListSide::Back));
     w.did("m", field("a", &big));
     w.did("m", field("b", &big));
-    let too_large = Err(KeyError::AnswerTooLarge { bytes_max: 1 << 20 });
+    let too_large = Err(KvError::AnswerTooLarge { bytes_max: 1 << 20 });
     let all = Places { start: 0, stop: -1 };
-    assert_eq!(w.read("l", KeyRead::Items(all)), too_large);
-    assert_eq!(w.read("m", KeyRead::Fields), too_large);
+    assert_eq!(w.read("l", KvRead::Items(all)), too_large);
+    assert_eq!(w.read("m", KvRead::Fields), too_large);
     let one = Places { start: 1, stop: 1 };
-    assert!(w.read("l", KeyRead::Items(one)).is_ok());
+    assert!(w.read("l", KvRead::Items(one)).is_ok());
 }
 
 #[test]
@@ -99,7 +96,7 @@ fn memory_is_released() {
     let kept = remove(RemovedPart::ItemsBut(Places { start: 0, stop: 0 }));
     assert_eq!(w.write("l", kept), count(1));
     for key in ["l", "s", "r"] {
-        assert_eq!(w.write(key, KeyWrite::Delete), bool(true));
+        assert_eq!(w.write(key, KvWrite::Delete), bool(true));
     }
     // Deleted values are freed in slices.
     w.go(0);
@@ -119,12 +116,12 @@ fn a_deleted_virtual_host_has_no_keys() {
             conn: tanda_engine::ConnId(1),
             token: 1,
         },
-        request: KeyRequest {
+        request: KvRequest {
             vhost,
             answer_bytes_max: 10,
-            op: KeyOp::Read {
+            op: KvOp::Read {
                 key: "k".into(),
-                read: KeyRead::Length(KeyType::Map),
+                read: KvRead::Length(KeyType::Map),
             },
         },
     };
@@ -134,7 +131,7 @@ fn a_deleted_virtual_host_has_no_keys() {
     let tanda_engine::Event::Keys { result, .. } = &out[0].event else {
         panic!("{out:?}");
     };
-    assert_eq!(*result, Err(KeyError::VhostNotFound));
+    assert_eq!(*result, Err(KvError::VhostNotFound));
 }
 
 #[test]
@@ -143,10 +140,10 @@ fn replies_with_many_short_entries_are_bounded() {
     let mut w = World::new();
     w.did("l", push(&vec![""; MOST], ListSide::Back));
     let all = Places { start: 0, stop: -1 };
-    assert!(w.read("l", KeyRead::Items(all)).is_ok());
+    assert!(w.read("l", KvRead::Items(all)).is_ok());
     w.did("l", push(&[""], ListSide::Back));
-    let too_large = Err(KeyError::AnswerTooLarge { bytes_max: 1 << 20 });
-    assert_eq!(w.read("l", KeyRead::Items(all)), too_large);
+    let too_large = Err(KvError::AnswerTooLarge { bytes_max: 1 << 20 });
+    assert_eq!(w.read("l", KvRead::Items(all)), too_large);
 }
 
 #[test]
@@ -158,11 +155,11 @@ fn a_snapshot_slice_is_bounded_by_bytes() {
         w.did("list", push(&[&big], ListSide::Back));
         w.did("map", field(name, &big));
     }
-    w.engine.begin_capture(tanda_engine::Millis(w.now), &w.log);
+    w.engine.begin_snapshot(tanda_engine::Millis(w.now), &w.log);
     let (mut all_bytes, mut is_done) = (0, false);
     while !is_done {
         let mut records = Vec::new();
-        is_done = w.engine.capture_slice(256, &mut records);
+        is_done = w.engine.snapshot_slice(256, &mut records);
         let bytes: usize = records.iter().map(Vec::len).sum();
         assert!(bytes < 3 * big.len(), "{bytes} bytes at once");
         all_bytes += bytes;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_engine::{
-    AddedPart, KeyAnswer, KeyError, KeyOp, KeyRead, KeyType, KeyWrite, ListSide, Places,
-    RankingSpan, RemovedPart,
+    AddedPart, KeyType, KvError, KvOp, KvRead, KvReply, KvWrite, ListSide, Places, RankingSpan,
+    RemovedPart,
 };
 
 use super::world::{Outcome, text};
@@ -53,39 +53,39 @@ pub(crate) struct Model {
 /// Formats an outcome, omitting engine-internal values.
 pub(crate) fn show(outcome: &Outcome) -> String {
     match outcome {
-        Ok(KeyAnswer::Bool(it)) => it.to_string(),
-        Ok(KeyAnswer::Kind(kind)) => kind.name().to_owned(),
-        Ok(KeyAnswer::ExpiresAt(at)) => format!("until {}", at.0),
-        Ok(KeyAnswer::TtlMs(ms)) => format!("{ms:?}"),
-        Ok(KeyAnswer::Version(version)) => format!("version {version}"),
-        Ok(KeyAnswer::Value(it)) => format!("{} v{}", text(&it.value), it.version),
-        Ok(KeyAnswer::Swapped { previous, version }) => {
+        Ok(KvReply::Bool(it)) => it.to_string(),
+        Ok(KvReply::Kind(kind)) => kind.name().to_owned(),
+        Ok(KvReply::ExpiresAt(at)) => format!("until {}", at.0),
+        Ok(KvReply::TtlMs(ms)) => format!("{ms:?}"),
+        Ok(KvReply::Version(version)) => format!("version {version}"),
+        Ok(KvReply::Value(it)) => format!("{} v{}", text(&it.value), it.version),
+        Ok(KvReply::Swapped { previous, version }) => {
             format!("{:?} v{version}", previous.as_ref().map(text))
         }
-        Ok(KeyAnswer::Integer(value)) => value.to_string(),
-        Ok(KeyAnswer::Datum(it)) => text(it),
-        Ok(KeyAnswer::Fields(fields)) => {
+        Ok(KvReply::Integer(value)) => value.to_string(),
+        Ok(KvReply::Datum(it)) => text(it),
+        Ok(KvReply::Fields(fields)) => {
             let fields = fields
                 .iter()
                 .map(|(name, it)| format!("{name}={}", text(it)));
             fields.collect::<Vec<_>>().join(",")
         }
-        Ok(KeyAnswer::Count(count)) => format!("#{count}"),
-        Ok(KeyAnswer::Taken { item, .. }) => text(item),
-        Ok(KeyAnswer::Items(items)) => items.iter().map(text).collect::<Vec<_>>().join(","),
-        Ok(KeyAnswer::Members(names)) => names.join(","),
-        Ok(KeyAnswer::Score(score)) => format!("{score}"),
-        Ok(KeyAnswer::Ranked(members)) => {
+        Ok(KvReply::Count(count)) => format!("#{count}"),
+        Ok(KvReply::Taken { item, .. }) => text(item),
+        Ok(KvReply::Items(items)) => items.iter().map(text).collect::<Vec<_>>().join(","),
+        Ok(KvReply::Members(names)) => names.join(","),
+        Ok(KvReply::Score(score)) => format!("{score}"),
+        Ok(KvReply::Ranked(members)) => {
             let members = members
                 .iter()
                 .map(|(name, score)| format!("{name}:{score}"));
             members.collect::<Vec<_>>().join(",")
         }
-        Ok(KeyAnswer::Locked {
+        Ok(KvReply::Locked {
             token, expires_at, ..
         }) => format!("token {token} until {}", expires_at.0),
         Ok(other) => format!("{other:?}"),
-        Err(KeyError::WrongType { found }) => format!("is a {}", found.name()),
+        Err(KvError::WrongType { found }) => format!("is a {}", found.name()),
         Err(error) => format!("{error:?}"),
     }
 }
@@ -148,15 +148,15 @@ impl Model {
     }
 
     /// Executes a command. Unless it blocks, its reply comes first.
-    pub(crate) fn ask(&mut self, token: u32, op: &KeyOp) {
+    pub(crate) fn ask(&mut self, token: u32, op: &KvOp) {
         self.replies.clear();
         let replies = match op {
-            KeyOp::Read { key, read } => Some(self.read(key, read)),
-            KeyOp::Write { key, write } => {
+            KvOp::Read { key, read } => Some(self.read(key, read)),
+            KvOp::Write { key, write } => {
                 self.end(key);
                 Some(self.write(key, write).unwrap_or_else(|error| error))
             }
-            KeyOp::Pop { key, side, wait_ms } => {
+            KvOp::Pop { key, side, wait_ms } => {
                 self.end(key);
                 match self.keys.get(&**key).map(|key| key.body.clone()) {
                     Some(Body::List(_)) => Some(self.pop(key, *side)),
@@ -168,7 +168,7 @@ impl Model {
                     }
                 }
             }
-            KeyOp::Acquire {
+            KvOp::Acquire {
                 key,
                 ttl_ms,
                 wait_ms,
@@ -183,7 +183,7 @@ impl Model {
                     }) => {
                         let until = tanda_engine::Millis(ends.unwrap_or(u64::MAX));
                         if *wait_ms == 0 {
-                            Some(format!("{:?}", KeyError::Held { until }))
+                            Some(format!("{:?}", KvError::Held { until }))
                         } else {
                             self.wait(token, key, *wait_ms, Err(*ttl_ms));
                             None
@@ -192,7 +192,7 @@ impl Model {
                     Some(other) => Some(format!("is a {}", other.body.name())),
                 }
             }
-            KeyOp::GetMany { .. } | KeyOp::Scan(_) => None,
+            KvOp::GetMany { .. } | KvOp::Scan(_) => None,
         };
         if let Some(replies) = replies {
             self.replies.insert(0, (token, replies));
@@ -336,34 +336,34 @@ impl Model {
         }
     }
 
-    fn read(&self, name: &str, read: &KeyRead) -> String {
+    fn read(&self, name: &str, read: &KvRead) -> String {
         let live = self.keys.get(name);
         let live = live.filter(|key| key.ends.is_none_or(|at| at > self.now));
         let Some(key) = live else {
-            let exists = matches!(read, KeyRead::Exists);
+            let exists = matches!(read, KvRead::Exists);
             return if exists { "false" } else { NOT_FOUND }.to_owned();
         };
         let not_found = || NOT_FOUND.to_owned();
         match (read, &key.body) {
-            (KeyRead::Exists, _) => "true".to_owned(),
-            (KeyRead::Kind, body) => body.name().to_owned(),
-            (KeyRead::Ttl, _) => format!("{:?}", key.ends.map(|at| at - self.now)),
-            (KeyRead::Value, Body::Value(value, version)) => format!("{value} v{version}"),
-            (KeyRead::Counter, Body::Counter(value)) => value.to_string(),
-            (KeyRead::Field(field), Body::Map(map)) => {
+            (KvRead::Exists, _) => "true".to_owned(),
+            (KvRead::Kind, body) => body.name().to_owned(),
+            (KvRead::Ttl, _) => format!("{:?}", key.ends.map(|at| at - self.now)),
+            (KvRead::Value, Body::Value(value, version)) => format!("{value} v{version}"),
+            (KvRead::Counter, Body::Counter(value)) => value.to_string(),
+            (KvRead::Field(field), Body::Map(map)) => {
                 map.get(&**field).cloned().unwrap_or_else(not_found)
             }
-            (KeyRead::Fields, Body::Map(map)) => {
+            (KvRead::Fields, Body::Map(map)) => {
                 let fields = map.iter().map(|(name, it)| format!("{name}={it}"));
                 fields.collect::<Vec<_>>().join(",")
             }
-            (KeyRead::Items(places), Body::List(items)) => slice(items, *places).join(","),
-            (KeyRead::Contains(member), Body::Set(set)) => set.contains(&**member).to_string(),
-            (KeyRead::Members, Body::Set(set)) => set.iter().cloned().collect::<Vec<_>>().join(","),
-            (KeyRead::Score(member), Body::Ranking(it)) => {
+            (KvRead::Items(places), Body::List(items)) => slice(items, *places).join(","),
+            (KvRead::Contains(member), Body::Set(set)) => set.contains(&**member).to_string(),
+            (KvRead::Members, Body::Set(set)) => set.iter().cloned().collect::<Vec<_>>().join(","),
+            (KvRead::Score(member), Body::Ranking(it)) => {
                 it.get(&**member).map_or_else(not_found, f64::to_string)
             }
-            (KeyRead::Rank { member, reverse }, body @ Body::Ranking(_)) => {
+            (KvRead::Rank { member, reverse }, body @ Body::Ranking(_)) => {
                 let mut members = body.ranked();
                 if *reverse {
                     members.reverse();
@@ -371,7 +371,7 @@ impl Model {
                 let at = members.iter().position(|(name, _)| **name == **member);
                 at.map_or_else(not_found, |at| format!("#{at}"))
             }
-            (KeyRead::Range(part), body @ Body::Ranking(_)) => {
+            (KvRead::Range(part), body @ Body::Ranking(_)) => {
                 let mut members = body.ranked();
                 if part.reverse {
                     members.reverse();
@@ -390,10 +390,10 @@ impl Model {
                 let replies = found.iter().map(|(name, at)| format!("{name}:{at}"));
                 replies.collect::<Vec<_>>().join(",")
             }
-            (KeyRead::Length(KeyType::Map), Body::Map(it)) => format!("#{}", it.len()),
-            (KeyRead::Length(KeyType::List), Body::List(it)) => format!("#{}", it.len()),
-            (KeyRead::Length(KeyType::Set), Body::Set(it)) => format!("#{}", it.len()),
-            (KeyRead::Length(KeyType::Ranking), Body::Ranking(it)) => format!("#{}", it.len()),
+            (KvRead::Length(KeyType::Map), Body::Map(it)) => format!("#{}", it.len()),
+            (KvRead::Length(KeyType::List), Body::List(it)) => format!("#{}", it.len()),
+            (KvRead::Length(KeyType::Set), Body::Set(it)) => format!("#{}", it.len()),
+            (KvRead::Length(KeyType::Ranking), Body::Ranking(it)) => format!("#{}", it.len()),
             (_, body) => format!("is a {}", body.name()),
         }
     }
@@ -411,57 +411,57 @@ impl Model {
         Ok(self.keys.get_mut(key).map(|key| &mut key.body))
     }
 
-    fn write(&mut self, name: &str, write: &KeyWrite) -> Result<String, String> {
+    fn write(&mut self, name: &str, write: &KvWrite) -> Result<String, String> {
         match write {
-            KeyWrite::Delete => {
+            KvWrite::Delete => {
                 let is_there = self.keys.contains_key(name);
                 if is_there {
                     self.remove(name);
                 }
                 Ok(is_there.to_string())
             }
-            KeyWrite::Expire { ttl_ms } => {
+            KvWrite::Expire { ttl_ms } => {
                 let at = self.now + ttl_ms;
                 self.keys.get_mut(name).ok_or(NOT_FOUND)?.ends = Some(at);
                 Ok(format!("until {at}"))
             }
-            KeyWrite::Persist => {
+            KvWrite::Persist => {
                 let ends = &mut self.keys.get_mut(name).ok_or(NOT_FOUND)?.ends;
                 Ok(ends.take().is_some().to_string())
             }
-            KeyWrite::Rename { to } => self.rename(name, to),
-            KeyWrite::SetValue { .. }
-            | KeyWrite::DeleteValue { .. }
-            | KeyWrite::SwapValue { .. } => self.write_value(name, write),
-            KeyWrite::AddCounter { by, ttl_ms } => {
+            KvWrite::Rename { to } => self.rename(name, to),
+            KvWrite::SetValue { .. } | KvWrite::DeleteValue { .. } | KvWrite::SwapValue { .. } => {
+                self.write_value(name, write)
+            }
+            KvWrite::AddCounter { by, ttl_ms } => {
                 let found = self.body(name, Body::Counter(0), None)?.cloned();
                 let value = if let Some(Body::Counter(value)) = found {
                     value
                 } else {
                     0
                 };
-                let overflow = || format!("{:?}", KeyError::Overflow { value });
+                let overflow = || format!("{:?}", KvError::Overflow { value });
                 let sum = value.checked_add(*by).ok_or_else(overflow)?;
                 let body = self.body(name, Body::Counter(0), Some(*ttl_ms))?.unwrap();
                 *body = Body::Counter(sum);
                 Ok(sum.to_string())
             }
-            KeyWrite::SetCounter { value, ttl_ms } => {
+            KvWrite::SetCounter { value, ttl_ms } => {
                 let body = self.body(name, Body::Counter(0), Some(*ttl_ms))?.unwrap();
                 *body = Body::Counter(*value);
                 Ok(value.to_string())
             }
-            KeyWrite::RenewLock { token, ttl_ms } => {
+            KvWrite::RenewLock { token, ttl_ms } => {
                 self.held(name, *token)?;
-                self.write(name, &KeyWrite::Expire { ttl_ms: *ttl_ms })
+                self.write(name, &KvWrite::Expire { ttl_ms: *ttl_ms })
             }
-            KeyWrite::ReleaseLock { token } => {
+            KvWrite::ReleaseLock { token } => {
                 self.held(name, *token)?;
                 self.remove(name);
                 Ok("true".to_owned())
             }
-            KeyWrite::Add { part, ttl_ms } => self.add(name, part, *ttl_ms),
-            KeyWrite::Remove(part) => {
+            KvWrite::Add { part, ttl_ms } => self.add(name, part, *ttl_ms),
+            KvWrite::Remove(part) => {
                 let replies = self.remove_part(name, part)?;
                 self.remove_if_empty(name);
                 Ok(replies)
@@ -497,17 +497,17 @@ impl Model {
         Ok("true".to_owned())
     }
 
-    fn write_value(&mut self, name: &str, write: &KeyWrite) -> Result<String, String> {
+    fn write_value(&mut self, name: &str, write: &KvWrite) -> Result<String, String> {
         let empty = Body::Value(String::new(), 0);
         let before = match self.body(name, empty.clone(), None)? {
             Some(Body::Value(value, version)) => Some((value.clone(), *version)),
             _ => None,
         };
         let found = before.as_ref().map_or(0, |(_, version)| *version);
-        let conflict = Err(format!("{:?}", KeyError::VersionConflict { found }));
+        let conflict = Err(format!("{:?}", KvError::VersionConflict { found }));
         let next = before.as_ref().map_or(self.versions_gone, |(_, it)| *it) + 1;
         match write {
-            KeyWrite::SetValue {
+            KvWrite::SetValue {
                 value,
                 ttl_ms,
                 condition,
@@ -526,16 +526,16 @@ impl Model {
                 }
                 Ok(format!("version {next}"))
             }
-            KeyWrite::SwapValue { value, ttl_ms } => {
+            KvWrite::SwapValue { value, ttl_ms } => {
                 let body = self.body(name, empty, Some(*ttl_ms))?.unwrap();
                 *body = Body::Value(text(value), next);
                 Ok(format!("{:?} v{next}", before.map(|(value, _)| value)))
             }
-            KeyWrite::DeleteValue { if_version } => {
+            KvWrite::DeleteValue { if_version } => {
                 if before.is_some() && if_version.is_some_and(|it| it != found) {
                     return conflict;
                 }
-                self.write(name, &KeyWrite::Delete)
+                self.write(name, &KvWrite::Delete)
             }
             other => panic!("{other:?}"),
         }
@@ -559,7 +559,7 @@ impl Model {
                     None => 0,
                     Some(text) => text.parse().ok().ok_or("is a map")?,
                 };
-                let overflow = || format!("{:?}", KeyError::Overflow { value });
+                let overflow = || format!("{:?}", KvError::Overflow { value });
                 let sum: i64 = i64::checked_add(value, *by).ok_or_else(overflow)?;
                 map.insert(field.to_string(), sum.to_string());
                 let body = self.body(name, Body::Map(BTreeMap::new()), Some(ttl))?;

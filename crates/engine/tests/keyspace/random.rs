@@ -2,7 +2,7 @@
 //! snapshot taken in slices between commands.
 
 use tanda_engine::{
-    AddedPart, Condition, KeyOp, KeyRead, KeyType, KeyWrite, ListSide, Lsn, Millis, Places,
+    AddedPart, Condition, KeyType, KvOp, KvRead, KvWrite, ListSide, Lsn, Millis, Places,
     RankingPart, RankingSpan, RemovedPart, ReplyTo,
 };
 
@@ -55,24 +55,24 @@ impl Random {
         (0..self.below(4)).map(|_| self.name("m", 5)).collect()
     }
 
-    fn read(&mut self) -> KeyRead {
+    fn read(&mut self) -> KvRead {
         match self.below(14) {
-            0 => KeyRead::Exists,
-            1 => KeyRead::Kind,
-            2 => KeyRead::Ttl,
-            3 => KeyRead::Value,
-            4 => KeyRead::Counter,
-            5 => KeyRead::Field(self.name("f", 4)),
-            6 => KeyRead::Fields,
-            7 => KeyRead::Items(self.places()),
-            8 => KeyRead::Contains(self.name("m", 5)),
-            9 => KeyRead::Members,
-            10 => KeyRead::Score(self.name("m", 5)),
-            11 => KeyRead::Rank {
+            0 => KvRead::Exists,
+            1 => KvRead::Kind,
+            2 => KvRead::Ttl,
+            3 => KvRead::Value,
+            4 => KvRead::Counter,
+            5 => KvRead::Field(self.name("f", 4)),
+            6 => KvRead::Fields,
+            7 => KvRead::Items(self.places()),
+            8 => KvRead::Contains(self.name("m", 5)),
+            9 => KvRead::Members,
+            10 => KvRead::Score(self.name("m", 5)),
+            11 => KvRead::Rank {
                 member: self.name("m", 5),
                 reverse: self.chance(50),
             },
-            12 => KeyRead::Range(RankingPart {
+            12 => KvRead::Range(RankingPart {
                 span: if self.chance(50) {
                     RankingSpan::Places(self.places())
                 } else {
@@ -86,7 +86,7 @@ impl Random {
                 reverse: self.chance(50),
                 limit: self.chance(30).then(|| self.below(4)),
             }),
-            _ => KeyRead::Length(match self.below(4) {
+            _ => KvRead::Length(match self.below(4) {
                 0 => KeyType::Map,
                 1 => KeyType::List,
                 2 => KeyType::Set,
@@ -95,17 +95,17 @@ impl Random {
         }
     }
 
-    fn write(&mut self) -> KeyWrite {
+    fn write(&mut self) -> KvWrite {
         match self.below(24) {
-            0 => KeyWrite::Delete,
-            1 => KeyWrite::Expire {
+            0 => KvWrite::Delete,
+            1 => KvWrite::Expire {
                 ttl_ms: 1 + self.below(40),
             },
-            2 => KeyWrite::Persist,
-            3 => KeyWrite::Rename {
+            2 => KvWrite::Persist,
+            3 => KvWrite::Rename {
                 to: self.name("k", 6),
             },
-            4 | 5 => KeyWrite::SetValue {
+            4 | 5 => KvWrite::SetValue {
                 value: datum(&self.name("v", 9)),
                 ttl_ms: self.ttl(),
                 condition: Condition {
@@ -113,14 +113,14 @@ impl Random {
                     if_version: self.chance(30).then(|| self.below(4)),
                 },
             },
-            6 => KeyWrite::DeleteValue {
+            6 => KvWrite::DeleteValue {
                 if_version: self.chance(50).then(|| self.below(4)),
             },
-            7 => KeyWrite::SwapValue {
+            7 => KvWrite::SwapValue {
                 value: datum(&self.name("v", 9)),
                 ttl_ms: self.ttl(),
             },
-            8 => KeyWrite::AddCounter {
+            8 => KvWrite::AddCounter {
                 by: if self.chance(10) {
                     i64::MAX
                 } else {
@@ -128,26 +128,26 @@ impl Random {
                 },
                 ttl_ms: self.ttl(),
             },
-            9 => KeyWrite::SetCounter {
+            9 => KvWrite::SetCounter {
                 value: self.small(),
                 ttl_ms: self.ttl(),
             },
-            10 => KeyWrite::RenewLock {
+            10 => KvWrite::RenewLock {
                 token: self.below(6),
                 ttl_ms: 1 + self.below(40),
             },
-            11 => KeyWrite::ReleaseLock {
+            11 => KvWrite::ReleaseLock {
                 token: self.below(6),
             },
             12..20 => {
                 let part = self.part();
                 let ttl_ms = self.ttl();
-                KeyWrite::Add { part, ttl_ms }
+                KvWrite::Add { part, ttl_ms }
             }
-            20 => KeyWrite::Remove(RemovedPart::Field(self.name("f", 4))),
-            21 => KeyWrite::Remove(RemovedPart::ItemsBut(self.places())),
-            22 => KeyWrite::Remove(RemovedPart::Members(self.names())),
-            _ => KeyWrite::Remove(RemovedPart::Score(self.name("m", 5))),
+            20 => KvWrite::Remove(RemovedPart::Field(self.name("f", 4))),
+            21 => KvWrite::Remove(RemovedPart::ItemsBut(self.places())),
+            22 => KvWrite::Remove(RemovedPart::Members(self.names())),
+            _ => KvWrite::Remove(RemovedPart::Score(self.name("m", 5))),
         }
     }
 
@@ -175,24 +175,24 @@ impl Random {
         }
     }
 
-    fn op(&mut self) -> KeyOp {
+    fn op(&mut self) -> KvOp {
         let key = self.name("k", 6);
         match self.below(10) {
-            0..3 => KeyOp::Read {
+            0..3 => KvOp::Read {
                 key,
                 read: self.read(),
             },
-            3 => KeyOp::Pop {
+            3 => KvOp::Pop {
                 key,
                 side: self.side(),
                 wait_ms: self.below(3) * 20,
             },
-            4 => KeyOp::Acquire {
+            4 => KvOp::Acquire {
                 key,
                 ttl_ms: 1 + self.below(30),
                 wait_ms: self.below(3) * 20,
             },
-            _ => KeyOp::Write {
+            _ => KvOp::Write {
                 key,
                 write: self.write(),
             },
@@ -243,7 +243,7 @@ impl Run {
             }
             3 if self.capture.is_none() => {
                 let now = Millis(self.world.now);
-                let at = self.world.engine.begin_capture(now, &self.world.log);
+                let at = self.world.engine.begin_snapshot(now, &self.world.log);
                 let records = Vec::new();
                 let done = false;
                 self.capture = Some(Capture { at, records, done });
@@ -252,7 +252,7 @@ impl Run {
                 let budget = usize::try_from(1 + self.random.below(6)).unwrap();
                 if let Some(capture) = self.capture.as_mut().filter(|it| !it.done) {
                     let engine = &mut self.world.engine;
-                    capture.done = engine.capture_slice(budget, &mut capture.records);
+                    capture.done = engine.snapshot_slice(budget, &mut capture.records);
                 }
             }
             8 if self.random.chance(30) => self.restart(),

@@ -1,8 +1,8 @@
 //! Persistence across restarts, the record format, and invalid records.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Engine, EngineConfig, Journal as _, KeyAnswer, KeyError, KeyRead,
-    KeyWrite, ListSide, Lsn, Millis, Places, Replica, VhostId,
+    AdminReply, AdminRequest, Engine, EngineConfig, Journal as _, KvError, KvRead, KvReply,
+    KvWrite, ListSide, Lsn, Millis, Places, Replica, VhostId,
 };
 
 use super::world::{START, World, acquire, bool, field, pop, push, score, set};
@@ -11,36 +11,36 @@ use super::world::{START, World, acquire, bool, field, pop, push, score, set};
 fn tokens_and_versions_grow_across_restarts() {
     let mut w = World::new();
     let token = |w: &mut World| match w.does(acquire("l", 10, 0)) {
-        Ok(KeyAnswer::Locked { token, .. }) => token,
+        Ok(KvReply::Locked { token, .. }) => token,
         other => panic!("{other:?}"),
     };
     assert_eq!(token(&mut w), 1);
     w.did("v", set("a"));
-    assert_eq!(w.write("v", KeyWrite::Delete), bool(true));
-    assert_eq!(w.write("l", KeyWrite::Delete), bool(true));
+    assert_eq!(w.write("v", KvWrite::Delete), bool(true));
+    assert_eq!(w.write("l", KvWrite::Delete), bool(true));
     let mut again = w.restarted();
     assert_eq!(token(&mut again), 2);
-    assert_eq!(again.write("v", set("a")), Ok(KeyAnswer::Version(2)));
+    assert_eq!(again.write("v", set("a")), Ok(KvReply::Version(2)));
     // The same holds for a snapshot, which contains neither the lock nor the value.
-    let at = w.engine.begin_capture(Millis(w.now), &w.log);
+    let at = w.engine.begin_snapshot(Millis(w.now), &w.log);
     let mut records = Vec::new();
-    while !w.engine.capture_slice(1, &mut records) {}
+    while !w.engine.snapshot_slice(1, &mut records) {}
     assert_eq!(at, w.log.end());
     let records: Vec<_> = records.into_iter().map(|it| (Lsn(1), it)).collect();
     let mut captured = World::started(&records, w.now);
     assert_eq!(token(&mut captured), 2);
-    assert_eq!(captured.write("v", set("a")), Ok(KeyAnswer::Version(2)));
+    assert_eq!(captured.write("v", set("a")), Ok(KvReply::Version(2)));
 }
 
 #[test]
 fn keys_that_expired_during_downtime_are_removed() {
     let mut w = World::new();
     w.did("v", set("a"));
-    w.did("v", KeyWrite::Expire { ttl_ms: 100 });
+    w.did("v", KvWrite::Expire { ttl_ms: 100 });
     w.did("w", set("a"));
     let mut later = World::started(&w.log.0, w.now + 100);
-    assert_eq!(later.read("v", KeyRead::Exists), bool(false));
-    assert_eq!(later.read("w", KeyRead::Exists), bool(true));
+    assert_eq!(later.read("v", KvRead::Exists), bool(false));
+    assert_eq!(later.read("w", KvRead::Exists), bool(true));
     assert_eq!(later.engine.key_count(VhostId::DEFAULT), 1);
 }
 
@@ -62,7 +62,7 @@ fn keys_are_deleted_with_their_virtual_host() {
     assert_eq!(w.engine.key_count(vhost), 1);
     let mut again = w.restarted();
     again.vhost = vhost;
-    assert!(again.read("k", KeyRead::Value).is_ok());
+    assert!(again.read("k", KvRead::Value).is_ok());
     // An undelivered item cannot return to a deleted virtual host.
     w.did("l", push(&["i"], ListSide::Back));
     w.ask(1, pop("l", ListSide::Front, 0));
@@ -72,7 +72,7 @@ fn keys_are_deleted_with_their_virtual_host() {
     w.undelivered(taken);
     let answers = w.taken();
     assert_eq!(answers.len(), 1);
-    assert_eq!(answers[0].outcome, Err(KeyError::VhostNotFound));
+    assert_eq!(answers[0].outcome, Err(KvError::VhostNotFound));
     assert_eq!(w.engine.key_count(vhost), 0);
     let again = w.restarted();
     assert_eq!(again.engine.key_count(vhost), 0);
@@ -99,7 +99,7 @@ fn the_record_encoding_is_stable() {
 fn a_log_with_missing_records_starts_after_salvage() {
     let mut w = World::new();
     w.did("a", push(&["1", "2"], ListSide::Back));
-    w.did("a", KeyWrite::Delete);
+    w.did("a", KvWrite::Delete);
     w.did("a", set("v"));
     w.did("r", score("m", 1.0));
     w.did("m", field("f", "1"));
@@ -150,5 +150,5 @@ fn damaged_records_are_refused_and_never_panic() {
         }
     }
     let all = Places { start: 0, stop: -1 };
-    assert!(w.read("a", KeyRead::Items(all)).is_ok());
+    assert!(w.read("a", KvRead::Items(all)).is_ok());
 }

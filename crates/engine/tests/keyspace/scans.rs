@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use tanda_engine::{Caller, KeyAnswer, KeyError, KeyOp, KeyScan, KeyWrite};
+use tanda_engine::{Caller, KeyScan, KvError, KvOp, KvReply, KvWrite};
 
 use super::world::{World, set};
 
-fn scan(cursor: Option<&str>, limit: usize) -> KeyOp {
-    KeyOp::Scan(KeyScan {
+fn scan(cursor: Option<&str>, limit: usize) -> KvOp {
+    KvOp::Scan(KeyScan {
         caller: Caller::Anyone,
         glob: None,
         cursor: cursor.map(Into::into),
@@ -25,7 +25,7 @@ fn a_scan_returns_every_key_that_exists_throughout() {
     let mut cursor: Option<Box<str>> = None;
     for round in 0.. {
         let answer = w.does(scan(cursor.as_deref(), 7));
-        let Ok(KeyAnswer::Scanned { keys, cursor: next }) = answer else {
+        let Ok(KvReply::Scanned { keys, cursor: next }) = answer else {
             panic!("{answer:?}");
         };
         met.extend(keys);
@@ -35,7 +35,7 @@ fn a_scan_returns_every_key_that_exists_throughout() {
         }
         // Between calls, create, delete, write and rename keys, and restart the broker.
         w.did(&format!("new{round}"), set("v"));
-        w.did(&format!("k{}", 3 * round), KeyWrite::Delete);
+        w.did(&format!("k{}", 3 * round), KvWrite::Delete);
         w.did(&format!("k{}", 99 - 3 * round), set("w"));
         if round == 5 {
             w = w.restarted();
@@ -48,7 +48,7 @@ fn a_scan_returns_every_key_that_exists_throughout() {
     for n in 0..100 {
         let name = format!("k{n}");
         let is_there = w.engine.key_count(w.vhost) > 0
-            && w.read(&name, tanda_engine::KeyRead::Exists) == super::world::bool(true);
+            && w.read(&name, tanda_engine::KvRead::Exists) == super::world::bool(true);
         assert!(!is_there || met.contains(&*name), "{name}");
     }
 }
@@ -68,22 +68,22 @@ fn globs_filter_keys() {
 fn one_scan_call_examines_a_bounded_number_of_keys() {
     let mut w = World::new();
     for n in 0..25_000 {
-        let request = KeyOp::Write {
+        let request = KvOp::Write {
             key: format!("k{n}").into(),
-            write: KeyWrite::AddCounter {
+            write: KvWrite::AddCounter {
                 by: 1,
                 ttl_ms: None,
             },
         };
         w.ask_quietly(request);
     }
-    let answer = w.does(KeyOp::Scan(KeyScan {
+    let answer = w.does(KvOp::Scan(KeyScan {
         caller: Caller::Anyone,
         glob: Some("x*".into()),
         cursor: None,
         limit: 10,
     }));
-    let Ok(KeyAnswer::Scanned { keys, cursor }) = answer else {
+    let Ok(KvReply::Scanned { keys, cursor }) = answer else {
         panic!("{answer:?}");
     };
     assert!(keys.is_empty());
@@ -97,10 +97,10 @@ fn invalid_cursors_are_rejected() {
     w.did("k", set("v"));
     for cursor in ["", "x", "1", "2-1", "0-2", "-1-1", "18446744073709551616-1"] {
         let answer = w.does(scan(Some(cursor), 10));
-        assert_eq!(answer, Err(KeyError::BadCursor), "{cursor}");
+        assert_eq!(answer, Err(KvError::BadCursor), "{cursor}");
     }
     let answer = w.does(scan(Some("1-1"), 10));
-    let nothing = KeyAnswer::Scanned {
+    let nothing = KvReply::Scanned {
         keys: Vec::new(),
         cursor: None,
     };

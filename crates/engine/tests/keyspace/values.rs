@@ -1,25 +1,25 @@
 //! Values, counters, and commands common to all key types.
 
 use tanda_engine::{
-    AddedPart, Condition, Datum, DatumForm, KeyAnswer, KeyError, KeyOp, KeyRead, KeyType, KeyWrite,
+    AddedPart, Condition, Datum, DatumForm, KeyType, KvError, KvOp, KvRead, KvReply, KvWrite,
     ListSide, Millis, RemovedPart, VersionedDatum,
 };
 
 use super::world::{START, World, add, bool, datum, field, members, pop, push, remove, score, set};
 
-fn version(version: u64) -> Result<KeyAnswer, KeyError> {
-    Ok(KeyAnswer::Version(version))
+fn version(version: u64) -> Result<KvReply, KvError> {
+    Ok(KvReply::Version(version))
 }
 
-fn value(text: &str, version: u64) -> Result<KeyAnswer, KeyError> {
-    Ok(KeyAnswer::Value(VersionedDatum {
+fn value(text: &str, version: u64) -> Result<KvReply, KvError> {
+    Ok(KvReply::Value(VersionedDatum {
         value: datum(text),
         version,
     }))
 }
 
-fn set_if(text: &str, condition: Condition) -> KeyWrite {
-    KeyWrite::SetValue {
+fn set_if(text: &str, condition: Condition) -> KvWrite {
+    KvWrite::SetValue {
         value: datum(text),
         ttl_ms: None,
         condition,
@@ -37,26 +37,26 @@ fn versions_rise_and_conditions_hold() {
         if_absent: false,
         if_version: Some(version),
     };
-    let conflict = |found| Err(KeyError::VersionConflict { found });
+    let conflict = |found| Err(KvError::VersionConflict { found });
     assert_eq!(w.write("k", set_if("a", if_version(1))), conflict(0));
     assert_eq!(w.write("k", set_if("a", if_version(0))), version(1));
     assert_eq!(w.write("k", set_if("b", if_version(0))), conflict(1));
-    assert_eq!(w.write("k", set_if("b", if_absent)), Err(KeyError::Exists));
+    assert_eq!(w.write("k", set_if("b", if_absent)), Err(KvError::Exists));
     assert_eq!(w.write("k", set_if("b", if_version(1))), version(2));
-    assert_eq!(w.read("k", KeyRead::Value), value("b", 2));
-    let delete = |if_version| KeyWrite::DeleteValue { if_version };
+    assert_eq!(w.read("k", KvRead::Value), value("b", 2));
+    let delete = |if_version| KvWrite::DeleteValue { if_version };
     assert_eq!(w.write("k", delete(Some(1))), conflict(2));
     assert_eq!(w.write("k", delete(Some(2))), bool(true));
     assert_eq!(w.write("k", delete(Some(2))), bool(false));
-    assert_eq!(w.read("k", KeyRead::Value), Err(KeyError::NotFound));
+    assert_eq!(w.read("k", KvRead::Value), Err(KvError::NotFound));
     // Versions are not reused, so a client holding version 1 or 2 sees the change.
     assert_eq!(w.write("k", set_if("c", if_absent)), version(3));
     assert_eq!(w.write("other", set("d")), version(3));
-    let swap = KeyWrite::SwapValue {
+    let swap = KvWrite::SwapValue {
         value: datum("e"),
         ttl_ms: None,
     };
-    let swapped = |previous, version| Ok(KeyAnswer::Swapped { previous, version });
+    let swapped = |previous, version| Ok(KvReply::Swapped { previous, version });
     assert_eq!(w.write("k", swap.clone()), swapped(Some(datum("c")), 4));
     assert_eq!(w.write("new", swap), swapped(None, 3));
 }
@@ -66,7 +66,7 @@ fn many_values_are_read_in_order() {
     let mut w = World::new();
     w.did("a", set("1"));
     w.did("c", set("3"));
-    let many = |keys: &[&str]| KeyOp::GetMany {
+    let many = |keys: &[&str]| KvOp::GetMany {
         keys: members(keys),
     };
     let of = |text: &str| {
@@ -78,37 +78,34 @@ fn many_values_are_read_in_order() {
     let all = vec![of("3"), None, of("1"), of("3")];
     assert_eq!(
         w.does(many(&["c", "b", "a", "c"])),
-        Ok(KeyAnswer::Values(all))
+        Ok(KvReply::Values(all))
     );
     w.did(
         "n",
-        KeyWrite::AddCounter {
+        KvWrite::AddCounter {
             by: 1,
             ttl_ms: None,
         },
     );
     let found = KeyType::Counter;
-    assert_eq!(
-        w.does(many(&["a", "n"])),
-        Err(KeyError::WrongType { found })
-    );
+    assert_eq!(w.does(many(&["a", "n"])), Err(KvError::WrongType { found }));
 }
 
 #[test]
 fn counters_add_and_never_wrap() {
     let mut w = World::new();
-    let add = |by| KeyWrite::AddCounter { by, ttl_ms: None };
-    let set = |value| KeyWrite::SetCounter {
+    let add = |by| KvWrite::AddCounter { by, ttl_ms: None };
+    let set = |value| KvWrite::SetCounter {
         value,
         ttl_ms: None,
     };
-    let integer = |value| Ok(KeyAnswer::Integer(value));
-    assert_eq!(w.read("n", KeyRead::Counter), Err(KeyError::NotFound));
+    let integer = |value| Ok(KvReply::Integer(value));
+    assert_eq!(w.read("n", KvRead::Counter), Err(KvError::NotFound));
     assert_eq!(w.write("n", add(-5)), integer(-5));
     assert_eq!(w.write("n", set(i64::MAX)), integer(i64::MAX));
-    let overflow = Err(KeyError::Overflow { value: i64::MAX });
+    let overflow = Err(KvError::Overflow { value: i64::MAX });
     assert_eq!(w.write("n", add(1)), overflow);
-    assert_eq!(w.read("n", KeyRead::Counter), integer(i64::MAX));
+    assert_eq!(w.read("n", KvRead::Counter), integer(i64::MAX));
     assert_eq!(w.write("n", add(i64::MIN)), integer(-1));
 }
 
@@ -119,7 +116,7 @@ fn a_key_has_one_type() {
         (KeyType::Value, set("a")),
         (
             KeyType::Counter,
-            KeyWrite::AddCounter {
+            KvWrite::AddCounter {
                 by: 1,
                 ttl_ms: None,
             },
@@ -132,7 +129,7 @@ fn a_key_has_one_type() {
     for (of, write) in &writes {
         assert!(w.write(of.name(), write.clone()).is_ok());
     }
-    let lock = KeyOp::Acquire {
+    let lock = KvOp::Acquire {
         key: "lock".into(),
         ttl_ms: 1_000,
         wait_ms: 0,
@@ -141,21 +138,21 @@ fn a_key_has_one_type() {
     let kinds = writes.iter().map(|(of, _)| *of).chain([KeyType::Lock]);
     for found in kinds {
         let name = found.name();
-        assert_eq!(w.read(name, KeyRead::Kind), Ok(KeyAnswer::Kind(found)));
-        assert_eq!(w.read(name, KeyRead::Exists), bool(true));
+        assert_eq!(w.read(name, KvRead::Kind), Ok(KvReply::Kind(found)));
+        assert_eq!(w.read(name, KvRead::Exists), bool(true));
         for (of, write) in &writes {
             if *of != found {
                 let outcome = w.write(name, write.clone());
-                assert_eq!(outcome, Err(KeyError::WrongType { found }), "{of:?}");
+                assert_eq!(outcome, Err(KvError::WrongType { found }), "{of:?}");
             }
         }
         for of in [KeyType::Map, KeyType::List, KeyType::Set, KeyType::Ranking] {
-            let outcome = w.read(name, KeyRead::Length(of));
-            let wrong = Err(KeyError::WrongType { found });
+            let outcome = w.read(name, KvRead::Length(of));
+            let wrong = Err(KvError::WrongType { found });
             assert_eq!(
                 outcome,
                 if of == found {
-                    Ok(KeyAnswer::Count(1))
+                    Ok(KvReply::Count(1))
                 } else {
                     wrong
                 }
@@ -163,13 +160,13 @@ fn a_key_has_one_type() {
         }
         if found != KeyType::List {
             let outcome = w.does(pop(name, ListSide::Front, 10));
-            assert_eq!(outcome, Err(KeyError::WrongType { found }));
+            assert_eq!(outcome, Err(KvError::WrongType { found }));
         }
     }
     assert_eq!(w.engine.key_count(w.vhost), 7);
     for (of, _) in &writes {
-        assert_eq!(w.write(of.name(), KeyWrite::Delete), bool(true));
-        assert_eq!(w.write(of.name(), KeyWrite::Delete), bool(false));
+        assert_eq!(w.write(of.name(), KvWrite::Delete), bool(true));
+        assert_eq!(w.write(of.name(), KvWrite::Delete), bool(false));
     }
     assert_eq!(w.engine.key_count(w.vhost), 1);
 }
@@ -180,63 +177,60 @@ fn removing_a_missing_entry_is_a_no_op() {
     for (part, outcome) in [
         (RemovedPart::Field("f".into()), bool(false)),
         (RemovedPart::Score("m".into()), bool(false)),
-        (
-            RemovedPart::Members(members(&["a"])),
-            Ok(KeyAnswer::Count(0)),
-        ),
+        (RemovedPart::Members(members(&["a"])), Ok(KvReply::Count(0))),
         (
             RemovedPart::ItemsBut(tanda_engine::Places { start: 0, stop: 1 }),
-            Ok(KeyAnswer::Count(0)),
+            Ok(KvReply::Count(0)),
         ),
     ] {
         assert_eq!(w.write("k", remove(part)), outcome);
     }
     assert!(w.log.0.is_empty(), "nothing is written");
     for write in [
-        KeyWrite::Expire { ttl_ms: 1 },
-        KeyWrite::Persist,
-        KeyWrite::Rename { to: "x".into() },
-        KeyWrite::RenewLock {
+        KvWrite::Expire { ttl_ms: 1 },
+        KvWrite::Persist,
+        KvWrite::Rename { to: "x".into() },
+        KvWrite::RenewLock {
             token: 1,
             ttl_ms: 1,
         },
-        KeyWrite::ReleaseLock { token: 1 },
+        KvWrite::ReleaseLock { token: 1 },
     ] {
-        assert_eq!(w.write("k", write), Err(KeyError::NotFound));
+        assert_eq!(w.write("k", write), Err(KvError::NotFound));
     }
     for read in [
-        KeyRead::Kind,
-        KeyRead::Ttl,
-        KeyRead::Value,
-        KeyRead::Counter,
-        KeyRead::Field("f".into()),
-        KeyRead::Fields,
-        KeyRead::Members,
-        KeyRead::Contains("m".into()),
-        KeyRead::Score("m".into()),
-        KeyRead::Length(KeyType::List),
+        KvRead::Kind,
+        KvRead::Ttl,
+        KvRead::Value,
+        KvRead::Counter,
+        KvRead::Field("f".into()),
+        KvRead::Fields,
+        KvRead::Members,
+        KvRead::Contains("m".into()),
+        KvRead::Score("m".into()),
+        KvRead::Length(KeyType::List),
     ] {
-        assert_eq!(w.read("k", read), Err(KeyError::NotFound));
+        assert_eq!(w.read("k", read), Err(KvError::NotFound));
     }
 }
 
 #[test]
 fn keys_expire_on_time() {
     let mut w = World::new();
-    let set_for = |ttl_ms| KeyWrite::SetValue {
+    let set_for = |ttl_ms| KvWrite::SetValue {
         value: datum("a"),
         ttl_ms,
         condition: Condition::default(),
     };
-    let ttl = |ms| Ok(KeyAnswer::TtlMs(ms));
+    let ttl = |ms| Ok(KvReply::TtlMs(ms));
     w.did("k", set_for(Some(100)));
-    assert_eq!(w.read("k", KeyRead::Ttl), ttl(Some(100)));
+    assert_eq!(w.read("k", KvRead::Ttl), ttl(Some(100)));
     w.now += 99;
-    assert_eq!(w.read("k", KeyRead::Ttl), ttl(Some(1)));
+    assert_eq!(w.read("k", KvRead::Ttl), ttl(Some(1)));
     w.now += 1;
     // The key is expired even before the timer fires.
-    assert_eq!(w.read("k", KeyRead::Value), Err(KeyError::NotFound));
-    assert_eq!(w.read("k", KeyRead::Exists), bool(false));
+    assert_eq!(w.read("k", KvRead::Value), Err(KvError::NotFound));
+    assert_eq!(w.read("k", KvRead::Exists), bool(false));
     assert!(w.scan_all(None, 10).is_empty());
     assert_eq!(w.engine.next_deadline(), Some(Millis(START + 100)));
     w.go(0);
@@ -245,45 +239,45 @@ fn keys_expire_on_time() {
     // Setting a value replaces or clears its expiry.
     w.did("k", set_for(Some(100)));
     w.did("k", set_for(Some(500)));
-    assert_eq!(w.read("k", KeyRead::Ttl), ttl(Some(500)));
+    assert_eq!(w.read("k", KvRead::Ttl), ttl(Some(500)));
     w.did("k", set_for(None));
-    assert_eq!(w.read("k", KeyRead::Ttl), ttl(None));
+    assert_eq!(w.read("k", KvRead::Ttl), ttl(None));
     // Other writes keep an existing key's expiry.
-    let counter = |ttl_ms| KeyWrite::AddCounter { by: 1, ttl_ms };
+    let counter = |ttl_ms| KvWrite::AddCounter { by: 1, ttl_ms };
     w.did("n", counter(Some(50)));
     w.did("n", counter(Some(5_000)));
-    assert_eq!(w.read("n", KeyRead::Ttl), ttl(Some(50)));
-    let expires = w.write("n", KeyWrite::Expire { ttl_ms: 70 });
-    assert_eq!(expires, Ok(KeyAnswer::ExpiresAt(Millis(w.now + 70))));
-    assert_eq!(w.write("n", KeyWrite::Persist), bool(true));
-    assert_eq!(w.write("n", KeyWrite::Persist), bool(false));
+    assert_eq!(w.read("n", KvRead::Ttl), ttl(Some(50)));
+    let expires = w.write("n", KvWrite::Expire { ttl_ms: 70 });
+    assert_eq!(expires, Ok(KvReply::ExpiresAt(Millis(w.now + 70))));
+    assert_eq!(w.write("n", KvWrite::Persist), bool(true));
+    assert_eq!(w.write("n", KvWrite::Persist), bool(false));
     w.go(1_000);
-    assert_eq!(w.read("n", KeyRead::Counter), Ok(KeyAnswer::Integer(2)));
+    assert_eq!(w.read("n", KvRead::Counter), Ok(KvReply::Integer(2)));
     // An expired key can be replaced by one of another type.
-    w.did("n", KeyWrite::Expire { ttl_ms: 1 });
+    w.did("n", KvWrite::Expire { ttl_ms: 1 });
     w.now += 1;
-    assert_eq!(w.write("n", set("a")), Ok(KeyAnswer::Version(2)));
+    assert_eq!(w.write("n", set("a")), Ok(KvReply::Version(2)));
 }
 
 #[test]
 fn keys_can_be_renamed() {
     let mut w = World::new();
-    let rename = |to: &str| KeyWrite::Rename { to: to.into() };
+    let rename = |to: &str| KvWrite::Rename { to: to.into() };
     w.did("to", set("x"));
     w.did("to", set("y"));
     w.did("a", set("1"));
-    assert_eq!(w.write("a", rename("to")), Err(KeyError::Exists));
-    assert_eq!(w.write("a", rename("a")), Err(KeyError::Exists));
-    assert_eq!(w.write("to", KeyWrite::Delete), bool(true));
+    assert_eq!(w.write("a", rename("to")), Err(KvError::Exists));
+    assert_eq!(w.write("a", rename("a")), Err(KvError::Exists));
+    assert_eq!(w.write("to", KvWrite::Delete), bool(true));
     assert_eq!(w.write("a", rename("to")), bool(true));
     // Versions 1 and 2 belonged to earlier keys with this name.
-    assert_eq!(w.read("to", KeyRead::Value), value("1", 3));
-    assert_eq!(w.read("a", KeyRead::Value), Err(KeyError::NotFound));
+    assert_eq!(w.read("to", KvRead::Value), value("1", 3));
+    assert_eq!(w.read("a", KvRead::Value), Err(KvError::NotFound));
     assert_eq!(w.write("a", set("2")), version(3));
     w.did("l", push(&["i"], ListSide::Back));
-    w.did("l", KeyWrite::Expire { ttl_ms: 10 });
+    w.did("l", KvWrite::Expire { ttl_ms: 10 });
     assert_eq!(w.write("l", rename("m")), bool(true));
-    assert_eq!(w.read("m", KeyRead::Ttl), Ok(KeyAnswer::TtlMs(Some(10))));
+    assert_eq!(w.read("m", KvRead::Ttl), Ok(KvReply::TtlMs(Some(10))));
     w.now += 10;
     assert_eq!(w.write("a", rename("m")), bool(true), "m is over");
 }
@@ -293,12 +287,12 @@ fn payload_formats_are_preserved() {
     let mut w = World::new();
     for form in [DatumForm::Json, DatumForm::Text, DatumForm::Bytes] {
         let value = Datum::new(form, b"1");
-        let write = KeyWrite::SwapValue {
+        let write = KvWrite::SwapValue {
             value,
             ttl_ms: None,
         };
         assert!(w.write("k", write).is_ok());
-        let Ok(KeyAnswer::Value(read)) = w.read("k", KeyRead::Value) else {
+        let Ok(KvReply::Value(read)) = w.read("k", KvRead::Value) else {
             panic!("no value");
         };
         assert_eq!(read.value.form, form);

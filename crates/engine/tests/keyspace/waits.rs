@@ -1,7 +1,7 @@
 //! Blocking pops and lock waits: fairness, cancellation and disconnects.
 
 use tanda_engine::{
-    Journal as _, KeyAnswer, KeyError, KeyOp, KeyRead, KeyWrite, ListSide, Lsn, Millis, Places,
+    Journal as _, KvError, KvOp, KvRead, KvReply, KvWrite, ListSide, Lsn, Millis, Places,
 };
 
 use super::world::{Answer, Outcome, World, acquire, bool, count, item, pop, push, set};
@@ -28,7 +28,7 @@ fn waiters_receive_items_in_arrival_order() {
     assert!(w.answers.is_empty());
     w.ask(
         3,
-        KeyOp::Write {
+        KvOp::Write {
             key: "l".into(),
             write: push(&["a", "b"], ListSide::Back),
         },
@@ -40,10 +40,10 @@ fn waiters_receive_items_in_arrival_order() {
     // The whole step is one record, and every reply waits for it.
     assert_eq!(w.log.0.len(), 1);
     assert!(answers.iter().all(|answer| answer.after == w.log.end()));
-    assert_eq!(w.read("l", KeyRead::Exists), bool(false));
+    assert_eq!(w.read("l", KvRead::Exists), bool(false));
     w.ask(
         3,
-        KeyOp::Write {
+        KvOp::Write {
             key: "l".into(),
             write: push(&["c", "d"], ListSide::Back),
         },
@@ -62,20 +62,20 @@ fn waits_time_out() {
     let answers = w.taken();
     assert_eq!(answers.len(), 1);
     assert_eq!(answers[0].reply.token, 2);
-    assert_eq!(answers[0].outcome, Err(KeyError::TimedOut));
+    assert_eq!(answers[0].outcome, Err(KvError::TimedOut));
     assert_eq!(answers[0].after, Lsn::ZERO);
     // A timed-out waiter gets nothing, even if its timer has not fired.
     w.now += 50;
     assert_eq!(w.ask(2, pop("l", ListSide::Front, 100)).token, 3);
     w.ask(
         3,
-        KeyOp::Write {
+        KvOp::Write {
             key: "l".into(),
             write: push(&["a"], ListSide::Back),
         },
     );
     let answers = w.taken();
-    assert_eq!(answers[1].outcome, Err(KeyError::TimedOut));
+    assert_eq!(answers[1].outcome, Err(KvError::TimedOut));
     assert_eq!(replies(&answers[2..]), of(&[(3, "a")]));
 }
 
@@ -89,11 +89,11 @@ fn waits_are_cancelled_and_forgotten() {
     w.cancel(first);
     let answers = w.taken();
     assert_eq!(answers.len(), 1);
-    assert_eq!(answers[0].outcome, Err(KeyError::Cancelled));
+    assert_eq!(answers[0].outcome, Err(KvError::Cancelled));
     w.disconnect(2);
     w.ask(
         4,
-        KeyOp::Write {
+        KvOp::Write {
             key: "l".into(),
             write: push(&["a"], ListSide::Back),
         },
@@ -104,8 +104,8 @@ fn waits_are_cancelled_and_forgotten() {
 
 fn items(w: &mut World) -> String {
     let all = Places { start: 0, stop: -1 };
-    match w.read("l", KeyRead::Items(all)) {
-        Ok(KeyAnswer::Items(items)) => items.iter().map(super::world::text).collect(),
+    match w.read("l", KvRead::Items(all)) {
+        Ok(KvReply::Items(items)) => items.iter().map(super::world::text).collect(),
         other => format!("{other:?}"),
     }
 }
@@ -131,22 +131,22 @@ fn undelivered_items_return_to_their_positions() {
 fn a_returned_item_follows_its_lists_new_name_and_expiry() {
     let mut w = World::new();
     w.did("old", push(&["a", "b", "c"], ListSide::Back));
-    w.did("old", KeyWrite::Expire { ttl_ms: 500 });
+    w.did("old", KvWrite::Expire { ttl_ms: 500 });
     w.ask(2, pop("old", ListSide::Front, 0));
-    w.did("old", KeyWrite::Rename { to: "l".into() });
-    w.did("l", KeyWrite::Persist);
+    w.did("old", KvWrite::Rename { to: "l".into() });
+    w.did("l", KvWrite::Persist);
     let answer = w.taken().pop().unwrap();
     w.go(500);
     w.undelivered(answer);
     assert_eq!(items(&mut w), "abc");
-    assert_eq!(w.read("old", KeyRead::Exists), bool(false));
+    assert_eq!(w.read("old", KvRead::Exists), bool(false));
 }
 
 #[test]
 fn an_emptied_list_is_restored_with_its_expiry() {
     let mut w = World::new();
     w.did("l", push(&["a", "b"], ListSide::Back));
-    w.did("l", KeyWrite::Expire { ttl_ms: 500 });
+    w.did("l", KvWrite::Expire { ttl_ms: 500 });
     w.ask(2, pop("l", ListSide::Front, 0));
     w.ask(2, pop("l", ListSide::Front, 0));
     w.ask(3, pop("l", ListSide::Front, 50));
@@ -159,17 +159,17 @@ fn an_emptied_list_is_restored_with_its_expiry() {
     assert_eq!(replies(&w.taken()), of(&[(5, "b")]));
     w.undelivered(first.clone());
     assert_eq!(items(&mut w), "a");
-    assert_eq!(w.read("l", KeyRead::Ttl), Ok(KeyAnswer::TtlMs(Some(500))));
+    assert_eq!(w.read("l", KvRead::Ttl), Ok(KvReply::TtlMs(Some(500))));
     // An item does not return once its list has expired.
     w.ask(2, pop("l", ListSide::Front, 0));
     let answer = w.taken().pop().unwrap();
     w.go(500);
     w.undelivered(answer.clone());
-    assert_eq!(w.read("l", KeyRead::Exists), bool(false));
+    assert_eq!(w.read("l", KvRead::Exists), bool(false));
     // Another key has taken the name.
     w.did("l", set("v"));
     w.undelivered(answer);
-    assert!(w.read("l", KeyRead::Value).is_ok());
+    assert!(w.read("l", KvRead::Value).is_ok());
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn an_item_is_never_given_to_a_closed_connection() {
     w.ask(2, pop("l", ListSide::Front, 1_000));
     w.ask(
         1,
-        KeyOp::Write {
+        KvOp::Write {
             key: "l".into(),
             write: push(&["a"], ListSide::Back),
         },
@@ -197,18 +197,18 @@ fn a_renamed_list_serves_waiters_on_its_new_name() {
     w.did("m", push(&["a"], ListSide::Back));
     w.ask(
         1,
-        KeyOp::Write {
+        KvOp::Write {
             key: "m".into(),
-            write: KeyWrite::Rename { to: "l".into() },
+            write: KvWrite::Rename { to: "l".into() },
         },
     );
     assert_eq!(replies(&w.taken()[1..]), of(&[(1, "a")]));
-    assert_eq!(w.read("l", KeyRead::Exists), bool(false));
+    assert_eq!(w.read("l", KvRead::Exists), bool(false));
 }
 
 fn locked(outcome: &Outcome) -> (u64, u64) {
     match outcome {
-        Ok(KeyAnswer::Locked {
+        Ok(KvReply::Locked {
             token, expires_at, ..
         }) => (*token, expires_at.0),
         other => panic!("{other:?}"),
@@ -221,27 +221,27 @@ fn a_lock_has_one_holder() {
     let now = w.now;
     let first = w.does(acquire("l", 100, 0));
     assert_eq!(locked(&first), (1, now + 100));
-    let held = Err(KeyError::Held {
+    let held = Err(KvError::Held {
         until: Millis(now + 100),
     });
     assert_eq!(w.does(acquire("l", 100, 0)), held);
-    let renew = |token, ttl_ms| KeyWrite::RenewLock { token, ttl_ms };
-    let until = Ok(KeyAnswer::ExpiresAt(Millis(now + 300)));
-    assert_eq!(w.write("l", renew(2, 1)), Err(KeyError::StaleToken));
+    let renew = |token, ttl_ms| KvWrite::RenewLock { token, ttl_ms };
+    let until = Ok(KvReply::ExpiresAt(Millis(now + 300)));
+    assert_eq!(w.write("l", renew(2, 1)), Err(KvError::StaleToken));
     assert_eq!(w.write("l", renew(1, 300)), until);
     w.disconnect(1);
     w.go(299);
-    let release = |token| KeyWrite::ReleaseLock { token };
-    assert_eq!(w.write("l", release(9)), Err(KeyError::StaleToken));
+    let release = |token| KvWrite::ReleaseLock { token };
+    assert_eq!(w.write("l", release(9)), Err(KvError::StaleToken));
     assert_eq!(w.write("l", release(1)), bool(true));
-    assert_eq!(w.write("l", release(1)), Err(KeyError::NotFound));
+    assert_eq!(w.write("l", release(1)), Err(KvError::NotFound));
     assert_eq!(locked(&w.does(acquire("l", 5, 0))).0, 2);
     w.now += 5;
-    assert_eq!(w.write("l", renew(2, 300)), Err(KeyError::NotFound));
+    assert_eq!(w.write("l", renew(2, 300)), Err(KvError::NotFound));
     assert_eq!(locked(&w.does(acquire("l", 5, 0))).0, 3);
-    let rename = KeyWrite::Rename { to: "m".into() };
+    let rename = KvWrite::Rename { to: "m".into() };
     let found = tanda_engine::KeyType::Lock;
-    assert_eq!(w.write("l", rename), Err(KeyError::WrongType { found }));
+    assert_eq!(w.write("l", rename), Err(KvError::WrongType { found }));
 }
 
 #[test]
@@ -259,9 +259,9 @@ fn locks_are_granted_to_waiters_in_order() {
     assert_eq!(answers[0].after, w.log.end());
     w.ask(
         1,
-        KeyOp::Write {
+        KvOp::Write {
             key: "l".into(),
-            write: KeyWrite::ReleaseLock { token: 2 },
+            write: KvWrite::ReleaseLock { token: 2 },
         },
     );
     let answers = w.taken();
@@ -273,9 +273,9 @@ fn locks_are_granted_to_waiters_in_order() {
     assert_eq!(answers[0].reply.token, 4);
     w.ask(
         1,
-        KeyOp::Write {
+        KvOp::Write {
             key: "l".into(),
-            write: KeyWrite::Delete,
+            write: KvWrite::Delete,
         },
     );
     let answers = w.taken();
@@ -287,7 +287,7 @@ fn locks_are_granted_to_waiters_in_order() {
     w.ask(7, acquire("l", 1_000, 0));
     let answers = w.taken();
     assert_eq!(locked(&answers[1].outcome).0, 6);
-    assert!(matches!(answers[0].outcome, Err(KeyError::Held { .. })));
+    assert!(matches!(answers[0].outcome, Err(KvError::Held { .. })));
 }
 
 #[test]
@@ -296,5 +296,5 @@ fn a_lock_that_was_not_waited_for_does_not_come_back() {
     w.ask(1, acquire("l", 100, 0));
     let answer = w.taken().pop().unwrap();
     w.undelivered(answer);
-    assert_eq!(w.read("l", KeyRead::Exists), bool(true));
+    assert_eq!(w.read("l", KvRead::Exists), bool(true));
 }

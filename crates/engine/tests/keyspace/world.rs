@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use tanda_engine::{
     AddedPart, AdminReply, AdminRequest, Caller, Condition, ConnId, ContentRead, Datum, DatumForm,
-    Engine, EngineConfig, Event, Journal, KeyAnswer, KeyError, KeyOp, KeyRead, KeyRequest, KeyScan,
-    KeyWrite, ListSide, Lsn, Millis, Output, PageSlot, Places, RankingPart, RankingSpan,
+    Engine, EngineConfig, Event, Journal, KeyScan, KvError, KvOp, KvRead, KvReply, KvRequest,
+    KvWrite, ListSide, Lsn, Millis, Output, PageSlot, Places, RankingPart, RankingSpan,
     RemovedPart, Replica, ReplyTo, Request, VhostId,
 };
 
-pub(crate) type Outcome = Result<KeyAnswer, KeyError>;
+pub(crate) type Outcome = Result<KvReply, KvError>;
 
 /// Records with their end positions.
 #[derive(Clone, Debug, Default)]
@@ -131,13 +131,13 @@ impl World {
     }
 
     /// Sends a command on a connection. The reply is added to `answers`.
-    pub(crate) fn ask(&mut self, conn: u64, op: KeyOp) -> ReplyTo {
+    pub(crate) fn ask(&mut self, conn: u64, op: KvOp) -> ReplyTo {
         self.token += 1;
         let reply = ReplyTo {
             conn: ConnId(conn),
             token: self.token,
         };
-        let request = KeyRequest {
+        let request = KvRequest {
             vhost: self.vhost,
             answer_bytes_max: 1 << 20,
             op,
@@ -147,12 +147,12 @@ impl World {
     }
 
     /// Sends a command, discarding the reply and skipping the invariant checks.
-    pub(crate) fn ask_quietly(&mut self, op: KeyOp) {
+    pub(crate) fn ask_quietly(&mut self, op: KvOp) {
         let reply = ReplyTo {
             conn: ConnId(1),
             token: 0,
         };
-        let request = KeyRequest {
+        let request = KvRequest {
             vhost: self.vhost,
             answer_bytes_max: 1 << 20,
             op,
@@ -172,7 +172,7 @@ impl World {
     }
 
     /// Sends a command and expects exactly one immediate reply.
-    pub(crate) fn does(&mut self, op: KeyOp) -> Outcome {
+    pub(crate) fn does(&mut self, op: KvOp) -> Outcome {
         let before = self.answers.len();
         let reply = self.ask(1, op);
         let answer = self.answers.get(before..).unwrap();
@@ -184,20 +184,20 @@ impl World {
         self.answers.pop().unwrap().outcome
     }
 
-    pub(crate) fn write(&mut self, key: &str, write: KeyWrite) -> Outcome {
+    pub(crate) fn write(&mut self, key: &str, write: KvWrite) -> Outcome {
         let key = key.into();
-        self.does(KeyOp::Write { key, write })
+        self.does(KvOp::Write { key, write })
     }
 
     /// A write that must succeed.
-    pub(crate) fn did(&mut self, key: &str, write: KeyWrite) {
+    pub(crate) fn did(&mut self, key: &str, write: KvWrite) {
         let outcome = self.write(key, write);
         assert!(outcome.is_ok(), "{outcome:?}");
     }
 
-    pub(crate) fn read(&mut self, key: &str, read: KeyRead) -> Outcome {
+    pub(crate) fn read(&mut self, key: &str, read: KvRead) -> Outcome {
         let key = key.into();
-        self.does(KeyOp::Read { key, read })
+        self.does(KvOp::Read { key, read })
     }
 
     pub(crate) fn cancel(&mut self, reply: ReplyTo) {
@@ -254,19 +254,19 @@ impl World {
         names.sort();
         let mut replies = Vec::new();
         for name in names {
-            let Ok(KeyAnswer::Kind(kind)) = self.read(&name, KeyRead::Kind) else {
+            let Ok(KvReply::Kind(kind)) = self.read(&name, KvRead::Kind) else {
                 panic!("{name} is gone");
             };
-            let ttl = self.read(&name, KeyRead::Ttl);
+            let ttl = self.read(&name, KvRead::Ttl);
             let all = Places { start: 0, stop: -1 };
             let holds = match kind.name() {
-                "value" => self.read(&name, KeyRead::Value),
-                "counter" => self.read(&name, KeyRead::Counter),
-                "map" => self.read(&name, KeyRead::Fields),
-                "list" => self.read(&name, KeyRead::Items(all)),
-                "set" => self.read(&name, KeyRead::Members),
+                "value" => self.read(&name, KvRead::Value),
+                "counter" => self.read(&name, KvRead::Counter),
+                "map" => self.read(&name, KvRead::Fields),
+                "list" => self.read(&name, KvRead::Items(all)),
+                "set" => self.read(&name, KvRead::Members),
                 "ranking" => self.read(&name, range(all)),
-                _ => Err(KeyError::NotFound),
+                _ => Err(KvError::NotFound),
             };
             replies.push(format!("{name} {kind:?} {ttl:?} {holds:?}"));
         }
@@ -284,8 +284,8 @@ impl World {
                 cursor,
                 limit,
             };
-            let answer = self.does(KeyOp::Scan(scan));
-            let Ok(KeyAnswer::Scanned { keys, cursor: next }) = answer else {
+            let answer = self.does(KvOp::Scan(scan));
+            let Ok(KvReply::Scanned { keys, cursor: next }) = answer else {
                 panic!("{answer:?}");
             };
             assert!(keys.len() <= limit);
@@ -298,8 +298,8 @@ impl World {
     }
 }
 
-pub(crate) fn range(places: Places) -> KeyRead {
-    KeyRead::Range(RankingPart {
+pub(crate) fn range(places: Places) -> KvRead {
+    KvRead::Range(RankingPart {
         span: RankingSpan::Places(places),
         reverse: false,
         limit: None,
@@ -310,50 +310,50 @@ pub(crate) fn datum(text: &str) -> Datum {
     Datum::new(DatumForm::Text, text.as_bytes())
 }
 
-pub(crate) fn set(value: &str) -> KeyWrite {
-    KeyWrite::SetValue {
+pub(crate) fn set(value: &str) -> KvWrite {
+    KvWrite::SetValue {
         value: datum(value),
         ttl_ms: None,
         condition: Condition::default(),
     }
 }
 
-pub(crate) fn push(items: &[&str], side: ListSide) -> KeyWrite {
+pub(crate) fn push(items: &[&str], side: ListSide) -> KvWrite {
     let values = items.iter().map(|item| datum(item)).collect();
     add(AddedPart::Items { values, side })
 }
 
-pub(crate) fn add(part: AddedPart) -> KeyWrite {
-    KeyWrite::Add { part, ttl_ms: None }
+pub(crate) fn add(part: AddedPart) -> KvWrite {
+    KvWrite::Add { part, ttl_ms: None }
 }
 
 pub(crate) fn members(names: &[&str]) -> Vec<Box<str>> {
     names.iter().map(|name| (*name).into()).collect()
 }
 
-pub(crate) fn field(name: &str, value: &str) -> KeyWrite {
+pub(crate) fn field(name: &str, value: &str) -> KvWrite {
     add(AddedPart::Field {
         field: name.into(),
         value: datum(value),
     })
 }
 
-pub(crate) fn score(member: &str, score: f64) -> KeyWrite {
+pub(crate) fn score(member: &str, score: f64) -> KvWrite {
     let member = member.into();
     add(AddedPart::Score { member, score })
 }
 
-pub(crate) fn remove(part: RemovedPart) -> KeyWrite {
-    KeyWrite::Remove(part)
+pub(crate) fn remove(part: RemovedPart) -> KvWrite {
+    KvWrite::Remove(part)
 }
 
-pub(crate) fn pop(key: &str, side: ListSide, wait_ms: u64) -> KeyOp {
+pub(crate) fn pop(key: &str, side: ListSide, wait_ms: u64) -> KvOp {
     let key = key.into();
-    KeyOp::Pop { key, side, wait_ms }
+    KvOp::Pop { key, side, wait_ms }
 }
 
-pub(crate) fn acquire(key: &str, ttl_ms: u64, wait_ms: u64) -> KeyOp {
-    KeyOp::Acquire {
+pub(crate) fn acquire(key: &str, ttl_ms: u64, wait_ms: u64) -> KvOp {
+    KvOp::Acquire {
         key: key.into(),
         ttl_ms,
         wait_ms,
@@ -361,17 +361,17 @@ pub(crate) fn acquire(key: &str, ttl_ms: u64, wait_ms: u64) -> KeyOp {
 }
 
 pub(crate) fn count(count: u64) -> Outcome {
-    Ok(KeyAnswer::Count(count))
+    Ok(KvReply::Count(count))
 }
 
 pub(crate) fn bool(value: bool) -> Outcome {
-    Ok(KeyAnswer::Bool(value))
+    Ok(KvReply::Bool(value))
 }
 
 /// The popped item's text, or a description of any other outcome.
 pub(crate) fn item(outcome: &Outcome) -> String {
     match outcome {
-        Ok(KeyAnswer::Taken { item, .. }) => text(item),
+        Ok(KvReply::Taken { item, .. }) => text(item),
         other => format!("{other:?}"),
     }
 }

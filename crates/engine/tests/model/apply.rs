@@ -67,7 +67,7 @@ impl World {
             }
             Op::Advance(ms) => self.advance(*ms),
             Op::Restart(down_ms) => self.restart(*down_ms),
-            Op::Capture(slice) => self.begin_capture(*slice),
+            Op::Capture(slice) => self.begin_snapshot(*slice),
             Op::Redrive(queue, count) => self.redrive(&format!("q{queue}"), *count),
             Op::Purge(queue, dead) => self.purge(*queue, *dead),
             Op::ChangeTimes(queue) => self.change_times(format!("q{queue}")),

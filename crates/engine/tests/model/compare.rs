@@ -1,7 +1,7 @@
 //! Compares the statistics and explanations of the engine and the model.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, KeyStats, MessageId, MessagePlace, QueueCounts, QueueExplanation,
+    AdminReply, AdminRequest, KeyStats, MessageId, MessageStatus, QueueCounts, QueueExplanation,
     QueueStats, QueueSummary, VhostId,
 };
 
@@ -65,9 +65,9 @@ impl World {
         let mut expected = self.model.explain(name, message);
         if self.model.is_throttled(name) {
             // The wait list's order is not modelled, only the location of blocked messages.
-            let is_open = |place: &Option<MessagePlace>| {
-                let ready = matches!(place, Some(MessagePlace::Ready { .. }));
-                ready || matches!(place, Some(MessagePlace::Behind { .. }))
+            let is_open = |place: &Option<MessageStatus>| {
+                let ready = matches!(place, Some(MessageStatus::Ready { .. }));
+                ready || matches!(place, Some(MessageStatus::Behind { .. }))
             };
             if !is_open(&expected.message) {
                 assert_eq!(seen.message, expected.message, "{name}: {message:?}");
@@ -83,11 +83,11 @@ impl World {
     fn allow_page(&self, seen: &QueueExplanation, expected: &mut QueueExplanation) {
         let page = u64::from(self.setup.page_messages);
         if self.setup.lane_hot < 100
-            && let Some(MessagePlace::Ready {
+            && let Some(MessageStatus::Ready {
                 ahead_in_key: counted,
                 ..
             }) = seen.message
-            && let Some(MessagePlace::Ready { ahead_in_key, .. }) = &mut expected.message
+            && let Some(MessageStatus::Ready { ahead_in_key, .. }) = &mut expected.message
             && counted <= *ahead_in_key
             && counted + page > *ahead_in_key
         {
@@ -202,22 +202,22 @@ impl Model {
             next_lease_end_at: queue.messages.iter().filter_map(|m| m.lease()?.end).min(),
             groups_held: groups.len() as u64,
             last_script_error: None,
-            unfit: 0,
-            first_unfit: None,
+            oversized: 0,
+            first_oversized: None,
             throttles: Vec::new(),
             message: message.map(|id| self.place(queue, id)),
         }
     }
 
-    fn place(&self, queue: &Queue, id: MessageId) -> MessagePlace {
+    fn place(&self, queue: &Queue, id: MessageId) -> MessageStatus {
         let Some(at) = queue.find(id) else {
             let dead_letters = format!("{}.dlq", queue.name);
             let dead = self.queues.iter().find(|q| q.name == dead_letters);
             return match dead.filter(|q| q.find(id).is_some()) {
-                Some(dead) => MessagePlace::DeadLettered {
+                Some(dead) => MessageStatus::DeadLettered {
                     queue: dead.name.clone(),
                 },
-                None => MessagePlace::Unknown,
+                None => MessageStatus::Unknown,
             };
         };
         let message = &queue.messages[at];
@@ -229,31 +229,31 @@ impl Model {
                     .turns
                     .iter()
                     .filter(|t| t.priority == message.priority);
-                MessagePlace::Ready {
+                MessageStatus::Ready {
                     fairness_key: message.key.clone(),
                     ahead_in_key: ahead.count() as u64,
                     keys_in_ring: keys.count() as u64,
-                    is_unfit: false,
+                    is_oversized: false,
                     attempts: message.failures,
                 }
             }
-            Location::Delayed(due_at) => MessagePlace::Delayed {
+            Location::Delayed(due_at) => MessageStatus::Delayed {
                 due_at,
                 attempts: message.failures,
             },
             Location::Behind(_) => {
                 let head = queue.head_of_group(id).unwrap();
-                MessagePlace::Behind {
+                MessageStatus::Behind {
                     head,
                     head_place: Box::new(self.place(queue, head)),
                 }
             }
-            Location::Leased(lease) => MessagePlace::Leased {
+            Location::Leased(lease) => MessageStatus::Leased {
                 expires_at: lease.end,
                 attempts: message.failures + 1,
                 consumer: (lease.consumer != 0).then_some(lease.consumer),
             },
-            Location::Leaving => MessagePlace::Unknown,
+            Location::Leaving => MessageStatus::Unknown,
         }
     }
 }

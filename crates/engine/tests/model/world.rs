@@ -150,22 +150,22 @@ impl World {
         }
         self.apply(op, last);
         assert!(self.run().is_empty(), "nothing else after {op:?}");
-        self.capture_slice();
+        self.snapshot_slice();
         self.compare();
     }
 
-    pub(crate) fn begin_capture(&mut self, slice: usize) {
+    pub(crate) fn begin_snapshot(&mut self, slice: usize) {
         if self.capture.is_none() {
-            let at = self.engine.begin_capture(self.model.now, &self.log);
+            let at = self.engine.begin_snapshot(self.model.now, &self.log);
             self.capture = Some((at, slice, Vec::new()));
         }
     }
 
-    fn capture_slice(&mut self) {
+    fn snapshot_slice(&mut self) {
         let Some((at, slice, mut records)) = self.capture.take() else {
             return;
         };
-        if self.engine.capture_slice(slice, &mut records) {
+        if self.engine.snapshot_slice(slice, &mut records) {
             self.snapshot = Some((at, records));
         } else {
             self.capture = Some((at, slice, records));

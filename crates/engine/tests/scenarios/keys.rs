@@ -1,9 +1,9 @@
 //! API keys: creation, revocation and permissions, across restarts and snapshots.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
-    CreateApiKeyError, CredentialError, EngineConfig, Grant, KeyHash, Limits, Millis, NewApiKey,
-    Permission, SetAclError,
+    AdminReply, AdminRequest, ApiKeyHash, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
+    CreateApiKeyError, CredentialError, EngineConfig, Grant, Limits, Millis, NewApiKey, Permission,
+    SetAclError,
 };
 
 use crate::harness::Harness;
@@ -18,7 +18,7 @@ fn create(b: &mut Broker, name: &str, secret: &str) -> Result<ApiKeyInfo, Create
         name: name.to_owned(),
         expires_at: None,
         is_superadmin: false,
-        hash: KeyHash::of(secret.as_bytes()),
+        hash: ApiKeyHash::of(secret.as_bytes()),
     };
     match b.admin(AdminRequest::CreateApiKey(Box::new(new))) {
         AdminReply::ApiKeyCreated(result) => result,
@@ -27,7 +27,7 @@ fn create(b: &mut Broker, name: &str, secret: &str) -> Result<ApiKeyInfo, Create
 }
 
 fn bootstrap(b: &mut Broker, secret: &str) -> Result<Bootstrapped, CreateApiKeyError> {
-    let hash = KeyHash::of(secret.as_bytes());
+    let hash = ApiKeyHash::of(secret.as_bytes());
     match b.admin(AdminRequest::Bootstrap { hash }) {
         AdminReply::Bootstrapped(result) => result,
         other => panic!("{other:?}"),
@@ -75,7 +75,7 @@ fn grant(permission: Permission, pattern: &str) -> Grant {
 
 /// Looks up a secret in the latest key table.
 fn holder(b: &mut Broker, secret: &str) -> Result<ApiKeyId, CredentialError> {
-    let table = b.h.engine.take_keys().expect("the table has changed");
+    let table = b.h.engine.take_api_keys().expect("the table has changed");
     let found = table.authenticate(Some(secret.as_bytes()), Millis(0));
     found.map(|key| key.id)
 }
@@ -97,7 +97,7 @@ fn keys_live_until_they_are_revoked_and_ids_are_never_used_again() {
     assert_eq!(list(&mut b), ["k1 first"]);
     assert_eq!(create(&mut b, "third", "two").unwrap().id, ApiKeyId(3));
     assert_eq!(holder(&mut b, "one"), Ok(ApiKeyId(1)));
-    assert!(b.h.engine.take_keys().is_none(), "nothing has changed");
+    assert!(b.h.engine.take_api_keys().is_none(), "nothing has changed");
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn permissions_are_replaced_as_a_whole_and_survive_a_restart() {
     assert_eq!(grants_of(&mut b, "k1"), Ok(second));
     assert_eq!(grants_of(&mut b, "k2"), Err(ApiKeyNotFound));
     assert_eq!(set_acl(&mut b, "k2", vec![]), Err(SetAclError::NotFound));
-    let table = b.h.engine.take_keys().unwrap();
+    let table = b.h.engine.take_api_keys().unwrap();
     let key = table.find(ApiKeyId(1)).unwrap();
     assert!(key.may(Permission::Consume, "jobs.eu"));
     assert!(!key.may(Permission::Produce, "a"));
@@ -231,11 +231,11 @@ fn a_snapshot_holds_keys_permissions_and_revocations() {
     set_acl(&mut b, "k3", vec![grant(Permission::Admin, "*")]).unwrap();
     revoke(&mut b, "k1").unwrap();
     revoke(&mut b, "k6").unwrap();
-    let from = b.h.engine.begin_capture(b.h.now, &b.h.journal);
+    let from = b.h.engine.begin_snapshot(b.h.now, &b.h.journal);
     // Revoke during the snapshot.
     revoke(&mut b, "k2").unwrap();
     let mut records = Vec::new();
-    while !b.h.engine.capture_slice(1, &mut records) {}
+    while !b.h.engine.snapshot_slice(1, &mut records) {}
     set_acl(&mut b, "k3", vec![grant(Permission::Consume, "j")]).unwrap();
     create(&mut b, "late", "late").unwrap();
 

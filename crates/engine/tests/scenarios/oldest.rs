@@ -50,7 +50,7 @@ fn the_oldest_message_is_independent_of_the_delivery_order() {
     assert_eq!(b.taken(Take::Oldest), ["a1"]);
     assert_eq!(b.taken(pop(1)), ["a1"]);
     // The other key is next in the ring.
-    assert_eq!(b.taken(Take::Look { max: 1 }), ["b1"]);
+    assert_eq!(b.taken(Take::PeekNext { max: 1 }), ["b1"]);
     assert_eq!(b.taken(Take::Oldest), ["a2"]);
     assert_eq!(b.held("jobs"), (2, 1), "nothing was taken");
     // Delayed messages are not ready.

@@ -2,7 +2,7 @@
 //! immediately and in order.
 
 use tanda_engine::{
-    AdminRequest, ConnId, FrameLimit, GetSpec, LeaseMode, MessageId, MessagePlace,
+    AdminRequest, ConnId, FrameLimit, GetSpec, LeaseMode, MessageId, MessageStatus,
     QueueExplanation, QueueSpec, SettleResult, Settlement, SubId, SubscribeSpec, Take, VhostId,
 };
 use tanda_wire::amqp::Value;
@@ -38,7 +38,7 @@ fn holding(messages: &[Msg]) -> Broker {
 }
 
 fn oversized_of(consumer: u64, deliveries: u32, frame_limit: FrameLimit) -> Settlement {
-    Settlement::Unfit {
+    Settlement::Oversized {
         consumer,
         deliveries,
         redrives: 0,
@@ -55,8 +55,8 @@ fn refuse(b: &mut Broker, limit: FrameLimit, name: &str) -> SettleResult {
         Some((batch.consumer, *item))
     });
     let (consumer, item) = found.unwrap_or_else(|| panic!("{name} was not delivered"));
-    let unfit = oversized_of(consumer, item.deliveries, limit);
-    b.settle("jobs", &[(name, unfit)])[0]
+    let oversized = oversized_of(consumer, item.deliveries, limit);
+    b.settle("jobs", &[(name, oversized)])[0]
 }
 
 fn explain(b: &mut Broker, message: Option<MessageId>) -> QueueExplanation {
@@ -71,9 +71,9 @@ fn explain(b: &mut Broker, message: Option<MessageId>) -> QueueExplanation {
     }
 }
 
-fn unfit(b: &mut Broker) -> (u64, Option<MessageId>) {
+fn oversized(b: &mut Broker) -> (u64, Option<MessageId>) {
     let it = explain(b, None);
-    (it.unfit, it.first_unfit)
+    (it.oversized, it.first_oversized)
 }
 
 #[test]
@@ -112,12 +112,12 @@ fn an_ended_lease_cannot_be_returned_as_oversized() {
     let mut b = holding(&jobs(["a"]));
     worker(&mut b, "small", with_frames(SMALL, Some(1)));
     let batch = b.batches().remove(0);
-    let unfit = oversized_of(batch.consumer, 1, SMALL);
-    assert_eq!(b.settle("jobs", &[("a", unfit)]), [OK]);
-    assert_eq!(b.settle("jobs", &[("a", unfit)]), [NOT_LEASED]);
+    let oversized = oversized_of(batch.consumer, 1, SMALL);
+    assert_eq!(b.settle("jobs", &[("a", oversized)]), [OK]);
+    assert_eq!(b.settle("jobs", &[("a", oversized)]), [NOT_LEASED]);
     worker(&mut b, "large", with_frames(LARGE, Some(1)));
     assert_eq!(b.consumer_events(), ["large: a"]);
-    assert_eq!(b.settle("jobs", &[("a", unfit)]), [NOT_LEASED]);
+    assert_eq!(b.settle("jobs", &[("a", oversized)]), [NOT_LEASED]);
 }
 
 #[test]
@@ -154,9 +154,9 @@ fn a_get_is_answered_with_the_next_one_that_fits() {
         };
         let got = b.get_with(c, get(SMALL)).unwrap().batch.unwrap();
         assert!(got.items[0].is_leased, "it may be too large");
-        let unfit = oversized_of(got.consumer, 1, SMALL);
+        let oversized = oversized_of(got.consumer, 1, SMALL);
         let name = "a".repeat(5_000);
-        assert_eq!(b.settle("jobs", &[(&name, unfit)]), [OK]);
+        assert_eq!(b.settle("jobs", &[(&name, oversized)]), [OK]);
         assert_eq!(b.get_as(c, get(SMALL)), ("b".to_owned(), 1));
         assert_eq!(b.get_as(c, get(SMALL)), (String::new(), 1));
         assert_eq!(b.get_as(c, get(LARGE)), (name, 0));
@@ -199,8 +199,8 @@ fn oversized_messages_keep_fairness_between_keys() {
     for (item, name) in batch.items.iter().zip(["a1", "b1", "a2", "b2", "a3"]) {
         assert_eq!(b.name_of(item.id), name);
         if name.starts_with('a') {
-            let unfit = oversized_of(batch.consumer, item.deliveries, SMALL);
-            assert_eq!(b.settle("jobs", &[(name, unfit)]), [OK]);
+            let oversized = oversized_of(batch.consumer, item.deliveries, SMALL);
+            assert_eq!(b.settle("jobs", &[(name, oversized)]), [OK]);
         }
     }
     b.disconnect(small);
@@ -224,8 +224,8 @@ fn an_oversized_backlog_costs_nothing_once_classified() {
         let mut settled = Vec::new();
         for batch in &batches {
             for item in &batch.items {
-                let unfit = oversized_of(batch.consumer, item.deliveries, SMALL);
-                settled.push((b.name_of(item.id).to_owned(), unfit));
+                let oversized = oversized_of(batch.consumer, item.deliveries, SMALL);
+                settled.push((b.name_of(item.id).to_owned(), oversized));
             }
         }
         tried += settled.len();
@@ -235,40 +235,40 @@ fn an_oversized_backlog_costs_nothing_once_classified() {
     }
     b.send(&jobs(["last"]));
     assert_eq!(b.consumer_events(), ["small: last"]);
-    assert_eq!(unfit(&mut b), (MANY as u64, Some(b.id("m0"))));
+    assert_eq!(oversized(&mut b), (MANY as u64, Some(b.id("m0"))));
     // A purge removes them too.
     let name = "jobs".to_owned();
     let vhost = VhostId::DEFAULT;
     let purged = b.admin(AdminRequest::PurgeQueue { vhost, name });
     let all = tanda_engine::AdminReply::Purged(Ok(MANY as u64));
     assert_eq!(purged, all);
-    assert_eq!(unfit(&mut b), (0, None));
+    assert_eq!(oversized(&mut b), (0, None));
     b.disconnect(small);
 }
 
 #[test]
 fn explain_reports_messages_that_fit_no_consumer() {
     let mut b = holding(&jobs(["a", "b"]));
-    assert_eq!(unfit(&mut b), (0, None));
+    assert_eq!(oversized(&mut b), (0, None));
     let small = worker(&mut b, "small", with_frames(SMALL, Some(1)));
     assert_eq!(refuse(&mut b, SMALL, "a"), OK);
     let id = b.id("a");
-    assert_eq!(unfit(&mut b), (1, Some(id)));
+    assert_eq!(oversized(&mut b), (1, Some(id)));
     let place = |b: &mut Broker, id| match explain(b, Some(id)).message {
-        Some(MessagePlace::Ready { is_unfit, .. }) => is_unfit,
+        Some(MessageStatus::Ready { is_oversized, .. }) => is_oversized,
         other => panic!("{other:?}"),
     };
     let other = b.id("b");
     assert!(place(&mut b, id) && !place(&mut b, other));
     // This consumer has no credit, but its frames are large enough.
     let large = worker(&mut b, "large", with_frames(LARGE, Some(0)));
-    assert_eq!(unfit(&mut b), (0, None));
+    assert_eq!(oversized(&mut b), (0, None));
     assert!(!place(&mut b, id));
     b.disconnect(large);
-    assert_eq!(unfit(&mut b), (1, Some(id)));
+    assert_eq!(oversized(&mut b), (1, Some(id)));
     b.disconnect(small);
     // Without consumers, no message counts as oversized.
-    assert_eq!(unfit(&mut b), (0, None));
+    assert_eq!(oversized(&mut b), (0, None));
     b.restart(0);
     assert_eq!(b.held("jobs"), (2, 0));
 }

@@ -1,7 +1,7 @@
 //! Long backlogs are paged out, transparently to consumers.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, EngineConfig, MaxLength, MessagePlace, Overflow, PageErrors,
+    AdminReply, AdminRequest, EngineConfig, MaxLength, MessageStatus, Overflow, PageErrors,
     QueueSpec, SettleResult, Settlement, VhostId,
 };
 
@@ -40,7 +40,7 @@ impl Broker {
         assert!(results.iter().all(Result::is_ok), "{results:?}");
     }
 
-    fn place(&mut self, name: &str) -> MessagePlace {
+    fn place(&mut self, name: &str) -> MessageStatus {
         let request = AdminRequest::Explain {
             vhost: VhostId::DEFAULT,
             name: "jobs".to_owned(),
@@ -314,7 +314,7 @@ fn a_paged_message_is_found() {
     b.send(&messages(0, 400));
     for n in [0, 7, 8, 200, 398, 399] {
         let place = b.place(&format!("m{n}"));
-        let MessagePlace::Ready { ahead_in_key, .. } = place else {
+        let MessageStatus::Ready { ahead_in_key, .. } = place else {
             panic!("not {place:?}");
         };
         assert_eq!(ahead_in_key, n);

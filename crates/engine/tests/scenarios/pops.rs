@@ -399,8 +399,12 @@ fn a_peek_shows_the_next_deliveries_and_changes_nothing() {
             b.send(&[message.weight(weight)]);
         }
         let max = u32::try_from(1 + draw(8)).unwrap();
-        let seen = b.pops(Take::Look { max });
-        assert_eq!(b.pops(Take::Look { max }), seen, "a look changed something");
+        let seen = b.pops(Take::PeekNext { max });
+        assert_eq!(
+            b.pops(Take::PeekNext { max }),
+            seen,
+            "a look changed something"
+        );
         let got = b.pops(pop(max, 0));
         assert_eq!(got, seen);
         // Requeue some messages.

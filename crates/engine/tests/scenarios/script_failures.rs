@@ -2,7 +2,7 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, Content, DeliveryDurability, FailureReason, Form, MessageId,
-    MessagePlace, QueueChanges, QueueSpec, ScriptJob, ScriptTask, Settlement, VhostId,
+    MessageStatus, QueueChanges, QueueSpec, ScriptJob, ScriptTask, Settlement, VhostId,
 };
 
 use crate::scenarios::scripted::{Scripted, msg};
@@ -122,7 +122,7 @@ fn lease_expiry_runs_the_script_and_a_late_ack_fails() {
     };
     let mut out = s.ask(request);
     out.extend(s.h.run());
-    let place = format!("{:?}", MessagePlace::Deciding { attempts: 1 });
+    let place = format!("{:?}", MessageStatus::Deciding { attempts: 1 });
     assert!(s.lines(&out).concat().contains(&place), "{out:?}");
     s.finish(job);
     assert_eq!(s.after(500), ["jobs: a(k*1)#2"]);

@@ -1,14 +1,14 @@
 //! Messages that are parked after their script fails (`script_failure`).
 
 use tanda_engine::{
-    AdminReply, AdminRequest, EngineConfig, KeyKind, KeyPart, MessageId, MessagePlace, Millis,
+    AdminReply, AdminRequest, EngineConfig, KeyKind, KeyPart, MessageId, MessageStatus, Millis,
     MissingOrderingKey, Ordering, QueueChanges, QueueSpec, Reclassify, VhostId,
 };
 
 use crate::harness::Harness;
 use crate::scenarios::scripted::{Scripted, msg, parking};
 
-fn place(s: &mut Scripted, message: MessageId) -> MessagePlace {
+fn place(s: &mut Scripted, message: MessageId) -> MessageStatus {
     let name = "jobs".to_owned();
     let message = Some(message);
     match s.h.admin(AdminRequest::Explain {
@@ -53,7 +53,7 @@ fn a_parked_message_is_accepted_and_waits_for_another_script() {
     );
     assert_eq!(s.consume("jobs"), ["jobs: b(*1)"]);
     s.h.ack("jobs", &[good]);
-    let parked = |tries, script: &str| MessagePlace::Parked {
+    let parked = |tries, script: &str| MessageStatus::Parked {
         enqueued_at: id.enqueued_at(),
         tries,
         error: Some(format!("{script} failed")),
@@ -82,7 +82,7 @@ fn timeouts_are_tried_again_with_backoff() {
     let id = one(&mut s, msg("a").header("hangs", "v1"));
     for (tries, wait_ms) in (1..).zip([1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 60_000, 60_000])
     {
-        let parked = MessagePlace::Parked {
+        let parked = MessageStatus::Parked {
             enqueued_at: id.enqueued_at(),
             tries,
             error: Some("the script did not end in time".to_owned()),
@@ -131,7 +131,7 @@ fn a_restart_forgets_no_try_and_adds_none() {
             s.h.take_snapshot();
         }
         s.h.restart(5);
-        let parked = |id: MessageId, tries, next_try_at| MessagePlace::Parked {
+        let parked = |id: MessageId, tries, next_try_at| MessageStatus::Parked {
             enqueued_at: id.enqueued_at(),
             tries,
             error: None,
@@ -182,7 +182,7 @@ fn the_result_of_a_replaced_script_is_ignored() {
     s.set_script(Some("v2"));
     assert_eq!(s.finish(old), [""; 0]);
     s.run();
-    let MessagePlace::Parked { tries, error, .. } = place(&mut s, id) else {
+    let MessageStatus::Parked { tries, error, .. } = place(&mut s, id) else {
         panic!("parked")
     };
     assert_eq!((tries, error.as_deref()), (2, Some("v2 failed")));
@@ -203,7 +203,7 @@ fn an_ordered_queue_stops_at_the_first_unclassified_message() {
     assert_eq!(s.consume("jobs"), ["jobs: a(*1)"]);
     s.h.ack("jobs", &[before]);
     assert_eq!(s.run(), [""; 0]);
-    let MessagePlace::Stopped {
+    let MessageStatus::Stopped {
         first_unclassified,
         place: of_first,
     } = place(&mut s, behind)
@@ -211,7 +211,7 @@ fn an_ordered_queue_stops_at_the_first_unclassified_message() {
         panic!("stopped")
     };
     assert_eq!(first_unclassified, first);
-    assert!(matches!(*of_first, MessagePlace::Parked { tries: 1, .. }));
+    assert!(matches!(*of_first, MessageStatus::Parked { tries: 1, .. }));
     s.h.restart(0);
     assert_eq!(s.stats_of("jobs"), [4, 0, 2, 2]);
     s.set_script(Some("v2"));
@@ -246,7 +246,7 @@ fn a_group_known_late_takes_its_turn_in_order_of_arrival() {
     // A missing ordering key counts as a failed try.
     let missing = one(&mut s, msg("no account").header("fails", "v1"));
     s.set_script(Some("v2"));
-    let MessagePlace::Parked { tries, error, .. } = place(&mut s, missing) else {
+    let MessageStatus::Parked { tries, error, .. } = place(&mut s, missing) else {
         panic!("parked")
     };
     let why = "on_enqueue left no value for the ordering key";
@@ -364,7 +364,7 @@ fn an_unreadable_parked_message_is_retried_without_counting() {
         calls[0].content = tanda_engine::CallContent::Unreadable;
     }
     s.finish(job);
-    let parked = MessagePlace::Parked {
+    let parked = MessageStatus::Parked {
         enqueued_at: id.enqueued_at(),
         tries: 1,
         error: Some("the message cannot be read now".to_owned()),
@@ -374,7 +374,7 @@ fn an_unreadable_parked_message_is_retried_without_counting() {
     s.after(60_000);
     assert!(matches!(
         place(&mut s, id),
-        MessagePlace::Parked { tries: 2, .. }
+        MessageStatus::Parked { tries: 2, .. }
     ));
 }
 

@@ -1,7 +1,7 @@
 //! Long operations run in slices alongside other work, on the messages present when requested.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Event, MessagePlace, Ordering, Output, QueueSpec, Redriven, ReplyTo,
+    AdminReply, AdminRequest, Event, MessageStatus, Ordering, Output, QueueSpec, Redriven, ReplyTo,
     Request, VhostId,
 };
 
@@ -270,20 +270,20 @@ fn a_message_search_runs_in_slices_and_covers_dead_letters() {
             other => panic!("not {other:?}"),
         }
     };
-    let dead = MessagePlace::DeadLettered {
+    let dead = MessageStatus::DeadLettered {
         queue: "jobs.dlq".to_owned(),
     };
     let last_dead = b.id("dead19999");
     assert_eq!(place(&mut b, last_dead), (4, dead));
     let nobody = tanda_engine::MessageId(7);
-    assert_eq!(place(&mut b, nobody), (4, MessagePlace::Unknown));
+    assert_eq!(place(&mut b, nobody), (4, MessageStatus::Unknown));
     let last = b.id("old19999");
     let (passes, found) = place(&mut b, last);
     assert_eq!(passes, 2);
     assert!(
         matches!(
             found,
-            MessagePlace::Ready {
+            MessageStatus::Ready {
                 ahead_in_key: 6_666,
                 ..
             }

@@ -1,7 +1,7 @@
 //! Every statistics counter matches a recount.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, KeyKind, KeyPart, KeyStats, MessagePlace, MissingOrderingKey,
+    AdminReply, AdminRequest, KeyKind, KeyPart, KeyStats, MessageStatus, MissingOrderingKey,
     Ordering, QueueCounts, QueueSpec, QueueStats, VhostId,
 };
 
@@ -111,32 +111,32 @@ fn explain_reports_each_messages_location() {
             other => panic!("not {other:?}"),
         }
     };
-    let leased = MessagePlace::Leased {
+    let leased = MessageStatus::Leased {
         expires_at: Some(now.after_ms(30_000)),
         attempts: 1,
         consumer: Some(1),
     };
     assert_eq!(place(&mut b, "leased"), leased);
-    let behind = MessagePlace::Behind {
+    let behind = MessageStatus::Behind {
         head: b.id("leased"),
         head_place: Box::new(leased),
     };
     assert_eq!(place(&mut b, "behind too"), behind);
-    let failed = MessagePlace::Delayed {
+    let failed = MessageStatus::Delayed {
         due_at: now.after_ms(1_000),
         attempts: 1,
     };
     assert_eq!(place(&mut b, "failed"), failed);
-    let ready = MessagePlace::Ready {
+    let ready = MessageStatus::Ready {
         fairness_key: "b".to_owned(),
         ahead_in_key: 0,
         keys_in_ring: 1,
-        is_unfit: false,
+        is_oversized: false,
         attempts: 0,
     };
     assert_eq!(place(&mut b, "ready"), ready);
-    assert_eq!(place(&mut b, "gone"), MessagePlace::Unknown);
-    let dead = MessagePlace::DeadLettered {
+    assert_eq!(place(&mut b, "gone"), MessageStatus::Unknown);
+    let dead = MessageStatus::DeadLettered {
         queue: "jobs.dlq".to_owned(),
     };
     assert_eq!(place(&mut b, "dead"), dead);

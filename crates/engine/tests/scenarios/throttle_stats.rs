@@ -1,7 +1,7 @@
 //! Throttle statistics.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, BucketStats, MessagePlace, Millis, MissingThrottleKey,
+    AdminReply, AdminRequest, BucketStats, MessageStatus, Millis, MissingThrottleKey,
     ThrottleNotFound, ThrottleStats, ThrottleSummary, VhostId,
 };
 
@@ -34,7 +34,7 @@ impl Broker {
         }
     }
 
-    fn explained(&mut self, name: &str) -> MessagePlace {
+    fn explained(&mut self, name: &str) -> MessageStatus {
         let request = AdminRequest::Explain {
             vhost: VhostId::DEFAULT,
             name: "jobs".to_owned(),
@@ -145,7 +145,7 @@ fn an_explanation_names_throttle_bucket_and_time() {
     ]);
     b.send(&[of("q", "e")]);
     assert_eq!(b.order(), ["a", "c", "e"]);
-    let place = |throttle: &str, value: &str, counted, waiting, in_ms| MessagePlace::Throttled {
+    let place = |throttle: &str, value: &str, counted, waiting, in_ms| MessageStatus::Throttled {
         throttle: throttle.to_owned(),
         bucket: Box::new(BucketStats {
             shared: false,

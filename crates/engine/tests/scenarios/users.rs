@@ -291,12 +291,12 @@ fn a_snapshot_has_all_users() {
         permit_topic(&mut b, (name, "/", "t")).unwrap();
     }
     delete(&mut b, "berta").unwrap();
-    let from = b.h.engine.begin_capture(b.h.now, &b.h.journal);
+    let from = b.h.engine.begin_snapshot(b.h.now, &b.h.journal);
     // During the snapshot, recreate one user before it is written and one after.
     delete(&mut b, "carla").unwrap();
     put(&mut b, new("carla", "$2", &[])).unwrap();
     let mut records = Vec::new();
-    while !b.h.engine.capture_slice(1, &mut records) {}
+    while !b.h.engine.snapshot_slice(1, &mut records) {}
     permit(&mut b, "anna", "/", "late").unwrap();
     let before: Vec<_> = table(&mut b).iter().cloned().collect();
     b.h.restart_from_snapshot(from, &records, 0);

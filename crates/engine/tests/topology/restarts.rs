@@ -85,11 +85,11 @@ fn a_snapshot_taken_while_bindings_change_restores_the_same_state() {
         w.bind("auto", "q1", "b");
         w.bind("x", "q1", "1");
         w.bind("x", "q2", "2");
-        let from = w.h.engine.begin_capture(w.h.now, &w.h.journal);
+        let from = w.h.engine.begin_snapshot(w.h.now, &w.h.journal);
         let mut records = Vec::new();
-        let mut done = w.h.engine.capture_slice(slice, &mut records);
+        let mut done = w.h.engine.snapshot_slice(slice, &mut records);
         let mut slices = |w: &mut World| {
-            done = done || w.h.engine.capture_slice(1, &mut records);
+            done = done || w.h.engine.snapshot_slice(1, &mut records);
         };
         // Rebind while another binding keeps the exchange alive.
         w.bind("auto", "q2", "e");
@@ -107,7 +107,7 @@ fn a_snapshot_taken_while_bindings_change_restores_the_same_state() {
         w.bind("old", "q3", "");
         slices(&mut w);
         w.delete_queue("q4");
-        while !w.h.engine.capture_slice(1, &mut records) {}
+        while !w.h.engine.snapshot_slice(1, &mut records) {}
         let expected = (w.exchanges(), w.bindings());
         w.h.restart_from_snapshot(from, &records, 0);
         assert_eq!((w.exchanges(), w.bindings()), expected, "slices of {slice}");

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, Datum, DatumForm, Event, Form, GetError, Got, KeyAnswer, KeyError,
-    KeyType, MessageId, Millis, PublishError, PublishResult, QueueNotFound, Redriven, Request,
+    AdminReply, AdminRequest, Datum, DatumForm, Event, Form, GetError, Got, KeyType, KvError,
+    KvReply, MessageId, Millis, PublishError, PublishResult, QueueNotFound, Redriven, Request,
     SettleError, TopologyCode, TopologyError, VersionedDatum, VhostCounts, VhostId, WatchedMessage,
 };
 
@@ -30,39 +30,39 @@ fn versioned(script: &mut Script<'_>) -> VersionedDatum {
     }
 }
 
-fn key_answer(script: &mut Script<'_>) -> KeyAnswer {
+fn key_answer(script: &mut Script<'_>) -> KvReply {
     let name = |script: &mut Script<'_>| text(script).into_boxed_str();
     match script.byte() % 20 {
-        0 => KeyAnswer::Bool(true),
-        1 => KeyAnswer::Kind(KeyType::Map),
-        2 => KeyAnswer::ExpiresAt(Millis(script.u64())),
-        3 => KeyAnswer::TtlMs(None),
-        4 => KeyAnswer::Scanned {
+        0 => KvReply::Bool(true),
+        1 => KvReply::Kind(KeyType::Map),
+        2 => KvReply::ExpiresAt(Millis(script.u64())),
+        3 => KvReply::TtlMs(None),
+        4 => KvReply::Scanned {
             keys: vec![name(script), name(script)],
             cursor: Some(name(script)),
         },
-        5 => KeyAnswer::Version(script.u64()),
-        6 => KeyAnswer::Value(versioned(script)),
-        7 => KeyAnswer::Values(vec![Some(versioned(script)), None]),
-        8 => KeyAnswer::Swapped {
+        5 => KvReply::Version(script.u64()),
+        6 => KvReply::Value(versioned(script)),
+        7 => KvReply::Values(vec![Some(versioned(script)), None]),
+        8 => KvReply::Swapped {
             previous: Some(datum(script)),
             version: 7,
         },
-        9 => KeyAnswer::Integer(i64::MIN),
-        10 => KeyAnswer::Datum(datum(script)),
-        11 => KeyAnswer::Fields(vec![(name(script), datum(script))]),
-        12 => KeyAnswer::Count(script.u64()),
-        13 => KeyAnswer::Items(vec![datum(script), datum(script)]),
-        14 => KeyAnswer::Members(vec![name(script)]),
-        15 => KeyAnswer::Score(f64::from_bits(script.u64())),
-        16 => KeyAnswer::Ranked(vec![(name(script), -0.5)]),
-        17 => KeyAnswer::Locked {
+        9 => KvReply::Integer(i64::MIN),
+        10 => KvReply::Datum(datum(script)),
+        11 => KvReply::Fields(vec![(name(script), datum(script))]),
+        12 => KvReply::Count(script.u64()),
+        13 => KvReply::Items(vec![datum(script), datum(script)]),
+        14 => KvReply::Members(vec![name(script)]),
+        15 => KvReply::Score(f64::from_bits(script.u64())),
+        16 => KvReply::Ranked(vec![(name(script), -0.5)]),
+        17 => KvReply::Locked {
             key: name(script),
             token: 5,
             expires_at: Millis(9),
             waited: false,
         },
-        _ => KeyAnswer::Locked {
+        _ => KvReply::Locked {
             key: name(script),
             token: 6,
             expires_at: Millis(9),
@@ -71,23 +71,23 @@ fn key_answer(script: &mut Script<'_>) -> KeyAnswer {
     }
 }
 
-fn key_error(script: &mut Script<'_>) -> KeyError {
+fn key_error(script: &mut Script<'_>) -> KvError {
     let found = KeyType::Lock;
     match script.byte() % 16 {
-        0 => KeyError::NotFound,
-        1 => KeyError::WrongType { found },
-        2 => KeyError::Exists,
-        3 => KeyError::VersionConflict { found: 1 },
-        4 => KeyError::Overflow { value: 1 },
-        5 => KeyError::Held { until: Millis(1) },
-        6 => KeyError::StaleToken,
-        7 => KeyError::TimedOut,
-        8 => KeyError::AnswerTooLarge { bytes_max: 1 },
-        9 => KeyError::BadCursor,
-        10 => KeyError::VhostNotFound,
-        11 => KeyError::TooManyKeys { max: 1 },
-        12 => KeyError::Storage,
-        _ => KeyError::Cancelled,
+        0 => KvError::NotFound,
+        1 => KvError::WrongType { found },
+        2 => KvError::Exists,
+        3 => KvError::VersionConflict { found: 1 },
+        4 => KvError::Overflow { value: 1 },
+        5 => KvError::Held { until: Millis(1) },
+        6 => KvError::StaleToken,
+        7 => KvError::TimedOut,
+        8 => KvError::AnswerTooLarge { bytes_max: 1 },
+        9 => KvError::BadCursor,
+        10 => KvError::VhostNotFound,
+        11 => KvError::TooManyKeys { max: 1 },
+        12 => KvError::Storage,
+        _ => KvError::Cancelled,
     }
 }
 

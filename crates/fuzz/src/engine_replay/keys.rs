@@ -1,8 +1,8 @@
 //! Key-value commands of every kind.
 
 use tanda_engine::{
-    AddedPart, Caller, Condition, ConnId, Datum, DatumForm, KeyOp, KeyRead, KeyRequest, KeyScan,
-    KeyType, KeyWrite, ListSide, Places, RankingPart, RankingSpan, RemovedPart, ReplyTo, Request,
+    AddedPart, Caller, Condition, ConnId, Datum, DatumForm, KeyScan, KeyType, KvOp, KvRead,
+    KvRequest, KvWrite, ListSide, Places, RankingPart, RankingSpan, RemovedPart, ReplyTo, Request,
     VhostId,
 };
 
@@ -12,16 +12,16 @@ use super::serve::Driver;
 pub(super) fn use_keys(driver: &mut Driver) {
     for (token, (key, write)) in (20..).zip(writes()) {
         let key = key.into();
-        ask(driver, token, KeyOp::Write { key, write });
+        ask(driver, token, KvOp::Write { key, write });
     }
     for (token, key) in (50..).zip(["list", "nothing", "value", "lock"]) {
-        let pop = KeyOp::Pop {
+        let pop = KvOp::Pop {
             key: key.into(),
             side: ListSide::Front,
             wait_ms: 50,
         };
         ask(driver, token, pop);
-        let acquire = KeyOp::Acquire {
+        let acquire = KvOp::Acquire {
             key: key.into(),
             ttl_ms: 30,
             wait_ms: 90,
@@ -31,13 +31,13 @@ pub(super) fn use_keys(driver: &mut Driver) {
     for key in ["value", "counter", "map", "list", "set", "ranking", "lock"] {
         for read in reads() {
             let key = key.into();
-            ask(driver, 80, KeyOp::Read { key, read });
+            ask(driver, 80, KvOp::Read { key, read });
         }
     }
     ask(
         driver,
         81,
-        KeyOp::Scan(KeyScan {
+        KvOp::Scan(KeyScan {
             caller: Caller::Anyone,
             glob: None,
             cursor: None,
@@ -55,8 +55,8 @@ fn reply(token: u32) -> ReplyTo {
     ReplyTo { conn, token }
 }
 
-fn ask(driver: &mut Driver, token: u32, op: KeyOp) {
-    let request = KeyRequest {
+fn ask(driver: &mut Driver, token: u32, op: KvOp) {
+    let request = KvRequest {
         vhost: VhostId::DEFAULT,
         answer_bytes_max: 1 << 16,
         op,
@@ -65,9 +65,9 @@ fn ask(driver: &mut Driver, token: u32, op: KeyOp) {
     driver.request(Request::Keys { reply, request });
 }
 
-fn writes() -> Vec<(&'static str, KeyWrite)> {
+fn writes() -> Vec<(&'static str, KvWrite)> {
     let datum = |text: &str| Datum::new(DatumForm::Text, text.as_bytes());
-    let add = |part, ttl_ms| KeyWrite::Add { part, ttl_ms };
+    let add = |part, ttl_ms| KvWrite::Add { part, ttl_ms };
     let names = || vec!["a".into(), "b".into()];
     let score = |member: &str, score| {
         let member = member.into();
@@ -81,7 +81,7 @@ fn writes() -> Vec<(&'static str, KeyWrite)> {
         let values = vec![datum("1"), datum("2"), datum("3")];
         AddedPart::Items { values, side }
     };
-    let set = |ttl_ms| KeyWrite::SetValue {
+    let set = |ttl_ms| KvWrite::SetValue {
         value: datum("v"),
         ttl_ms,
         condition: Condition::default(),
@@ -90,40 +90,40 @@ fn writes() -> Vec<(&'static str, KeyWrite)> {
         ("value", set(Some(60))),
         ("value", set(None)),
         ("gone", set(None)),
-        ("gone", KeyWrite::Delete),
+        ("gone", KvWrite::Delete),
         ("old", set(Some(1_000_000))),
-        ("old", KeyWrite::Rename { to: "new".into() }),
+        ("old", KvWrite::Rename { to: "new".into() }),
         (
             "counter",
-            KeyWrite::AddCounter {
+            KvWrite::AddCounter {
                 by: -7,
                 ttl_ms: None,
             },
         ),
         ("map", add(field("f"), Some(1_000_000))),
         ("map", add(field("g"), None)),
-        ("map", KeyWrite::Remove(RemovedPart::Field("f".into()))),
+        ("map", KvWrite::Remove(RemovedPart::Field("f".into()))),
         ("list", add(items(ListSide::Back), None)),
         ("list", add(items(ListSide::Front), None)),
         (
             "list",
-            KeyWrite::Remove(RemovedPart::ItemsBut(Places { start: 1, stop: -2 })),
+            KvWrite::Remove(RemovedPart::ItemsBut(Places { start: 1, stop: -2 })),
         ),
         ("set", add(AddedPart::Members(names()), None)),
         (
             "set",
-            KeyWrite::Remove(RemovedPart::Members(vec!["a".into()])),
+            KvWrite::Remove(RemovedPart::Members(vec!["a".into()])),
         ),
         ("ranking", add(score("a", 1.5), None)),
         ("ranking", add(score("b", -2.0), None)),
-        ("ranking", KeyWrite::Remove(RemovedPart::Score("a".into()))),
-        ("lock", KeyWrite::ReleaseLock { token: 1 }),
-        ("set", KeyWrite::Expire { ttl_ms: 20 }),
-        ("map", KeyWrite::Persist),
+        ("ranking", KvWrite::Remove(RemovedPart::Score("a".into()))),
+        ("lock", KvWrite::ReleaseLock { token: 1 }),
+        ("set", KvWrite::Expire { ttl_ms: 20 }),
+        ("map", KvWrite::Persist),
     ]
 }
 
-fn reads() -> Vec<KeyRead> {
+fn reads() -> Vec<KvRead> {
     let all = Places { start: 0, stop: -1 };
     let range = RankingPart {
         span: RankingSpan::Places(all),
@@ -131,18 +131,18 @@ fn reads() -> Vec<KeyRead> {
         limit: Some(5),
     };
     vec![
-        KeyRead::Kind,
-        KeyRead::Ttl,
-        KeyRead::Value,
-        KeyRead::Counter,
-        KeyRead::Fields,
-        KeyRead::Items(all),
-        KeyRead::Members,
-        KeyRead::Range(range),
-        KeyRead::Rank {
+        KvRead::Kind,
+        KvRead::Ttl,
+        KvRead::Value,
+        KvRead::Counter,
+        KvRead::Fields,
+        KvRead::Items(all),
+        KvRead::Members,
+        KvRead::Range(range),
+        KvRead::Rank {
             member: "b".into(),
             reverse: false,
         },
-        KeyRead::Length(KeyType::Ranking),
+        KvRead::Length(KeyType::Ranking),
     ]
 }

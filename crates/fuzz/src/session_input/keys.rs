@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, Engine, EngineConfig, Event, Grant, KeyHash, KeyTable,
+    AdminReply, AdminRequest, ApiKeyHash, ApiKeyTable, ConnId, Engine, EngineConfig, Event, Grant,
     NewApiKey, Permission, Replica, ReplyTo, Request,
 };
 use tanda_session::secret::Entropy;
@@ -13,8 +13,8 @@ use crate::engine_replay::journal::MemJournal;
 
 /// Successive tables: no keys, all three, one permission removed, then two revocations. A key's
 /// secret is its name: `root` is a superadmin, `some` is limited and `late` expires.
-pub(crate) fn tables() -> &'static [Arc<KeyTable>] {
-    static TABLES: OnceLock<Vec<Arc<KeyTable>>> = OnceLock::new();
+pub(crate) fn tables() -> &'static [Arc<ApiKeyTable>] {
+    static TABLES: OnceLock<Vec<Arc<ApiKeyTable>>> = OnceLock::new();
     TABLES.get_or_init(build)
 }
 
@@ -28,7 +28,7 @@ impl Entropy for Fixed {
     }
 }
 
-fn build() -> Vec<Arc<KeyTable>> {
+fn build() -> Vec<Arc<ApiKeyTable>> {
     let mut journal = MemJournal::new(tanda_engine::Lsn(4096));
     let engine = Engine::start(Replica::new(EngineConfig::default()), START, &mut journal);
     let mut engine = engine.unwrap_or_else(|error| unreachable!("{}", error.problem));
@@ -44,7 +44,7 @@ fn build() -> Vec<Arc<KeyTable>> {
             Some(Event::Admin { reply, .. }) => key_id(&reply),
             _ => None,
         };
-        (id, engine.take_keys())
+        (id, engine.take_api_keys())
     };
     let mut tables = vec![Arc::default()];
     let mut ids = Vec::new();
@@ -57,7 +57,7 @@ fn build() -> Vec<Arc<KeyTable>> {
             name: name.to_owned(),
             expires_at,
             is_superadmin: name == "root",
-            hash: KeyHash::of(name.as_bytes()),
+            hash: ApiKeyHash::of(name.as_bytes()),
         })));
         ids.push(id.unwrap_or_default());
     }

@@ -361,7 +361,7 @@ fn check_written(header: FrameHeader, body: &[u8]) {
 
 /// The token of a request that expects a response.
 fn token(request: &Request) -> Option<u32> {
-    request.answer_to().map(|reply| reply.token)
+    request.reply_to().map(|reply| reply.token)
 }
 
 /// Whether the session sends this request on its own and ignores the response.

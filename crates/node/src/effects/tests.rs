@@ -275,7 +275,7 @@ fn a_lock_granted_to_a_closed_connection_is_returned() {
         event: Event::Keys {
             token,
             vhost: VhostId::DEFAULT,
-            result: Ok(KeyAnswer::Locked {
+            result: Ok(KvReply::Locked {
                 key: "l".into(),
                 token: 1,
                 expires_at: Millis(9),

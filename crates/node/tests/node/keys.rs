@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ApiKeyId, DeclareQueue, KeyHash, NewApiKey, NewUser, PasswordChange,
-    PasswordHash, UserReply, UserRequest,
+    AdminReply, AdminRequest, ApiKeyHash, ApiKeyId, DeclareQueue, NewApiKey, NewUser,
+    PasswordChange, PasswordHash, UserReply, UserRequest,
 };
 
 use crate::support::{World, config};
@@ -14,7 +14,7 @@ fn create(secret: &str) -> AdminRequest {
         name: "worker".to_owned(),
         expires_at: None,
         is_superadmin: false,
-        hash: KeyHash::of(secret.as_bytes()),
+        hash: ApiKeyHash::of(secret.as_bytes()),
     }))
 }
 

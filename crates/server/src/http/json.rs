@@ -198,7 +198,7 @@ fn counts(counts: &QueueCounts) -> queue::Counts {
         stopped: counts.stopped,
         late_duplicates: counts.late_duplicates,
         expired: counts.expired,
-        dead_lettering: counts.departing,
+        dead_lettering: counts.dead_lettering,
         dead_lettered: counts.dead_lettered,
         dead_letters_waiting: counts.dead_letters_waiting,
         dead_letters_dropped: counts.dead_letters_dropped,
@@ -331,8 +331,8 @@ pub(super) fn explanation(explanation: &QueueExplanation) -> explain::Explanatio
                 hint: problem.advice().to_owned(),
             }
         }),
-        oversized_messages: explanation.unfit,
-        first_oversized_message: explanation.first_unfit.map(|id| id.to_string()),
+        oversized_messages: explanation.oversized,
+        first_oversized_message: explanation.first_oversized.map(|id| id.to_string()),
         throttles: explanation.throttles.iter().map(throttle).collect(),
         message: explanation.message.as_ref().map(place),
     }

@@ -1,29 +1,29 @@
 //! A message's state as JSON.
 
 use tanda_api::explain::{Leased, Location, Parked, Ready, Throttled};
-use tanda_engine::MessagePlace;
+use tanda_engine::MessageStatus;
 
-pub(super) fn place(message: &MessagePlace) -> Location {
+pub(super) fn place(message: &MessageStatus) -> Location {
     match message.clone() {
-        MessagePlace::Unknown => Location::Unknown,
-        MessagePlace::Ready {
+        MessageStatus::Unknown => Location::Unknown,
+        MessageStatus::Ready {
             fairness_key,
             ahead_in_key,
             keys_in_ring,
-            is_unfit,
+            is_oversized,
             attempts,
         } => Location::Ready(Ready {
             fairness_key,
             ahead_in_key,
             keys_in_ring,
-            oversized: is_unfit,
+            oversized: is_oversized,
             attempts,
         }),
-        MessagePlace::Delayed { due_at, attempts } => Location::Delayed {
+        MessageStatus::Delayed { due_at, attempts } => Location::Delayed {
             due_at_ms: due_at.0,
             attempts,
         },
-        MessagePlace::Throttled {
+        MessageStatus::Throttled {
             throttle,
             bucket,
             attempts,
@@ -36,11 +36,11 @@ pub(super) fn place(message: &MessagePlace) -> Location {
             next_capacity_at_ms: bucket.next_room_at.0,
             attempts,
         }),
-        MessagePlace::Behind { head, head_place } => Location::Behind {
+        MessageStatus::Behind { head, head_place } => Location::Behind {
             head: head.to_string(),
             head_location: Box::new(place(&head_place)),
         },
-        MessagePlace::Leased {
+        MessageStatus::Leased {
             expires_at,
             attempts,
             consumer,
@@ -49,7 +49,7 @@ pub(super) fn place(message: &MessagePlace) -> Location {
             attempts,
             consumer,
         }),
-        MessagePlace::Parked {
+        MessageStatus::Parked {
             enqueued_at,
             tries,
             error,
@@ -60,18 +60,18 @@ pub(super) fn place(message: &MessagePlace) -> Location {
             error,
             next_try_at_ms: next_try_at.map(|at| at.0),
         }),
-        MessagePlace::Stopped {
+        MessageStatus::Stopped {
             first_unclassified,
             place: of_first,
         } => Location::Stopped {
             first_unclassified: first_unclassified.to_string(),
             first_location: Box::new(place(&of_first)),
         },
-        MessagePlace::Deciding { attempts } => Location::Deciding { attempts },
-        MessagePlace::Redriving => Location::Redriving,
-        MessagePlace::Departing { reason } => Location::DeadLettering {
+        MessageStatus::Deciding { attempts } => Location::Deciding { attempts },
+        MessageStatus::Redriving => Location::Redriving,
+        MessageStatus::DeadLettering { reason } => Location::DeadLettering {
             reason: reason.to_owned(),
         },
-        MessagePlace::DeadLettered { queue } => Location::DeadLettered { queue },
+        MessageStatus::DeadLettered { queue } => Location::DeadLettered { queue },
     }
 }

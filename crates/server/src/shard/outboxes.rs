@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
-use tanda_engine::{ConnId, Event, KeyAnswer, ReplyTo, Request};
+use tanda_engine::{ConnId, Event, KvReply, ReplyTo, Request};
 
 use super::mailbox::Mailbox;
 
@@ -80,7 +80,7 @@ fn undo_request(conn: ConnId, event: Event) -> Option<Request> {
         result,
     } = event
     {
-        let answer = result.ok().filter(KeyAnswer::is_taken)?;
+        let answer = result.ok().filter(KvReply::is_taken)?;
         return Some(Request::KeysUndelivered {
             reply: ReplyTo { conn, token },
             vhost,
@@ -97,7 +97,7 @@ fn undo_request(conn: ConnId, event: Event) -> Option<Request> {
 
 #[cfg(test)]
 mod tests {
-    use tanda_engine::{KeyError, VhostId};
+    use tanda_engine::{KvError, VhostId};
 
     use super::*;
 
@@ -149,7 +149,7 @@ mod tests {
             result,
         };
         let locked = |token| {
-            Ok(KeyAnswer::Locked {
+            Ok(KvReply::Locked {
                 key: "k".into(),
                 token,
                 expires_at: tanda_engine::Millis(9),
@@ -158,7 +158,7 @@ mod tests {
         };
         outboxes.deliver(&mut vec![
             (conn, keys(1, locked(1))),
-            (conn, keys(2, Err(KeyError::NotFound))),
+            (conn, keys(2, Err(KvError::NotFound))),
             (conn, event(3)),
         ]);
         outboxes.deliver(&mut vec![(conn, keys(4, locked(2)))]);

@@ -34,11 +34,11 @@ pub(crate) use tags::tag_warning;
 
 use std::sync::Arc;
 
-use tanda_engine::{KeyTable, UserTable};
+use tanda_engine::{ApiKeyTable, UserTable};
 
 /// A consistent snapshot of the API keys and users.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Principals {
-    pub(crate) keys: Arc<KeyTable>,
+    pub(crate) keys: Arc<ApiKeyTable>,
     pub(crate) users: Arc<UserTable>,
 }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{Caller, KeyTable, Millis, Permission};
+use tanda_engine::{ApiKeyTable, Caller, Millis, Permission};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::command::{self, Command};
 use tanda_wire::amaquet::envelope::Failure;
@@ -25,7 +25,7 @@ const DENIALS_MAX: usize = 16;
 #[derive(Debug)]
 pub(super) struct Authority {
     /// The latest API key table.
-    pub(super) keys: Arc<KeyTable>,
+    pub(super) keys: Arc<ApiKeyTable>,
     /// `None` until authenticated.
     pub(super) caller: Option<Caller>,
     /// Pending audit events.

@@ -1,7 +1,7 @@
 //! COMMAND frames: dispatch, and the state kept until the reply.
 
 use tanda_engine::{
-    AdminRequest, Caller, GetSpec, KeyRequest, Permission, QueueCounts, ReplyTo, Request,
+    AdminRequest, Caller, GetSpec, KvRequest, Permission, QueueCounts, ReplyTo, Request,
 };
 use tanda_wire::amaquet::command::{ArgumentLimits, Command, Spec, write_commands};
 use tanda_wire::amaquet::envelope::Failure;
@@ -153,7 +153,7 @@ impl Link {
         let Some(op) = key_op(command, caller) else {
             return Ok(());
         };
-        let request = KeyRequest {
+        let request = KvRequest {
             vhost,
             answer_bytes_max: self.config.limits.max_payload as usize,
             op,

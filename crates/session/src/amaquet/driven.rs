@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{Event, KeyTable, Millis, Request, VhostId};
+use tanda_engine::{ApiKeyTable, Event, Millis, Request, VhostId};
 use tanda_wire::amaquet::frame::HEADER_BYTES;
 use tanda_wire::amaquet::{Sender, Split, split_frame};
 
@@ -28,7 +28,7 @@ impl Session for AmaquetSession {
     /// See [`crate::Session::on_refused`]. Requests that the peer can retry fail with OVERLOADED;
     /// `next_request` offers the others again after [`AmaquetSession::next_deadline`].
     fn on_refused(&mut self, request: Request) {
-        let token = request.answer_to().map(|reply| reply.token);
+        let token = request.reply_to().map(|reply| reply.token);
         match token.and_then(|token| self.link.active.remove(token)) {
             Some(entry) => {
                 let failure = self.link.overloaded("the broker has no room for more now");
@@ -160,7 +160,7 @@ impl Session for AmaquetSession {
         self.begin_shutdown(now);
     }
 
-    fn on_keys(&mut self, now: Millis, keys: &Arc<KeyTable>) {
+    fn on_keys(&mut self, now: Millis, keys: &Arc<ApiKeyTable>) {
         self.set_now(now);
         self.link.authority.keys = Arc::clone(keys);
         self.link.check_key();

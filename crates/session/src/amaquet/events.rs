@@ -3,7 +3,7 @@
 //! Replies can be large and arrive in bursts. While the peer is not reading, they are kept as
 //! events, which share their bytes with the store, and are encoded once the output has capacity.
 
-use tanda_engine::{Event, KeyAnswer};
+use tanda_engine::{Event, KvReply};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::envelope::Failure;
 
@@ -12,7 +12,7 @@ use super::command::Call;
 use super::link::{Link, VHOST_TOKEN};
 use super::outbound::Asked;
 use super::undelivered::{Lot, is_peek};
-use crate::convert::Unfit;
+use crate::convert::Oversized;
 
 impl Link {
     /// Handles an event, or defers it while the output is full.
@@ -74,7 +74,7 @@ impl Link {
                 self.reply_published(&entry, &results);
             }
             (Call::Pop(spec), Event::Got { result, .. }) => {
-                if self.reply_popped(&entry, &spec.queue, result) == Err(Unfit) {
+                if self.reply_popped(&entry, &spec.queue, result) == Err(Oversized) {
                     let spec = (**spec).clone();
                     self.pop_again(entry, spec);
                 }
@@ -160,7 +160,7 @@ impl Link {
 /// An event's approximate memory use.
 fn memory_bytes(event: &Event) -> usize {
     let held = match event {
-        Event::Keys { result, .. } => result.as_ref().map_or(0, KeyAnswer::memory_bytes),
+        Event::Keys { result, .. } => result.as_ref().map_or(0, KvReply::memory_bytes),
         Event::Got { result, .. } => {
             let batch = result.as_ref().ok().and_then(|got| got.batch.as_ref());
             let bytes = batch.map_or(0, |batch| batch.budget_bytes());

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use tanda_engine::{Datum, DatumForm, KeyAnswer, KeyError, KeyType, VersionedDatum, VhostId};
+use tanda_engine::{Datum, DatumForm, KeyType, KvError, KvReply, VersionedDatum, VhostId};
 use tanda_wire::amaquet::command::Spec;
 use tanda_wire::amaquet::envelope::{Failure, write_result};
 use tanda_wire::amaquet::frame::PAYLOAD_BYTES_HARD_MAX;
@@ -21,12 +21,12 @@ impl Link {
         token: u32,
         vhost: VhostId,
         spec: &'static Spec,
-        result: Result<KeyAnswer, KeyError>,
+        result: Result<KvReply, KvError>,
     ) {
         let asked = Asked::command(entry.request_id);
         let answer = match result {
             Ok(answer) => answer,
-            Err(KeyError::Cancelled) => return self.reply_stopped(entry),
+            Err(KvError::Cancelled) => return self.reply_stopped(entry),
             Err(error) => {
                 let failure = self.key_failure(spec, error);
                 return self.outbound.failure(asked, &failure);
@@ -82,55 +82,55 @@ impl Link {
         self.outbound.failure(asked, &failure);
     }
 
-    fn key_failure(&self, spec: &Spec, error: KeyError) -> Failure {
+    fn key_failure(&self, spec: &Spec, error: KvError) -> Failure {
         let (code, text) = match error {
-            KeyError::NotFound => (ErrorCode::NotFound, not_found(spec).to_owned()),
-            KeyError::WrongType { found } => (ErrorCode::WrongType, wrong_type(spec, found)),
-            KeyError::Exists => (
+            KvError::NotFound => (ErrorCode::NotFound, not_found(spec).to_owned()),
+            KvError::WrongType { found } => (ErrorCode::WrongType, wrong_type(spec, found)),
+            KvError::Exists => (
                 ErrorCode::Exists,
                 match spec.name {
                     "key.rename" => "the target key already exists".to_owned(),
                     _ => "the key exists".to_owned(),
                 },
             ),
-            KeyError::VersionConflict { found: 0 } => {
+            KvError::VersionConflict { found: 0 } => {
                 let text = "if_version does not match: the key does not exist";
                 (ErrorCode::Conflict, text.to_owned())
             }
-            KeyError::VersionConflict { found } => {
+            KvError::VersionConflict { found } => {
                 let text = format!("if_version does not match: the value has version {found}");
                 (ErrorCode::Conflict, text)
             }
-            KeyError::Overflow { value } => {
+            KvError::Overflow { value } => {
                 let text = format!("adding to {value} would overflow 64 bits");
                 (ErrorCode::Conflict, text)
             }
-            KeyError::Held { until } => {
+            KvError::Held { until } => {
                 let text = format!("the lock is held until {} at most", until.0);
                 (ErrorCode::Conflict, text)
             }
-            KeyError::StaleToken => {
+            KvError::StaleToken => {
                 let text = "token does not match the lock holder";
                 (ErrorCode::Conflict, text.to_owned())
             }
-            KeyError::TimedOut => (ErrorCode::Timeout, timed_out(spec).to_owned()),
-            KeyError::Cancelled => (ErrorCode::Cancelled, "cancelled".to_owned()),
-            KeyError::AnswerTooLarge { bytes_max } => {
+            KvError::TimedOut => (ErrorCode::Timeout, timed_out(spec).to_owned()),
+            KvError::Cancelled => (ErrorCode::Cancelled, "cancelled".to_owned()),
+            KvError::AnswerTooLarge { bytes_max } => {
                 let text = format!("the reply would exceed the limit of {bytes_max} bytes");
                 (ErrorCode::PayloadTooLarge, text)
             }
-            KeyError::BadCursor => {
+            KvError::BadCursor => {
                 let text = "cursor was not returned by key.scan";
                 (ErrorCode::BadRequest, text.to_owned())
             }
-            KeyError::VhostNotFound => {
+            KvError::VhostNotFound => {
                 let text = "the virtual host was deleted";
                 (ErrorCode::NotFound, text.to_owned())
             }
-            KeyError::TooManyKeys { max } => {
+            KvError::TooManyKeys { max } => {
                 return self.overloaded(format!("the limit of {max} keys is reached"));
             }
-            KeyError::Storage => return self.shortage_failure(),
+            KvError::Storage => return self.shortage_failure(),
         };
         Failure::new(code, text)
     }
@@ -163,14 +163,14 @@ fn wrong_type(spec: &Spec, found: KeyType) -> String {
 }
 
 /// Writes a result. A single value is named after the command's first result field.
-fn write_answer(out: &mut Writer<'_>, spec: &Spec, answer: &KeyAnswer) {
+fn write_answer(out: &mut Writer<'_>, spec: &Spec, answer: &KvReply) {
     let name = spec.result.first().map_or("", |field| field.name);
     out.object(|out| match answer {
-        KeyAnswer::Bool(value) => out.key(name).bool(*value),
-        KeyAnswer::Kind(kind) => out.key(name).str(kind.name()),
-        KeyAnswer::ExpiresAt(at) => out.key(name).u64(at.0),
-        KeyAnswer::TtlMs(ttl_ms) => out.key(name).u64_or_null(*ttl_ms),
-        KeyAnswer::Scanned { keys, cursor } => {
+        KvReply::Bool(value) => out.key(name).bool(*value),
+        KvReply::Kind(kind) => out.key(name).str(kind.name()),
+        KvReply::ExpiresAt(at) => out.key(name).u64(at.0),
+        KvReply::TtlMs(ttl_ms) => out.key(name).u64_or_null(*ttl_ms),
+        KvReply::Scanned { keys, cursor } => {
             out.key("keys").array(|out| write_texts(out, keys));
             let out = out.key("cursor");
             match cursor {
@@ -178,9 +178,9 @@ fn write_answer(out: &mut Writer<'_>, spec: &Spec, answer: &KeyAnswer) {
                 None => out.null(),
             }
         }
-        KeyAnswer::Version(version) => out.key(name).u64(*version),
-        KeyAnswer::Value(value) => write_versioned(out, value),
-        KeyAnswer::Values(values) => out.key(name).array(|out| {
+        KvReply::Version(version) => out.key(name).u64(*version),
+        KvReply::Value(value) => write_versioned(out, value),
+        KvReply::Values(values) => out.key(name).array(|out| {
             for value in values {
                 match value {
                     Some(value) => out.object(|out| write_versioned(out, value)),
@@ -188,7 +188,7 @@ fn write_answer(out: &mut Writer<'_>, spec: &Spec, answer: &KeyAnswer) {
                 }
             }
         }),
-        KeyAnswer::Swapped { previous, version } => {
+        KvReply::Swapped { previous, version } => {
             let previous_out = out.key("previous");
             match previous {
                 Some(previous) => payload(previous).write(previous_out),
@@ -196,23 +196,23 @@ fn write_answer(out: &mut Writer<'_>, spec: &Spec, answer: &KeyAnswer) {
             }
             out.key("version").u64(*version);
         }
-        KeyAnswer::Integer(value) => out.key(name).i64(*value),
-        KeyAnswer::Datum(datum) => payload(datum).write(out.key(name)),
-        KeyAnswer::Fields(fields) => out.key(name).object(|out| {
+        KvReply::Integer(value) => out.key(name).i64(*value),
+        KvReply::Datum(datum) => payload(datum).write(out.key(name)),
+        KvReply::Fields(fields) => out.key(name).object(|out| {
             for (field, datum) in fields {
                 payload(datum).write(out.key(field));
             }
         }),
-        KeyAnswer::Count(count) => out.key(name).u64(*count),
-        KeyAnswer::Taken { item, .. } => payload(item).write(out.key(name)),
-        KeyAnswer::Items(items) => out.key(name).array(|out| {
+        KvReply::Count(count) => out.key(name).u64(*count),
+        KvReply::Taken { item, .. } => payload(item).write(out.key(name)),
+        KvReply::Items(items) => out.key(name).array(|out| {
             for item in items {
                 payload(item).write(out);
             }
         }),
-        KeyAnswer::Members(members) => out.key(name).array(|out| write_texts(out, members)),
-        KeyAnswer::Score(score) => out.key(name).f64(*score),
-        KeyAnswer::Ranked(members) => out.key(name).array(|out| {
+        KvReply::Members(members) => out.key(name).array(|out| write_texts(out, members)),
+        KvReply::Score(score) => out.key(name).f64(*score),
+        KvReply::Ranked(members) => out.key(name).array(|out| {
             for (member, score) in members {
                 out.object(|out| {
                     out.key("member").str(member);
@@ -220,7 +220,7 @@ fn write_answer(out: &mut Writer<'_>, spec: &Spec, answer: &KeyAnswer) {
                 });
             }
         }),
-        KeyAnswer::Locked {
+        KvReply::Locked {
             token, expires_at, ..
         } => {
             out.key("token").u64(*token);

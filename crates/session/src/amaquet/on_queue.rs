@@ -49,7 +49,7 @@ impl Link {
                     admitted,
                     Call::Peek(text(&it.queue.0)),
                     &it.queue.0,
-                    Take::Look { max },
+                    Take::PeekNext { max },
                 )
             }
             Command::QueueAck(it) => {

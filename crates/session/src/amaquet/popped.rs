@@ -15,7 +15,7 @@ use super::link::Link;
 use super::outbound::{Asked, too_large};
 use super::queue_replies::no_queue;
 use super::undelivered::{Lot, is_peek};
-use crate::convert::Unfit;
+use crate::convert::Oversized;
 use crate::convert::to_amaquet::{headers, payload};
 use crate::own_settlements::OwnSettlements;
 
@@ -32,7 +32,7 @@ impl Link {
         entry: &Entry,
         queue: &str,
         got: Result<Got, GetError>,
-    ) -> Result<(), Unfit> {
+    ) -> Result<(), Oversized> {
         let asked = Asked::command(entry.request_id);
         match got.map(|got| got.batch) {
             Ok(Some(batch)) if entry.stopped == Some(Stop::Closing) => {
@@ -58,7 +58,7 @@ impl Link {
         }
     }
 
-    fn reply_leased(&mut self, asked: Asked, batch: &DeliveryBatch) -> Result<(), Unfit> {
+    fn reply_leased(&mut self, asked: Asked, batch: &DeliveryBatch) -> Result<(), Oversized> {
         let mut taken = Vec::new();
         let mut written = Ok(());
         self.outbound.deliveries(batch.budget_bytes(), |out| {
@@ -83,7 +83,7 @@ impl Link {
                 own.oversized(batch, item, FrameLimit::Amaquet);
             }
             self.settle_own(own.items);
-            return Err(Unfit);
+            return Err(Oversized);
         }
         self.keep_lots(batch, &taken);
         Ok(())

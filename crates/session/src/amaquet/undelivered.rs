@@ -1,7 +1,7 @@
 //! Returns items, locks and messages whose reply never reached the client.
 
 use tanda_engine::{
-    DeliveryBatch, DeliveryItem, KeyAnswer, Millis, Request, SettleBatch, SettleItem, VhostId,
+    DeliveryBatch, DeliveryItem, KvReply, Millis, Request, SettleBatch, SettleItem, VhostId,
 };
 
 use super::link::Link;
@@ -14,7 +14,7 @@ pub(super) enum Lot {
     Keys {
         token: u32,
         vhost: VhostId,
-        answer: Box<KeyAnswer>,
+        answer: Box<KvReply>,
     },
     /// Messages leased together, without their contents.
     Popped(Box<DeliveryBatch>),

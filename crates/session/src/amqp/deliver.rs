@@ -7,7 +7,7 @@ use tanda_engine::{DeliveryBatch, DeliveryItem, Form};
 use tanda_wire::amqp::basic;
 use tanda_wire::amqp::frame::FRAME_END;
 
-use crate::convert::{self, Message, Unfit};
+use crate::convert::{self, Message, Oversized};
 use crate::envelope::Envelope;
 
 /// Fixed size of a message's frames, excluding names, properties and body.
@@ -126,7 +126,7 @@ pub(super) fn message<'a>(
     frame_max: u32,
     no_ack: bool,
     scratch: &'a mut convert::Scratch,
-) -> Result<Message<'a>, Unfit> {
+) -> Result<Message<'a>, Oversized> {
     let properties_max = match no_ack && !item.is_leased {
         // The engine has already checked that it fits.
         true => usize::MAX,

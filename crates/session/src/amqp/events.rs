@@ -14,7 +14,7 @@ use super::open::Open;
 use super::pending::{Call, Waiting};
 use super::tx::CommitResults;
 use crate::answers::subscribe_refusal;
-use crate::convert::{Scratch, Unfit};
+use crate::convert::{Oversized, Scratch};
 use crate::own_settlements::OwnSettlements;
 use crate::unacked::HeldMessage;
 
@@ -274,7 +274,7 @@ impl Open {
             requeue_all(link, batch);
             return Ok(());
         }
-        if self.send_get_ok(link, number, no_ack, batch, got.remaining) == Err(Unfit) {
+        if self.send_get_ok(link, number, no_ack, batch, got.remaining) == Err(Oversized) {
             // The next one may fit.
             self.ask_get(link, number, no_ack, queue);
         }
@@ -288,7 +288,7 @@ impl Open {
         no_ack: bool,
         batch: &DeliveryBatch,
         remaining: u64,
-    ) -> Result<(), Unfit> {
+    ) -> Result<(), Oversized> {
         let (Some(channel), Some(item)) = (self.channels.find(number), batch.items.first()) else {
             return Ok(());
         };
@@ -299,7 +299,7 @@ impl Open {
             link.outbound.count_drained(batch.budget_bytes());
             own.oversized(batch, item, link.frame_limit());
             self.settle_own(link, number, None, own);
-            return Err(Unfit);
+            return Err(Oversized);
         };
         channel.last_tag += 1;
         let tag = channel.last_tag;

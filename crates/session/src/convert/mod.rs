@@ -21,15 +21,15 @@ use tanda_wire::mapping::MapError;
 
 /// A message exceeds the recipient's frame size or cannot be represented in its protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Unfit;
+pub(crate) struct Oversized;
 
-impl From<MapError> for Unfit {
+impl From<MapError> for Oversized {
     fn from(_: MapError) -> Self {
         Self
     }
 }
 
-impl From<FrameTooLarge> for Unfit {
+impl From<FrameTooLarge> for Oversized {
     fn from(_: FrameTooLarge) -> Self {
         Self
     }

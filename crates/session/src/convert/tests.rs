@@ -9,7 +9,7 @@ use tanda_wire::firemq::writer::{ArrayWriter, MapWriter};
 use tanda_wire::firemq::{self, Props, RawMap, Value};
 use tanda_wire::mapping::FireMessage;
 
-use super::{FireScratch, Message, Scratch, Unfit, to_amaquet, to_amqp, to_fila, to_fire};
+use super::{FireScratch, Message, Oversized, Scratch, to_amaquet, to_amqp, to_fila, to_fire};
 use crate::envelope::Envelope;
 
 const FRAME_MAX: usize = 4_096;
@@ -336,7 +336,7 @@ fn headers_over_the_frame_size_make_a_message_oversized() {
         let (batch, item) = delivered(form, &content);
         let mut scratch = FireScratch::default();
         let refused = to_fire(&batch, &item, 10, &mut scratch);
-        assert_eq!(refused.err(), Some(Unfit), "{form:?}");
+        assert_eq!(refused.err(), Some(Oversized), "{form:?}");
     }
     let all = [
         (Form::Fila, by_fila()),
@@ -347,7 +347,7 @@ fn headers_over_the_frame_size_make_a_message_oversized() {
         let (batch, item) = delivered(form, &content);
         let mut scratch = Scratch::default();
         let refused = to_amqp(&batch, &item, 10, &mut scratch);
-        assert_eq!(refused.err(), Some(Unfit), "{form:?}");
+        assert_eq!(refused.err(), Some(Oversized), "{form:?}");
     }
 }
 

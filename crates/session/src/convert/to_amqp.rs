@@ -16,7 +16,7 @@ use tanda_wire::amqp::{Properties, Property, ShortStr, Table, TableWriter, Value
 use tanda_wire::fila::headers::Headers;
 use tanda_wire::mapping::{FilaMessage, FireMessage, write_amqp_properties};
 
-use super::Unfit;
+use super::Oversized;
 use crate::envelope::Envelope;
 use crate::republish::Republish;
 
@@ -50,7 +50,7 @@ pub(crate) fn to_amqp<'a>(
     item: &DeliveryItem,
     properties_max: usize,
     scratch: &'a mut Scratch,
-) -> Result<Message<'a>, Unfit> {
+) -> Result<Message<'a>, Oversized> {
     let Scratch {
         names,
         properties,
@@ -70,7 +70,7 @@ pub(crate) fn to_amqp<'a>(
         message.properties = edited;
     }
     if message.properties.len() > properties_max {
-        return Err(Unfit);
+        return Err(Oversized);
     }
     Ok(message)
 }
@@ -120,7 +120,7 @@ fn of_fila<'a>(
     properties_max: usize,
     names: &'a mut Vec<u8>,
     properties: &'a mut Vec<u8>,
-) -> Result<Message<'a>, Unfit> {
+) -> Result<Message<'a>, Oversized> {
     let bytes = batch.content(item);
     let key = ShortStr::clip(&batch.queue);
     names.extend_from_slice(&[0, u8::try_from(key.len()).unwrap_or(u8::MAX)]);
@@ -145,7 +145,7 @@ fn of_envelope<'a>(
     properties_max: usize,
     names: &'a mut Vec<u8>,
     properties: &'a mut Vec<u8>,
-) -> Result<Message<'a>, Unfit> {
+) -> Result<Message<'a>, Oversized> {
     let Some(envelope) = Envelope::read(batch.content(item)) else {
         names.extend_from_slice(&[0, 0]);
         properties.extend_from_slice(&[0, 0]);

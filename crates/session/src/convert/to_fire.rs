@@ -17,7 +17,7 @@ use tanda_wire::fila::headers::Headers;
 use tanda_wire::firemq::{Props, RawMap};
 use tanda_wire::mapping::{FilaMessage, FireMessage, write_fire_map, write_fire_props};
 
-use super::Unfit;
+use super::Oversized;
 use crate::envelope::Envelope;
 use crate::republish::Republish;
 
@@ -49,7 +49,7 @@ pub(crate) fn to_fire<'a>(
     item: &DeliveryItem,
     frame_max: usize,
     scratch: &'a mut FireScratch,
-) -> Result<FireForm<'a>, Unfit> {
+) -> Result<FireForm<'a>, Oversized> {
     let bytes = batch.content(item);
     let FireScratch {
         props,
@@ -88,7 +88,7 @@ fn of_amqp<'a>(
     frame_max: usize,
     props: &'a mut Vec<u8>,
     headers: &'a mut Vec<u8>,
-) -> Result<FireForm<'a>, Unfit> {
+) -> Result<FireForm<'a>, Oversized> {
     props.clear();
     headers.clear();
     let envelope = Envelope::read(bytes).unwrap_or_default();
@@ -111,7 +111,7 @@ fn of_fila<'a>(
     frame_max: usize,
     props: &'a mut Vec<u8>,
     headers: &'a mut Vec<u8>,
-) -> Result<FireForm<'a>, Unfit> {
+) -> Result<FireForm<'a>, Oversized> {
     props.clear();
     headers.clear();
     let bytes = batch.content(item);

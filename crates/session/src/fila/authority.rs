@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use tanda_engine::{
-    Caller, CredentialError, KeyTable, Millis, Permission, PublishError, PublishItem,
+    ApiKeyTable, Caller, CredentialError, Millis, Permission, PublishError, PublishItem,
     PublishTarget, SettleError, SettleItem, SettleQueue, Settlement,
 };
 use tanda_wire::fila::ErrorCode;
@@ -28,7 +28,7 @@ const DENIALS_MAX: usize = 16;
 #[derive(Debug)]
 pub(super) struct Authority {
     /// The latest API key table.
-    pub(super) keys: Arc<KeyTable>,
+    pub(super) keys: Arc<ApiKeyTable>,
     /// `Anyone` before the handshake, when no request is accepted yet.
     pub(super) caller: Caller,
     /// Set once the key is revoked or expired.

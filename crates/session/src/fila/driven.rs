@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{Event, KeyTable, Millis, Request};
+use tanda_engine::{ApiKeyTable, Event, Millis, Request};
 use tanda_wire::fila::frame::LENGTH_BYTES;
 
 use super::keepalive::Due;
@@ -56,7 +56,7 @@ impl Session for FilaSession {
     /// Requests that the peer can retry fail with `ChannelFull`; `next_request` offers the others
     /// again after [`FilaSession::next_deadline`].
     fn on_refused(&mut self, request: Request) {
-        let token = request.answer_to().map(|reply| reply.token);
+        let token = request.reply_to().map(|reply| reply.token);
         match token.filter(|token| *token != Slots::NO_ANSWER) {
             None => self.link.requests.keep(self.link.now, request),
             Some(token) => {
@@ -231,7 +231,7 @@ impl Session for FilaSession {
 
     /// Updates the API key table when authentication is on. Revocations take effect before this
     /// returns; call it before passing later bytes and events.
-    fn on_keys(&mut self, now: Millis, keys: &Arc<KeyTable>) {
+    fn on_keys(&mut self, now: Millis, keys: &Arc<ApiKeyTable>) {
         self.set_now(now);
         self.link.authority.keys = Arc::clone(keys);
         self.check_key();

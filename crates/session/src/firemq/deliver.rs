@@ -13,7 +13,7 @@ use super::fault::Fault;
 use super::link::Link;
 use super::open::Open;
 use super::outbound::clip;
-use crate::convert::{FireForm, FireScratch, Unfit, to_fire};
+use crate::convert::{FireForm, FireScratch, Oversized, to_fire};
 use crate::own_settlements::OwnSettlements;
 use crate::unacked::HeldMessage;
 
@@ -102,7 +102,7 @@ impl Open {
         no_ack: bool,
         batch: &DeliveryBatch,
         remaining: u64,
-    ) -> Result<(), Unfit> {
+    ) -> Result<(), Oversized> {
         let Some(item) = batch.items.first() else {
             return Ok(());
         };
@@ -113,7 +113,7 @@ impl Open {
         };
         let mut scratch = FireScratch::default();
         let message = to_fire(batch, item, to.frame_max as usize, &mut scratch);
-        let mut written = Err(Unfit);
+        let mut written = Err(Oversized);
         link.outbound.got(batch.budget_bytes(), |out| {
             written = message.and_then(|it| write_got(out, to, item, remaining, &it));
         });
@@ -128,7 +128,7 @@ impl Open {
                     self.unacked.push(to.tag, held);
                 }
             }
-            Err(Unfit) => own.oversized(batch, item, link.frame_limit()),
+            Err(Oversized) => own.oversized(batch, item, link.frame_limit()),
         }
         Self::settle_now(link, own.items);
         written
@@ -171,7 +171,7 @@ fn write_deliver(
     to: To,
     item: &DeliveryItem,
     message: &FireForm<'_>,
-) -> Result<(), Unfit> {
+) -> Result<(), Oversized> {
     let mut scratch = Vec::new();
     let deliver = Deliver {
         sub: to.number,
@@ -194,7 +194,7 @@ fn write_got(
     item: &DeliveryItem,
     remaining: u64,
     message: &FireForm<'_>,
-) -> Result<(), Unfit> {
+) -> Result<(), Oversized> {
     let mut scratch = Vec::new();
     let got = GetOk {
         rid: to.number,
@@ -218,7 +218,7 @@ fn headers_of<'a>(
     message: &FireForm<'a>,
     to: To,
     scratch: &'a mut Vec<u8>,
-) -> Result<RawMap<'a>, Unfit> {
+) -> Result<RawMap<'a>, Oversized> {
     let bytes_max = to.frame_max as usize;
     Ok(with_string_keys(message.headers, scratch, bytes_max)?)
 }

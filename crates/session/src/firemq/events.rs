@@ -9,7 +9,7 @@ use super::link::Link;
 use super::open::Open;
 use super::pending::{Call, Waiting};
 use crate::answers::subscribe_refusal;
-use crate::convert::Unfit;
+use crate::convert::Oversized;
 
 impl Open {
     /// Handles an event, ignoring those of ended requests and subscriptions.
@@ -100,7 +100,7 @@ impl Open {
         };
         match got.batch.as_ref().filter(|batch| !batch.items.is_empty()) {
             Some(batch) => {
-                if self.send_get_ok(link, rid, no_ack, batch, got.remaining) == Err(Unfit) {
+                if self.send_get_ok(link, rid, no_ack, batch, got.remaining) == Err(Oversized) {
                     // The next one may fit.
                     Self::ask_get(link, rid, no_ack, queue);
                 }

@@ -1,8 +1,8 @@
 //! Canaries: deliberate bugs between the sessions and the node.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, ConnId, DeliveryItem, Event, Form, KeyOp,
-    KeyWrite, MessageId, Millis, PublishResult, ReplyTo, Request, Settlement,
+    AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, ConnId, DeliveryItem, Event, Form, KvOp,
+    KvWrite, MessageId, Millis, PublishResult, ReplyTo, Request, Settlement,
 };
 
 use crate::Canary;
@@ -236,8 +236,8 @@ pub(super) fn strip(canary: Canary, request: &mut Request) {
     if canary == Canary::ForgottenAdditions
         && let Request::Keys { request, reply } = request
         && reply.token % 5 == 0
-        && let KeyOp::Write {
-            write: KeyWrite::AddCounter { by, .. },
+        && let KvOp::Write {
+            write: KvWrite::AddCounter { by, .. },
             ..
         } = &mut request.op
     {

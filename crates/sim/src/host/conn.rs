@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{DeliveryItem, Event, Got, KeyTable, Millis, Request};
+use tanda_engine::{ApiKeyTable, DeliveryItem, Event, Got, Millis, Request};
 use tanda_session::Session;
 
 use crate::invariants::bounded_memory::Bounds;
@@ -28,7 +28,7 @@ pub(crate) struct Conn {
     /// Bytes sent so far.
     pub(crate) sent_bytes: u64,
     /// The API key table that the session last received.
-    pub(super) keys: Option<Arc<KeyTable>>,
+    pub(super) keys: Option<Arc<ApiKeyTable>>,
     /// The alarm that the session last received.
     pub(super) alarm: Option<&'static str>,
     pub(super) hears_alarms: bool,

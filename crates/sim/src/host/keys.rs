@@ -5,7 +5,7 @@ use core::fmt;
 use core::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
 
-use tanda_engine::{AdminReply, AdminRequest, ConnId, Event, KeyHash, Millis, ReplyTo, Request};
+use tanda_engine::{AdminReply, AdminRequest, ApiKeyHash, ConnId, Event, Millis, ReplyTo, Request};
 use tanda_node::{Node, OpenError};
 use tanda_session::fila::Authentication;
 use tanda_session::secret::Entropy;
@@ -67,7 +67,7 @@ impl Entropy for SimEntropy {
 pub(super) fn bootstrap(node: &mut Node<SimDisk>) -> Result<(), StartError> {
     let now = node.clock_floor();
     let request = AdminRequest::Bootstrap {
-        hash: KeyHash::of(ROOT_SECRET.as_bytes()),
+        hash: ApiKeyHash::of(ROOT_SECRET.as_bytes()),
     };
     let reply = NOBODY;
     node.handle(now, Request::Admin { reply, request });

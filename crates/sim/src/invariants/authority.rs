@@ -7,7 +7,7 @@
 //! A change takes effect at the latest when its requester receives the response. A frame that began
 //! before then may be completed. An operation that was allowed stays allowed until the key changes.
 
-use tanda_engine::{ApiKey, ApiKeyId, KeyTable, Millis};
+use tanda_engine::{ApiKey, ApiKeyId, ApiKeyTable, Millis};
 
 use crate::failure::{Check, ensure};
 use crate::history::{History, Holder, KeyFacts, Keys, Right};
@@ -78,7 +78,7 @@ pub(crate) fn on_message(history: &History, tag: usize) -> Check {
 
 /// After a restart the broker has all confirmed keys, and no others except those that may have been
 /// created.
-pub(crate) fn when_started(keys: &Keys, table: &KeyTable) -> Check {
+pub(crate) fn when_started(keys: &Keys, table: &ApiKeyTable) -> Check {
     for key in &keys.known {
         let found = ApiKeyId::parse(&key.id).and_then(|id| table.find(id));
         match found {

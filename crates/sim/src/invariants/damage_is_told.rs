@@ -3,7 +3,7 @@
 //!
 //! Source: `docs/formats/log.md`, "Errors".
 
-use tanda_engine::MessagePlace;
+use tanda_engine::MessageStatus;
 use tanda_node::OpenError;
 
 use crate::failure::{Check, ensure};
@@ -29,7 +29,7 @@ pub(crate) fn when_opened(
     offset: usize,
 ) -> Check {
     for (id, [main, dead_letters]) in locations {
-        let exists = *main != MessagePlace::Unknown || *dead_letters != MessagePlace::Unknown;
+        let exists = *main != MessageStatus::Unknown || *dead_letters != MessageStatus::Unknown;
         let message = history.message(*id)?;
         ensure(exists || !must_exist(history, *id), NAME, || {
             format!(

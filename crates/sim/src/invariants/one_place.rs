@@ -2,7 +2,7 @@
 //!
 //! A confirmed enqueue is durable, and so is a confirmed ack on a committed queue.
 
-use tanda_engine::MessagePlace;
+use tanda_engine::MessageStatus;
 
 use crate::failure::{Check, ensure};
 use crate::history::History;
@@ -25,9 +25,9 @@ pub(crate) fn when_opened(history: &History, locations: &Locations) -> Check {
     for (id, [of_main, of_dead_letters]) in locations {
         let message = history.message(*id)?;
         let queue = history.queue(&history.sent(message.tag)?.queue)?;
-        let is_dead_letter = matches!(of_main, MessagePlace::DeadLettered { .. });
-        let is_in_main = *of_main != MessagePlace::Unknown && !is_dead_letter;
-        let is_in_dead_letters = *of_dead_letters != MessagePlace::Unknown;
+        let is_dead_letter = matches!(of_main, MessageStatus::DeadLettered { .. });
+        let is_in_main = *of_main != MessageStatus::Unknown && !is_dead_letter;
+        let is_in_dead_letters = *of_dead_letters != MessageStatus::Unknown;
         ensure(
             is_dead_letter == is_in_dead_letters || is_in_main,
             NAME,

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::MessagePlace;
+use tanda_engine::MessageStatus;
 
 use crate::failure::{Check, ensure};
 use crate::history::amqp::{Amqp, origin_of};
@@ -28,9 +28,9 @@ pub(crate) fn equal(first: &Locations, second: &Locations) -> Check {
 /// One copy, opened, killed and reopened. Message states may differ because time has passed, but
 /// the set of messages may not.
 pub(crate) fn as_many(first: &Locations, again: &Locations) -> Check {
-    let exists = |locations: &[MessagePlace; 2]| {
+    let exists = |locations: &[MessageStatus; 2]| {
         let [main, dead_letters] = locations;
-        *main != MessagePlace::Unknown || *dead_letters != MessagePlace::Unknown
+        *main != MessageStatus::Unknown || *dead_letters != MessageStatus::Unknown
     };
     for ((id, first), again) in first.iter().zip(again.values()) {
         ensure(exists(first) == exists(again), NAME, || {

@@ -114,7 +114,7 @@ impl World {
 
     /// Counts the messages being dead-lettered. They are in no queue, and arrive some time after a
     /// full disk has space again.
-    fn departing(&mut self) -> Result<u64, Violation> {
+    fn dead_lettering(&mut self) -> Result<u64, Violation> {
         let mut all = 0;
         for name in self.history.amqp.queues.keys().cloned().collect::<Vec<_>>() {
             let message = None;
@@ -124,7 +124,7 @@ impl World {
                 message,
             })?;
             if let AdminReply::Explained(Ok(explanation)) = answer {
-                all += explanation.counts.departing;
+                all += explanation.counts.dead_lettering;
             }
         }
         Ok(all)
@@ -137,7 +137,7 @@ impl World {
         }
         self.check_ephemeral()?;
         let until = self.now.after_ms(DRAIN_MS_MAX);
-        while self.departing()? > 0 {
+        while self.dead_lettering()? > 0 {
             ensure(self.now < until, recovers::NAME, || {
                 "AMQP dead-lettering does not finish".to_owned()
             })?;
@@ -163,7 +163,7 @@ impl World {
             self.run_until_idle()?;
             self.finish_amqp()?;
             let counted = self.count_amqp()?;
-            if counted.values().all(|counted| *counted == (0, 0)) && self.departing()? == 0 {
+            if counted.values().all(|counted| *counted == (0, 0)) && self.dead_lettering()? == 0 {
                 break;
             }
             self.note_conns();

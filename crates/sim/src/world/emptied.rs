@@ -181,7 +181,7 @@ impl Emptying<'_> {
                 && let AdminReply::Stats(Ok(stats)) = *reply
             {
                 let counts = stats.counts;
-                is_empty &= counts.depth + counts.in_flight + counts.departing == 0;
+                is_empty &= counts.depth + counts.in_flight + counts.dead_lettering == 0;
             }
         }
         is_empty

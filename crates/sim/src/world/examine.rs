@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, Event, MessageId, MessagePlace, Millis, ReplyTo, Request,
+    AdminReply, AdminRequest, ConnId, Event, MessageId, MessageStatus, Millis, ReplyTo, Request,
     VhostId,
 };
 use tanda_node::Node;
@@ -24,7 +24,7 @@ const LATER_MS: u64 = 10;
 const PASSES_MAX: usize = 100_000;
 
 /// The location of each message, as reported by its queue and by its dead-letter queue.
-pub(crate) type Locations = BTreeMap<u128, [MessagePlace; 2]>;
+pub(crate) type Locations = BTreeMap<u128, [MessageStatus; 2]>;
 
 impl World {
     /// Runs between a crash and the restart.
@@ -155,7 +155,7 @@ impl World {
             };
             let both = locations
                 .entry(*id)
-                .or_insert([MessagePlace::Unknown, MessagePlace::Unknown]);
+                .or_insert([MessageStatus::Unknown, MessageStatus::Unknown]);
             let [main, dead_letters] = both;
             *(if token % 2 == 0 { main } else { dead_letters }) = place;
         }
@@ -168,7 +168,7 @@ fn answers(
     node: &mut Node<SimDisk>,
     now: Millis,
     count: usize,
-) -> Result<Vec<(u32, MessagePlace)>, Violation> {
+) -> Result<Vec<(u32, MessageStatus)>, Violation> {
     let (mut events, mut found) = (Vec::new(), Vec::new());
     for _ in 0..PASSES_MAX {
         let more = node.run(now);
@@ -181,9 +181,9 @@ fn answers(
                 continue;
             };
             let place = if let AdminReply::Explained(Ok(it)) = *reply {
-                it.message.unwrap_or(MessagePlace::Unknown)
+                it.message.unwrap_or(MessageStatus::Unknown)
             } else {
-                MessagePlace::Unknown
+                MessageStatus::Unknown
             };
             found.push((token, place));
         }

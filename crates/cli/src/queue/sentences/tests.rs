@@ -184,8 +184,8 @@ fn parked_messages_report_the_cause_and_the_fix() {
 #[test]
 fn oversized_messages_are_reported() {
     let counts = json!({"depth": 1, "ready": 0, "delayed": 1});
-    let unfit = json!({"unfit_messages": 2, "first_unfit_message": "0190a1b2"});
-    let sentences = queue(counts, unfit);
+    let oversized = json!({"unfit_messages": 2, "first_unfit_message": "0190a1b2"});
+    let sentences = queue(counts, oversized);
     let told = "2 messages fit in no consumer's frame size: a consumer with larger frames, or \
          a Fila consumer, can receive them. The first of them that is ready is 0190a1b2.";
     assert!(sentences.iter().any(|it| it == told), "{sentences:?}");

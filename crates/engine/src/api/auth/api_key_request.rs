@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{ApiKey, ApiKeyId, Grant, KeyHash, Millis};
+use crate::{ApiKey, ApiKeyHash, ApiKeyId, Grant, Millis};
 
 /// An API key to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub struct NewApiKey {
     /// Grants every permission.
     pub is_superadmin: bool,
     /// The hash of the secret, which has 256 random bits.
-    pub hash: KeyHash,
+    pub hash: ApiKeyHash,
 }
 
 /// An API key as listed.

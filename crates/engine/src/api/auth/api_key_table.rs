@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 
-use crate::{CredentialError, Grant, KeyHash, Millis, Permission};
+use crate::{ApiKeyHash, CredentialError, Grant, Millis, Permission};
 
 /// Longer secrets are rejected without hashing.
 const SECRET_BYTES_MAX: usize = 4096;
@@ -49,7 +49,7 @@ pub struct ApiKey {
     pub is_bootstrap: bool,
     /// The permissions.
     pub grants: Arc<[Grant]>,
-    pub(crate) hash: KeyHash,
+    pub(crate) hash: ApiKeyHash,
 }
 
 impl ApiKey {
@@ -87,24 +87,24 @@ impl ApiKey {
 
 /// An immutable version of all API keys; cheap to share.
 #[derive(Clone, Debug)]
-pub struct KeyTable {
+pub struct ApiKeyTable {
     by_id: BTreeMap<ApiKeyId, Arc<ApiKey>>,
     /// Indexed by a keyed hash of the secret's hash, so that lookup timing reveals nothing about
     /// the stored hashes.
     by_tag: BTreeMap<(u64, ApiKeyId), Arc<ApiKey>>,
     hasher: RandomState,
     /// The hash of the latest bootstrap key, even if it was revoked.
-    pub(crate) bootstrap: Option<KeyHash>,
+    pub(crate) bootstrap: Option<ApiKeyHash>,
 }
 
-impl Default for KeyTable {
+impl Default for ApiKeyTable {
     /// An empty table, which rejects every secret.
     fn default() -> Self {
         Self::new(RandomState::with_seeds(0, 0, 0, 0))
     }
 }
 
-impl KeyTable {
+impl ApiKeyTable {
     pub(crate) const fn new(hasher: RandomState) -> Self {
         Self {
             by_id: BTreeMap::new(),
@@ -128,7 +128,7 @@ impl KeyTable {
         if secret.len() > SECRET_BYTES_MAX {
             return Err(CredentialError::Unknown);
         }
-        let hash = KeyHash::of(secret);
+        let hash = ApiKeyHash::of(secret);
         let tag = self.hasher.hash_one(hash.bytes());
         let found = self
             .by_tag
@@ -171,7 +171,7 @@ impl KeyTable {
         self.by_id.is_empty()
     }
 
-    pub(crate) fn has_hash(&self, hash: &KeyHash) -> bool {
+    pub(crate) fn has_hash(&self, hash: &ApiKeyHash) -> bool {
         self.iter().any(|key| key.hash.is_same(hash))
     }
 

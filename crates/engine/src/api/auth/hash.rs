@@ -6,9 +6,9 @@ use sha2::{Digest, Sha256};
 
 /// SHA-256 of an API key's secret. Secrets have 256 random bits, so a slow hash is unnecessary.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct KeyHash([u8; 32]);
+pub struct ApiKeyHash([u8; 32]);
 
-impl KeyHash {
+impl ApiKeyHash {
     /// Hashes a secret.
     #[must_use]
     pub fn of(secret: &[u8]) -> Self {
@@ -35,9 +35,9 @@ impl KeyHash {
 }
 
 /// Redacted: the hash of a weak bootstrap key would allow a dictionary attack.
-impl fmt::Debug for KeyHash {
+impl fmt::Debug for ApiKeyHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("KeyHash(..)")
+        f.write_str("ApiKeyHash(..)")
     }
 }
 
@@ -53,18 +53,18 @@ mod tests {
             0x22, 0x23, 0xb0, 0x03, 0x61, 0xa3, 0x96, 0x17, 0x7a, 0x9c, 0xb4, 0x10, 0xff, 0x61,
             0xf2, 0x00, 0x15, 0xad,
         ];
-        assert_eq!(KeyHash::of(b"abc").bytes(), &expected);
+        assert_eq!(ApiKeyHash::of(b"abc").bytes(), &expected);
     }
 
     #[test]
-    fn one_bit_makes_a_difference_and_none_is_shown() {
-        let hash = KeyHash::of(b"secret");
-        assert!(hash.is_same(&KeyHash::of(b"secret")));
+    fn hashes_differing_in_one_bit_are_unequal_and_debug_is_redacted() {
+        let hash = ApiKeyHash::of(b"secret");
+        assert!(hash.is_same(&ApiKeyHash::of(b"secret")));
         for index in 0..32 {
             let mut bytes = *hash.bytes();
             bytes[index] ^= 0x80;
-            assert!(!hash.is_same(&KeyHash(bytes)), "byte {index}");
+            assert!(!hash.is_same(&ApiKeyHash(bytes)), "byte {index}");
         }
-        assert_eq!(format!("{hash:?}"), "KeyHash(..)");
+        assert_eq!(format!("{hash:?}"), "ApiKeyHash(..)");
     }
 }

@@ -79,7 +79,7 @@ impl User {
         self.tags.iter().any(|it| &**it == tag)
     }
 
-    pub(crate) fn speaks_of(&self, vhost: &str) -> bool {
+    pub(crate) fn has_permissions_in(&self, vhost: &str) -> bool {
         self.permissions.contains_key(vhost) || self.topics.keys().any(|(of, _)| &**of == vhost)
     }
 

@@ -10,7 +10,7 @@ impl<'a> Fila<'a> {
 
     /// Offset of the attributes; may exceed the length of the bytes.
     pub(super) fn attributes_at(self) -> Option<usize> {
-        let rest = self.behind_headers()?;
+        let rest = self.after_headers()?;
         let (len, rest) = rest.split_first_chunk::<4>()?;
         let payload_at = self.0.len() - rest.len();
         payload_at.checked_add(u32::from_be_bytes(*len) as usize)
@@ -18,11 +18,11 @@ impl<'a> Fila<'a> {
 
     /// Returns the payload and the bytes after it.
     pub(super) fn split(self) -> Option<(&'a [u8], &'a [u8])> {
-        let (len, rest) = self.behind_headers()?.split_first_chunk::<4>()?;
+        let (len, rest) = self.after_headers()?.split_first_chunk::<4>()?;
         rest.split_at_checked(u32::from_be_bytes(*len) as usize)
     }
 
-    fn behind_headers(self) -> Option<&'a [u8]> {
+    fn after_headers(self) -> Option<&'a [u8]> {
         let (count, mut rest) = take_u16(self.0)?;
         for _ in 0..u32::from(count) * 2 {
             rest = take_string(rest)?.1;

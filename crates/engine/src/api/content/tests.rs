@@ -28,7 +28,7 @@ fn attributes_follow_the_payload_and_are_not_part_of_it() {
 }
 
 #[test]
-fn an_envelope_is_read_and_one_that_is_cut_short_is_not() {
+fn an_envelope_parses_unless_truncated() {
     let plain = b"\x02ex\x03a.b\0\0\0\x02\0\0\0\0\0\x03abc";
     for form in [Form::Amqp, Form::Fire] {
         let content = Content::new(form, plain);
@@ -68,7 +68,7 @@ fn listed(content: Content<'_>) -> Vec<(String, String)> {
 }
 
 #[test]
-fn headers_of_amqp_are_texts_behind_the_properties() {
+fn amqp_headers_are_listed_as_text_after_the_properties() {
     let mut table = Vec::new();
     let mut writer = TableWriter::new(&mut table);
     writer.value(ShortStr::clip("tenant"), &Value::I32(7));
@@ -99,7 +99,7 @@ fn headers_of_amqp_are_texts_behind_the_properties() {
 }
 
 #[test]
-fn headers_of_firemq_are_texts() {
+fn firemq_headers_are_listed_as_text() {
     // {"type": "t"} and {"n": 7, "deep": [1]}
     let props = b"\x81\xa4type\xa1t";
     let headers = b"\x82\xa1n\x07\xa4deep\x91\x01";

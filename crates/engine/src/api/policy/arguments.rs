@@ -43,14 +43,14 @@ pub(crate) struct Declared {
 }
 
 /// Why an argument was rejected, in RabbitMQ's wording.
-enum Wrong {
+enum ArgError {
     /// An Erlang atom or tuple, printed verbatim.
     Term(String),
     /// A string, printed in quotes.
     Text(String),
 }
 
-impl fmt::Display for Wrong {
+impl fmt::Display for ArgError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Term(term) => f.write_str(term),
@@ -121,7 +121,7 @@ impl Declared {
             .and_then(|ms| u64::try_from(ms).ok())
             .filter(|ms| *ms > 0);
         check_quorum(&policy, spec, text)?;
-        let (ordering, dedup_window_ms) = args.ours(&mut policy)?;
+        let (ordering, dedup_window_ms) = args.extensions(&mut policy)?;
         Ok(Self {
             policy,
             ordering,
@@ -201,7 +201,7 @@ impl<'a> Args<'a> {
     fn checked<T>(
         &self,
         key: &str,
-        check: impl FnOnce(&Value<'a>) -> Result<T, Wrong>,
+        check: impl FnOnce(&Value<'a>) -> Result<T, ArgError>,
     ) -> Result<Option<T>, TopologyError> {
         let Some(value) = self.find(key)? else {
             return Ok(None);
@@ -219,7 +219,7 @@ impl<'a> Args<'a> {
             "classic" | "undefined" => Ok(Some(QueueKind::Classic)),
             "quorum" => Ok(Some(QueueKind::Quorum)),
             "stream" => Ok(None),
-            other => Err(Wrong::Text(format!("unsupported queue type '{other}'"))),
+            other => Err(ArgError::Text(format!("unsupported queue type '{other}'"))),
         })?;
         match kind {
             None => Ok(QueueKind::Classic),
@@ -253,7 +253,7 @@ impl<'a> Args<'a> {
     }
 
     /// Parses Tanda's extension arguments; returns the ordering and the deduplication window.
-    fn ours(&self, policy: &mut AmqpPolicy) -> Result<(Ordering, u64), TopologyError> {
+    fn extensions(&self, policy: &mut AmqpPolicy) -> Result<(Ordering, u64), TopologyError> {
         policy.fairness_key = self.checked("x-fairness-key", header_name)?;
         let ordering = match self.checked("x-ordering-key", header_name)? {
             None => Ordering::None,
@@ -274,72 +274,74 @@ pub(crate) const fn refused(text: String) -> TopologyError {
     TopologyError::new(TopologyCode::PreconditionFailed, text)
 }
 
-fn term(text: &str) -> Wrong {
-    Wrong::Term(text.to_owned())
+fn term(text: &str) -> ArgError {
+    ArgError::Term(text.to_owned())
 }
 
-fn unacceptable(value: &Value<'_>) -> Wrong {
-    Wrong::Term(format!("{{unacceptable_type,{}}}", value.type_name()))
+fn unacceptable(value: &Value<'_>) -> ArgError {
+    ArgError::Term(format!("{{unacceptable_type,{}}}", value.type_name()))
 }
 
-fn string(value: &Value<'_>) -> Result<String, Wrong> {
+fn string(value: &Value<'_>) -> Result<String, ArgError> {
     let bytes = value.as_long_string().ok_or_else(|| unacceptable(value))?;
     let text = core::str::from_utf8(bytes);
     text.map(str::to_owned)
-        .map_err(|error| Wrong::Text(error.to_string()))
+        .map_err(|error| ArgError::Text(error.to_string()))
 }
 
 /// A string that fits a delivery's exchange or routing key field.
-fn short_string(value: &Value<'_>) -> Result<String, Wrong> {
+fn short_string(value: &Value<'_>) -> Result<String, ArgError> {
     let text = string(value)?;
     match text.len() {
         0..=255 => Ok(text),
-        len => Err(Wrong::Text(format!(
+        len => Err(ArgError::Text(format!(
             "expected at most 255 bytes, not {len}"
         ))),
     }
 }
 
-fn header_name(value: &Value<'_>) -> Result<String, Wrong> {
+fn header_name(value: &Value<'_>) -> Result<String, ArgError> {
     let name = string(value)?;
     if name.is_empty() || name.len() > 255 {
-        return Err(Wrong::Text(
+        return Err(ArgError::Text(
             "expected the name of a header, 1 to 255 bytes".to_owned(),
         ));
     }
     Ok(name)
 }
 
-fn integer(value: &Value<'_>) -> Result<i64, Wrong> {
+fn integer(value: &Value<'_>) -> Result<i64, ArgError> {
     let number = value.as_i64();
-    number.ok_or_else(|| Wrong::Text(format!("expected integer, got {}", value.type_name())))
+    number.ok_or_else(|| ArgError::Text(format!("expected integer, got {}", value.type_name())))
 }
 
-fn not_negative(value: &Value<'_>) -> Result<u64, Wrong> {
+fn not_negative(value: &Value<'_>) -> Result<u64, ArgError> {
     let number = integer(value)?;
-    u64::try_from(number).map_err(|_negative| Wrong::Term(format!("{{value_negative,{number}}}")))
+    u64::try_from(number)
+        .map_err(|_negative| ArgError::Term(format!("{{value_negative,{number}}}")))
 }
 
-fn positive(value: &Value<'_>) -> Result<u64, Wrong> {
+fn positive(value: &Value<'_>) -> Result<u64, ArgError> {
     match not_negative(value)? {
         0 => Err(term("{value_zero,0}")),
         number => Ok(number),
     }
 }
 
-fn max_priority(value: &Value<'_>) -> Result<u8, Wrong> {
+fn max_priority(value: &Value<'_>) -> Result<u8, ArgError> {
     let number = not_negative(value)?;
-    u8::try_from(number).map_err(|_large| Wrong::Term(format!("{{max_value_exceeded,{number}}}")))
+    u8::try_from(number)
+        .map_err(|_large| ArgError::Term(format!("{{max_value_exceeded,{number}}}")))
 }
 
-fn boolean(value: &Value<'_>) -> Result<bool, Wrong> {
+fn boolean(value: &Value<'_>) -> Result<bool, ArgError> {
     let Value::Bool(boolean) = value else {
         return Err(unacceptable(value));
     };
     Ok(*boolean)
 }
 
-fn one_of(value: &Value<'_>, known: &[&str], wrong: &str) -> Result<String, Wrong> {
+fn one_of(value: &Value<'_>, known: &[&str], wrong: &str) -> Result<String, ArgError> {
     let text = string(value)?;
     if known.contains(&text.as_str()) {
         Ok(text)
@@ -348,7 +350,7 @@ fn one_of(value: &Value<'_>, known: &[&str], wrong: &str) -> Result<String, Wron
     }
 }
 
-fn overflow(value: &Value<'_>) -> Result<AmqpOverflow, Wrong> {
+fn overflow(value: &Value<'_>) -> Result<AmqpOverflow, ArgError> {
     match string(value)?.as_str() {
         "drop-head" => Ok(AmqpOverflow::DropHead),
         "reject-publish" => Ok(AmqpOverflow::Reject),
@@ -357,16 +359,18 @@ fn overflow(value: &Value<'_>) -> Result<AmqpOverflow, Wrong> {
     }
 }
 
-fn queue_mode(value: &Value<'_>) -> Result<(), Wrong> {
+fn queue_mode(value: &Value<'_>) -> Result<(), ArgError> {
     match string(value)?.as_str() {
         "default" | "lazy" => Ok(()),
-        other => Err(Wrong::Text(format!("unsupported queue mode '{other}'"))),
+        other => Err(ArgError::Text(format!("unsupported queue mode '{other}'"))),
     }
 }
 
-fn queue_version(value: &Value<'_>) -> Result<(), Wrong> {
+fn queue_version(value: &Value<'_>) -> Result<(), ArgError> {
     match not_negative(value)? {
         1 | 2 => Ok(()),
-        other => Err(Wrong::Text(format!("unsupported queue version '{other}'"))),
+        other => Err(ArgError::Text(format!(
+            "unsupported queue version '{other}'"
+        ))),
     }
 }

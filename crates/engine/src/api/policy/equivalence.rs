@@ -46,8 +46,8 @@ pub(crate) fn check_same(
     );
     let (kind, kind_before) = (new.kind()?, current.kind);
     if kind != kind_before {
-        let received = Given::Plain(Value::text(kind.name()));
-        let is = Given::Plain(Value::text(kind_before.name()));
+        let received = ArgValue::Plain(Value::text(kind.name()));
+        let is = ArgValue::Plain(Value::text(kind_before.name()));
         return Err(differs("x-queue-type", (received, is), text));
     }
     for key in COMPARED {
@@ -92,15 +92,15 @@ fn check_argument(
     let (received, is) = match (received, is) {
         (None, None) => return Ok(()),
         (Some(received), Some(is)) if is_same(&received, &is) => return Ok(()),
-        (Some(received), Some(is)) => (Given::Plain(received), Given::Plain(is)),
-        (received, is) => (Given::of(received), Given::of(is)),
+        (Some(received), Some(is)) => (ArgValue::Plain(received), ArgValue::Plain(is)),
+        (received, is) => (ArgValue::of(received), ArgValue::of(is)),
     };
     Err(differs(key, (received, is), text))
 }
 
 fn differs(
     key: &str,
-    (received, is): (Given<'_>, Given<'_>),
+    (received, is): (ArgValue<'_>, ArgValue<'_>),
     text: &QueueText<'_>,
 ) -> TopologyError {
     refused(format!(
@@ -118,7 +118,7 @@ fn is_same(a: &Value<'_>, b: &Value<'_>) -> bool {
 }
 
 /// An argument value in an error message.
-enum Given<'a> {
+enum ArgValue<'a> {
     None,
     /// Printed when both sides have a value.
     Plain(Value<'a>),
@@ -126,22 +126,22 @@ enum Given<'a> {
     Typed(Value<'a>),
 }
 
-impl<'a> Given<'a> {
+impl<'a> ArgValue<'a> {
     fn of(value: Option<Value<'a>>) -> Self {
         value.map_or(Self::None, Self::Typed)
     }
 }
 
-impl fmt::Display for Given<'_> {
+impl fmt::Display for ArgValue<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::None => f.write_str("none"),
-            Self::Plain(value) => write!(f, "'{}'", Shown(value)),
+            Self::Plain(value) => write!(f, "'{}'", DisplayValue(value)),
             Self::Typed(value) => {
                 write!(
                     f,
                     "the value '{}' of type '{}'",
-                    Shown(value),
+                    DisplayValue(value),
                     value.type_name()
                 )
             }
@@ -150,9 +150,9 @@ impl fmt::Display for Given<'_> {
 }
 
 /// Formats a value like RabbitMQ, abbreviating tables and arrays.
-struct Shown<'a>(&'a Value<'a>);
+struct DisplayValue<'a>(&'a Value<'a>);
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for DisplayValue<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(number) = self.0.as_i64() {
             return write!(f, "{number}");

@@ -1,13 +1,13 @@
 //! Handles requests that create, revoke and authorize API keys.
 
-use crate::state::api_keys::record::encode_key;
+use crate::state::api_keys::record::encode_api_key;
 use std::sync::Arc;
 
 use crate::leader::Cx;
 use crate::state::api_keys::record::{encode_acl, encode_revoked};
 use crate::{
-    AclOf, ApiKey, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped, CreateApiKeyError, Engine,
-    Grant, KeyHash, KeyTable, NewApiKey, SetAclError,
+    AclOf, ApiKey, ApiKeyHash, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, ApiKeyTable, Bootstrapped,
+    CreateApiKeyError, Engine, Grant, NewApiKey, SetAclError,
 };
 
 const NAME_BYTES_MAX: usize = 255;
@@ -18,28 +18,28 @@ impl Engine {
     /// Returns the API key table if it changed since the last call. Use it only once the journal is
     /// durable up to its current end.
     #[must_use]
-    pub fn take_keys(&mut self) -> Option<Arc<KeyTable>> {
+    pub fn take_api_keys(&mut self) -> Option<Arc<ApiKeyTable>> {
         core::mem::take(&mut self.state.api_keys.is_changed)
             .then(|| Arc::new(self.state.api_keys.table.clone()))
     }
 
-    pub(crate) fn create_key(
+    pub(crate) fn create_api_key(
         &mut self,
         cx: &mut Cx<'_>,
         new: &NewApiKey,
     ) -> Result<ApiKeyInfo, CreateApiKeyError> {
         check_name(&new.name)?;
-        self.check_room_for_key()?;
+        self.check_api_key_capacity()?;
         self.check_secret(&new.hash)?;
-        Ok(self.add_key(cx, new, Origin::Asked))
+        Ok(self.add_api_key(cx, new, Origin::Requested))
     }
 
-    pub(crate) fn list_keys(&self) -> Vec<ApiKeyInfo> {
-        let keys = self.state.api_keys.table.iter();
-        keys.map(|key| ApiKeyInfo::from(&**key)).collect()
+    pub(crate) fn list_api_keys(&self) -> Vec<ApiKeyInfo> {
+        let api_keys = self.state.api_keys.table.iter();
+        api_keys.map(|key| ApiKeyInfo::from(&**key)).collect()
     }
 
-    fn check_room_for_key(&self) -> Result<(), CreateApiKeyError> {
+    fn check_api_key_capacity(&self) -> Result<(), CreateApiKeyError> {
         if self.space.is_full {
             return Err(CreateApiKeyError::Storage);
         }
@@ -50,14 +50,14 @@ impl Engine {
         Ok(())
     }
 
-    fn check_secret(&self, hash: &KeyHash) -> Result<(), CreateApiKeyError> {
+    fn check_secret(&self, hash: &ApiKeyHash) -> Result<(), CreateApiKeyError> {
         if self.state.api_keys.table.has_hash(hash) {
             return Err(CreateApiKeyError::SecretInUse);
         }
         Ok(())
     }
 
-    fn add_key(&mut self, cx: &mut Cx<'_>, new: &NewApiKey, origin: Origin) -> ApiKeyInfo {
+    fn add_api_key(&mut self, cx: &mut Cx<'_>, new: &NewApiKey, origin: Origin) -> ApiKeyInfo {
         let key = ApiKey {
             id: ApiKeyId(self.state.api_keys.next_id),
             name: new.name.as_str().into(),
@@ -69,7 +69,7 @@ impl Engine {
             grants: [].into(),
             hash: new.hash,
         };
-        encode_key(&mut self.record, cx.now, &key);
+        encode_api_key(&mut self.record, cx.now, &key);
         cx.journal.append(&self.record);
         let info = ApiKeyInfo::from(&key);
         self.state.api_keys.insert(key);
@@ -81,7 +81,7 @@ impl Engine {
     pub(crate) fn bootstrap(
         &mut self,
         cx: &mut Cx<'_>,
-        hash: KeyHash,
+        hash: ApiKeyHash,
     ) -> Result<Bootstrapped, CreateApiKeyError> {
         let was_before = self
             .state
@@ -101,7 +101,7 @@ impl Engine {
             .find(|key| key.is_bootstrap);
         let earlier = earlier.map(|key| key.id);
         if earlier.is_none() {
-            self.check_room_for_key()?;
+            self.check_api_key_capacity()?;
         }
         self.check_secret(&hash)?;
         let new = NewApiKey {
@@ -110,9 +110,9 @@ impl Engine {
             is_superadmin: true,
             hash,
         };
-        let key = self.add_key(cx, &new, Origin::Configured);
+        let key = self.add_api_key(cx, &new, Origin::Configured);
         if let Some(id) = earlier {
-            self.remove_key(cx, id);
+            self.remove_api_key(cx, id);
         }
         Ok(Bootstrapped::Made {
             key,
@@ -120,18 +120,18 @@ impl Engine {
         })
     }
 
-    pub(crate) fn revoke_key(
+    pub(crate) fn revoke_api_key(
         &mut self,
         cx: &mut Cx<'_>,
         id: &str,
     ) -> Result<ApiKeyInfo, ApiKeyNotFound> {
-        let key = self.key_of(id).ok_or(ApiKeyNotFound)?;
+        let key = self.api_key_by_id(id).ok_or(ApiKeyNotFound)?;
         let info = ApiKeyInfo::from(&**key);
-        self.remove_key(cx, info.id);
+        self.remove_api_key(cx, info.id);
         Ok(info)
     }
 
-    fn remove_key(&mut self, cx: &mut Cx<'_>, id: ApiKeyId) {
+    fn remove_api_key(&mut self, cx: &mut Cx<'_>, id: ApiKeyId) {
         encode_revoked(&mut self.record, cx.now, id);
         cx.journal.append(&self.record);
         self.state.api_keys.remove(id);
@@ -143,7 +143,7 @@ impl Engine {
         id: &str,
         grants: Vec<Grant>,
     ) -> Result<ApiKeyInfo, SetAclError> {
-        let key = self.key_of(id).ok_or(SetAclError::NotFound)?;
+        let key = self.api_key_by_id(id).ok_or(SetAclError::NotFound)?;
         let (info, had) = (ApiKeyInfo::from(&**key), key.pattern_bytes());
         let limits = &self.config.limits;
         let max = limits.permissions_max;
@@ -166,14 +166,14 @@ impl Engine {
     }
 
     pub(crate) fn acl(&self, id: &str) -> Result<AclOf, ApiKeyNotFound> {
-        let key = self.key_of(id).ok_or(ApiKeyNotFound)?;
+        let key = self.api_key_by_id(id).ok_or(ApiKeyNotFound)?;
         Ok(AclOf {
             key: ApiKeyInfo::from(&**key),
             grants: Arc::clone(&key.grants),
         })
     }
 
-    fn key_of(&self, id: &str) -> Option<&Arc<ApiKey>> {
+    fn api_key_by_id(&self, id: &str) -> Option<&Arc<ApiKey>> {
         self.state.api_keys.table.find(ApiKeyId::parse(id)?)
     }
 }
@@ -181,7 +181,7 @@ impl Engine {
 /// How an API key was created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Origin {
-    Asked,
+    Requested,
     Configured,
 }
 

@@ -5,7 +5,7 @@ use crate::leader::Cx;
 use crate::state::topology::args;
 use crate::state::topology::exchange::{Binding, NAME_BYTES_MAX, Target};
 use crate::state::topology::headers::Rule;
-use crate::state::topology::record::{encode_binding, encode_binding_gone};
+use crate::state::topology::record::{encode_binding, encode_unbind};
 use crate::state::topology::topic::check_pattern;
 use crate::{
     BindingSpec, ConnId, Destination, Engine, ExchangeKind, TopologyCode, TopologyError, VhostId,
@@ -93,7 +93,7 @@ impl Engine {
         for (binding, durable) in stored {
             let gone = self.state.topology.cascade([(id, 1)].into(), Vec::new());
             if durable || self.state.topology.is_written(&gone) {
-                encode_binding_gone(&mut self.record, cx.now, (id, &binding), &gone);
+                encode_unbind(&mut self.record, cx.now, (id, &binding), &gone);
                 self.append_topology(cx);
             }
             self.state.topology.remove_binding(id, &binding);

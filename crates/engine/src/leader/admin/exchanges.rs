@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::api::ids::ExchangeId;
 use crate::leader::Cx;
 use crate::state::topology::exchange::{Declaration, NAME_BYTES_MAX};
-use crate::state::topology::record::{encode_exchange, encode_exchanges_gone};
+use crate::state::topology::record::{encode_exchange, encode_exchanges_deleted};
 use crate::state::topology::{ALTERNATE, args};
 use crate::{
     Engine, ExchangeKind, ExchangeSpec, PublishError, TopologyCode, TopologyError, VhostId,
@@ -118,7 +118,7 @@ impl Engine {
         let id = found.it.id;
         let gone = self.state.topology.cascade([].into(), vec![id]);
         if self.state.topology.is_written(&gone) {
-            encode_exchanges_gone(&mut self.record, cx.now, &gone);
+            encode_exchanges_deleted(&mut self.record, cx.now, &gone);
             self.append_topology(cx);
         }
         self.state.topology.remove_exchanges(&gone);
@@ -146,7 +146,10 @@ fn kind_of(spec: &ExchangeSpec) -> Result<ExchangeKind, TopologyError> {
         return kind.ok_or_else(|| refused(format!("unknown exchange type '{}'", spec.kind)));
     }
     let value = args::table(&spec.args)?.find(DELAYED_TYPE.as_bytes());
-    let name = value.ok().flatten().map(|value| args::said(&value));
+    let name = value
+        .ok()
+        .flatten()
+        .map(|value| args::display_value(&value));
     let name = name.unwrap_or_default();
     ExchangeKind::from_name(&name).ok_or_else(|| {
         refused(format!(

@@ -6,9 +6,9 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::parking::NextTry;
-use crate::state::queue::entries::{Place, Slot};
+use crate::state::queue::entries::{Location, Slot};
 use crate::{
-    AdminReply, Engine, FrameLimit, MessageId, MessagePlace, Millis, QueueExplanation,
+    AdminReply, Engine, FrameLimit, MessageId, MessageStatus, Millis, QueueExplanation,
     QueueNotFound, ReplyTo, VhostId,
 };
 
@@ -38,18 +38,18 @@ impl Engine {
             });
             return;
         }
-        let place = leased.map(|lease| self.place_of(cx, index, lease.slot));
-        let explanation = self.explanation(index, place);
+        let location = leased.map(|lease| self.status_of(cx, index, lease.slot));
+        let explanation = self.explanation(index, location);
         self.answer(cx, reply, AdminReply::Explained(Ok(explanation)));
     }
 
     pub(crate) fn explanation(
         &self,
         index: QueueIndex,
-        message: Option<MessagePlace>,
+        message: Option<MessageStatus>,
     ) -> QueueExplanation {
         let queue = self.state.queues.at(index);
-        let (unfit, first_unfit) = self.unfit(index);
+        let (oversized, first_oversized) = self.oversized(index);
         let (mut ready, mut without_credit, mut full) = (0, 0, 0);
         for consumer in queue
             .consumers
@@ -76,75 +76,83 @@ impl Engine {
             next_lease_end_at: queue.leases.next_end(),
             groups_held: queue.groups.held(),
             last_script_error: queue.last_script_error(),
-            dead_letter_problem: queue.departures.waiting.problem(),
-            unfit,
-            first_unfit: first_unfit.map(|slot| queue.entries.at(slot).id),
+            dead_letter_problem: queue.pending_dead_letters.waiting.problem(),
+            oversized,
+            first_oversized: first_oversized.map(|slot| queue.entries.at(slot).id),
             throttles: self.queue_throttles(index),
             message,
         }
     }
 
     /// Describes a message's state.
-    pub(crate) fn place_of(&self, cx: &mut Cx<'_>, index: QueueIndex, slot: Slot) -> MessagePlace {
+    pub(crate) fn status_of(
+        &self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        slot: Slot,
+    ) -> MessageStatus {
         let queue = self.state.queues.at(index);
         let entry = queue.entries.at(slot);
-        match entry.place {
-            Place::Ready | Place::Throttled => {
+        match entry.location {
+            Location::Ready | Location::Throttled => {
                 let of = (index, entry.lane, Some(slot));
-                self.throttled_place(cx, of, entry.failures)
-                    .unwrap_or_else(|| self.ready_place(index, slot))
+                self.throttled_status(cx, of, entry.failures)
+                    .unwrap_or_else(|| self.ready_status(index, slot))
             }
-            Place::Behind => {
+            Location::Behind => {
                 let head = queue.groups.head(entry.group);
-                MessagePlace::Behind {
+                MessageStatus::Behind {
                     head: queue.entries.at(head).id,
-                    head_place: Box::new(self.place_of(cx, index, head)),
+                    head_place: Box::new(self.status_of(cx, index, head)),
                 }
             }
-            Place::Delayed => delayed_place(queue, slot),
-            Place::Leased => leased_place(queue, slot),
-            Place::Parked => parked_place(queue, slot),
-            Place::Stopped => match queue.parking.first() {
-                Some(first) => MessagePlace::Stopped {
+            Location::Delayed => delayed_status(queue, slot),
+            Location::Leased => leased_status(queue, slot),
+            Location::Parked => parked_status(queue, slot),
+            Location::Stopped => match queue.parking.first() {
+                Some(first) => MessageStatus::Stopped {
                     first_unclassified: queue.entries.at(first).id,
-                    place: Box::new(parked_place(queue, first)),
+                    place: Box::new(parked_status(queue, first)),
                 },
                 // The message is released in the next step.
-                None => MessagePlace::Unknown,
+                None => MessageStatus::Unknown,
             },
-            Place::Deciding => MessagePlace::Deciding {
+            Location::Deciding => MessageStatus::Deciding {
                 attempts: entry.failures.saturating_add(1),
             },
-            Place::Departing => MessagePlace::Departing {
-                reason: queue.departures.reason_of(slot, entry).unwrap_or_default(),
+            Location::DeadLettering => MessageStatus::DeadLettering {
+                reason: queue
+                    .pending_dead_letters
+                    .reason_of(slot, entry)
+                    .unwrap_or_default(),
             },
-            Place::Aside => MessagePlace::Redriving,
-            Place::Free | Place::New => MessagePlace::Unknown,
+            Location::HeldForRedrive => MessageStatus::Redriving,
+            Location::Free | Location::New => MessageStatus::Unknown,
         }
     }
 
-    fn ready_place(&self, index: QueueIndex, slot: Slot) -> MessagePlace {
+    fn ready_status(&self, index: QueueIndex, slot: Slot) -> MessageStatus {
         let queue = self.state.queues.at(index);
         let entry = queue.entries.at(slot);
         let limits = self.frame_limits(index);
         let fits = limits.is_empty() || queue.lanes.fits_any(entry.lane, &limits);
-        MessagePlace::Ready {
+        MessageStatus::Ready {
             fairness_key: queue.keys.at(entry.lane).name.to_string(),
             ahead_in_key: queue.lanes.ahead(queue, slot, AHEAD_MAX),
             keys_in_ring: u64::from(queue.lanes.ring_lanes(entry.lane)),
-            is_unfit: !fits,
+            is_oversized: !fits,
             attempts: entry.failures,
         }
     }
 
     /// Counts messages that exceed every consumer's frame size, and returns the first ready one.
-    fn unfit(&self, index: QueueIndex) -> (u64, Option<Slot>) {
+    fn oversized(&self, index: QueueIndex) -> (u64, Option<Slot>) {
         let limits = self.frame_limits(index);
         if limits.is_empty() {
             return (0, None);
         }
         let queue = self.state.queues.at(index);
-        queue.lanes.unfit(&queue.state.entries, &limits)
+        queue.lanes.oversized(&queue.state.entries, &limits)
     }
 
     /// The distinct frame limits of a queue's consumers.
@@ -152,26 +160,26 @@ impl Engine {
         let mut limits = Vec::new();
         let consumers = self.state.queues.at(index).consumers.iter();
         for it in consumers.filter_map(|consumer| self.consumers.at(*consumer)) {
-            if !limits.contains(&it.terms.frame_limit) {
-                limits.push(it.terms.frame_limit);
+            if !limits.contains(&it.options.frame_limit) {
+                limits.push(it.options.frame_limit);
             }
         }
         limits
     }
 
     /// Describes the bucket that a message waits for, if any.
-    pub(crate) fn throttled_place(
+    pub(crate) fn throttled_status(
         &self,
         cx: &mut Cx<'_>,
         (index, lane, slot): (QueueIndex, u32, Option<Slot>),
         attempts: u32,
-    ) -> Option<MessagePlace> {
+    ) -> Option<MessageStatus> {
         let queue = self.state.queues.at(index);
         if !queue.throttled.is_any() {
             return None;
         }
         let bucket = self.waits_for(cx, (index, lane, slot))?;
-        Some(MessagePlace::Throttled {
+        Some(MessageStatus::Throttled {
             throttle: self.throttles.of_bucket(bucket)?.name.to_string(),
             bucket: Box::new(self.bucket_stats(cx.now, bucket)),
             attempts,
@@ -179,18 +187,18 @@ impl Engine {
     }
 }
 
-fn delayed_place(queue: &Queue, slot: Slot) -> MessagePlace {
+fn delayed_status(queue: &Queue, slot: Slot) -> MessageStatus {
     let due = queue.delayed.after(None).find(|(_, other)| *other == slot);
-    MessagePlace::Delayed {
+    MessageStatus::Delayed {
         due_at: due.map(|(due, _)| due).unwrap_or_default(),
         attempts: queue.entries.at(slot).failures,
     }
 }
 
-fn leased_place(queue: &Queue, slot: Slot) -> MessagePlace {
+fn leased_status(queue: &Queue, slot: Slot) -> MessageStatus {
     let entry = queue.entries.at(slot);
     let lease = queue.leases.find(entry.id);
-    MessagePlace::Leased {
+    MessageStatus::Leased {
         expires_at: lease
             .map(|lease| lease.expires_at)
             .filter(|end| *end != Millis::NEVER),
@@ -201,11 +209,11 @@ fn leased_place(queue: &Queue, slot: Slot) -> MessagePlace {
     }
 }
 
-fn parked_place(queue: &Queue, slot: Slot) -> MessagePlace {
+fn parked_status(queue: &Queue, slot: Slot) -> MessageStatus {
     let entry = queue.entries.at(slot);
     let parked = queue.parking.get(entry.position);
     let error = parked.map(|it| it.error.to_string());
-    MessagePlace::Parked {
+    MessageStatus::Parked {
         enqueued_at: entry.id.enqueued_at(),
         tries: queue.unclassified(slot).tries,
         error: error.filter(|error| !error.is_empty()),

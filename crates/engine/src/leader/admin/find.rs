@@ -10,19 +10,19 @@ use crate::state::queue::entries::Slot;
 use crate::state::queue::keys::PageCursor;
 use crate::storage::page::PagedMessage;
 use crate::storage::page_ref::PageRef;
-use crate::{AdminReply, Engine, MessageId, MessagePlace};
+use crate::{AdminReply, Engine, MessageId, MessageStatus};
 
 /// Progress of a search.
 #[derive(Debug)]
 pub(crate) struct Search {
     pub(crate) id: MessageId,
-    among: Among,
+    scope: SearchScope,
     stage: Stage,
 }
 
 /// The queue being searched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Among {
+enum SearchScope {
     /// The requested queue.
     Messages,
     /// Its dead-letter queue.
@@ -33,13 +33,19 @@ enum Among {
 /// during the search come last.
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    Pages { next: PageCursor, made_after: u64 },
-    Memory { next: Slot, pages_before: u64 },
+    Pages {
+        next: PageCursor,
+        written_after: u64,
+    },
+    Memory {
+        next: Slot,
+        pages_before: u64,
+    },
 }
 
 /// The result of one slice.
 enum Found {
-    Place(MessagePlace),
+    Location(MessageStatus),
     /// The message is not in this queue.
     Not,
     /// The search continues.
@@ -50,7 +56,7 @@ impl Search {
     pub(crate) const fn new(id: MessageId) -> Self {
         Self {
             id,
-            among: Among::Messages,
+            scope: SearchScope::Messages,
             stage: Stage::START,
         }
     }
@@ -59,7 +65,7 @@ impl Search {
 impl Stage {
     const START: Self = Self::Pages {
         next: PageCursor { lane: 0, from: 0 },
-        made_after: 0,
+        written_after: 0,
     };
 }
 
@@ -71,12 +77,18 @@ impl Engine {
         search: &mut Search,
     ) -> Option<AdminReply> {
         let dead_letters = self.state.queues.dead_letters_of(index);
-        let searched = match (search.among, dead_letters) {
-            (Among::DeadLetters, Some(dead_letters)) => dead_letters,
-            (Among::Messages | Among::DeadLetters, _) => index,
+        let searched = match (search.scope, dead_letters) {
+            (SearchScope::DeadLetters, Some(dead_letters)) => dead_letters,
+            (SearchScope::Messages | SearchScope::DeadLetters, _) => index,
         };
         if self.state.queues.at(searched).keys.paged() == 0
-            && matches!(search.stage, Stage::Pages { made_after: 0, .. })
+            && matches!(
+                search.stage,
+                Stage::Pages {
+                    written_after: 0,
+                    ..
+                }
+            )
         {
             search.stage = self.in_memory();
         }
@@ -84,19 +96,21 @@ impl Engine {
             Stage::Pages { .. } => self.find_in_pages(cx, searched, search),
             Stage::Memory { .. } => self.find_in_memory(cx, searched, search),
         };
-        let place = match (found, search.among) {
+        let location = match (found, search.scope) {
             (Found::More, _) => return None,
-            (Found::Place(place), Among::Messages) => place,
-            (Found::Place(_), Among::DeadLetters) => MessagePlace::DeadLettered {
+            (Found::Location(location), SearchScope::Messages) => location,
+            (Found::Location(_), SearchScope::DeadLetters) => MessageStatus::DeadLettered {
                 queue: self.state.queues.at(searched).identity().name.to_string(),
             },
-            (Found::Not, Among::Messages) if dead_letters.is_some() => {
-                (search.among, search.stage) = (Among::DeadLetters, Stage::START);
+            (Found::Not, SearchScope::Messages) if dead_letters.is_some() => {
+                (search.scope, search.stage) = (SearchScope::DeadLetters, Stage::START);
                 return None;
             }
-            (Found::Not, Among::Messages | Among::DeadLetters) => MessagePlace::Unknown,
+            (Found::Not, SearchScope::Messages | SearchScope::DeadLetters) => {
+                MessageStatus::Unknown
+            }
         };
-        let explanation = self.explanation(index, Some(place));
+        let explanation = self.explanation(index, Some(location));
         Some(AdminReply::Explained(Ok(explanation)))
     }
 
@@ -115,7 +129,7 @@ impl Engine {
         let queue = self.state.queues.at(index);
         let mut slots = queue.entries.live_slots(*next, SLICE_SLOTS);
         if let Some(slot) = slots.find(|slot| queue.entries.at(*slot).id == search.id) {
-            return Found::Place(self.place_of(cx, index, slot));
+            return Found::Location(self.status_of(cx, index, slot));
         }
         *next = next.saturating_add(SLICE_SLOTS);
         if *next >= queue.entries.slots() {
@@ -124,7 +138,7 @@ impl Engine {
             }
             search.stage = Stage::Pages {
                 next: PageCursor { lane: 0, from: 0 },
-                made_after: *pages_before,
+                written_after: *pages_before,
             };
         }
         Found::More
@@ -133,7 +147,7 @@ impl Engine {
     fn find_in_pages(&mut self, cx: &mut Cx<'_>, index: QueueIndex, search: &mut Search) -> Found {
         let Stage::Pages {
             mut next,
-            made_after,
+            written_after,
         } = search.stage
         else {
             return Found::Not;
@@ -143,12 +157,12 @@ impl Engine {
         for _ in 0..READS_MAX {
             let Some(page) = queue
                 .keys
-                .next_page(&mut next, &mut budget, |it| it.id > made_after)
+                .next_page(&mut next, &mut budget, |it| it.id > written_after)
             else {
                 if budget == 0 {
                     break;
                 }
-                if made_after > 0 {
+                if written_after > 0 {
                     return Found::Not;
                 }
                 search.stage = self.in_memory();
@@ -159,33 +173,36 @@ impl Engine {
                 .read_page(cx.journal, queue.identity().id, page);
             let mut messages = (0..).zip(messages.unwrap_or_default());
             if let Some((at, it)) = messages.find(|(_, it)| it.id == search.id) {
-                let throttled = self.throttled_place(cx, (index, next.lane, None), it.failures);
-                let ready = || place_in_page(queue, next.lane, page, at, &it);
-                return Found::Place(throttled.unwrap_or_else(ready));
+                let throttled = self.throttled_status(cx, (index, next.lane, None), it.failures);
+                let ready = || status_in_page(queue, next.lane, page, at, &it);
+                return Found::Location(throttled.unwrap_or_else(ready));
             }
         }
-        search.stage = Stage::Pages { next, made_after };
+        search.stage = Stage::Pages {
+            next,
+            written_after,
+        };
         Found::More
     }
 }
 
 /// The status of a paged message at index `at` of its page.
-fn place_in_page(
+fn status_in_page(
     queue: &Queue,
     lane: u32,
     page: &PageRef,
     at: u64,
     message: &PagedMessage,
-) -> MessagePlace {
+) -> MessageStatus {
     let ahead = queue
         .lanes
         .ahead_of_page(queue, lane, page, message.position, AHEAD_MAX);
-    MessagePlace::Ready {
+    MessageStatus::Ready {
         fairness_key: queue.keys.at(lane).name.to_string(),
         ahead_in_key: (ahead + at).min(AHEAD_MAX),
         keys_in_ring: u64::from(queue.lanes.ring_lanes(lane)),
         // Oversized messages are never paged.
-        is_unfit: false,
+        is_oversized: false,
         attempts: message.failures,
     }
 }

@@ -2,7 +2,7 @@
 
 use super::declare::purge::Purge;
 use super::find::Search;
-use super::stats::{KeyWalk, QueueWalk};
+use super::stats::{FairnessKeyWalk, QueueWalk};
 use super::vhost_queues::VhostWalk;
 use crate::leader::Cx;
 use crate::leader::script::redrive::{Candidates, Redrive};
@@ -24,7 +24,7 @@ pub(crate) enum Work {
     Redrive(Redrive),
     Purge(Purge),
     Find(Search),
-    Stats(KeyWalk),
+    Stats(FairnessKeyWalk),
     List(QueueWalk),
     ListOf(VhostWalk),
     Buckets(Box<BucketWalk>),
@@ -32,14 +32,14 @@ pub(crate) enum Work {
 
 /// The result of one slice.
 #[derive(Debug)]
-pub(crate) enum Sliced {
+pub(crate) enum SliceResult {
     Done(Box<AdminReply>),
     More,
     /// The job resumes after a script has classified these messages.
     Ask(Candidates),
 }
 
-impl Sliced {
+impl SliceResult {
     pub(crate) fn done(reply: AdminReply) -> Self {
         Self::Done(Box::new(reply))
     }
@@ -59,21 +59,21 @@ impl Engine {
             return;
         };
         let sliced = self.job_slice(cx, &mut job);
-        self.go_on(cx, job, sliced);
+        self.continue_job(cx, job, sliced);
     }
 
-    fn job_slice(&mut self, cx: &mut Cx<'_>, job: &mut Job) -> Sliced {
+    fn job_slice(&mut self, cx: &mut Cx<'_>, job: &mut Job) -> SliceResult {
         if let Work::List(walk) = &mut job.work {
-            return Sliced::of(self.list_slice(walk));
+            return SliceResult::of(self.list_slice(walk));
         }
         if let Work::ListOf(walk) = &mut job.work {
-            return Sliced::of(self.list_of_slice(walk));
+            return SliceResult::of(self.list_of_slice(walk));
         }
         if let Work::Buckets(walk) = &mut job.work {
-            return Sliced::of(self.bucket_slice(cx.now, walk));
+            return SliceResult::of(self.bucket_slice(cx.now, walk));
         }
         let Some(index) = job.queue.and_then(|id| self.state.queues.index_of(id)) else {
-            return Sliced::done(job.abandoned());
+            return SliceResult::done(job.abandoned());
         };
         let reply = match &mut job.work {
             Work::Redrive(work) => return self.redrive_slice(cx, index, work),
@@ -84,20 +84,20 @@ impl Engine {
             Work::ListOf(walk) => self.list_of_slice(walk),
             Work::Buckets(walk) => self.bucket_slice(cx.now, walk),
         };
-        Sliced::of(reply)
+        SliceResult::of(reply)
     }
 
     /// Runs the first slice immediately and queues the job if it is not done.
     pub(crate) fn start_job(&mut self, cx: &mut Cx<'_>, mut job: Job) {
         let sliced = self.job_slice(cx, &mut job);
-        self.go_on(cx, job, sliced);
+        self.continue_job(cx, job, sliced);
     }
 
-    fn go_on(&mut self, cx: &mut Cx<'_>, job: Job, sliced: Sliced) {
+    fn continue_job(&mut self, cx: &mut Cx<'_>, job: Job, sliced: SliceResult) {
         match sliced {
-            Sliced::Done(reply) => self.answer(cx, job.reply, *reply),
-            Sliced::Ask(candidates) => self.ask_about_dead_letters(job, candidates),
-            Sliced::More => self.agenda.jobs.push_back(job),
+            SliceResult::Done(reply) => self.answer(cx, job.reply, *reply),
+            SliceResult::Ask(candidates) => self.classify_dead_letters(job, candidates),
+            SliceResult::More => self.agenda.jobs.push_back(job),
         }
     }
 }

@@ -22,7 +22,7 @@ use self::validate::{check_changes, check_declared_changes, check_spec};
 use super::Cx;
 use super::script::redrive::Redrive;
 use crate::api::ids::QueueIndex;
-use crate::collections::line::Line;
+use crate::collections::line::ChunkedDeque;
 use crate::record::catalog::CatalogRecord;
 use crate::record::queue::{DEAD_LETTER_SUFFIX, QueueRecord};
 use crate::{
@@ -102,12 +102,14 @@ impl Engine {
                 AdminReply::RebalancingSet
             }
             AdminRequest::ClusterStatus => AdminReply::ClusterStatus(self.cluster_status(cx.now)),
-            AdminRequest::CreateApiKey(new) => AdminReply::ApiKeyCreated(self.create_key(cx, &new)),
+            AdminRequest::CreateApiKey(new) => {
+                AdminReply::ApiKeyCreated(self.create_api_key(cx, &new))
+            }
             AdminRequest::Bootstrap { hash } => AdminReply::Bootstrapped(self.bootstrap(cx, hash)),
             AdminRequest::RevokeApiKey { id } => {
-                AdminReply::ApiKeyRevoked(self.revoke_key(cx, &id))
+                AdminReply::ApiKeyRevoked(self.revoke_api_key(cx, &id))
             }
-            AdminRequest::ListApiKeys => AdminReply::ApiKeys(self.list_keys()),
+            AdminRequest::ListApiKeys => AdminReply::ApiKeys(self.list_api_keys()),
             AdminRequest::SetAcl { id, grants } => {
                 AdminReply::AclSet(self.set_acl(cx, &id, grants))
             }
@@ -345,7 +347,7 @@ impl Engine {
                     left,
                     reclassify,
                     done: Redriven::default(),
-                    aside: Line::new(),
+                    held_for_redrive: ChunkedDeque::new(),
                     is_over: false,
                 });
                 self.agenda.jobs.push_back(Job {

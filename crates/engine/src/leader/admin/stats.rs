@@ -15,7 +15,7 @@ const SLICE_QUEUES: QueueIndex = 1024;
 
 /// Progress of collecting a queue's statistics.
 #[derive(Debug, Default)]
-pub(crate) struct KeyWalk {
+pub(crate) struct FairnessKeyWalk {
     next: u32,
     keys: Vec<KeyStats>,
 }
@@ -34,7 +34,7 @@ impl Engine {
             return self.answer(cx, to, AdminReply::Stats(Err(QueueNotFound)));
         };
         let queue = Some(self.state.queues.at(index).identity().id);
-        let work = Work::Stats(KeyWalk::default());
+        let work = Work::Stats(FairnessKeyWalk::default());
         self.start_job(
             cx,
             Job {
@@ -58,7 +58,11 @@ impl Engine {
     }
 
     /// Visits one slice of lanes; returns the reply when done.
-    pub(crate) fn stats_slice(&self, index: QueueIndex, walk: &mut KeyWalk) -> Option<AdminReply> {
+    pub(crate) fn stats_slice(
+        &self,
+        index: QueueIndex,
+        walk: &mut FairnessKeyWalk,
+    ) -> Option<AdminReply> {
         let queue = self.state.queues.at(index);
         let (lanes, next) = queue.lanes.some(walk.next, SLICE_LANES);
         let lanes = lanes.filter(|(_, lane)| lane.pending > 0);

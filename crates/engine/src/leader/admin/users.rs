@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::leader::Cx;
 use crate::state::topology::DEFAULT_VHOST;
 use crate::state::users::record::{
-    encode_gone, encode_permissions, encode_topic_permissions, encode_user,
+    encode_permissions, encode_topic_permissions, encode_user, encode_user_deleted,
 };
 use crate::{
     Engine, NewTopicPermissions, NewUser, NewVhostPermissions, PasswordChange, PasswordHash,
@@ -51,8 +51,8 @@ impl Engine {
                 vhost,
                 exchange,
             } => {
-                let place = (user.as_str(), vhost.as_str());
-                let cleared = self.clear_topic_permissions(cx, place, exchange.as_deref());
+                let scope = (user.as_str(), vhost.as_str());
+                let cleared = self.clear_topic_permissions(cx, scope, exchange.as_deref());
                 UserReply::PermissionsChanged(cleared)
             }
         }
@@ -63,7 +63,7 @@ impl Engine {
         check(&new)?;
         let before = self.state.users.table.find(&new.name).map(Arc::clone);
         if before.is_none() {
-            self.check_room_for_user()?;
+            self.check_user_capacity()?;
         }
         let is_new = before.is_none();
         let next = self.state.users.next_id;
@@ -103,7 +103,7 @@ impl Engine {
         self.state.users.insert(user);
     }
 
-    fn check_room_for_user(&self) -> Result<(), PutUserError> {
+    fn check_user_capacity(&self) -> Result<(), PutUserError> {
         if self.space.is_full {
             return Err(PutUserError::Storage);
         }
@@ -157,7 +157,7 @@ impl Engine {
 
     fn delete_user(&mut self, cx: &mut Cx<'_>, name: &str) -> Result<(), UserNotFound> {
         self.state.users.table.find(name).ok_or(UserNotFound)?;
-        encode_gone(&mut self.record, cx.now, name);
+        encode_user_deleted(&mut self.record, cx.now, name);
         cx.journal.append(&self.record);
         self.state.users.remove(name);
         Ok(())
@@ -178,7 +178,7 @@ impl Engine {
             new.vhost.len() + it.configure.len() + it.write.len() + it.read.len()
         });
         let more = new.vhost.len() + it.configure.len() + it.write.len() + it.read.len();
-        self.check_room_for_permission(had, more)?;
+        self.check_permission_capacity(had, more)?;
         self.write_permissions(cx, (&new.user, &new.vhost), new.permissions);
         Ok(())
     }
@@ -202,7 +202,7 @@ impl Engine {
         cx: &mut Cx<'_>,
         (name, vhost): (&str, &str),
     ) -> Result<(), PermissionError> {
-        let user = self.check_place(name, vhost)?;
+        let user = self.check_user_and_vhost(name, vhost)?;
         if user.permissions.contains_key(vhost) {
             encode_permissions(&mut self.record, cx.now, (name, vhost), None);
             cx.journal.append(&self.record);
@@ -228,21 +228,21 @@ impl Engine {
             );
             return Err(PermissionError::Invalid { problem });
         }
-        let place = (Arc::from(new.vhost.as_str()), Arc::from(&*new.exchange));
+        let scope = (Arc::from(new.vhost.as_str()), Arc::from(&*new.exchange));
         let names = new.vhost.len() + len;
-        let had = user.topics.get(&place);
+        let had = user.topics.get(&scope);
         let max = self.config.limits.topic_permissions_max;
         if had.is_none() && user.topics.len() >= max {
             let problem = format!("a user may have topic permissions for at most {max} exchanges");
             return Err(PermissionError::TooMany { problem });
         }
         let had = had.map_or(0, |it| names + it.write.len() + it.read.len());
-        self.check_room_for_permission(had, names + it.write.len() + it.read.len())?;
+        self.check_permission_capacity(had, names + it.write.len() + it.read.len())?;
         let texts = (&*new.user, &*new.vhost, &*new.exchange);
         encode_topic_permissions(&mut self.record, cx.now, texts, Some(it));
         cx.journal.append(&self.record);
         self.state.users.change(&new.user, |user| {
-            user.topics.insert(place, it.clone());
+            user.topics.insert(scope, it.clone());
         });
         Ok(())
     }
@@ -254,25 +254,25 @@ impl Engine {
         (name, vhost): (&str, &str),
         exchange: Option<&str>,
     ) -> Result<(), PermissionError> {
-        let user = self.check_place(name, vhost)?;
-        let is_meant = |of: &str, it: &str| of == vhost && exchange.is_none_or(|name| name == it);
-        let places = user.topics.keys();
-        let places: Vec<_> = places
-            .filter(|(of, it)| is_meant(of, it))
+        let user = self.check_user_and_vhost(name, vhost)?;
+        let is_match = |of: &str, it: &str| of == vhost && exchange.is_none_or(|name| name == it);
+        let scopes = user.topics.keys();
+        let scopes: Vec<_> = scopes
+            .filter(|(of, it)| is_match(of, it))
             .cloned()
             .collect();
-        for place in places {
-            encode_topic_permissions(&mut self.record, cx.now, (name, vhost, &place.1), None);
+        for scope in scopes {
+            encode_topic_permissions(&mut self.record, cx.now, (name, vhost, &scope.1), None);
             cx.journal.append(&self.record);
             self.state.users.change(name, |user| {
-                user.topics.remove(&place);
+                user.topics.remove(&scope);
             });
         }
         Ok(())
     }
 
     /// Checks that the user and the virtual host exist.
-    fn check_place(&self, user: &str, vhost: &str) -> Result<&Arc<User>, PermissionError> {
+    fn check_user_and_vhost(&self, user: &str, vhost: &str) -> Result<&Arc<User>, PermissionError> {
         let user = self.state.users.table.find(user);
         let user = user.ok_or(PermissionError::UserNotFound)?;
         let found = self.state.topology.find_vhost(vhost);
@@ -285,7 +285,7 @@ impl Engine {
         (user, vhost): (&str, &str),
         patterns: &[&str],
     ) -> Result<&Arc<User>, PermissionError> {
-        let user = self.check_place(user, vhost)?;
+        let user = self.check_user_and_vhost(user, vhost)?;
         if self.space.is_full {
             return Err(PermissionError::Storage);
         }
@@ -301,7 +301,7 @@ impl Engine {
         Ok(user)
     }
 
-    fn check_room_for_permission(&self, had: usize, more: usize) -> Result<(), PermissionError> {
+    fn check_permission_capacity(&self, had: usize, more: usize) -> Result<(), PermissionError> {
         let max = self.config.limits.regex_total_bytes_max;
         if self.state.users.text_bytes - had + more > max {
             let problem = format!("the permissions of all users may total at most {max} bytes");
@@ -338,15 +338,15 @@ fn check(new: &NewUser) -> Result<(), PutUserError> {
     Ok(())
 }
 
-fn name_problem(what: &str, name: &str) -> Option<String> {
+fn name_problem(subject: &str, name: &str) -> Option<String> {
     let len = name.len();
     if len == 0 || len > NAME_BYTES_MAX {
         return Some(format!(
-            "{what} must have 1 to {NAME_BYTES_MAX} bytes, not {len}"
+            "{subject} must have 1 to {NAME_BYTES_MAX} bytes, not {len}"
         ));
     }
     let bad = name.chars().find(|c| c.is_control())?;
     Some(format!(
-        "{what} must not contain control characters, but this one has {bad:?}"
+        "{subject} must not contain control characters, but this one has {bad:?}"
     ))
 }

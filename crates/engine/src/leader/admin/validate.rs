@@ -74,7 +74,7 @@ pub(crate) fn check_changes(
 /// Rejects retry, durability and script settings on a queue declared by AMQP or FireMQ; they apply
 /// only to Fila queues.
 pub(crate) fn check_declared_changes(changes: &QueueChanges) -> Result<(), UpdateQueueError> {
-    let unfit = [
+    let unsupported = [
         ("on_enqueue", changes.on_enqueue.is_some()),
         ("on_failure", changes.on_failure.is_some()),
         ("max_attempts", changes.max_attempts.is_some()),
@@ -88,7 +88,7 @@ pub(crate) fn check_declared_changes(changes: &QueueChanges) -> Result<(), Updat
             changes.park_dead_letter_after.is_some(),
         ),
     ];
-    let Some((setting, _)) = unfit.into_iter().find(|(_, is_given)| *is_given) else {
+    let Some((setting, _)) = unsupported.into_iter().find(|(_, is_given)| *is_given) else {
         return Ok(());
     };
     let problem =

@@ -2,7 +2,7 @@
 
 use crate::leader::Cx;
 use crate::state::topology::exchange::NAME_BYTES_MAX;
-use crate::state::topology::record::{encode_vhost, encode_vhost_gone};
+use crate::state::topology::record::{encode_vhost, encode_vhost_deleted};
 use crate::{Engine, Lsn, TopologyCode, TopologyError, VhostId, VhostInfo};
 
 impl Engine {
@@ -72,11 +72,11 @@ impl Engine {
         for index in queues {
             self.delete_queue(cx, index);
         }
-        encode_vhost_gone(&mut self.record, cx.now, id);
+        encode_vhost_deleted(&mut self.record, cx.now, id);
         self.append_topology(cx);
         self.state.topology.remove_vhost(id);
         self.state.users.forget_vhost(name);
-        self.drop_keys_of(cx, id);
+        self.drop_keyspace(cx, id);
         Ok(id)
     }
 

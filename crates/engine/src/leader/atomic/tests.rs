@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::leader::publish::incoming::{Incoming, Keys};
+use crate::leader::publish::incoming::{Incoming, MessageKeys};
 use crate::leader::publish::store::SharedBody;
 use crate::leader::queue::picks::Taken;
 use crate::record::atomic::records_in;
@@ -157,7 +157,7 @@ fn exchanged() -> (Engine, Memory) {
     });
     with_cx(&mut journal, |cx| {
         for (index, content) in [(a, b"first".as_slice()), (b, b"other")] {
-            engine.store_message(cx, index, &incoming(content), &Keys::default(), None);
+            engine.store_message(cx, index, &incoming(content), &MessageKeys::default(), None);
             engine.finish_store(cx);
         }
         engine.atomically(cx, |engine, cx| {
@@ -169,7 +169,12 @@ fn exchanged() -> (Engine, Memory) {
             engine.atomic.note_touched(a);
             let body = &mut SharedBody::default();
             for index in [b, a] {
-                engine.store_shared(cx, (index, &Keys::default()), &incoming(b"third"), body);
+                engine.store_shared(
+                    cx,
+                    (index, &MessageKeys::default()),
+                    &incoming(b"third"),
+                    body,
+                );
             }
         });
     });
@@ -203,7 +208,7 @@ fn an_atomic_step_is_one_record_that_reads_back() {
 }
 
 #[test]
-fn without_its_record_nothing_of_an_atomic_step_is_there() {
+fn an_atomic_step_has_no_effect_without_its_record() {
     let (_, mut journal) = exchanged();
     journal.records.pop_last();
     journal.records.pop_last();
@@ -213,7 +218,7 @@ fn without_its_record_nothing_of_an_atomic_step_is_there() {
 }
 
 #[test]
-fn an_atomic_record_that_is_cut_or_nested_is_refused() {
+fn a_truncated_or_nested_atomic_record_is_rejected() {
     let (_, journal) = exchanged();
     let (at, record) = journal.records.iter().nth_back(1).unwrap();
     let mut nested = Vec::new();
@@ -233,7 +238,7 @@ fn an_atomic_record_that_is_cut_or_nested_is_refused() {
 }
 
 #[test]
-fn a_relative_position_means_nothing_outside_of_its_record() {
+fn a_relative_position_is_invalid_outside_its_record() {
     let (_, journal) = exchanged();
     let (at, record) = journal.records.iter().nth_back(1).unwrap();
     let inner: Vec<_> = records_in(record)
@@ -247,7 +252,7 @@ fn a_relative_position_means_nothing_outside_of_its_record() {
 }
 
 #[test]
-fn one_record_needs_no_other_around_it() {
+fn a_single_record_is_not_wrapped() {
     let (mut engine, mut journal) = started();
     let a = engine
         .state
@@ -257,7 +262,7 @@ fn one_record_needs_no_other_around_it() {
     with_cx(&mut journal, |cx| {
         engine.atomically(cx, |_, _| ());
         engine.atomically(cx, |engine, cx| {
-            engine.store_message(cx, a, &incoming(b"alone"), &Keys::default(), None);
+            engine.store_message(cx, a, &incoming(b"alone"), &MessageKeys::default(), None);
         });
     });
     engine.assert_invariants();

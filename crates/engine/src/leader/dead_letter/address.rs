@@ -8,7 +8,7 @@ use super::departures::WORK_STEPS;
 use super::{DeadLetter, Death};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
-use crate::leader::atomic::Room;
+use crate::leader::atomic::AtomicBudget;
 use crate::leader::publish::incoming::Incoming;
 use crate::leader::publish::targets::Target;
 use crate::leader::queue::Queue;
@@ -70,7 +70,7 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         source: &Source<'_>,
-        room: &mut Room,
+        room: &mut AtomicBudget,
         work: &mut usize,
     ) -> Result<Addressed, DeadLetterProblem> {
         let steps = self.routing_steps();
@@ -119,7 +119,7 @@ impl Engine {
             let seen = core::mem::take(&mut self.routes.watches);
             let content = Content::new(letter.form, &letter.content);
             let keys: Vec<_> = letter.keys.iter().map(String::as_str).collect();
-            self.tell_watches(cx, content, &keys, &seen);
+            self.notify_watches(cx, content, &keys, &seen);
             self.routes.watches = seen;
         }
         Ok(Addressed {

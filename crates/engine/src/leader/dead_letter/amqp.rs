@@ -6,14 +6,18 @@ use tanda_wire::amqp::{
 };
 
 use super::death::{DEATHS, Death, FIRST, History, LAST, NewDeath};
-use super::{Burial, Buried};
+use super::{DeathContext, RewrittenProperties};
 use crate::{MessageId, Millis};
 
 /// The header with additional routing keys.
 const CC: &str = "CC";
 
 /// Rewrites a message's properties for dead-lettering.
-pub(super) fn bury(raw: &[u8], (routing_key, is_ours): (&str, bool), it: &Burial<'_>) -> Buried {
+pub(super) fn rewrite_properties(
+    raw: &[u8],
+    (routing_key, has_broker_history): (&str, bool),
+    it: &DeathContext<'_>,
+) -> RewrittenProperties {
     // Malformed properties are rejected at publish time.
     let properties = Properties::decode(raw).unwrap_or(Properties::EMPTY);
     let headers = properties.headers().unwrap_or_default();
@@ -21,7 +25,7 @@ pub(super) fn bury(raw: &[u8], (routing_key, is_ours): (&str, bool), it: &Burial
     keys.extend(cc_keys(headers));
     let expiration = properties.expiration();
     let expiration = expiration.and_then(|text| text.to_str().ok()?.parse().ok());
-    let mut history = if is_ours {
+    let mut history = if has_broker_history {
         read(headers)
     } else {
         History::default()
@@ -37,12 +41,17 @@ pub(super) fn bury(raw: &[u8], (routing_key, is_ours): (&str, bool), it: &Burial
     history.record(&new);
     let mut entries = Vec::with_capacity(headers.as_bytes().len() + 256);
     let replaced = it.routing_key.is_some();
-    write(&mut entries, headers, (&history, &new), (is_ours, replaced));
+    write(
+        &mut entries,
+        headers,
+        (&history, &new),
+        (has_broker_history, replaced),
+    );
     let headers = Table::new(&entries).unwrap_or(headers);
     let mut out = Vec::with_capacity(raw.len() + 256);
     let set = [Property::Headers(headers)];
     properties.edited(&mut out, &set, &[PropertyKind::Expiration]);
-    Buried {
+    RewrittenProperties {
         properties: out,
         keys,
         persistent: Some(properties.delivery_mode() == Some(2)),
@@ -123,11 +132,11 @@ fn write(
     out: &mut Vec<u8>,
     headers: Table<'_>,
     (history, new): (&History, &NewDeath<'_>),
-    (is_ours, drops_cc): (bool, bool),
+    (has_broker_history, drops_cc): (bool, bool),
 ) {
     let mut dropped = vec![DEATHS.as_bytes()];
     dropped.extend(LAST.map(str::as_bytes));
-    if !is_ours {
+    if !has_broker_history {
         dropped.extend(FIRST.map(str::as_bytes));
     }
     if drops_cc {
@@ -142,7 +151,7 @@ fn write(
         }
     });
     let values = [new.exchange, new.queue, new.reason.name()];
-    if !is_ours {
+    if !has_broker_history {
         for (name, value) in FIRST.iter().zip(values) {
             writer.value(ShortStr::clip(name), &Value::text(value));
         }

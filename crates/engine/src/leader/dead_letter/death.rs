@@ -151,7 +151,7 @@ impl History {
 mod tests {
     use super::*;
 
-    fn died(history: &mut History, queue: &str, reason: Reason) {
+    fn record_death(history: &mut History, queue: &str, reason: Reason) {
         history.record(&NewDeath {
             queue,
             reason,
@@ -172,11 +172,11 @@ mod tests {
     #[test]
     fn deaths_are_counted_by_queue_and_reason_newest_first() {
         let mut history = History::default();
-        died(&mut history, "a", Reason::Expired);
-        died(&mut history, "b", Reason::Rejected);
-        died(&mut history, "a", Reason::MaxLength);
-        died(&mut history, "a", Reason::Expired);
-        died(&mut history, "c", Reason::DeliveryLimit);
+        record_death(&mut history, "a", Reason::Expired);
+        record_death(&mut history, "b", Reason::Rejected);
+        record_death(&mut history, "a", Reason::MaxLength);
+        record_death(&mut history, "a", Reason::Expired);
+        record_death(&mut history, "c", Reason::DeliveryLimit);
         let expected = [
             "c delivery_limit 1",
             "a expired 2",
@@ -188,20 +188,20 @@ mod tests {
     }
 
     #[test]
-    fn a_circle_is_one_without_a_rejection_in_it() {
+    fn a_loop_is_a_cycle_only_without_a_rejection() {
         let mut history = History::default();
         assert!(!history.is_cycle("a"));
-        died(&mut history, "a", Reason::Expired);
+        record_death(&mut history, "a", Reason::Expired);
         assert!(history.is_cycle("a"));
         assert!(!history.is_cycle("b"));
-        died(&mut history, "b", Reason::Rejected);
+        record_death(&mut history, "b", Reason::Rejected);
         // A loop that contains a rejection is driven by a client, so it is allowed.
         assert!(!history.is_cycle("a"));
         assert!(!history.is_cycle("b"));
-        died(&mut history, "c", Reason::MaxLength);
+        record_death(&mut history, "c", Reason::MaxLength);
         assert!(history.is_cycle("c"));
         assert!(!history.is_cycle("a"));
-        died(&mut history, "a", Reason::Expired);
+        record_death(&mut history, "a", Reason::Expired);
         // Only the most recent visit to `a` counts.
         assert!(history.is_cycle("a"));
         assert!(history.is_cycle("c"));

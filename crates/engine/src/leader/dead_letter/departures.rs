@@ -8,7 +8,7 @@ use super::death::Reason;
 use super::waiting::{Waiter, Waiting};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
-use crate::leader::atomic::Room;
+use crate::leader::atomic::AtomicBudget;
 use crate::leader::delivery::settle::Timed;
 use crate::leader::publish::incoming::Incoming;
 use crate::record::Kind;
@@ -33,7 +33,7 @@ const TRANSACTION_BYTES: usize = 8 << 20;
 const DELETE_STEPS: u64 = 4 << 20;
 
 /// Expiry pauses while this many messages await dead-lettering.
-const LINE_MAX: usize = 1024;
+const PENDING_MAX: usize = 1024;
 
 /// Maximum rejected publishes awaiting dead-lettering; the rest are dropped. Otherwise queues that
 /// reject each other's dead letters would multiply them forever.
@@ -65,7 +65,7 @@ impl DeadLetterRules {
 
 /// A queue's messages that are being dead-lettered.
 #[derive(Debug, Default)]
-pub(crate) struct Departures {
+pub(crate) struct PendingDeadLetters {
     line: VecDeque<(Slot, Reason)>,
     /// Messages awaiting a retry.
     pub(crate) waiting: Waiting,
@@ -98,7 +98,7 @@ pub(crate) struct DeadLettering {
     pub(crate) topology_version: u64,
 }
 
-impl Departures {
+impl PendingDeadLetters {
     pub(crate) fn len(&self) -> usize {
         self.line.len() + self.waiting.len()
     }
@@ -109,7 +109,7 @@ impl Departures {
 
     /// How many more messages may be queued for dead-lettering.
     pub(crate) fn room(&self) -> usize {
-        LINE_MAX.saturating_sub(self.line.len())
+        PENDING_MAX.saturating_sub(self.line.len())
     }
 
     pub(crate) fn reason_of(&self, slot: Slot, entry: &Entry) -> Option<&'static str> {
@@ -122,7 +122,7 @@ impl Departures {
 impl Engine {
     /// Dead-letters messages, or removes them if the queue has no dead-letter exchange. They must
     /// be leased or already taken from their lane or wait list.
-    pub(crate) fn die(
+    pub(crate) fn dead_letter_messages(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
@@ -137,30 +137,31 @@ impl Engine {
             return self.remove_all(cx, index, slots);
         }
         for slot in slots {
-            queue.set_departing(*slot);
-            queue.departures.line.push_back((*slot, reason));
+            queue.set_dead_lettering(*slot);
+            queue.pending_dead_letters.line.push_back((*slot, reason));
         }
-        self.list_departures(index);
+        self.schedule_dead_letters(index);
         self.touch(index);
     }
 
-    fn list_departures(&mut self, index: QueueIndex) {
-        let departures = &mut self.state.queues.at_mut(index).departures;
-        let has_work = !departures.line.is_empty() || departures.waiting.is_retrying();
-        if has_work && !core::mem::replace(&mut departures.listed, true) {
+    fn schedule_dead_letters(&mut self, index: QueueIndex) {
+        let pending_dead_letters = &mut self.state.queues.at_mut(index).pending_dead_letters;
+        let has_work =
+            !pending_dead_letters.line.is_empty() || pending_dead_letters.waiting.is_retrying();
+        if has_work && !core::mem::replace(&mut pending_dead_letters.listed, true) {
             self.dead_lettering.queues.push_back(index);
         }
     }
 
     /// Starts a round of retries if one is due.
-    pub(crate) fn retry_departures(&mut self, index: QueueIndex, now: Millis) {
-        let waiting = &mut self.state.queues.at_mut(index).departures.waiting;
+    pub(crate) fn retry_dead_letters(&mut self, index: QueueIndex, now: Millis) {
+        let waiting = &mut self.state.queues.at_mut(index).pending_dead_letters.waiting;
         waiting.wake(now, self.dead_lettering.topology_version);
-        self.list_departures(index);
+        self.schedule_dead_letters(index);
     }
 
     /// Whether dead letters remain for the next pass.
-    pub(crate) fn has_departures(&self) -> bool {
+    pub(crate) fn has_pending_dead_letters(&self) -> bool {
         !self.dead_lettering.queues.is_empty() || !self.dead_lettering.refused.is_empty()
     }
 
@@ -177,7 +178,7 @@ impl Engine {
     }
 
     /// Sends dead letters up to the budget of one pass.
-    pub(crate) fn run_departures(&mut self, cx: &mut Cx<'_>) {
+    pub(crate) fn run_dead_letters(&mut self, cx: &mut Cx<'_>) {
         let mut work = 0;
         // Reserve half of the budget for stored messages.
         while work < PASS_WORK / 2
@@ -190,12 +191,12 @@ impl Engine {
             && let Some(index) = self.dead_lettering.queues.front().copied()
         {
             let done = self.retry_next(cx, index);
-            match done.or_else(|| self.send_next(cx, index, &mut self.atomic_room())) {
+            match done.or_else(|| self.send_next(cx, index, &mut self.atomic_budget())) {
                 Some(done) => work += done,
                 None => {
                     self.dead_lettering.queues.pop_front();
                     if let Some(queue) = self.state.queues.get_mut(index) {
-                        queue.departures.listed = false;
+                        queue.pending_dead_letters.listed = false;
                     }
                 }
             }
@@ -209,12 +210,17 @@ impl Engine {
 
     /// Sends a transaction's dead letters as part of it. Those that exceed the record's budget are
     /// sent later.
-    pub(crate) fn send_within(&mut self, cx: &mut Cx<'_>, index: QueueIndex, room: &mut Room) {
+    pub(crate) fn send_dead_letters_in_transaction(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        room: &mut AtomicBudget,
+    ) {
         let (mut bytes, mut work) = (0, 0);
         while bytes < TRANSACTION_BYTES
             && work < TRANSACTION_WORK
             && let Some(queue) = self.state.queues.get(index)
-            && let Some((slot, _)) = queue.departures.line.front()
+            && let Some((slot, _)) = queue.pending_dead_letters.line.front()
         {
             bytes += queue.entries.at(*slot).len as usize;
             work += self.send_next(cx, index, room).unwrap_or(1);
@@ -223,12 +229,14 @@ impl Engine {
 
     /// Sends a queue's pending dead letters before it is deleted, within a routing budget. The
     /// rest, including those awaiting a retry, are dropped.
-    pub(crate) fn send_all(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+    pub(crate) fn flush_dead_letters(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let steps_end = self.routing_steps() + DELETE_STEPS;
         while self.routing_steps() < steps_end
-            && self.send_next(cx, index, &mut self.atomic_room()).is_some()
+            && self
+                .send_next(cx, index, &mut self.atomic_budget())
+                .is_some()
         {}
-        let left = self.state.queues.at(index).departures.len() as u64;
+        let left = self.state.queues.at(index).pending_dead_letters.len() as u64;
         if left > 0 {
             self.report(
                 index,
@@ -240,15 +248,20 @@ impl Engine {
     }
 
     /// Tries the next new dead letter of a queue. Returns the work done; `None` when there is none.
-    fn send_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex, room: &mut Room) -> Option<usize> {
+    fn send_next(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        room: &mut AtomicBudget,
+    ) -> Option<usize> {
         let queue = self.state.queues.get_mut(index)?;
-        let (slot, reason) = queue.departures.line.pop_front()?;
+        let (slot, reason) = queue.pending_dead_letters.line.pop_front()?;
         let waiter = queue.waiter(slot, reason);
         // With a fixed routing key all dead letters target the same full queue, so preserve their
         // order.
         let rules = queue.dead_letters.as_ref();
         let is_behind = rules.is_some_and(|it| it.routing_key.is_some())
-            && queue.departures.waiting.problem() == Some(DeadLetterProblem::Refused)
+            && queue.pending_dead_letters.waiting.problem() == Some(DeadLetterProblem::Refused)
             && !self.atomic.is_open();
         let mut work = 0;
         let sent = match is_behind {
@@ -256,7 +269,7 @@ impl Engine {
             false => self.send(cx, index, waiter, room, &mut work),
         };
         if let Err(problem) = sent {
-            let waiting = &mut self.state.queues.at_mut(index).departures.waiting;
+            let waiting = &mut self.state.queues.at_mut(index).pending_dead_letters.waiting;
             waiting.schedule(cx.now, Some(problem));
             self.keep_waiting(cx, index, waiter, problem);
             self.report(index, problem, DeadLetterFate::Waiting, 1);
@@ -267,15 +280,20 @@ impl Engine {
     /// Retries the next waiting dead letter of a queue. Returns the work done; `None` when no
     /// round of retries is running.
     fn retry_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
-        let waiting = &mut self.state.queues.get_mut(index)?.departures.waiting;
+        let waiting = &mut self
+            .state
+            .queues
+            .get_mut(index)?
+            .pending_dead_letters
+            .waiting;
         if !waiting.is_retrying() {
             return None;
         }
         let mut work = 0;
         if let Some((position, waiter)) = waiting.next(cx.now)
-            && let Err(problem) = self.send(cx, index, waiter, &mut self.atomic_room(), &mut work)
+            && let Err(problem) = self.send(cx, index, waiter, &mut self.atomic_budget(), &mut work)
         {
-            let waiting = &mut self.state.queues.at_mut(index).departures.waiting;
+            let waiting = &mut self.state.queues.at_mut(index).pending_dead_letters.waiting;
             waiting.on_failed(position, problem, work.max(1));
             self.keep_waiting(cx, index, waiter, problem);
         }
@@ -309,7 +327,7 @@ impl Engine {
                 self.atomic.note_touched(index);
             }
         }
-        let waiting = &mut self.state.queues.at_mut(index).departures.waiting;
+        let waiting = &mut self.state.queues.at_mut(index).pending_dead_letters.waiting;
         waiting.insert(entry.position, waiter);
         self.touch(index);
     }
@@ -320,7 +338,7 @@ impl Engine {
         cx: &mut Cx<'_>,
         index: QueueIndex,
         Waiter { slot, reason, .. }: Waiter,
-        room: &mut Room,
+        room: &mut AtomicBudget,
         work: &mut usize,
     ) -> Result<(), DeadLetterProblem> {
         self.finish_store(cx);
@@ -343,7 +361,7 @@ impl Engine {
         };
         let addressed = self.address(cx, &source, room, work)?;
         self.count_sent(index, &addressed);
-        let waiting = &mut self.state.queues.at_mut(index).departures.waiting;
+        let waiting = &mut self.state.queues.at_mut(index).pending_dead_letters.waiting;
         waiting.on_sent(entry.position);
         let new = source.incoming(&addressed.letter);
         let step = |engine: &mut Self, cx: &mut Cx<'_>| {
@@ -374,7 +392,7 @@ impl Engine {
         count: u64,
     ) {
         if fate == DeadLetterFate::Dropped {
-            self.state.queues.at_mut(index).departures.dropped += count;
+            self.state.queues.at_mut(index).pending_dead_letters.dropped += count;
         }
         let identity = &self.state.queues.at(index).identity();
         let report = DeadLetterReport {
@@ -445,7 +463,7 @@ impl Engine {
             stays_on_disk: false,
         };
         let mut work = refused.content.len() / WORK_BYTES;
-        match self.address(cx, &source, &mut self.atomic_room(), &mut work) {
+        match self.address(cx, &source, &mut self.atomic_budget(), &mut work) {
             Ok(addressed) => {
                 self.count_sent(index, &addressed);
                 let new = source.incoming(&addressed.letter);

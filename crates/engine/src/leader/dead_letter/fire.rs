@@ -7,10 +7,14 @@ use tanda_wire::firemq::{RawMap, Value};
 use tanda_wire::mapping::FireMessage;
 
 use super::death::{DEATHS, Death, FIRST, History, LAST, NewDeath};
-use super::{Burial, Buried};
+use super::{DeathContext, RewrittenProperties};
 
 /// Rewrites a message's properties for dead-lettering.
-pub(super) fn bury(raw: &[u8], (routing_key, is_ours): (&str, bool), it: &Burial<'_>) -> Buried {
+pub(super) fn rewrite_properties(
+    raw: &[u8],
+    (routing_key, has_broker_history): (&str, bool),
+    it: &DeathContext<'_>,
+) -> RewrittenProperties {
     let FireMessage {
         persistent,
         props,
@@ -20,7 +24,7 @@ pub(super) fn bury(raw: &[u8], (routing_key, is_ours): (&str, bool), it: &Burial
     let keys = vec![routing_key.to_owned()];
     let fields = props.fields();
     let expiration_ms = fields.expiration_ms;
-    let mut history = if is_ours {
+    let mut history = if has_broker_history {
         read(headers)
     } else {
         History::default()
@@ -45,11 +49,11 @@ pub(super) fn bury(raw: &[u8], (routing_key, is_ours): (&str, bool), it: &Burial
     }
     writer.finish();
     let head = FireMessage::head(persistent, out.len() - 4);
-    if let Some(place) = out.first_chunk_mut::<4>() {
-        *place = head;
+    if let Some(location) = out.first_chunk_mut::<4>() {
+        *location = head;
     }
-    write(&mut out, headers, (&history, &new), is_ours);
-    Buried {
+    write(&mut out, headers, (&history, &new), has_broker_history);
+    RewrittenProperties {
         properties: out,
         keys,
         persistent: Some(persistent),
@@ -114,10 +118,11 @@ fn write(
     out: &mut Vec<u8>,
     headers: RawMap<'_>,
     (history, new): (&History, &NewDeath<'_>),
-    is_ours: bool,
+    has_broker_history: bool,
 ) {
-    let is_dropped =
-        |key: &str| key == DEATHS || LAST.contains(&key) || (!is_ours && FIRST.contains(&key));
+    let is_dropped = |key: &str| {
+        key == DEATHS || LAST.contains(&key) || (!has_broker_history && FIRST.contains(&key))
+    };
     let mut writer = MapWriter::begin(out);
     for (key, value) in headers {
         // Keep non-string keys too.
@@ -131,7 +136,7 @@ fn write(
     }
     deaths.finish();
     let values = [new.exchange, new.queue, new.reason.name()];
-    if !is_ours {
+    if !has_broker_history {
         for (name, value) in FIRST.iter().zip(values) {
             writer.entry(name, &Value::Str(value));
         }

@@ -6,9 +6,9 @@ use crate::leader::Cx;
 use crate::leader::atomic::tests::Memory;
 use crate::leader::publish::incoming::Incoming;
 use crate::record::queue::Role;
-use crate::state::queue::entries::Place;
+use crate::state::queue::entries::Location;
 use crate::{
-    AdminRequest, ConnId, ConnLimits, Engine, EngineConfig, Event, Lsn, MaxLength, MessagePlace,
+    AdminRequest, ConnId, ConnLimits, Engine, EngineConfig, Event, Lsn, MaxLength, MessageStatus,
     Output, Overflow, PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget,
     QueueSpec, Replica, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span,
     SubId, SubscribeSpec,
@@ -175,7 +175,7 @@ impl World {
         let queue = self.engine.state.queues.at(index);
         let slots = queue.slots_in_order();
         let mut slots = slots.iter();
-        let leased = slots.find(|slot| queue.entries.at(**slot).place == Place::Leased);
+        let leased = slots.find(|slot| queue.entries.at(**slot).location == Location::Leased);
         let id = queue.entries.at(*leased.expect("a lease")).id;
         SettleBatch {
             items: vec![SettleItem {
@@ -216,7 +216,7 @@ impl World {
     }
 
     /// The state of the queue's only message.
-    fn place(&mut self, name: &str) -> MessagePlace {
+    fn location(&mut self, name: &str) -> MessageStatus {
         let index = self
             .engine
             .state
@@ -230,10 +230,10 @@ impl World {
             journal: &mut self.journal,
             out,
         };
-        self.engine.place_of(cx, index, slots[0])
+        self.engine.status_of(cx, index, slots[0])
     }
 
-    fn figures(&self, name: &str) -> (u64, u64, u64) {
+    fn stats(&self, name: &str) -> (u64, u64, u64) {
         let index = self
             .engine
             .state
@@ -241,7 +241,7 @@ impl World {
             .find_in(crate::VhostId::DEFAULT, name)
             .unwrap();
         let counts = self.engine.state.queues.at(index).counts();
-        (counts.depth, counts.departing, counts.dead_lettered)
+        (counts.depth, counts.dead_lettering, counts.dead_lettered)
     }
 
     /// The messages of a new engine after replaying the log.
@@ -258,7 +258,7 @@ impl World {
     }
 }
 
-fn died() -> World {
+fn world_with_leased_message() -> World {
     let mut w = world(&["in", "dead"], &[("in", Some("dead"))]);
     w.publish("in", "m", None);
     w.subscribe("in");
@@ -266,13 +266,13 @@ fn died() -> World {
 }
 
 #[test]
-fn a_rejected_message_is_stored_elsewhere_and_leaves_in_one_record() {
-    let mut w = died();
+fn a_rejected_message_is_dead_lettered_in_one_record() {
+    let mut w = world_with_leased_message();
     let records = w.journal.records.len();
     let batch = w.reject("in");
     w.settle(batch);
     assert_eq!(w.messages(), ["dead: m, in rejected 1"]);
-    assert_eq!(w.figures("in"), (0, 0, 1));
+    assert_eq!(w.stats("in"), (0, 0, 1));
     assert_eq!(w.journal.records.len(), records + 1);
     assert_eq!(w.replayed(), ["dead: m, in rejected 1"]);
     w.journal.records.pop_last();
@@ -280,8 +280,8 @@ fn a_rejected_message_is_stored_elsewhere_and_leaves_in_one_record() {
 }
 
 #[test]
-fn a_transaction_takes_its_dead_letters_with_it() {
-    let mut w = died();
+fn a_transaction_includes_its_dead_letters() {
+    let mut w = world_with_leased_message();
     let records = w.journal.records.len();
     let settle = w.reject("in");
     w.handle(Request::Transaction {
@@ -296,20 +296,20 @@ fn a_transaction_takes_its_dead_letters_with_it() {
 #[test]
 fn a_message_that_cannot_be_read_or_stored_now_stays() {
     for full in [false, true] {
-        let mut w = died();
+        let mut w = world_with_leased_message();
         w.journal.is_unreadable = !full;
         w.engine.set_storage_full(full);
         let batch = w.reject("in");
         w.settle(batch);
         assert_eq!(w.messages(), ["in: m"]);
-        assert_eq!(w.figures("in"), (0, 1, 0));
+        assert_eq!(w.stats("in"), (0, 1, 0));
         assert_eq!(
-            w.place("in"),
-            MessagePlace::Departing { reason: "rejected" }
+            w.location("in"),
+            MessageStatus::DeadLettering { reason: "rejected" }
         );
         w.run();
         w.advance(999);
-        assert_eq!(w.figures("in"), (0, 1, 0));
+        assert_eq!(w.stats("in"), (0, 1, 0));
         w.journal.is_unreadable = false;
         w.engine.set_storage_full(false);
         // After a restart the message is still in its source queue.
@@ -320,7 +320,7 @@ fn a_message_that_cannot_be_read_or_stored_now_stays() {
 }
 
 #[test]
-fn an_expired_message_goes_there_too() {
+fn an_expired_message_is_dead_lettered() {
     let mut w = world(&["in", "dead"], &[("in", Some("dead"))]);
     w.publish("in", "m", Some(1_000));
     w.publish("in", "n", Some(0));
@@ -335,7 +335,7 @@ fn an_expired_message_goes_there_too() {
 }
 
 #[test]
-fn what_is_over_the_length_goes_there_too() {
+fn overflow_is_dead_lettered() {
     let mut w = world(&["short", "dead"], &[("short", Some("dead"))]);
     w.publish("short", "m", None);
     w.publish("short", "n", None);
@@ -369,7 +369,7 @@ fn what_is_over_the_length_goes_there_too() {
 }
 
 #[test]
-fn a_circle_without_a_rejection_ends() {
+fn a_cycle_without_a_rejection_ends() {
     let rules = [("a", Some("b")), ("b", Some("a"))];
     let mut w = world(&["a", "b"], &rules);
     for (name, _) in rules {
@@ -413,24 +413,25 @@ fn a_circle_without_a_rejection_ends() {
     let queue = w.engine.state.queues.at_mut(a);
     let lane = queue.entries.at(slot).lane;
     queue.lanes.take_first(&queue.state.entries, lane);
-    w.engine.die(cx, a, &[slot], Reason::Expired);
+    w.engine
+        .dead_letter_messages(cx, a, &[slot], Reason::Expired);
     w.run();
     assert_eq!(w.messages(), ["b: m, a expired 2, b rejected 1"]);
 }
 
 #[test]
-fn many_go_in_bounded_steps() {
+fn dead_lettering_runs_in_bounded_passes() {
     let mut w = world(&["in", "dead"], &[("in", Some("dead"))]);
     for n in 0..600 {
         w.publish("in", &n.to_string(), Some(1_000));
     }
     w.now = w.now.after_ms(1_000);
     let out = &mut Vec::new();
-    let mut departing = Vec::new();
+    let mut dead_lettering = Vec::new();
     while w.engine.run(w.now, &mut w.journal, out) {
-        departing.push(w.figures("in").1);
+        dead_lettering.push(w.stats("in").1);
     }
-    assert_eq!(departing, [344, 88]);
-    assert_eq!(w.figures("in"), (0, 0, 600));
-    assert_eq!(w.figures("dead").0, 600);
+    assert_eq!(dead_lettering, [344, 88]);
+    assert_eq!(w.stats("in"), (0, 0, 600));
+    assert_eq!(w.stats("dead").0, 600);
 }

@@ -47,7 +47,7 @@ pub(crate) struct Death<'a> {
 
 /// Input to the protocol-specific property rewriting.
 #[derive(Clone, Copy, Debug)]
-struct Burial<'a> {
+struct DeathContext<'a> {
     reason: Reason,
     at: Millis,
     queue: &'a str,
@@ -56,7 +56,7 @@ struct Burial<'a> {
     routing_key: Option<&'a str>,
 }
 
-struct Buried {
+struct RewrittenProperties {
     properties: Vec<u8>,
     /// The original routing keys.
     keys: Vec<String>,
@@ -88,7 +88,7 @@ pub(crate) struct DeadLetter {
 impl DeadLetter {
     pub(crate) fn new(content: Content<'_>, id: MessageId, death: &Death<'_>) -> Self {
         let copies = Copies::of(content);
-        let is_ours = copies.is_some();
+        let has_broker_history = copies.is_some();
         let copies = copies.filter(|_| death.reason != Reason::Rejected);
         let copies = copies.unwrap_or(Copies::ONE);
         let (form, exchange, key, properties) = match content.form() {
@@ -107,23 +107,23 @@ impl DeadLetter {
                 (Form::Amqp, "", death.queue, amqp::of_fila(headers, id))
             }
         };
-        let burial = Burial {
+        let burial = DeathContext {
             reason: death.reason,
             at: death.at,
             queue: death.queue,
             exchange,
             routing_key: death.routing_key,
         };
-        let how = (key, is_ours);
-        let Buried {
+        let how = (key, has_broker_history);
+        let RewrittenProperties {
             properties,
             keys,
             persistent,
             priority,
             history,
         } = match form {
-            Form::Fire => fire::bury(&properties, how, &burial),
-            Form::Fila | Form::Amqp => amqp::bury(&properties, how, &burial),
+            Form::Fire => fire::rewrite_properties(&properties, how, &burial),
+            Form::Fila | Form::Amqp => amqp::rewrite_properties(&properties, how, &burial),
         };
         let payload = content.payload().unwrap_or_default();
         let mut bytes = Vec::with_capacity(payload.len() + properties.len() + 64);

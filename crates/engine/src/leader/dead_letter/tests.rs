@@ -82,7 +82,7 @@ fn stored(letter: &DeadLetter) -> Vec<u8> {
 }
 
 #[test]
-fn a_message_of_amqp_keeps_all_else_and_gets_its_history() {
+fn an_amqp_message_gains_history_and_keeps_its_properties() {
     let content = amqp_content();
     let content = Content::new(Form::Amqp, &content);
     let letter = DeadLetter::new(content, MessageId(1), &death("q", Reason::Expired, None));
@@ -173,7 +173,7 @@ fn a_message_without_properties_gets_headers() {
 }
 
 #[test]
-fn bytes_that_nobody_can_read_do_no_harm() {
+fn malformed_properties_are_tolerated() {
     // The second header entry is truncated.
     let mut headers = Vec::new();
     TableWriter::new(&mut headers).value(ShortStr::clip("a"), &Value::text("1"));
@@ -199,7 +199,7 @@ fn bytes_that_nobody_can_read_do_no_harm() {
 }
 
 #[test]
-fn a_message_of_fila_becomes_one_of_amqp() {
+fn a_fila_dead_letter_is_converted_to_amqp() {
     let id = MessageId::from_bytes([
         0x01, 0x8b, 0xcf, 0xe5, 0x6c, 0x40, 0x70, 0, 0x80, 0, 0, 0, 0, 0, 0, 1,
     ]);
@@ -224,7 +224,7 @@ fn a_message_of_fila_becomes_one_of_amqp() {
 }
 
 #[test]
-fn a_message_of_firemq_gets_its_history_as_maps() {
+fn a_firemq_message_gets_its_history_as_maps() {
     let mut properties = vec![0; 4];
     let mut props = MapWriter::begin(&mut properties);
     props.entry("expiration", &FireValue::Uint(60_000));

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::consumers::Standing;
+use super::consumers::ConsumerState;
 use crate::api::ids::QueueIndex;
 use crate::leader::queue::Queue;
-use crate::state::queue::entries::{Place, Slot};
+use crate::state::queue::entries::{Location, Slot};
 use crate::{Engine, LeaseMode};
 
 impl Engine {
@@ -26,19 +26,19 @@ impl Engine {
             );
         }
         let held = held_by_number(queue);
-        for consumer in queue.consumers.iter().chain(&queue.kept) {
-            let is_kept = queue.kept.contains(consumer);
+        for consumer in queue.consumers.iter().chain(&queue.cancelled) {
+            let is_kept = queue.cancelled.contains(consumer);
             let it = self.consumers.at(*consumer);
             assert!(it.is_some(), "{name} refers to a removed consumer");
             let Some(it) = it else { continue };
-            assert_eq!(it.standing != Standing::Live, is_kept, "{name}: standing");
+            assert_eq!(it.state != ConsumerState::Live, is_kept, "{name}: standing");
             let is_there = queue.turns.iter().any(|other| other == *consumer);
             assert_eq!(
                 it.is_ready, is_there,
                 "{name}: scheduling state of consumer {consumer}"
             );
             let slots = held.get(&it.number).map_or(&[][..], Vec::as_slice);
-            if it.terms.lease == LeaseMode::Timed {
+            if it.options.lease == LeaseMode::Timed {
                 assert_eq!(
                     it.holds.len(),
                     0,
@@ -66,24 +66,23 @@ impl Engine {
                 );
             }
             let is_watched = it
-                .alarm
-                .is_some_and(|at| self.agenda.alarms.contains(&(at, *consumer)));
-            let is_limited = it.terms.ack_timeout_ms.is_some() && it.holds.len() > 0;
+                .ack_timer
+                .is_some_and(|at| self.agenda.ack_timers.contains(&(at, *consumer)));
+            let is_limited = it.options.ack_timeout_ms.is_some() && it.holds.len() > 0;
             assert!(
                 is_watched || !is_limited,
                 "{name}: an acknowledgement timeout has no timer"
             );
         }
         let both = [queue.active, queue.exclusive];
-        let known = both
-            .into_iter()
-            .flatten()
-            .all(|consumer| queue.consumers.contains(&consumer) || queue.kept.contains(&consumer));
+        let known = both.into_iter().flatten().all(|consumer| {
+            queue.consumers.contains(&consumer) || queue.cancelled.contains(&consumer)
+        });
         assert!(
             known,
             "{name}: the active or exclusive consumer was removed"
         );
-        let idle = queue.has_single_active() && queue.active.is_none() && !queue.hands_over;
+        let idle = queue.has_single_active() && queue.active.is_none() && !queue.awaits_handover;
         assert!(
             !idle || queue.consumers.is_empty(),
             "{name}: no active consumer"
@@ -101,7 +100,7 @@ fn held_by_number(queue: &Queue) -> BTreeMap<u64, Vec<Slot>> {
     let mut held: BTreeMap<u64, Vec<Slot>> = BTreeMap::new();
     for slot in queue.entries.live_slots(0, queue.entries.slots()) {
         let entry = queue.entries.at(slot);
-        if entry.place == Place::Leased
+        if entry.location == Location::Leased
             && let Some(lease) = queue.leases.find(entry.id)
         {
             held.entry(lease.consumer).or_default().push(slot);

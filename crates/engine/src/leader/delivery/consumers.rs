@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use ahash::RandomState;
 use hashbrown::HashMap;
 
-use super::Taker;
-use super::unacked::Holds;
+use super::Recipient;
+use super::unacked::Unacked;
 use crate::api::ids::QueueIndex;
 use crate::{
     ConnId, ConnLimits, FrameLimit, LeaseMode, Millis, PoolChange, QueueId, SubId, ThrottleSpec,
@@ -40,7 +40,7 @@ pub(crate) struct Once {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum ConsumerState {
     /// An active subscription.
     Live,
     /// A cancelled subscription with unacknowledged messages.
@@ -60,8 +60,8 @@ pub(crate) struct Consumer {
     pub(crate) number: u64,
     /// `None` = unlimited.
     pub(crate) credit: Option<u32>,
-    pub(crate) terms: Terms,
-    pub(crate) standing: Standing,
+    pub(crate) options: ConsumerOptions,
+    pub(crate) state: ConsumerState,
     /// The connection's delivery count at this consumer's last delivery; 0 = none yet.
     pub(crate) last_delivery: u64,
     /// Whether the consumer is in its queue's `turns`.
@@ -69,9 +69,9 @@ pub(crate) struct Consumer {
     /// Index of the consumer's batch in this pass; `NIL` = none.
     pub(crate) batch: u32,
     /// Messages whose lease ends with the connection.
-    pub(crate) holds: Holds,
+    pub(crate) holds: Unacked,
     /// When to next check the acknowledgement timeout.
-    pub(crate) alarm: Option<Millis>,
+    pub(crate) ack_timer: Option<Millis>,
 }
 
 /// All connections and subscriptions.
@@ -120,8 +120,8 @@ impl Consumers {
         });
         let before = self.by_conn.insert(conn, number);
         assert!(before.is_none(), "{conn:?} connects twice");
-        if let Some(place) = self.conns.get_mut(number as usize) {
-            *place = Some(fresh);
+        if let Some(location) = self.conns.get_mut(number as usize) {
+            *location = Some(fresh);
         }
     }
 
@@ -158,17 +158,17 @@ impl Consumers {
 
     /// Returns a scheduled consumer's delivery parameters, or marks it not ready if it cannot take
     /// a message.
-    pub(crate) fn ready(&mut self, consumer: u32) -> Option<Taker> {
+    pub(crate) fn ready(&mut self, consumer: u32) -> Option<Recipient> {
         let (it, conn) = self.with_conn(consumer)?;
         if !it.can_take(conn) {
             it.is_ready = false;
             return None;
         }
-        Some(Taker {
+        Some(Recipient {
             number: it.number,
-            lease: it.terms.lease,
-            frame_limit: it.terms.frame_limit,
-            lease_ms: it.terms.once.and_then(|once| once.lease_ms),
+            lease: it.options.lease,
+            frame_limit: it.options.frame_limit,
+            lease_ms: it.options.once.and_then(|once| once.lease_ms),
         })
     }
 
@@ -177,9 +177,12 @@ impl Consumers {
     }
 
     /// The connection's waiting one-shot consumers.
-    pub(crate) fn asking_of(&self, conn: ConnId) -> Vec<u32> {
+    pub(crate) fn one_shot_consumers_of(&self, conn: ConnId) -> Vec<u32> {
         let all = self.conn(conn).map_or(&[][..], |it| &it.consumers);
-        let asks = |consumer: &u32| self.at(*consumer).is_some_and(|it| it.terms.once.is_some());
+        let asks = |consumer: &u32| {
+            self.at(*consumer)
+                .is_some_and(|it| it.options.once.is_some())
+        };
         all.iter().copied().filter(asks).collect()
     }
 
@@ -192,7 +195,7 @@ impl Consumers {
         &mut self,
         sub: SubId,
         queue: QueueIndex,
-        (terms, standing): (Terms, Standing),
+        (options, state): (ConsumerOptions, ConsumerState),
     ) -> (u32, u64) {
         let number = self.next_number;
         self.next_number += 1;
@@ -201,13 +204,13 @@ impl Consumers {
             conn: self.by_conn.get(&sub.conn).copied().unwrap_or(u32::MAX),
             queue,
             number,
-            credit: terms.credit,
-            terms,
-            standing,
+            credit: options.credit,
+            options,
+            state,
             is_ready: false,
             batch: u32::MAX,
-            holds: Holds::default(),
-            alarm: None,
+            holds: Unacked::default(),
+            ack_timer: None,
             last_delivery: 0,
         };
         let index = if let Some(index) = self.free.pop() {
@@ -225,12 +228,12 @@ impl Consumers {
             index
         };
         self.by_number.insert(number, index);
-        if standing == Standing::Live {
+        if state == ConsumerState::Live {
             self.by_sub.insert(sub, index);
         }
         if let Some(conn) = self.conn_mut(sub.conn) {
             conn.consumers.push(index);
-            conn.subscriptions += u32::from(standing == Standing::Live);
+            conn.subscriptions += u32::from(state == ConsumerState::Live);
         }
         (index, number)
     }
@@ -240,7 +243,7 @@ impl Consumers {
         let Some((it, conn)) = self.with_conn(consumer) else {
             return;
         };
-        it.standing = Standing::Kept;
+        it.state = ConsumerState::Kept;
         it.credit = Some(0);
         conn.subscriptions -= 1;
         let sub = it.sub;
@@ -249,7 +252,7 @@ impl Consumers {
 
     pub(crate) fn remove(&mut self, consumer: u32) -> Option<Consumer> {
         let it = self.slots.get_mut(consumer as usize)?.take()?;
-        let is_live = it.standing == Standing::Live;
+        let is_live = it.state == ConsumerState::Live;
         self.by_number.remove(&it.number);
         if is_live {
             self.by_sub.remove(&it.sub);
@@ -267,7 +270,7 @@ impl Consumers {
 
 /// Subscription options.
 #[derive(Clone, Debug)]
-pub(crate) struct Terms {
+pub(crate) struct ConsumerOptions {
     /// Initial credit; `None` = unlimited.
     pub(crate) credit: Option<u32>,
     pub(crate) lease: LeaseMode,
@@ -284,9 +287,9 @@ pub(crate) struct Terms {
     pub(crate) throttles: Box<[ThrottleSpec]>,
 }
 
-impl Terms {
+impl ConsumerOptions {
     /// The consumer's scheduling class in its queue.
-    pub(crate) const fn place_in_line(&self) -> (i32, FrameLimit) {
+    pub(crate) const fn scheduling_class(&self) -> (i32, FrameLimit) {
         (self.priority, self.frame_limit)
     }
 }
@@ -296,7 +299,10 @@ impl Consumer {
     pub(crate) fn can_take(&self, conn: &Conn) -> bool {
         self.credit != Some(0)
             && conn.has_room()
-            && self.terms.pool.is_none_or(|pool| conn.pool_has_room(pool))
+            && self
+                .options
+                .pool
+                .is_none_or(|pool| conn.pool_has_room(pool))
     }
 
     /// Charges one delivery.
@@ -304,18 +310,18 @@ impl Consumer {
         conn.deliveries += 1;
         self.last_delivery = conn.deliveries;
         self.credit = self.credit.map(|left| left.saturating_sub(1));
-        if let Some(pool) = self.terms.pool {
+        if let Some(pool) = self.options.pool {
             conn.change_pool(pool, PoolChange::Add(-1));
         }
     }
 
     /// Refunds `count` deliveries that were never sent. Cancelled consumers and getters regain only
     /// pool credit.
-    pub(crate) fn give_credit(&mut self, conn: &mut Conn, count: u32) {
-        if self.standing == Standing::Live {
+    pub(crate) fn refund_credit(&mut self, conn: &mut Conn, count: u32) {
+        if self.state == ConsumerState::Live {
             self.credit = self.credit.map(|left| left.saturating_add(count));
         }
-        if let Some(pool) = self.terms.pool {
+        if let Some(pool) = self.options.pool {
             conn.change_pool(pool, PoolChange::Add(i64::from(count)));
         }
     }

@@ -27,7 +27,7 @@ impl Engine {
         }
         let mut reads = READS_MAX;
         let mut slots = Vec::new();
-        let room = self.state.queues.at(index).departures.room();
+        let room = self.state.queues.at(index).pending_dead_letters.room();
         for _ in 0..budget.min(room) {
             match self.state.queues.at_mut(index).take_expired(until) {
                 Expired::Message(slot) => {
@@ -43,7 +43,7 @@ impl Engine {
             }
         }
         self.state.queues.at_mut(index).expired += slots.len() as u64;
-        self.die(cx, index, &slots, Reason::Expired);
+        self.dead_letter_messages(cx, index, &slots, Reason::Expired);
     }
 
     /// Registers a message published at `at` that must be delivered immediately or expire.

@@ -3,11 +3,11 @@
 //! A connection's unacknowledged fetched messages belong to a pseudo-consumer, one per queue, that
 //! exists while it holds any.
 
-use super::consumers::{Standing, Terms};
-use super::{PassScratch, Picked, Taker, add_item, new_batch};
+use super::consumers::{ConsumerOptions, ConsumerState};
+use super::{PassScratch, Picked, Recipient, add_item, new_batch};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
-use crate::state::queue::entries::{Flags, Place};
+use crate::state::queue::entries::{Flags, Location};
 use crate::{
     ConnId, DeliveryBatch, Engine, Event, FrameLimit, GetError, GetSpec, Got, LeaseMode, Lsn,
     PoolChange, ReplyTo, SubId, Take, TopologyCode,
@@ -41,13 +41,13 @@ impl Engine {
                     let to = (reply, spec.frame_limit);
                     return self.pop(cx, index, to, (max, lease_ms, wait_ms));
                 }
-                Take::Look { max } => {
-                    let batch = self.look(cx, index, max);
-                    self.shown(index, batch)
+                Take::PeekNext { max } => {
+                    let batch = self.peek(cx, index, max);
+                    self.peek_reply(index, batch)
                 }
                 Take::Oldest => {
-                    let batch = self.look_at_oldest(cx, index);
-                    self.shown(index, batch)
+                    let batch = self.peek_oldest(cx, index);
+                    self.peek_reply(index, batch)
                 }
                 Take::NoAck => {
                     // A possibly oversized message is held until its session has sent it.
@@ -74,7 +74,7 @@ impl Engine {
     }
 
     /// The reply to a peek.
-    fn shown(
+    fn peek_reply(
         &self,
         index: QueueIndex,
         batch: Option<DeliveryBatch>,
@@ -92,7 +92,7 @@ impl Engine {
         (lease, frame_limit): (LeaseMode, FrameLimit),
     ) -> (Lsn, Got) {
         self.state.queues.at_mut(index).used_at = cx.now;
-        let taker = Taker {
+        let recipient = Recipient {
             number: getter.map_or(0, |(_, number)| number),
             lease,
             frame_limit,
@@ -100,7 +100,7 @@ impl Engine {
         };
         let mut pass = core::mem::take(&mut self.pass);
         pass.allow_reads();
-        let batch = self.get_one(cx, index, taker, &mut pass);
+        let batch = self.get_one(cx, index, recipient, &mut pass);
         let after = self.write_leases(cx, index, &mut pass);
         self.pass = pass;
         if let (Some(batch), Some(conn)) = (&batch, self.consumers.conn_mut(reply.conn)) {
@@ -121,7 +121,7 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        taker: Taker,
+        recipient: Recipient,
         pass: &mut PassScratch,
     ) -> Option<DeliveryBatch> {
         /// Maximum individually throttled messages to skip.
@@ -131,7 +131,7 @@ impl Engine {
             return None;
         }
         for _ in 0..STEPS_MAX {
-            match self.pick_for(cx, index, taker, pass) {
+            match self.pick_for(cx, index, recipient, pass) {
                 Picked::Again => {}
                 Picked::InPage(lane) if pass.reads > 0 => {
                     pass.reads -= 1;
@@ -144,18 +144,18 @@ impl Engine {
                     expires_at,
                 } => {
                     let queue = self.state.queues.at(index);
-                    let mut batch = new_batch(queue, taker.number, (cx.now, expires_at));
+                    let mut batch = new_batch(queue, recipient.number, (cx.now, expires_at));
                     batch.throttled = permit != 0;
                     add_item(queue, (slot, permit), &mut batch);
                     let entry = queue.entries.at(slot);
-                    if entry.place != Place::Leased {
+                    if entry.location != Location::Leased {
                         pass.gone.push(slot);
                         return Some(batch);
                     }
                     if !entry.flags.has(Flags::TRANSIENT) {
                         pass.untimed.push(entry.position);
                     }
-                    self.hold(cx.now, taker.number, slot);
+                    self.hold(cx.now, recipient.number, slot);
                     return Some(batch);
                 }
             }
@@ -173,15 +173,15 @@ impl Engine {
             conn: reply.conn,
             token: reply.token,
         };
-        for consumer in &self.state.queues.at(index).kept {
+        for consumer in &self.state.queues.at(index).cancelled {
             if let Some(it) = self.consumers.at(*consumer)
-                && it.standing == Standing::Getter
+                && it.state == ConsumerState::Getter
                 && it.sub.conn == reply.conn
             {
                 return (*consumer, it.number);
             }
         }
-        let terms = Terms {
+        let options = ConsumerOptions {
             credit: Some(0),
             lease: LeaseMode::Connection,
             once: None,
@@ -191,8 +191,10 @@ impl Engine {
             ack_timeout_ms: self.ack_timeout_ms(index, ack_timeout_ms),
             throttles: Box::default(),
         };
-        let getter = self.consumers.insert(sub, index, (terms, Standing::Getter));
-        self.state.queues.at_mut(index).kept.push(getter.0);
+        let getter = self
+            .consumers
+            .insert(sub, index, (options, ConsumerState::Getter));
+        self.state.queues.at_mut(index).cancelled.push(getter.0);
         getter
     }
 

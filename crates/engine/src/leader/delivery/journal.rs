@@ -15,7 +15,7 @@ use crate::{Engine, Millis, QueueId};
 impl Engine {
     /// Journals messages removed from a fast queue on delivery, since their removal record is not
     /// awaited.
-    pub(crate) fn note_gone(&mut self, cx: &mut Cx<'_>, index: QueueIndex, gone: &[Slot]) {
+    pub(crate) fn journal_removed(&mut self, cx: &mut Cx<'_>, index: QueueIndex, gone: &[Slot]) {
         let queue = self.state.queues.at(index);
         let entries = gone.iter().map(|slot| queue.entries.at(*slot));
         let durable = entries.filter(|entry| !entry.flags.has(Flags::TRANSIENT));
@@ -26,12 +26,16 @@ impl Engine {
         positions.sort_unstable();
         let id = queue.identity().id;
         self.put_delivered(cx, id, &positions);
-        cx.journal.note_deliveries(&self.record);
+        cx.journal.journal_deliveries(&self.record);
     }
 
     /// Copies deliveries known only from the delivery journal into the log.
-    pub(crate) fn write_noted(&mut self, cx: &mut Cx<'_>, noted: BTreeMap<QueueIndex, Vec<u64>>) {
-        for (index, mut positions) in noted {
+    pub(crate) fn write_journaled(
+        &mut self,
+        cx: &mut Cx<'_>,
+        journaled: BTreeMap<QueueIndex, Vec<u64>>,
+    ) {
+        for (index, mut positions) in journaled {
             let id = self.state.queues.at(index).identity().id;
             positions.sort_unstable();
             for positions in positions.chunks(POSITIONS_MAX) {

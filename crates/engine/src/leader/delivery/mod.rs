@@ -31,7 +31,7 @@ use super::throttle::wanted::Scratch;
 use crate::api::ids::QueueIndex;
 use crate::record::{Kind, begin, put_positions};
 use crate::state::messages::LeaseChange;
-use crate::state::queue::entries::{Flags, Place, Slot};
+use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::{
     DeliveryBatch, DeliveryDurability, DeliveryItem, Engine, Event, FrameLimit, Got, LeaseMode,
     Lsn, Millis, Ordering, Span, SubId,
@@ -48,7 +48,7 @@ pub(crate) struct PassScratch {
     /// Positions leased without a timeout.
     pub(crate) untimed: Vec<u64>,
     /// Expiry times and positions of leases with a client-chosen duration.
-    asked: Vec<(Millis, u64)>,
+    custom_leases: Vec<(Millis, u64)>,
     /// One-shot consumers that were served.
     served: Vec<u32>,
     /// Messages removed on delivery.
@@ -60,7 +60,7 @@ pub(crate) struct PassScratch {
 
 /// The consumer that a message is taken for.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Taker {
+pub(crate) struct Recipient {
     /// The consumer's number; irrelevant without a lease.
     pub(crate) number: u64,
     pub(crate) lease: LeaseMode,
@@ -154,12 +154,12 @@ impl Engine {
         let remaining = self.state.queues.at(index).depth();
         for open in pass.batches.drain(..) {
             let (token, batch) = (open.sub.token, open.batch);
-            let mut asked_once = false;
+            let mut is_one_shot = false;
             if let Some(it) = self.consumers.at_mut(open.consumer) {
                 it.batch = u32::MAX;
-                asked_once = it.terms.once.is_some();
+                is_one_shot = it.options.once.is_some();
             }
-            let event = if asked_once {
+            let event = if is_one_shot {
                 pass.served.push(open.consumer);
                 let batch = Some(batch);
                 let result = Ok(Got { batch, remaining });
@@ -181,11 +181,11 @@ impl Engine {
         let Some(turn) = queue.next_turn() else {
             return Served::Nothing;
         };
-        let Some(taker) = self.consumers.ready(turn.consumer) else {
+        let Some(recipient) = self.consumers.ready(turn.consumer) else {
             queue.turns.pop(turn);
             return Served::One;
         };
-        match self.pick_for(cx, index, taker, pass) {
+        match self.pick_for(cx, index, recipient, pass) {
             Picked::Again => Served::One,
             Picked::InPage(lane) => Served::InPage(lane),
             Picked::Nothing => Served::Nothing,
@@ -205,12 +205,12 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        taker: Taker,
+        recipient: Recipient,
         pass: &mut PassScratch,
     ) -> Picked {
         let throttled = self.state.queues.at(index).throttled.is_any();
         if throttled {
-            match self.admit(cx, (index, taker.frame_limit), &mut pass.throttle) {
+            match self.admit(cx, (index, recipient.frame_limit), &mut pass.throttle) {
                 Admission::Go => {}
                 Admission::Again => return Picked::Again,
                 Admission::InPage(lane) => return Picked::InPage(lane),
@@ -218,7 +218,7 @@ impl Engine {
             }
         }
         let queue = self.state.queues.at_mut(index);
-        let (expires_at, taken) = queue.take_for(taker, cx.now);
+        let (expires_at, taken) = queue.take_for(recipient, cx.now);
         let slot = match taken {
             Taken::Message(slot) => slot,
             Taken::InPage(lane) => return Picked::InPage(lane),
@@ -253,22 +253,22 @@ impl Engine {
             return;
         };
         let entry = queue.entries.at(slot);
-        let mut alarm = None;
+        let mut ack_timer = None;
         let durable = !entry.flags.has(Flags::TRANSIENT);
-        match it.terms.lease {
-            LeaseMode::Timed if durable && it.terms.once.is_some() => {
-                pass.asked.push((expires_at, entry.position));
+        match it.options.lease {
+            LeaseMode::Timed if durable && it.options.once.is_some() => {
+                pass.custom_leases.push((expires_at, entry.position));
             }
             LeaseMode::Timed if durable => pass.positions.push(entry.position),
             LeaseMode::Timed => {}
-            LeaseMode::NoAck if entry.place != Place::Leased => pass.gone.push(slot),
+            LeaseMode::NoAck if entry.location != Location::Leased => pass.gone.push(slot),
             LeaseMode::Connection | LeaseMode::NoAck => {
                 if durable {
                     pass.untimed.push(entry.position);
                 }
                 it.holds.push(now, slot);
-                let timeout_ms = it.terms.ack_timeout_ms.filter(|_| it.alarm.is_none());
-                alarm = timeout_ms.map(|ms| now.after_ms(ms));
+                let timeout_ms = it.options.ack_timeout_ms.filter(|_| it.ack_timer.is_none());
+                ack_timer = timeout_ms.map(|ms| now.after_ms(ms));
             }
         }
         if pass
@@ -296,8 +296,8 @@ impl Engine {
             it.is_ready = false;
             queue.turns.pop(turn);
         }
-        if let Some(at) = alarm {
-            self.arm_alarm(consumer, at);
+        if let Some(at) = ack_timer {
+            self.arm_ack_timer(consumer, at);
         }
     }
 
@@ -324,7 +324,7 @@ impl Engine {
         let fast = queue.config().durability == DeliveryDurability::Fast;
         if !pass.gone.is_empty() {
             if fast && queue.remembers_deliveries() {
-                self.note_gone(cx, index, &pass.gone);
+                self.journal_removed(cx, index, &pass.gone);
             }
             self.remove_all(cx, index, &pass.gone);
             pass.gone.clear();
@@ -333,7 +333,7 @@ impl Engine {
         if !queue.remembers_deliveries() {
             pass.positions.clear();
             pass.untimed.clear();
-            pass.asked.clear();
+            pass.custom_leases.clear();
         }
         let before = queue.last_lsn;
         self.write_leased(cx, index, pass);
@@ -356,20 +356,22 @@ impl Engine {
         let timed_end = cx.now.after_ms(queue.config().lease_ms);
         let fast = queue.config().durability == DeliveryDurability::Fast;
         let id = queue.identity().id;
-        pass.asked.sort_unstable();
-        let mut asked: Vec<(Millis, Vec<u64>)> = Vec::new();
-        for (end, position) in pass.asked.drain(..) {
-            match asked.last_mut().filter(|last| last.0 == end) {
+        pass.custom_leases.sort_unstable();
+        let mut custom_leases: Vec<(Millis, Vec<u64>)> = Vec::new();
+        for (end, position) in pass.custom_leases.drain(..) {
+            match custom_leases.last_mut().filter(|last| last.0 == end) {
                 Some((_, positions)) => positions.push(position),
-                None => asked.push((end, vec![position])),
+                None => custom_leases.push((end, vec![position])),
             }
         }
-        let asked = asked.iter_mut().map(|(end, positions)| (positions, *end));
+        let custom_leases = custom_leases
+            .iter_mut()
+            .map(|(end, positions)| (positions, *end));
         let others = [
             (&mut pass.positions, timed_end),
             (&mut pass.untimed, Millis::NEVER),
         ];
-        for (positions, end) in others.into_iter().chain(asked) {
+        for (positions, end) in others.into_iter().chain(custom_leases) {
             if positions.is_empty() {
                 continue;
             }
@@ -380,7 +382,7 @@ impl Engine {
             positions.clear();
             let end = self.append(cx);
             if fast {
-                cx.journal.note_deliveries(&self.record);
+                cx.journal.journal_deliveries(&self.record);
             }
             self.state.queues.at_mut(index).last_lsn = end;
         }
@@ -389,28 +391,28 @@ impl Engine {
 
 impl Queue {
     /// Takes the next message for a consumer, with the end of its lease.
-    fn take_for(&mut self, taker: Taker, now: Millis) -> (Millis, Taken) {
-        let expires_at = match taker.lease {
-            LeaseMode::Timed => now.after_ms(taker.lease_ms.unwrap_or(self.config().lease_ms)),
+    fn take_for(&mut self, recipient: Recipient, now: Millis) -> (Millis, Taken) {
+        let expires_at = match recipient.lease {
+            LeaseMode::Timed => now.after_ms(recipient.lease_ms.unwrap_or(self.config().lease_ms)),
             LeaseMode::Connection | LeaseMode::NoAck => Millis::NEVER,
         };
-        let taken = self.take_next(taker.frame_limit);
+        let taken = self.take_next(recipient.frame_limit);
         if let Taken::Message(slot) = taken
-            && self.is_leased_to(taker, slot)
+            && self.is_leased_to(recipient, slot)
         {
-            self.lease(slot, taker.number, now, expires_at);
+            self.lease(slot, recipient.number, now, expires_at);
         }
         (expires_at, taken)
     }
 
     /// A possibly oversized message is leased even in no-ack mode, so that it can be requeued.
-    fn is_leased_to(&self, taker: Taker, slot: Slot) -> bool {
+    fn is_leased_to(&self, recipient: Recipient, slot: Slot) -> bool {
         let entry = self.entries.at(slot);
-        match taker.lease {
+        match recipient.lease {
             LeaseMode::Timed | LeaseMode::Connection => true,
             LeaseMode::NoAck => {
                 let (form, len) = (entry.flags.form(), entry.len);
-                taker.frame_limit.may_be_exceeded(form, len)
+                recipient.frame_limit.may_be_exceeded(form, len)
             }
         }
     }
@@ -451,7 +453,7 @@ pub(crate) fn add_item(
         len: entry.len,
         form: entry.flags.form(),
         has_attributes: entry.flags.has(Flags::ATTRIBUTES),
-        is_leased: entry.place == Place::Leased,
+        is_leased: entry.location == Location::Leased,
         chunk: 0,
         start: 0,
         fairness_key: Span {

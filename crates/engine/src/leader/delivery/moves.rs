@@ -4,7 +4,7 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::record::{Kind, MoveReason, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::{LeaseChange, MessageChange};
-use crate::state::queue::entries::{Flags, Place, Slot};
+use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::{Engine, Millis};
 
 /// A move from one queue to another.
@@ -90,7 +90,7 @@ impl Engine {
     /// Ends a lease without a failure; the message is ready again at its old position.
     pub(crate) fn requeue(&mut self, index: QueueIndex, slot: Slot, change: LeaseChange) {
         self.change_lease(index, slot, change);
-        self.state.queues.at_mut(index).give_back(slot, None);
+        self.state.queues.at_mut(index).requeue(slot, None);
     }
 
     /// Like [`Self::retry`], but returns `None` and changes nothing if the message has used up
@@ -110,7 +110,7 @@ impl Engine {
         let queue = self.state.queues.at(index);
         let entry = queue.entries.at(slot);
         debug_assert!(
-            matches!(entry.place, Place::Leased | Place::Deciding),
+            matches!(entry.location, Location::Leased | Location::Deciding),
             "{} fails without a lease",
             entry.id
         );
@@ -126,7 +126,7 @@ impl Engine {
         self.state
             .queues
             .at_mut(index)
-            .give_back(slot, (delay_ms > 0).then_some(due));
+            .requeue(slot, (delay_ms > 0).then_some(due));
         due
     }
 }

@@ -3,13 +3,13 @@
 //! A one-shot request is scheduled like a subscription that ends after its first delivery, so
 //! waiting is fair in arrival order, also relative to subscriptions.
 
-use super::consumers::{Once, Standing, Terms};
+use super::consumers::{ConsumerOptions, ConsumerState, Once};
 use super::settle::LEASE_MS_MAX;
 use super::{add_item, new_batch};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::paging::READS_MAX;
-use crate::leader::queue::looks::Look;
+use crate::leader::queue::looks::PeekResult;
 use crate::state::queue::entries::Slot;
 use crate::{
     ConnId, DeliveryBatch, Engine, Event, FrameLimit, GetError, Got, Held, LeaseMode, Millis,
@@ -20,7 +20,7 @@ use crate::{
 const EXPIRED_MAX: usize = 1024;
 
 /// A peek stops at the message that reaches this size.
-const SHOWN_BYTES_MAX: u64 = 16 << 20;
+const PEEK_BYTES_MAX: u64 = 16 << 20;
 
 /// How long a non-blocking request may wait for outbound capacity or an expiry backlog.
 const HELD_UP_MS: u64 = 1000;
@@ -40,10 +40,10 @@ impl Engine {
         };
         self.state.queues.at_mut(index).used_at = cx.now;
         if max == 0 || self.consumers.find(sub).is_some() {
-            return self.answer_empty(cx, index, sub);
+            return self.reply_empty(cx, index, sub);
         }
         self.expire_messages(cx, index, cx.now, EXPIRED_MAX);
-        let terms = Terms {
+        let options = ConsumerOptions {
             credit: Some(max),
             lease: LeaseMode::Timed,
             once: Some(Once {
@@ -55,7 +55,9 @@ impl Engine {
             ack_timeout_ms: None,
             throttles: Box::default(),
         };
-        let (consumer, _) = self.consumers.insert(sub, index, (terms, Standing::Live));
+        let (consumer, _) = self
+            .consumers
+            .insert(sub, index, (options, ConsumerState::Live));
         self.state.queues.at_mut(index).consumers.push(consumer);
         self.choose_active(index);
         self.refresh_consumer(consumer);
@@ -76,7 +78,7 @@ impl Engine {
         if wait_ms == 0 {
             self.end_wait(cx, consumer);
         } else {
-            self.arm_alarm(consumer, cx.now.after_ms(wait_ms));
+            self.arm_ack_timer(consumer, cx.now.after_ms(wait_ms));
         }
     }
 
@@ -86,13 +88,13 @@ impl Engine {
             return;
         };
         let (sub, index) = (it.sub, it.queue);
-        self.answer_empty(cx, index, sub);
+        self.reply_empty(cx, index, sub);
         self.end_consumer(cx, consumer, Held::Requeue);
     }
 
     /// Cancels a blocked pop or key-value command.
     pub(crate) fn on_cancel_wait(&mut self, cx: &mut Cx<'_>, reply: ReplyTo) {
-        if self.cancel_keys(cx, reply) {
+        if self.cancel_kv_wait(cx, reply) {
             return;
         }
         let sub = SubId {
@@ -101,7 +103,7 @@ impl Engine {
         };
         let waits = self.consumers.find(sub).filter(|consumer| {
             let it = self.consumers.at(*consumer);
-            it.is_some_and(|it| it.terms.once.is_some())
+            it.is_some_and(|it| it.options.once.is_some())
         });
         if let Some(consumer) = waits {
             self.end_wait(cx, consumer);
@@ -116,7 +118,7 @@ impl Engine {
         mut batch: DeliveryBatch,
     ) {
         // Do not deliver them to another request on the same connection.
-        for consumer in self.consumers.asking_of(conn) {
+        for consumer in self.consumers.one_shot_consumers_of(conn) {
             self.end_consumer(cx, consumer, Held::Requeue);
         }
         for item in &mut batch.items {
@@ -126,7 +128,7 @@ impl Engine {
         self.on_undelivered(cx, conn, &batch);
     }
 
-    fn answer_empty(&self, cx: &mut Cx<'_>, index: QueueIndex, sub: SubId) {
+    fn reply_empty(&self, cx: &mut Cx<'_>, index: QueueIndex, sub: SubId) {
         let queue = self.state.queues.at(index);
         let (batch, remaining) = (None, queue.depth());
         let event = Event::Got {
@@ -144,7 +146,7 @@ impl Engine {
     }
 
     /// Peeks at the messages that would be delivered next.
-    pub(crate) fn look(
+    pub(crate) fn peek(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
@@ -155,17 +157,17 @@ impl Engine {
         for _ in 0..=READS_MAX {
             slots.clear();
             let queue = self.state.queues.at(index);
-            match queue.lanes.look(queue, most, &mut slots) {
-                Look::Done => break,
-                Look::InPage(lane) => self.load_page(cx, index, lane),
+            match queue.lanes.peek(queue, most, &mut slots) {
+                PeekResult::Done => break,
+                PeekResult::InPage(lane) => self.load_page(cx, index, lane),
             }
         }
         self.touch(index);
-        self.show(cx.now, index, &slots)
+        self.peek_batch(cx.now, index, &slots)
     }
 
     /// Peeks at the oldest deliverable message.
-    pub(crate) fn look_at_oldest(
+    pub(crate) fn peek_oldest(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
@@ -183,18 +185,18 @@ impl Engine {
             }
         }
         self.touch(index);
-        self.show(cx.now, index, &slots)
+        self.peek_batch(cx.now, index, &slots)
     }
 
     /// Builds a delivery batch without leases.
-    fn show(&self, now: Millis, index: QueueIndex, slots: &[Slot]) -> Option<DeliveryBatch> {
+    fn peek_batch(&self, now: Millis, index: QueueIndex, slots: &[Slot]) -> Option<DeliveryBatch> {
         let queue = self.state.queues.at(index);
         // This consumer number matches no lease.
         let mut batch = new_batch(queue, u64::MAX, (now, Millis(0)));
         let mut bytes = 0;
         for slot in slots {
             bytes += add_item(queue, (*slot, 0), &mut batch).budget_bytes();
-            if bytes >= SHOWN_BYTES_MAX {
+            if bytes >= PEEK_BYTES_MAX {
                 break;
             }
         }
@@ -203,7 +205,7 @@ impl Engine {
 }
 
 /// The reply to a blocked pop whose queue was deleted.
-pub(crate) const fn queue_gone(token: u32) -> Event {
+pub(crate) const fn queue_deleted_event(token: u32) -> Event {
     Event::Got {
         token,
         result: Err(GetError::NotFound),

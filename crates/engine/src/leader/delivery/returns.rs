@@ -6,7 +6,7 @@
 //! fairness key.
 
 use crate::api::ids::QueueIndex;
-use crate::collections::line::Line;
+use crate::collections::line::ChunkedDeque;
 use crate::leader::Cx;
 use crate::state::queue::entries::Slot;
 use crate::{Engine, Millis, QueueId};
@@ -21,7 +21,7 @@ pub(crate) struct Return {
     /// The ended consumer's number.
     consumer: u64,
     /// The consumer's held messages, including stale entries.
-    held: Line<(Millis, Slot)>,
+    held: ChunkedDeque<(Millis, Slot)>,
 }
 
 impl Engine {
@@ -49,7 +49,7 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        (consumer, held): (u64, &mut Line<(Millis, Slot)>),
+        (consumer, held): (u64, &mut ChunkedDeque<(Millis, Slot)>),
         most: usize,
     ) {
         let queue = self.state.queues.at(index);

@@ -5,7 +5,7 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::queue::leases::Lease;
-use crate::leader::script::answers::{NewAnswer, Owed};
+use crate::leader::script::answers::{PendingItem, ReplyBuilder};
 use crate::leader::script::hooks::Failing;
 use crate::record::{Kind, MoveReason, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::LeaseChange;
@@ -30,7 +30,7 @@ pub(crate) struct SettleScratch {
     /// Messages whose delivery is not counted.
     uncounted: Vec<u64>,
     /// Whether any message was requeued.
-    came_back: bool,
+    any_requeued: bool,
 }
 
 impl SettleScratch {
@@ -63,7 +63,7 @@ impl Timed {
 impl Engine {
     pub(crate) fn on_settle(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: &SettleBatch) {
         let mut results = Vec::with_capacity(batch.items.len());
-        let mut answer = NewAnswer::new(reply);
+        let mut answer = ReplyBuilder::new(reply);
         let mut after = Lsn::ZERO;
         let mut rest = batch.items.as_slice();
         while let Some(first) = rest.first() {
@@ -75,11 +75,11 @@ impl Engine {
             };
             let run = rest.iter().take_while(same).count();
             let (items, others) = rest.split_at(run);
-            let answers = (&mut results, &mut answer);
-            after = after.max(self.settle_run(cx, (first.queue, items), batch, answers));
+            let deferred_replies = (&mut results, &mut answer);
+            after = after.max(self.settle_run(cx, (first.queue, items), batch, deferred_replies));
             rest = others;
         }
-        self.answer_settle(cx, answer, results, after);
+        self.reply_to_settle(cx, answer, results, after);
     }
 
     /// Settles items of one queue and returns the log position the reply waits for.
@@ -88,7 +88,7 @@ impl Engine {
         cx: &mut Cx<'_>,
         (queue, items): (SettleQueue, &[SettleItem]),
         batch: &SettleBatch,
-        (results, answer): (&mut Vec<SettleResult>, &mut NewAnswer),
+        (results, answer): (&mut Vec<SettleResult>, &mut ReplyBuilder),
     ) -> Lsn {
         let index = match queue {
             SettleQueue::Name(name) => self
@@ -107,7 +107,7 @@ impl Engine {
                 | Settlement::Fail { .. }
                 | Settlement::Requeue
                 | Settlement::Unsent { .. }
-                | Settlement::Unfit { .. }
+                | Settlement::Oversized { .. }
                 | Settlement::Reject
                 | Settlement::Nack { .. }
                 | Settlement::Extend { .. } => Err(SettleError::MessageNotFound),
@@ -119,9 +119,9 @@ impl Engine {
         for items in items.chunks(POSITIONS_MAX) {
             for item in items {
                 let item = &item.on_queue_of(declared);
-                if let Some(lease) = self.asks_script(index, item) {
-                    let owed = self.scripts.answers.owe(answer, results.len());
-                    self.ask_about_nack(index, (lease, owed), item, &batch.data);
+                if let Some(lease) = self.lease_for_script(index, item) {
+                    let pending_item = self.scripts.deferred_replies.defer(answer, results.len());
+                    self.defer_nack_to_script(index, (lease, pending_item), item, &batch.data);
                     // Placeholder until the script decides.
                     results.push(Ok(Millis(0)));
                     continue;
@@ -130,10 +130,10 @@ impl Engine {
             }
             self.finish_settle(cx, index, &mut scratch);
         }
-        let came_back = core::mem::take(&mut scratch.came_back);
+        let any_requeued = core::mem::take(&mut scratch.any_requeued);
         self.pass.settle = scratch;
-        if came_back {
-            self.make_way(cx, index);
+        if any_requeued {
+            self.trim_after_requeue(cx, index);
         }
         self.touch(index);
         let queue = self.state.queues.at(index);
@@ -156,7 +156,7 @@ impl Engine {
             return Err(error);
         }
         let queue = self.state.queues.at_mut(index);
-        let Some(lease) = queue.lease_meant(item) else {
+        let Some(lease) = queue.lease_for(item) else {
             return Err(SettleError::MessageNotFound);
         };
         let entry = queue.entries.at(lease.slot);
@@ -167,18 +167,20 @@ impl Engine {
             return Err(SettleError::MessageNotFound);
         }
         match item.settlement {
-            Settlement::Unfit { frame_limit, .. } => {
-                queue.set_unfit(lease.slot, frame_limit);
+            Settlement::Oversized { frame_limit, .. } => {
+                queue.set_oversized(lease.slot, frame_limit);
                 self.requeue(index, lease.slot, LeaseChange::Returned);
                 scratch.uncounted.extend(position);
-                scratch.came_back = true;
+                scratch.any_requeued = true;
             }
             Settlement::Ack => {
                 // Remove the lease now, so that a repeated id in the batch is not found.
                 queue.leases.remove(item.id);
                 scratch.acked.push(lease.slot);
             }
-            Settlement::Requeue | Settlement::Fail { .. } if queue.is_spent(lease.slot) => {
+            Settlement::Requeue | Settlement::Fail { .. }
+                if queue.is_over_delivery_limit(lease.slot) =>
+            {
                 queue.leases.remove(item.id);
                 scratch.spent.push(lease.slot);
             }
@@ -190,7 +192,7 @@ impl Engine {
                 match self.fail(index, lease.slot, Retry { now, delay_ms }) {
                     Some(due) => {
                         scratch.failed.push(position, due);
-                        scratch.came_back = true;
+                        scratch.any_requeued = true;
                     }
                     None => self.set_dead(index, lease, item.id, scratch),
                 }
@@ -199,7 +201,7 @@ impl Engine {
             Settlement::Requeue | Settlement::Unsent { .. } => {
                 self.requeue(index, lease.slot, LeaseChange::Requeued);
                 scratch.requeued.extend(position);
-                scratch.came_back = true;
+                scratch.any_requeued = true;
             }
             Settlement::Extend { by_ms } => {
                 let expires_at = now.after_ms(by_ms.min(LEASE_MS_MAX));
@@ -214,22 +216,22 @@ impl Engine {
             Settlement::Nack { .. } | Settlement::Refused(_) => {}
         }
         if lease.consumer != 0 {
-            self.unhold(lease.consumer, lease.slot);
+            self.on_settled(lease.consumer, lease.slot);
         }
         Ok(Millis(0))
     }
 
     /// The failed lease, if `on_failure` decides what happens to it.
-    fn asks_script(&self, index: QueueIndex, item: &SettleItem) -> Option<Lease> {
+    fn lease_for_script(&self, index: QueueIndex, item: &SettleItem) -> Option<Lease> {
         let queue = self.state.queues.at(index);
         let fails = matches!(item.settlement, Settlement::Fail { .. });
-        (fails && queue.decides_failures()).then(|| queue.lease_meant(item))?
+        (fails && queue.decides_failures()).then(|| queue.lease_for(item))?
     }
 
-    fn ask_about_nack(
+    fn defer_nack_to_script(
         &mut self,
         index: QueueIndex,
-        (lease, owed): (Lease, Owed),
+        (lease, pending_item): (Lease, PendingItem),
         item: &SettleItem,
         data: &[u8],
     ) {
@@ -250,15 +252,15 @@ impl Engine {
         } else {
             retry_after_ms
         };
-        queue.ask_about_failure(Failing {
+        queue.defer_failure_to_script(Failing {
             slot: lease.slot,
             id: item.id,
             reason: FailureReason::Nack,
             error,
             retry_after_ms,
-            owed: Some(owed),
+            pending_item: Some(pending_item),
         });
-        self.unhold(lease.consumer, lease.slot);
+        self.on_settled(lease.consumer, lease.slot);
     }
 
     /// Sends a message to the dead-letter queue or exchange, or drops it if there is neither.
@@ -297,9 +299,9 @@ impl Engine {
         scratch.extended = Timed::default();
         self.remove_all(cx, index, &scratch.acked);
         scratch.acked.clear();
-        self.die(cx, index, &scratch.rejected, Reason::Rejected);
+        self.dead_letter_messages(cx, index, &scratch.rejected, Reason::Rejected);
         scratch.rejected.clear();
-        self.die(cx, index, &scratch.spent, Reason::DeliveryLimit);
+        self.dead_letter_messages(cx, index, &scratch.spent, Reason::DeliveryLimit);
         scratch.spent.clear();
         self.write_timed(cx, index, Kind::Failed, &mut scratch.failed);
         self.write_requeued(cx, index, &mut scratch.requeued);
@@ -389,7 +391,7 @@ impl Engine {
     /// Fails at most `budget` expired leases. Reclaim-grace leases end without counting a failure.
     pub(crate) fn expire_leases(&mut self, cx: &mut Cx<'_>, index: QueueIndex, budget: usize) {
         let mut scratch = core::mem::take(&mut self.pass.settle);
-        let mut came_back = false;
+        let mut any_requeued = false;
         for _ in 0..budget {
             let queue = self.state.queues.at_mut(index);
             let Some(slot) = queue.leases.pop_ended(&queue.state.entries, cx.now) else {
@@ -400,21 +402,21 @@ impl Engine {
                 continue;
             };
             if lease.reclaim {
-                queue.give_back(slot, None);
+                queue.requeue(slot, None);
                 continue;
             }
             if queue.decides_failures() {
-                queue.ask_about_failure(Failing {
+                queue.defer_failure_to_script(Failing {
                     slot,
                     id,
                     reason: FailureReason::LeaseExpired,
                     error: bytes::Bytes::new(),
                     retry_after_ms: None,
-                    owed: None,
+                    pending_item: None,
                 });
                 continue;
             }
-            if queue.is_spent(slot) {
+            if queue.is_over_delivery_limit(slot) {
                 queue.leases.remove(id);
                 scratch.spent.push(slot);
                 continue;
@@ -429,15 +431,15 @@ impl Engine {
             ) {
                 Some(due) => {
                     scratch.failed.push(position, due);
-                    came_back = true;
+                    any_requeued = true;
                 }
                 None => self.set_dead(index, lease, id, &mut scratch),
             }
         }
         self.finish_settle(cx, index, &mut scratch);
         self.pass.settle = scratch;
-        if came_back {
-            self.make_way(cx, index);
+        if any_requeued {
+            self.trim_after_requeue(cx, index);
         }
     }
 }

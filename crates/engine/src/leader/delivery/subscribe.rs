@@ -1,6 +1,6 @@
 //! Handles subscribe requests, credit and outbound budget.
 
-use super::consumers::{Standing, Terms};
+use super::consumers::{ConsumerOptions, ConsumerState};
 use crate::api::ids::QueueIndex;
 use crate::api::throttle::check_declarations;
 use crate::leader::Cx;
@@ -21,7 +21,7 @@ impl Engine {
                 return;
             }
         };
-        let terms = Terms {
+        let options = ConsumerOptions {
             credit: spec.credit,
             lease: spec.lease,
             once: None,
@@ -33,8 +33,8 @@ impl Engine {
             throttles: spec.throttles.as_slice().into(),
         };
         self.declare(cx.now, index, &spec.throttles);
-        let standing = Standing::Live;
-        let (consumer, number) = self.consumers.insert(sub, index, (terms, standing));
+        let state = ConsumerState::Live;
+        let (consumer, number) = self.consumers.insert(sub, index, (options, state));
         let queue = self.state.queues.at_mut(index);
         queue.consumers.push(consumer);
         if spec.exclusive {
@@ -97,9 +97,9 @@ impl Engine {
     }
 
     /// The queue's `x-consumer-timeout` replaces the broker's timeout.
-    pub(crate) fn ack_timeout_ms(&self, index: QueueIndex, asked_ms: Option<u64>) -> Option<u64> {
+    pub(crate) fn ack_timeout_ms(&self, index: QueueIndex, default_ms: Option<u64>) -> Option<u64> {
         let policy = self.state.queues.at(index).config().amqp.as_ref();
-        policy.and_then(|it| it.consumer_timeout_ms).or(asked_ms)
+        policy.and_then(|it| it.consumer_timeout_ms).or(default_ms)
     }
 
     /// Schedules a consumer if it can take a message.
@@ -116,7 +116,7 @@ impl Engine {
         }
         it.is_ready = true;
         let index = it.queue;
-        queue.turns.push(it.terms.place_in_line(), consumer);
+        queue.turns.push(it.options.scheduling_class(), consumer);
         self.touch(index);
     }
 
@@ -159,17 +159,17 @@ impl Engine {
             it.outbound_bytes = it.outbound_bytes.saturating_sub(batch.budget_bytes());
         }
         let permits = batch.items.iter().map(|item| item.permit);
-        let mut buckets = self.end_permits(cx.now, permits, Outcome::CameBack);
+        let mut buckets = self.end_permits(cx.now, permits, Outcome::Refunded);
         self.throttles
-            .write_came_back(&mut cx.writer(&mut self.record), &mut buckets);
+            .write_refunded(&mut cx.writer(&mut self.record), &mut buckets);
         self.follow_buckets(cx.now, buckets);
         if let Some(consumer) = self.consumers.index_of(batch.consumer)
             && let Some((it, conn)) = self.consumers.with_conn(consumer)
         {
-            it.give_credit(conn, u32::try_from(batch.items.len()).unwrap_or(u32::MAX));
+            it.refund_credit(conn, u32::try_from(batch.items.len()).unwrap_or(u32::MAX));
         }
         if let Some(index) = self.state.queues.index_of(batch.queue_id) {
-            self.take_back(cx, index, batch);
+            self.requeue_unsent(cx, index, batch);
         }
         // The subscription may continue (if the content was unreadable), and the connection's other
         // consumers have capacity again.
@@ -177,9 +177,9 @@ impl Engine {
     }
 
     /// Requeues the messages of an unsent delivery without counting the attempt.
-    fn take_back(&mut self, cx: &mut Cx<'_>, index: QueueIndex, batch: &DeliveryBatch) {
+    fn requeue_unsent(&mut self, cx: &mut Cx<'_>, index: QueueIndex, batch: &DeliveryBatch) {
         let mut positions = Vec::new();
-        let mut came_back = false;
+        let mut any_requeued = false;
         for item in &batch.items {
             let queue = self.state.queues.at_mut(index);
             let Some(lease) = queue.leases.find(item.id) else {
@@ -193,12 +193,12 @@ impl Engine {
             }
             positions.extend(queue.logged_position(lease.slot));
             self.requeue(index, lease.slot, LeaseChange::Returned);
-            came_back = true;
-            self.unhold(batch.consumer, lease.slot);
+            any_requeued = true;
+            self.on_settled(batch.consumer, lease.slot);
         }
         self.write_returned(cx, index, &mut positions);
-        if came_back {
-            self.make_way(cx, index);
+        if any_requeued {
+            self.trim_after_requeue(cx, index);
         }
         self.touch(index);
     }

@@ -5,13 +5,13 @@
 //! entry may be stale or its slot reused, so readers must check that the consumer still holds it.
 
 use crate::Millis;
-use crate::collections::line::Line;
+use crate::collections::line::ChunkedDeque;
 use crate::state::queue::entries::Slot;
 
 #[derive(Debug, Default)]
-pub(crate) struct Holds {
+pub(crate) struct Unacked {
     /// Slots with their delivery times; a superset of the held messages.
-    line: Line<(Millis, Slot)>,
+    line: ChunkedDeque<(Millis, Slot)>,
     /// Number of held messages.
     live: u32,
     /// Messages settled out of order since the last sweep.
@@ -23,7 +23,7 @@ const SLACK: usize = 64;
 /// Above that limit, part of the list is swept after this many settlements.
 const SWEEP_EVERY: u32 = 512;
 
-impl Holds {
+impl Unacked {
     pub(crate) const fn len(&self) -> u32 {
         self.live
     }
@@ -69,7 +69,7 @@ impl Holds {
     }
 
     /// Takes all entries, including stale ones, in delivery order.
-    pub(crate) fn take(&mut self) -> Line<(Millis, Slot)> {
+    pub(crate) fn take(&mut self) -> ChunkedDeque<(Millis, Slot)> {
         self.live = 0;
         core::mem::take(&mut self.line)
     }

@@ -3,22 +3,22 @@
 //! If the session requests it, a cancelled consumer is *kept* until its unacknowledged messages are
 //! settled. A queue with a single active consumer waits for that before activating the next.
 
-use super::consumers::{Consumer, Standing};
-use super::pop::queue_gone;
+use super::consumers::{Consumer, ConsumerState};
+use super::pop::queue_deleted_event;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::Lease;
 use crate::state::messages::LeaseChange;
-use crate::state::queue::entries::{Place, Slot};
+use crate::state::queue::entries::{Location, Slot};
 use crate::{
     ConnId, DeliveryDurability, Engine, Event, Held, LeaseMode, Millis, SettleItem, SubId,
     SubscriptionEnd,
 };
 
 /// Acknowledgement timeouts checked per pass.
-const ALARMS_MAX: usize = 64;
+const ACK_TIMERS_MAX: usize = 64;
 
 impl Engine {
     pub(crate) fn on_unsubscribe(&mut self, cx: &mut Cx<'_>, sub: SubId, held: Held) {
@@ -49,23 +49,23 @@ impl Engine {
         let Some(it) = self.consumers.at(consumer) else {
             return;
         };
-        let (index, was_live) = (it.queue, it.standing == Standing::Live);
-        let once = it.terms.once.is_some();
+        let (index, was_live) = (it.queue, it.state == ConsumerState::Live);
+        let once = it.options.once.is_some();
         let stays = held == Held::Keep && it.holds.len() > 0;
-        let leaves_leases = it.terms.lease == LeaseMode::Timed && !once;
+        let leaves_leases = it.options.lease == LeaseMode::Timed && !once;
         let queue = self.state.queues.at_mut(index);
-        queue.hands_over |= leaves_leases && queue.active == Some(consumer);
+        queue.awaits_handover |= leaves_leases && queue.active == Some(consumer);
         if was_live {
             self.leave_queue(cx, index, consumer);
         }
         if stays {
             self.consumers.keep(consumer);
-            self.state.queues.at_mut(index).kept.push(consumer);
+            self.state.queues.at_mut(index).cancelled.push(consumer);
         } else {
             self.requeue_held(cx, index, consumer);
             self.drop_consumer(index, consumer);
         }
-        if was_live && !once && self.delete_if_left(cx, index) {
+        if was_live && !once && self.auto_delete_if_unconsumed(cx, index) {
             return;
         }
         self.choose_active(index);
@@ -77,15 +77,15 @@ impl Engine {
         let Some(it) = self.consumers.at_mut(consumer) else {
             return;
         };
-        let (was_ready, place) = (it.is_ready, it.terms.place_in_line());
+        let (was_ready, location) = (it.is_ready, it.options.scheduling_class());
         it.is_ready = false;
-        let throttles = core::mem::take(&mut it.terms.throttles);
+        let throttles = core::mem::take(&mut it.options.throttles);
         let queue = self.state.queues.at_mut(index);
         if let Some(at) = queue.consumers.iter().position(|other| *other == consumer) {
             queue.consumers.remove(at);
         }
         if was_ready {
-            queue.turns.remove(place, consumer);
+            queue.turns.remove(location, consumer);
         }
         queue.exclusive = queue.exclusive.filter(|other| *other != consumer);
         queue.used_at = cx.now;
@@ -95,12 +95,12 @@ impl Engine {
     /// Removes a consumer completely.
     fn drop_consumer(&mut self, index: QueueIndex, consumer: u32) {
         if let Some(gone) = self.consumers.remove(consumer) {
-            self.forget_alarm(&gone, consumer);
+            self.cancel_ack_timer(&gone, consumer);
         }
         let queue = self.state.queues.at_mut(index);
         queue.active = queue.active.filter(|other| *other != consumer);
-        if let Some(at) = queue.kept.iter().position(|other| *other == consumer) {
-            queue.kept.swap_remove(at);
+        if let Some(at) = queue.cancelled.iter().position(|other| *other == consumer) {
+            queue.cancelled.swap_remove(at);
         }
     }
 
@@ -113,17 +113,17 @@ impl Engine {
         let mut spent = Vec::new();
         for slot in slots {
             let queue = self.state.queues.at(index);
-            if queue.is_spent(*slot) {
+            if queue.is_over_delivery_limit(*slot) {
                 spent.push(*slot);
                 continue;
             }
             positions.extend(queue.logged_position(*slot));
             self.requeue(index, *slot, LeaseChange::Requeued);
         }
-        self.die(cx, index, &spent, Reason::DeliveryLimit);
+        self.dead_letter_messages(cx, index, &spent, Reason::DeliveryLimit);
         positions.sort_unstable();
         self.write_requeued(cx, index, &mut positions);
-        self.make_way(cx, index);
+        self.trim_after_requeue(cx, index);
     }
 
     /// Tracks a message leased for the lifetime of the consumer's connection.
@@ -135,8 +135,8 @@ impl Engine {
             return;
         };
         it.holds.push(now, slot);
-        if let Some(ms) = it.terms.ack_timeout_ms.filter(|_| it.alarm.is_none()) {
-            self.arm_alarm(consumer, now.after_ms(ms));
+        if let Some(ms) = it.options.ack_timeout_ms.filter(|_| it.ack_timer.is_none()) {
+            self.arm_ack_timer(consumer, now.after_ms(ms));
         }
     }
 
@@ -149,14 +149,14 @@ impl Engine {
     }
 
     /// Stops tracking a settled message.
-    pub(crate) fn unhold(&mut self, number: u64, slot: Slot) {
+    pub(crate) fn on_settled(&mut self, number: u64, slot: Slot) {
         let Some(consumer) = self.consumers.index_of(number) else {
             return;
         };
         let Some(it) = self.consumers.at_mut(consumer) else {
             return;
         };
-        if it.terms.lease == LeaseMode::Timed {
+        if it.options.lease == LeaseMode::Timed {
             return;
         }
         let index = it.queue;
@@ -164,7 +164,7 @@ impl Engine {
             let queue = self.state.queues.at(index);
             it.holds.sweep(|at, slot| queue.is_held(number, (at, slot)));
         }
-        if it.holds.len() == 0 && it.standing != Standing::Live {
+        if it.holds.len() == 0 && it.state != ConsumerState::Live {
             self.drop_consumer(index, consumer);
             self.choose_active(index);
         }
@@ -174,8 +174,8 @@ impl Engine {
     /// the earliest with the highest priority.
     pub(crate) fn choose_active(&mut self, index: QueueIndex) {
         let queue = self.state.queues.at_mut(index);
-        queue.hands_over &= queue.leases.len() > 0;
-        if !queue.has_single_active() || queue.active.is_some() || queue.hands_over {
+        queue.awaits_handover &= queue.leases.len() > 0;
+        if !queue.has_single_active() || queue.active.is_some() || queue.awaits_handover {
             return;
         }
         let mut best: Option<(i32, u32)> = None;
@@ -183,7 +183,7 @@ impl Engine {
             let priority = self
                 .consumers
                 .at(*consumer)
-                .map_or(0, |it| it.terms.priority);
+                .map_or(0, |it| it.options.priority);
             if best.is_none_or(|best| priority > best.0) {
                 best = Some((priority, *consumer));
             }
@@ -201,18 +201,18 @@ impl Engine {
         let consumers = core::mem::take(&mut queue.consumers);
         for consumer in consumers
             .into_iter()
-            .chain(core::mem::take(&mut queue.kept))
+            .chain(core::mem::take(&mut queue.cancelled))
         {
             let Some(it) = self.consumers.remove(consumer) else {
                 continue;
             };
-            self.forget_alarm(&it, consumer);
-            if it.standing != Standing::Live {
+            self.cancel_ack_timer(&it, consumer);
+            if it.state != ConsumerState::Live {
                 continue;
             }
-            self.withdraw(cx.now, index, &it.terms.throttles);
-            let event = if it.terms.once.is_some() {
-                queue_gone(it.sub.token)
+            self.withdraw(cx.now, index, &it.options.throttles);
+            let event = if it.options.once.is_some() {
+                queue_deleted_event(it.sub.token)
             } else {
                 Event::SubscriptionEnded {
                     token: it.sub.token,
@@ -224,45 +224,45 @@ impl Engine {
     }
 
     /// Schedules a consumer's timeout check.
-    pub(crate) fn arm_alarm(&mut self, consumer: u32, at: Millis) {
+    pub(crate) fn arm_ack_timer(&mut self, consumer: u32, at: Millis) {
         if let Some(it) = self.consumers.at_mut(consumer) {
-            it.alarm = Some(at);
-            self.agenda.alarms.insert((at, consumer));
+            it.ack_timer = Some(at);
+            self.agenda.ack_timers.insert((at, consumer));
         }
     }
 
-    fn forget_alarm(&mut self, gone: &Consumer, consumer: u32) {
-        if let Some(at) = gone.alarm {
-            self.agenda.alarms.remove(&(at, consumer));
+    fn cancel_ack_timer(&mut self, gone: &Consumer, consumer: u32) {
+        if let Some(at) = gone.ack_timer {
+            self.agenda.ack_timers.remove(&(at, consumer));
         }
     }
 
     /// Ends consumers whose acknowledgement or wait timeout has passed.
-    pub(crate) fn run_alarms(&mut self, cx: &mut Cx<'_>) {
-        for _ in 0..ALARMS_MAX {
+    pub(crate) fn run_ack_timers(&mut self, cx: &mut Cx<'_>) {
+        for _ in 0..ACK_TIMERS_MAX {
             let Some((at, consumer)) = self
                 .agenda
-                .alarms
+                .ack_timers
                 .first()
                 .copied()
                 .filter(|it| it.0 <= cx.now)
             else {
                 return;
             };
-            self.agenda.alarms.remove(&(at, consumer));
-            self.on_alarm(cx, consumer);
+            self.agenda.ack_timers.remove(&(at, consumer));
+            self.on_ack_timer(cx, consumer);
         }
     }
 
-    fn on_alarm(&mut self, cx: &mut Cx<'_>, consumer: u32) {
+    fn on_ack_timer(&mut self, cx: &mut Cx<'_>, consumer: u32) {
         let Some(it) = self.consumers.at_mut(consumer) else {
             return;
         };
-        it.alarm = None;
-        if it.terms.once.is_some() {
+        it.ack_timer = None;
+        if it.options.once.is_some() {
             return self.end_wait(cx, consumer);
         }
-        let Some(timeout_ms) = it.terms.ack_timeout_ms else {
+        let Some(timeout_ms) = it.options.ack_timeout_ms else {
             return;
         };
         let (number, queue) = (it.number, self.state.queues.at(it.queue));
@@ -273,7 +273,7 @@ impl Engine {
             return;
         };
         if end > cx.now {
-            return self.arm_alarm(consumer, end);
+            return self.arm_ack_timer(consumer, end);
         }
         let event = Event::SubscriptionEnded {
             token: it.sub.token,
@@ -288,7 +288,7 @@ impl Queue {
     /// Whether the message leased to `consumer` at `at` is still leased to it.
     pub(crate) fn is_held(&self, consumer: u64, (at, slot): (Millis, Slot)) -> bool {
         let entry = self.entries.live(slot);
-        let Some(entry) = entry.filter(|it| it.place == Place::Leased) else {
+        let Some(entry) = entry.filter(|it| it.location == Location::Leased) else {
             return false;
         };
         let lease = self.leases.find(entry.id);
@@ -296,9 +296,9 @@ impl Queue {
     }
 
     /// The lease that a settlement refers to.
-    pub(crate) fn lease_meant(&self, item: &SettleItem) -> Option<Lease> {
+    pub(crate) fn lease_for(&self, item: &SettleItem) -> Option<Lease> {
         let lease = self.leases.find(item.id);
-        lease.filter(|lease| item.queue.means(lease.consumer))
+        lease.filter(|lease| item.queue.matches_consumer(lease.consumer))
     }
 
     pub(crate) fn has_single_active(&self) -> bool {

@@ -6,7 +6,7 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::record::{Kind, POSITIONS_MAX};
 use crate::state::messages::LeaseChange;
-use crate::state::queue::entries::Place;
+use crate::state::queue::entries::Location;
 
 impl Engine {
     /// A fast queue does not log its leases, but a committed queue needs them on disk.
@@ -16,11 +16,12 @@ impl Engine {
         let slots = queue.entries.live_slots(0, queue.entries.slots());
         let leased = slots.filter_map(|slot| {
             let entry = queue.entries.at(slot);
-            let end = if entry.place == Place::Deciding {
+            let end = if entry.location == Location::Deciding {
                 queue.deciding.get(&slot).copied().flatten()?
             } else {
                 let lease = queue.leases.find(entry.id)?;
-                (entry.place == Place::Leased && !lease.reclaim).then_some(lease.expires_at)?
+                (entry.location == Location::Leased && !lease.reclaim)
+                    .then_some(lease.expires_at)?
             };
             Some((slot, queue.logged_position(slot)?, end))
         });

@@ -45,7 +45,7 @@ pub(crate) struct NewParked {
 
 /// Hashes of a message's deduplication and ordering keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Keys {
+pub(crate) struct MessageKeys {
     pub(crate) dedup: Option<u128>,
     pub(crate) group: Option<u128>,
 }
@@ -90,11 +90,11 @@ fn needs_script(parts: &[KeyPart]) -> bool {
 
 impl Engine {
     /// Computes the message's keys; fails if it is too large or lacks a required ordering key.
-    pub(crate) fn keys_of(
+    pub(crate) fn message_keys(
         &self,
         index: QueueIndex,
         new: &Incoming<'_>,
-    ) -> Result<Keys, PublishError> {
+    ) -> Result<MessageKeys, PublishError> {
         self.check_size(new)?;
         let queue = self.state.queues.at(index);
         let group = match &queue.config().ordering {
@@ -106,7 +106,7 @@ impl Engine {
             },
         };
         let dedup = self.dedup_of(index, new);
-        Ok(Keys { dedup, group })
+        Ok(MessageKeys { dedup, group })
     }
 
     /// The hash of a message's deduplication key.
@@ -120,20 +120,20 @@ impl Engine {
 
     /// Computes provisional keys for an unclassified message from the producer's values. A required
     /// ordering key may be missing if a script can still supply it.
-    pub(crate) fn keys_of_unclassified(
+    pub(crate) fn unclassified_message_keys(
         &self,
         index: QueueIndex,
         new: &Incoming<'_>,
-    ) -> Result<Keys, PublishError> {
+    ) -> Result<MessageKeys, PublishError> {
         match (
-            self.keys_of(index, new),
+            self.message_keys(index, new),
             &self.state.queues.at(index).config().ordering,
         ) {
             (Err(PublishError::OrderingKeyMissing), Ordering::Key { key, .. })
                 if needs_script(key) =>
             {
                 let dedup = self.dedup_of(index, new);
-                Ok(Keys { dedup, group: None })
+                Ok(MessageKeys { dedup, group: None })
             }
             (keys, _) => keys,
         }
@@ -156,7 +156,7 @@ impl Engine {
 
     /// Fails if the queue is full and rejects overflow. Not called for duplicates, which need no
     /// space.
-    pub(crate) fn check_room(
+    pub(crate) fn check_capacity(
         &self,
         index: QueueIndex,
         new: &Incoming<'_>,
@@ -185,7 +185,7 @@ impl Engine {
             .queues
             .at_mut(index)
             .state
-            .forget_keys(cx.now, usize::MAX);
+            .expire_dedup_keys(cx.now, usize::MAX);
         self.state.queues.at(index).dedup.find(key)
     }
 }

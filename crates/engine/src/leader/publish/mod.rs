@@ -10,12 +10,12 @@ pub(crate) mod transaction;
 
 use std::borrow::Cow;
 
-use self::incoming::{Incoming, Keys};
+use self::incoming::{Incoming, MessageKeys};
 use self::store::{RECORD_BYTES, SharedBody};
 use super::Cx;
 use super::queue::Queue;
 use super::routing::LastRoute;
-use super::script::answers::{NewAnswer, UNDECIDED};
+use super::script::answers::{ReplyBuilder, UNDECIDED};
 use crate::api::ids::QueueIndex;
 use crate::record::stored::{StoredHead, StoredMessage};
 use crate::state::messages::MessageChange;
@@ -31,7 +31,7 @@ const QUORUM_HIGH_PRIORITY: u8 = 5;
 
 impl Engine {
     pub(crate) fn on_publish(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: &PublishBatch) {
-        if self.scripts.are_used() && !self.has_room_to_wait(batch) {
+        if self.scripts.are_used() && !self.has_script_capacity(batch) {
             // Reject before storing anything, so that the producer can retry the whole batch.
             let overloaded = PublishResult::Refused(PublishError::Overloaded);
             let results = vec![overloaded; batch.items.len()];
@@ -40,7 +40,7 @@ impl Engine {
         }
         let begin = cx.journal.end();
         let mut results = Vec::with_capacity(batch.items.len());
-        let mut answer = NewAnswer::new(reply);
+        let mut answer = ReplyBuilder::new(reply);
         let mut after = Lsn::ZERO;
         let (mut target, mut route) = (LastTarget::default(), LastRoute::default());
         for item in &batch.items {
@@ -94,7 +94,7 @@ impl Engine {
             after = if end == begin { after } else { end };
         }
         let after = if batch.confirm { after } else { Lsn::ZERO };
-        self.answer_publish(cx, answer, results, after);
+        self.reply_to_publish(cx, answer, results, after);
     }
 
     pub(crate) fn publish_target(
@@ -129,7 +129,7 @@ impl Engine {
         cx: &mut Cx<'_>,
         ids: &[QueueId],
         new: (&PublishItem, &PublishBatch, usize),
-        answer: &mut NewAnswer,
+        answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let (item, batch, _) = new;
         let incoming = Incoming::new(item, &batch.data);
@@ -139,7 +139,7 @@ impl Engine {
         }
         targets.sort_unstable_by_key(|(index, _)| *index);
         targets.dedup_by_key(|(index, _)| *index);
-        let mut room = self.atomic_room();
+        let mut room = self.atomic_budget();
         room.take_message(&incoming, &self.state.queues, targets.iter().map(|it| it.0))?;
         // One record keeps the shared content reference valid if recovery relocates it.
         self.atomically(cx, |engine, cx| {
@@ -153,7 +153,7 @@ impl Engine {
         cx: &Cx<'_>,
         id: QueueId,
         new: &Incoming<'_>,
-    ) -> Result<(QueueIndex, Option<Keys>), PublishError> {
+    ) -> Result<(QueueIndex, Option<MessageKeys>), PublishError> {
         if self.space.is_full {
             return Err(PublishError::Storage);
         }
@@ -165,9 +165,9 @@ impl Engine {
         if self.state.queues.at(index).holds_publishes() {
             return self.check_size(new).map(|()| (index, None));
         }
-        let keys = self.keys_of(index, new)?;
+        let keys = self.message_keys(index, new)?;
         if self.remembered(cx, index, keys.dedup).is_none() {
-            self.check_room(index, new)?;
+            self.check_capacity(index, new)?;
         }
         Ok((index, Some(keys)))
     }
@@ -177,7 +177,7 @@ impl Engine {
         cx: &mut Cx<'_>,
         index: QueueIndex,
         new: (&PublishItem, &PublishBatch, usize),
-        answer: &mut NewAnswer,
+        answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let (item, batch, _) = new;
         let incoming = Incoming::new(item, &batch.data);
@@ -200,11 +200,11 @@ impl Engine {
         incoming: &Incoming<'_>,
     ) -> Result<PublishResult, PublishError> {
         self.store_into(cx, index);
-        let keys = self.keys_of(index, incoming)?;
+        let keys = self.message_keys(index, incoming)?;
         if let Some(id) = self.remembered(cx, index, keys.dedup) {
             return Ok(PublishResult::Duplicate(id));
         }
-        if let Err(error) = self.check_room(index, incoming) {
+        if let Err(error) = self.check_capacity(index, incoming) {
             self.refuse(index, incoming, error);
             return Err(error);
         }
@@ -225,7 +225,7 @@ impl Engine {
         cx: &mut Cx<'_>,
         index: QueueIndex,
         new: &Incoming<'_>,
-        keys: &Keys,
+        keys: &MessageKeys,
         shared: Option<&mut SharedBody>,
     ) -> MessageId {
         let is_transient = self.state.queues.at(index).keeps_in_memory(new);

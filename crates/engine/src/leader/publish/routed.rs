@@ -1,12 +1,12 @@
 //! Publishes through exchanges.
 
-use super::incoming::{Incoming, Keys};
+use super::incoming::{Incoming, MessageKeys};
 use super::store::SharedBody;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::routing::LastRoute;
-use crate::leader::script::answers::{NewAnswer, UNDECIDED};
-use crate::state::topology::watched::Seen;
+use crate::leader::script::answers::{ReplyBuilder, UNDECIDED};
+use crate::state::topology::watched::WatchMatch;
 use crate::{
     Content, Engine, Overflow, PublishBatch, PublishError, PublishItem, PublishResult,
     PublishTarget,
@@ -18,7 +18,7 @@ impl Engine {
         cx: &mut Cx<'_>,
         new: (&PublishItem, &PublishBatch, usize),
         route: &mut LastRoute,
-        answer: &mut NewAnswer,
+        answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let (item, batch, at) = new;
         let is_topic = item.target == PublishTarget::Topic;
@@ -50,16 +50,16 @@ impl Engine {
         if route.watches.is_empty() && !is_topic {
             return Ok(stored);
         }
-        let told = self.tell_of(cx, (item, batch), &route.watches);
+        let notified = self.notify_watches_of(cx, (item, batch), &route.watches);
         if !is_topic {
-            return Ok(watched(stored, told));
+            return Ok(watched(stored, notified));
         }
         let queues = match (route.queues()?, stored) {
             (_, PublishResult::Unroutable | PublishResult::Duplicate(_)) => 0,
             ([_], _) => 1,
             _ => answer.stored_in,
         };
-        let receivers = told + queues;
+        let receivers = notified + queues;
         if stored == UNDECIDED {
             answer.note_sent(at, receivers);
             return Ok(stored);
@@ -68,11 +68,11 @@ impl Engine {
     }
 
     /// Sends an accepted message to the matching watches and returns how many received it.
-    pub(crate) fn tell_of(
+    pub(crate) fn notify_watches_of(
         &mut self,
         cx: &mut Cx<'_>,
         (item, batch): (&PublishItem, &PublishBatch),
-        seen: &[Seen],
+        seen: &[WatchMatch],
     ) -> u32 {
         if seen.is_empty() {
             return 0;
@@ -81,16 +81,16 @@ impl Engine {
         let mut keys = vec![content.routing_key()];
         let extra = batch.extra_keys_of(item);
         keys.extend(extra.iter().map(|span| span.text(&batch.data)));
-        self.tell_watches(cx, content, &keys, seen)
+        self.notify_watches(cx, content, &keys, seen)
     }
 
     /// Stores a message in checked targets, skipping those for which it is a duplicate.
     pub(crate) fn store_in_targets(
         &mut self,
         cx: &mut Cx<'_>,
-        targets: Vec<(QueueIndex, Option<Keys>)>,
+        targets: Vec<(QueueIndex, Option<MessageKeys>)>,
         new: (&PublishItem, &PublishBatch, usize),
-        answer: &mut NewAnswer,
+        answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let (item, batch, _) = new;
         let incoming = Incoming::new(item, &batch.data);
@@ -124,11 +124,11 @@ impl Engine {
         cx: &mut Cx<'_>,
         queues: &[QueueIndex],
         new: (&PublishItem, &PublishBatch, usize),
-        answer: &mut NewAnswer,
+        answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let (item, batch, _) = new;
         let incoming = Incoming::new(item, &batch.data);
-        let mut room = self.atomic_room();
+        let mut room = self.atomic_budget();
         room.take_message(&incoming, &self.state.queues, queues.iter().copied())?;
         // Use one record: recovery may relocate the newest records, which would break references
         // between them.
@@ -142,7 +142,7 @@ impl Engine {
         cx: &mut Cx<'_>,
         queues: &[QueueIndex],
         new: (&PublishItem, &PublishBatch, usize),
-        answer: &mut NewAnswer,
+        answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let (item, batch, _) = new;
         let incoming = Incoming::new(item, &batch.data);

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 
-use super::incoming::{Incoming, Keys};
+use super::incoming::{Incoming, MessageKeys};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
-use crate::leader::paging::{Next, READS_MAX, Took};
+use crate::leader::paging::{Next, READS_MAX, TakeResult};
 use crate::record::atomic::is_relative;
 use crate::record::stored::{StoredAt, StoredHead};
 use crate::state::queue::entries::{NIL, Slot};
@@ -56,7 +56,7 @@ impl Engine {
     pub(crate) fn store_shared(
         &mut self,
         cx: &mut Cx<'_>,
-        (index, keys): (QueueIndex, &Keys),
+        (index, keys): (QueueIndex, &MessageKeys),
         new: &Incoming<'_>,
         body: &mut SharedBody,
     ) -> MessageId {
@@ -148,7 +148,7 @@ impl Engine {
     }
 
     /// Enforces a declared queue's length limit after a requeue.
-    pub(crate) fn make_way(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+    pub(crate) fn trim_after_requeue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         if self.state.queues.at(index).config().amqp.is_some() {
             self.drop_overflow(cx, index);
         }
@@ -162,7 +162,7 @@ impl Engine {
         }
         // Expire first, so that requeued expired messages neither displace others nor block
         // consumers.
-        queue.look_at_oldest();
+        queue.refresh_oldest_expiry();
         self.expire_due(cx, index, self.config.slice());
         let queue = self.state.queues.at_mut(index);
         if queue.config().amqp.is_some() && queue.can_deliver() {
@@ -196,7 +196,7 @@ impl Engine {
             if dropped.is_empty() {
                 return;
             }
-            self.die(cx, index, &dropped, Reason::MaxLength);
+            self.dead_letter_messages(cx, index, &dropped, Reason::MaxLength);
             dropped.clear();
         }
     }
@@ -206,9 +206,9 @@ impl Engine {
         let delayed = self.state.queues.at(index).oldest_delayed_position();
         let before = (index, delayed.unwrap_or(u64::MAX));
         match self.take_ready(cx, before, &mut Next::Oldest, reads) {
-            Took::Message(slot) => Some(slot),
-            Took::Nothing => self.state.queues.at_mut(index).take_oldest_delayed(),
-            Took::OutOfReads => None,
+            TakeResult::Message(slot) => Some(slot),
+            TakeResult::Nothing => self.state.queues.at_mut(index).take_oldest_delayed(),
+            TakeResult::OutOfReads => None,
         }
     }
 }

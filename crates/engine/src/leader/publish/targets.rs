@@ -4,7 +4,7 @@
 //! A queue with an `on_enqueue` script cannot decide synchronously, so it stores the message
 //! unclassified for the script to process next.
 
-use super::incoming::{Incoming, Keys, NewParked};
+use super::incoming::{Incoming, MessageKeys, NewParked};
 use super::store::SharedBody;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
@@ -16,7 +16,7 @@ use crate::{Engine, KeyKind, MessageId, PublishError};
 #[derive(Debug)]
 pub(crate) struct Target {
     pub(crate) index: QueueIndex,
-    keys: Keys,
+    keys: MessageKeys,
     parked: Option<NewParked>,
 }
 
@@ -53,10 +53,10 @@ impl Engine {
         let (keys, parked) = if self.state.queues.at(index).holds_publishes() {
             self.keys_before_script(index, new)?
         } else {
-            (self.keys_of(index, new)?, None)
+            (self.message_keys(index, new)?, None)
         };
         if self.remembered(cx, index, keys.dedup).is_none() {
-            self.check_room(index, new)?;
+            self.check_capacity(index, new)?;
         }
         Ok(Target {
             index,
@@ -69,8 +69,8 @@ impl Engine {
         &self,
         index: QueueIndex,
         new: &Incoming<'_>,
-    ) -> Result<(Keys, Option<NewParked>), PublishError> {
-        let mut keys = self.keys_of_unclassified(index, new)?;
+    ) -> Result<(MessageKeys, Option<NewParked>), PublishError> {
+        let mut keys = self.unclassified_message_keys(index, new)?;
         let mut known = Unclassified::default();
         let config = &self.state.queues.at(index).config();
         if config.dedup_needs_script() {

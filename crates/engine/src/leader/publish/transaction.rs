@@ -12,11 +12,11 @@ use super::targets::Target;
 use super::{LastTarget, routes_of};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
-use crate::leader::atomic::Room;
+use crate::leader::atomic::AtomicBudget;
 use crate::leader::routing::LastRoute;
 use crate::record::POSITIONS_MAX;
 use crate::state::topology::budget::COPY_STEPS;
-use crate::state::topology::watched::Seen;
+use crate::state::topology::watched::WatchMatch;
 use crate::{
     Engine, Event, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem,
     PublishResult, PublishTarget, ReplyTo, SettleBatch, SettleError, SettleItem, SettleQueue,
@@ -32,7 +32,7 @@ const ROUTING_STEPS_MAX: u64 = 8 << 20;
 const ROUTING_STEPS_PER_MESSAGE: u64 = 32;
 
 /// The validated targets and watches of one message.
-type Checked = Result<(Vec<Target>, Vec<Seen>), PublishError>;
+type Checked = Result<(Vec<Target>, Vec<WatchMatch>), PublishError>;
 
 /// Whether this settlement fails the transaction.
 fn is_refusal(result: &SettleResult) -> bool {
@@ -47,7 +47,7 @@ impl Engine {
         (publish, settle): (&PublishBatch, &SettleBatch),
     ) {
         self.finish_store(cx);
-        let mut room = self.atomic_room();
+        let mut room = self.atomic_budget();
         let checked = match room.take_settlements(settle.items.len()) {
             Ok(()) => self.check_publishes(cx, publish, &mut room),
             // Errors are reported as message results, even if there are no messages.
@@ -81,7 +81,7 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         batch: &PublishBatch,
-        room: &mut Room,
+        room: &mut AtomicBudget,
     ) -> Vec<Checked> {
         let (mut target, mut route) = (LastTarget::default(), LastRoute::default());
         let mut coming = BTreeMap::new();
@@ -112,7 +112,7 @@ impl Engine {
         (item, batch): (&PublishItem, &PublishBatch),
         (last, route): (&mut LastTarget, &mut LastRoute),
         coming: &mut BTreeMap<QueueIndex, u64>,
-        room: &mut Room,
+        room: &mut AtomicBudget,
     ) -> Checked {
         let indexes = self.transaction_targets(item, batch, (last, route))?;
         let is_routed = matches!(item.target, PublishTarget::Route | PublishTarget::Topic);
@@ -196,7 +196,7 @@ impl Engine {
             if seen.is_empty() {
                 return result;
             }
-            let receivers = self.tell_of(cx, (item, batch), &seen);
+            let receivers = self.notify_watches_of(cx, (item, batch), &seen);
             watched(result, receivers)
         });
         results.collect()
@@ -222,7 +222,7 @@ impl Engine {
             }
             let index = self.settle_queue(item, batch);
             let index = index.ok_or(SettleError::MessageNotFound)?;
-            let lease = self.state.queues.at(index).lease_meant(item);
+            let lease = self.state.queues.at(index).lease_for(item);
             let is_new = seen.insert((index, item.id));
             let found = lease.filter(|_| is_new);
             found
@@ -236,7 +236,7 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         batch: &SettleBatch,
-        room: &mut Room,
+        room: &mut AtomicBudget,
     ) -> Vec<SettleResult> {
         let mut results = Vec::with_capacity(batch.items.len());
         let mut scratch = core::mem::take(&mut self.pass.settle);
@@ -257,7 +257,7 @@ impl Engine {
             }
             self.finish_settle(cx, *index, &mut scratch);
             self.atomic.note_touched(*index);
-            self.send_within(cx, *index, room);
+            self.send_dead_letters_in_transaction(cx, *index, room);
             if let Some(dead_letters) = self.state.queues.dead_letters_of(*index) {
                 self.atomic.note_touched(dead_letters);
             }

@@ -4,20 +4,22 @@ use super::Queue;
 use crate::Millis;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::dead_letter::waiting::Waiter;
-use crate::state::queue::entries::{NIL, Place, Slot};
+use crate::state::queue::entries::{Location, NIL, Slot};
 
 impl Queue {
     /// Whether requeueing would exceed `x-delivery-limit`. Unsent deliveries do not count.
-    pub(crate) fn is_spent(&self, slot: Slot) -> bool {
+    pub(crate) fn is_over_delivery_limit(&self, slot: Slot) -> bool {
         let policy = self.config().amqp.as_ref();
         let limit = policy.and_then(|policy| policy.delivery_limit);
         limit.is_some_and(|limit| self.entries.at(slot).deliveries > limit)
     }
 
     /// Starts dead-lettering a message that is leased, or already out of its lane or wait list.
-    pub(crate) fn set_departing(&mut self, slot: Slot) {
+    pub(crate) fn set_dead_lettering(&mut self, slot: Slot) {
         self.vacate(slot);
-        self.state.entries.set_place(slot, Place::Departing);
+        self.state
+            .entries
+            .set_location(slot, Location::DeadLettering);
     }
 
     /// Whether dead-lettering is at-least-once.
@@ -51,12 +53,12 @@ impl Queue {
         let Some(reason) = Reason::of_marker(due).filter(|_| self.keeps_dead_letters()) else {
             return false;
         };
-        self.set_departing(slot);
+        self.set_dead_lettering(slot);
         let waiter = Waiter {
             is_recorded: true,
             ..self.waiter(slot, reason)
         };
-        let waiting = &mut self.departures.waiting;
+        let waiting = &mut self.pending_dead_letters.waiting;
         waiting.insert(self.state.entries.at(slot).position, waiter);
         waiting.schedule(now, None);
         true

@@ -11,9 +11,9 @@
 use std::collections::BTreeMap;
 
 use super::Queue;
-use super::oldest::Among;
-use super::throttled::Hold;
-use crate::state::queue::entries::{Flags, Place, Slot};
+use super::oldest::Subset;
+use super::throttled::BucketRef;
+use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::{MessageId, Millis};
 
 /// A queue's expiry state.
@@ -23,7 +23,7 @@ pub(crate) struct Expiry {
     pub(crate) ttl_ms: Option<u64>,
     /// Pending messages that cannot be found by position, with their locations. May include
     /// messages leased since.
-    index: BTreeMap<(Millis, Slot), Whereabouts>,
+    index: BTreeMap<(Millis, Slot), ExpiryLocation>,
     /// When the oldest ready message reaches the queue's TTL; `Millis(0)` if a page must be read to
     /// find out.
     oldest: Option<Millis>,
@@ -31,13 +31,13 @@ pub(crate) struct Expiry {
 
 /// The extra information needed to remove an indexed message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Whereabouts {
+pub(crate) enum ExpiryLocation {
     /// The entry is sufficient.
     Known,
     /// Delayed until this time.
     Delayed(Millis),
     /// In a wait list of this bucket.
-    InLine(Hold),
+    InWaitList(BucketRef),
 }
 
 /// The result of looking for an expired message.
@@ -73,7 +73,7 @@ impl Expiry {
 
     /// Approximate memory usage.
     pub(super) fn memory_bytes(&self) -> usize {
-        let node = size_of::<((Millis, Slot), Whereabouts)>() + 8;
+        let node = size_of::<((Millis, Slot), ExpiryLocation)>() + 8;
         self.index.len() * node
     }
 }
@@ -103,9 +103,9 @@ impl Queue {
     }
 
     /// Indexes a pending message.
-    pub(super) fn list_expiry(&mut self, slot: Slot, whereabouts: Whereabouts) {
+    pub(super) fn list_expiry(&mut self, slot: Slot, expiry_location: ExpiryLocation) {
         if let Some(at) = self.expires_at(slot) {
-            self.expiry.index.insert((at, slot), whereabouts);
+            self.expiry.index.insert((at, slot), expiry_location);
         }
     }
 
@@ -113,7 +113,7 @@ impl Queue {
     /// ready, so that consumers get a chance to take it.
     pub(super) fn list_delayed(&mut self, slot: Slot, due: Millis) {
         if self.expires_at(slot).is_some_and(|at| at < due) {
-            self.list_expiry(slot, Whereabouts::Delayed(due));
+            self.list_expiry(slot, ExpiryLocation::Delayed(due));
         } else {
             self.unlist_expiry(slot);
         }
@@ -122,7 +122,7 @@ impl Queue {
     /// Updates the index for a message that entered its lane.
     pub(super) fn list_ready(&mut self, slot: Slot) {
         if self.entries.at(slot).flags.has(Flags::EXPIRES) {
-            self.list_expiry(slot, Whereabouts::Known);
+            self.list_expiry(slot, ExpiryLocation::Known);
         } else {
             self.unlist_expiry(slot);
         }
@@ -137,11 +137,13 @@ impl Queue {
     }
 
     /// Recomputes when the oldest ready message expires.
-    pub(crate) fn look_at_oldest(&mut self) {
+    pub(crate) fn refresh_oldest_expiry(&mut self) {
         let Some(ttl_ms) = self.expiry.ttl_ms else {
             return;
         };
-        let oldest = self.lanes.peek_oldest(&self.state.entries, Among::QueueTtl);
+        let oldest = self
+            .lanes
+            .peek_oldest(&self.state.entries, Subset::QueueTtl);
         self.expiry.oldest = oldest.map(|(_, slot)| {
             slot.map_or(Millis(0), |slot| {
                 let id = self.entries.at(slot).id;
@@ -159,18 +161,20 @@ impl Queue {
     pub(crate) fn take_expired(&mut self, now: Millis) -> Expired {
         let first = self.expiry.index.first_entry();
         if let Some(first) = first.filter(|it| it.key().0 <= now) {
-            let ((_, slot), whereabouts) = first.remove_entry();
-            return if self.take_listed(slot, whereabouts) {
+            let ((_, slot), expiry_location) = first.remove_entry();
+            return if self.take_listed(slot, expiry_location) {
                 Expired::Message(slot)
             } else {
                 Expired::NotNow
             };
         }
-        self.look_at_oldest();
+        self.refresh_oldest_expiry();
         if self.expiry.oldest.is_none_or(|at| at > now) {
             return Expired::Nothing;
         }
-        let Some((lane, slot)) = self.lanes.peek_oldest(&self.state.entries, Among::QueueTtl)
+        let Some((lane, slot)) = self
+            .lanes
+            .peek_oldest(&self.state.entries, Subset::QueueTtl)
         else {
             return Expired::Nothing;
         };
@@ -181,28 +185,30 @@ impl Queue {
         }
     }
 
-    fn take_listed(&mut self, slot: Slot, whereabouts: Whereabouts) -> bool {
+    fn take_listed(&mut self, slot: Slot, expiry_location: ExpiryLocation) -> bool {
         let entry = self.entries.at(slot);
-        match (entry.place, whereabouts) {
-            (Place::Ready, _) => self.lanes.take_slot(&self.state.entries, slot),
-            (Place::Delayed, Whereabouts::Delayed(due)) => self.take_delayed(due, slot),
-            (Place::Throttled, Whereabouts::InLine(hold)) => self.take_from_line(hold, slot),
-            (Place::Behind, _) => {
+        match (entry.location, expiry_location) {
+            (Location::Ready, _) => self.lanes.take_slot(&self.state.entries, slot),
+            (Location::Delayed, ExpiryLocation::Delayed(due)) => self.take_delayed(due, slot),
+            (Location::Throttled, ExpiryLocation::InWaitList(hold)) => {
+                self.take_from_wait_list(hold, slot)
+            }
+            (Location::Behind, _) => {
                 let group = entry.group;
                 self.groups
                     .take_waiting(&mut self.state.entries, group, slot, WALK_MAX)
             }
             // These are unlisted when the message is removed.
-            (Place::Parked | Place::Stopped, _) => true,
+            (Location::Parked | Location::Stopped, _) => true,
             (
-                Place::Delayed
-                | Place::Throttled
-                | Place::Free
-                | Place::New
-                | Place::Leased
-                | Place::Deciding
-                | Place::Departing
-                | Place::Aside,
+                Location::Delayed
+                | Location::Throttled
+                | Location::Free
+                | Location::New
+                | Location::Leased
+                | Location::Deciding
+                | Location::DeadLettering
+                | Location::HeldForRedrive,
                 _,
             ) => false,
         }
@@ -223,18 +229,18 @@ impl Queue {
                 continue;
             };
             let entry = self.entries.at(slot);
-            let listed = match entry.place {
-                Place::Ready => entry.flags.has(Flags::EXPIRES),
-                Place::Delayed => due.get(&slot).is_none_or(|due| at < *due),
-                Place::Throttled | Place::Parked | Place::Stopped => true,
+            let listed = match entry.location {
+                Location::Ready => entry.flags.has(Flags::EXPIRES),
+                Location::Delayed => due.get(&slot).is_none_or(|due| at < *due),
+                Location::Throttled | Location::Parked | Location::Stopped => true,
                 // A message too far back was dropped from the index.
-                Place::Behind => self.groups.waiting() <= WALK_MAX as u64,
-                Place::Free
-                | Place::New
-                | Place::Leased
-                | Place::Deciding
-                | Place::Departing
-                | Place::Aside => false,
+                Location::Behind => self.groups.waiting() <= WALK_MAX as u64,
+                Location::Free
+                | Location::New
+                | Location::Leased
+                | Location::Deciding
+                | Location::DeadLettering
+                | Location::HeldForRedrive => false,
             };
             let found = self.expiry.index.contains_key(&(at, slot));
             assert!(
@@ -246,7 +252,7 @@ impl Queue {
         if let Some(ttl_ms) = self.expiry.ttl_ms {
             let oldest = slots().filter(|slot| {
                 let entry = self.entries.at(*slot);
-                entry.place == Place::Ready && !entry.flags.has(Flags::EXPIRES)
+                entry.location == Location::Ready && !entry.flags.has(Flags::EXPIRES)
             });
             let oldest = oldest.map(|slot| self.entries.at(slot).id.enqueued_at());
             if let Some(oldest) = oldest.min()

@@ -2,7 +2,7 @@
 
 use super::Queue;
 use super::turns::Turn;
-use crate::state::queue::entries::Place;
+use crate::state::queue::entries::Location;
 use crate::{MessageId, Millis, QueueCounts};
 
 impl Queue {
@@ -15,10 +15,10 @@ impl Queue {
         let parked = self.parking.next_deadline();
         let held = self.throttled.held.front().map(|(at, _)| *at);
         let expiry = self.expiry.next();
-        let departures = self.departures.waiting.next_deadline();
+        let pending_dead_letters = self.pending_dead_letters.waiting.next_deadline();
         let unused = self.unused_until();
         let waits = [due, lease, dedup, page, parked, held];
-        let ends = [expiry, departures, unused];
+        let ends = [expiry, pending_dead_letters, unused];
         waits.into_iter().chain(ends).flatten().min()
     }
 
@@ -35,7 +35,7 @@ impl Queue {
 
     /// Messages that are neither in flight nor being dead-lettered.
     pub(crate) fn depth(&self) -> u64 {
-        self.messages() - self.in_flight() - self.departures.len() as u64
+        self.messages() - self.in_flight() - self.pending_dead_letters.len() as u64
     }
 
     /// Messages that are leased or await an `on_failure` decision.
@@ -50,7 +50,7 @@ impl Queue {
             delayed: self.delayed.len() as u64,
             behind: self.groups.waiting(),
             throttled: self.throttled(),
-            ready: self.lanes.ready() + self.throttled.in_lines - self.throttled(),
+            ready: self.lanes.ready() + self.throttled.in_wait_lists - self.throttled(),
             active_fairness_keys: self.lanes.active(),
             active_consumers: u32::try_from(self.consumers.len()).unwrap_or(u32::MAX),
             bytes: self.bytes(),
@@ -60,10 +60,10 @@ impl Queue {
             stopped: self.parking.stopped() as u64,
             late_duplicates: self.late_duplicates,
             expired: self.expired,
-            departing: self.departures.len() as u64,
+            dead_lettering: self.pending_dead_letters.len() as u64,
             dead_lettered: self.dead_lettered,
-            dead_letters_waiting: self.departures.waiting.len() as u64,
-            dead_letters_dropped: self.departures.dropped,
+            dead_letters_waiting: self.pending_dead_letters.waiting.len() as u64,
+            dead_letters_dropped: self.pending_dead_letters.dropped,
         }
     }
 
@@ -74,13 +74,13 @@ impl Queue {
         } else {
             self.lanes.blocked_ready()
         };
-        in_lanes + self.throttled.in_lines
+        in_lanes + self.throttled.in_wait_lists
     }
 
     /// Drops stale lease entries and refreshes the oldest expiry time.
     pub(crate) fn sweep(&mut self) {
         self.leases.sweep(&self.state.entries);
-        self.look_at_oldest();
+        self.refresh_oldest_expiry();
     }
 
     pub(crate) fn assert_invariants(&self) {
@@ -97,8 +97,8 @@ impl Queue {
             + self.delayed.len() as u64
             + self.groups.waiting()
             + parked as u64
-            + self.throttled.in_lines
-            + u64::from(self.aside);
+            + self.throttled.in_wait_lists
+            + u64::from(self.held_for_redrive);
         assert_eq!(
             pending,
             self.depth(),
@@ -106,11 +106,20 @@ impl Queue {
             self.identity().name
         );
         let slots = self.entries.live_slots(0, self.entries.slots());
-        let departing = slots.filter(|slot| self.entries.at(*slot).place == Place::Departing);
-        assert_eq!(departing.count(), self.departures.len(), "departing");
+        let dead_lettering =
+            slots.filter(|slot| self.entries.at(*slot).location == Location::DeadLettering);
+        assert_eq!(
+            dead_lettering.count(),
+            self.pending_dead_letters.len(),
+            "departing"
+        );
         for slot in self.entries.live_slots(0, self.entries.slots()) {
             let entry = self.entries.at(slot);
-            assert!(entry.place != Place::New, "{} was never admitted", entry.id);
+            assert!(
+                entry.location != Location::New,
+                "{} was never admitted",
+                entry.id
+            );
         }
     }
 }

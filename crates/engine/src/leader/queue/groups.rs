@@ -3,7 +3,7 @@
 use ahash::RandomState;
 
 use crate::collections::chunks::Chunks;
-use crate::collections::map::SteadyMap;
+use crate::collections::map::IncrementalMap;
 use crate::state::queue::entries::{Entries, NIL, Slot};
 
 /// A group: its head is ready, delayed or leased; the others wait behind it in position order.
@@ -21,7 +21,7 @@ struct Group {
 pub(crate) struct PurgeCursor {
     group: u32,
     /// Remaining visit budget.
-    pub(crate) looks: u32,
+    pub(crate) visits: u32,
 }
 
 /// All groups of a queue that have messages.
@@ -29,7 +29,7 @@ pub(crate) struct PurgeCursor {
 pub(crate) struct Groups {
     groups: Chunks<Group>,
     free: Vec<u32>,
-    by_key: SteadyMap<u128, u32>,
+    by_key: IncrementalMap<u128, u32>,
     waiting: u64,
     /// Groups with messages behind their head.
     held: u64,
@@ -40,7 +40,7 @@ impl Groups {
         Self {
             groups: Chunks::new(),
             free: Vec::new(),
-            by_key: SteadyMap::new(hasher),
+            by_key: IncrementalMap::new(hasher),
             waiting: 0,
             held: 0,
         }
@@ -142,13 +142,13 @@ impl Groups {
             let key = it.key;
             self.by_key.remove(&key);
             self.free.push(group);
-            self.give_back();
+            self.shrink_if_empty();
         }
         next
     }
 
     /// Frees the slab once it is empty.
-    fn give_back(&mut self) {
+    fn shrink_if_empty(&mut self) {
         const KEPT: usize = 1024;
         if self.by_key.is_empty() && self.groups.len() > KEPT {
             self.groups = Chunks::new();
@@ -216,10 +216,10 @@ impl Groups {
         cursor: &mut PurgeCursor,
         limit: u64,
     ) -> Option<Slot> {
-        while cursor.looks > 0
+        while cursor.visits > 0
             && let Some(it) = self.groups.get(cursor.group as usize)
         {
-            cursor.looks -= 1;
+            cursor.visits -= 1;
             let first = it.first;
             if it.head != NIL && first != NIL && entries.at(first).position < limit {
                 return self.pop_waiting(entries, cursor.group);

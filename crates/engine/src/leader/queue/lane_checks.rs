@@ -13,8 +13,8 @@ impl Lanes {
             let mut lane = ring.current;
             for _ in 0..ring.lanes {
                 let it = self.at(lane);
-                let of = (ring.priority, ring.width);
-                assert_eq!((it.priority, it.width), of, "ring of lane {lane}");
+                let of = (ring.priority, ring.size_class);
+                assert_eq!((it.priority, it.size_class), of, "ring of lane {lane}");
                 assert_eq!(self.at(it.next).prev, lane, "ring links of lane {lane}");
                 on_rings += 1;
                 lane = it.next;
@@ -28,8 +28,8 @@ impl Lanes {
             it.assert_counts(keys.at(lane), lane);
             it.assert_order(entries, keys.at(lane), lane);
             ready += u64::from(it.ready);
-            let behind = it.behind.as_ref();
-            paged += behind.map_or(0, |behind| u64::from(behind.paged));
+            let paged_part = it.paged_part.as_ref();
+            paged += paged_part.map_or(0, |paged_part| u64::from(paged_part.paged));
         }
         assert_eq!(ready, self.ready, "ready messages");
         let blocked = self.blocked().map(|(_, ready)| u64::from(ready));
@@ -38,28 +38,31 @@ impl Lanes {
         assert_eq!(paged, keys.paged(), "pages without a lane");
         let active = self.lanes.iter().filter(|lane| lane.pending > 0).count() as u64;
         assert_eq!(active, self.active, "active lanes");
-        for (width, messages) in self.widths.iter() {
+        for (size_class, messages) in self.size_classes.iter() {
             let lanes = (0..)
                 .map_while(|lane| keys.get(lane))
-                .filter(|it| it.size_class == width);
+                .filter(|it| it.size_class == size_class);
             let held = lanes.map(|it| u64::from(it.held)).sum::<u64>();
-            assert_eq!(held, messages, "messages of size class {width}");
+            assert_eq!(held, messages, "messages of size class {size_class}");
         }
-        for lane in self.lanes.iter().filter(|it| it.width != 0) {
+        for lane in self.lanes.iter().filter(|it| it.size_class != 0) {
             assert!(
-                lane.behind.is_none(),
+                lane.paged_part.is_none(),
                 "a lane of oversized messages is paged"
             );
-            let of_width = self.widths.iter().find(|it| it.0 == lane.width);
-            assert!(of_width.is_some(), "a lane has a removed size class");
+            let in_size_class = self.size_classes.iter().find(|it| it.0 == lane.size_class);
+            assert!(in_size_class.is_some(), "a lane has a removed size class");
         }
-        self.assert_notes(entries);
+        self.assert_oldest(entries);
     }
 }
 
 impl Lane {
     fn assert_counts(&self, key: &FairnessKey, lane: u32) {
-        let stalled = self.behind.as_ref().is_some_and(|behind| behind.stalled);
+        let stalled = self
+            .paged_part
+            .as_ref()
+            .is_some_and(|paged_part| paged_part.stalled);
         let (held, key) = (key.held, &key.name);
         assert_eq!(
             self.is_on_ring(),
@@ -92,25 +95,25 @@ impl Lane {
             follow(position, position);
             count += 1;
         }
-        if let Some(behind) = &self.behind {
-            let there = behind.paged > 0 || (self.front.head != NIL && behind.back_len > 0);
+        if let Some(paged_part) = &self.paged_part {
+            let there = paged_part.paged > 0 || (self.front.head != NIL && paged_part.back_len > 0);
             assert!(there, "lane {lane} has an empty paged part");
             let paged = key.pages().iter().map(|page| page.count).sum::<u32>();
-            assert_eq!(paged, behind.paged, "pages of lane {lane}");
+            assert_eq!(paged, paged_part.paged, "pages of lane {lane}");
             let first = key.pages().front().map(|page| page.first);
             assert!(
-                first.is_none_or(|it| it == behind.first_paged),
+                first.is_none_or(|it| it == paged_part.first_paged),
                 "first page of lane {lane}"
             );
             for page in key.pages() {
                 follow(page.first, page.last);
             }
             let mut back = 0;
-            for position in positions(behind.back.head) {
+            for position in positions(paged_part.back.head) {
                 follow(position, position);
                 back += 1;
             }
-            assert_eq!(back, behind.back_len, "back of lane {lane}");
+            assert_eq!(back, paged_part.back_len, "back of lane {lane}");
             count += back + paged;
         }
         let returned = self.returned.as_ref().map_or(0, |set| set.len());

@@ -5,11 +5,11 @@
 //! robin, counted in messages: a turn adds `weight * quantum`, a delivery costs 1, and an emptied
 //! lane leaves its ring and loses its deficit. Every step is O(1) in the number of keys.
 
-use super::long_lane::{Behind, Fifo};
-use super::oldest::{Among, Oldest};
+use super::long_lane::{Fifo, PagedPart};
+use super::oldest::{Oldest, Subset};
 use super::returned::Returned;
 use super::rings::Ring;
-use super::widths::Widths;
+use super::widths::SizeClasses;
 use crate::EngineConfig;
 use crate::collections::chunks::Chunks;
 use crate::state::queue::entries::{Entries, NIL};
@@ -20,7 +20,7 @@ use crate::state::queue::keys::{FairnessKey, FairnessKeys};
 pub(crate) struct Lane {
     pub(crate) front: Fifo,
     /// The pages and back of a long lane.
-    pub(crate) behind: Option<Box<Behind>>,
+    pub(crate) paged_part: Option<Box<PagedPart>>,
     /// Deliveries left in the current turn.
     pub(crate) deficit: i64,
     /// Ready messages, including paged ones.
@@ -34,7 +34,7 @@ pub(crate) struct Lane {
     pub(crate) pending: u32,
     pub(crate) priority: u8,
     /// The frame sizes that the lane's messages exceed; 0 = none.
-    pub(super) width: u8,
+    pub(super) size_class: u8,
     /// A blocked lane gets no turns.
     pub(crate) blocked: bool,
 }
@@ -42,7 +42,7 @@ pub(crate) struct Lane {
 impl Lane {
     const IDLE: Self = Self {
         front: Fifo::EMPTY,
-        behind: None,
+        paged_part: None,
         deficit: 0,
         ready: 0,
         prev: NIL,
@@ -50,7 +50,7 @@ impl Lane {
         returned: None,
         pending: 0,
         priority: 0,
-        width: 0,
+        size_class: 0,
         blocked: false,
     };
 
@@ -65,7 +65,9 @@ impl Lane {
 
     /// Whether the lane is waiting to retry an unreadable first page.
     pub(super) fn is_stalled(&self) -> bool {
-        self.behind.as_ref().is_some_and(|behind| behind.stalled)
+        self.paged_part
+            .as_ref()
+            .is_some_and(|paged_part| paged_part.stalled)
     }
 
     /// Counts requeued messages before `position`.
@@ -81,7 +83,7 @@ pub(crate) struct Lanes {
     pub(crate) lanes: Chunks<Lane>,
     /// Highest priority first, then by size class.
     pub(super) rings: Vec<Ring>,
-    pub(super) widths: Widths,
+    pub(super) size_classes: SizeClasses,
     pub(super) ready: u64,
     pub(super) quantum: i64,
     /// Weights are clamped to this.
@@ -109,7 +111,7 @@ impl Lanes {
         Self {
             lanes: Chunks::new(),
             rings: Vec::new(),
-            widths: Widths::default(),
+            size_classes: SizeClasses::default(),
             ready: 0,
             quantum: i64::from(config.quantum.max(1)),
             weight_max: config.limits.weight_max,
@@ -130,12 +132,12 @@ impl Lanes {
         &mut self,
         entries: &Entries,
         lane_hot: u32,
-        oldest: impl IntoIterator<Item = Among>,
+        oldest: impl IntoIterator<Item = Subset>,
     ) {
         self.lane_hot = lane_hot;
         self.oldest = Oldest::default();
-        for among in oldest {
-            self.note_all(entries, among);
+        for subset in oldest {
+            self.note_all(entries, subset);
         }
     }
 
@@ -217,18 +219,18 @@ impl Lanes {
             self.lanes.push(Lane::IDLE);
         }
         let it = self.at_mut(lane);
-        (it.priority, it.width) = (key.priority, key.size_class);
+        (it.priority, it.size_class) = (key.priority, key.size_class);
     }
 
     /// Call before a message leaves its lane in `keys`. The last one resets the lane.
     pub(crate) fn release(&mut self, lane: u32, keys: &FairnessKeys) {
         let key = keys.at(lane);
-        self.widths.remove_message(key.size_class);
+        self.size_classes.remove_message(key.size_class);
         if key.held > 1 {
             return;
         }
         if key.size_class != 0 {
-            self.widths.remove_lane(key.size_class);
+            self.size_classes.remove_lane(key.size_class);
         }
         if let Some(it) = self.lanes.get_mut(lane as usize) {
             assert!(

@@ -1,12 +1,12 @@
 //! Leases and their expiry times.
 
-use crate::collections::line::Line;
+use crate::collections::line::ChunkedDeque;
 use std::collections::BTreeSet;
 
 use ahash::RandomState;
 
-use crate::collections::map::SteadyMap;
-use crate::state::queue::entries::{Entries, Place, Slot};
+use crate::collections::map::IncrementalMap;
+use crate::state::queue::entries::{Entries, Location, Slot};
 use crate::{MessageId, Millis};
 
 /// A message's holder and lease period.
@@ -33,17 +33,17 @@ const SWEEP_CHUNKS: usize = 4;
 /// incrementally once they are the majority.
 #[derive(Debug)]
 pub(crate) struct Leases {
-    by_id: SteadyMap<MessageId, Lease>,
-    ends: Line<(Millis, Slot)>,
-    odd_ends: BTreeSet<(Millis, Slot)>,
+    by_id: IncrementalMap<MessageId, Lease>,
+    ends: ChunkedDeque<(Millis, Slot)>,
+    unordered_ends: BTreeSet<(Millis, Slot)>,
 }
 
 impl Leases {
     pub(crate) fn new(hasher: RandomState) -> Self {
         Self {
-            by_id: SteadyMap::new(hasher),
-            ends: Line::new(),
-            odd_ends: BTreeSet::new(),
+            by_id: IncrementalMap::new(hasher),
+            ends: ChunkedDeque::new(),
+            unordered_ends: BTreeSet::new(),
         }
     }
 
@@ -58,7 +58,7 @@ impl Leases {
     /// Adds or replaces the lease of message `id`.
     pub(crate) fn insert(&mut self, id: MessageId, lease: Lease) {
         if let Some(before) = self.by_id.insert(id, lease) {
-            self.forget_odd(&before);
+            self.remove_unordered_end(&before);
         }
         if lease.expires_at == Millis::NEVER {
             return;
@@ -67,19 +67,19 @@ impl Leases {
         if self.ends.back().is_none_or(|last| last.0 <= end.0) {
             self.ends.push_back(end);
         } else {
-            self.odd_ends.insert(end);
+            self.unordered_ends.insert(end);
         }
     }
 
     pub(crate) fn remove(&mut self, id: MessageId) -> Option<Lease> {
         let gone = self.by_id.remove(&id)?;
-        self.forget_odd(&gone);
+        self.remove_unordered_end(&gone);
         Some(gone)
     }
 
-    fn forget_odd(&mut self, lease: &Lease) {
-        if !self.odd_ends.is_empty() {
-            self.odd_ends.remove(&(lease.expires_at, lease.slot));
+    fn remove_unordered_end(&mut self, lease: &Lease) {
+        if !self.unordered_ends.is_empty() {
+            self.unordered_ends.remove(&(lease.expires_at, lease.slot));
         }
     }
 
@@ -88,7 +88,7 @@ impl Leases {
         let Some(entry) = entries.live(slot) else {
             return false;
         };
-        entry.place == Place::Leased
+        entry.location == Location::Leased
             && self
                 .by_id
                 .get(&entry.id)
@@ -114,7 +114,7 @@ impl Leases {
 
     /// When the next lease ends. Call after [`Leases::sweep`].
     pub(crate) fn next_end(&self) -> Option<Millis> {
-        let odd = self.odd_ends.first().map(|end| end.0);
+        let odd = self.unordered_ends.first().map(|end| end.0);
         let even = self.ends.front().map(|end| end.0);
         match (odd, even) {
             (Some(a), Some(b)) => Some(a.min(b)),
@@ -129,7 +129,7 @@ impl Leases {
             let end = if self.ends.front().is_some_and(|end| end.0 == next) {
                 self.ends.pop_front()
             } else {
-                self.odd_ends.pop_first()
+                self.unordered_ends.pop_first()
             }?;
             if self.is_live(entries, end) {
                 return Some(end.1);
@@ -144,7 +144,7 @@ impl Leases {
             let lease = self.find(entry.id).filter(|lease| lease.slot == slot);
             assert_eq!(
                 lease.is_some(),
-                entry.place == Place::Leased,
+                entry.location == Location::Leased,
                 "lease of {}",
                 entry.id
             );
@@ -153,7 +153,7 @@ impl Leases {
             let end = (lease.expires_at, slot);
             let armed = end.0 == Millis::NEVER
                 || self.ends.iter().any(|it| *it == end)
-                || self.odd_ends.contains(&end);
+                || self.unordered_ends.contains(&end);
             assert!(armed, "the lease of {} has no timer", entry.id);
         }
         assert_eq!(leased, self.len(), "leases without a message");

@@ -82,7 +82,7 @@ impl Queue {
     /// Dropping the head cannot free them, so a drop-head queue rejects messages once its dead
     /// letters alone reach a limit.
     pub(crate) fn is_full_of_dead_letters(&self, new: &Incoming<'_>, before: u64) -> bool {
-        let waiting = &self.departures.waiting;
+        let waiting = &self.pending_dead_letters.waiting;
         if waiting.len() == 0 || !self.keeps_dead_letters() {
             return false;
         }

@@ -1,14 +1,14 @@
 //! Blocks and wakes the messages, lanes and queues that wait for throttles.
 
 use super::Queue;
-use super::expiry::Whereabouts;
-use super::throttled::Hold;
+use super::expiry::ExpiryLocation;
+use super::throttled::BucketRef;
 use crate::Millis;
-use crate::state::queue::entries::{NIL, Place, Slot};
+use crate::state::queue::entries::{Location, NIL, Slot};
 
 /// Progress of a scan of the wait lists.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct LineCursor {
+pub(crate) struct WaitListCursor {
     from: (u32, u32),
 }
 
@@ -24,30 +24,30 @@ pub(crate) struct Woken {
 impl Queue {
     /// Leader: adds a message, already out of its lane, to a bucket's wait list. Returns true if
     /// the queue must register with the bucket.
-    pub(crate) fn line_up(&mut self, hold: Hold, slot: Slot) -> bool {
-        self.state.entries.set_place(slot, Place::Throttled);
+    pub(crate) fn add_to_wait_list(&mut self, hold: BucketRef, slot: Slot) -> bool {
+        self.state.entries.set_location(slot, Location::Throttled);
         self.state.entries.set_next(slot, NIL);
         let entry = self.state.entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
         let priority = self.keys.priority(lane);
-        let line = self.throttled.line_of(hold, lane, priority);
+        let wait_list = self.throttled.wait_list_of(hold, lane, priority);
         let expires = self.expires_at(slot).is_some();
-        self.list_expiry(slot, Whereabouts::InLine(hold));
-        let it = self.throttled.line_mut(line);
+        self.list_expiry(slot, ExpiryLocation::InWaitList(hold));
+        let it = self.throttled.wait_list_mut(wait_list);
         if !expires && (it.fifo.head == NIL || position > it.fifo.tail_position) {
             it.fifo.push(&mut self.state.entries, slot, position);
         } else {
             it.returned.insert(position, slot);
         }
-        self.throttled.in_lines += 1;
+        self.throttled.in_wait_lists += 1;
         if let Some(wait) = self.throttled.wait_mut(hold, priority) {
-            wait.in_lines += 1;
+            wait.in_wait_lists += 1;
         }
         self.throttled.list(hold, priority)
     }
 
     /// Leader: blocks a lane on a bucket. Returns true if the queue must register with the bucket.
-    pub(crate) fn block_lane(&mut self, hold: Hold, lane: u32) -> bool {
+    pub(crate) fn block_lane(&mut self, hold: BucketRef, lane: u32) -> bool {
         self.lanes.block(lane);
         let priority = self.keys.priority(lane);
         if let Some(wait) = self.throttled.wait_mut(hold, priority)
@@ -60,13 +60,13 @@ impl Queue {
 
     /// Leader: handles a bucket regaining capacity. Unblocks the waiting lanes and queue, and
     /// returns waiting messages to their lanes until `room` are woken.
-    pub(crate) fn wake(&mut self, hold: Hold, priority: u8, room: u64) -> Woken {
+    pub(crate) fn wake(&mut self, hold: BucketRef, priority: u8, room: u64) -> Woken {
         let Some(wait) = self.throttled.wait_mut(hold, priority) else {
             return Woken::default();
         };
         let opens = core::mem::take(&mut wait.closed);
         let lanes = core::mem::take(&mut wait.lanes);
-        let most = room.saturating_sub(wait.woken).min(wait.in_lines);
+        let most = room.saturating_sub(wait.woken).min(wait.in_wait_lists);
         self.throttled.closed -= u32::from(opens);
         for lane in lanes {
             self.lanes.unblock(lane);
@@ -74,13 +74,13 @@ impl Queue {
         let (mut woken, mut moved) = (0, 0);
         while woken < most
             && moved < room
-            && let Some(slot) = self.next_in_line(hold, priority)
+            && let Some(slot) = self.next_waiting(hold, priority)
         {
             moved += 1;
             let lane = self.entries.at(slot).lane;
             // Messages in a blocked or oversized lane do not use up capacity that others could
             // take.
-            if !self.lanes.at(lane).blocked && !self.lanes.is_wide(lane) {
+            if !self.lanes.at(lane).blocked && !self.lanes.has_size_class(lane) {
                 woken += 1;
                 self.throttled.woken.insert((lane, slot), hold);
                 if let Some(wait) = self.throttled.wait_mut(hold, priority) {
@@ -97,30 +97,30 @@ impl Queue {
 
     /// Makes a message taken from a wait list ready again.
     pub(crate) fn rejoin_lane(&mut self, slot: Slot) {
-        self.state.entries.set_place(slot, Place::Ready);
+        self.state.entries.set_location(slot, Location::Ready);
         self.state.entries.set_next(slot, NIL);
         self.lanes.push_returned(&self.state.entries, slot);
         self.list_ready(slot);
     }
 
     /// Takes the next waiting message, by turn and position.
-    fn next_in_line(&mut self, hold: Hold, priority: u8) -> Option<Slot> {
-        let line = self.throttled.wait(hold, priority)?.current;
-        if line == NIL {
+    fn next_waiting(&mut self, hold: BucketRef, priority: u8) -> Option<Slot> {
+        let wait_list = self.throttled.wait(hold, priority)?.current;
+        if wait_list == NIL {
             return None;
         }
         let quantum = self.lanes.quantum();
-        let it = self.throttled.line_mut(line);
+        let it = self.throttled.wait_list_mut(wait_list);
         let weight = self.state.keys.at(it.lane).weight.max(1);
         if it.deficit <= 0 {
             it.deficit = i64::from(weight).saturating_mul(quantum);
         }
         it.deficit -= 1;
         let (turn_over, next) = (it.deficit <= 0, it.next);
-        let slot = self.pop_line(hold, priority, line);
+        let slot = self.pop_wait_list(hold, priority, wait_list);
         if turn_over
             && let Some(wait) = self.throttled.wait_mut(hold, priority)
-            && wait.current == line
+            && wait.current == wait_list
         {
             wait.current = next;
         }
@@ -128,8 +128,8 @@ impl Queue {
     }
 
     /// Takes the first message of a wait list.
-    fn pop_line(&mut self, hold: Hold, priority: u8, line: u32) -> Option<Slot> {
-        let it = self.throttled.line_mut(line);
+    fn pop_wait_list(&mut self, hold: BucketRef, priority: u8, wait_list: u32) -> Option<Slot> {
+        let it = self.throttled.wait_list_mut(wait_list);
         let head = it.fifo.head;
         let first = it.returned.first_key_value();
         let returned = first.filter(|(position, _)| {
@@ -144,57 +144,63 @@ impl Queue {
             it.fifo.head = self.state.entries.at(head).next;
             head
         };
-        self.left_line(hold, priority, line);
+        self.on_left_wait_list(hold, priority, wait_list);
         Some(slot)
     }
 
     /// Uncounts a message taken from a wait list, and removes the list if it is empty.
-    fn left_line(&mut self, hold: Hold, priority: u8, line: u32) {
-        let it = self.throttled.line(line);
+    fn on_left_wait_list(&mut self, hold: BucketRef, priority: u8, wait_list: u32) {
+        let it = self.throttled.wait_list(wait_list);
         let is_empty = it.fifo.head == NIL && it.returned.is_empty();
-        self.throttled.in_lines -= 1;
+        self.throttled.in_wait_lists -= 1;
         if let Some(wait) = self.throttled.wait_mut(hold, priority) {
-            wait.in_lines -= 1;
+            wait.in_wait_lists -= 1;
         }
         if is_empty {
-            self.throttled.remove_line(hold, priority, line);
+            self.throttled.remove_wait_list(hold, priority, wait_list);
         }
     }
 
     /// Leader: takes an expiring message from anywhere in its wait list.
-    pub(super) fn take_from_line(&mut self, hold: Hold, slot: Slot) -> bool {
+    pub(super) fn take_from_wait_list(&mut self, hold: BucketRef, slot: Slot) -> bool {
         let entry = self.entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
-        let line = self.throttled.by_lane.get(&(hold.bucket, lane)).copied();
-        let Some(line) = line else { return false };
-        let found = self.throttled.line_mut(line).returned.remove(&position);
+        let wait_list = self.throttled.by_lane.get(&(hold.bucket, lane)).copied();
+        let Some(wait_list) = wait_list else {
+            return false;
+        };
+        let found = self
+            .throttled
+            .wait_list_mut(wait_list)
+            .returned
+            .remove(&position);
         if found.is_some() {
-            self.left_line(hold, self.keys.priority(lane), line);
+            self.on_left_wait_list(hold, self.keys.priority(lane), wait_list);
         }
         found.is_some()
     }
 
     /// Leader: takes any waiting message with a position below `limit`, visiting each wait list
     /// once within the budget.
-    pub(crate) fn take_from_lines(
+    pub(crate) fn take_from_wait_lists(
         &mut self,
-        cursor: &mut LineCursor,
+        cursor: &mut WaitListCursor,
         limit: u64,
-        looks: &mut u32,
+        visits: &mut u32,
     ) -> Option<Slot> {
-        while *looks > 0 {
-            *looks -= 1;
+        while *visits > 0 {
+            *visits -= 1;
             let next = self.throttled.by_lane.range(cursor.from..).next();
-            let ((bucket, lane), line) = next.map(|(key, line)| (*key, *line))?;
-            let it = self.throttled.line(line);
-            let hold = Hold {
+            let ((bucket, lane), wait_list) = next.map(|(key, wait_list)| (*key, *wait_list))?;
+            let it = self.throttled.wait_list(wait_list);
+            let hold = BucketRef {
                 throttle: it.throttle,
                 bucket,
             };
             let returned = it.returned.first_key_value().map(|(position, _)| *position);
             let head = (it.fifo.head != NIL).then(|| self.entries.at(it.fifo.head).position);
             if [returned, head].into_iter().flatten().any(|it| it < limit) {
-                return self.pop_line(hold, self.keys.priority(lane), line);
+                return self.pop_wait_list(hold, self.keys.priority(lane), wait_list);
             }
             cursor.from = (bucket, lane.saturating_add(1));
         }
@@ -219,23 +225,23 @@ impl Queue {
                 self.throttled.active.remove(at);
                 continue;
             };
-            let hold = Hold { throttle, bucket };
+            let hold = BucketRef { throttle, bucket };
             if left == 0 {
                 return false;
             }
             left -= 1;
-            let before = self.throttled.in_lines;
+            let before = self.throttled.in_wait_lists;
             let parked = self
                 .throttled
                 .wait(hold, priority)
-                .map_or(0, |it| it.in_lines);
+                .map_or(0, |it| it.in_wait_lists);
             while left > 0
-                && let Some(slot) = self.next_in_line(hold, priority)
+                && let Some(slot) = self.next_waiting(hold, priority)
             {
                 self.rejoin_lane(slot);
                 left -= 1;
             }
-            if before - self.throttled.in_lines < parked {
+            if before - self.throttled.in_wait_lists < parked {
                 return false;
             }
             self.wake(hold, priority, 0);
@@ -253,7 +259,7 @@ impl Queue {
     }
 
     /// Number of messages waiting for a bucket at a priority.
-    pub(crate) fn waiting_for(&self, hold: Hold, priority: u8) -> u64 {
+    pub(crate) fn waiting_for(&self, hold: BucketRef, priority: u8) -> u64 {
         let Some(wait) = self.throttled.wait(hold, priority) else {
             return 0;
         };
@@ -261,7 +267,7 @@ impl Queue {
             return self.lanes.ready();
         }
         let lanes = wait.lanes.iter().map(|lane| self.lanes.blocked_in(*lane));
-        wait.in_lines + lanes.sum::<u64>()
+        wait.in_wait_lists + lanes.sum::<u64>()
     }
 
     /// Leader: unblocks lanes that were waiting for bucket memory.
@@ -277,22 +283,25 @@ impl Queue {
         let it = &self.throttled;
         let name = &self.identity().name;
         let slots = self.entries.live_slots(0, self.entries.slots());
-        let parked = slots.filter(|slot| self.entries.at(*slot).place == Place::Throttled);
+        let parked = slots.filter(|slot| self.entries.at(*slot).location == Location::Throttled);
         assert_eq!(
             parked.count() as u64,
-            it.in_lines,
+            it.in_wait_lists,
             "{name}: parked messages"
         );
         let waits = || it.active.iter().flat_map(|it| it.waits.values());
-        let sum = waits().map(|it| it.in_lines).sum::<u64>();
-        assert_eq!(sum, it.in_lines, "{name}: messages that wait for buckets");
+        let sum = waits().map(|it| it.in_wait_lists).sum::<u64>();
+        assert_eq!(
+            sum, it.in_wait_lists,
+            "{name}: messages that wait for buckets"
+        );
         let closed = waits().filter(|it| it.closed).count();
         assert_eq!(
             closed, it.closed as usize,
             "{name}: buckets that block the queue"
         );
-        let lines = waits().map(|it| it.lines as usize).sum::<usize>();
-        assert_eq!(lines, it.by_lane.len(), "{name}: lines");
+        let wait_lists = waits().map(|it| it.wait_lists as usize).sum::<usize>();
+        assert_eq!(wait_lists, it.by_lane.len(), "{name}: lines");
         for wait in waits() {
             assert!(
                 wait.listed || !wait.waits(),
@@ -308,8 +317,8 @@ impl Queue {
         for (lane, slot) in it.woken.keys() {
             let entry = self.entries.at(*slot);
             assert_eq!(
-                (entry.lane, entry.place),
-                (*lane, Place::Ready),
+                (entry.lane, entry.location),
+                (*lane, Location::Ready),
                 "{name}: {} is woken",
                 entry.id
             );

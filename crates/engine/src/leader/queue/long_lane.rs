@@ -5,7 +5,7 @@
 
 use super::lanes::Lanes;
 use crate::state::queue::QueueState;
-use crate::state::queue::entries::{Entries, Flags, NIL, Place, Slot};
+use crate::state::queue::entries::{Entries, Flags, Location, NIL, Slot};
 use crate::storage::page_ref::PageRef;
 
 /// Messages in memory, linked in position order.
@@ -35,7 +35,7 @@ impl Fifo {
 
 /// The pages and back of a long lane; never both empty.
 #[derive(Debug)]
-pub(crate) struct Behind {
+pub(crate) struct PagedPart {
     /// The first and last position in pages, while there are any.
     pub(super) first_paged: u64,
     last_paged: u64,
@@ -47,7 +47,7 @@ pub(crate) struct Behind {
     pub(crate) stalled: bool,
 }
 
-impl Behind {
+impl PagedPart {
     pub(crate) const fn new() -> Self {
         Self {
             first_paged: 0,
@@ -88,25 +88,25 @@ impl Lanes {
         let page_messages = self.page_messages;
         let it = self.at_mut(lane);
         let starts = it.front.head != NIL && position > it.front.tail_position;
-        if it.behind.is_none() && starts {
-            it.behind = Some(Box::new(Behind::new()));
+        if it.paged_part.is_none() && starts {
+            it.paged_part = Some(Box::new(PagedPart::new()));
         }
-        let Some(behind) = it.behind.as_deref_mut() else {
+        let Some(paged_part) = it.paged_part.as_deref_mut() else {
             return self.push_front(entries, slot);
         };
-        let fresh = behind.is_empty();
-        if !fresh && position < behind.first(entries) {
+        let fresh = paged_part.is_empty();
+        if !fresh && position < paged_part.first(entries) {
             return self.push_front(entries, slot);
         }
-        if !fresh && position < behind.last() {
+        if !fresh && position < paged_part.last() {
             it.returned.get_or_insert_default().insert(slot, entry);
             return;
         }
-        behind.back.push(entries, slot, position);
-        behind.back_len += 1;
-        let enough = behind.back_len >= 2 * page_messages;
+        paged_part.back.push(entries, slot, position);
+        paged_part.back_len += 1;
+        let enough = paged_part.back_len >= 2 * page_messages;
         // Repeats for every further page's worth, in case pages cannot be written.
-        if enough && behind.back_len.is_multiple_of(page_messages) {
+        if enough && paged_part.back_len.is_multiple_of(page_messages) {
             self.full.push(lane);
         }
     }
@@ -114,8 +114,8 @@ impl Lanes {
     /// Replaces an empty front with the back if there are no pages.
     pub(crate) fn move_up(&mut self, lane: u32) {
         let it = self.at_mut(lane);
-        if let Some(behind) = it.behind.take_if(|behind| behind.paged == 0) {
-            it.front = behind.back;
+        if let Some(paged_part) = it.paged_part.take_if(|paged_part| paged_part.paged == 0) {
+            it.front = paged_part.back;
         }
     }
 
@@ -135,12 +135,12 @@ impl Lanes {
 
     /// The durable messages for the next page of a lane; `None` if its back is too short.
     pub(crate) fn next_page(&self, entries: &Entries, lane: u32) -> Option<Vec<Slot>> {
-        let behind = self.lane(lane)?.behind.as_deref()?;
-        if behind.back_len < 2 * self.page_messages {
+        let paged_part = self.lane(lane)?.paged_part.as_deref()?;
+        if paged_part.back_len < 2 * self.page_messages {
             return None;
         }
         let mut slots = Vec::with_capacity(self.page_messages as usize);
-        let mut walk = behind.back.head;
+        let mut walk = paged_part.back.head;
         while walk != NIL && slots.len() < self.page_messages as usize {
             let entry = entries.at(walk);
             if !entry.flags.has(Flags::TRANSIENT) {
@@ -156,17 +156,17 @@ impl Lanes {
     pub(crate) fn add_page(&mut self, entries: &Entries, lane: u32, page: Option<&PageRef>) {
         let limit = page.map_or(u64::MAX, |page| page.last);
         let it = self.at_mut(lane);
-        let Some(behind) = it.behind.as_deref_mut() else {
+        let Some(paged_part) = it.paged_part.as_deref_mut() else {
             return;
         };
-        while behind.back.head != NIL {
-            let slot = behind.back.head;
+        while paged_part.back.head != NIL {
+            let slot = paged_part.back.head;
             let entry = entries.at(slot);
             if entry.position > limit {
                 break;
             }
-            behind.back.head = entry.next;
-            behind.back_len -= 1;
+            paged_part.back.head = entry.next;
+            paged_part.back_len -= 1;
             if entry.flags.has(Flags::TRANSIENT) {
                 it.returned.get_or_insert_default().insert(slot, entry);
             }
@@ -174,21 +174,21 @@ impl Lanes {
         if let Some(page) = page {
             self.attach(lane, page);
         }
-        self.drop_behind(lane);
+        self.drop_empty_paged_part(lane);
     }
 
     /// Counts a page as the newest of its lane.
     pub(crate) fn attach(&mut self, lane: u32, page: &PageRef) {
         self.paged += u64::from(page.count);
-        let behind = self
+        let paged_part = self
             .at_mut(lane)
-            .behind
-            .get_or_insert_with(|| Box::new(Behind::new()));
-        if behind.paged == 0 {
-            behind.first_paged = page.first;
+            .paged_part
+            .get_or_insert_with(|| Box::new(PagedPart::new()));
+        if paged_part.paged == 0 {
+            paged_part.first_paged = page.first;
         }
-        behind.last_paged = page.last;
-        behind.paged += page.count;
+        paged_part.last_paged = page.last;
+        paged_part.paged += page.count;
     }
 
     /// At the start: `count` messages in an attached page become ready.
@@ -214,29 +214,29 @@ impl Lanes {
         );
         for slot in front {
             let position = queue.entries.at(*slot).position;
-            queue.entries.set_place(*slot, Place::Ready);
+            queue.entries.set_location(*slot, Location::Ready);
             it.front.push(&mut queue.entries, *slot, position);
         }
-        if let Some(behind) = &mut it.behind {
-            behind.paged -= u32::try_from(front.len()).unwrap_or(u32::MAX);
+        if let Some(paged_part) = &mut it.paged_part {
+            paged_part.paged -= u32::try_from(front.len()).unwrap_or(u32::MAX);
             let next = queue.keys.at(lane).pages().front();
-            behind.first_paged = next.map_or(0, |page| page.first);
+            paged_part.first_paged = next.map_or(0, |page| page.first);
         }
         self.paged -= front.len() as u64;
-        self.drop_behind(lane);
+        self.drop_empty_paged_part(lane);
     }
 
     /// Makes a lane short again if it has no pages and no back.
-    fn drop_behind(&mut self, lane: u32) {
+    fn drop_empty_paged_part(&mut self, lane: u32) {
         let it = self.at_mut(lane);
-        it.behind.take_if(|behind| behind.is_empty());
+        it.paged_part.take_if(|paged_part| paged_part.is_empty());
     }
 
     /// Takes a lane with an unreadable first page off its ring until [`Lanes::end_stall`].
     pub(crate) fn stall(&mut self, lane: u32) {
         let it = self.at_mut(lane);
-        if let Some(behind) = it.behind.as_deref_mut() {
-            behind.stalled = true;
+        if let Some(paged_part) = it.paged_part.as_deref_mut() {
+            paged_part.stalled = true;
         }
         let on_ring = it.is_on_ring();
         if on_ring && let Some(ring) = self.ring_of(lane) {
@@ -250,9 +250,9 @@ impl Lanes {
             return;
         };
         let blocked = it.blocked;
-        let behind = it.behind.as_deref_mut();
-        if let Some(behind) = behind.filter(|behind| behind.stalled) {
-            behind.stalled = false;
+        let paged_part = it.paged_part.as_deref_mut();
+        if let Some(paged_part) = paged_part.filter(|paged_part| paged_part.stalled) {
+            paged_part.stalled = false;
             if !blocked {
                 self.join_ring(lane);
             }

@@ -9,7 +9,7 @@ use crate::state::queue::entries::{Entries, NIL, Slot};
 
 /// The result of a peek.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Look {
+pub(crate) enum PeekResult {
     Done,
     /// The first page of this lane must be loaded first.
     InPage(u32),
@@ -35,7 +35,7 @@ struct Reader<'a> {
 impl Lanes {
     /// Finds at most `most` ready messages in delivery order. A lane is skipped once its in-memory
     /// messages are exhausted, even if it has pages.
-    pub(crate) fn look(&self, queue: &QueueState, most: u32, found: &mut Vec<Slot>) -> Look {
+    pub(crate) fn peek(&self, queue: &QueueState, most: u32, found: &mut Vec<Slot>) -> PeekResult {
         let entries = &queue.entries;
         for ring in &self.rings {
             if ring.lanes == 0 {
@@ -45,12 +45,12 @@ impl Lanes {
             let (mut lane, mut over) = (ring.current, 0);
             while over < ring.lanes {
                 if found.len() >= most as usize {
-                    return Look::Done;
+                    return PeekResult::Done;
                 }
                 let reader = readers.entry(lane).or_insert_with(|| self.reader(lane));
                 if reader.chain == NIL && self.first(entries, lane).is_some_and(|it| it.1.is_none())
                 {
-                    return Look::InPage(lane);
+                    return PeekResult::InPage(lane);
                 }
                 if reader.is_over {
                     lane = reader.next;
@@ -72,15 +72,15 @@ impl Lanes {
                 }
             }
         }
-        Look::Done
+        PeekResult::Done
     }
 
     fn reader(&self, lane: u32) -> Reader<'_> {
         let it = self.at(lane);
-        let behind = it.behind.as_ref().filter(|it| it.paged == 0);
+        let paged_part = it.paged_part.as_ref().filter(|it| it.paged == 0);
         Reader {
             chain: it.front.head,
-            back: behind.map_or(NIL, |it| it.back.head),
+            back: paged_part.map_or(NIL, |it| it.back.head),
             returned: it.returned.as_deref(),
             returned_from: 0,
             deficit: it.deficit,

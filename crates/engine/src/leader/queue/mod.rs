@@ -1,7 +1,7 @@
 //! The leader's view of one queue: its replicated state, and the schedule that decides which
 //! message goes next.
 //!
-//! Every message is in exactly one [`Place`]. A message that becomes pending is *admitted*: its
+//! Every message is in exactly one [`Location`]. A message that becomes pending is *admitted*: its
 //! ordering group, its due time and its lane decide which place that is.
 
 pub(crate) mod delayed;
@@ -32,21 +32,21 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use delayed::Delayed;
-use expiry::{Expiry, Whereabouts};
+use expiry::{Expiry, ExpiryLocation};
 use groups::Groups;
 use lanes::Lanes;
 use leases::{Lease, Leases};
-use oldest::Among;
+use oldest::Subset;
 use parking::Parking;
 use throttled::Throttled;
 use turns::Turns;
 
-use super::dead_letter::departures::{DeadLetterRules, Departures};
+use super::dead_letter::departures::{DeadLetterRules, PendingDeadLetters};
 use super::script::classify::next_try;
 use super::script::hooks::Hooks;
-use crate::collections::map::SteadyMap;
+use crate::collections::map::IncrementalMap;
 use crate::state::queue::QueueState;
-use crate::state::queue::entries::{Entry, Flags, NIL, Place, Slot};
+use crate::state::queue::entries::{Entry, Flags, Location, NIL, Slot};
 use crate::state::queues::QueueRole;
 use crate::{ConnId, EngineConfig, Lsn, Millis, Ordering, Overflow};
 
@@ -66,35 +66,35 @@ pub(crate) struct Queue {
     /// The dead-letter exchange settings, if any.
     pub(crate) dead_letters: Option<Arc<DeadLetterRules>>,
     /// Messages being sent to the dead-letter exchange.
-    pub(crate) departures: Departures,
+    pub(crate) pending_dead_letters: PendingDeadLetters,
     /// Messages sent to the dead-letter exchange since startup.
     pub(crate) dead_lettered: u64,
     pub(crate) delayed: Delayed,
     /// Unclassified messages and those stopped behind them.
     pub(crate) parking: Parking,
     /// Messages awaiting an `on_failure` decision, with the end of their logged lease.
-    pub(crate) deciding: SteadyMap<Slot, Option<Millis>>,
+    pub(crate) deciding: IncrementalMap<Slot, Option<Millis>>,
     /// Messages held by a redrive.
-    pub(super) aside: u32,
+    pub(super) held_for_redrive: u32,
     /// The queue's scripts and their pending work.
     pub(crate) hooks: Option<Box<Hooks>>,
     /// Messages dropped since startup because late classification made them duplicates.
     pub(crate) late_duplicates: u64,
     /// Not-before times of messages that are behind a group head, parked, stopped or held by a
     /// redrive.
-    pub(crate) behind_due: SteadyMap<Slot, Millis>,
+    pub(crate) behind_due: IncrementalMap<Slot, Millis>,
     /// Active consumers, in subscription order.
     pub(crate) consumers: Vec<u32>,
     /// Consumers able to take a message, in scheduling order.
     pub(crate) turns: Turns,
     /// Cancelled consumers with unacknowledged messages.
-    pub(crate) kept: Vec<u32>,
+    pub(crate) cancelled: Vec<u32>,
     /// The exclusive consumer.
     pub(crate) exclusive: Option<u32>,
     /// The single active consumer; it remains active until its messages are settled.
     pub(crate) active: Option<u32>,
     /// The previous active consumer left timed leases, which must end before the next is activated.
-    pub(crate) hands_over: bool,
+    pub(crate) awaits_handover: bool,
     /// The owning connection of an exclusive queue.
     pub(crate) owner: Option<ConnId>,
     /// The last declaration, get or consumer cancellation, for `x-expires`.
@@ -131,21 +131,21 @@ impl QueueRole for Queue {
             expiry: Expiry::new(),
             expired: 0,
             dead_letters: None,
-            departures: Departures::default(),
+            pending_dead_letters: PendingDeadLetters::default(),
             dead_lettered: 0,
             delayed: Delayed::default(),
             parking: Parking::default(),
-            deciding: SteadyMap::new(hasher.clone()),
-            aside: 0,
+            deciding: IncrementalMap::new(hasher.clone()),
+            held_for_redrive: 0,
             hooks: None,
             late_duplicates: 0,
-            behind_due: SteadyMap::new(hasher.clone()),
+            behind_due: IncrementalMap::new(hasher.clone()),
             consumers: Vec::new(),
             turns: Turns::default(),
-            kept: Vec::new(),
+            cancelled: Vec::new(),
             exclusive: None,
             active: None,
-            hands_over: false,
+            awaits_handover: false,
             owner: None,
             used_at: Millis(0),
             runnable: false,
@@ -196,19 +196,19 @@ impl Queue {
             return self.stop(slot, due);
         }
         if !self.join_group(slot) {
-            self.state.entries.set_place(slot, Place::Behind);
-            self.list_expiry(slot, Whereabouts::Known);
+            self.state.entries.set_location(slot, Location::Behind);
+            self.list_expiry(slot, ExpiryLocation::Known);
             return self.keep_due(slot, due);
         }
-        self.settle_place(slot, due);
+        self.make_ready_or_delayed(slot, due);
     }
 
     /// Leader: makes a message ready or delayed once its group allows it.
-    pub(super) fn settle_place(&mut self, slot: Slot, due: Option<Millis>) {
+    pub(super) fn make_ready_or_delayed(&mut self, slot: Slot, due: Option<Millis>) {
         if let Some(due) = due {
             self.postpone(slot, due);
         } else {
-            self.state.entries.set_place(slot, Place::Ready);
+            self.state.entries.set_location(slot, Location::Ready);
             if self.entries.at(slot).flags.has(Flags::EXPIRES) {
                 self.lanes.push_returned(&self.state.entries, slot);
             } else {
@@ -220,7 +220,7 @@ impl Queue {
 
     /// Leader: delays a pending message that is not in its lane.
     pub(crate) fn postpone(&mut self, slot: Slot, due: Millis) {
-        self.state.entries.set_place(slot, Place::Delayed);
+        self.state.entries.set_location(slot, Location::Delayed);
         self.delayed.insert(&self.state.entries, due, slot);
         self.list_delayed(slot, due);
     }
@@ -230,11 +230,11 @@ impl Queue {
     pub(crate) fn admit_leased(&mut self, slot: Slot, lease: Lease) {
         if !self.join_group(slot) {
             self.add_pending(slot);
-            self.state.entries.set_place(slot, Place::Behind);
-            self.list_expiry(slot, Whereabouts::Known);
+            self.state.entries.set_location(slot, Location::Behind);
+            self.list_expiry(slot, ExpiryLocation::Known);
             return;
         }
-        self.state.entries.set_place(slot, Place::Leased);
+        self.state.entries.set_location(slot, Location::Leased);
         self.leases.insert(self.entries.at(slot).id, lease);
     }
 
@@ -255,8 +255,8 @@ impl Queue {
         self.dead_letters = policy.and_then(|policy| DeadLetterRules::of(policy));
         let drops_head = self.overflow() == Some(Overflow::DropHead);
         let oldest = [
-            (self.is_dead_letter() || drops_head).then_some(Among::All),
-            self.expiry.ttl_ms.map(|_| Among::QueueTtl),
+            (self.is_dead_letter() || drops_head).then_some(Subset::All),
+            self.expiry.ttl_ms.map(|_| Subset::QueueTtl),
         ];
         self.delayed.track_oldest(&self.state.entries, drops_head);
         // Pages do not store body lengths, which a byte limit needs.
@@ -267,15 +267,15 @@ impl Queue {
     }
 
     /// Leader: requeues a leased message at its original position.
-    pub(crate) fn give_back(&mut self, slot: Slot, due: Option<Millis>) {
+    pub(crate) fn requeue(&mut self, slot: Slot, due: Option<Millis>) {
         let entry = self.state.entries.at(slot);
-        if entry.place == Place::Deciding {
+        if entry.location == Location::Deciding {
             self.deciding.remove(&slot);
         } else {
             self.leases.remove(entry.id);
         }
         self.add_pending(slot);
-        self.settle_place(slot, due);
+        self.make_ready_or_delayed(slot, due);
     }
 
     /// Gives a message that came from another queue or from the log its place.
@@ -309,10 +309,13 @@ impl Queue {
     /// its lane or wait list. The next message of its group moves up.
     pub(crate) fn unschedule(&mut self, slot: Slot) {
         let Entry {
-            lane, group, place, ..
+            lane,
+            group,
+            location,
+            ..
         } = *self.entries.at(slot);
         self.vacate(slot);
-        if place != Place::Behind && group != NIL && self.groups.head(group) == slot {
+        if location != Location::Behind && group != NIL && self.groups.head(group) == slot {
             self.promote(group);
         }
         self.lanes.release(lane, &self.state.keys);
@@ -324,17 +327,17 @@ impl Queue {
         let Entry {
             id,
             position,
-            place,
+            location,
             ..
         } = *self.entries.at(slot);
-        match place {
-            Place::Free | Place::New | Place::Departing => {}
-            Place::Leased => _ = self.leases.remove(id),
-            Place::Deciding => _ = self.deciding.remove(&slot),
-            Place::Ready | Place::Delayed | Place::Throttled => self.remove_pending(slot),
-            Place::Parked | Place::Stopped | Place::Aside | Place::Behind => {
+        match location {
+            Location::Free | Location::New | Location::DeadLettering => {}
+            Location::Leased => _ = self.leases.remove(id),
+            Location::Deciding => _ = self.deciding.remove(&slot),
+            Location::Ready | Location::Delayed | Location::Throttled => self.remove_pending(slot),
+            Location::Parked | Location::Stopped | Location::HeldForRedrive | Location::Behind => {
                 self.parking.remove(position, id);
-                self.aside -= u32::from(place == Place::Aside);
+                self.held_for_redrive -= u32::from(location == Location::HeldForRedrive);
                 self.behind_due.remove(&slot);
                 self.remove_pending(slot);
             }
@@ -344,7 +347,7 @@ impl Queue {
     fn promote(&mut self, group: u32) {
         if let Some(next) = self.groups.leave(&mut self.state.entries, group) {
             let due = self.behind_due.remove(&next);
-            self.settle_place(next, due);
+            self.make_ready_or_delayed(next, due);
         }
     }
 }

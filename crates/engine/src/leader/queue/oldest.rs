@@ -10,16 +10,16 @@ use crate::state::queue::entries::{Entries, Slot};
 
 /// The subset in which to find the oldest message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Among {
+pub(super) enum Subset {
     All,
     /// Messages that expire by the queue's TTL; the oldest expires first.
     QueueTtl,
 }
 
-const BOTH: [Among; 2] = [Among::All, Among::QueueTtl];
+const BOTH: [Subset; 2] = [Subset::All, Subset::QueueTtl];
 
 /// A min-heap of lanes by the position of their first message.
-type Notes = BinaryHeap<Reverse<(u64, u32)>>;
+type LaneHeap = BinaryHeap<Reverse<(u64, u32)>>;
 
 /// One heap per subset that the queue needs.
 ///
@@ -28,22 +28,22 @@ type Notes = BinaryHeap<Reverse<(u64, u32)>>;
 /// at or below its first position.
 #[derive(Debug, Default)]
 pub(crate) struct Oldest {
-    all: Option<Notes>,
-    queue_ttl: Option<Notes>,
+    all: Option<LaneHeap>,
+    queue_ttl: Option<LaneHeap>,
 }
 
 impl Oldest {
-    const fn notes(&self, among: Among) -> Option<&Notes> {
-        match among {
-            Among::All => self.all.as_ref(),
-            Among::QueueTtl => self.queue_ttl.as_ref(),
+    const fn heap(&self, subset: Subset) -> Option<&LaneHeap> {
+        match subset {
+            Subset::All => self.all.as_ref(),
+            Subset::QueueTtl => self.queue_ttl.as_ref(),
         }
     }
 
-    const fn notes_mut(&mut self, among: Among) -> &mut Option<Notes> {
-        match among {
-            Among::All => &mut self.all,
-            Among::QueueTtl => &mut self.queue_ttl,
+    const fn heap_mut(&mut self, subset: Subset) -> &mut Option<LaneHeap> {
+        match subset {
+            Subset::All => &mut self.all,
+            Subset::QueueTtl => &mut self.queue_ttl,
         }
     }
 }
@@ -53,60 +53,60 @@ impl Queue {
     /// use and kept until the configuration changes.
     pub(crate) fn oldest_ready(&mut self) -> Option<(u32, Option<Slot>)> {
         if self.lanes.oldest.all.is_none() {
-            self.lanes.note_all(&self.state.entries, Among::All);
+            self.lanes.note_all(&self.state.entries, Subset::All);
         }
-        self.lanes.peek_oldest(&self.state.entries, Among::All)
+        self.lanes.peek_oldest(&self.state.entries, Subset::All)
     }
 }
 
 impl Lanes {
     /// Pushes a lane's first position onto the heaps.
     pub(super) fn note_first(&mut self, entries: &Entries, lane: u32) {
-        for among in BOTH {
-            self.note(entries, lane, among);
+        for subset in BOTH {
+            self.note(entries, lane, subset);
         }
     }
 
     /// Pushes the lane if the message just added at `position` is its first.
     #[inline]
     pub(super) fn note_if_first(&mut self, entries: &Entries, lane: u32, position: u64) {
-        for among in BOTH {
-            if self.oldest.notes(among).is_some()
-                && (self.first_among(entries, lane, among)).is_some_and(|it| it.0 == position)
+        for subset in BOTH {
+            if self.oldest.heap(subset).is_some()
+                && (self.first_in_subset(entries, lane, subset)).is_some_and(|it| it.0 == position)
             {
-                self.note(entries, lane, among);
+                self.note(entries, lane, subset);
             }
         }
     }
 
-    fn note(&mut self, entries: &Entries, lane: u32, among: Among) {
-        let Some(len) = self.oldest.notes(among).map(Notes::len) else {
+    fn note(&mut self, entries: &Entries, lane: u32, subset: Subset) {
+        let Some(len) = self.oldest.heap(subset).map(LaneHeap::len) else {
             return;
         };
         if len > 2 * self.lanes.len() + 1024 {
-            return self.note_all(entries, among);
+            return self.note_all(entries, subset);
         }
-        let first = self.first_among(entries, lane, among);
-        if let (Some(notes), Some((position, _))) = (self.oldest.notes_mut(among), first) {
-            notes.push(Reverse((position, lane)));
+        let first = self.first_in_subset(entries, lane, subset);
+        if let (Some(heap), Some((position, _))) = (self.oldest.heap_mut(subset), first) {
+            heap.push(Reverse((position, lane)));
         }
     }
 
     /// Rebuilds a heap with one entry per lane.
-    pub(super) fn note_all(&mut self, entries: &Entries, among: Among) {
+    pub(super) fn note_all(&mut self, entries: &Entries, subset: Subset) {
         let turns = (0..)
             .zip(self.lanes.iter())
             .filter(|(_, it)| it.has_first());
-        let notes = turns.filter_map(|(lane, _)| {
-            let (position, _) = self.first_among(entries, lane, among)?;
+        let heap = turns.filter_map(|(lane, _)| {
+            let (position, _) = self.first_in_subset(entries, lane, subset)?;
             Some(Reverse((position, lane)))
         });
-        *self.oldest.notes_mut(among) = Some(notes.collect());
+        *self.oldest.heap_mut(subset) = Some(heap.collect());
     }
 
     /// Takes the oldest ready message if its position is below `limit`. Skips stalled lanes.
     pub(crate) fn take_oldest(&mut self, entries: &Entries, limit: u64) -> Taken {
-        let oldest = self.peek_oldest(entries, Among::All);
+        let oldest = self.peek_oldest(entries, Subset::All);
         let below = |lane| self.first(entries, lane).is_some_and(|it| it.0 < limit);
         match oldest.filter(|(lane, _)| below(*lane)) {
             Some((lane, _)) => self.take_first(entries, lane),
@@ -118,40 +118,40 @@ impl Lanes {
     pub(super) fn peek_oldest(
         &mut self,
         entries: &Entries,
-        among: Among,
+        subset: Subset,
     ) -> Option<(u32, Option<Slot>)> {
         loop {
-            let Reverse((noted, lane)) = self.oldest.notes(among)?.peek().copied()?;
+            let Reverse((noted, lane)) = self.oldest.heap(subset)?.peek().copied()?;
             let first = self.lane(lane).filter(|it| it.is_waiting());
-            let first = first.and_then(|_| self.first_among(entries, lane, among));
+            let first = first.and_then(|_| self.first_in_subset(entries, lane, subset));
             if let Some((position, slot)) = first
                 && position == noted
             {
                 return Some((lane, slot));
             }
-            self.oldest.notes_mut(among).as_mut()?.pop();
+            self.oldest.heap_mut(subset).as_mut()?.pop();
             if first.is_some() {
-                self.note(entries, lane, among);
+                self.note(entries, lane, subset);
             }
         }
     }
 
     /// Panics if a lane is missing from a heap.
-    pub(super) fn assert_notes(&self, entries: &Entries) {
-        for among in BOTH {
-            let Some(notes) = self.oldest.notes(among) else {
+    pub(super) fn assert_oldest(&self, entries: &Entries) {
+        for subset in BOTH {
+            let Some(heap) = self.oldest.heap(subset) else {
                 continue;
             };
-            let notes: std::collections::BTreeSet<_> = notes.iter().map(|it| it.0).collect();
+            let heap: std::collections::BTreeSet<_> = heap.iter().map(|it| it.0).collect();
             let lanes = (0..).zip(self.lanes.iter());
             for (lane, _) in lanes.filter(|(_, it)| it.is_waiting()) {
-                let Some((first, _)) = self.first_among(entries, lane, among) else {
+                let Some((first, _)) = self.first_in_subset(entries, lane, subset) else {
                     continue;
                 };
-                let mut below = notes.range(..=(first, lane));
+                let mut below = heap.range(..=(first, lane));
                 assert!(
                     below.any(|(_, other)| *other == lane),
-                    "lane {lane} has no heap entry at or below {first} for {among:?}"
+                    "lane {lane} has no heap entry at or below {first} for {subset:?}"
                 );
             }
         }

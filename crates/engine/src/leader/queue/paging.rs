@@ -35,6 +35,6 @@ impl Queue {
             + self.deciding.memory_bytes()
             + self.throttled.memory_bytes()
             + self.expiry.memory_bytes()
-            + self.departures.memory_bytes()
+            + self.pending_dead_letters.memory_bytes()
     }
 }

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Queue;
-use super::expiry::Whereabouts;
-use crate::state::queue::entries::{Entries, Flags, Place, Slot};
+use super::expiry::ExpiryLocation;
+use crate::state::queue::entries::{Entries, Flags, Location, Slot};
 use crate::{MessageId, Millis, Ordering};
 
 /// When classification is retried.
@@ -230,7 +230,7 @@ impl Parking {
         for (position, it) in &self.parked {
             let entry = entries.at(it.slot);
             assert_eq!(entry.position, *position, "position of {}", entry.id);
-            assert_eq!(entry.place, Place::Parked, "location of {}", entry.id);
+            assert_eq!(entry.location, Location::Parked, "location of {}", entry.id);
             assert!(self.ids.contains(&entry.id), "{} is not listed", entry.id);
             let lists = [
                 self.soon.contains(position),
@@ -250,7 +250,12 @@ impl Parking {
         for (position, slot) in &self.stopped {
             let entry = entries.at(*slot);
             assert_eq!(entry.position, *position, "position of {}", entry.id);
-            assert_eq!(entry.place, Place::Stopped, "location of {}", entry.id);
+            assert_eq!(
+                entry.location,
+                Location::Stopped,
+                "location of {}",
+                entry.id
+            );
         }
     }
 }
@@ -276,12 +281,12 @@ impl Queue {
     /// Leader: parks a new message for classification, retaining its group and not-before time.
     /// `error` is the last attempt's error.
     pub(crate) fn park(&mut self, slot: Slot, due: Option<Millis>, next: NextTry, error: &str) {
-        self.state.entries.set_place(slot, Place::Parked);
+        self.state.entries.set_location(slot, Location::Parked);
         let entry = self.entries.at(slot);
         let (lane, position, id) = (entry.lane, entry.position, entry.id);
         self.lanes.add_pending(lane, &self.state.keys);
         self.keep_due(slot, due);
-        self.list_expiry(slot, Whereabouts::Known);
+        self.list_expiry(slot, ExpiryLocation::Known);
         let parked = Parked {
             slot,
             next,
@@ -302,9 +307,9 @@ impl Queue {
 
     /// Holds a pending message back behind an unclassified one.
     pub(super) fn stop(&mut self, slot: Slot, due: Option<Millis>) {
-        self.state.entries.set_place(slot, Place::Stopped);
+        self.state.entries.set_location(slot, Location::Stopped);
         self.keep_due(slot, due);
-        self.list_expiry(slot, Whereabouts::Known);
+        self.list_expiry(slot, ExpiryLocation::Known);
         self.parking
             .stopped
             .insert(self.entries.at(slot).position, slot);
@@ -341,23 +346,25 @@ impl Queue {
 
     /// Leader: holds a dead letter, already taken from its lane or the delayed set, until a redrive
     /// ends.
-    pub(crate) fn set_aside(&mut self, slot: Slot, due: Option<Millis>) {
-        self.state.entries.set_place(slot, Place::Aside);
-        self.aside += 1;
+    pub(crate) fn hold_for_redrive(&mut self, slot: Slot, due: Option<Millis>) {
+        self.state
+            .entries
+            .set_location(slot, Location::HeldForRedrive);
+        self.held_for_redrive += 1;
         self.keep_due(slot, due);
     }
 
     /// Leader: restores a message held by a redrive.
     pub(crate) fn put_back(&mut self, slot: Slot) {
-        self.aside -= 1;
+        self.held_for_redrive -= 1;
         let due = self.behind_due.remove(&slot);
-        self.settle_place(slot, due);
+        self.make_ready_or_delayed(slot, due);
     }
 
     /// Leader: hands a failed delivery to `on_failure`. The logged lease remains in effect until
     /// the decision.
     pub(crate) fn begin_deciding(&mut self, slot: Slot) {
-        self.state.entries.set_place(slot, Place::Deciding);
+        self.state.entries.set_location(slot, Location::Deciding);
         let lease = self.leases.remove(self.entries.at(slot).id);
         let recorded = lease.filter(|lease| !lease.reclaim);
         let end = recorded.map(|lease| lease.expires_at);
@@ -366,12 +373,12 @@ impl Queue {
 
     pub(super) fn assert_parking(&self) {
         self.parking.assert_invariants(&self.state.entries);
-        let (mut deciding, mut aside, mut parked) = (0, 0, 0);
+        let (mut deciding, mut held_for_redrive, mut parked) = (0, 0, 0);
         for slot in self.entries.live_slots(0, self.entries.slots()) {
             let entry = self.entries.at(slot);
             let is_unclassified = entry.flags.has(Flags::UNCLASSIFIED);
-            match entry.place {
-                Place::Deciding => {
+            match entry.location {
+                Location::Deciding => {
                     deciding += 1;
                     assert!(
                         self.deciding.contains_key(&slot),
@@ -379,29 +386,37 @@ impl Queue {
                         entry.id
                     );
                 }
-                Place::Aside => aside += 1,
-                Place::Parked => parked += 1,
-                Place::Free
-                | Place::New
-                | Place::Ready
-                | Place::Delayed
-                | Place::Behind
-                | Place::Throttled
-                | Place::Leased
-                | Place::Departing
-                | Place::Stopped => {}
+                Location::HeldForRedrive => held_for_redrive += 1,
+                Location::Parked => parked += 1,
+                Location::Free
+                | Location::New
+                | Location::Ready
+                | Location::Delayed
+                | Location::Behind
+                | Location::Throttled
+                | Location::Leased
+                | Location::DeadLettering
+                | Location::Stopped => {}
             }
             let must_be_parked = is_unclassified && !self.is_dead_letter();
-            let is_parked = entry.place == Place::Parked;
+            let is_parked = entry.location == Location::Parked;
             assert_eq!(is_parked, must_be_parked, "{} parked", entry.id);
         }
-        let counts = (self.deciding.len(), self.aside, self.parking.unclassified());
-        assert_eq!((deciding, aside, parked), counts, "deciding, aside, parked");
+        let counts = (
+            self.deciding.len(),
+            self.held_for_redrive,
+            self.parking.unclassified(),
+        );
+        assert_eq!(
+            (deciding, held_for_redrive, parked),
+            counts,
+            "deciding, aside, parked"
+        );
         for slot in self.tried_slots() {
             let entry = self.entries.at(slot);
             let known = entry.flags.has(Flags::UNCLASSIFIED);
             assert!(known, "slot {slot} is classified");
-            let redriven = !self.is_dead_letter() || entry.place == Place::Aside;
+            let redriven = !self.is_dead_letter() || entry.location == Location::HeldForRedrive;
             assert!(redriven, "{} is a dead letter with tries", entry.id);
         }
         if self.config().ordering == Ordering::None {

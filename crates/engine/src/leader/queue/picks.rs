@@ -1,9 +1,9 @@
 //! Adds ready messages to lanes and picks the next one by priority, turn and position.
 
 use super::lanes::{Lane, Lanes};
-use super::lines::LineCursor;
+use super::lines::WaitListCursor;
 use super::long_lane::Fifo;
-use super::oldest::Among;
+use super::oldest::Subset;
 use crate::FrameLimit;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Flags, NIL, Slot};
@@ -15,9 +15,9 @@ pub(crate) struct LaneWalk {
     /// The next lane to visit.
     lane: u32,
     /// Remaining budget of lanes and wait lists to visit.
-    pub(crate) looks: u32,
+    pub(crate) visits: u32,
     /// Progress through the throttle wait lists.
-    pub(crate) lines: LineCursor,
+    pub(crate) wait_lists: WaitListCursor,
 }
 
 /// The result of taking a message from the lanes.
@@ -40,8 +40,8 @@ impl Lanes {
         let it = self.at_mut(lane);
         // Transient messages and oversized lanes are never paged, so only one lane per key has
         // pages.
-        let stays = is_transient || it.width != 0;
-        if it.behind.is_none() && (stays || it.ready < hot) {
+        let stays = is_transient || it.size_class != 0;
+        if it.paged_part.is_none() && (stays || it.ready < hot) {
             self.push_front(entries, slot);
         } else {
             self.push_long(entries, slot);
@@ -88,25 +88,25 @@ impl Lanes {
 
     /// A lane's first position, and its slot unless paged.
     pub(super) fn first(&self, entries: &Entries, lane: u32) -> Option<(u64, Option<Slot>)> {
-        self.first_among(entries, lane, Among::All)
+        self.first_in_subset(entries, lane, Subset::All)
     }
 
     /// Like [`Self::first`], for a subset of the lane's messages.
-    pub(super) fn first_among(
+    pub(super) fn first_in_subset(
         &self,
         entries: &Entries,
         lane: u32,
-        among: Among,
+        subset: Subset,
     ) -> Option<(u64, Option<Slot>)> {
         let it = self.at(lane);
-        let back = it.returned.as_ref().and_then(|set| match among {
-            Among::All => set.first_from(0),
-            Among::QueueTtl => set.first_with_queue_ttl(),
+        let back = it.returned.as_ref().and_then(|set| match subset {
+            Subset::All => set.first_from(0),
+            Subset::QueueTtl => set.first_with_queue_ttl(),
         });
         let back = back.map(|(position, slot)| (position, Some(slot)));
         let front = if it.front.head == NIL {
-            let behind = it.behind.as_ref().filter(|it| it.paged > 0);
-            behind.map(|it| (it.first_paged, None))
+            let paged_part = it.paged_part.as_ref().filter(|it| it.paged > 0);
+            paged_part.map(|it| (it.first_paged, None))
         } else {
             Some((entries.at(it.front.head).position, Some(it.front.head)))
         };
@@ -133,7 +133,7 @@ impl Lanes {
         let it = self.at_mut(lane);
         if it.front.head == slot {
             it.front.head = entries.at(slot).next;
-            if it.front.head == NIL && it.behind.is_some() {
+            if it.front.head == NIL && it.paged_part.is_some() {
                 self.move_up(lane);
             }
         } else {
@@ -183,7 +183,7 @@ impl Lanes {
     fn is_first_paged(&self, entries: &Entries, lane: u32) -> bool {
         let it = self.at(lane);
         it.front.head == NIL
-            && it.behind.is_some()
+            && it.paged_part.is_some()
             && self.first(entries, lane).is_some_and(|it| it.1.is_none())
     }
 
@@ -248,10 +248,10 @@ impl Lanes {
         limit: u64,
         walk: &mut LaneWalk,
     ) -> Taken {
-        while walk.looks > 0
+        while walk.visits > 0
             && let Some(it) = self.lane(walk.lane)
         {
-            walk.looks -= 1;
+            walk.visits -= 1;
             let (lane, may_take) = (walk.lane, it.has_first() && !it.is_stalled());
             let first = may_take.then(|| self.first(entries, lane)).flatten();
             if first.is_some_and(|(position, _)| position < limit) {
@@ -277,8 +277,8 @@ impl Lanes {
             }
         };
         count(it.front.head);
-        if let Some(behind) = &it.behind {
-            count(behind.back.head);
+        if let Some(paged_part) = &it.paged_part {
+            count(paged_part.back.head);
             let pages = queue.keys.at(entry.lane).pages();
             let before = pages.iter().filter(|it| it.last < entry.position);
             ahead += before.map(|page| u64::from(page.count)).sum::<u64>();
@@ -313,10 +313,10 @@ impl Lanes {
 impl Lane {
     /// Whether an unscheduled lane can deliver after receiving a message at `position`.
     fn may_join(&mut self, entries: &Entries, position: u64) -> bool {
-        match self.behind.as_deref_mut() {
-            Some(behind) if behind.stalled => {
-                behind.stalled = position >= behind.first(entries);
-                !behind.stalled
+        match self.paged_part.as_deref_mut() {
+            Some(paged_part) if paged_part.stalled => {
+                paged_part.stalled = position >= paged_part.first(entries);
+                !paged_part.stalled
             }
             _ => true,
         }

@@ -10,7 +10,7 @@ use crate::state::queue::entries::{Entries, NIL, Slot};
 #[derive(Debug)]
 pub(super) struct Ring {
     pub(super) priority: u8,
-    pub(super) width: u8,
+    pub(super) size_class: u8,
     /// The lane whose turn it is; `NIL` = empty.
     pub(super) current: u32,
     pub(super) lanes: u32,
@@ -25,13 +25,13 @@ impl Lanes {
     /// Adds a lane at the end of the round, so it waits at most one turn of every other lane.
     pub(super) fn join_ring(&mut self, lane: u32) {
         let it = self.at(lane);
-        let (priority, width) = (it.priority, it.width);
-        let index = match self.find_ring(priority, width) {
+        let (priority, size_class) = (it.priority, it.size_class);
+        let index = match self.find_ring(priority, size_class) {
             Ok(index) => index,
             Err(index) => {
                 let ring = Ring {
                     priority,
-                    width,
+                    size_class,
                     current: NIL,
                     lanes: 0,
                     rounds: self.newest_round(priority),
@@ -81,7 +81,7 @@ impl Lanes {
         if ring.lanes == 0 {
             ring.current = NIL;
             // Keep the default rings: priorities are few and recur.
-            if ring.width != 0 {
+            if ring.size_class != 0 {
                 self.rings.remove(index);
             }
             return;
@@ -100,19 +100,19 @@ impl Lanes {
 
     /// Whether any lane can serve a consumer with this frame limit.
     pub(crate) fn has_turn(&self, limit: FrameLimit) -> bool {
-        if self.widths.is_empty() {
+        if self.size_classes.is_empty() {
             return self.on_rings > 0;
         }
         self.rings.iter().any(|ring| self.may_turn(ring, limit))
     }
 
     fn may_turn(&self, ring: &Ring, limit: FrameLimit) -> bool {
-        ring.lanes > 0 && self.widths.fits(ring.width, limit)
+        ring.lanes > 0 && self.size_classes.fits(ring.size_class, limit)
     }
 
     /// The next ring and lane for a consumer with this frame limit.
     pub(super) fn turn(&self, queue: &QueueState, limit: FrameLimit) -> Option<(usize, u32)> {
-        let ring = if self.widths.is_empty() {
+        let ring = if self.size_classes.is_empty() {
             self.rings.iter().position(|ring| ring.lanes > 0)?
         } else {
             self.ring_for(queue, limit)?
@@ -148,7 +148,7 @@ impl Lanes {
 
     /// Counts a finished turn if a priority may have several rings.
     pub(super) fn end_turn(&mut self, ring: usize) {
-        if self.widths.is_empty() {
+        if self.size_classes.is_empty() {
             return;
         }
         let Some(priority) = self.rings.get(ring).map(|ring| ring.priority) else {
@@ -171,13 +171,24 @@ impl Lanes {
 
     /// Counts messages in any state that exceed all `limits`, and returns the first ready one if it
     /// is in memory.
-    pub(crate) fn unfit(&self, entries: &Entries, limits: &[FrameLimit]) -> (u64, Option<Slot>) {
-        let fits_nobody = |width: u8| limits.iter().all(|it| !self.widths.fits(width, *it));
-        let all = self.widths.iter().filter(|(width, _)| fits_nobody(*width));
+    pub(crate) fn oversized(
+        &self,
+        entries: &Entries,
+        limits: &[FrameLimit],
+    ) -> (u64, Option<Slot>) {
+        let exceeds_all = |size_class: u8| {
+            limits
+                .iter()
+                .all(|it| !self.size_classes.fits(size_class, *it))
+        };
+        let all = self
+            .size_classes
+            .iter()
+            .filter(|(size_class, _)| exceeds_all(*size_class));
         let messages = all.map(|(_, messages)| messages).sum();
         let rings = self.rings.iter().filter(|it| it.lanes > 0);
         let first = rings
-            .filter(|it| fits_nobody(it.width))
+            .filter(|it| exceeds_all(it.size_class))
             .filter_map(|it| self.first(entries, it.current))
             .min();
         (messages, first.and_then(|(_, slot)| slot))
@@ -185,13 +196,15 @@ impl Lanes {
 
     /// Whether a lane's messages fit any of `limits`.
     pub(crate) fn fits_any(&self, lane: u32, limits: &[FrameLimit]) -> bool {
-        let width = self.at(lane).width;
-        limits.iter().any(|it| self.widths.fits(width, *it))
+        let size_class = self.at(lane).size_class;
+        limits
+            .iter()
+            .any(|it| self.size_classes.fits(size_class, *it))
     }
 
     /// Whether a lane's messages are oversized for some consumers.
-    pub(crate) fn is_wide(&self, lane: u32) -> bool {
-        self.at(lane).width != 0
+    pub(crate) fn has_size_class(&self, lane: u32) -> bool {
+        self.at(lane).size_class != 0
     }
 
     /// Takes a lane off its ring until it is unblocked.
@@ -215,7 +228,10 @@ impl Lanes {
         };
         it.blocked = false;
         self.blocked_ready -= u64::from(it.ready);
-        let stalled = it.behind.as_ref().is_some_and(|behind| behind.stalled);
+        let stalled = it
+            .paged_part
+            .as_ref()
+            .is_some_and(|paged_part| paged_part.stalled);
         if it.ready > 0 && !stalled {
             self.join_ring(lane);
         }
@@ -236,15 +252,15 @@ impl Lanes {
     /// The index of a lane's ring, if it exists.
     pub(super) fn ring_of(&self, lane: u32) -> Option<usize> {
         let it = self.at(lane);
-        self.find_ring(it.priority, it.width).ok()
+        self.find_ring(it.priority, it.size_class).ok()
     }
 
     /// Binary-searches for a ring.
-    fn find_ring(&self, priority: u8, width: u8) -> Result<usize, usize> {
-        let place = |ring: &Ring| {
+    fn find_ring(&self, priority: u8, size_class: u8) -> Result<usize, usize> {
+        let location = |ring: &Ring| {
             let by_priority = priority.cmp(&ring.priority);
-            by_priority.then(ring.width.cmp(&width))
+            by_priority.then(ring.size_class.cmp(&size_class))
         };
-        self.rings.binary_search_by(place)
+        self.rings.binary_search_by(location)
     }
 }

@@ -3,25 +3,25 @@
 use super::Queue;
 use super::leases::Lease;
 use super::picks::Taken;
-use crate::state::queue::entries::{Place, Slot};
+use crate::state::queue::entries::{Location, Slot};
 use crate::{FrameLimit, MessageId, Millis};
 
 impl Queue {
     /// Moves a leased message that exceeds `limit` to a lane for consumers with larger frames.
-    pub(crate) fn set_unfit(&mut self, slot: Slot, limit: FrameLimit) {
+    pub(crate) fn set_oversized(&mut self, slot: Slot, limit: FrameLimit) {
         let lane = self.entries.at(slot).lane;
         let before = self.keys.at(lane).size_class;
-        let size_class = self.lanes.widths.over(before, limit);
+        let size_class = self.lanes.size_classes.over(before, limit);
         if size_class == before {
             return;
         }
         // Counted first, or releasing the old lane would free the unused size class.
-        self.lanes.widths.add_lane(size_class);
-        self.lanes.widths.add_message(size_class);
+        self.lanes.size_classes.add_lane(size_class);
+        self.lanes.size_classes.add_message(size_class);
         self.lanes.release(lane, &self.state.keys);
         let lane = self.state.set_size_class(slot, size_class);
         if self.keys.at(lane).held > 1 {
-            self.lanes.widths.remove_lane(size_class);
+            self.lanes.size_classes.remove_lane(size_class);
         }
     }
 
@@ -37,7 +37,7 @@ impl Queue {
 
     /// Leader: leases a message from [`Self::take_next`].
     pub(crate) fn lease(&mut self, slot: Slot, consumer: u64, since: Millis, expires_at: Millis) {
-        self.state.entries.set_place(slot, Place::Leased);
+        self.state.entries.set_location(slot, Location::Leased);
         self.leases.insert(
             self.entries.at(slot).id,
             Lease {
@@ -54,7 +54,7 @@ impl Queue {
     pub(crate) fn take_next(&mut self, limit: FrameLimit) -> Taken {
         let taken = self.lanes.pick(&self.state, limit);
         if let Taken::Message(slot) = taken {
-            self.state.entries.set_place(slot, Place::New);
+            self.state.entries.set_location(slot, Location::New);
             self.remove_pending(slot);
         }
         taken
@@ -69,7 +69,7 @@ impl Queue {
                 break;
             };
             self.take_delayed(due, slot);
-            self.settle_place(slot, None);
+            self.make_ready_or_delayed(slot, None);
             if instant.is_none() && self.own_expiry(slot) == Some(due) {
                 instant = Some(due);
             }
@@ -107,11 +107,11 @@ impl Queue {
         &mut self,
         cursor: &mut Option<(Millis, Slot)>,
         limit: u64,
-        looks: &mut u32,
+        visits: &mut u32,
     ) -> Option<Slot> {
         let mut found = None;
-        for next in self.delayed.after(*cursor).take(*looks as usize) {
-            *looks -= 1;
+        for next in self.delayed.after(*cursor).take(*visits as usize) {
+            *visits -= 1;
             *cursor = Some(next);
             if self.entries.at(next.1).position < limit {
                 found = Some(next);

@@ -15,7 +15,7 @@ use crate::throttle::registry::Scope;
 
 /// A bucket and the throttle it belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Hold {
+pub(crate) struct BucketRef {
     pub(crate) throttle: u32,
     pub(crate) bucket: u32,
 }
@@ -25,14 +25,14 @@ pub(crate) struct Hold {
 pub(crate) struct Throttled {
     /// Throttles that apply to the queue or still have waiting messages.
     pub(crate) active: Vec<Active>,
-    lines: Chunks<Line>,
-    free_lines: Vec<u32>,
+    wait_lists: Chunks<WaitList>,
+    free_wait_lists: Vec<u32>,
     /// Wait lists by bucket and lane.
     pub(super) by_lane: BTreeMap<(u32, u32), u32>,
     /// Woken messages not yet picked, by lane.
-    pub(super) woken: BTreeMap<(u32, Slot), Hold>,
+    pub(super) woken: BTreeMap<(u32, Slot), BucketRef>,
     /// Messages waiting individually.
-    pub(crate) in_lines: u64,
+    pub(crate) in_wait_lists: u64,
     /// Number of buckets that block the whole queue.
     pub(crate) closed: u32,
     /// Lanes waiting for bucket memory, with their retry times.
@@ -60,15 +60,15 @@ pub(super) struct Wait {
     pub(super) lanes: Vec<u32>,
     /// The wait list whose turn it is.
     pub(super) current: u32,
-    pub(super) lines: u32,
+    pub(super) wait_lists: u32,
     /// Messages in the wait lists.
-    pub(super) in_lines: u64,
+    pub(super) in_wait_lists: u64,
     pub(super) woken: u64,
 }
 
 /// One lane's waiting messages, by position.
 #[derive(Debug)]
-pub(super) struct Line {
+pub(super) struct WaitList {
     pub(super) throttle: u32,
     pub(super) lane: u32,
     pub(super) fifo: Fifo,
@@ -86,8 +86,8 @@ impl Default for Wait {
             closed: false,
             lanes: Vec::new(),
             current: NIL,
-            lines: 0,
-            in_lines: 0,
+            wait_lists: 0,
+            in_wait_lists: 0,
             woken: 0,
         }
     }
@@ -95,11 +95,15 @@ impl Default for Wait {
 
 impl Wait {
     pub(super) const fn is_empty(&self) -> bool {
-        !self.listed && !self.closed && self.lanes.is_empty() && self.lines == 0 && self.woken == 0
+        !self.listed
+            && !self.closed
+            && self.lanes.is_empty()
+            && self.wait_lists == 0
+            && self.woken == 0
     }
 
     pub(super) const fn waits(&self) -> bool {
-        self.closed || !self.lanes.is_empty() || self.lines > 0
+        self.closed || !self.lanes.is_empty() || self.wait_lists > 0
     }
 }
 
@@ -136,19 +140,19 @@ impl Throttled {
         it.subscribers == 0
     }
 
-    pub(super) fn wait(&self, hold: Hold, priority: u8) -> Option<&Wait> {
+    pub(super) fn wait(&self, hold: BucketRef, priority: u8) -> Option<&Wait> {
         let mut active = self.active.iter();
         let active = active.find(|it| it.throttle == hold.throttle)?;
         active.waits.get(&(hold.bucket, priority))
     }
 
-    pub(super) fn wait_mut(&mut self, hold: Hold, priority: u8) -> Option<&mut Wait> {
+    pub(super) fn wait_mut(&mut self, hold: BucketRef, priority: u8) -> Option<&mut Wait> {
         let mut active = self.active.iter_mut();
         let active = active.find(|it| it.throttle == hold.throttle)?;
         Some(active.waits.entry((hold.bucket, priority)).or_default())
     }
 
-    fn drop_empty(&mut self, hold: Hold, priority: u8) {
+    fn drop_empty(&mut self, hold: BucketRef, priority: u8) {
         let mut active = self.active.iter_mut();
         let Some(active) = active.find(|it| it.throttle == hold.throttle) else {
             return;
@@ -161,9 +165,14 @@ impl Throttled {
 
     /// Whether delivering from this lane now, with `room` capacity, would overtake a message
     /// waiting for the bucket.
-    pub(crate) fn has_others(&self, hold: Hold, (lane, priority): (u32, u8), room: u64) -> bool {
+    pub(crate) fn has_others(
+        &self,
+        hold: BucketRef,
+        (lane, priority): (u32, u8),
+        room: u64,
+    ) -> bool {
         let waiting = self.wait(hold, priority);
-        waiting.is_some_and(|it| it.in_lines.saturating_add(it.woken) >= room)
+        waiting.is_some_and(|it| it.in_wait_lists.saturating_add(it.woken) >= room)
             || self.by_lane.contains_key(&(hold.bucket, lane))
     }
 
@@ -177,7 +186,7 @@ impl Throttled {
     }
 
     /// Untracks a woken message that left its lane and returns its bucket, which may wake another.
-    pub(crate) fn unwake(&mut self, (lane, priority): (u32, u8), slot: Slot) -> Option<Hold> {
+    pub(crate) fn unwake(&mut self, (lane, priority): (u32, u8), slot: Slot) -> Option<BucketRef> {
         let hold = self.woken.remove(&(lane, slot))?;
         if let Some(it) = self.wait_mut(hold, priority) {
             it.woken = it.woken.saturating_sub(1);
@@ -187,7 +196,7 @@ impl Throttled {
     }
 
     /// Untracks the woken messages of a lane that is being blocked.
-    pub(crate) fn unwake_lane(&mut self, lane: u32, priority: u8, out: &mut Vec<Hold>) {
+    pub(crate) fn unwake_lane(&mut self, lane: u32, priority: u8, out: &mut Vec<BucketRef>) {
         while let Some((key, _)) = self.woken.range((lane, 0)..=(lane, NIL)).next() {
             let slot = key.1;
             out.extend(self.unwake((lane, priority), slot));
@@ -195,14 +204,14 @@ impl Throttled {
     }
 
     /// Marks the wait as registered with the bucket. Returns true if it was not.
-    pub(super) fn list(&mut self, hold: Hold, priority: u8) -> bool {
+    pub(super) fn list(&mut self, hold: BucketRef, priority: u8) -> bool {
         let it = self.wait_mut(hold, priority);
         it.is_some_and(|it| !core::mem::replace(&mut it.listed, true))
     }
 
     /// Marks the wait as deregistered. Returns true if something still waits and it must register
     /// again.
-    pub(crate) fn unlist(&mut self, hold: Hold, priority: u8) -> bool {
+    pub(crate) fn unlist(&mut self, hold: BucketRef, priority: u8) -> bool {
         let Some(it) = self.wait_mut(hold, priority) else {
             return false;
         };
@@ -213,12 +222,12 @@ impl Throttled {
     }
 
     /// Marks the wait as registered again.
-    pub(crate) fn relist(&mut self, hold: Hold, priority: u8) {
+    pub(crate) fn relist(&mut self, hold: BucketRef, priority: u8) {
         self.list(hold, priority);
     }
 
     /// Blocks the whole queue on a bucket. Returns true if it must register with the bucket.
-    pub(crate) fn close(&mut self, hold: Hold) -> bool {
+    pub(crate) fn close(&mut self, hold: BucketRef) -> bool {
         let Some(it) = self.wait_mut(hold, 0) else {
             return false;
         };
@@ -252,10 +261,10 @@ impl Throttled {
 
     pub(crate) fn memory_bytes(&self) -> usize {
         let waits = self.active.iter().map(|it| it.waits.len()).sum::<usize>();
-        self.lines.capacity() * (size_of::<Line>() + size_of::<u32>())
+        self.wait_lists.capacity() * (size_of::<WaitList>() + size_of::<u32>())
             + self.by_lane.len() * (size_of::<((u32, u32), u32)>() + 8)
             + waits * (size_of::<((u32, u8), Wait)>() + 8)
-            + self.woken.len() * (size_of::<((u32, Slot), Hold)>() + 8)
+            + self.woken.len() * (size_of::<((u32, Slot), BucketRef)>() + 8)
             + self.held.len() * size_of::<(Millis, u32)>()
     }
 
@@ -263,24 +272,24 @@ impl Throttled {
         clippy::indexing_slicing,
         reason = "wait list indices stay valid until removed"
     )]
-    pub(super) fn line(&self, line: u32) -> &Line {
-        &self.lines[line as usize]
+    pub(super) fn wait_list(&self, wait_list: u32) -> &WaitList {
+        &self.wait_lists[wait_list as usize]
     }
 
     #[expect(
         clippy::indexing_slicing,
         reason = "wait list indices stay valid until removed"
     )]
-    pub(super) fn line_mut(&mut self, line: u32) -> &mut Line {
-        &mut self.lines[line as usize]
+    pub(super) fn wait_list_mut(&mut self, wait_list: u32) -> &mut WaitList {
+        &mut self.wait_lists[wait_list as usize]
     }
 
     /// Finds or creates the wait list of a bucket and lane. A new one joins the end of the round.
-    pub(super) fn line_of(&mut self, hold: Hold, lane: u32, priority: u8) -> u32 {
-        if let Some(line) = self.by_lane.get(&(hold.bucket, lane)) {
-            return *line;
+    pub(super) fn wait_list_of(&mut self, hold: BucketRef, lane: u32, priority: u8) -> u32 {
+        if let Some(wait_list) = self.by_lane.get(&(hold.bucket, lane)) {
+            return *wait_list;
         }
-        let fresh = Line {
+        let fresh = WaitList {
             throttle: hold.throttle,
             lane,
             fifo: Fifo::EMPTY,
@@ -289,49 +298,49 @@ impl Throttled {
             prev: NIL,
             next: NIL,
         };
-        let line = if let Some(line) = self.free_lines.pop() {
-            *self.line_mut(line) = fresh;
-            line
+        let wait_list = if let Some(wait_list) = self.free_wait_lists.pop() {
+            *self.wait_list_mut(wait_list) = fresh;
+            wait_list
         } else {
-            self.lines.push(fresh);
-            u32::try_from(self.lines.len() - 1).unwrap_or(NIL)
+            self.wait_lists.push(fresh);
+            u32::try_from(self.wait_lists.len() - 1).unwrap_or(NIL)
         };
-        self.by_lane.insert((hold.bucket, lane), line);
+        self.by_lane.insert((hold.bucket, lane), wait_list);
         let Some(wait) = self.wait_mut(hold, priority) else {
-            return line;
+            return wait_list;
         };
-        wait.lines += 1;
+        wait.wait_lists += 1;
         let current = wait.current;
         if current == NIL {
-            wait.current = line;
-            let it = self.line_mut(line);
-            (it.prev, it.next) = (line, line);
-            return line;
+            wait.current = wait_list;
+            let it = self.wait_list_mut(wait_list);
+            (it.prev, it.next) = (wait_list, wait_list);
+            return wait_list;
         }
-        let last = self.line(current).prev;
-        let it = self.line_mut(line);
+        let last = self.wait_list(current).prev;
+        let it = self.wait_list_mut(wait_list);
         (it.prev, it.next) = (last, current);
-        self.line_mut(last).next = line;
-        self.line_mut(current).prev = line;
-        line
+        self.wait_list_mut(last).next = wait_list;
+        self.wait_list_mut(current).prev = wait_list;
+        wait_list
     }
 
-    pub(super) fn remove_line(&mut self, hold: Hold, priority: u8, line: u32) {
-        let it = self.line(line);
+    pub(super) fn remove_wait_list(&mut self, hold: BucketRef, priority: u8, wait_list: u32) {
+        let it = self.wait_list(wait_list);
         let (lane, prev, next) = (it.lane, it.prev, it.next);
         self.by_lane.remove(&(hold.bucket, lane));
-        self.line_mut(prev).next = next;
-        self.line_mut(next).prev = prev;
-        self.free_lines.push(line);
+        self.wait_list_mut(prev).next = next;
+        self.wait_list_mut(next).prev = prev;
+        self.free_wait_lists.push(wait_list);
         if let Some(wait) = self.wait_mut(hold, priority) {
-            wait.lines -= 1;
-            if wait.current == line {
-                wait.current = if wait.lines == 0 { NIL } else { next };
+            wait.wait_lists -= 1;
+            if wait.current == wait_list {
+                wait.current = if wait.wait_lists == 0 { NIL } else { next };
             }
         }
-        if self.free_lines.len() == self.lines.len() {
-            self.lines = Chunks::new();
-            self.free_lines = Vec::new();
+        if self.free_wait_lists.len() == self.wait_lists.len() {
+            self.wait_lists = Chunks::new();
+            self.free_wait_lists = Vec::new();
         }
     }
 }

@@ -18,12 +18,12 @@ pub(crate) struct Turns {
 struct Level {
     priority: i32,
     /// Empty lists are removed unless only one remains.
-    lines: Vec<Line>,
+    lines: Vec<ConsumerList>,
 }
 
 /// The consumers with one priority and frame limit.
 #[derive(Debug)]
-struct Line {
+struct ConsumerList {
     limit: FrameLimit,
     /// Consumers with their tickets, which order them across frame limits.
     line: VecDeque<(u64, u32)>,
@@ -87,7 +87,7 @@ impl Turns {
     /// Adds a consumer behind the others of its priority.
     pub(crate) fn push(&mut self, (priority, limit): (i32, FrameLimit), consumer: u32) {
         let ticket = self.new_ticket();
-        let place = (ticket, consumer);
+        let location = (ticket, consumer);
         let at = self
             .levels
             .partition_point(|level| level.priority > priority);
@@ -95,11 +95,11 @@ impl Turns {
         if let Some(level) = level.filter(|level| level.priority == priority) {
             let mut lines = level.lines.iter_mut();
             if let Some(line) = lines.find(|line| line.limit == limit) {
-                return line.line.push_back(place);
+                return line.line.push_back(location);
             }
             let mut line = level.unused_line();
-            line.push_back(place);
-            return level.lines.push(Line { limit, line });
+            line.push_back(location);
+            return level.lines.push(ConsumerList { limit, line });
         }
         let mut line = VecDeque::new();
         let mut at = at;
@@ -111,8 +111,8 @@ impl Turns {
             self.levels.clear();
             at = 0;
         }
-        line.push_back(place);
-        let lines = vec![Line { limit, line }];
+        line.push_back(location);
+        let lines = vec![ConsumerList { limit, line }];
         self.levels.insert(at, Level { priority, lines });
     }
 
@@ -163,7 +163,7 @@ impl Turns {
 impl Level {
     /// Takes an empty list's buffer for reuse.
     fn unused_line(&mut self) -> VecDeque<(u64, u32)> {
-        let is_unused = |it: &mut Line| it.line.is_empty();
+        let is_unused = |it: &mut ConsumerList| it.line.is_empty();
         self.lines
             .pop_if(is_unused)
             .map_or_else(VecDeque::new, |it| it.line)
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn those_whose_frames_carry_nothing_are_passed_over_and_keep_their_places() {
+    fn consumers_with_small_frames_are_skipped_and_keep_their_turn() {
         let mut turns = Turns::default();
         for consumer in 0..6 {
             let limit = if consumer % 2 == 0 { SMALL } else { ANY };

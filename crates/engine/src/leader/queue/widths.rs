@@ -8,11 +8,11 @@
 use crate::FrameLimit;
 
 /// Maximum size classes per queue; messages beyond them are treated as fitting no frame.
-const WIDTHS_MAX: usize = 32;
+const SIZE_CLASSES_MAX: usize = 32;
 
 /// Per protocol, the largest frame size that a message exceeded; 0 = none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Width {
+struct SizeClass {
     amqp: u32,
     fire: u32,
     amaquet: bool,
@@ -20,7 +20,7 @@ struct Width {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Used {
-    width: Width,
+    size_class: SizeClass,
     /// Lanes in this class; 0 = unused.
     lanes: u32,
     /// Messages in this class, in any state.
@@ -29,12 +29,12 @@ struct Used {
 
 /// The size classes in use, numbered from 1. Class 0 has not exceeded any frame size.
 #[derive(Debug, Default)]
-pub(super) struct Widths {
+pub(super) struct SizeClasses {
     used: Vec<Used>,
 }
 
-impl Width {
-    const WIDEST: Self = Self {
+impl SizeClass {
+    const LARGEST: Self = Self {
         amqp: u32::MAX,
         fire: u32::MAX,
         amaquet: true,
@@ -68,17 +68,17 @@ impl Width {
     }
 }
 
-impl Widths {
+impl SizeClasses {
     /// Whether no message is known to be oversized.
     #[inline]
     pub(super) const fn is_empty(&self) -> bool {
         self.used.is_empty()
     }
 
-    fn at(&self, number: u8) -> Width {
+    fn at(&self, number: u8) -> SizeClass {
         let index = usize::from(number).checked_sub(1);
         let used = index.and_then(|index| self.used.get(index));
-        used.map_or_else(Width::default, |used| used.width)
+        used.map_or_else(SizeClass::default, |used| used.size_class)
     }
 
     fn used_mut(&mut self, number: u8) -> Option<&mut Used> {
@@ -94,32 +94,36 @@ impl Widths {
     /// The class for a message of class `number` that also exceeded `limit`.
     pub(super) fn over(&mut self, number: u8, limit: FrameLimit) -> u8 {
         let wanted = self.at(number).over(limit);
-        if wanted == Width::default() {
+        if wanted == SizeClass::default() {
             return number;
         }
-        let found = |wanted: Width, used: &[Used]| {
+        let found = |wanted: SizeClass, used: &[Used]| {
             used.iter()
-                .position(|it| it.lanes > 0 && it.width == wanted)
+                .position(|it| it.lanes > 0 && it.size_class == wanted)
         };
         let index = found(wanted, &self.used).or_else(|| self.add(wanted));
-        let index = index.or_else(|| found(Width::WIDEST, &self.used));
+        let index = index.or_else(|| found(SizeClass::LARGEST, &self.used));
         index.map_or(number, number_of)
     }
 
     /// The last slot is a catch-all that fits no frame.
-    fn add(&mut self, width: Width) -> Option<usize> {
+    fn add(&mut self, size_class: SizeClass) -> Option<usize> {
         let free = self.used.iter().position(|it| it.lanes == 0);
         let index = free.unwrap_or(self.used.len());
-        if index >= WIDTHS_MAX {
+        if index >= SIZE_CLASSES_MAX {
             return None;
         }
-        let is_last = index + 1 == WIDTHS_MAX;
+        let is_last = index + 1 == SIZE_CLASSES_MAX;
         let used = Used {
-            width: if is_last { Width::WIDEST } else { width },
+            size_class: if is_last {
+                SizeClass::LARGEST
+            } else {
+                size_class
+            },
             ..Used::default()
         };
         match self.used.get_mut(index) {
-            Some(place) => *place = used,
+            Some(location) => *location = used,
             None => self.used.push(used),
         }
         Some(index)
@@ -166,7 +170,7 @@ fn number_of(index: usize) -> u8 {
 }
 
 const _: () = assert!(
-    WIDTHS_MAX < 255,
+    SIZE_CLASSES_MAX < 255,
     "class numbers are bytes, and 0 is reserved"
 );
 
@@ -174,56 +178,56 @@ const _: () = assert!(
 mod tests {
     use super::*;
 
-    fn fits(widths: &Widths, number: u8, limits: [FrameLimit; 3]) -> [bool; 3] {
-        limits.map(|limit| widths.fits(number, limit))
+    fn fits(size_classes: &SizeClasses, number: u8, limits: [FrameLimit; 3]) -> [bool; 3] {
+        limits.map(|limit| size_classes.fits(number, limit))
     }
 
-    fn add(widths: &mut Widths, from: u8, limit: FrameLimit) -> u8 {
-        let number = widths.over(from, limit);
-        widths.add_lane(number);
+    fn add(size_classes: &mut SizeClasses, from: u8, limit: FrameLimit) -> u8 {
+        let number = size_classes.over(from, limit);
+        size_classes.add_lane(number);
         number
     }
 
     #[test]
-    fn what_did_not_fit_a_frame_fits_no_smaller_one_of_that_protocol() {
-        let mut widths = Widths::default();
-        assert!(widths.is_empty());
-        let small = add(&mut widths, 0, FrameLimit::Amqp(4096));
+    fn an_oversized_message_fits_no_smaller_frame_of_that_protocol() {
+        let mut size_classes = SizeClasses::default();
+        assert!(size_classes.is_empty());
+        let small = add(&mut size_classes, 0, FrameLimit::Amqp(4096));
         let limits = [
             FrameLimit::Amqp(4096),
             FrameLimit::Amqp(8192),
             FrameLimit::Fire(1),
         ];
-        assert_eq!(fits(&widths, 0, limits), [true; 3]);
-        assert_eq!(fits(&widths, small, limits), [false, true, true]);
-        let both = add(&mut widths, small, FrameLimit::Fire(1));
-        assert_eq!(fits(&widths, both, limits), [false, true, false]);
-        assert_eq!(widths.over(0, FrameLimit::Amqp(4096)), small);
-        assert!(widths.fits(both, FrameLimit::None));
+        assert_eq!(fits(&size_classes, 0, limits), [true; 3]);
+        assert_eq!(fits(&size_classes, small, limits), [false, true, true]);
+        let both = add(&mut size_classes, small, FrameLimit::Fire(1));
+        assert_eq!(fits(&size_classes, both, limits), [false, true, false]);
+        assert_eq!(size_classes.over(0, FrameLimit::Amqp(4096)), small);
+        assert!(size_classes.fits(both, FrameLimit::None));
     }
 
     #[test]
-    fn widths_go_with_their_lanes() {
-        let mut widths = Widths::default();
-        let a = add(&mut widths, 0, FrameLimit::Amqp(1));
-        let b = add(&mut widths, 0, FrameLimit::Amqp(2));
-        widths.remove_lane(a);
-        assert_eq!(widths.iter().collect::<Vec<_>>(), [(b, 0)]);
-        assert_eq!(add(&mut widths, 0, FrameLimit::Fire(3)), a);
-        widths.remove_lane(a);
-        widths.remove_lane(b);
-        assert!(widths.is_empty());
+    fn size_classes_are_freed_with_their_lanes() {
+        let mut size_classes = SizeClasses::default();
+        let a = add(&mut size_classes, 0, FrameLimit::Amqp(1));
+        let b = add(&mut size_classes, 0, FrameLimit::Amqp(2));
+        size_classes.remove_lane(a);
+        assert_eq!(size_classes.iter().collect::<Vec<_>>(), [(b, 0)]);
+        assert_eq!(add(&mut size_classes, 0, FrameLimit::Fire(3)), a);
+        size_classes.remove_lane(a);
+        size_classes.remove_lane(b);
+        assert!(size_classes.is_empty());
     }
 
     #[test]
-    fn more_than_can_be_told_apart_fits_no_frame() {
-        let mut widths = Widths::default();
+    fn excess_size_classes_fit_no_frame() {
+        let mut size_classes = SizeClasses::default();
         for bytes in 1..1000 {
-            let number = add(&mut widths, 0, FrameLimit::Amqp(bytes));
-            assert!(!widths.fits(number, FrameLimit::Amqp(bytes)));
-            let is_over = bytes as usize >= WIDTHS_MAX;
-            assert_eq!(widths.fits(number, FrameLimit::Amqp(2000)), !is_over);
+            let number = add(&mut size_classes, 0, FrameLimit::Amqp(bytes));
+            assert!(!size_classes.fits(number, FrameLimit::Amqp(bytes)));
+            let is_over = bytes as usize >= SIZE_CLASSES_MAX;
+            assert_eq!(size_classes.fits(number, FrameLimit::Amqp(2000)), !is_over);
         }
-        assert_eq!(widths.iter().count(), WIDTHS_MAX);
+        assert_eq!(size_classes.iter().count(), SIZE_CLASSES_MAX);
     }
 }

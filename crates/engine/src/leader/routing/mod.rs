@@ -12,7 +12,7 @@ use crate::state::queues::Queues;
 use crate::state::topology::budget::{Budget, COPY_STEPS, Exhausted, MESSAGE_STEPS_MAX};
 use crate::state::topology::exchange::{Exchange, IndexScratch, Message, Target};
 use crate::state::topology::headers::MessageHeaders;
-use crate::state::topology::watched::{Seen, WatchId};
+use crate::state::topology::watched::{WatchId, WatchMatch};
 use crate::{Content, Engine, PublishBatch, PublishError, PublishItem, VhostId};
 
 /// Steps charged for entering an exchange.
@@ -25,7 +25,7 @@ pub(crate) struct RouteScratch {
     visited: Visited,
     targets: Vec<Target>,
     /// The distinct watches that the message matched.
-    pub(crate) watches: Vec<Seen>,
+    pub(crate) watches: Vec<WatchMatch>,
     found: Vec<WatchId>,
     pub(crate) plan: Plan,
     /// See [`Engine::routing_steps`].
@@ -40,7 +40,7 @@ pub(crate) struct LastRoute {
     error: Option<PublishError>,
     pub(crate) queues: Vec<QueueIndex>,
     /// The matching watches.
-    pub(crate) watches: Vec<Seen>,
+    pub(crate) watches: Vec<WatchMatch>,
     /// How many routes of the [`Plan`] were used.
     pub(crate) recalled: usize,
 }

@@ -7,7 +7,7 @@ use core::ops::Range;
 use super::LastRoute;
 use crate::api::ids::QueueIndex;
 use crate::state::topology::budget::{COPY_STEPS, MESSAGE_STEPS_MAX};
-use crate::state::topology::watched::Seen;
+use crate::state::topology::watched::WatchMatch;
 use crate::{Engine, PublishBatch, PublishError, PublishItem, PublishTarget, Span, VhostId};
 
 /// A plan keeps buffers of up to this many entries for the next one.
@@ -20,7 +20,7 @@ pub(crate) struct Plan {
     batch: BatchId,
     routes: Vec<Route>,
     queues: Vec<QueueIndex>,
-    watches: Vec<Seen>,
+    watches: Vec<WatchMatch>,
 }
 
 /// Distinguishes concurrent batches; pieces of one batch share it.

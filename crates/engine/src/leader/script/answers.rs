@@ -5,7 +5,7 @@ use crate::{Engine, Event, Lsn, PublishError, PublishResult, ReplyTo, SettleResu
 
 /// A reference to an undecided item of a deferred reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Owed {
+pub(crate) struct PendingItem {
     answer: u32,
     /// The item's index in the batch.
     item: u32,
@@ -13,13 +13,13 @@ pub(crate) struct Owed {
 
 /// All deferred replies.
 #[derive(Debug, Default)]
-pub(crate) struct Answers {
-    slots: Vec<Option<Answer>>,
+pub(crate) struct DeferredReplies {
+    slots: Vec<Option<DeferredReply>>,
     free: Vec<u32>,
 }
 
 #[derive(Debug)]
-struct Answer {
+struct DeferredReply {
     reply: ReplyTo,
     results: Results,
     sent: Vec<Sent>,
@@ -39,7 +39,7 @@ pub(crate) const UNDECIDED: PublishResult = PublishResult::Refused(PublishError:
 
 /// A reply under construction; deferred as soon as any item is.
 #[derive(Debug)]
-pub(crate) struct NewAnswer {
+pub(crate) struct ReplyBuilder {
     reply: ReplyTo,
     answer: Option<u32>,
     /// For the latest multi-queue message, the queues that stored it or passed it to a script.
@@ -54,7 +54,7 @@ struct Sent {
     receivers: u32,
 }
 
-impl NewAnswer {
+impl ReplyBuilder {
     pub(crate) const fn new(reply: ReplyTo) -> Self {
         Self {
             reply,
@@ -70,11 +70,11 @@ impl NewAnswer {
     }
 }
 
-impl Answers {
+impl DeferredReplies {
     /// Defers one item of a reply.
-    pub(crate) fn owe(&mut self, new: &mut NewAnswer, item: usize) -> Owed {
+    pub(crate) fn defer(&mut self, new: &mut ReplyBuilder, item: usize) -> PendingItem {
         let answer = *new.answer.get_or_insert_with(|| {
-            let empty = Answer {
+            let empty = DeferredReply {
                 reply: new.reply,
                 results: Results::Published(Vec::new()),
                 sent: Vec::new(),
@@ -87,10 +87,10 @@ impl Answers {
             it.left += 1;
         }
         let item = u32::try_from(item).unwrap_or(u32::MAX);
-        Owed { answer, item }
+        PendingItem { answer, item }
     }
 
-    fn insert(&mut self, answer: Answer) -> u32 {
+    fn insert(&mut self, answer: DeferredReply) -> u32 {
         if let Some(free) = self.free.pop()
             && let Some(slot) = self.slots.get_mut(free as usize)
         {
@@ -101,7 +101,7 @@ impl Answers {
         u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX)
     }
 
-    fn take_if_decided(&mut self, answer: u32) -> Option<Answer> {
+    fn take_if_decided(&mut self, answer: u32) -> Option<DeferredReply> {
         let slot = self.slots.get_mut(answer as usize)?;
         let taken = slot.take_if(|it| it.left == 0)?;
         self.free.push(answer);
@@ -112,8 +112,8 @@ impl Answers {
         Some(taken)
     }
 
-    fn at_mut(&mut self, owed: Owed) -> Option<&mut Answer> {
-        self.slots.get_mut(owed.answer as usize)?.as_mut()
+    fn at_mut(&mut self, pending_item: PendingItem) -> Option<&mut DeferredReply> {
+        self.slots.get_mut(pending_item.answer as usize)?.as_mut()
     }
 
     /// The destinations of all deferred replies.
@@ -123,7 +123,7 @@ impl Answers {
 
     /// Approximate memory usage.
     pub(crate) const fn memory_bytes(&self) -> usize {
-        self.slots.capacity() * size_of::<Option<Answer>>()
+        self.slots.capacity() * size_of::<Option<DeferredReply>>()
     }
 }
 
@@ -145,14 +145,14 @@ fn merge(before: PublishResult, now: PublishResult) -> PublishResult {
 
 impl Engine {
     /// Replies to a publish, now or when its last item is decided.
-    pub(crate) fn answer_publish(
+    pub(crate) fn reply_to_publish(
         &mut self,
         cx: &mut Cx<'_>,
-        new: NewAnswer,
+        new: ReplyBuilder,
         results: Vec<PublishResult>,
         after: Lsn,
     ) {
-        let NewAnswer {
+        let ReplyBuilder {
             reply,
             answer,
             sent,
@@ -162,8 +162,8 @@ impl Engine {
             let token = reply.token;
             return cx.emit(reply.conn, after, Event::Published { token, results });
         };
-        let answers = &mut self.scripts.answers;
-        if let Some(Some(it)) = answers.slots.get_mut(answer as usize) {
+        let deferred_replies = &mut self.scripts.deferred_replies;
+        if let Some(Some(it)) = deferred_replies.slots.get_mut(answer as usize) {
             it.results = Results::Published(results);
             it.sent = sent;
             it.after = after;
@@ -172,20 +172,20 @@ impl Engine {
     }
 
     /// Replies to a settlement, now or when its last item is decided.
-    pub(crate) fn answer_settle(
+    pub(crate) fn reply_to_settle(
         &mut self,
         cx: &mut Cx<'_>,
-        new: NewAnswer,
+        new: ReplyBuilder,
         results: Vec<SettleResult>,
         after: Lsn,
     ) {
-        let NewAnswer { reply, answer, .. } = new;
+        let ReplyBuilder { reply, answer, .. } = new;
         let Some(answer) = answer else {
             let token = reply.token;
             return cx.emit(reply.conn, after, Event::Settled { token, results });
         };
-        let answers = &mut self.scripts.answers;
-        if let Some(Some(it)) = answers.slots.get_mut(answer as usize) {
+        let deferred_replies = &mut self.scripts.deferred_replies;
+        if let Some(Some(it)) = deferred_replies.slots.get_mut(answer as usize) {
             it.results = Results::Settled(results);
             it.after = after;
         }
@@ -196,19 +196,19 @@ impl Engine {
     pub(crate) fn decide_publish(
         &mut self,
         cx: &mut Cx<'_>,
-        owed: Owed,
+        pending_item: PendingItem,
         result: PublishResult,
         after: Lsn,
     ) {
-        if let Some(it) = self.scripts.answers.at_mut(owed) {
+        if let Some(it) = self.scripts.deferred_replies.at_mut(pending_item) {
             it.left -= 1;
             it.after = it.after.max(after);
             if let Results::Published(results) = &mut it.results
-                && let Some(slot) = results.get_mut(owed.item as usize)
+                && let Some(slot) = results.get_mut(pending_item.item as usize)
             {
                 *slot = merge(*slot, result);
             }
-            self.emit_decided(cx, owed.answer);
+            self.emit_decided(cx, pending_item.answer);
         }
     }
 
@@ -216,24 +216,24 @@ impl Engine {
     pub(crate) fn decide_settle(
         &mut self,
         cx: &mut Cx<'_>,
-        owed: Owed,
+        pending_item: PendingItem,
         result: SettleResult,
         after: Lsn,
     ) {
-        if let Some(it) = self.scripts.answers.at_mut(owed) {
+        if let Some(it) = self.scripts.deferred_replies.at_mut(pending_item) {
             it.left -= 1;
             it.after = it.after.max(after);
             if let Results::Settled(results) = &mut it.results
-                && let Some(slot) = results.get_mut(owed.item as usize)
+                && let Some(slot) = results.get_mut(pending_item.item as usize)
             {
                 *slot = result;
             }
-            self.emit_decided(cx, owed.answer);
+            self.emit_decided(cx, pending_item.answer);
         }
     }
 
     fn emit_decided(&mut self, cx: &mut Cx<'_>, answer: u32) {
-        let Some(it) = self.scripts.answers.take_if_decided(answer) else {
+        let Some(it) = self.scripts.deferred_replies.take_if_decided(answer) else {
             return;
         };
         let token = it.reply.token;

@@ -11,7 +11,7 @@ use crate::{
 
 /// The action to perform once the scripts are validated.
 #[derive(Debug)]
-pub(super) enum Wanted {
+pub(super) enum AfterCheck {
     Create(Box<QueueSpec>),
     Update((VhostId, String), Box<QueueChanges>),
     Nothing,
@@ -30,7 +30,7 @@ impl Engine {
             return self.answer(cx, to, AdminReply::Created(Err(error)));
         }
         let of = (QueueId(0), spec.name.as_str().into());
-        self.check_scripts(of, (on_enqueue, on_failure), (to, Wanted::Create(spec)));
+        self.check_scripts(of, (on_enqueue, on_failure), (to, AfterCheck::Create(spec)));
     }
 
     /// Updates a queue, after validating any new scripts.
@@ -51,7 +51,7 @@ impl Engine {
             Ok(index) if on_enqueue.is_some() || on_failure.is_some() => {
                 let queue = self.state.queues.at(index);
                 let of = (queue.identity().id, Arc::clone(&queue.identity().name));
-                let wanted = Wanted::Update((vhost, name), changes);
+                let wanted = AfterCheck::Update((vhost, name), changes);
                 self.check_scripts(of, (on_enqueue, on_failure), (to, wanted));
             }
             Ok(_) => {
@@ -82,14 +82,14 @@ impl Engine {
         }
         let [on_enqueue, on_failure] = [on_enqueue, on_failure].map(|it| it.map(Arc::from));
         let of = (QueueId(0), "".into());
-        self.check_scripts(of, (on_enqueue, on_failure), (to, Wanted::Nothing));
+        self.check_scripts(of, (on_enqueue, on_failure), (to, AfterCheck::Nothing));
     }
 
     fn check_scripts(
         &mut self,
         of: (QueueId, Arc<str>),
         (on_enqueue, on_failure): (Option<Arc<str>>, Option<Arc<str>>),
-        (to, wanted): (ReplyTo, Wanted),
+        (to, wanted): (ReplyTo, AfterCheck),
     ) {
         let scripts = QueueScripts {
             version: self.scripts.next_version(),
@@ -105,7 +105,7 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         to: ReplyTo,
-        wanted: Wanted,
+        wanted: AfterCheck,
         outcome: ScriptOutcome,
     ) {
         let problem = match outcome {
@@ -116,18 +116,18 @@ impl Engine {
             }
         };
         let reply = match (wanted, problem) {
-            (Wanted::Create(_), Some(problem)) => {
+            (AfterCheck::Create(_), Some(problem)) => {
                 AdminReply::Created(Err(CreateQueueError::ScriptRefused { problem }))
             }
-            (Wanted::Create(spec), None) => AdminReply::Created(self.create(cx, &spec)),
-            (Wanted::Update(..), Some(problem)) => {
+            (AfterCheck::Create(spec), None) => AdminReply::Created(self.create(cx, &spec)),
+            (AfterCheck::Update(..), Some(problem)) => {
                 AdminReply::Updated(Err(UpdateQueueError::ScriptRefused { problem }))
             }
-            (Wanted::Nothing, problem) => {
+            (AfterCheck::Nothing, problem) => {
                 let refused = |problem| CheckScriptsError::Refused { problem };
                 AdminReply::ScriptsChecked(problem.map(refused).map_or(Ok(()), Err))
             }
-            (Wanted::Update((vhost, name), changes), None) => {
+            (AfterCheck::Update((vhost, name), changes), None) => {
                 AdminReply::Updated(self.update(cx, (vhost, &name), &changes))
             }
         };

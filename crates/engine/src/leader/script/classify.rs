@@ -53,8 +53,8 @@ pub(super) fn checked(it: Classification) -> Result<Classification, ScriptFault>
     let max = usize::from(u16::MAX);
     let key = it.fairness_key.as_ref().map_or(0, String::len);
     if key > max {
-        let why = format!("on_enqueue returned a fairness key of {key} bytes, more than {max}");
-        return Err(ScriptFault::Failed(why));
+        let reason = format!("on_enqueue returned a fairness key of {key} bytes, more than {max}");
+        return Err(ScriptFault::Failed(reason));
     }
     let bytes = it
         .attributes
@@ -63,8 +63,8 @@ pub(super) fn checked(it: Classification) -> Result<Classification, ScriptFault>
     let bytes = bytes.sum::<usize>();
     let max = Classification::ATTRIBUTE_BYTES_MAX;
     if bytes > max {
-        let why = format!("on_enqueue returned attributes of {bytes} bytes, more than {max}");
-        return Err(ScriptFault::Failed(why));
+        let reason = format!("on_enqueue returned attributes of {bytes} bytes, more than {max}");
+        return Err(ScriptFault::Failed(reason));
     }
     Ok(it)
 }

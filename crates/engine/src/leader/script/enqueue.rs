@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::answers::NewAnswer;
+use super::answers::ReplyBuilder;
 use super::claims::attributes_of;
 use super::classify::Faulted;
 use super::hooks::Waiting;
@@ -26,7 +26,7 @@ const WAITING_BYTES: usize = 256;
 
 impl Engine {
     /// Whether the script backlogs have capacity for the batch. An empty backlog accepts any batch.
-    pub(crate) fn has_room_to_wait(&mut self, batch: &PublishBatch) -> bool {
+    pub(crate) fn has_script_capacity(&mut self, batch: &PublishBatch) -> bool {
         let (mut target, mut route) = (LastTarget::default(), LastRoute::default());
         let mut more = BTreeMap::<QueueIndex, (usize, usize)>::new();
         let mut count = |index: QueueIndex, bytes: usize| {
@@ -89,9 +89,9 @@ impl Engine {
         &mut self,
         index: QueueIndex,
         (item, batch, at): (&PublishItem, &PublishBatch, usize),
-        answer: &mut NewAnswer,
+        answer: &mut ReplyBuilder,
     ) {
-        let owed = self.scripts.answers.owe(answer, at);
+        let pending_item = self.scripts.deferred_replies.defer(answer, at);
         let Some(hooks) = &mut self.state.queues.at_mut(index).hooks else {
             return;
         };
@@ -105,7 +105,7 @@ impl Engine {
         hooks.held.messages += 1;
         hooks.held.bytes += bytes;
         hooks.waiting.push_back(Waiting {
-            owed,
+            pending_item,
             item,
             data,
             bytes,
@@ -181,13 +181,16 @@ impl Engine {
         for item in items {
             let result = results.next().unwrap_or_else(|| Err(no_result()));
             let stored = self.store_as_decided(cx, index, &item, (result, version));
-            decided.push((item.owed, stored.unwrap_or_else(PublishResult::Refused)));
+            decided.push((
+                item.pending_item,
+                stored.unwrap_or_else(PublishResult::Refused),
+            ));
         }
         self.finish_store(cx);
         self.dead_letter_unclassified(cx, index);
         let after = cx.journal.end();
-        for (owed, result) in decided {
-            self.decide_publish(cx, owed, result, after);
+        for (pending_item, result) in decided {
+            self.decide_publish(cx, pending_item, result, after);
         }
         self.touch(index);
     }
@@ -236,7 +239,7 @@ impl Engine {
         (faulted, version): (Faulted, u64),
     ) -> Result<PublishResult, PublishError> {
         self.store_into(cx, index);
-        let mut keys = self.keys_of_unclassified(index, &new)?;
+        let mut keys = self.unclassified_message_keys(index, &new)?;
         let mut known = Unclassified {
             tries: 1,
             timeouts: u32::from(faulted.timed_out),
@@ -254,7 +257,7 @@ impl Engine {
         if let Some(id) = self.remembered(cx, index, keys.dedup) {
             return Ok(PublishResult::Duplicate(id));
         }
-        self.check_room(index, &new)?;
+        self.check_capacity(index, &new)?;
         let timeouts = known.timeouts;
         let next = classify::next_try(self.state.queues.at(index), version, timeouts, cx.now);
         new.parked = Some(NewParked {

@@ -8,7 +8,7 @@ use crate::leader::Cx;
 use crate::leader::delivery::moves::Retry;
 use crate::leader::delivery::settle::SettleScratch;
 use crate::leader::queue::Queue;
-use crate::state::queue::entries::{Flags, Place};
+use crate::state::queue::entries::{Flags, Location};
 use crate::{
     Decision, Engine, FailureCall, Millis, QueueId, ScriptFault, ScriptOutcome, ScriptTask,
     SettleError,
@@ -74,7 +74,7 @@ impl Engine {
     ) {
         let mut scratch = core::mem::take(&mut self.pass.settle);
         let mut results = results.into_iter();
-        let mut answers = Vec::new();
+        let mut deferred_replies = Vec::new();
         for item in items {
             let result = results.next().unwrap_or_else(|| Err(no_result()));
             let decision = result.unwrap_or_else(|fault| {
@@ -82,16 +82,19 @@ impl Engine {
                 None
             });
             let is_here = self.decide(cx.now, index, &item, decision, &mut scratch);
-            answers.extend(item.owed.map(|owed| (owed, is_here)));
+            deferred_replies.extend(
+                item.pending_item
+                    .map(|pending_item| (pending_item, is_here)),
+            );
         }
         self.finish_settle(cx, index, &mut scratch);
         self.pass.settle = scratch;
         self.touch(index);
         let after = self.state.queues.at(index).last_lsn;
-        for (owed, is_here) in answers {
+        for (pending_item, is_here) in deferred_replies {
             let gone = SettleError::MessageNotFound;
             let result = if is_here { Ok(Millis(0)) } else { Err(gone) };
-            self.decide_settle(cx, owed, result, after);
+            self.decide_settle(cx, pending_item, result, after);
         }
     }
 
@@ -107,7 +110,8 @@ impl Engine {
         let queue = self.state.queues.at(index);
         let slot = failing.slot;
         let entry = queue.entries.live(slot);
-        let Some(entry) = entry.filter(|it| it.id == failing.id && it.place == Place::Deciding)
+        let Some(entry) =
+            entry.filter(|it| it.id == failing.id && it.location == Location::Deciding)
         else {
             return false;
         };
@@ -150,7 +154,7 @@ impl Queue {
     }
 
     /// Queues a failed delivery for `on_failure`.
-    pub(crate) fn ask_about_failure(&mut self, failing: Failing) {
+    pub(crate) fn defer_failure_to_script(&mut self, failing: Failing) {
         self.begin_deciding(failing.slot);
         if let Some(hooks) = &mut self.hooks {
             hooks.failures.push_back(failing);

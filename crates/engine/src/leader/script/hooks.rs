@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::answers::Owed;
+use super::answers::PendingItem;
 use crate::state::queue::entries::Slot;
 use crate::{FailureReason, MessageId, PublishItem, QueueScripts};
 
@@ -21,7 +21,7 @@ pub(crate) struct Hooks {
     pub(crate) held: Held,
     /// Bytes of the error texts in `failures`.
     pub(crate) error_bytes: usize,
-    pub(crate) out: Out,
+    pub(crate) out: JobsInFlight,
     /// Whether the queue is in the engine's script work list.
     pub(crate) listed: bool,
     /// The script's most recent error.
@@ -37,7 +37,7 @@ pub(crate) struct Held {
 
 /// Which kinds of job are in flight; at most one of each per queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Out {
+pub(crate) struct JobsInFlight {
     pub(crate) publish: bool,
     pub(crate) reclassify: bool,
     pub(crate) failure: bool,
@@ -46,7 +46,7 @@ pub(crate) struct Out {
 /// A new message waiting for `on_enqueue`.
 #[derive(Clone, Debug)]
 pub(crate) struct Waiting {
-    pub(crate) owed: Owed,
+    pub(crate) pending_item: PendingItem,
     pub(crate) item: PublishItem,
     /// The buffer that the item's spans refer to.
     pub(crate) data: Bytes,
@@ -64,13 +64,13 @@ pub(crate) struct Failing {
     /// Overrides the retry delay.
     pub(crate) retry_after_ms: Option<u64>,
     /// The deferred nack reply, if any.
-    pub(crate) owed: Option<Owed>,
+    pub(crate) pending_item: Option<PendingItem>,
 }
 
 /// Total size of a queue's waiting error texts, above which new ones are truncated.
 const ERROR_BYTES: usize = 16 << 20;
 /// The length they are truncated to.
-const CUT_ERROR: usize = 256;
+const TRUNCATED_ERROR_BYTES: usize = 256;
 
 impl Hooks {
     /// Whether new messages must wait for a script, or behind others that do.
@@ -87,7 +87,7 @@ impl Hooks {
         let is_full = self.error_bytes.saturating_add(error.len()) > ERROR_BYTES;
         let text = core::str::from_utf8(error).unwrap_or_default();
         let end = if is_full {
-            text.floor_char_boundary(CUT_ERROR)
+            text.floor_char_boundary(TRUNCATED_ERROR_BYTES)
         } else {
             text.len()
         };

@@ -10,11 +10,11 @@
 //! ```
 //!
 //! New messages of a queue with `on_enqueue` wait in memory, in order, and are stored once decided.
-//! Failed deliveries are [`Place::Deciding`] and unclassified messages are [`Place::Parked`]. A
+//! Failed deliveries are [`Location::Deciding`] and unclassified messages are [`Location::Parked`]. A
 //! queue has at most one job of each kind in flight, so a slow script delays only its own queue.
 //!
-//! [`Place::Deciding`]: crate::queue::entries::Place::Deciding
-//! [`Place::Parked`]: crate::queue::entries::Place::Parked
+//! [`Location::Deciding`]: crate::queue::entries::Place::Deciding
+//! [`Location::Parked`]: crate::queue::entries::Place::Parked
 
 pub(crate) mod answers;
 pub(crate) mod check;
@@ -29,10 +29,10 @@ pub(crate) mod redrive;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use self::answers::Answers;
-use self::check::Wanted;
+use self::answers::DeferredReplies;
+use self::check::AfterCheck;
 use self::hooks::{Failing, Waiting};
-use self::redrive::{Candidate, Ran};
+use self::redrive::{Candidate, FinishedJob};
 use super::Cx;
 use super::admin::jobs::Job;
 use super::queue::Queue;
@@ -61,7 +61,7 @@ pub(crate) struct Scripts {
     newest_version: u64,
     /// Jobs in flight, by ticket.
     out: BTreeMap<u64, Purpose>,
-    pub(crate) answers: Answers,
+    pub(crate) deferred_replies: DeferredReplies,
     /// Queues with script work.
     listed: VecDeque<QueueIndex>,
     /// Number of queues with hooks; at 0, script checks are skipped.
@@ -74,7 +74,7 @@ pub(crate) struct Scripts {
 #[derive(Debug)]
 enum Purpose {
     /// Continue this request if the scripts are valid.
-    Check(ReplyTo, Wanted),
+    Check(ReplyTo, AfterCheck),
     Publish(QueueId, Vec<Waiting>),
     /// Positions and ids of unclassified messages.
     Reclassify(QueueId, Vec<(u64, MessageId)>),
@@ -95,7 +95,7 @@ impl Scripts {
 
     /// Approximate memory usage, excluding per-queue state.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.answers.memory_bytes()
+        self.deferred_replies.memory_bytes()
     }
 
     const fn next_version(&mut self) -> u64 {
@@ -121,7 +121,7 @@ impl Engine {
         });
         let of_jobs = self.agenda.jobs.iter().map(|job| job.reply);
         self.scripts
-            .answers
+            .deferred_replies
             .replies()
             .chain(of_purposes)
             .chain(of_jobs)
@@ -148,7 +148,7 @@ impl Engine {
             Purpose::Failure(queue, items) => self.on_failure_done(cx, queue, items, outcome),
             Purpose::Redrive(work, candidates) => {
                 let results = enqueue_results(outcome);
-                let ran = Ran { job: &job, results };
+                let ran = FinishedJob { job: &job, results };
                 self.on_redrive_done(cx, *work, candidates, ran);
             }
         }
@@ -273,10 +273,10 @@ impl Engine {
         let after = self.catalog_lsn;
         for it in waiting {
             let gone = PublishResult::Refused(PublishError::QueueNotFound);
-            self.decide_publish(cx, it.owed, gone, after);
+            self.decide_publish(cx, it.pending_item, gone, after);
         }
-        for owed in failures.into_iter().filter_map(|it| it.owed) {
-            self.decide_settle(cx, owed, Err(SettleError::MessageNotFound), after);
+        for pending_item in failures.into_iter().filter_map(|it| it.pending_item) {
+            self.decide_settle(cx, pending_item, Err(SettleError::MessageNotFound), after);
         }
         for job in jobs {
             self.answer(cx, job.reply, job.abandoned());

@@ -5,11 +5,11 @@ use super::classify::{ClassifiedRecord, Faulted, NewValues};
 use super::{JOB_BYTES, JOB_CALLS, Purpose, STEP_MESSAGES, classify, no_result};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
-use crate::leader::publish::incoming::{Incoming, Keys};
+use crate::leader::publish::incoming::{Incoming, MessageKeys};
 use crate::leader::queue::Queue;
 use crate::leader::queue::parking::NextTry;
 use crate::record::classified::FailedTry;
-use crate::state::queue::entries::{Flags, Place, Slot};
+use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::{
     CallContent, Classification, Content, Engine, EnqueueCall, Form, MessageId, PublishError,
     QueueId, ScriptFault, ScriptJob, ScriptTask,
@@ -154,7 +154,7 @@ impl Engine {
         index: QueueIndex,
         (key, attributes): (&str, &[u8]),
         (content, idempotency_key): (Content<'_>, &[u8]),
-    ) -> Result<Keys, ScriptFault> {
+    ) -> Result<MessageKeys, ScriptFault> {
         let new = Incoming {
             content: content.without_attributes(),
             buffer: None,
@@ -169,13 +169,13 @@ impl Engine {
             transient: false,
             parked: None,
         };
-        self.keys_of(index, &new).map_err(|error| {
-            let why = if error == PublishError::OrderingKeyMissing {
+        self.message_keys(index, &new).map_err(|error| {
+            let reason = if error == PublishError::OrderingKeyMissing {
                 "on_enqueue left no value for the ordering key"
             } else {
                 "the message exceeds the broker's current size limit"
             };
-            ScriptFault::Failed(why.to_owned())
+            ScriptFault::Failed(reason.to_owned())
         })
     }
 
@@ -287,7 +287,11 @@ impl Queue {
     /// checked.
     fn checks_dedup_late(&self, slot: Slot) -> bool {
         let entry = self.entries.at(slot);
-        debug_assert!(entry.place == Place::Parked, "{} is not parked", entry.id);
+        debug_assert!(
+            entry.location == Location::Parked,
+            "{} is not parked",
+            entry.id
+        );
         entry.redrives == 0 && !entry.flags.has(Flags::DEDUP)
     }
 }

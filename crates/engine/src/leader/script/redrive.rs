@@ -5,11 +5,11 @@ use super::classify::{ClassifiedRecord, Faulted, NewValues};
 use super::reclassify::with_content;
 use super::{JOB_BYTES, JOB_CALLS, Purpose, classify, no_result};
 use crate::api::ids::QueueIndex;
-use crate::collections::line::Line;
+use crate::collections::line::ChunkedDeque;
 use crate::leader::Cx;
-use crate::leader::admin::jobs::{Job, Sliced, Work};
+use crate::leader::admin::jobs::{Job, SliceResult, Work};
 use crate::leader::delivery::moves::Move;
-use crate::leader::paging::{Next, READS_MAX, Took};
+use crate::leader::paging::{Next, READS_MAX, TakeResult};
 use crate::leader::queue::Queue;
 use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
@@ -25,7 +25,7 @@ pub(super) struct Candidate {
     slot: Slot,
     id: MessageId,
     /// A script must classify it first.
-    asks_script: bool,
+    lease_for_script: bool,
 }
 
 /// Dead letters held until a script has run.
@@ -34,7 +34,7 @@ pub(crate) struct Candidates(Vec<Candidate>);
 
 /// A finished job and its results.
 #[derive(Debug)]
-pub(super) struct Ran<'a> {
+pub(super) struct FinishedJob<'a> {
     pub(super) job: &'a ScriptJob,
     pub(super) results: Vec<Result<Classification, ScriptFault>>,
 }
@@ -49,7 +49,7 @@ pub(crate) struct Redrive {
     pub(crate) reclassify: Reclassify,
     pub(crate) done: Redriven,
     /// Skipped dead letters, held until the end so that none is visited twice.
-    pub(crate) aside: Line<Slot>,
+    pub(crate) held_for_redrive: ChunkedDeque<Slot>,
     /// Moving is done; the skipped ones are being restored.
     pub(crate) is_over: bool,
 }
@@ -63,9 +63,9 @@ impl Engine {
         cx: &mut Cx<'_>,
         from: QueueIndex,
         work: &mut Redrive,
-    ) -> Sliced {
+    ) -> SliceResult {
         let Some(to) = self.state.queues.source_of(from) else {
-            return Sliced::done(AdminReply::Redriven(Ok(work.done)));
+            return SliceResult::done(AdminReply::Redriven(Ok(work.done)));
         };
         if work.is_over {
             return self.end_redrive(from, work);
@@ -78,47 +78,47 @@ impl Engine {
                 break;
             }
             let (slot, due) = match self.take_dead_letter(cx, from, work.limit, &mut reads) {
-                Took::Message(taken) => taken,
-                Took::OutOfReads => break,
-                Took::Nothing => {
+                TakeResult::Message(taken) => taken,
+                TakeResult::OutOfReads => break,
+                TakeResult::Nothing => {
                     finished = true;
                     break;
                 }
             };
             let has_script = self.state.queues.at(to).has_on_enqueue();
             let queue = self.state.queues.at_mut(from);
-            queue.set_aside(slot, due);
+            queue.hold_for_redrive(slot, due);
             let entry = queue.entries.at(slot);
             let unclassified = entry.flags.has(Flags::UNCLASSIFIED);
-            let asks_script = match work.reclassify {
+            let lease_for_script = match work.reclassify {
                 Reclassify::All => has_script,
                 Reclassify::Unclassified => has_script && unclassified,
                 Reclassify::None => false,
             };
             if unclassified && work.reclassify == Reclassify::None {
                 work.done.left_unclassified += 1;
-                work.aside.push_back(slot);
+                work.held_for_redrive.push_back(slot);
                 continue;
             }
-            if asks_script {
+            if lease_for_script {
                 calls += 1;
                 bytes += entry.len as usize;
             }
             candidates.push(Candidate {
                 slot,
                 id: entry.id,
-                asks_script,
+                lease_for_script,
             });
         }
         if calls > 0 {
-            return Sliced::Ask(Candidates(candidates));
+            return SliceResult::Ask(Candidates(candidates));
         }
         self.redrive(cx, (from, to), (candidates, None), work);
         work.is_over = finished || work.left == 0;
         if work.is_over {
             return self.end_redrive(from, work);
         }
-        Sliced::More
+        SliceResult::More
     }
 
     /// Takes the next dead letter, with its not-before time.
@@ -128,19 +128,19 @@ impl Engine {
         from: QueueIndex,
         limit: u64,
         reads: &mut u32,
-    ) -> Took<(Slot, Option<Millis>)> {
+    ) -> TakeResult<(Slot, Option<Millis>)> {
         match self.take_ready(cx, (from, limit), &mut Next::Oldest, reads) {
-            Took::Message(slot) => Took::Message((slot, None)),
-            Took::OutOfReads => Took::OutOfReads,
-            Took::Nothing => match self.state.queues.at_mut(from).take_first_delayed(limit) {
-                Some((due, slot)) => Took::Message((slot, Some(due))),
-                None => Took::Nothing,
+            TakeResult::Message(slot) => TakeResult::Message((slot, None)),
+            TakeResult::OutOfReads => TakeResult::OutOfReads,
+            TakeResult::Nothing => match self.state.queues.at_mut(from).take_first_delayed(limit) {
+                Some((due, slot)) => TakeResult::Message((slot, Some(due))),
+                None => TakeResult::Nothing,
             },
         }
     }
 
     /// Sends candidates to the source queue's script; the redrive resumes with the result.
-    pub(crate) fn ask_about_dead_letters(&mut self, job: Job, candidates: Candidates) {
+    pub(crate) fn classify_dead_letters(&mut self, job: Job, candidates: Candidates) {
         let Candidates(candidates) = candidates;
         let from = job.queue.and_then(|id| self.state.queues.index_of(id));
         let Some((from, to)) =
@@ -149,7 +149,7 @@ impl Engine {
             return;
         };
         let queue = self.state.queues.at(from);
-        let asked = candidates.iter().filter(|it| it.asks_script);
+        let asked = candidates.iter().filter(|it| it.lease_for_script);
         let calls = asked.map(|it| queue.call_of(it.slot)).collect();
         let purpose = Purpose::Redrive(Box::new(job), candidates);
         self.send_job_of(to, ScriptTask::Enqueue(calls), purpose);
@@ -160,7 +160,7 @@ impl Engine {
         cx: &mut Cx<'_>,
         mut job: Job,
         candidates: Vec<Candidate>,
-        ran: Ran<'_>,
+        ran: FinishedJob<'_>,
     ) {
         let Some(from) = job.queue.and_then(|id| self.state.queues.index_of(id)) else {
             return;
@@ -179,11 +179,11 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         (from, to): (QueueIndex, QueueIndex),
-        (candidates, ran): (Vec<Candidate>, Option<Ran<'_>>),
+        (candidates, ran): (Vec<Candidate>, Option<FinishedJob<'_>>),
         work: &mut Redrive,
     ) {
         let (results, version, calls) = match ran {
-            Some(Ran { job, results }) => {
+            Some(FinishedJob { job, results }) => {
                 let version = classify::version_of(self.state.queues.at(to), &job.scripts);
                 let calls: &[EnqueueCall] = match &job.task {
                     ScriptTask::Enqueue(calls) => calls,
@@ -197,20 +197,20 @@ impl Engine {
         let mut record = ClassifiedRecord::default();
         let mut moved = Vec::with_capacity(candidates.len());
         for it in candidates {
-            let goes = if it.asks_script {
+            let should_move = if it.lease_for_script {
                 let result = results.next().unwrap_or_else(|| Err(no_result()));
                 let (result, content) = with_content(result, calls.next());
                 let result = (result.and_then(classify::checked), content, version);
-                self.redrive_asked(cx, (from, to, it.slot), result, &mut record, work)
+                self.apply_redrive_result(cx, (from, to, it.slot), result, &mut record, work)
             } else {
-                self.classify_as_it_is(cx, (from, it.slot), &mut record);
+                self.classify_unchanged(cx, (from, it.slot), &mut record);
                 true
             };
             debug_assert_eq!(self.state.queues.at(from).entries.at(it.slot).id, it.id);
-            if goes {
+            if should_move {
                 moved.push(it.slot);
             } else {
-                work.aside.push_back(it.slot);
+                work.held_for_redrive.push_back(it.slot);
             }
         }
         self.finish_classified(cx, from, &mut record);
@@ -226,7 +226,7 @@ impl Engine {
     }
 
     /// Without a script call, an unclassified dead letter keeps its producer's values.
-    fn classify_as_it_is(
+    fn classify_unchanged(
         &mut self,
         cx: &mut Cx<'_>,
         (from, slot): (QueueIndex, Slot),
@@ -248,7 +248,7 @@ impl Engine {
     }
 
     /// Applies a script result to a dead letter. Returns false if it must not be moved.
-    fn redrive_asked(
+    fn apply_redrive_result(
         &mut self,
         cx: &mut Cx<'_>,
         (from, to, slot): (QueueIndex, QueueIndex, Slot),
@@ -299,18 +299,18 @@ impl Engine {
     }
 
     /// Restores one slice of the skipped dead letters.
-    fn end_redrive(&mut self, from: QueueIndex, work: &mut Redrive) -> Sliced {
+    fn end_redrive(&mut self, from: QueueIndex, work: &mut Redrive) -> SliceResult {
         for _ in 0..self.config.slice() {
-            let Some(slot) = work.aside.pop_front() else {
+            let Some(slot) = work.held_for_redrive.pop_front() else {
                 break;
             };
             self.state.queues.at_mut(from).put_back(slot);
         }
         self.touch(from);
-        if work.aside.len() > 0 {
-            return Sliced::More;
+        if work.held_for_redrive.len() > 0 {
+            return SliceResult::More;
         }
-        Sliced::done(AdminReply::Redriven(Ok(work.done)))
+        SliceResult::done(AdminReply::Redriven(Ok(work.done)))
     }
 }
 

@@ -7,9 +7,9 @@ use super::wanted::{Scratch, Wanted};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::picks::Taken;
-use crate::leader::queue::throttled::Hold;
+use crate::leader::queue::throttled::BucketRef;
 use crate::state::queue::entries::Slot;
-use crate::throttle::history::NextRoom;
+use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::Scope;
 use crate::{ContentRead, Engine, FrameLimit, Millis};
 
@@ -60,7 +60,7 @@ impl Engine {
         match queue.lanes.head_of(&queue.state.entries, lane) {
             Taken::Message(_) if !by_message => Admission::Go,
             Taken::Message(slot) => self.admit_message(cx, (index, lane, slot), scratch),
-            Taken::InPage(_) if by_message && self.lines_are_full(index) => {
+            Taken::InPage(_) if by_message && self.wait_lists_are_full(index) => {
                 self.hold_lane(cx.now, (index, lane), scratch);
                 Admission::Again
             }
@@ -82,7 +82,7 @@ impl Engine {
         let permit = self.throttles.permits.grant(charged.iter().copied());
         scratch.permits += u32::from(permit != 0);
         for (wanted, bucket) in scratch.wanted.iter().zip(charged) {
-            if self.throttles.room(*bucket, now) == 0 {
+            if self.throttles.available(*bucket, now) == 0 {
                 self.on_full(now, index, wanted, *bucket);
             }
         }
@@ -91,27 +91,27 @@ impl Engine {
 
     /// Blocks the queue when an unkeyed bucket becomes exhausted.
     fn on_full(&mut self, now: Millis, index: QueueIndex, wanted: &Wanted, bucket: u32) {
-        let hold = Hold {
+        let hold = BucketRef {
             throttle: wanted.throttle,
             bucket,
         };
         if wanted.scope == Scope::Queue {
-            let is_news = self.state.queues.at_mut(index).throttled.close(hold);
-            self.tell(now, index, 0, (hold, is_news));
+            let is_new = self.state.queues.at_mut(index).throttled.close(hold);
+            self.register_waiter(now, index, 0, (hold, is_new));
         }
     }
 
     /// Registers a new waiter with its bucket and updates the bucket's timer.
-    fn tell(
+    fn register_waiter(
         &mut self,
         now: Millis,
         index: QueueIndex,
         priority: u8,
-        (hold, is_news): (Hold, bool),
+        (hold, is_new): (BucketRef, bool),
     ) {
-        if is_news {
-            let units = &mut self.throttles.buckets.at_mut(hold.bucket).units;
-            units.push_back((index, priority));
+        if is_new {
+            let waiters = &mut self.throttles.buckets.at_mut(hold.bucket).waiters;
+            waiters.push_back((index, priority));
         }
         self.throttles.follow(hold.bucket, now);
     }
@@ -122,17 +122,17 @@ impl Engine {
         let Some(hold) = self.full(&scratch.wanted, now) else {
             return false;
         };
-        let is_news = self.state.queues.at_mut(index).throttled.close(hold);
-        self.tell(now, index, 0, (hold, is_news));
+        let is_new = self.state.queues.at_mut(index).throttled.close(hold);
+        self.register_waiter(now, index, 0, (hold, is_new));
         true
     }
 
     /// The first exhausted bucket.
-    fn full(&self, wanted: &[Wanted], now: Millis) -> Option<Hold> {
+    fn full(&self, wanted: &[Wanted], now: Millis) -> Option<BucketRef> {
         wanted.iter().find_map(|it| {
             let bucket = it.bucket?;
             let throttle = it.throttle;
-            (self.throttles.room(bucket, now) == 0).then_some(Hold { throttle, bucket })
+            (self.throttles.available(bucket, now) == 0).then_some(BucketRef { throttle, bucket })
         })
     }
 
@@ -161,14 +161,14 @@ impl Engine {
         &mut self,
         now: Millis,
         (index, lane): (QueueIndex, u32),
-        hold: Hold,
+        hold: BucketRef,
         scratch: &mut Scratch,
     ) {
         let queue = self.state.queues.at_mut(index);
-        let is_news = queue.block_lane(hold, lane);
+        let is_new = queue.block_lane(hold, lane);
         let priority = queue.keys.priority(lane);
         self.unwake_lane(now, (index, lane), scratch);
-        self.tell(now, index, priority, (hold, is_news));
+        self.register_waiter(now, index, priority, (hold, is_new));
     }
 
     /// Woken messages in a blocked lane would prevent others from being woken.
@@ -206,8 +206,8 @@ impl Engine {
         is_over(1) && scratch.wanted.iter().any(|it| is_large(it) || is_over(2))
     }
 
-    fn lines_are_full(&self, index: QueueIndex) -> bool {
-        self.state.queues.at(index).throttled.in_lines >= u64::from(self.config.throttled_hot)
+    fn wait_lists_are_full(&self, index: QueueIndex) -> bool {
+        self.state.queues.at(index).throttled.in_wait_lists >= u64::from(self.config.throttled_hot)
     }
 
     /// Blocks a lane until memory may be available.
@@ -254,10 +254,11 @@ impl Engine {
         let full = wanted.iter().find_map(|it| {
             let bucket = it.bucket?;
             let throttle = it.throttle;
-            let hold = Hold { throttle, bucket };
-            let room = self.throttles.room(bucket, cx.now);
+            let hold = BucketRef { throttle, bucket };
+            let available = self.throttles.available(bucket, cx.now);
             let lane = (lane, priority);
-            let waits = room == 0 || !woken && queue.throttled.has_others(hold, lane, room);
+            let waits =
+                available == 0 || !woken && queue.throttled.has_others(hold, lane, available);
             waits.then_some(hold)
         });
         let Some(hold) = full else {
@@ -266,8 +267,8 @@ impl Engine {
         let queue = self.state.queues.at_mut(index);
         queue.lanes.take_first(&queue.state.entries, lane);
         self.unwake(cx.now, index, slot);
-        let is_news = self.state.queues.at_mut(index).line_up(hold, slot);
-        self.tell(cx.now, index, priority, (hold, is_news));
+        let is_new = self.state.queues.at_mut(index).add_to_wait_list(hold, slot);
+        self.register_waiter(cx.now, index, priority, (hold, is_new));
         Admission::Again
     }
 
@@ -305,8 +306,8 @@ impl Engine {
         }
         let next = |it: &Wanted| {
             let bucket = it.bucket?;
-            let next = self.throttles.next_room(bucket, cx.now);
-            (next != NextRoom::Now).then_some((next, bucket))
+            let next = self.throttles.next_available(bucket, cx.now);
+            (next != NextAvailable::Now).then_some((next, bucket))
         };
         let latest = scratch.wanted.iter().filter_map(next).max();
         latest.map(|(_, bucket)| bucket)

@@ -6,9 +6,9 @@ use std::collections::{BinaryHeap, VecDeque};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::{Job, Work};
-use crate::leader::queue::throttled::Hold;
+use crate::leader::queue::throttled::BucketRef;
 use crate::throttle::buckets::{Bucket, BucketKey};
-use crate::throttle::history::NextRoom;
+use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::Throttle;
 use crate::throttle::values;
 use crate::{
@@ -84,7 +84,7 @@ impl Engine {
             let active = counted.max().unwrap_or(0) > 0;
             let waiting = self.waiting_for(number, bucket);
             walk.active += u64::from(active);
-            walk.at_limit += u64::from(bucket.history.room(&throttle.rules, now) == 0);
+            walk.at_limit += u64::from(bucket.history.available(&throttle.rules, now) == 0);
             walk.waiting += waiting;
             if active || waiting > 0 {
                 walk.most.push(Reverse((waiting, Reverse(number))));
@@ -162,9 +162,9 @@ impl Engine {
         let rules = self.throttles.at(bucket.throttle).map(|it| &it.rules);
         let limits = rules.map_or(&[][..], |rules| rules.limits());
         let counted = limits.iter().map(|it| bucket.history.counted(*it, now));
-        let next = rules.map_or(NextRoom::Now, |rules| {
-            let next = bucket.history.next_room(rules, now);
-            if next != NextRoom::OnRelease {
+        let next = rules.map_or(NextAvailable::Now, |rules| {
+            let next = bucket.history.next_available(rules, now);
+            if next != NextAvailable::OnRelease {
                 return next;
             }
             // Estimate as if all outstanding deliveries were sent now.
@@ -172,7 +172,7 @@ impl Engine {
             for _ in 0..history.reserved() {
                 history.release(rules, now);
             }
-            history.next_room(rules, now)
+            history.next_available(rules, now)
         });
         BucketStats {
             shared: bucket.shared,
@@ -180,18 +180,18 @@ impl Engine {
             counted: counted.collect(),
             waiting: self.waiting_for(number, bucket),
             next_room_at: match next {
-                NextRoom::At(at) => at,
-                NextRoom::Now | NextRoom::OnRelease => Millis(0),
+                NextAvailable::At(at) => at,
+                NextAvailable::Now | NextAvailable::OnRelease => Millis(0),
             },
         }
     }
 
     fn waiting_for(&self, number: u32, bucket: &Bucket) -> u64 {
-        let hold = Hold {
+        let hold = BucketRef {
             throttle: bucket.throttle,
             bucket: number,
         };
-        let waiting = bucket.units.iter().filter_map(|(index, priority)| {
+        let waiting = bucket.waiters.iter().filter_map(|(index, priority)| {
             let queue = self.state.queues.get(*index)?;
             Some(queue.waiting_for(hold, *priority))
         });

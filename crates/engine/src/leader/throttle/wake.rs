@@ -3,7 +3,7 @@
 
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
-use crate::leader::queue::throttled::Hold;
+use crate::leader::queue::throttled::BucketRef;
 use crate::{DeliveryBatch, Engine, Millis, ThrottleSpec};
 
 /// Maximum messages woken per pass.
@@ -21,7 +21,7 @@ impl Engine {
         if core::mem::replace(&mut batch.throttled, false) {
             let permits = batch.items.iter_mut();
             let permits = permits.map(|item| core::mem::take(&mut item.permit));
-            let buckets = self.end_permits(now, permits, Outcome::Left);
+            let buckets = self.end_permits(now, permits, Outcome::Sent);
             self.follow_buckets(now, buckets);
         }
     }
@@ -38,14 +38,14 @@ impl Engine {
         for permit in permits {
             self.throttles.permits.finish(permit, &mut buckets);
         }
-        if outcome == Outcome::Left {
+        if outcome == Outcome::Sent {
             self.throttles.permits.on_release(now);
         }
         for bucket in &buckets {
             match outcome {
-                Outcome::Left => self.throttles.release(*bucket, now),
-                Outcome::CameBack => {
-                    let change = crate::throttle::history::History::give_back;
+                Outcome::Sent => self.throttles.release(*bucket, now),
+                Outcome::Refunded => {
+                    let change = crate::throttle::history::History::refund;
                     self.throttles.buckets.change(*bucket, change);
                 }
             }
@@ -119,7 +119,7 @@ impl Engine {
             }
         }
         self.throttles
-            .note_released(&mut cx.writer(&mut self.record));
+            .log_released(&mut cx.writer(&mut self.record));
     }
 
     /// Updates one slice of buckets after their limits changed.
@@ -149,11 +149,11 @@ impl Engine {
         let Some(queue) = self.state.queues.get_mut(index) else {
             return;
         };
-        let mut units = Vec::new();
-        let done = queue.drain_throttled(WAKE_MESSAGES, &mut units);
-        for (bucket, priority) in units {
+        let mut waiters = Vec::new();
+        let done = queue.drain_throttled(WAKE_MESSAGES, &mut waiters);
+        for (bucket, priority) in waiters {
             let it = self.throttles.buckets.at_mut(bucket);
-            it.units.retain(|unit| *unit != (index, priority));
+            it.waiters.retain(|unit| *unit != (index, priority));
             self.throttles.follow(bucket, now);
         }
         if !done {
@@ -168,28 +168,28 @@ impl Engine {
         let Some(it) = self.throttles.buckets.live(bucket) else {
             return;
         };
-        let (throttle, units) = (it.throttle, it.units.len());
-        let hold = Hold { throttle, bucket };
-        let room = self.throttles.room(bucket, now);
+        let (throttle, waiters) = (it.throttle, it.waiters.len());
+        let hold = BucketRef { throttle, bucket };
+        let available = self.throttles.available(bucket, now);
         let mut more = false;
-        for _ in 0..units {
-            if room == 0 || *left == 0 {
+        for _ in 0..waiters {
+            if available == 0 || *left == 0 {
                 break;
             }
-            let units = &mut self.throttles.buckets.at_mut(bucket).units;
-            let Some((index, priority)) = units.pop_front() else {
+            let waiters = &mut self.throttles.buckets.at_mut(bucket).waiters;
+            let Some((index, priority)) = waiters.pop_front() else {
                 break;
             };
             let Some(queue) = self.state.queues.get_mut(index) else {
                 continue;
             };
-            let woken = queue.wake(hold, priority, room.min(*left));
+            let woken = queue.wake(hold, priority, available.min(*left));
             *left = left.saturating_sub(woken.moved.max(1));
             more |= woken.more;
             if queue.throttled.unlist(hold, priority) {
                 queue.throttled.relist(hold, priority);
-                let units = &mut self.throttles.buckets.at_mut(bucket).units;
-                units.push_back((index, priority));
+                let waiters = &mut self.throttles.buckets.at_mut(bucket).waiters;
+                waiters.push_back((index, priority));
             }
             self.touch(index);
         }
@@ -201,7 +201,7 @@ impl Engine {
     }
 
     /// Panics if buckets and queues disagree about waiters.
-    pub(crate) fn assert_units(&self) {
+    pub(crate) fn assert_waiters(&self) {
         self.throttles.assert_invariants();
         let mut listed = Vec::new();
         for (index, queue) in self.state.queues.iter() {
@@ -215,16 +215,16 @@ impl Engine {
         let mut known = Vec::new();
         for bucket in 0..self.throttles.buckets.end() {
             let it = self.throttles.buckets.live(bucket);
-            let units = it.into_iter().flat_map(|it| &it.units);
-            let units = units.filter(|(index, _)| {
-                let dead = self.graveyard.holds(*index);
+            let waiters = it.into_iter().flat_map(|it| &it.waiters);
+            let waiters = waiters.filter(|(index, _)| {
+                let dead = self.deleted_queues.holds(*index);
                 assert!(
                     dead || self.state.queues.get(*index).is_some(),
                     "queue {index}"
                 );
                 !dead
             });
-            known.extend(units.map(|(index, _)| (bucket, *index)));
+            known.extend(waiters.map(|(index, _)| (bucket, *index)));
         }
         listed.sort_unstable();
         known.sort_unstable();
@@ -232,10 +232,10 @@ impl Engine {
     }
 
     /// Deregisters a deleted queue from buckets, which may already have dropped it.
-    pub(crate) fn forget_units(&mut self, now: Millis, index: QueueIndex, buckets: &[u32]) {
+    pub(crate) fn forget_waiters(&mut self, now: Millis, index: QueueIndex, buckets: &[u32]) {
         for bucket in buckets {
             if let Some(it) = self.throttles.buckets.live_mut(*bucket) {
-                it.units.retain(|unit| unit.0 != index);
+                it.waiters.retain(|unit| unit.0 != index);
                 self.throttles.follow(*bucket, now);
             }
         }
@@ -246,7 +246,7 @@ impl Engine {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// Sent to the consumer.
-    Left,
+    Sent,
     /// Never sent.
-    CameBack,
+    Refunded,
 }

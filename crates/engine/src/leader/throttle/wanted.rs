@@ -5,7 +5,7 @@ use core::ops::Range;
 use crate::api::content::fila::Pairs;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
-use crate::leader::queue::throttled::Hold;
+use crate::leader::queue::throttled::BucketRef;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::throttle::buckets::{BucketKey, Buckets};
 use crate::throttle::registry::Scope;
@@ -32,7 +32,7 @@ pub(crate) struct Scratch {
     pub(crate) charged: Vec<u32>,
     /// Permits granted in this turn.
     pub(crate) permits: u32,
-    pub(crate) holds: Vec<Hold>,
+    pub(crate) holds: Vec<BucketRef>,
 }
 
 /// One bucket that a message needs.

@@ -21,7 +21,7 @@ struct Watch {
     /// Maximum events in flight; at least one.
     buffer: u32,
     /// Events not yet sent.
-    under_way: u32,
+    in_flight: u32,
     /// Messages dropped since the last event.
     dropped: u64,
 }
@@ -110,7 +110,7 @@ impl Watches {
             };
             assert_eq!(watch.sub, *sub, "owner of the watch");
             assert!(
-                watch.under_way <= watch.buffer,
+                watch.in_flight <= watch.buffer,
                 "{sub:?} is over its buffer"
             );
             assert!(

@@ -3,29 +3,29 @@
 use bytes::Bytes;
 
 use crate::leader::Cx;
-use crate::state::topology::watched::Seen;
+use crate::state::topology::watched::WatchMatch;
 use crate::{Content, Engine, Event, Lsn, WatchedMessage};
 
 impl Engine {
     /// Sends a message to watches, dropping it for those that are full. Returns how many received
     /// it.
-    pub(crate) fn tell_watches(
+    pub(crate) fn notify_watches(
         &mut self,
         cx: &mut Cx<'_>,
         content: Content<'_>,
         keys: &[&str],
-        seen: &[Seen],
+        seen: &[WatchMatch],
     ) -> u32 {
         // Share one copy, which also avoids pinning the receive buffer.
         let mut shared: Option<Bytes> = None;
         let mut taken = 0;
-        for Seen { watch: id, key } in seen {
+        for WatchMatch { watch: id, key } in seen {
             let Some(watch) = self.watches.at_mut(*id) else {
                 continue;
             };
             let conn = self.consumers.conn_mut(watch.sub.conn);
             let conn = conn.filter(|conn| conn.has_room());
-            let Some(conn) = conn.filter(|_| watch.under_way < watch.buffer) else {
+            let Some(conn) = conn.filter(|_| watch.in_flight < watch.buffer) else {
                 watch.dropped = watch.dropped.saturating_add(1);
                 continue;
             };
@@ -40,7 +40,7 @@ impl Engine {
                 dropped: core::mem::take(&mut watch.dropped),
             };
             conn.outbound_bytes = conn.outbound_bytes.saturating_add(message.budget_bytes());
-            watch.under_way += 1;
+            watch.in_flight += 1;
             taken += 1;
             let event = Event::Watched {
                 token: watch.sub.token,

@@ -32,7 +32,7 @@ impl Engine {
             exchange,
             pattern: spec.pattern.as_str().into(),
             buffer: spec.buffer.max(1),
-            under_way: 0,
+            in_flight: 0,
             dropped: 0,
         });
         self.state.topology.add_watch(exchange, &spec.pattern, id);
@@ -84,7 +84,7 @@ impl Engine {
     pub(crate) fn on_watch_drained(&mut self, sub: SubId, events: u32) {
         let watch = self.watches.find(sub);
         if let Some(watch) = watch.and_then(|id| self.watches.at_mut(id)) {
-            watch.under_way = watch.under_way.saturating_sub(events);
+            watch.in_flight = watch.in_flight.saturating_sub(events);
         }
     }
 

@@ -1,9 +1,9 @@
 //! API key records (docs/formats/records.md).
 
-use super::Keys;
+use super::ApiKeys;
 use crate::record::reader::Reader;
 use crate::record::{Kind, begin, put_len, put_short};
-use crate::{ApiKey, ApiKeyId, Grant, KeyHash, Millis, Permission, QueueId, ReplayError};
+use crate::{ApiKey, ApiKeyHash, ApiKeyId, Grant, Millis, Permission, QueueId, ReplayError};
 
 /// Subkinds of the `ApiKey` record.
 mod what {
@@ -21,13 +21,13 @@ mod flag {
 /// Maximum permissions accepted in one record.
 const GRANTS_MAX: usize = 1 << 20;
 
-fn begin_key(out: &mut Vec<u8>, now: Millis, what: u8) {
+fn begin_key(out: &mut Vec<u8>, now: Millis, subkind: u8) {
     begin(out, Kind::ApiKey, QueueId(0), now);
-    out.push(what);
+    out.push(subkind);
 }
 
 /// Encodes an API key without its permissions.
-pub(crate) fn encode_key(out: &mut Vec<u8>, now: Millis, key: &ApiKey) {
+pub(crate) fn encode_api_key(out: &mut Vec<u8>, now: Millis, key: &ApiKey) {
     begin_key(out, now, what::KEY);
     out.extend_from_slice(&key.id.0.to_be_bytes());
     put_short(out, key.name.as_bytes());
@@ -63,7 +63,7 @@ pub(crate) fn encode_acl(out: &mut Vec<u8>, now: Millis, id: ApiKeyId, grants: &
     }
 }
 
-impl Keys {
+impl ApiKeys {
     /// Encodes the state that outlives revoked keys: the next id and the bootstrap hash.
     pub(crate) fn encode_counters(&self, out: &mut Vec<u8>, now: Millis) {
         begin_key(out, now, what::COUNTERS);
@@ -75,7 +75,7 @@ impl Keys {
     }
 
     /// Applies an `ApiKey` record.
-    pub(crate) fn apply_key(&mut self, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
+    pub(crate) fn apply_api_key(&mut self, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
         match reader.u8()? {
             what::KEY => {
                 let key = read_key(reader)?;
@@ -145,11 +145,11 @@ fn read_key(reader: &mut Reader<'_>) -> Result<ApiKey, ReplayError> {
     })
 }
 
-fn read_hash(reader: &mut Reader<'_>) -> Result<KeyHash, ReplayError> {
+fn read_hash(reader: &mut Reader<'_>) -> Result<ApiKeyHash, ReplayError> {
     let (high, low) = (reader.u128()?, reader.u128()?);
     let mut bytes = [0; 32];
     let (first, second) = bytes.split_at_mut(16);
     first.copy_from_slice(&high.to_be_bytes());
     second.copy_from_slice(&low.to_be_bytes());
-    Ok(KeyHash::from_bytes(bytes))
+    Ok(ApiKeyHash::from_bytes(bytes))
 }

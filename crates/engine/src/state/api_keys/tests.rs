@@ -1,8 +1,8 @@
-use super::record::{encode_acl, encode_key, encode_revoked};
+use super::record::{encode_acl, encode_api_key, encode_revoked};
 use super::*;
 use crate::record::Kind;
 use crate::record::reader::Reader;
-use crate::{Caller, CredentialError, KeyHash, Millis, Permission, ReplayError};
+use crate::{ApiKeyHash, Caller, CredentialError, Millis, Permission, ReplayError};
 
 fn key(id: u64, secret: &str) -> ApiKey {
     ApiKey {
@@ -13,7 +13,7 @@ fn key(id: u64, secret: &str) -> ApiKey {
         is_superadmin: false,
         is_bootstrap: false,
         grants: [].into(),
-        hash: KeyHash::of(secret.as_bytes()),
+        hash: ApiKeyHash::of(secret.as_bytes()),
     }
 }
 
@@ -24,18 +24,18 @@ fn grant(permission: Permission, pattern: &str) -> Grant {
     }
 }
 
-fn keys() -> Keys {
-    Keys::new(&RandomState::with_seeds(1, 2, 3, 4))
+fn api_keys() -> ApiKeys {
+    ApiKeys::new(&RandomState::with_seeds(1, 2, 3, 4))
 }
 
-fn apply(keys: &mut Keys, record: &[u8]) -> Result<(), ReplayError> {
+fn apply(api_keys: &mut ApiKeys, record: &[u8]) -> Result<(), ReplayError> {
     let mut reader = Reader::new(record);
     let header = reader.header()?;
     if header.kind == Kind::ApiKey {
-        return keys.apply_key(&mut reader);
+        return api_keys.apply_api_key(&mut reader);
     }
     assert_eq!(header.kind, Kind::Acl);
-    keys.apply_acl(&mut reader)
+    api_keys.apply_acl(&mut reader)
 }
 
 /// The bytes after the 26-byte record header.
@@ -48,7 +48,7 @@ fn records_are_these_bytes() {
     let mut record = Vec::new();
     let mut made = key(7, "abc");
     made.is_superadmin = true;
-    encode_key(&mut record, Millis(9), &made);
+    encode_api_key(&mut record, Millis(9), &made);
     assert_eq!(record[..2], [20, 1]);
     let mut expected = vec![1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 7];
     expected.extend(b"billing");
@@ -62,12 +62,12 @@ fn records_are_these_bytes() {
     assert_eq!(record[..2], [20, 1]);
     assert_eq!(body(&record), [2, 0, 0, 0, 0, 0, 0, 1, 2]);
 
-    let mut keys = keys();
-    keys.encode_counters(&mut record, Millis(9));
+    let mut api_keys = api_keys();
+    api_keys.encode_counters(&mut record, Millis(9));
     assert_eq!(body(&record), [3, 0, 0, 0, 0, 0, 0, 0, 1, 0]);
     made.is_bootstrap = true;
-    keys.insert(made.clone());
-    keys.encode_counters(&mut record, Millis(9));
+    api_keys.insert(made.clone());
+    api_keys.encode_counters(&mut record, Millis(9));
     let mut expected = vec![3, 0, 0, 0, 0, 0, 0, 0, 8, 1];
     expected.extend(made.hash.bytes());
     assert_eq!(body(&record), expected);
@@ -85,7 +85,7 @@ fn records_are_these_bytes() {
 }
 
 #[test]
-fn records_come_back_whole_and_cut_ones_are_errors() {
+fn records_round_trip_and_truncated_ones_are_errors() {
     let mut made = key(7, "abc");
     made.is_bootstrap = true;
     made.expires_at = None;
@@ -94,13 +94,13 @@ fn records_come_back_whole_and_cut_ones_are_errors() {
         grant(Permission::Admin, "*"),
     ];
     let mut records = vec![Vec::new(); 3];
-    encode_key(&mut records[0], Millis(9), &made);
+    encode_api_key(&mut records[0], Millis(9), &made);
     encode_acl(&mut records[1], Millis(9), made.id, &grants);
-    let mut before = keys();
+    let mut before = api_keys();
     before.insert(made.clone());
     before.encode_counters(&mut records[2], Millis(9));
 
-    let mut read = keys();
+    let mut read = api_keys();
     for record in &records {
         for cut in 0..record.len() {
             assert!(apply(&mut read, &record[..cut]).is_err(), "cut at {cut}");
@@ -122,18 +122,21 @@ fn records_come_back_whole_and_cut_ones_are_errors() {
 }
 
 #[test]
-fn what_is_no_record_of_a_key_is_refused() {
+fn malformed_api_key_records_are_rejected() {
     let mut record = Vec::new();
-    encode_key(&mut record, Millis(9), &key(1, "a"));
+    encode_api_key(&mut record, Millis(9), &key(1, "a"));
     let flags = record.len() - 33;
     record[flags] = 4;
-    assert!(apply(&mut keys(), &record).is_err(), "an unknown flag");
+    assert!(apply(&mut api_keys(), &record).is_err(), "an unknown flag");
     record[26] = 9;
-    assert!(apply(&mut keys(), &record).is_err(), "an unknown change");
+    assert!(
+        apply(&mut api_keys(), &record).is_err(),
+        "an unknown change"
+    );
     encode_acl(&mut record, Millis(9), ApiKeyId(1), &[]);
     let count = record.len() - 4;
     record[count..].copy_from_slice(&u32::MAX.to_be_bytes());
-    assert!(apply(&mut keys(), &record).is_err(), "a lying count");
+    assert!(apply(&mut api_keys(), &record).is_err(), "a lying count");
     encode_acl(
         &mut record,
         Millis(9),
@@ -141,17 +144,20 @@ fn what_is_no_record_of_a_key_is_refused() {
         &[grant(Permission::Produce, "a")],
     );
     record[26 + 12] = 4;
-    assert!(apply(&mut keys(), &record).is_err(), "unknown permission");
+    assert!(
+        apply(&mut api_keys(), &record).is_err(),
+        "unknown permission"
+    );
 }
 
 #[test]
 fn a_secret_finds_its_key_until_it_expires() {
-    let mut keys = keys();
-    keys.insert(key(1, "one"));
+    let mut api_keys = api_keys();
+    api_keys.insert(key(1, "one"));
     let mut other = key(2, "two");
     other.expires_at = None;
-    keys.insert(other);
-    let table = &keys.table;
+    api_keys.insert(other);
+    let table = &api_keys.table;
     let ask = |secret: Option<&str>, now| {
         let found = table.authenticate(secret.map(str::as_bytes), Millis(now));
         found.map(|key| key.id.0)
@@ -166,7 +172,7 @@ fn a_secret_finds_its_key_until_it_expires() {
         assert_eq!(ask(Some(unknown), 0), Err(CredentialError::Unknown));
     }
     assert!(
-        KeyTable::default()
+        ApiKeyTable::default()
             .authenticate(Some(b"one"), Millis(0))
             .is_err()
     );

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::entries::{Entry, Flags, NIL, Place, Slot};
+use super::entries::{Entry, Flags, Location, NIL, Slot};
 use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
 use crate::record::MoveReason;
@@ -329,7 +329,7 @@ impl QueueState {
         self.entries.insert(Entry {
             next: NIL,
             group: NIL,
-            place: Place::New,
+            location: Location::New,
             flags: self.generation.mark(entry.flags),
             ..entry
         })

@@ -4,14 +4,14 @@
 use ahash::RandomState;
 
 use crate::collections::chunks::Chunks;
-use crate::collections::line::Line;
-use crate::collections::table::SteadyTable;
+use crate::collections::line::ChunkedDeque;
+use crate::collections::table::IncrementalTable;
 use crate::record::image::KeyImage;
 use crate::{MessageId, Millis};
 
 /// A retained deduplication key.
 #[derive(Clone, Copy, Debug)]
-struct Remembered {
+struct DedupEntry {
     key: u128,
     id: MessageId,
     state: State,
@@ -32,14 +32,14 @@ enum State {
 /// in slices, indexed by key and by message id.
 #[derive(Debug)]
 pub(crate) struct Dedup {
-    keys: Chunks<Remembered>,
+    keys: Chunks<DedupEntry>,
     free: Vec<u32>,
-    by_key: SteadyTable<u32>,
+    by_key: IncrementalTable<u32>,
     /// Only keys whose message is still queued.
-    by_id: SteadyTable<u32>,
+    by_id: IncrementalTable<u32>,
     /// Keys in the order their messages were removed. Entries since reused by another message are
     /// skipped.
-    left: Line<(Millis, u32)>,
+    left: ChunkedDeque<(Millis, u32)>,
     hasher: RandomState,
 }
 
@@ -48,9 +48,9 @@ impl Dedup {
         Self {
             keys: Chunks::new(),
             free: Vec::new(),
-            by_key: SteadyTable::new(),
-            by_id: SteadyTable::new(),
-            left: Line::new(),
+            by_key: IncrementalTable::new(),
+            by_id: IncrementalTable::new(),
+            left: ChunkedDeque::new(),
             hasher: hasher.clone(),
         }
     }
@@ -59,7 +59,7 @@ impl Dedup {
         clippy::indexing_slicing,
         reason = "slots come from insert and stay valid until removed"
     )]
-    fn at(&self, slot: u32) -> &Remembered {
+    fn at(&self, slot: u32) -> &DedupEntry {
         &self.keys[slot as usize]
     }
 
@@ -67,7 +67,7 @@ impl Dedup {
         clippy::indexing_slicing,
         reason = "slots come from insert and stay valid until removed"
     )]
-    fn at_mut(&mut self, slot: u32) -> &mut Remembered {
+    fn at_mut(&mut self, slot: u32) -> &mut DedupEntry {
         &mut self.keys[slot as usize]
     }
 
@@ -89,7 +89,7 @@ impl Dedup {
     /// Adds a message's key. Replay does not expire keys, so this may replace a removed message's
     /// entry.
     pub(in crate::state) fn insert(&mut self, key: u128, id: MessageId) {
-        let fresh = Remembered {
+        let fresh = DedupEntry {
             key,
             id,
             state: State::Here,
@@ -113,7 +113,7 @@ impl Dedup {
         self.index_id(slot, id);
     }
 
-    fn put(&mut self, fresh: Remembered) -> u32 {
+    fn put(&mut self, fresh: DedupEntry) -> u32 {
         if let Some(slot) = self.free.pop() {
             *self.at_mut(slot) = fresh;
             return slot;
@@ -177,21 +177,21 @@ impl Dedup {
             let hash = self.hasher.hash_one(it.key);
             self.by_key.remove(hash, |other| *other == slot);
             self.free.push(slot);
-            self.give_back();
+            self.shrink_if_empty();
             return true;
         }
         false
     }
 
     /// Frees the tables once they are empty.
-    fn give_back(&mut self) {
+    fn shrink_if_empty(&mut self) {
         const KEPT: usize = 64;
         if self.by_key.is_empty() && self.keys.len() > KEPT {
             self.keys = Chunks::new();
             self.free = Vec::new();
-            self.left = Line::new();
-            self.by_key = SteadyTable::new();
-            self.by_id = SteadyTable::new();
+            self.left = ChunkedDeque::new();
+            self.by_key = IncrementalTable::new();
+            self.by_id = IncrementalTable::new();
         }
     }
 
@@ -206,7 +206,7 @@ impl Dedup {
         from: usize,
         budget: usize,
     ) -> impl Iterator<Item = KeyImage> {
-        let live = |it: &Remembered| {
+        let live = |it: &DedupEntry| {
             let left = match it.state {
                 State::Free => return None,
                 State::Here => None,
@@ -225,7 +225,7 @@ impl Dedup {
 
     /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.keys.capacity() * size_of::<Remembered>()
+        self.keys.capacity() * size_of::<DedupEntry>()
             + self.free.capacity() * size_of::<u32>()
             + (self.by_key.capacity() + self.by_id.capacity()) * (size_of::<u32>() + 1)
             + self.left.memory_bytes()

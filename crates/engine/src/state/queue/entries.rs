@@ -16,7 +16,7 @@ pub(crate) const NIL: u32 = u32::MAX;
 /// Where a message is in its queue; always exactly one of these.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum Place {
+pub(crate) enum Location {
     /// Unused slot.
     #[default]
     Free,
@@ -39,9 +39,9 @@ pub(crate) enum Place {
     /// The delivery failed and a script is deciding what happens next. In the queue's `deciding`.
     Deciding,
     /// Being sent to a dead-letter exchange. In the queue's `pending_dead_letters`.
-    Departing,
+    DeadLettering,
     /// A dead letter held by a redrive: waiting for a script, or skipped.
-    Aside,
+    HeldForRedrive,
 }
 
 /// A message's metadata.
@@ -67,7 +67,7 @@ pub(crate) struct Entry {
     /// Failed deliveries.
     pub(crate) failures: u32,
     pub(crate) redrives: u16,
-    pub(crate) place: Place,
+    pub(crate) location: Location,
     pub(crate) flags: Flags,
 }
 
@@ -296,7 +296,10 @@ impl Entries {
 
     pub(super) fn remove(&mut self, slot: Slot) -> Entry {
         let entry = core::mem::take(self.at_mut(slot));
-        assert!(entry.place != Place::Free, "slot {slot} is freed twice");
+        assert!(
+            entry.location != Location::Free,
+            "slot {slot} is freed twice"
+        );
         self.len -= 1;
         if self.len == 0 {
             self.reset();
@@ -347,7 +350,7 @@ impl Entries {
     pub(crate) fn live(&self, slot: Slot) -> Option<&Entry> {
         let chunk = self.chunks.get(slot as usize / CHUNK)?;
         let entry = chunk.entries.get(slot as usize % CHUNK)?;
-        (entry.place != Place::Free).then_some(entry)
+        (entry.location != Location::Free).then_some(entry)
     }
 
     #[expect(
@@ -374,8 +377,8 @@ impl Entries {
         self.at_mut(slot).group = group;
     }
 
-    pub(crate) fn set_place(&mut self, slot: Slot, place: Place) {
-        self.at_mut(slot).place = place;
+    pub(crate) fn set_location(&mut self, slot: Slot, location: Location) {
+        self.at_mut(slot).location = location;
     }
 
     /// The live slots among at most `budget` slots from `from` on.
@@ -407,7 +410,7 @@ mod tests {
     fn entry(position: u64) -> Entry {
         Entry {
             position,
-            place: Place::Ready,
+            location: Location::Ready,
             ..Entry::default()
         }
     }
@@ -432,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_queue_keeps_room_for_a_few_messages() {
+    fn an_empty_queue_keeps_capacity_for_a_few_messages() {
         let mut entries = Entries::default();
         for position in 0..KEPT as u64 {
             entries.insert(entry(position));
@@ -445,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn what_left_from_the_middle_costs_nothing_and_comes_back() {
+    fn empty_chunks_are_freed_and_reused() {
         let mut entries = Entries::default();
         let chunks = 10;
         let all = chunks * u32::try_from(CHUNK).unwrap();

@@ -7,7 +7,7 @@ use ahash::RandomState;
 
 use super::entries::NIL;
 use crate::collections::chunks::Chunks;
-use crate::collections::table::SteadyTable;
+use crate::collections::table::IncrementalTable;
 use crate::record::image::PagedLane;
 use crate::storage::page_ref::PageRef;
 
@@ -65,7 +65,7 @@ impl PageCursor {
 pub(crate) struct FairnessKeys {
     lanes: Chunks<FairnessKey>,
     free: Vec<u32>,
-    table: SteadyTable<u32>,
+    table: IncrementalTable<u32>,
     hasher: RandomState,
     /// The lane that got the last message. Most messages have the key of the one before.
     last: u32,
@@ -78,7 +78,7 @@ impl FairnessKeys {
         Self {
             lanes: Chunks::new(),
             free: Vec::new(),
-            table: SteadyTable::new(),
+            table: IncrementalTable::new(),
             hasher,
             last: NIL,
             paged: 0,

@@ -22,7 +22,7 @@ use self::snapshot::{Generation, Images};
 use self::transient::TransientBodies;
 use self::unclassified::Unclassified;
 use super::queues::UNNAMED;
-use crate::collections::map::SteadyMap;
+use crate::collections::map::IncrementalMap;
 use crate::record::queue::{Identity, Role};
 use crate::{Millis, QueueConfig, ReplayError};
 
@@ -42,7 +42,7 @@ pub(crate) struct QueueState {
     expiries: Column<Millis>,
     body_lens: Column<u32>,
     /// A dead letter has an entry only while it is being redriven.
-    unclassified: SteadyMap<Slot, Unclassified>,
+    unclassified: IncrementalMap<Slot, Unclassified>,
     /// The content bytes of all messages.
     bytes: u64,
     generation: Generation,
@@ -76,7 +76,7 @@ impl QueueState {
             groups: Column::new(),
             expiries: Column::new(),
             body_lens: Column::new(),
-            unclassified: SteadyMap::new(hasher),
+            unclassified: IncrementalMap::new(hasher),
             bytes: 0,
             generation: generation.clone(),
             images: Images::default(),
@@ -167,7 +167,7 @@ impl QueueState {
 
     /// Drops at most `budget` deduplication keys whose window has passed. This is not recorded,
     /// since it follows from the time alone.
-    pub(crate) fn forget_keys(&mut self, now: Millis, budget: usize) {
+    pub(crate) fn expire_dedup_keys(&mut self, now: Millis, budget: usize) {
         for _ in 0..budget {
             if !self.dedup.pop_ended(self.config.dedup_window_ms, now) {
                 break;

@@ -60,7 +60,7 @@ impl Default for TransientBodies {
     clippy::cast_possible_truncation,
     reason = "splits a u64 into its halves"
 )]
-const fn place_of(at: Lsn) -> (u32, u32) {
+const fn status_of(at: Lsn) -> (u32, u32) {
     ((at.0 >> 32) as u32, at.0 as u32)
 }
 
@@ -90,7 +90,7 @@ impl TransientBodies {
         if !entry.flags.has(Flags::TRANSIENT) {
             return None;
         }
-        let (lot, start) = place_of(entry.at);
+        let (lot, start) = status_of(entry.at);
         Some((&self.lots.get(lot as usize)?.bytes, start))
     }
 
@@ -119,9 +119,9 @@ impl TransientBodies {
             ..Lot::default()
         };
         if let Some(number) = self.free.pop()
-            && let Some(place) = self.lots.get_mut(number as usize)
+            && let Some(location) = self.lots.get_mut(number as usize)
         {
-            *place = lot;
+            *location = lot;
             return number;
         }
         self.lots.push(lot);
@@ -135,8 +135,8 @@ impl TransientBodies {
     }
 
     /// Releases a body. Its entry may already be removed.
-    pub(super) fn leave(&mut self, place: Lsn, len: u32, entries: &mut Entries) {
-        let (number, _) = place_of(place);
+    pub(super) fn leave(&mut self, location: Lsn, len: u32, entries: &mut Entries) {
+        let (number, _) = status_of(location);
         let Some(lot) = self.lots.get_mut(number as usize) else {
             return;
         };
@@ -186,7 +186,7 @@ impl TransientBodies {
             let Some(entry) = entries.live(*slot) else {
                 return false;
             };
-            let (of, start) = place_of(entry.at);
+            let (of, start) = status_of(entry.at);
             if !entry.flags.has(Flags::TRANSIENT) || of != number {
                 return false;
             }
@@ -206,7 +206,7 @@ impl TransientBodies {
 
 #[cfg(test)]
 mod tests {
-    use super::super::entries::Place;
+    use super::super::entries::Location;
     use super::*;
 
     struct Kept {
@@ -225,7 +225,7 @@ mod tests {
         fn keep(&mut self, buffer: &Bytes, start: u32, len: u32) -> Slot {
             let slot = self.entries.insert(Entry {
                 len,
-                place: Place::Ready,
+                location: Location::Ready,
                 flags: Flags::TRANSIENT,
                 ..Entry::default()
             });
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_together_shares_its_buffer() {
+    fn bodies_of_one_request_share_its_buffer() {
         let mut kept = Kept::new();
         let all = buffer(10_000);
         let slots: Vec<_> = (0..10).map(|i| kept.keep(&all, i * 1000, 1000)).collect();
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stays_of_a_lot_is_copied_when_others_go_on() {
+    fn a_mostly_consumed_lot_is_copied() {
         let mut kept = Kept::new();
         let (first, second) = (buffer(10_000), buffer(20_000));
         let olds: Vec<_> = (0..10).map(|i| kept.keep(&first, i * 1000, 1000)).collect();
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_used_again_within_a_lot_and_beside_it_keep_their_bodies() {
+    fn reused_slots_keep_their_bodies() {
         let mut kept = Kept::new();
         let (first, second) = (buffer(9000), buffer(3000));
         let stays = kept.keep(&first, 1000, 100);

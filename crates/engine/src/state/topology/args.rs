@@ -80,7 +80,7 @@ fn write_nested(out: &mut Vec<u8>, tag: u8, inner: impl FnOnce(&mut Vec<u8>)) {
 }
 
 /// Formats an argument value as RabbitMQ does.
-pub(crate) fn said(value: &Value<'_>) -> String {
+pub(crate) fn display_value(value: &Value<'_>) -> String {
     match value {
         Value::LongString(text) | Value::Bytes(text) => {
             String::from_utf8_lossy(text.as_bytes()).into_owned()
@@ -111,8 +111,8 @@ fn described(value: Option<&Value<'_>>) -> String {
     value.map_or_else(
         || "none".to_owned(),
         |value| {
-            let (said, name) = (said(value), value.type_name());
-            format!("the value '{said}' of type '{name}'")
+            let (display_value, name) = (display_value(value), value.type_name());
+            format!("the value '{display_value}' of type '{name}'")
         },
     )
 }
@@ -127,8 +127,11 @@ pub(crate) fn check_same(
     let received = received.find(key.as_bytes()).ok().flatten();
     let (was, is) = match (&current, &received) {
         (None, None) => return Ok(()),
-        (Some(was), Some(is)) if said(was) == said(is) => return Ok(()),
-        (Some(was), Some(is)) => (format!("'{}'", said(was)), format!("'{}'", said(is))),
+        (Some(was), Some(is)) if display_value(was) == display_value(is) => return Ok(()),
+        (Some(was), Some(is)) => (
+            format!("'{}'", display_value(was)),
+            format!("'{}'", display_value(is)),
+        ),
         (was, is) => (described(was.as_ref()), described(is.as_ref())),
     };
     Err(inequivalent(key, of, (&was, &is)))

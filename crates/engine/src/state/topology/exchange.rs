@@ -87,7 +87,7 @@ pub(crate) struct Exchange {
     pub(crate) alternate: Option<Arc<str>>,
     /// All bindings, each with whether it is durable.
     bindings: BTreeMap<Binding, bool>,
-    found_by: FoundBy,
+    routing_index: RoutingIndex,
     /// `None` if there are no watches.
     pub(crate) watched: Option<Box<Watched>>,
 }
@@ -95,7 +95,7 @@ pub(crate) struct Exchange {
 /// The routing index. Except in a headers exchange, bindings that differ only in their arguments
 /// share one entry.
 #[derive(Debug)]
-enum FoundBy {
+enum RoutingIndex {
     Key(HashMap<Box<str>, Vec<Target>, RandomState>),
     Everything(Vec<Target>),
     Pattern(Box<TopicTree<Target>>),
@@ -117,11 +117,11 @@ pub(crate) struct Message<'a> {
 
 impl Exchange {
     pub(crate) fn new(it: Declaration, hasher: &RandomState) -> Self {
-        let found_by = match it.kind {
-            ExchangeKind::Direct => FoundBy::Key(HashMap::with_hasher(hasher.clone())),
-            ExchangeKind::Fanout => FoundBy::Everything(Vec::new()),
-            ExchangeKind::Topic => FoundBy::Pattern(Box::new(TopicTree::new(hasher))),
-            ExchangeKind::Headers => FoundBy::Headers(Box::new(HeaderIndex::new(hasher))),
+        let routing_index = match it.kind {
+            ExchangeKind::Direct => RoutingIndex::Key(HashMap::with_hasher(hasher.clone())),
+            ExchangeKind::Fanout => RoutingIndex::Everything(Vec::new()),
+            ExchangeKind::Topic => RoutingIndex::Pattern(Box::new(TopicTree::new(hasher))),
+            ExchangeKind::Headers => RoutingIndex::Headers(Box::new(HeaderIndex::new(hasher))),
         };
         let args = Table::new(&it.args).unwrap_or_default();
         let alternate = args.find(super::ALTERNATE.as_bytes()).ok().flatten();
@@ -131,7 +131,7 @@ impl Exchange {
             alternate: alternate.map(Into::into),
             it,
             bindings: BTreeMap::new(),
-            found_by,
+            routing_index,
             watched: None,
         }
     }
@@ -184,16 +184,16 @@ impl Exchange {
         if self.bindings.contains_key(&binding) {
             return Ok(false);
         }
-        let is_first = self.found_here(&binding) == 0;
+        let is_first = self.count_same_index_entry(&binding) == 0;
         let target = binding.target;
-        match &mut self.found_by {
-            FoundBy::Key(keys) if is_first => {
+        match &mut self.routing_index {
+            RoutingIndex::Key(keys) if is_first => {
                 keys.entry_ref(&*binding.key).or_default().push(target);
             }
-            FoundBy::Everything(targets) if is_first => targets.push(target),
-            FoundBy::Pattern(tree) if is_first => tree.insert(binding.key.as_bytes(), target),
-            FoundBy::Headers(index) => index.insert(&Rule::new(&binding.args)?, target),
-            FoundBy::Key(_) | FoundBy::Everything(_) | FoundBy::Pattern(_) => {}
+            RoutingIndex::Everything(targets) if is_first => targets.push(target),
+            RoutingIndex::Pattern(tree) if is_first => tree.insert(binding.key.as_bytes(), target),
+            RoutingIndex::Headers(index) => index.insert(&Rule::new(&binding.args)?, target),
+            RoutingIndex::Key(_) | RoutingIndex::Everything(_) | RoutingIndex::Pattern(_) => {}
         }
         self.bindings.insert(binding, durable);
         Ok(true)
@@ -204,10 +204,10 @@ impl Exchange {
         if self.bindings.remove(binding).is_none() {
             return false;
         }
-        let was_last = self.found_here(binding) == 0;
+        let was_last = self.count_same_index_entry(binding) == 0;
         let target = binding.target;
-        match &mut self.found_by {
-            FoundBy::Key(keys) if was_last => {
+        match &mut self.routing_index {
+            RoutingIndex::Key(keys) if was_last => {
                 if let Some(targets) = keys.get_mut(&*binding.key) {
                     forget(targets, target);
                     if targets.is_empty() {
@@ -215,22 +215,22 @@ impl Exchange {
                     }
                 }
             }
-            FoundBy::Everything(targets) if was_last => forget(targets, target),
-            FoundBy::Pattern(tree) if was_last => tree.remove(binding.key.as_bytes(), target),
-            FoundBy::Headers(index) => {
+            RoutingIndex::Everything(targets) if was_last => forget(targets, target),
+            RoutingIndex::Pattern(tree) if was_last => tree.remove(binding.key.as_bytes(), target),
+            RoutingIndex::Headers(index) => {
                 if let Ok(rule) = Rule::new(&binding.args) {
                     index.remove(&rule, target);
                 }
             }
-            FoundBy::Key(_) | FoundBy::Everything(_) | FoundBy::Pattern(_) => {}
+            RoutingIndex::Key(_) | RoutingIndex::Everything(_) | RoutingIndex::Pattern(_) => {}
         }
         true
     }
 
     /// 1 if an existing binding has the same index entry as this one, otherwise 0.
-    fn found_here(&self, binding: &Binding) -> usize {
+    fn count_same_index_entry(&self, binding: &Binding) -> usize {
         let mut from = Binding::first_to(binding.target);
-        let by_key = !matches!(self.found_by, FoundBy::Everything(_));
+        let by_key = !matches!(self.routing_index, RoutingIndex::Everything(_));
         if by_key {
             from.key.clone_from(&binding.key);
         }
@@ -249,8 +249,8 @@ impl Exchange {
         budget: &mut Budget,
         out: &mut Vec<Target>,
     ) -> Result<(), Exhausted> {
-        match &self.found_by {
-            FoundBy::Key(keys) => {
+        match &self.routing_index {
+            RoutingIndex::Key(keys) => {
                 for key in message.keys {
                     budget.spend_on(key.as_bytes())?;
                     if let Some(targets) = keys.get(*key) {
@@ -259,16 +259,16 @@ impl Exchange {
                     }
                 }
             }
-            FoundBy::Everything(targets) => {
+            RoutingIndex::Everything(targets) => {
                 budget.spend(targets.len())?;
                 out.extend_from_slice(targets);
             }
-            FoundBy::Pattern(tree) => {
+            RoutingIndex::Pattern(tree) => {
                 for key in message.keys {
                     tree.matches(key.as_bytes(), &mut scratch.topic, budget, out)?;
                 }
             }
-            FoundBy::Headers(index) => {
+            RoutingIndex::Headers(index) => {
                 index.matches(message.headers, &mut scratch.headers, budget, out)?;
             }
         }
@@ -290,25 +290,25 @@ impl Exchange {
             all.dedup();
             all
         };
-        match &self.found_by {
-            FoundBy::Key(keys) => {
+        match &self.routing_index {
+            RoutingIndex::Key(keys) => {
                 let found: usize = keys.values().map(Vec::len).sum();
                 assert_eq!(found, targets(true).len(), "keys of exchange {name}");
             }
-            FoundBy::Everything(found) => {
+            RoutingIndex::Everything(found) => {
                 let mut found = found.clone();
                 found.sort_unstable();
                 let expected: Vec<_> = targets(false).into_iter().map(|(it, _)| it).collect();
                 assert_eq!(found, expected, "targets of exchange {name}");
             }
-            FoundBy::Pattern(tree) => {
+            RoutingIndex::Pattern(tree) => {
                 assert_eq!(
                     tree.len(),
                     targets(true).len(),
                     "patterns of exchange {name}"
                 );
             }
-            FoundBy::Headers(index) => index.assert_invariants(self.bindings.len()),
+            RoutingIndex::Headers(index) => index.assert_invariants(self.bindings.len()),
         }
     }
 }

@@ -71,7 +71,7 @@ fn mode_of(args: Table<'_>) -> Result<(Mode, bool), TopologyError> {
         return Ok((Mode::All, false));
     };
     let Some(mode) = entry.value.as_long_string() else {
-        let (name, value) = (entry.value.type_name(), args::said(&entry.value));
+        let (name, value) = (entry.value.type_name(), args::display_value(&entry.value));
         return refused(format!(
             "Invalid x-match field type {name} (value {value}); expected longstr"
         ));

@@ -15,15 +15,15 @@ use crate::{ExchangeKind, Millis, QueueId, ReplayError, VhostId};
 
 /// Subkinds of the `Vhost` record.
 mod vhost {
-    pub(crate) const THERE: u8 = 1;
-    pub(crate) const GONE: u8 = 2;
+    pub(crate) const CREATED: u8 = 1;
+    pub(crate) const DELETED: u8 = 2;
     pub(crate) const COUNTERS: u8 = 3;
 }
 
 /// Subkinds of the `Exchange` and `Binding` records.
 mod what {
-    pub(crate) const THERE: u8 = 1;
-    pub(crate) const GONE: u8 = 2;
+    pub(crate) const CREATED: u8 = 1;
+    pub(crate) const DELETED: u8 = 2;
 }
 
 /// Exchange flags.
@@ -35,28 +35,28 @@ mod flag {
 
 pub(crate) fn encode_vhost(out: &mut Vec<u8>, now: Millis, id: VhostId, name: &str) {
     begin(out, Kind::Vhost, QueueId(0), now);
-    out.push(vhost::THERE);
+    out.push(vhost::CREATED);
     out.extend_from_slice(&id.0.to_be_bytes());
     put_short(out, name.as_bytes());
 }
 
-pub(crate) fn encode_vhost_gone(out: &mut Vec<u8>, now: Millis, id: VhostId) {
+pub(crate) fn encode_vhost_deleted(out: &mut Vec<u8>, now: Millis, id: VhostId) {
     begin(out, Kind::Vhost, QueueId(0), now);
-    out.push(vhost::GONE);
+    out.push(vhost::DELETED);
     out.extend_from_slice(&id.0.to_be_bytes());
 }
 
 /// The id in a `Vhost` record, if it is a deletion.
-pub(crate) fn vhost_gone(mut reader: Reader<'_>) -> Option<VhostId> {
-    let what = reader.u8().ok()?;
+pub(crate) fn deleted_vhost(mut reader: Reader<'_>) -> Option<VhostId> {
+    let subkind = reader.u8().ok()?;
     let id = reader.u32().ok()?;
-    (what == vhost::GONE).then_some(VhostId(id))
+    (subkind == vhost::DELETED).then_some(VhostId(id))
 }
 
 /// Encodes a durable exchange.
 pub(crate) fn encode_exchange(out: &mut Vec<u8>, now: Millis, it: &Declaration) {
     begin(out, Kind::Exchange, QueueId(0), now);
-    out.push(what::THERE);
+    out.push(what::CREATED);
     out.extend_from_slice(&it.id.0.to_be_bytes());
     out.extend_from_slice(&it.vhost.0.to_be_bytes());
     put_short(out, it.name.as_bytes());
@@ -75,27 +75,27 @@ pub(crate) fn encode_exchange(out: &mut Vec<u8>, now: Millis, it: &Declaration) 
     put_long(out, &it.args);
 }
 
-pub(crate) fn encode_exchanges_gone(out: &mut Vec<u8>, now: Millis, gone: &[ExchangeId]) {
+pub(crate) fn encode_exchanges_deleted(out: &mut Vec<u8>, now: Millis, gone: &[ExchangeId]) {
     begin(out, Kind::Exchange, QueueId(0), now);
-    out.push(what::GONE);
+    out.push(what::DELETED);
     put_exchanges(out, gone);
 }
 
 pub(crate) fn encode_binding(out: &mut Vec<u8>, now: Millis, of: (ExchangeId, &Binding)) {
     begin(out, Kind::Binding, QueueId(0), now);
-    out.push(what::THERE);
+    out.push(what::CREATED);
     put_binding(out, of);
 }
 
 /// Encodes an unbind and the exchanges that it auto-deletes.
-pub(crate) fn encode_binding_gone(
+pub(crate) fn encode_unbind(
     out: &mut Vec<u8>,
     now: Millis,
     of: (ExchangeId, &Binding),
     gone: &[ExchangeId],
 ) {
     begin(out, Kind::Binding, QueueId(0), now);
-    out.push(what::GONE);
+    out.push(what::DELETED);
     put_binding(out, of);
     put_exchanges(out, gone);
 }
@@ -147,7 +147,7 @@ pub(crate) struct After {
 
 impl Topology {
     /// Writes about `left` more records; `None` when done.
-    pub(crate) fn capture(
+    pub(crate) fn snapshot(
         &self,
         now: Millis,
         cursor: Cursor,
@@ -156,7 +156,7 @@ impl Topology {
     ) -> Option<Cursor> {
         match cursor {
             Cursor::Vhosts => {
-                self.capture_vhosts(now, out);
+                self.snapshot_vhosts(now, out);
                 Some(Cursor::Exchanges(ExchangeId(0)))
             }
             Cursor::Exchanges(from) => {
@@ -177,11 +177,11 @@ impl Topology {
                     binding: None,
                 }))
             }
-            Cursor::Bindings(after) => self.capture_bindings(now, after, left, out),
+            Cursor::Bindings(after) => self.snapshot_bindings(now, after, left, out),
         }
     }
 
-    fn capture_vhosts(&self, now: Millis, out: &mut Vec<Vec<u8>>) {
+    fn snapshot_vhosts(&self, now: Millis, out: &mut Vec<Vec<u8>>) {
         let mut record = Vec::new();
         begin(&mut record, Kind::Vhost, QueueId(0), now);
         record.push(vhost::COUNTERS);
@@ -196,7 +196,7 @@ impl Topology {
         }
     }
 
-    fn capture_bindings(
+    fn snapshot_bindings(
         &self,
         now: Millis,
         start: After,
@@ -236,11 +236,11 @@ impl Topology {
         reader: &mut Reader<'_>,
     ) -> Result<Option<Arc<str>>, ReplayError> {
         match reader.u8()? {
-            vhost::THERE => {
+            vhost::CREATED => {
                 let id = VhostId(reader.u32()?);
                 return Ok(self.add_vhost(id, reader.short()?.into()));
             }
-            vhost::GONE => {
+            vhost::DELETED => {
                 let id = VhostId(reader.u32()?);
                 if id == VhostId::DEFAULT {
                     return Err(reader.problem("a record deletes the default virtual host"));
@@ -259,11 +259,11 @@ impl Topology {
     /// Applies an `Exchange` record.
     pub(crate) fn apply_exchange(&mut self, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
         match reader.u8()? {
-            what::THERE => {
+            what::CREATED => {
                 let it = read_exchange(reader)?;
                 self.add_exchange(it);
             }
-            what::GONE => {
+            what::DELETED => {
                 let gone = read_exchanges(reader)?;
                 self.remove_exchanges(&gone);
             }
@@ -279,11 +279,11 @@ impl Topology {
     /// ([`Self::forget_lost`]).
     pub(crate) fn apply_binding(&mut self, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
         match reader.u8()? {
-            what::THERE => {
+            what::CREATED => {
                 let (source, binding) = read_binding(reader)?;
                 self.add_binding(source, binding, true);
             }
-            what::GONE => {
+            what::DELETED => {
                 let (source, binding) = read_binding(reader)?;
                 let gone = read_exchanges(reader)?;
                 self.remove_binding(source, &binding);

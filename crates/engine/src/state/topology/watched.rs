@@ -53,14 +53,14 @@ impl Watched {
         keys: &[&str],
         (topic, found): (&mut TopicScratch, &mut Vec<WatchId>),
         budget: &mut Budget,
-        out: &mut Vec<Seen>,
+        out: &mut Vec<WatchMatch>,
     ) -> Result<(), Exhausted> {
         let start = out.len();
         for (key, text) in (0..).zip(keys) {
             found.clear();
             self.tree.matches(text.as_bytes(), topic, budget, found)?;
             budget.spend(found.len())?;
-            out.extend(found.iter().map(|watch| Seen { watch: *watch, key }));
+            out.extend(found.iter().map(|watch| WatchMatch { watch: *watch, key }));
         }
         if keys.len() > 1
             && let Some(mine) = out.get_mut(start..)
@@ -145,7 +145,7 @@ pub(crate) struct WatchId(pub(crate) u32);
 
 /// A matching watch, with the index of the routing key that matched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Seen {
+pub(crate) struct WatchMatch {
     pub(crate) watch: WatchId,
     pub(crate) key: u32,
 }

@@ -83,7 +83,7 @@ impl Users {
         let names: Vec<Arc<str>> = self
             .table
             .iter()
-            .filter(|user| user.speaks_of(vhost))
+            .filter(|user| user.has_permissions_in(vhost))
             .map(|user| Arc::clone(&user.name))
             .collect();
         for name in names {

@@ -13,7 +13,7 @@ use crate::{
 /// Subkinds of the `User` record.
 mod what {
     pub(crate) const USER: u8 = 1;
-    pub(crate) const GONE: u8 = 2;
+    pub(crate) const DELETED: u8 = 2;
     pub(crate) const COUNTERS: u8 = 3;
 }
 
@@ -25,9 +25,9 @@ mod of {
     pub(crate) const TOPIC_CLEARED: u8 = 4;
 }
 
-fn begin_user(out: &mut Vec<u8>, now: Millis, what: u8) {
+fn begin_user(out: &mut Vec<u8>, now: Millis, subkind: u8) {
     begin(out, Kind::User, QueueId(0), now);
-    out.push(what);
+    out.push(subkind);
 }
 
 fn put_texts(out: &mut Vec<u8>, texts: &[&str]) {
@@ -49,8 +49,8 @@ pub(crate) fn encode_user(out: &mut Vec<u8>, now: Millis, user: &User) {
     }
 }
 
-pub(crate) fn encode_gone(out: &mut Vec<u8>, now: Millis, name: &str) {
-    begin_user(out, now, what::GONE);
+pub(crate) fn encode_user_deleted(out: &mut Vec<u8>, now: Millis, name: &str) {
+    begin_user(out, now, what::DELETED);
     put_short(out, name.as_bytes());
 }
 
@@ -106,7 +106,7 @@ impl Users {
 
     /// Writes the user following `after`, preceded by the counters on the first call. Returns its
     /// name, or `None` when done.
-    pub(crate) fn capture(
+    pub(crate) fn snapshot(
         &self,
         now: Millis,
         after: Option<&str>,
@@ -126,8 +126,8 @@ impl Users {
             add(&|record| encode_permissions(record, now, (&user.name, vhost), Some(it)));
         }
         for ((vhost, exchange), it) in &user.topics {
-            let place = (&*user.name, &**vhost, &**exchange);
-            add(&|record| encode_topic_permissions(record, now, place, Some(it)));
+            let scope = (&*user.name, &**vhost, &**exchange);
+            add(&|record| encode_topic_permissions(record, now, scope, Some(it)));
         }
         Some(Arc::clone(&user.name))
     }
@@ -139,7 +139,7 @@ impl Users {
                 let user = read_user(reader)?;
                 self.insert(user);
             }
-            what::GONE => {
+            what::DELETED => {
                 let name = reader.short()?;
                 self.remove(name);
             }
@@ -183,9 +183,9 @@ impl Users {
                 });
             }
             of::TOPIC_CLEARED => {
-                let place = (Arc::from(vhost), Arc::from(reader.short()?));
+                let scope = (Arc::from(vhost), Arc::from(reader.short()?));
                 self.change(user, |user| {
-                    user.topics.remove(&place);
+                    user.topics.remove(&scope);
                 });
             }
             n => return Err(reader.problem(&format!("unknown Permission record subkind ({n})"))),

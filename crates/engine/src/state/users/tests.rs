@@ -1,4 +1,6 @@
-use super::record::{encode_gone, encode_permissions, encode_topic_permissions, encode_user};
+use super::record::{
+    encode_permissions, encode_topic_permissions, encode_user, encode_user_deleted,
+};
 use super::*;
 use crate::record::Kind;
 use crate::record::reader::Reader;
@@ -48,7 +50,7 @@ fn records_are_these_bytes() {
     expected.extend(b"\0\x04anna\0\x02$x\x01\0\x0amonitoring");
     assert_eq!(body(&record), expected);
 
-    encode_gone(&mut record, Millis(9), "anna");
+    encode_user_deleted(&mut record, Millis(9), "anna");
     assert_eq!(body(&record), b"\x02\0\x04anna");
 
     let mut users = Users::new();
@@ -106,10 +108,10 @@ fn a_user_of_another_id_has_no_permissions_of_its_namesake() {
 }
 
 #[test]
-fn records_of_unknown_users_are_passed_over() {
+fn records_of_unknown_users_are_ignored() {
     let mut users = Users::new();
     let mut record = Vec::new();
-    encode_gone(&mut record, Millis(9), "anna");
+    encode_user_deleted(&mut record, Millis(9), "anna");
     apply(&mut users, &record).unwrap();
     encode_permissions(&mut record, Millis(9), ("anna", "/"), Some(&all()));
     apply(&mut users, &record).unwrap();
@@ -127,7 +129,7 @@ fn damaged_records_are_refused_and_never_panic() {
         let topic = TopicPermissions::default();
         user.topics.insert(("/".into(), "x".into()), topic);
     });
-    users.capture(Millis(9), None, &mut records);
+    users.snapshot(Millis(9), None, &mut records);
     assert_eq!(records.len(), 4);
     for record in &records {
         for len in 0..record.len() {
@@ -145,7 +147,7 @@ fn damaged_records_are_refused_and_never_panic() {
 }
 
 #[test]
-fn hashes_do_not_show_themselves() {
+fn hashes_are_redacted_in_debug_output() {
     let shown = format!("{:?}", user(1, "anna"));
     assert!(shown.contains("PasswordHash(..)"), "{shown}");
     assert!(!shown.contains("$x"), "{shown}");

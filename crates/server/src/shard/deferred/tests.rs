@@ -93,7 +93,7 @@ fn publish(conn: u32, items: usize, steps_each: usize) -> Request {
 
 /// The node's reply to a piece; every message ID is filled with `mark`.
 fn published(piece: &Request, mark: u8) -> (ConnId, Event) {
-    let ReplyTo { conn, token } = piece.answer_to().unwrap();
+    let ReplyTo { conn, token } = piece.reply_to().unwrap();
     let id = MessageId::from_bytes([mark; 16]);
     let results = vec![PublishResult::Stored(id); item_count(piece)];
     (conn, Event::Published { token, results })
@@ -151,7 +151,7 @@ fn a_costly_transaction_waits_for_a_turn_stays_whole_and_is_paid_for() {
     let mut shard = Shard::default();
     let like = publish(1, 3, TURN_STEPS);
     assert!(!shard.send(Request::Transaction {
-        reply: like.answer_to().unwrap(),
+        reply: like.reply_to().unwrap(),
         publish: batch_of(&like).clone(),
         settle: SettleBatch::default(),
     }));
@@ -186,7 +186,7 @@ fn a_log_failure_in_one_piece_fails_the_batch() {
     let mut shard = Shard::default();
     shard.send(publish(1, 2, TURN_STEPS));
     let first = shard.turn().remove(0);
-    let ReplyTo { conn, token } = shard.turn()[0].answer_to().unwrap();
+    let ReplyTo { conn, token } = shard.turn()[0].reply_to().unwrap();
     let failed = (conn, Event::StorageFailed { token });
     let mut released = vec![published(&first, 1), failed];
     shard.deferred.join(&mut released);

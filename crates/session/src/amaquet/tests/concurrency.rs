@@ -1,6 +1,6 @@
 //! Concurrent commands: ordering, ids, limits, cancellation, and returning unwritten results.
 
-use tanda_engine::{Datum, DatumForm, KeyAnswer, KeyError, Request, VhostId};
+use tanda_engine::{Datum, DatumForm, KvError, KvReply, Request, VhostId};
 use tanda_wire::amaquet::Opcode;
 
 use super::*;
@@ -8,7 +8,7 @@ use super::*;
 const GET: &str = r#"{"command":"counter.get","key":"a"}"#;
 const POP: &str = r#"{"command":"list.pop","key":"l","wait_ms":500}"#;
 
-fn keys(token: u32, result: Result<KeyAnswer, KeyError>) -> Event {
+fn keys(token: u32, result: Result<KvReply, KvError>) -> Event {
     Event::Keys {
         token,
         vhost: VhostId::DEFAULT,
@@ -37,7 +37,7 @@ fn failed(opcode: &str, id: u64, code: &str, message: &str) -> String {
 }
 
 /// A popped item, as the engine returns it.
-fn taken(text: &str) -> KeyAnswer {
+fn taken(text: &str) -> KvReply {
     let item = Datum::new(DatumForm::Text, text.as_bytes());
     crate::test_keys::taken(item)
 }
@@ -50,12 +50,12 @@ fn replies_are_sent_in_the_engines_order() {
     }
     let tokens = tokens(&mut peer);
     for at in [2, 0, 1] {
-        peer.event(keys(tokens[at], Ok(KeyAnswer::Integer(1))));
+        peer.event(keys(tokens[at], Ok(KvReply::Integer(1))));
     }
     let all = [counted(7, 1), counted(u64::MAX, 1), counted(0, 1)];
     assert_eq!(peer.read(), all);
     // A duplicate reply is ignored.
-    peer.event(keys(tokens[0], Ok(KeyAnswer::Integer(1))));
+    peer.event(keys(tokens[0], Ok(KvReply::Integer(1))));
     assert_eq!(peer.read(), [""; 0]);
 }
 
@@ -71,14 +71,14 @@ fn a_request_id_is_free_when_its_command_is_answered() {
     let refused = |opcode| failed(opcode, 7, "DUPLICATE_REQUEST", text);
     let all = ["COMMAND", "HELLO", "CANCEL"].map(refused);
     assert_eq!(peer.read(), all);
-    peer.event(keys(first[0], Ok(KeyAnswer::Integer(1))));
+    peer.event(keys(first[0], Ok(KvReply::Integer(1))));
     peer.ask(7, GET);
     assert_eq!(peer.read(), [counted(7, 1)]);
     let second = tokens(&mut peer);
     assert_ne!(first, second);
-    peer.event(keys(first[0], Ok(KeyAnswer::Integer(1))));
+    peer.event(keys(first[0], Ok(KvReply::Integer(1))));
     assert_eq!(peer.read(), [""; 0]);
-    peer.event(keys(second[0], Ok(KeyAnswer::Integer(2))));
+    peer.event(keys(second[0], Ok(KvReply::Integer(2))));
     assert_eq!(peer.read(), [counted(7, 2)]);
 }
 
@@ -141,7 +141,7 @@ fn commands_rejected_by_a_full_inbox_get_overloaded() {
     peer.wait(2);
     assert_eq!(peer.requests(), [name]);
     assert!(peer.session.wants_read());
-    peer.event(keys(token, Err(KeyError::Cancelled)));
+    peer.event(keys(token, Err(KvError::Cancelled)));
     let cancelled = failed("COMMAND", 8, "CANCELLED", "the command was cancelled");
     let told = r#"CANCEL 9 {"ok":true,"result":{"request_id":8,"cancelled":true}}"#;
     assert_eq!(peer.read(), [told.to_owned(), cancelled]);
@@ -165,7 +165,7 @@ fn cancel_finds_an_in_flight_command_once() {
     let cancel = peer.requests();
     assert_eq!(cancel.len(), 1, "{cancel:?}");
     assert!(cancel[0].starts_with("CancelWait"), "{cancel:?}");
-    peer.event(keys(token, Err(KeyError::Cancelled)));
+    peer.event(keys(token, Err(KvError::Cancelled)));
     peer.say(Opcode::Cancel, 8, r#"{"request_id":7}"#);
     let cancelled = failed("COMMAND", 7, "CANCELLED", "the command was cancelled");
     assert_eq!(peer.read(), [cancelled, found(7, false)]);
@@ -174,7 +174,7 @@ fn cancel_finds_an_in_flight_command_once() {
     let token = tokens(&mut peer)[0];
     peer.say(Opcode::Cancel, 8, r#"{"request_id":7}"#);
     assert_eq!(peer.requests(), [""; 0]);
-    peer.event(keys(token, Ok(KeyAnswer::Integer(1))));
+    peer.event(keys(token, Ok(KvReply::Integer(1))));
     assert_eq!(peer.read(), [found(7, true), counted(7, 1)]);
     peer.say(Opcode::Cancel, 8, "{}");
     let text = "request_id is missing; it must be an unsigned 64-bit integer";
@@ -255,8 +255,8 @@ fn a_shutdown_cancels_blocking_commands_and_answers_the_rest() {
     peer.session.begin_shutdown(START);
     assert!(!peer.session.is_closing());
     assert!(peer.requests()[0].starts_with("CancelWait"));
-    peer.event(keys(tokens[0], Err(KeyError::Cancelled)));
-    peer.event(keys(tokens[1], Ok(KeyAnswer::Integer(1))));
+    peer.event(keys(tokens[0], Err(KvError::Cancelled)));
+    peer.event(keys(tokens[1], Ok(KvReply::Integer(1))));
     assert!(peer.session.is_closing());
     let cancelled = failed("COMMAND", 7, "CANCELLED", "the connection is being closed");
     assert_eq!(peer.read(), [cancelled, counted(8, 1)]);
@@ -279,8 +279,8 @@ fn a_half_close_cancels_blocking_commands_and_answers_the_rest() {
     peer.session.on_end(START);
     assert!(!peer.session.is_closing());
     assert!(peer.requests()[0].starts_with("CancelWait"));
-    peer.event(keys(tokens[0], Err(KeyError::Cancelled)));
-    peer.event(keys(tokens[1], Ok(KeyAnswer::Integer(1))));
+    peer.event(keys(tokens[0], Err(KvError::Cancelled)));
+    peer.event(keys(tokens[1], Ok(KvReply::Integer(1))));
     let cancelled = failed("COMMAND", 7, "CANCELLED", "the connection is being closed");
     assert_eq!(peer.read(), [cancelled, counted(8, 1)]);
     assert!(peer.session.is_closing());

@@ -1,13 +1,13 @@
 //! Key-value commands: the engine requests and the encoding of their replies.
 
 use tanda_engine::{
-    Datum, DatumForm, KeyAnswer, KeyError, KeyOp, KeyType, Request, VersionedDatum, VhostId,
+    Datum, DatumForm, KeyType, KvError, KvOp, KvReply, Request, VersionedDatum, VhostId,
 };
 
 use super::*;
 
 /// A command with request id 5, its engine operation, the engine's reply, and the expected output.
-type Case = (&'static str, &'static str, KeyAnswer, &'static str);
+type Case = (&'static str, &'static str, KvReply, &'static str);
 
 fn text(text: &str) -> Datum {
     Datum::new(DatumForm::Text, text.as_bytes())
@@ -33,7 +33,7 @@ fn check(cases: &[Case]) {
 
 impl Peer {
     /// Takes the only pending request, which must be a key-value request.
-    fn key_request(&mut self) -> (u32, KeyOp) {
+    fn key_request(&mut self) -> (u32, KvOp) {
         let request = self.session.next_request();
         let Some(Request::Keys { reply, request }) = request else {
             panic!("{request:?}")
@@ -45,7 +45,7 @@ impl Peer {
         (reply.token, request.op)
     }
 
-    fn answer_keys(&mut self, token: u32, result: Result<KeyAnswer, KeyError>) {
+    fn answer_keys(&mut self, token: u32, result: Result<KvReply, KvError>) {
         self.event(Event::Keys {
             token,
             vhost: VhostId::DEFAULT,
@@ -60,49 +60,49 @@ fn keys_of_every_kind() {
         (
             r#"{"command":"key.exists","key":"a"}"#,
             r#"Read { key: "a", read: Exists }"#,
-            KeyAnswer::Bool(false),
+            KvReply::Bool(false),
             r#"{"exists":false}"#,
         ),
         (
             r#"{"command":"key.kind","key":"a"}"#,
             r#"Read { key: "a", read: Kind }"#,
-            KeyAnswer::Kind(KeyType::Ranking),
+            KvReply::Kind(KeyType::Ranking),
             r#"{"kind":"ranking"}"#,
         ),
         (
             r#"{"command":"key.delete","key":"a"}"#,
             r#"Write { key: "a", write: Delete }"#,
-            KeyAnswer::Bool(true),
+            KvReply::Bool(true),
             r#"{"deleted":true}"#,
         ),
         (
             r#"{"command":"key.expire","key":"a","ttl_ms":7}"#,
             r#"Write { key: "a", write: Expire { ttl_ms: 7 } }"#,
-            KeyAnswer::ExpiresAt(Millis(9)),
+            KvReply::ExpiresAt(Millis(9)),
             r#"{"expires_at":9}"#,
         ),
         (
             r#"{"command":"key.ttl","key":"a"}"#,
             r#"Read { key: "a", read: Ttl }"#,
-            KeyAnswer::TtlMs(None),
+            KvReply::TtlMs(None),
             r#"{"ttl_ms":null}"#,
         ),
         (
             r#"{"command":"key.persist","key":"a"}"#,
             r#"Write { key: "a", write: Persist }"#,
-            KeyAnswer::Bool(true),
+            KvReply::Bool(true),
             r#"{"persisted":true}"#,
         ),
         (
             r#"{"command":"key.rename","key":"a","to":"b"}"#,
             r#"Write { key: "a", write: Rename { to: "b" } }"#,
-            KeyAnswer::Bool(true),
+            KvReply::Bool(true),
             r#"{"renamed":true}"#,
         ),
         (
             r#"{"command":"key.scan"}"#,
             "Scan(KeyScan { caller: Anyone, glob: None, cursor: None, limit: 1000 })",
-            KeyAnswer::Scanned {
+            KvReply::Scanned {
                 keys: vec!["a".into(), "\"".into()],
                 cursor: None,
             },
@@ -111,7 +111,7 @@ fn keys_of_every_kind() {
         (
             r#"{"command":"key.scan","glob":"a*","cursor":"c","limit":1}"#,
             r#"Scan(KeyScan { caller: Anyone, glob: Some("a*"), cursor: Some("c"), limit: 1 })"#,
-            KeyAnswer::Scanned {
+            KvReply::Scanned {
                 keys: Vec::new(),
                 cursor: Some("d".into()),
             },
@@ -131,7 +131,7 @@ fn values() {
             r#"{"command":"value.set","key":"a","value":{"b": 1.50}}"#,
             "Write { key: \"a\", write: SetValue { value: Json(\"{\\\"b\\\": 1.50}\"), ttl_ms: \
                 None, condition: Condition { if_absent: false, if_version: None } } }",
-            KeyAnswer::Version(1),
+            KvReply::Version(1),
             r#"{"version":1}"#,
         ),
         (
@@ -139,31 +139,31 @@ fn values() {
                 x\\n\"},\"ttl_ms\":5,\"if_absent\":true,\"if_version\":0}",
             "Write { key: \"a\", write: SetValue { value: Text(\"x\\n\"), ttl_ms: Some(5), con\
                 dition: Condition { if_absent: true, if_version: Some(0) } } }",
-            KeyAnswer::Version(u64::MAX),
+            KvReply::Version(u64::MAX),
             r#"{"version":18446744073709551615}"#,
         ),
         (
             r#"{"command":"value.get","key":"a"}"#,
             r#"Read { key: "a", read: Value }"#,
-            KeyAnswer::Value(one.clone()),
+            KvReply::Value(one.clone()),
             r#"{"value":{"type":"bytes","data":"AAE="},"version":3}"#,
         ),
         (
             r#"{"command":"value.get_many","keys":["a","b"]}"#,
             r#"GetMany { keys: ["a", "b"] }"#,
-            KeyAnswer::Values(vec![Some(one), None]),
+            KvReply::Values(vec![Some(one), None]),
             r#"{"values":[{"value":{"type":"bytes","data":"AAE="},"version":3},null]}"#,
         ),
         (
             r#"{"command":"value.delete","key":"a","if_version":2}"#,
             r#"Write { key: "a", write: DeleteValue { if_version: Some(2) } }"#,
-            KeyAnswer::Bool(true),
+            KvReply::Bool(true),
             r#"{"deleted":true}"#,
         ),
         (
             r#"{"command":"value.swap","key":"a","value":{"type":"bytes","data":"AAE="}}"#,
             r#"Write { key: "a", write: SwapValue { value: Bytes("\x00\x01"), ttl_ms: None } }"#,
-            KeyAnswer::Swapped {
+            KvReply::Swapped {
                 previous: None,
                 version: 1,
             },
@@ -172,7 +172,7 @@ fn values() {
         (
             r#"{"command":"value.swap","key":"a","value":null,"ttl_ms":9}"#,
             r#"Write { key: "a", write: SwapValue { value: Json("null"), ttl_ms: Some(9) } }"#,
-            KeyAnswer::Swapped {
+            KvReply::Swapped {
                 previous: Some(json("null")),
                 version: 2,
             },
@@ -187,57 +187,57 @@ fn counters_and_maps() {
         (
             r#"{"command":"counter.add","key":"a"}"#,
             r#"Write { key: "a", write: AddCounter { by: 1, ttl_ms: None } }"#,
-            KeyAnswer::Integer(-4),
+            KvReply::Integer(-4),
             r#"{"value":-4}"#,
         ),
         (
             r#"{"command":"counter.get","key":"a"}"#,
             r#"Read { key: "a", read: Counter }"#,
-            KeyAnswer::Integer(4),
+            KvReply::Integer(4),
             r#"{"value":4}"#,
         ),
         (
             r#"{"command":"counter.set","key":"a","value":-9,"ttl_ms":1}"#,
             r#"Write { key: "a", write: SetCounter { value: -9, ttl_ms: Some(1) } }"#,
-            KeyAnswer::Integer(-9),
+            KvReply::Integer(-9),
             r#"{"value":-9}"#,
         ),
         (
             r#"{"command":"map.set","key":"a","field":"f","value":7}"#,
             "Write { key: \"a\", write: Add { part: Field { field: \"f\", value: Json(\"7\") }\
                 , ttl_ms: None } }",
-            KeyAnswer::Bool(true),
+            KvReply::Bool(true),
             r#"{"created":true}"#,
         ),
         (
             r#"{"command":"map.get","key":"a","field":""}"#,
             r#"Read { key: "a", read: Field("") }"#,
-            KeyAnswer::Datum(text("é\u{1}")),
+            KvReply::Datum(text("é\u{1}")),
             r#"{"value":{"type":"text","data":"é\u0001"}}"#,
         ),
         (
             r#"{"command":"map.remove","key":"a","field":"f"}"#,
             r#"Write { key: "a", write: Remove(Field("f")) }"#,
-            KeyAnswer::Bool(false),
+            KvReply::Bool(false),
             r#"{"removed":false}"#,
         ),
         (
             r#"{"command":"map.all","key":"a"}"#,
             r#"Read { key: "a", read: Fields }"#,
-            KeyAnswer::Fields(vec![("f".into(), json("1")), ("\"".into(), text("x"))]),
+            KvReply::Fields(vec![("f".into(), json("1")), ("\"".into(), text("x"))]),
             r#"{"fields":{"f":{"type":"json","data":1},"\"":{"type":"text","data":"x"}}}"#,
         ),
         (
             r#"{"command":"map.length","key":"a"}"#,
             r#"Read { key: "a", read: Length(Map) }"#,
-            KeyAnswer::Count(2),
+            KvReply::Count(2),
             r#"{"length":2}"#,
         ),
         (
             r#"{"command":"map.add","key":"a","field":"f","by":2}"#,
             "Write { key: \"a\", write: Add { part: ToField { field: \"f\", by: 2 }, ttl_ms: N\
                 one } }",
-            KeyAnswer::Integer(2),
+            KvReply::Integer(2),
             r#"{"value":2}"#,
         ),
     ]);
@@ -250,55 +250,55 @@ fn lists_and_sets() {
             r#"{"command":"list.push","key":"a","values":[1,"x"],"side":"front","ttl_ms":5}"#,
             "Write { key: \"a\", write: Add { part: Items { values: [Json(\"1\"), Json(\"\\\"x\
                 \\\"\")], side: Front }, ttl_ms: Some(5) } }",
-            KeyAnswer::Count(2),
+            KvReply::Count(2),
             r#"{"length":2}"#,
         ),
         (
             r#"{"command":"list.range","key":"a","start":0,"stop":-1}"#,
             r#"Read { key: "a", read: Items(Places { start: 0, stop: -1 }) }"#,
-            KeyAnswer::Items(vec![json("1"), text("x")]),
+            KvReply::Items(vec![json("1"), text("x")]),
             r#"{"values":[{"type":"json","data":1},{"type":"text","data":"x"}]}"#,
         ),
         (
             r#"{"command":"list.length","key":"a"}"#,
             r#"Read { key: "a", read: Length(List) }"#,
-            KeyAnswer::Count(0),
+            KvReply::Count(0),
             r#"{"length":0}"#,
         ),
         (
             r#"{"command":"list.trim","key":"a","start":1,"stop":2}"#,
             r#"Write { key: "a", write: Remove(ItemsBut(Places { start: 1, stop: 2 })) }"#,
-            KeyAnswer::Count(1),
+            KvReply::Count(1),
             r#"{"length":1}"#,
         ),
         (
             r#"{"command":"set.add","key":"a","members":["x","y"]}"#,
             r#"Write { key: "a", write: Add { part: Members(["x", "y"]), ttl_ms: None } }"#,
-            KeyAnswer::Count(1),
+            KvReply::Count(1),
             r#"{"added":1}"#,
         ),
         (
             r#"{"command":"set.remove","key":"a","members":["x"]}"#,
             r#"Write { key: "a", write: Remove(Members(["x"])) }"#,
-            KeyAnswer::Count(1),
+            KvReply::Count(1),
             r#"{"removed":1}"#,
         ),
         (
             r#"{"command":"set.contains","key":"a","member":"x"}"#,
             r#"Read { key: "a", read: Contains("x") }"#,
-            KeyAnswer::Bool(true),
+            KvReply::Bool(true),
             r#"{"contains":true}"#,
         ),
         (
             r#"{"command":"set.members","key":"a"}"#,
             r#"Read { key: "a", read: Members }"#,
-            KeyAnswer::Members(vec!["x".into(), "y".into()]),
+            KvReply::Members(vec!["x".into(), "y".into()]),
             r#"{"members":["x","y"]}"#,
         ),
         (
             r#"{"command":"set.length","key":"a"}"#,
             r#"Read { key: "a", read: Length(Set) }"#,
-            KeyAnswer::Count(2),
+            KvReply::Count(2),
             r#"{"length":2}"#,
         ),
     ]);
@@ -311,51 +311,51 @@ fn rankings_and_locks() {
             r#"{"command":"ranking.add","key":"a","member":"m","score":1.5}"#,
             "Write { key: \"a\", write: Add { part: Score { member: \"m\", score: 1.5 }, ttl_m\
                 s: None } }",
-            KeyAnswer::Bool(true),
+            KvReply::Bool(true),
             r#"{"created":true}"#,
         ),
         (
             r#"{"command":"ranking.remove","key":"a","member":"m"}"#,
             r#"Write { key: "a", write: Remove(Score("m")) }"#,
-            KeyAnswer::Bool(true),
+            KvReply::Bool(true),
             r#"{"removed":true}"#,
         ),
         (
             r#"{"command":"ranking.score","key":"a","member":"m"}"#,
             r#"Read { key: "a", read: Score("m") }"#,
-            KeyAnswer::Score(0.1),
+            KvReply::Score(0.1),
             r#"{"score":0.1}"#,
         ),
         (
             r#"{"command":"ranking.rank","key":"a","member":"m","reverse":true}"#,
             r#"Read { key: "a", read: Rank { member: "m", reverse: true } }"#,
-            KeyAnswer::Count(0),
+            KvReply::Count(0),
             r#"{"rank":0}"#,
         ),
         (
             r#"{"command":"ranking.range","key":"a","start":0,"stop":-1}"#,
             "Read { key: \"a\", read: Range(RankingPart { span: Places(Places \
                 { start: 0, stop: -1 }), reverse: false, limit: None }) }",
-            KeyAnswer::Ranked(vec![("m".into(), 1.0), ("n".into(), -2.5)]),
+            KvReply::Ranked(vec![("m".into(), 1.0), ("n".into(), -2.5)]),
             r#"{"members":[{"member":"m","score":1.0},{"member":"n","score":-2.5}]}"#,
         ),
         (
             r#"{"command":"ranking.range","key":"a","min":0,"max":2.5,"reverse":true,"limit":3}"#,
             "Read { key: \"a\", read: Range(RankingPart { span: Scores { min: 0.0, max: 2.5 }, \
                 reverse: true, limit: Some(3) }) }",
-            KeyAnswer::Ranked(Vec::new()),
+            KvReply::Ranked(Vec::new()),
             r#"{"members":[]}"#,
         ),
         (
             r#"{"command":"ranking.length","key":"a"}"#,
             r#"Read { key: "a", read: Length(Ranking) }"#,
-            KeyAnswer::Count(2),
+            KvReply::Count(2),
             r#"{"length":2}"#,
         ),
         (
             r#"{"command":"lock.acquire","key":"a","ttl_ms":50}"#,
             r#"Acquire { key: "a", ttl_ms: 50, wait_ms: 0 }"#,
-            KeyAnswer::Locked {
+            KvReply::Locked {
                 key: "a".into(),
                 token: 7,
                 expires_at: Millis(8),
@@ -366,20 +366,20 @@ fn rankings_and_locks() {
         (
             r#"{"command":"lock.renew","key":"a","token":7,"ttl_ms":50}"#,
             r#"Write { key: "a", write: RenewLock { token: 7, ttl_ms: 50 } }"#,
-            KeyAnswer::ExpiresAt(Millis(9)),
+            KvReply::ExpiresAt(Millis(9)),
             r#"{"expires_at":9}"#,
         ),
         (
             r#"{"command":"lock.release","key":"a","token":7}"#,
             r#"Write { key: "a", write: ReleaseLock { token: 7 } }"#,
-            KeyAnswer::Bool(true),
+            KvReply::Bool(true),
             r#"{"released":true}"#,
         ),
     ]);
 }
 
 /// The output for an engine error.
-fn error_reply(command: &str, error: KeyError) -> String {
+fn error_reply(command: &str, error: KvError) -> String {
     let mut peer = Peer::open();
     peer.ask(5, command);
     let (token, _) = peer.key_request();
@@ -405,46 +405,46 @@ fn missing_keys_and_wrong_types_are_reported() {
     for (command, error, expected) in [
         (
             GET,
-            KeyError::NotFound,
+            KvError::NotFound,
             r#"NOT_FOUND","message":"key not found"}}"#,
         ),
         (
             ADD,
-            KeyError::NotFound,
+            KvError::NotFound,
             r#"NOT_FOUND","message":"key or field not found"}}"#,
         ),
         (
             RANK,
-            KeyError::NotFound,
+            KvError::NotFound,
             r#"NOT_FOUND","message":"key or member not found"}}"#,
         ),
         (
             POP,
-            KeyError::NotFound,
+            KvError::NotFound,
             r#"NOT_FOUND","message":"the list is empty"}}"#,
         ),
         (
             RENEW,
-            KeyError::NotFound,
+            KvError::NotFound,
             r#"NOT_FOUND","message":"the lock is not held"}}"#,
         ),
         (
             GET,
-            KeyError::WrongType {
+            KvError::WrongType {
                 found: KeyType::List,
             },
             r#"WRONG_TYPE","message":"the key is a list"}}"#,
         ),
         (
             ADD,
-            KeyError::WrongType {
+            KvError::WrongType {
                 found: KeyType::Map,
             },
             r#"WRONG_TYPE","message":"the field is not a 64-bit integer"}}"#,
         ),
         (
             RENAME,
-            KeyError::WrongType {
+            KvError::WrongType {
                 found: KeyType::Lock,
             },
             r#"WRONG_TYPE","message":"a lock cannot be renamed"}}"#,
@@ -459,42 +459,42 @@ fn conflicts_are_reported() {
     for (command, error, expected) in [
         (
             RENAME,
-            KeyError::Exists,
+            KvError::Exists,
             r#"EXISTS","message":"the target key already exists"}}"#,
         ),
         (
             GET,
-            KeyError::VersionConflict { found: 3 },
+            KvError::VersionConflict { found: 3 },
             r#"CONFLICT","message":"if_version does not match: the value has version 3"}}"#,
         ),
         (
             GET,
-            KeyError::VersionConflict { found: 0 },
+            KvError::VersionConflict { found: 0 },
             r#"CONFLICT","message":"if_version does not match: the key does not exist"}}"#,
         ),
         (
             ADD,
-            KeyError::Overflow { value: 5 },
+            KvError::Overflow { value: 5 },
             r#"CONFLICT","message":"adding to 5 would overflow 64 bits"}}"#,
         ),
         (
             ACQUIRE,
-            KeyError::Held { until: Millis(7) },
+            KvError::Held { until: Millis(7) },
             r#"CONFLICT","message":"the lock is held until 7 at most"}}"#,
         ),
         (
             RENEW,
-            KeyError::StaleToken,
+            KvError::StaleToken,
             r#"CONFLICT","message":"token does not match the lock holder"}}"#,
         ),
         (
             ACQUIRE,
-            KeyError::TimedOut,
+            KvError::TimedOut,
             r#"TIMEOUT","message":"the lock was not free within wait_ms"}}"#,
         ),
         (
             POP,
-            KeyError::TimedOut,
+            KvError::TimedOut,
             r#"TIMEOUT","message":"no item arrived within wait_ms"}}"#,
         ),
     ] {
@@ -507,27 +507,27 @@ fn exceeded_limits_are_reported() {
     for (command, error, expected) in [
         (
             GET,
-            KeyError::AnswerTooLarge { bytes_max: 9 },
+            KvError::AnswerTooLarge { bytes_max: 9 },
             r#"PAYLOAD_TOO_LARGE","message":"the reply would exceed the limit of 9 bytes"}}"#,
         ),
         (
             GET,
-            KeyError::TooManyKeys { max: 9 },
+            KvError::TooManyKeys { max: 9 },
             "OVERLOADED\",\"message\":\"the limit of 9 keys is reached\",\"retry_after_ms\":100}}",
         ),
         (
             GET,
-            KeyError::Storage,
+            KvError::Storage,
             "OVERLOADED\",\"message\":\"storage is full or failed\",\"retry_after_ms\":100}}",
         ),
         (
             GET,
-            KeyError::BadCursor,
+            KvError::BadCursor,
             r#"BAD_REQUEST","message":"cursor was not returned by key.scan"}}"#,
         ),
         (
             GET,
-            KeyError::VhostNotFound,
+            KvError::VhostNotFound,
             r#"NOT_FOUND","message":"the virtual host was deleted"}}"#,
         ),
     ] {
@@ -543,7 +543,7 @@ fn an_answer_over_the_hard_limit_says_so() {
     let value = text(&"\u{1}".repeat(12 << 20));
     peer.answer_keys(
         token,
-        Ok(KeyAnswer::Value(VersionedDatum { value, version: 1 })),
+        Ok(KvReply::Value(VersionedDatum { value, version: 1 })),
     );
     let expected = "COMMAND 5 {\"ok\":false,\"error\":{\"code\":\"PAYLOAD_TOO_LARGE\",\"messag\
         e\":\"an answer of 75497540 bytes is over the limit of 67108864\"}}";
@@ -556,7 +556,7 @@ fn a_shortage_error_names_the_resource() {
     peer.session.on_alarm(peer.now, Some("memory"));
     peer.ask(5, ADD);
     let (token, _) = peer.key_request();
-    peer.answer_keys(token, Err(KeyError::Storage));
+    peer.answer_keys(token, Err(KvError::Storage));
     let answer = peer.read().concat();
     assert!(answer.contains("the broker is low on memory"), "{answer}");
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{KeyError, KeyTable, Permission, Request, VhostId};
+use tanda_engine::{ApiKeyTable, KvError, Permission, Request, VhostId};
 use tanda_wire::amaquet::Opcode;
 
 use super::*;
@@ -21,7 +21,7 @@ fn failed(opcode: &str, id: u64, code: &str, message: &str) -> String {
 }
 
 /// A connection authenticated with the named key.
-fn open_as(name: &str, table: &Arc<KeyTable>) -> Peer {
+fn open_as(name: &str, table: &Arc<ApiKeyTable>) -> Peer {
     let mut peer = Peer::with(closed());
     Session::on_keys(&mut peer.session, START, table);
     peer.say(Opcode::Auth, 1, &format!(r#"{{"api_key":"{name}"}}"#));
@@ -155,14 +155,14 @@ fn with_its_permission_a_command_is_run() {
         peer.event(Event::Keys {
             token: reply.token,
             vhost: VhostId::DEFAULT,
-            result: Err(KeyError::NotFound),
+            result: Err(KvError::NotFound),
         });
         assert_eq!(peer.read().len(), 1);
     }
 }
 
 /// A connection with a blocking pop and a subscription, and their tokens.
-fn waiting(table: &Arc<KeyTable>) -> (Peer, u32, u32) {
+fn waiting(table: &Arc<ApiKeyTable>) -> (Peer, u32, u32) {
     let mut peer = open_as("some", table);
     peer.ask(5, r#"{"command":"list.pop","key":"l","wait_ms":500}"#);
     let Some(Request::Keys { reply, .. }) = peer.session.next_request() else {
@@ -182,7 +182,7 @@ fn cancelled(token: u32) -> Event {
     Event::Keys {
         token,
         vhost: VhostId::DEFAULT,
-        result: Err(KeyError::Cancelled),
+        result: Err(KvError::Cancelled),
     }
 }
 

@@ -449,7 +449,7 @@ fn oversized_messages_are_requeued_and_the_rest_delivered() {
     assert_eq!(told, [""; 0]);
     let asked = peer.requests();
     let place = |word| asked.iter().position(|it| it.contains(word)).unwrap();
-    assert!(place("Unfit") < place("GetSpec"), "{asked:?}");
+    assert!(place("Oversized") < place("GetSpec"), "{asked:?}");
 }
 
 #[test]

@@ -293,7 +293,7 @@ fn a_firemq_message_keeps_its_exchange_key_and_mapped_properties() {
 fn oversized(batch: &SettleBatch, limit: FrameLimit) -> Vec<MessageId> {
     let is_oversized = |item: &&SettleItem| {
         let settlement = item.settlement;
-        matches!(settlement, Settlement::Unfit { frame_limit, .. } if frame_limit == limit)
+        matches!(settlement, Settlement::Oversized { frame_limit, .. } if frame_limit == limit)
     };
     batch
         .items

@@ -7,7 +7,9 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{AdminReply, ApiKeyId, CredentialError, Event, KeyTable, Permission, Request};
+use tanda_engine::{
+    AdminReply, ApiKeyId, ApiKeyTable, CredentialError, Event, Permission, Request,
+};
 use tanda_wire::fila::consume::{Consume, ConsumeOk};
 use tanda_wire::fila::control::{Disconnect, Handshake, HandshakeOk, Ping, Pong};
 use tanda_wire::fila::error::ErrorFrame;
@@ -38,7 +40,7 @@ fn handshake_with(api_key: Option<&str>) -> Vec<u8> {
 }
 
 /// A peer with the key of this name.
-pub(super) fn open_as(name: &str, table: &Arc<KeyTable>) -> Peer {
+pub(super) fn open_as(name: &str, table: &Arc<ApiKeyTable>) -> Peer {
     let mut peer = Peer::accepted(closed_config());
     peer.session.on_keys(peer.now, table);
     peer.send(&handshake_with(Some(name)));

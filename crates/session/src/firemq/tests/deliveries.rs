@@ -215,7 +215,7 @@ const LIMIT: FrameLimit = FrameLimit::Fire(960);
 fn is_oversized(item: &SettleItem, number: u64) -> bool {
     let is_so = matches!(
         item.settlement,
-        Settlement::Unfit {
+        Settlement::Oversized {
             frame_limit: LIMIT,
             ..
         }

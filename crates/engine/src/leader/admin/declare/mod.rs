@@ -41,7 +41,7 @@ impl Engine {
             }
             Err(error) => (self.catalog_lsn, Err(error)),
         };
-        say(cx, to, after, AdminReply::QueueDeclared(result));
+        reply_after(cx, to, after, AdminReply::QueueDeclared(result));
     }
 
     fn declare_queue(
@@ -59,7 +59,7 @@ impl Engine {
         }
         if name.is_empty() {
             let name = self.new_name(cx.now, vhost);
-            return self.make_declared(cx, conn, declare, name);
+            return self.create_declared(cx, conn, declare, name);
         }
         // Sessions declare these queues for direct reply-to and never forward such names from
         // clients.
@@ -67,7 +67,7 @@ impl Engine {
             check_name(name)?;
         }
         let Some(index) = self.state.queues.find_in(vhost, name) else {
-            return self.make_declared(cx, conn, declare, name.to_owned());
+            return self.create_declared(cx, conn, declare, name.to_owned());
         };
         self.check_declared(index, conn, declare)?;
         self.note_use(index, cx.now);
@@ -128,17 +128,17 @@ impl Engine {
         if queue.owner != owner {
             return Err(self.locked(index));
         }
-        let made_by_fila = AmqpPolicy {
+        let fila_policy = AmqpPolicy {
             durable: true,
             ..AmqpPolicy::default()
         };
-        let policy = queue.config().amqp.as_deref().unwrap_or(&made_by_fila);
+        let policy = queue.config().amqp.as_deref().unwrap_or(&fila_policy);
         let identity = &queue.identity();
         let vhost = self.vhost_text(identity.vhost);
         check_same(policy, declare, &queue_text(&identity.name, &vhost))
     }
 
-    fn make_declared(
+    fn create_declared(
         &mut self,
         cx: &mut Cx<'_>,
         conn: ConnId,
@@ -152,7 +152,7 @@ impl Engine {
             let text = "the virtual host no longer exists".to_owned();
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         }
-        self.check_room_for_queue(&text)?;
+        self.check_queue_capacity(&text)?;
         let id = self.state.queues.next_id();
         let record = QueueRecord {
             id,
@@ -175,7 +175,7 @@ impl Engine {
         Ok(index)
     }
 
-    fn check_room_for_queue(&self, text: &QueueText<'_>) -> Result<(), TopologyError> {
+    fn check_queue_capacity(&self, text: &QueueText<'_>) -> Result<(), TopologyError> {
         if self.space.is_full {
             let text = format!("cannot declare {text}: {}", self.space.shortage);
             return Err(TopologyError::new(TopologyCode::Storage, text));
@@ -195,11 +195,11 @@ impl Engine {
     /// Generates an unused name: "amq.gen-" and 22 characters.
     fn new_name(&mut self, now: Millis, vhost: VhostId) -> String {
         loop {
-            self.names_given += 1;
+            self.names_generated += 1;
             let half = |which: u8| {
                 self.config
                     .hasher()
-                    .hash_one((self.names_given, now, which))
+                    .hash_one((self.names_generated, now, which))
             };
             let number = (u128::from(half(0)) << 64) | u128::from(half(1));
             let name = format!("amq.gen-{}", base64(number));
@@ -223,7 +223,7 @@ impl Engine {
 }
 
 /// Sends an admin reply once `after` is durable, so that it waits only for the queue's own records.
-fn say(cx: &mut Cx<'_>, to: ReplyTo, after: Lsn, reply: AdminReply) {
+fn reply_after(cx: &mut Cx<'_>, to: ReplyTo, after: Lsn, reply: AdminReply) {
     let event = Event::Admin {
         token: to.token,
         reply: Box::new(reply),

@@ -1,17 +1,17 @@
 //! Purges a queue's pending messages in slices.
 
-use super::say;
+use super::reply_after;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::{Job, Work};
-use crate::leader::paging::{Next, READS_MAX, Took};
+use crate::leader::paging::{Next, READS_MAX, TakeResult};
 use crate::leader::queue::groups::PurgeCursor;
 use crate::leader::queue::picks::LaneWalk;
 use crate::state::queue::entries::Slot;
 use crate::{AdminReply, Engine, Millis, PurgeQueueError, ReplyTo, VhostId};
 
 /// Maximum lanes, groups and delayed messages (each) visited per slice.
-const LOOKS: u32 = 16 * 1024;
+const VISITS_MAX: u32 = 16 * 1024;
 
 /// A purge in progress. It affects only positions below `limit`: the messages present when it was
 /// requested.
@@ -73,7 +73,7 @@ impl Engine {
         match self.named_queue(to.conn, name) {
             Err(error) => {
                 let after = self.catalog_lsn;
-                say(cx, to, after, AdminReply::QueuePurged(Err(error)));
+                reply_after(cx, to, after, AdminReply::QueuePurged(Err(error)));
             }
             Ok(index) => {
                 self.catch_up(cx, index);
@@ -129,7 +129,7 @@ impl Engine {
         (round, limit): (&mut Round, u64),
         slots: &mut Vec<Slot>,
     ) -> bool {
-        (round.groups.looks, round.lanes.looks) = (LOOKS, LOOKS);
+        (round.groups.visits, round.lanes.visits) = (VISITS_MAX, VISITS_MAX);
         let most = self.config.slice();
         let queue = self.state.queues.at_mut(index);
         while slots.len() < most
@@ -143,26 +143,26 @@ impl Engine {
         let (mut next, mut reads) = (Next::Any(&mut round.lanes), READS_MAX);
         while slots.len() < most {
             match self.take_ready(cx, (index, limit), &mut next, &mut reads) {
-                Took::Message(slot) => slots.push(slot),
-                Took::Nothing => break,
-                Took::OutOfReads => return false,
+                TakeResult::Message(slot) => slots.push(slot),
+                TakeResult::Nothing => break,
+                TakeResult::OutOfReads => return false,
             }
         }
-        let mut looks = LOOKS;
+        let mut visits = VISITS_MAX;
         let queue = self.state.queues.at_mut(index);
         while slots.len() < most
             && let Some(slot) =
-                queue.take_delayed_after(&mut round.delayed_after, limit, &mut looks)
+                queue.take_delayed_after(&mut round.delayed_after, limit, &mut visits)
         {
             slots.push(slot);
         }
         while slots.len() < most
-            && let Some(slot) = queue.departures.waiting.take_before(limit)
+            && let Some(slot) = queue.pending_dead_letters.waiting.take_before(limit)
         {
             slots.push(slot);
         }
         slots.extend(queue.parked_below(limit, most - slots.len()));
-        let may_look = round.groups.looks > 0 && round.lanes.looks > 0 && looks > 0;
+        let may_look = round.groups.visits > 0 && round.lanes.visits > 0 && visits > 0;
         slots.len() < most && may_look
     }
 }

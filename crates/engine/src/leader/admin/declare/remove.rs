@@ -1,6 +1,6 @@
 //! Explicit and automatic queue deletion.
 
-use super::say;
+use super::reply_after;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
@@ -30,13 +30,13 @@ impl Engine {
             Ok((after, removed)) => (after, Ok(removed)),
             Err(error) => (self.catalog_lsn, Err(error)),
         };
-        say(cx, to, after, AdminReply::QueueRemoved(result));
+        reply_after(cx, to, after, AdminReply::QueueRemoved(result));
     }
 
     /// Deletes a closing connection's exclusive queues before the close is confirmed.
     pub(crate) fn on_remove_own_queues(&mut self, cx: &mut Cx<'_>, to: ReplyTo) {
         let (after, messages) = self.delete_owned(cx, to.conn);
-        say(cx, to, after, AdminReply::QueueRemoved(Ok(messages)));
+        reply_after(cx, to, after, AdminReply::QueueRemoved(Ok(messages)));
     }
 
     /// Returns the log position the reply waits for and the number of messages deleted.
@@ -65,7 +65,7 @@ impl Engine {
             let text = format!("{} in use", self.text_of(index));
             return Err(TopologyError::new(precondition, text));
         }
-        let messages = queue.depth() + queue.departures.waiting.len() as u64;
+        let messages = queue.depth() + queue.pending_dead_letters.waiting.len() as u64;
         if only.empty && messages > 0 {
             let text = format!("{} not empty", self.text_of(index));
             return Err(TopologyError::new(precondition, text));
@@ -76,7 +76,7 @@ impl Engine {
     /// Deletes a queue, its dead-letter queue, their messages, and auto-delete exchanges that lose
     /// their last binding. Returns the log position the reply waits for.
     pub(crate) fn delete_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Lsn {
-        self.send_all(cx, index);
+        self.flush_dead_letters(cx, index);
         let dead_letters = self.state.queues.dead_letters_of(index);
         let partner = dead_letters.map_or(QueueId(0), |it| self.state.queues.at(it).identity().id);
         let queue = self.state.queues.at(index);
@@ -106,7 +106,7 @@ impl Engine {
             if queue.runnable {
                 self.agenda.runnable.retain(|other| *other != index);
             }
-            self.graveyard.add(index, queue);
+            self.deleted_queues.add(index, queue);
         }
         after
     }
@@ -138,36 +138,36 @@ impl Engine {
     }
 
     /// Deletes an auto-delete queue that has no consumers left. Returns whether it did.
-    pub(crate) fn delete_if_left(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> bool {
+    pub(crate) fn auto_delete_if_unconsumed(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> bool {
         let queue = self.state.queues.at(index);
-        let goes = queue.consumers.is_empty()
+        let should_delete = queue.consumers.is_empty()
             && queue
                 .config()
                 .amqp
                 .as_ref()
                 .is_some_and(|policy| policy.auto_delete);
-        if goes {
+        if should_delete {
             self.delete_queue(cx, index);
         }
-        goes
+        should_delete
     }
 
     /// Deletes a queue whose `x-expires` has elapsed. Returns whether it did.
     pub(crate) fn delete_if_unused(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> bool {
-        let goes = self
+        let should_delete = self
             .state
             .queues
             .at(index)
             .unused_until()
             .is_some_and(|at| at <= cx.now);
-        if goes && self.is_preparing {
+        if should_delete && self.is_preparing {
             self.state.queues.at_mut(index).used_at = cx.now;
             return false;
         }
-        if goes {
+        if should_delete {
             self.delete_queue(cx, index);
         }
-        goes
+        should_delete
     }
 
     /// Deletes transient queues at the end of recovery.
@@ -188,7 +188,7 @@ impl Queue {
     /// When the queue expires unless it is used. Pending at-least-once dead letters prevent expiry.
     pub(crate) fn unused_until(&self) -> Option<Millis> {
         let expires_ms = self.config().amqp.as_ref()?.expires_ms?;
-        let holds_dead_letters = self.keeps_dead_letters() && self.departures.len() > 0;
+        let holds_dead_letters = self.keeps_dead_letters() && self.pending_dead_letters.len() > 0;
         (self.consumers.is_empty() && !holds_dead_letters)
             .then(|| self.used_at.after_ms(expires_ms))
     }

@@ -131,7 +131,7 @@ fn keys_match_at_every_length_that_a_routing_key_can_have() {
 
 proptest! {
     #[test]
-    fn long_keys_match_as_trying_does(
+    fn long_keys_match_like_the_reference(
         patterns in prop::collection::vec("(#\\.)?((\\*|a|b)\\.){0,5}#(\\.(\\*|a|b)){0,4}", 1..6),
         key in "(a|b)(\\.(a|b)){58,140}",
     ) {
@@ -143,7 +143,7 @@ proptest! {
     }
 
     #[test]
-    fn trees_match_as_trying_does(
+    fn trees_match_like_the_reference(
         patterns in prop::collection::vec("(#|\\*|a|b|)(\\.(#|\\*|a|b|)){0,5}", 1..12),
         gone in prop::collection::vec(any::<bool>(), 12),
         keys in prop::collection::vec("(a|b|c|)(\\.(a|b|c|)){0,12}", 1..12),
