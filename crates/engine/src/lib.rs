@@ -12,7 +12,6 @@
 //! ```
 
 mod api;
-mod collections;
 mod kv;
 mod leader;
 mod record;
@@ -87,7 +86,6 @@ pub use leader::dead_letter::report::{
 };
 pub use leader::publish::key_hash::idempotency_hash;
 pub use leader::relocate::{Moved, Survivor, SurvivorCursor};
-pub use record::reader::ReplayError;
 pub use record::{may_hold_contents, named_snapshot, snapshot_record};
 pub use replica::expand::expand_state;
 pub use replica::salvage::{Inlined, inline_contents, record_kind};
@@ -96,3 +94,4 @@ pub use storage::PageErrors;
 pub use storage::journal::{ContentRead, Journal};
 pub use storage::page::page_bytes;
 pub use storage::segments::SegmentUse;
+pub use tanda_base::ReplayError;

@@ -77,7 +77,7 @@ impl<D: Disk> Node<D> {
             self.close_copies();
             return;
         }
-        let range = |survivor: &Survivor| (tanda_wal::Lsn(survivor.at.0), survivor.len);
+        let range = |survivor: &Survivor| (survivor.at, survivor.len);
         let contents = piece.iter().map(range).collect();
         let log = &mut self.log;
         let tools = self
@@ -120,9 +120,7 @@ impl<D: Disk> Node<D> {
         let moved = self
             .reclaim
             .on_copied(outcome.writer, outcome.reader, positions);
-        let new = moved
-            .iter()
-            .map(|it| self.log.segment_of(tanda_wal::Lsn(it.new_at.0)).0);
+        let new = moved.iter().map(|it| self.log.segment_of(it.new_at).0);
         // If all copied messages were settled or moved meanwhile, the engine never reports these
         // windows as empty.
         let end = end_of(&self.log);

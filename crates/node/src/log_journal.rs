@@ -24,7 +24,7 @@ impl<D: Disk> Journal for LogJournal<'_, D> {
             self.log.append_uncached(record)
         };
         match appended {
-            Ok(at) => Lsn(at.0),
+            Ok(at) => at,
             Err(error) => {
                 self.refused.get_or_insert_with(|| error.to_string());
                 self.end()
@@ -33,7 +33,7 @@ impl<D: Disk> Journal for LogJournal<'_, D> {
     }
 
     fn end(&self) -> Lsn {
-        Lsn(self.log.end().0)
+        self.log.end()
     }
 
     fn has_room_for(&self, bytes: usize) -> bool {
@@ -41,7 +41,6 @@ impl<D: Disk> Journal for LogJournal<'_, D> {
     }
 
     fn read_content(&mut self, at: Lsn, len: u32, into: &mut Vec<u8>) -> ContentRead {
-        let at = tanda_wal::Lsn(at.0);
         if let Some(bytes) = self.log.read_cached(at, len) {
             into.extend_from_slice(&bytes);
             return ContentRead::Cached;

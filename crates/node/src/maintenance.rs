@@ -1,6 +1,6 @@
 //! Maintenance of the log and snapshots: coordinates the engine, log, pages and background jobs.
 
-use tanda_engine::{Lsn, Millis, snapshot_record};
+use tanda_engine::{Millis, snapshot_record};
 use tanda_wal::Disk;
 
 use crate::Node;
@@ -32,7 +32,7 @@ impl<D: Disk> Node<D> {
         if self.failed().is_some() || self.is_background_running {
             return None;
         }
-        let (proven, durable) = (Lsn(self.log.proven().0), self.durable());
+        let (proven, durable) = (self.log.proven(), self.durable());
         let size = self.state_size();
         let pages = &mut self.pages;
         let snapshot = self
@@ -128,7 +128,7 @@ impl<D: Disk> Node<D> {
             // The snapshot's position must be proven. It may be after a marker, which is proven
             // only on request.
             if let Some(at) = self.snapshots.taken_at() {
-                self.log.want_proven(tanda_wal::Lsn(at.0));
+                self.log.want_proven(at);
             }
             self.upkeep.want_marker(self.now);
         }
@@ -181,7 +181,7 @@ impl<D: Disk> Node<D> {
             return false;
         }
         self.snapshots.on_named(before, end_of(&self.log));
-        self.log.set_start(tanda_wal::Lsn(published.at.0));
+        self.log.set_start(published.at);
         self.upkeep.note_end(self.now, end_of(&self.log));
         // Earlier segments can be freed once a durable batch records the new start.
         self.sweep_once_durable = Some(end_of(&self.log));
@@ -244,7 +244,7 @@ impl<D: Disk> Node<D> {
 
     /// Schedules a sweep when the start of the log has advanced.
     pub(crate) fn note_start(&mut self) {
-        let start = Lsn(self.log.claimed_start().0);
+        let start = self.log.claimed_start();
         if start != self.seen_start {
             self.seen_start = start;
             self.sweep_soon();

@@ -252,7 +252,7 @@ impl<D: Disk> Node<D> {
     pub fn take_flush(&mut self) -> Option<FlushJob<D>> {
         // Each flush takes at least a block. If acks used up the reserve, the snapshot that frees
         // it could never finish, so they wait for the snapshot and then share a batch.
-        let (proven, durable) = (Lsn(self.log.proven().0), self.durable());
+        let (proven, durable) = (self.log.proven(), self.durable());
         if self.log.is_nearly_exhausted() && self.snapshots.proceeds_without_log(proven, durable) {
             return None;
         }
@@ -455,18 +455,13 @@ impl<D: Disk> Node<D> {
     fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
         let (log, counters) = (&mut self.log, &mut self.counters);
         let mut damaged = true;
-        let lost = resolve(batch, |at, len| {
-            match log.read_chunk(tanda_wal::Lsn(at.0), len) {
-                Ok((base, bytes)) => Some(Chunk {
-                    base: Lsn(base.0),
-                    bytes,
-                }),
-                Err(error) => {
-                    damaged &= matches!(error, tanda_wal::ReadError::Corrupt(_));
-                    counters.read_errors += 1;
-                    counters.last_read_error = Some(error.to_string());
-                    None
-                }
+        let lost = resolve(batch, |at, len| match log.read_chunk(at, len) {
+            Ok((base, bytes)) => Some(Chunk { base, bytes }),
+            Err(error) => {
+                damaged &= matches!(error, tanda_wal::ReadError::Corrupt(_));
+                counters.read_errors += 1;
+                counters.last_read_error = Some(error.to_string());
+                None
             }
         });
         if let Some(batch) = lost {
@@ -494,10 +489,10 @@ impl<D: Disk> Node<D> {
     }
 
     pub(crate) fn durable(&self) -> Lsn {
-        Lsn(self.log.durable().0)
+        self.log.durable()
     }
 }
 
 pub(crate) fn end_of<D: Disk>(log: &Log<D>) -> Lsn {
-    Lsn(log.end().0)
+    log.end()
 }

@@ -174,10 +174,10 @@ impl<D: Disk> Node<D> {
             newest_named: 0,
             unread: None,
         };
-        let from = tanda_wal::Lsn(loaded.at.0);
+        let from = loaded.at;
         let log = Log::open(Arc::clone(&disk), config.log, from, &mut |at, record| {
-            records.apply(Lsn(at.0), record)?;
-            replay.note(Lsn(at.0), record.len(), progress);
+            records.apply(at, record)?;
+            replay.note(at, record.len(), progress);
             Ok(())
         });
         let newest_named = records.newest_named;
@@ -392,7 +392,7 @@ fn classify(error: tanda_wal::OpenError) -> OpenError {
     use tanda_wal::OpenError as LogError;
     match error {
         LogError::Replay { at, source } => OpenError::Record {
-            at: Lsn(at.0),
+            at,
             problem: source.to_string(),
         },
         LogError::Corrupt(_)

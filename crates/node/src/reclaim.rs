@@ -320,7 +320,7 @@ impl<D: Disk> Reclaim<D> {
         &mut self,
         writer: Option<Box<ColdWriter<D>>>,
         reader: Option<Box<LogReader<D>>>,
-        positions: Vec<tanda_wal::Lsn>,
+        positions: Vec<Lsn>,
     ) -> Vec<Moved> {
         self.writer = writer;
         let Stage::Copy {
@@ -339,7 +339,7 @@ impl<D: Disk> Reclaim<D> {
             .zip(positions)
             .map(|(survivor, at)| Moved {
                 survivor,
-                new_at: Lsn(at.0),
+                new_at: at,
             })
             .collect()
     }

@@ -193,12 +193,11 @@ impl<D: Disk> Salvager<'_, D> {
     fn log(&mut self, survey: &Survey<D>, kept_too: bool) {
         let from = self.salvaged.snapshot_at.unwrap_or(Lsn::ZERO);
         survey.replay(kept_too, &mut |at, record| {
-            let at = Lsn(at.0);
             if at < from {
                 return;
             }
             if let Err(error) = self.apply(at, record) {
-                let location = survey.place_of(tanda_wal::Lsn(at.0));
+                let location = survey.place_of(at);
                 let (file, offset) = location.unwrap_or_default();
                 self.skip(file, offset, error.problem);
             }
@@ -258,7 +257,7 @@ fn write<D: Disk>(
 ) -> Result<(), SalvageError> {
     let mut bodies = survey.reader();
     let mut read = |at: Lsn, len: u32, into: &mut Vec<u8>| {
-        let found = bodies.read(tanda_wal::Lsn(at.0), len);
+        let found = bodies.read(at, len);
         found.inspect(|bytes| (*bytes).clone_into(into)).is_some()
     };
     engine.begin_snapshot(newest, &NullJournal::default());

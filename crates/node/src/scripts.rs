@@ -44,7 +44,7 @@ fn read<D: Disk>(
     len: u32,
 ) -> Result<bytes::Bytes, tanda_wal::ReadError> {
     const COPIED_MAX: usize = 64 << 10;
-    let bytes = log.read(tanda_wal::Lsn(at.0), len)?;
+    let bytes = log.read(at, len)?;
     let is_small = bytes.len() <= COPIED_MAX;
     Ok(if is_small {
         bytes::Bytes::copy_from_slice(&bytes)

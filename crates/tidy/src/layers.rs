@@ -31,12 +31,13 @@ const fn outer(name: &'static str, may_use: &'static [&'static str]) -> Layer {
     }
 }
 
-/// All crates, bottom first. `wal` deliberately has no workspace dependencies. The engine uses
+/// All crates, bottom first. `wal` deliberately knows nothing of the engine. The engine uses
 /// `wire` only for the field tables and maps that messages carry verbatim, never for frames.
 pub const LAYERS: &[Layer] = &[
     pure("tanda-wire", &[]),
-    pure("tanda-engine", &["tanda-wire"]),
-    pure("tanda-wal", &[]),
+    pure("tanda-base", &[]),
+    pure("tanda-engine", &["tanda-wire", "tanda-base"]),
+    pure("tanda-wal", &["tanda-base"]),
     pure("tanda-session", &["tanda-wire", "tanda-engine"]),
     pure("tanda-node", &["tanda-engine", "tanda-wal"]),
     outer("tanda-script", &[]),
@@ -244,7 +245,8 @@ mod tests {
     #[test]
     fn a_dependency_against_the_order_is_found() {
         let mut packages = all_layers();
-        packages[1].normal.push("tanda-session".into());
+        let engine = packages.iter_mut().find(|it| it.name == "tanda-engine");
+        engine.unwrap().normal.push("tanda-session".into());
         let findings = order(&packages);
         assert_eq!(findings.len(), 1);
         assert!(

@@ -2,31 +2,9 @@
 
 use std::fmt;
 
+pub use tanda_base::Lsn;
+
 use crate::format::BLOCK_BYTES;
-
-/// A logical position in the log, in bytes.
-///
-/// Positions only grow, also across restarts; the position of a record is that of its first
-/// payload byte. `Lsn(0)` is before every record.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
-pub struct Lsn(pub u64);
-
-impl Lsn {
-    /// Whether the position is in a cold segment, which is never replayed.
-    #[must_use]
-    pub const fn is_cold(self) -> bool {
-        self.0 >> COLD_SHIFT != 0
-    }
-}
-
-/// The bit that marks a position as cold. Log positions count bytes written and never reach it.
-pub(crate) const COLD_SHIFT: u32 = 63;
-
-impl fmt::Display for Lsn {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:#x}", self.0)
-    }
-}
 
 /// The number of a segment window: `lsn >> shift`.
 ///
@@ -78,7 +56,7 @@ impl Geometry {
 
     /// The bit that marks a segment index as cold; bit 37 with 64 MiB segments.
     pub(crate) const fn cold_bit(self) -> u64 {
-        1 << (COLD_SHIFT - self.shift)
+        1 << (Lsn::COLD_SHIFT - self.shift)
     }
 
     /// How many windows a file of `bytes` covers.

@@ -4,7 +4,7 @@ const CHUNK: usize = 1024;
 
 /// A vector whose elements never move, except while the first chunk grows.
 #[derive(Debug)]
-pub(crate) struct Chunks<T> {
+pub struct Chunks<T> {
     /// All but the last are full, and all but the first are allocated at `CHUNK` elements.
     chunks: Vec<Vec<T>>,
     len: usize,
@@ -12,7 +12,9 @@ pub(crate) struct Chunks<T> {
 }
 
 impl<T> Chunks<T> {
-    pub(crate) const fn new() -> Self {
+    /// Creates an empty container without allocating.
+    #[must_use]
+    pub const fn new() -> Self {
         Self {
             chunks: Vec::new(),
             len: 0,
@@ -20,30 +22,44 @@ impl<T> Chunks<T> {
         }
     }
 
-    pub(crate) const fn len(&self) -> usize {
+    /// Number of elements.
+    #[must_use]
+    pub const fn len(&self) -> usize {
         self.len
     }
 
-    pub(crate) const fn capacity(&self) -> usize {
+    /// Whether there are no elements.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// Number of elements for which memory is allocated.
+    #[must_use]
+    pub const fn capacity(&self) -> usize {
         self.capacity
     }
 
+    /// The element at `index`.
+    #[must_use]
     #[inline]
-    pub(crate) fn get(&self, index: usize) -> Option<&T> {
+    pub fn get(&self, index: usize) -> Option<&T> {
         self.chunks.get(index / CHUNK)?.get(index % CHUNK)
     }
 
+    /// The element at `index`, mutably.
     #[inline]
-    pub(crate) fn get_mut(&mut self, index: usize) -> Option<&mut T> {
+    pub fn get_mut(&mut self, index: usize) -> Option<&mut T> {
         self.chunks.get_mut(index / CHUNK)?.get_mut(index % CHUNK)
     }
 
-    pub(crate) fn push(&mut self, value: T) {
+    /// Appends an element.
+    pub fn push(&mut self, value: T) {
         if self.len == self.chunks.len() * CHUNK {
             // The first chunk grows on demand, since most vectors stay small.
-            let room = if self.chunks.is_empty() { 0 } else { CHUNK };
-            self.chunks.push(Vec::with_capacity(room));
-            self.capacity += room;
+            let capacity = if self.chunks.is_empty() { 0 } else { CHUNK };
+            self.chunks.push(Vec::with_capacity(capacity));
+            self.capacity += capacity;
         }
         let Some(last) = self.chunks.last_mut() else {
             return;
@@ -54,7 +70,8 @@ impl<T> Chunks<T> {
         self.len += 1;
     }
 
-    pub(crate) fn pop(&mut self) -> Option<T> {
+    /// Removes the last element.
+    pub fn pop(&mut self) -> Option<T> {
         let last = self.chunks.last_mut()?;
         let value = last.pop();
         self.len -= usize::from(value.is_some());
@@ -66,7 +83,8 @@ impl<T> Chunks<T> {
         value
     }
 
-    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
+    /// Iterates from first to last.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
         self.chunks.iter().flatten()
     }
 }

@@ -6,7 +6,7 @@ const CHUNK: usize = 1024;
 
 /// A FIFO queue in chunks, which can be swept one chunk at a time.
 #[derive(Debug)]
-pub(crate) struct ChunkedDeque<T> {
+pub struct ChunkedDeque<T> {
     chunks: VecDeque<VecDeque<T>>,
     len: usize,
     /// The next chunk to sweep.
@@ -14,7 +14,9 @@ pub(crate) struct ChunkedDeque<T> {
 }
 
 impl<T> ChunkedDeque<T> {
-    pub(crate) const fn new() -> Self {
+    /// Creates an empty container without allocating.
+    #[must_use]
+    pub const fn new() -> Self {
         Self {
             chunks: VecDeque::new(),
             len: 0,
@@ -22,12 +24,21 @@ impl<T> ChunkedDeque<T> {
         }
     }
 
-    pub(crate) const fn len(&self) -> usize {
+    /// Number of elements.
+    #[must_use]
+    pub const fn len(&self) -> usize {
         self.len
     }
 
+    /// Whether there are no elements.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
     /// Approximate memory usage.
-    pub(crate) fn memory_bytes(&self) -> usize {
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
         let only = self.chunks.back().map_or(0, VecDeque::capacity);
         let elements = if self.chunks.len() > 1 {
             self.chunks.len() * CHUNK
@@ -37,13 +48,14 @@ impl<T> ChunkedDeque<T> {
         elements * size_of::<T>()
     }
 
+    /// Appends an element.
     #[inline]
-    pub(crate) fn push_back(&mut self, value: T) {
+    pub fn push_back(&mut self, value: T) {
         match self.chunks.back_mut() {
             Some(last) if last.len() < CHUNK => last.push_back(value),
             last => {
-                let room = if last.is_some() { CHUNK } else { 0 };
-                let mut fresh = VecDeque::with_capacity(room);
+                let capacity = if last.is_some() { CHUNK } else { 0 };
+                let mut fresh = VecDeque::with_capacity(capacity);
                 fresh.push_back(value);
                 self.chunks.push_back(fresh);
             }
@@ -51,18 +63,23 @@ impl<T> ChunkedDeque<T> {
         self.len += 1;
     }
 
+    /// The first element.
+    #[must_use]
     #[inline]
-    pub(crate) fn front(&self) -> Option<&T> {
+    pub fn front(&self) -> Option<&T> {
         self.chunks.front()?.front()
     }
 
+    /// The last element.
+    #[must_use]
     #[inline]
-    pub(crate) fn back(&self) -> Option<&T> {
+    pub fn back(&self) -> Option<&T> {
         self.chunks.back()?.back()
     }
 
+    /// Removes the first element.
     #[inline]
-    pub(crate) fn pop_front(&mut self) -> Option<T> {
+    pub fn pop_front(&mut self) -> Option<T> {
         let first = self.chunks.front_mut()?;
         let value = first.pop_front()?;
         self.len -= 1;
@@ -73,11 +90,13 @@ impl<T> ChunkedDeque<T> {
         Some(value)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
+    /// Iterates from first to last.
+    pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.chunks.iter().flatten()
     }
 
-    pub(crate) fn clear(&mut self) {
+    /// Removes all elements.
+    pub fn clear(&mut self) {
         self.chunks.truncate(1);
         if let Some(only) = self.chunks.front_mut() {
             only.clear();
@@ -86,7 +105,7 @@ impl<T> ChunkedDeque<T> {
     }
 
     /// Filters the next chunk. Repeated calls cycle through the whole queue.
-    pub(crate) fn sweep_some(&mut self, keep: impl FnMut(&T) -> bool) {
+    pub fn sweep_some(&mut self, keep: impl FnMut(&T) -> bool) {
         if self.swept >= self.chunks.len() {
             self.swept = 0;
         }
@@ -141,21 +160,21 @@ mod tests {
     proptest! {
         #[test]
         fn it_behaves_like_a_deque(ops in prop::collection::vec(op(), 1..60)) {
-            let (mut line, mut model, mut next) = (ChunkedDeque::new(), VecDeque::new(), 0_u32);
+            let (mut deque, mut model, mut next) = (ChunkedDeque::new(), VecDeque::new(), 0_u32);
             for op in ops {
                 match op {
                     Op::Push(count) => for _ in 0..count {
-                        line.push_back(next);
+                        deque.push_back(next);
                         model.push_back(next);
                         next += 1;
                     },
                     Op::Pop(count) => for _ in 0..count {
-                        prop_assert_eq!(line.pop_front(), model.pop_front());
+                        prop_assert_eq!(deque.pop_front(), model.pop_front());
                     },
                     Op::Sweep(of, chunks) => {
                         let mut gone = Vec::new();
                         for _ in 0..chunks {
-                            line.sweep_some(|it| {
+                            deque.sweep_some(|it| {
                                 let keep = it % of != 0;
                                 if !keep {
                                     gone.push(*it);
@@ -167,20 +186,20 @@ mod tests {
                         model.retain(|it| gone.binary_search(it).is_err());
                     }
                     Op::Clear => {
-                        line.clear();
+                        deque.clear();
                         model.clear();
                     }
                 }
-                prop_assert_eq!(line.len(), model.len());
-                prop_assert_eq!(line.front(), model.front());
-                prop_assert_eq!(line.back(), model.back());
-                prop_assert!(line.iter().eq(model.iter()));
+                prop_assert_eq!(deque.len(), model.len());
+                prop_assert_eq!(deque.front(), model.front());
+                prop_assert_eq!(deque.back(), model.back());
+                prop_assert!(deque.iter().eq(model.iter()));
             }
-            let chunks = line.chunks.len() + 1;
+            let chunks = deque.chunks.len() + 1;
             for _ in 0..chunks {
-                line.sweep_some(|it| it % 2 == 0);
+                deque.sweep_some(|it| it % 2 == 0);
             }
-            prop_assert!(line.iter().all(|it| it % 2 == 0), "a pass goes over all of it");
+            prop_assert!(deque.iter().all(|it| it % 2 == 0), "a pass goes over all of it");
         }
     }
 }

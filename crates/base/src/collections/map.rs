@@ -11,34 +11,43 @@ const PARTS_KEPT: usize = 4;
 
 /// A hash map that grows one part at a time and frees most of its memory when empty.
 #[derive(Debug)]
-pub(crate) struct IncrementalMap<K, V> {
+pub struct IncrementalMap<K, V> {
     table: IncrementalTable<(K, V)>,
     hasher: RandomState,
 }
 
 impl<K: Hash + Eq, V> IncrementalMap<K, V> {
-    pub(crate) const fn new(hasher: RandomState) -> Self {
+    /// Creates an empty container without allocating.
+    #[must_use]
+    pub const fn new(hasher: RandomState) -> Self {
         Self {
             table: IncrementalTable::new(),
             hasher,
         }
     }
 
-    pub(crate) const fn len(&self) -> usize {
+    /// Number of elements.
+    #[must_use]
+    pub const fn len(&self) -> usize {
         self.table.len()
     }
 
-    pub(crate) const fn is_empty(&self) -> bool {
+    /// Whether there are no elements.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
         self.table.is_empty()
     }
 
     /// Approximate memory usage.
-    pub(crate) const fn memory_bytes(&self) -> usize {
+    #[must_use]
+    pub const fn memory_bytes(&self) -> usize {
         self.table.capacity() * (size_of::<(K, V)>() + 1)
     }
 
+    /// The value of `key`.
+    #[must_use]
     #[inline]
-    pub(crate) fn get(&self, key: &K) -> Option<&V> {
+    pub fn get(&self, key: &K) -> Option<&V> {
         if self.is_empty() {
             // The common case; avoids hashing.
             return None;
@@ -48,12 +57,15 @@ impl<K: Hash + Eq, V> IncrementalMap<K, V> {
         found.map(|it| &it.1)
     }
 
-    pub(crate) fn contains_key(&self, key: &K) -> bool {
+    /// Whether `key` has a value.
+    #[must_use]
+    pub fn contains_key(&self, key: &K) -> bool {
         self.get(key).is_some()
     }
 
+    /// Sets the value of `key` and returns the previous one.
     #[inline]
-    pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
+    pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         let hasher = &self.hasher;
         let hash = hasher.hash_one(&key);
         if let Some(known) = self.table.find_mut(hash, |it| it.0 == key) {
@@ -64,8 +76,9 @@ impl<K: Hash + Eq, V> IncrementalMap<K, V> {
         None
     }
 
+    /// Removes `key` and returns its value.
     #[inline]
-    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
+    pub fn remove(&mut self, key: &K) -> Option<V> {
         if self.is_empty() {
             return None;
         }
@@ -75,12 +88,13 @@ impl<K: Hash + Eq, V> IncrementalMap<K, V> {
         Some(gone.1)
     }
 
-    pub(crate) fn clear(&mut self) {
+    /// Removes all elements.
+    pub fn clear(&mut self) {
         self.table = IncrementalTable::new();
     }
 
     /// In arbitrary order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.table.iter().map(|it| (&it.0, &it.1))
     }
 }

@@ -4,7 +4,12 @@
 //! milliseconds. These containers consist of parts of about a thousand elements, and no operation
 //! handles more than one part. The cost is one extra lookup in a small vector.
 
-pub(crate) mod chunks;
-pub(crate) mod line;
-pub(crate) mod map;
-pub(crate) mod table;
+mod chunks;
+mod deque;
+mod map;
+mod table;
+
+pub use chunks::Chunks;
+pub use deque::ChunkedDeque;
+pub use map::IncrementalMap;
+pub use table::IncrementalTable;

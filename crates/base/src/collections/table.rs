@@ -9,7 +9,7 @@ const DEPTH_MAX: u32 = 24;
 
 /// A hash table that grows by splitting one part at a time.
 #[derive(Debug)]
-pub(crate) struct IncrementalTable<T> {
+pub struct IncrementalTable<T> {
     parts: Vec<Part<T>>,
     /// Maps `depth` hash bits to a part; empty while there is at most one.
     directory: Vec<u32>,
@@ -26,12 +26,15 @@ struct Part<T> {
 }
 
 /// The bits that select a part. The inner tables use the lowest bits and the top seven.
+#[inline]
 const fn bits(hash: u64) -> usize {
     (hash >> 32) as usize & ((1 << DEPTH_MAX) - 1)
 }
 
 impl<T> IncrementalTable<T> {
-    pub(crate) const fn new() -> Self {
+    /// Creates an empty container without allocating.
+    #[must_use]
+    pub const fn new() -> Self {
         Self {
             parts: Vec::new(),
             directory: Vec::new(),
@@ -41,15 +44,21 @@ impl<T> IncrementalTable<T> {
         }
     }
 
-    pub(crate) const fn len(&self) -> usize {
+    /// Number of elements.
+    #[must_use]
+    pub const fn len(&self) -> usize {
         self.len
     }
 
-    pub(crate) const fn is_empty(&self) -> bool {
+    /// Whether there are no elements.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    pub(crate) const fn capacity(&self) -> usize {
+    /// Number of elements for which memory is allocated.
+    #[must_use]
+    pub const fn capacity(&self) -> usize {
         self.capacity
     }
 
@@ -59,19 +68,21 @@ impl<T> IncrementalTable<T> {
         self.directory.get(number).map_or(0, |part| *part as usize)
     }
 
+    /// The element with this hash that satisfies `eq`.
     #[inline]
-    pub(crate) fn find(&self, hash: u64, eq: impl FnMut(&T) -> bool) -> Option<&T> {
+    pub fn find(&self, hash: u64, eq: impl FnMut(&T) -> bool) -> Option<&T> {
         self.parts.get(self.part_of(hash))?.table.find(hash, eq)
     }
 
+    /// Like [`Self::find`], mutably.
     #[inline]
-    pub(crate) fn find_mut(&mut self, hash: u64, eq: impl FnMut(&T) -> bool) -> Option<&mut T> {
+    pub fn find_mut(&mut self, hash: u64, eq: impl FnMut(&T) -> bool) -> Option<&mut T> {
         let part = self.part_of(hash);
         self.parts.get_mut(part)?.table.find_mut(hash, eq)
     }
 
     /// Adds an element that must not already be present.
-    pub(crate) fn insert_unique(&mut self, hash: u64, value: T, hasher: impl Fn(&T) -> u64) {
+    pub fn insert_unique(&mut self, hash: u64, value: T, hasher: impl Fn(&T) -> u64) {
         if self.parts.is_empty() {
             self.parts.push(Part {
                 table: HashTable::new(),
@@ -133,7 +144,8 @@ impl<T> IncrementalTable<T> {
         }
     }
 
-    pub(crate) fn remove(&mut self, hash: u64, eq: impl FnMut(&T) -> bool) -> Option<T> {
+    /// Removes the element with this hash that satisfies `eq`.
+    pub fn remove(&mut self, hash: u64, eq: impl FnMut(&T) -> bool) -> Option<T> {
         let number = self.part_of(hash);
         let part = self.parts.get_mut(number)?;
         let found = part.table.find_entry(hash, eq).ok()?;
@@ -143,13 +155,14 @@ impl<T> IncrementalTable<T> {
     }
 
     /// Frees an empty table that has more than `parts_kept` parts.
-    pub(crate) fn shrink_if_empty(&mut self, parts_kept: usize) {
+    pub fn shrink_if_empty(&mut self, parts_kept: usize) {
         if self.is_empty() && self.parts.len() > parts_kept {
             *self = Self::new();
         }
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
+    /// Iterates in arbitrary order.
+    pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.parts.iter().flat_map(|part| &part.table)
     }
 }

@@ -1,37 +1,8 @@
-//! Newtypes for ids, positions and time.
+//! Newtypes for ids and positions.
 
 use core::fmt;
 
-/// Engine time: Unix milliseconds, anchored to the wall clock at start and advanced by the
-/// monotonic clock, so it never runs backwards while the process lives (ADR-0002).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Millis(pub u64);
-
-impl Millis {
-    /// The end of a lease that lasts as long as its connection.
-    pub(crate) const NEVER: Self = Self(u64::MAX);
-
-    /// The time `ms` later, saturating.
-    #[must_use]
-    pub const fn after_ms(self, ms: u64) -> Self {
-        Self(self.0.saturating_add(ms))
-    }
-
-    /// Milliseconds from `self` until `later`; 0 when that is past.
-    #[must_use]
-    pub const fn until(self, later: Self) -> u64 {
-        later.0.saturating_sub(self.0)
-    }
-}
-
-/// A position in the log, in bytes. `Lsn::ZERO` is durable by definition.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Lsn(pub u64);
-
-impl Lsn {
-    /// The start of the log; an effect with this position is released immediately.
-    pub const ZERO: Self = Self(0);
-}
+pub use tanda_base::{ConnId, Lsn, Millis, ReplyTo, VhostId};
 
 /// A message id: a UUIDv7 as a big-endian number, stable across redrives. The first 48 bits are
 /// `enqueued_at`.
@@ -109,28 +80,6 @@ impl fmt::Display for QueueId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "q{}", self.0)
     }
-}
-
-/// A virtual host's id in the log; never reused. The default, `/`, is 0 and always exists.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct VhostId(pub u32);
-
-impl VhostId {
-    /// The virtual host `/`, which Fila serves.
-    pub const DEFAULT: Self = Self(0);
-}
-
-/// A connection id, unique within the process.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ConnId(pub u64);
-
-/// The destination of a reply: a connection and a session token (Fila: the request id).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ReplyTo {
-    /// The requesting connection.
-    pub conn: ConnId,
-    /// The session's opaque token.
-    pub token: u32,
 }
 
 /// A subscription: the connection and the session's token for it.

@@ -7,7 +7,7 @@
 use core::ops::{Bound, RangeBounds};
 use std::collections::BTreeSet;
 
-use crate::collections::table::IncrementalTable;
+use tanda_base::collections::IncrementalTable;
 
 const PAGE_IDS: u64 = 64;
 const PAGE_SLOTS: usize = 64;

@@ -6,9 +6,7 @@
 use core::cmp::Ordering;
 
 use ahash::RandomState;
-
-use crate::collections::chunks::Chunks;
-use crate::collections::table::IncrementalTable;
+use tanda_base::collections::{Chunks, IncrementalTable};
 
 /// No node.
 const NIL: u32 = u32::MAX;

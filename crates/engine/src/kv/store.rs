@@ -4,13 +4,13 @@ use core::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ahash::RandomState;
+use tanda_base::collections::IncrementalTable;
 
 use super::body::{Body, Key, NEVER};
 use super::change::{Change, Counters};
 use super::datum::KeyType;
 use super::ids::IdMap;
 use crate::Lsn;
-use crate::collections::table::IncrementalTable;
 
 /// Deleted collections larger than this are freed incrementally.
 const DROPPED_AT_ONCE: usize = 1_000;

@@ -232,11 +232,7 @@ impl Engine {
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
         let kv = self.state.keyspaces.next_time();
-        let times = [
-            self.agenda.next_timer(),
-            self.throttles.next_time(),
-            kv,
-        ];
+        let times = [self.agenda.next_timer(), self.throttles.next_time(), kv];
         times.into_iter().flatten().min()
     }
 

@@ -1,6 +1,6 @@
 //! The `Classified` record: classifications and failed attempts of stored messages.
 
-use super::reader::Reader;
+use super::reader::{Reader, decode_narrow};
 use super::{put_len, put_short, put_varint};
 use crate::ReplayError;
 
@@ -148,53 +148,55 @@ impl ClassifiedFields<'_> {
     }
 }
 
-impl<'a> Reader<'a> {
-    pub(super) fn unclassified(&mut self) -> Result<UnclassifiedFields<'a>, ReplayError> {
-        Ok(UnclassifiedFields {
-            tries: self.small("tries")?,
-            timeouts: self.small("timeouts")?,
-            version: self.u64()?,
-            dedup: match self.u8()? {
+impl<'a> UnclassifiedFields<'a> {
+    pub(super) fn decode(reader: &mut Reader<'a>) -> Result<Self, ReplayError> {
+        Ok(Self {
+            tries: decode_narrow(reader, "tries")?,
+            timeouts: decode_narrow(reader, "timeouts")?,
+            version: reader.u64()?,
+            dedup: match reader.u8()? {
                 0 => None,
-                1 => Some(self.u128()?),
-                n => return Err(self.problem(&format!("presence byte {n}"))),
+                1 => Some(reader.u128()?),
+                n => return Err(reader.problem(&format!("presence byte {n}"))),
             },
             idempotency_key: {
-                let len = self.u16()?;
-                self.bytes(u32::from(len))?
+                let len = reader.u16()?;
+                reader.bytes(u32::from(len))?
             },
         })
     }
+}
 
+impl<'a> Classified<'a> {
     /// One entry of a `Classified` record, with its position.
-    pub(crate) fn classified(&mut self) -> Result<(u64, Classified<'a>), ReplayError> {
-        let flags = self.u8()?;
+    pub(crate) fn decode(reader: &mut Reader<'a>) -> Result<(u64, Self), ReplayError> {
+        let flags = reader.u8()?;
         let has = |bit: u8| flags & bit != 0;
-        let position = self.u64()?;
+        let position = reader.u64()?;
         if has(bit::FAILED) {
             let failed = FailedTry {
-                version: self.u64()?,
+                version: reader.u64()?,
                 timed_out: has(bit::TIMED_OUT),
             };
-            return Ok((position, Classified::Failed(failed)));
+            return Ok((position, Self::Failed(failed)));
         }
         let mut done = ClassifiedFields {
-            key: if has(bit::KEY) { self.short()? } else { "" },
-            weight: if has(bit::WEIGHT) { self.u32()? } else { 1 },
+            key: if has(bit::KEY) { reader.short()? } else { "" },
+            weight: if has(bit::WEIGHT) { reader.u32()? } else { 1 },
             attributes: has(bit::ATTRIBUTES),
             ..ClassifiedFields::default()
         };
         if has(bit::GROUP) {
-            done.group = Some(self.u128()?);
+            done.group = Some(reader.u128()?);
         }
         if has(bit::DEDUP) {
-            done.dedup = Some(self.u128()?);
+            done.dedup = Some(reader.u128()?);
         }
         if has(bit::CONTENT) {
-            let len = self.u32()?;
-            let offset = self.offset();
-            done.content = Some((offset, self.bytes(len)?));
+            let len = reader.u32()?;
+            let offset = reader.offset();
+            done.content = Some((offset, reader.bytes(len)?));
         }
-        Ok((position, Classified::Done(done)))
+        Ok((position, Self::Done(done)))
     }
 }

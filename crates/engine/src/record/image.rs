@@ -1,7 +1,7 @@
 //! Snapshot records: messages, pages and deduplication keys as of one log position.
 
 use super::classified::UnclassifiedFields;
-use super::reader::Reader;
+use super::reader::{Reader, decode_form, decode_narrow};
 use super::{Kind, begin, put_len, put_short, put_varint};
 use crate::storage::page_ref::PageRef;
 use crate::{Form, Lsn, MessageId, Millis, PageSlot, QueueId, ReplayError, SegmentUse};
@@ -231,22 +231,22 @@ impl KeyImage {
     }
 }
 
-impl<'a> Reader<'a> {
+impl<'a> Image<'a> {
     /// One message of an `Image` record.
-    pub(crate) fn image(&mut self) -> Result<Image<'a>, ReplayError> {
-        let flags = self.u16()?;
+    pub(crate) fn decode(reader: &mut Reader<'a>) -> Result<Self, ReplayError> {
+        let flags = reader.u16()?;
         if flags & !has::ALL != 0 {
-            return Err(self.problem(&format!("an image with unknown fields {flags:#x}")));
+            return Err(reader.problem(&format!("an image with unknown fields {flags:#x}")));
         }
         let has = |flag: u16| flags & flag != 0;
-        let mut image = Image {
-            position: self.u64()?,
-            id: MessageId(self.u128()?),
+        let mut image = Self {
+            position: reader.u64()?,
+            id: MessageId(reader.u128()?),
             content: ImageContent::At {
                 at: Lsn::ZERO,
                 len: 0,
             },
-            key: if has(has::KEY) { self.short()? } else { "" },
+            key: if has(has::KEY) { reader.short()? } else { "" },
             priority: 0,
             weight: 1,
             key_weight: 1,
@@ -264,99 +264,98 @@ impl<'a> Reader<'a> {
             body_len: None,
         };
         if has(has::WEIGHTS) {
-            (image.weight, image.key_weight) = (self.u32()?, self.u32()?);
+            (image.weight, image.key_weight) = (reader.u32()?, reader.u32()?);
         }
         if has(has::DUE) {
-            image.due = Some(self.millis()?);
+            image.due = Some(reader.millis()?);
         }
         if has(has::LEASE) {
-            image.lease = Some(self.millis()?);
+            image.lease = Some(reader.millis()?);
         }
         if has(has::GROUP) {
-            image.group = Some(self.u128()?);
+            image.group = Some(reader.u128()?);
         }
         if has(has::PRIORITY) {
-            image.priority = self.u8()?;
+            image.priority = reader.u8()?;
         }
         if has(has::COUNTS) {
-            image.deliveries = self.small("deliveries")?;
-            image.failures = self.small("failures")?;
-            image.redrives = self.small("redrives")?;
+            image.deliveries = decode_narrow(reader, "deliveries")?;
+            image.failures = decode_narrow(reader, "failures")?;
+            image.redrives = decode_narrow(reader, "redrives")?;
         }
         if has(has::UNCLASSIFIED) {
-            image.unclassified = Some(self.unclassified()?);
+            image.unclassified = Some(UnclassifiedFields::decode(reader)?);
         }
         if has(has::EXPIRES) {
-            image.expires = Some(self.millis()?);
+            image.expires = Some(reader.millis()?);
         }
         if has(has::FORM) {
-            image.form = self.form()?;
+            image.form = decode_form(reader)?;
         }
-        image.body_len = has(has::BODY).then(|| self.u32()).transpose()?;
-        let len = self.u32()?;
+        image.body_len = has(has::BODY).then(|| reader.u32()).transpose()?;
+        let len = reader.u32()?;
         image.content = if has(has::CONTENT) {
-            let offset = self.offset();
-            let bytes = self.bytes(len)?;
+            let offset = reader.offset();
+            let bytes = reader.bytes(len)?;
             ImageContent::Here { offset, bytes }
         } else {
-            let at = Lsn(self.u64()?);
+            let at = Lsn(reader.u64()?);
             ImageContent::At { at, len }
         };
         Ok(image)
     }
+}
 
-    pub(super) fn small<T: TryFrom<u64>>(&mut self, description: &str) -> Result<T, ReplayError> {
-        let number = self.varint()?;
-        T::try_from(number).map_err(|_large| self.problem(&format!("{number} {description}")))
-    }
-
+impl<'a> PagedLane<'a> {
     /// The lane of a `Pages` record and how many pages follow.
-    pub(crate) fn paged_lane(&mut self) -> Result<(PagedLane<'a>, u32), ReplayError> {
-        let lane = PagedLane {
-            key: self.short()?,
-            priority: self.u8()?,
-            weight: self.u32()?,
+    pub(crate) fn decode(reader: &mut Reader<'a>) -> Result<(Self, u32), ReplayError> {
+        let lane = Self {
+            key: reader.short()?,
+            priority: reader.u8()?,
+            weight: reader.u32()?,
         };
-        Ok((lane, self.u32()?))
+        Ok((lane, reader.u32()?))
     }
+}
 
-    /// Reads one page of a `Pages` record and checks that its segment usage adds up.
-    pub(crate) fn page(&mut self) -> Result<PageRef, ReplayError> {
-        let (id, slot, count) = (self.u64()?, PageSlot(self.u32()?), self.u32()?);
-        let (first, last, bytes) = (self.u64()?, self.u64()?, self.u64()?);
-        let mut segments = Vec::new();
-        let (mut messages, mut content) = (0_u64, 0_u64);
-        for _ in 0..self.u32()? {
-            let segment = self.u64()?;
-            let needed = SegmentUse {
-                messages: self.u64()?,
-                bytes: self.u64()?,
-            };
-            messages = messages.saturating_add(needed.messages);
-            content = content.saturating_add(needed.bytes);
-            segments.push((segment, needed));
-        }
-        let whole = messages == u64::from(count) && content == bytes;
-        if !whole || count == 0 || first > last {
-            return Err(self.problem(&format!("page {id} is inconsistent")));
-        }
-        Ok(PageRef {
-            id,
-            slot,
-            count,
-            first,
-            last,
-            bytes,
-            segments: segments.into(),
-            is_odd: false,
-        })
+/// Reads one page of a `Pages` record and checks that its segment usage adds up.
+pub(crate) fn decode_page(reader: &mut Reader<'_>) -> Result<PageRef, ReplayError> {
+    let (id, slot, count) = (reader.u64()?, PageSlot(reader.u32()?), reader.u32()?);
+    let (first, last, bytes) = (reader.u64()?, reader.u64()?, reader.u64()?);
+    let mut segments = Vec::new();
+    let (mut messages, mut content) = (0_u64, 0_u64);
+    for _ in 0..reader.u32()? {
+        let segment = reader.u64()?;
+        let needed = SegmentUse {
+            messages: reader.u64()?,
+            bytes: reader.u64()?,
+        };
+        messages = messages.saturating_add(needed.messages);
+        content = content.saturating_add(needed.bytes);
+        segments.push((segment, needed));
     }
+    let whole = messages == u64::from(count) && content == bytes;
+    if !whole || count == 0 || first > last {
+        return Err(reader.problem(&format!("page {id} is inconsistent")));
+    }
+    Ok(PageRef {
+        id,
+        slot,
+        count,
+        first,
+        last,
+        bytes,
+        segments: segments.into(),
+        is_odd: false,
+    })
+}
 
+impl KeyImage {
     /// One key of a `Remembered` record.
-    pub(crate) fn key_image(&mut self) -> Result<KeyImage, ReplayError> {
-        let (key, id) = (self.u128()?, MessageId(self.u128()?));
-        let left = self.u64()?;
-        Ok(KeyImage {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
+        let (key, id) = (reader.u128()?, MessageId(reader.u128()?));
+        let left = reader.u64()?;
+        Ok(Self {
             key,
             id,
             left: (left != NOT_LEFT).then_some(Millis(left)),

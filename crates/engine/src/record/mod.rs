@@ -12,11 +12,13 @@ pub(crate) mod queue;
 pub(crate) mod reader;
 pub(crate) mod stored;
 
-use self::reader::Reader;
-use crate::{Journal, Millis, QueueId};
+use tanda_base::encode::begin_record;
+pub(crate) use tanda_base::encode::{
+    POSITIONS_MAX, VERSION, put_len, put_long, put_positions, put_short, put_varint,
+};
 
-/// The record format version; newer versions are rejected.
-pub(crate) const VERSION: u8 = 1;
+use self::reader::{Header, Reader};
+use crate::{Journal, Millis, QueueId};
 
 /// The type of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,15 +130,9 @@ pub(crate) enum MoveReason {
     Unclassified = 3,
 }
 
-/// Starts a record in `out`. `term` and `index` are reserved for replication and are 0.
+/// Starts a record in `out`.
 pub(crate) fn begin(out: &mut Vec<u8>, kind: Kind, queue: QueueId, now: Millis) {
-    out.clear();
-    out.push(kind as u8);
-    out.push(VERSION);
-    out.extend_from_slice(&queue.0.to_be_bytes());
-    out.extend_from_slice(&0_u32.to_be_bytes());
-    out.extend_from_slice(&0_u64.to_be_bytes());
-    out.extend_from_slice(&now.0.to_be_bytes());
+    begin_record(out, kind as u8, queue.0, now);
 }
 
 /// Encodes the record that publishes snapshot `sequence`.
@@ -152,7 +148,7 @@ pub fn snapshot_record(now: Millis, sequence: u64) -> Vec<u8> {
 #[must_use]
 pub fn named_snapshot(record: &[u8]) -> Option<u64> {
     let mut reader = Reader::new(record);
-    let header = reader.header().ok()?;
+    let header = Header::decode(&mut reader).ok()?;
     (header.kind == Kind::Snapshot).then(|| reader.u64().ok())?
 }
 
@@ -163,55 +159,6 @@ pub fn may_hold_contents(record: &[u8]) -> bool {
         record.first().copied().and_then(Kind::from_byte),
         Some(Kind::Stored | Kind::Classified | Kind::Atomic | Kind::Image)
     )
-}
-
-/// Appends a u32 length. Callers bound contents and counts far below 4 GiB.
-pub(crate) fn put_len(out: &mut Vec<u8>, len: usize) {
-    let len = u32::try_from(len).unwrap_or(u32::MAX);
-    out.extend_from_slice(&len.to_be_bytes());
-}
-
-/// Appends up to 65,535 bytes with a u16 length prefix.
-pub(crate) fn put_short(out: &mut Vec<u8>, bytes: &[u8]) {
-    let len = u16::try_from(bytes.len()).unwrap_or(u16::MAX);
-    out.extend_from_slice(&len.to_be_bytes());
-    out.extend_from_slice(bytes.get(..usize::from(len)).unwrap_or_default());
-}
-
-/// Appends bytes with a u32 length prefix.
-pub(crate) fn put_long(out: &mut Vec<u8>, bytes: &[u8]) {
-    put_len(out, bytes.len());
-    out.extend_from_slice(bytes);
-}
-
-/// Appends a number in 7-bit groups, least significant first.
-pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push((value & 0x7f) as u8 | 0x80);
-        value >>= 7;
-    }
-    #[expect(clippy::cast_possible_truncation, reason = "below 0x80")]
-    out.push(value as u8);
-}
-
-/// Maximum positions per record: writers split, readers reject more.
-pub(crate) const POSITIONS_MAX: usize = 1 << 20;
-
-/// Appends positions in the order given, as runs of consecutive ones: the count, then per run the
-/// distance of its start from the end of the run before (zigzag) and its length.
-pub(crate) fn put_positions(out: &mut Vec<u8>, positions: &[u64]) {
-    put_len(out, positions.len());
-    let mut end = 0_u64;
-    let mut rest = positions;
-    while let Some(start) = rest.first().copied() {
-        let run = (start..=u64::MAX).zip(rest);
-        let expected = run.take_while(|(a, b)| a == *b).count();
-        let distance = start.wrapping_sub(end).cast_signed();
-        put_varint(out, ((distance << 1) ^ (distance >> 63)).cast_unsigned());
-        put_varint(out, expected as u64);
-        end = start.wrapping_add(expected as u64);
-        rest = rest.get(expected..).unwrap_or_default();
-    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::atomic::HEADER;
 use super::classified::UnclassifiedFields;
-use super::reader::Reader;
+use super::reader::{Reader, decode_form};
 use super::{Kind, begin, put_short};
 use crate::{Form, Lsn, MessageId, Millis, QueueId, ReplayError};
 
@@ -213,11 +213,11 @@ impl<'a> StoredMessage<'a> {
         let has = |flag: u8| flags & flag != 0;
         self.attributes = has(more::ATTRIBUTES);
         self.unclassified = has(more::UNCLASSIFIED)
-            .then(|| reader.unclassified())
+            .then(|| UnclassifiedFields::decode(reader))
             .transpose()?;
         self.expires = has(more::EXPIRES).then(|| reader.millis()).transpose()?;
         self.form = if has(more::FORM) {
-            reader.form()?
+            decode_form(reader)?
         } else {
             Form::Fila
         };

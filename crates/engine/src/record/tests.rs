@@ -2,8 +2,8 @@ use super::classified::{
     Classified, ClassifiedFields, FailedTry, UnclassifiedFields, add_classified,
 };
 use super::image::{
-    Image, ImageContent, KeyImage, PagedLane, begin_counted, encode_page_loaded, encode_pages,
-    finish_counted,
+    Image, ImageContent, KeyImage, PagedLane, begin_counted, decode_page, encode_page_loaded,
+    encode_pages, finish_counted,
 };
 use super::reader::Header;
 use super::stored::{StoredAt, StoredHead, StoredMessage};
@@ -85,12 +85,12 @@ fn classifications_round_trip_and_truncated_ones_are_errors() {
     type Read<'a> = (Kind, u32, Option<(usize, &'a [u8])>, String);
     fn read(bytes: &[u8]) -> Result<Read<'_>, crate::ReplayError> {
         let mut reader = Reader::new(bytes);
-        let kind = reader.header()?.kind;
+        let kind = Header::decode(&mut reader)?.kind;
         let count = reader.u32()?;
         let entries = [
-            reader.classified()?,
-            reader.classified()?,
-            reader.classified()?,
+            Classified::decode(&mut reader)?,
+            Classified::decode(&mut reader)?,
+            Classified::decode(&mut reader)?,
         ];
         let content = match entries[1].1 {
             Classified::Done(done) => done.content,
@@ -161,7 +161,7 @@ fn truncated_records_are_errors() {
     let read = |bytes: &[u8]| {
         let reader = &mut Reader::new(bytes);
         assert_eq!(
-            (reader.header()?, StoredHead::decode(reader)?),
+            (Header::decode(reader)?, StoredHead::decode(reader)?),
             (header, head)
         );
         assert_eq!(StoredMessage::decode(reader)?, (first, here));
@@ -261,9 +261,13 @@ fn images_round_trip_and_truncated_ones_are_errors() {
     assert!(start < offset);
     let read = |bytes: &[u8]| {
         let mut reader = Reader::new(bytes);
-        let header = reader.header()?;
+        let header = Header::decode(&mut reader)?;
         let count = reader.u32()?;
-        let (first, second, third) = (reader.image()?, reader.image()?, reader.image()?);
+        let (first, second, third) = (
+            Image::decode(&mut reader)?,
+            Image::decode(&mut reader)?,
+            Image::decode(&mut reader)?,
+        );
         let first = (first == image(0), second == image(1));
         let ImageContent::Here { offset, bytes } = third.content else {
             return Err(reader.problem("not here"));
@@ -304,10 +308,16 @@ fn pages_and_dedup_keys_round_trip_and_truncated_ones_are_errors() {
     encode_pages(&mut out, QueueId(3), lane, &[&page(8), &page(9)]);
     let read = |bytes: &[u8]| {
         let mut reader = Reader::new(bytes);
-        let header = reader.header()?;
-        let (lane, count) = reader.paged_lane()?;
+        let header = Header::decode(&mut reader)?;
+        let (lane, count) = PagedLane::decode(&mut reader)?;
         let lane = (lane.key.to_owned(), lane.priority, lane.weight);
-        Ok::<_, crate::ReplayError>((header, lane, count, reader.page()?, reader.page()?))
+        Ok::<_, crate::ReplayError>((
+            header,
+            lane,
+            count,
+            decode_page(&mut reader)?,
+            decode_page(&mut reader)?,
+        ))
     };
     let (header, read_lane, count, first, second) = read(&out).unwrap();
     assert_eq!((header.kind, header.queue), (Kind::Pages, QueueId(3)));
@@ -325,7 +335,7 @@ fn pages_and_dedup_keys_round_trip_and_truncated_ones_are_errors() {
 
     encode_page_loaded(&mut out, QueueId(3), Millis(9), 8);
     let mut reader = Reader::new(&out);
-    assert_eq!(reader.header().unwrap().kind, Kind::PageLoaded);
+    assert_eq!(Header::decode(&mut reader).unwrap().kind, Kind::PageLoaded);
     assert_eq!(reader.u64().unwrap(), 8);
 
     let keys = [None, Some(Millis(5))].map(|left| KeyImage {
@@ -338,9 +348,12 @@ fn pages_and_dedup_keys_round_trip_and_truncated_ones_are_errors() {
     finish_counted(&mut out, 2);
     let read = |bytes: &[u8]| {
         let mut reader = Reader::new(bytes);
-        let header = reader.header()?;
+        let header = Header::decode(&mut reader)?;
         let count = reader.u32()?;
-        let read = [reader.key_image()?, reader.key_image()?];
+        let read = [
+            KeyImage::decode(&mut reader)?,
+            KeyImage::decode(&mut reader)?,
+        ];
         Ok::<_, crate::ReplayError>((header.kind, count, read))
     };
     assert_eq!(read(&out), Ok((Kind::Remembered, 2, keys)));

@@ -5,7 +5,9 @@
 
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
-use crate::record::image::{Image, ImageContent, PagedLane, begin_counted, finish_counted};
+use crate::record::image::{
+    Image, ImageContent, PagedLane, begin_counted, decode_page, finish_counted,
+};
 use crate::record::reader::{Header, Reader};
 use crate::state::queue::entries::Flags;
 use crate::storage::page::{PagedMessage, read_page};
@@ -28,7 +30,7 @@ pub fn expand_state(
     out: &mut Vec<Vec<u8>>,
 ) -> Result<(), ReplayError> {
     let mut reader = Reader::new(record);
-    let header = reader.header()?;
+    let header = Header::decode(&mut reader)?;
     let mut splitter = Splitter {
         header,
         record: Vec::new(),
@@ -38,13 +40,13 @@ pub fn expand_state(
     };
     if header.kind == Kind::Image {
         for _ in 0..reader.u32()? {
-            splitter.push(&reader.image()?);
+            splitter.push(&Image::decode(&mut reader)?);
         }
     } else if header.kind == Kind::Pages {
-        let (lane, count) = reader.paged_lane()?;
+        let (lane, count) = PagedLane::decode(&mut reader)?;
         let mut bytes = Vec::new();
         for _ in 0..count {
-            let page = reader.page()?;
+            let page = decode_page(&mut reader)?;
             let messages = read(page.slot, &mut bytes)
                 .then(|| read_page(&bytes, page.head(header.queue)))
                 .flatten();

@@ -9,7 +9,7 @@ use crate::api::ids::QueueIndex;
 use crate::record::MoveReason;
 use crate::record::atomic::{absolute, is_relative};
 use crate::record::classified::{Classified, ClassifiedFields};
-use crate::record::image::{Image, ImageContent};
+use crate::record::image::{Image, ImageContent, KeyImage, PagedLane, decode_page};
 use crate::record::reader::{Header, Reader};
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
 use crate::state::Change;
@@ -236,7 +236,7 @@ impl MessageReplay<'_> {
     ) -> Result<(), ReplayError> {
         let index = self.state.queues.index_of(queue);
         for _ in 0..reader.u32()? {
-            let (position, entry) = reader.classified()?;
+            let (position, entry) = Classified::decode(reader)?;
             let Some(index) = index else { continue };
             let Some(slot) = self.state.queues.at(index).slot_at(position) else {
                 continue;
@@ -260,7 +260,7 @@ impl MessageReplay<'_> {
         reader: &mut Reader<'_>,
     ) -> Result<(), ReplayError> {
         for _ in 0..reader.u32()? {
-            let image = reader.image()?;
+            let image = Image::decode(reader)?;
             let content = match image.content {
                 ImageContent::At { at, .. } => at,
                 ImageContent::Here { offset, .. } => at.of(offset),
@@ -296,7 +296,7 @@ impl MessageReplay<'_> {
     ) -> Result<(), ReplayError> {
         let index = self.state.queues.index_or_placeholder(queue);
         for _ in 0..reader.u32()? {
-            let image = reader.key_image()?;
+            let image = KeyImage::decode(reader)?;
             *self.newest_time = image.id.enqueued_at().max(*self.newest_time);
             self.apply(index, MessageChange::Remembered(image));
         }
@@ -309,9 +309,9 @@ impl MessageReplay<'_> {
         reader: &mut Reader<'_>,
     ) -> Result<(), ReplayError> {
         let index = self.state.queues.index_or_placeholder(queue);
-        let (key, count) = reader.paged_lane()?;
+        let (key, count) = PagedLane::decode(reader)?;
         for _ in 0..count {
-            let page = reader.page()?;
+            let page = decode_page(reader)?;
             let (id, first) = (page.id, page.first);
             if self.state.queues.at(index).pages.contains_key(&id) {
                 return Err(reader.problem(&format!("page {id} is there twice")));

@@ -15,7 +15,7 @@ use crate::record::Kind;
 use crate::record::atomic::records_in;
 use crate::record::catalog::CatalogRecord;
 use crate::record::queue::Identity;
-use crate::record::reader::Reader;
+use crate::record::reader::{Header, Reader};
 use crate::state::Change;
 use crate::state::State;
 use crate::state::messages::{LeaseChange, MessageChange};
@@ -125,7 +125,7 @@ impl Replica {
     /// The record is not one of deliveries. Do not serve from this state.
     pub fn replay_delivery_journal(&mut self, record: &[u8]) -> Result<(), ReplayError> {
         let mut reader = Reader::new(record);
-        let header = reader.header()?;
+        let header = Header::decode(&mut reader)?;
         if header.kind != Kind::Leased {
             return Err(reader.problem(&format!("{:?} is not a record of deliveries", header.kind)));
         }
@@ -153,7 +153,7 @@ impl Replica {
         read: &mut ReadPage<'_>,
     ) -> Result<(), ReplayError> {
         let reader = &mut Reader::new(record);
-        let header = reader.header()?;
+        let header = Header::decode(reader)?;
         self.newest_time = self.newest_time.max(header.time);
         let state = &mut self.state;
         match header.kind {

@@ -10,9 +10,11 @@ use std::collections::BTreeMap;
 
 use crate::record::Kind;
 use crate::record::catalog::CatalogRecord;
-use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
+use crate::record::image::{
+    Image, ImageContent, PagedLane, begin_counted, decode_page, finish_counted,
+};
 use crate::record::queue::QueueRecord;
-use crate::record::reader::Reader;
+use crate::record::reader::{Header, Reader};
 use crate::storage::page::read_page;
 use crate::{Lsn, QueueId, QueueSpec, ReadPage, ReplayError, Replica, VhostId};
 
@@ -43,7 +45,7 @@ impl Replica {
         read: &mut ReadPage<'_>,
     ) -> Result<u64, ReplayError> {
         let mut reader = Reader::new(record);
-        let header = reader.header()?;
+        let header = Header::decode(&mut reader)?;
         if header.kind == Kind::Pages {
             return self.load_pages(header.queue, &mut reader, read);
         }
@@ -86,10 +88,10 @@ impl Replica {
         reader: &mut Reader<'_>,
         read: &mut ReadPage<'_>,
     ) -> Result<u64, ReplayError> {
-        let (lane, count) = reader.paged_lane()?;
+        let (lane, count) = PagedLane::decode(reader)?;
         let (mut lost, mut bytes) = (0, Vec::new());
         for _ in 0..count {
-            let page = reader.page()?;
+            let page = decode_page(reader)?;
             let is_there = read(page.slot, &mut bytes);
             let Some(messages) = is_there.then(|| read_page(&bytes, page.head(id))).flatten()
             else {
@@ -149,7 +151,7 @@ pub fn inline_contents(
     out: &mut Vec<Vec<u8>>,
 ) -> Result<Inlined, ReplayError> {
     let mut reader = Reader::new(record);
-    let header = reader.header()?;
+    let header = Header::decode(&mut reader)?;
     let mut inlined = Inlined::default();
     if header.kind != Kind::Image {
         out.push(record.to_vec());
@@ -159,7 +161,7 @@ pub fn inline_contents(
     let mut count = 0;
     let mut content = Vec::new();
     for _ in 0..reader.u32()? {
-        let image = reader.image()?;
+        let image = Image::decode(&mut reader)?;
         let bytes = match image.content {
             ImageContent::Here { bytes, .. } => bytes,
             ImageContent::At { at, len } => {

@@ -3,13 +3,12 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use ahash::RandomState;
+use tanda_base::collections::{Chunks, IncrementalTable};
 
 use super::history::{History, NextAvailable};
 use super::rules::Rules;
 use crate::Millis;
 use crate::api::ids::QueueIndex;
-use crate::collections::chunks::Chunks;
-use crate::collections::table::IncrementalTable;
 use crate::state::queue::entries::NIL;
 
 /// Identifies a bucket: a throttle and the values of its key.

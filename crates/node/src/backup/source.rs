@@ -132,9 +132,7 @@ impl<D: Disk> BackupSource<D> {
 
     fn inline(&mut self, bare: &[u8]) -> Result<(), BackupError> {
         let (bodies, mut failed) = (&mut self.bodies, None);
-        let mut read = |at: tanda_engine::Lsn, len: u32, into: &mut Vec<u8>| match bodies
-            .read(Lsn(at.0), len)
-        {
+        let mut read = |at: Lsn, len: u32, into: &mut Vec<u8>| match bodies.read(at, len) {
             Ok(bytes) => {
                 into.clear();
                 into.extend_from_slice(&bytes);

@@ -16,13 +16,14 @@ pub(crate) mod validate;
 pub(crate) mod vhost_queues;
 pub(crate) mod vhosts;
 
+use tanda_base::collections::ChunkedDeque;
+
 use self::declare::remove::OnlyIf;
 use self::jobs::{Job, Work};
 use self::validate::{check_changes, check_declared_changes, check_spec};
 use super::Cx;
 use super::script::redrive::Redrive;
 use crate::api::ids::QueueIndex;
-use crate::collections::line::ChunkedDeque;
 use crate::record::catalog::CatalogRecord;
 use crate::record::queue::{DEAD_LETTER_SUFFIX, QueueRecord};
 use crate::{

@@ -5,8 +5,9 @@
 //! limit, which drops its oldest messages after each slice and may end up with a different next
 //! fairness key.
 
+use tanda_base::collections::ChunkedDeque;
+
 use crate::api::ids::QueueIndex;
-use crate::collections::line::ChunkedDeque;
 use crate::leader::Cx;
 use crate::state::queue::entries::Slot;
 use crate::{Engine, Millis, QueueId};

@@ -4,8 +4,9 @@
 //! deletion: settled entries are removed at the front, or swept once they are the majority. An
 //! entry may be stale or its slot reused, so readers must check that the consumer still holds it.
 
+use tanda_base::collections::ChunkedDeque;
+
 use crate::Millis;
-use crate::collections::line::ChunkedDeque;
 use crate::state::queue::entries::Slot;
 
 #[derive(Debug, Default)]

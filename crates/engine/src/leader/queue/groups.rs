@@ -1,9 +1,8 @@
 //! Ordering groups: only the head of each group can be delivered.
 
 use ahash::RandomState;
+use tanda_base::collections::{Chunks, IncrementalMap};
 
-use crate::collections::chunks::Chunks;
-use crate::collections::map::IncrementalMap;
 use crate::state::queue::entries::{Entries, NIL, Slot};
 
 /// A group: its head is ready, delayed or leased; the others wait behind it in position order.

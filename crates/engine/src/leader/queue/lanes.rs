@@ -5,13 +5,14 @@
 //! robin, counted in messages: a turn adds `weight * quantum`, a delivery costs 1, and an emptied
 //! lane leaves its ring and loses its deficit. Every step is O(1) in the number of keys.
 
+use tanda_base::collections::Chunks;
+
 use super::long_lane::{Fifo, PagedPart};
 use super::oldest::{Oldest, Subset};
 use super::returned::Returned;
 use super::rings::Ring;
 use super::widths::SizeClasses;
 use crate::EngineConfig;
-use crate::collections::chunks::Chunks;
 use crate::state::queue::entries::{Entries, NIL};
 use crate::state::queue::keys::{FairnessKey, FairnessKeys};
 

@@ -1,11 +1,10 @@
 //! Leases and their expiry times.
 
-use crate::collections::line::ChunkedDeque;
 use std::collections::BTreeSet;
 
 use ahash::RandomState;
+use tanda_base::collections::{ChunkedDeque, IncrementalMap};
 
-use crate::collections::map::IncrementalMap;
 use crate::state::queue::entries::{Entries, Location, Slot};
 use crate::{MessageId, Millis};
 

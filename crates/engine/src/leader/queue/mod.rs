@@ -41,10 +41,11 @@ use parking::Parking;
 use throttled::Throttled;
 use turns::Turns;
 
+use tanda_base::collections::IncrementalMap;
+
 use super::dead_letter::departures::{DeadLetterRules, PendingDeadLetters};
 use super::script::classify::next_try;
 use super::script::hooks::Hooks;
-use crate::collections::map::IncrementalMap;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entry, Flags, Location, NIL, Slot};
 use crate::state::queues::QueueRole;

@@ -7,9 +7,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use tanda_base::collections::Chunks;
+
 use super::long_lane::Fifo;
 use crate::Millis;
-use crate::collections::chunks::Chunks;
 use crate::state::queue::entries::{NIL, Slot};
 use crate::throttle::registry::Scope;
 

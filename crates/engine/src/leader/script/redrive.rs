@@ -1,11 +1,12 @@
 //! Redrives dead letters to their source queue, optionally through its script.
 
+use tanda_base::collections::ChunkedDeque;
+
 use super::claims::reclassified;
 use super::classify::{ClassifiedRecord, Faulted, NewValues};
 use super::reclassify::with_content;
 use super::{JOB_BYTES, JOB_CALLS, Purpose, classify, no_result};
 use crate::api::ids::QueueIndex;
-use crate::collections::line::ChunkedDeque;
 use crate::leader::Cx;
 use crate::leader::admin::jobs::{Job, SliceResult, Work};
 use crate::leader::delivery::moves::Move;

@@ -1,7 +1,7 @@
 use super::record::{encode_acl, encode_api_key, encode_revoked};
 use super::*;
 use crate::record::Kind;
-use crate::record::reader::Reader;
+use crate::record::reader::{Header, Reader};
 use crate::{ApiKeyHash, Caller, CredentialError, Millis, Permission, ReplayError};
 
 fn key(id: u64, secret: &str) -> ApiKey {
@@ -30,7 +30,7 @@ fn api_keys() -> ApiKeys {
 
 fn apply(api_keys: &mut ApiKeys, record: &[u8]) -> Result<(), ReplayError> {
     let mut reader = Reader::new(record);
-    let header = reader.header()?;
+    let header = Header::decode(&mut reader)?;
     if header.kind == Kind::ApiKey {
         return api_keys.apply_api_key(&mut reader);
     }

@@ -2,10 +2,8 @@
 //! for a window afterwards.
 
 use ahash::RandomState;
+use tanda_base::collections::{ChunkedDeque, Chunks, IncrementalTable};
 
-use crate::collections::chunks::Chunks;
-use crate::collections::line::ChunkedDeque;
-use crate::collections::table::IncrementalTable;
 use crate::record::image::KeyImage;
 use crate::{MessageId, Millis};
 

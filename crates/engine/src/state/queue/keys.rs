@@ -4,10 +4,9 @@
 use std::collections::VecDeque;
 
 use ahash::RandomState;
+use tanda_base::collections::{Chunks, IncrementalTable};
 
 use super::entries::NIL;
-use crate::collections::chunks::Chunks;
-use crate::collections::table::IncrementalTable;
 use crate::record::image::PagedLane;
 use crate::storage::page_ref::PageRef;
 

@@ -13,6 +13,7 @@ pub(crate) mod unclassified;
 use std::collections::BTreeMap;
 
 use ahash::RandomState;
+use tanda_base::collections::IncrementalMap;
 
 use self::column::Column;
 use self::dedup::Dedup;
@@ -22,7 +23,6 @@ use self::snapshot::{Generation, Images};
 use self::transient::TransientBodies;
 use self::unclassified::Unclassified;
 use super::queues::UNNAMED;
-use crate::collections::map::IncrementalMap;
 use crate::record::queue::{Identity, Role};
 use crate::{Millis, QueueConfig, ReplayError};
 

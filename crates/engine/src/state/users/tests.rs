@@ -3,7 +3,7 @@ use super::record::{
 };
 use super::*;
 use crate::record::Kind;
-use crate::record::reader::Reader;
+use crate::record::reader::{Header, Reader};
 use crate::{Millis, PasswordHash, ReplayError, TopicPermissions, UserId, VhostPermissions};
 
 fn user(id: u64, name: &str) -> User {
@@ -28,7 +28,7 @@ fn all() -> VhostPermissions {
 
 fn apply(users: &mut Users, record: &[u8]) -> Result<(), ReplayError> {
     let mut reader = Reader::new(record);
-    let header = reader.header()?;
+    let header = Header::decode(&mut reader)?;
     if header.kind == Kind::User {
         return users.apply_user(&mut reader);
     }

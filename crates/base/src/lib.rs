@@ -1,0 +1,12 @@
+//! Types shared by the engine, the key-value store and the write-ahead log: time, ids, the
+//! primitives of the record encoding, and incrementally resized collections.
+//!
+//! Nothing here knows about queues, keys or protocols.
+
+pub mod collections;
+pub mod encode;
+mod ids;
+mod reader;
+
+pub use ids::{ConnId, Lsn, Millis, ReplyTo, VhostId};
+pub use reader::{Reader, ReplayError};
