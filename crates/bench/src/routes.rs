@@ -7,9 +7,10 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ContentRead, Destination, Engine,
-    EngineConfig, Event, ExchangeSpec, Form, Journal, Lsn, Millis, Output, PageSlot, PublishBatch,
-    PublishItem, PublishResult, Replica, ReplyTo, Request, Span, SubId, VhostId, WatchSpec,
+    AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ConnRequest, ContentRead,
+    Destination, Engine, EngineConfig, Event, ExchangeSpec, Form, Journal, Lsn, Millis, Output,
+    PageSlot, PublishBatch, PublishItem, PublishResult, QueueEvent, QueueRequest, Replica, ReplyTo,
+    Request, Span, SubId, VhostId, WatchEvent, WatchRequest, WatchSpec,
 };
 use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 
@@ -200,7 +201,7 @@ impl Bench {
             outbound_bytes_max: u64::MAX,
             subscriptions_max: 1,
         };
-        self.handle(Request::Connect { conn, limits });
+        self.handle(Request::Conn(conn, ConnRequest::Connect(limits)));
         let spec = Box::new(WatchSpec {
             vhost: VhostId::DEFAULT,
             exchange: exchange.to_owned(),
@@ -208,8 +209,11 @@ impl Bench {
             buffer: u32::MAX,
         });
         let sub = SubId { conn, token };
-        match self.handle(Request::Watch { sub, spec }).map(|it| it.event) {
-            Some(Event::Watching { result: Ok(()), .. }) => Ok(()),
+        match self
+            .handle(Request::Watch(sub, WatchRequest::Start(spec)))
+            .map(|it| it.event)
+        {
+            Some(Event::Watch(_, WatchEvent::Started(Ok(())))) => Ok(()),
             other => Err(BenchError::Protocol(format!("{other:?}"))),
         }
     }
@@ -288,12 +292,9 @@ impl Bench {
         let begin = Instant::now();
         while begin.elapsed().as_millis() < 100 {
             let batch = batch.clone();
-            let output = self.handle(Request::Publish {
-                reply: REPLY,
-                batch,
-            });
+            let output = self.handle(Request::Queue(REPLY, QueueRequest::Publish(batch)));
             match output.map(|output| output.event) {
-                Some(Event::Published { results, .. })
+                Some(Event::Queue(_, QueueEvent::Published(results)))
                     if results.iter().all(|it| {
                         matches!(it, PublishResult::Unroutable | PublishResult::Sent { .. })
                     }) => {}

@@ -46,14 +46,18 @@ pub use api::explanation::{MessageStatus, QueueExplanation};
 pub use api::ids::{
     ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId,
 };
-pub use api::output::{DeliveryBatch, DeliveryItem, Event, Output, SubscriptionEnd};
+pub use api::output::{
+    DeliveryBatch, DeliveryItem, Event, Output, QueueEvent, SubscriptionEnd, WatchEvent,
+};
 pub use api::policy::{AmqpOverflow, AmqpPolicy, QueueKind};
 pub use api::publish::{PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget};
 pub use api::queue_config::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey, Ordering,
     Overflow, QueueChanges, QueueConfig, QueueSpec, RetryPolicy, ScriptFailure,
 };
-pub use api::request::{ConnLimits, Request};
+pub use api::request::{
+    ConnLimits, ConnRequest, KvInput, QueueRequest, Request, SubRequest, WatchRequest,
+};
 pub use api::script::{
     CallContent, Classification, Decision, EnqueueCall, FailureCall, FailureReason, QueueScripts,
     ScriptFault, ScriptJob, ScriptOutcome, ScriptTask,

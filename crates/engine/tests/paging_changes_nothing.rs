@@ -8,9 +8,10 @@
 
 use crate::harness::{CONN, Harness, Msg, batch, delivered_ids};
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, DeliveryBatch, EngineConfig, Event, LeaseMode, MaxLength,
-    MessageId, Output, Overflow, QueueChanges, QueueCounts, QueueSpec, Reclassify, ReplyTo,
-    Request, ScriptFailure, Settlement, Span, SubId, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, EngineConfig, Event, LeaseMode,
+    MaxLength, MessageId, Output, Overflow, QueueChanges, QueueCounts, QueueEvent, QueueRequest,
+    QueueSpec, Reclassify, ReplyTo, Request, ScriptFailure, Settlement, Span, SubId, SubRequest,
+    VhostId,
 };
 
 struct Random(u64);
@@ -272,7 +273,7 @@ fn classify(h: &mut Harness, messages: &[Msg]) -> Vec<Output> {
     let conn = CONN;
     let reply = ReplyTo { conn, token: 1 };
     let batch = batch(messages);
-    let mut out = h.handle(Request::Publish { reply, batch });
+    let mut out = h.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
     out.extend(h.run_scripts());
     out
 }
@@ -302,7 +303,7 @@ fn redrive(h: &mut Harness, name: &str, count: u64) -> AdminReply {
 
 /// Discards the outputs produced before the restart.
 fn disconnect_and_restart(h: &mut Harness, conn: ConnId, passes: usize) {
-    h.handle(Request::Disconnect { conn });
+    h.handle(Request::Conn(conn, ConnRequest::Disconnect));
     for _ in 0..passes {
         let more = h.engine.run(h.now, &mut h.journal, &mut Vec::new());
         h.engine.assert_invariants();
@@ -346,7 +347,7 @@ fn see(h: &mut Harness, step: &Step) -> Seen {
         Step::Classify(messages) => {
             out = classify(h, messages);
             let answers = out.iter().filter_map(|output| match &output.event {
-                Event::Published { results, .. } => Some(results),
+                Event::Queue(_, QueueEvent::Published(results)) => Some(results),
                 _ => None,
             });
             format!("{:?}", answers.collect::<Vec<_>>())
@@ -359,7 +360,7 @@ fn see(h: &mut Harness, step: &Step) -> Seen {
             String::new()
         }
         Step::Disconnect(conn) => {
-            out = h.handle(Request::Disconnect { conn: *conn });
+            out = h.handle(Request::Conn(*conn, ConnRequest::Disconnect));
             String::new()
         }
         Step::DisconnectAndRestart(conn, passes) => {
@@ -367,10 +368,7 @@ fn see(h: &mut Harness, step: &Step) -> Seen {
             String::new()
         }
         Step::Grant(sub, credit) => {
-            out = h.handle(Request::Grant {
-                sub: *sub,
-                credit: *credit,
-            });
+            out = h.handle(Request::Sub(*sub, SubRequest::Grant(*credit)));
             String::new()
         }
         Step::Redrive(name, count) => format!("{:?}", redrive(h, name, *count)),

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use crate::harness::{Harness, Msg, delivered_ids, deliveries};
 use tanda_engine::{
-    AdminReply, AdminRequest, Backoff, ConnId, DeliveryDurability, EngineConfig, Event, KeyKind,
-    KeyPart, LeaseMode, MessageId, MissingOrderingKey, Ordering, Output, PublishResult,
-    QueueChanges, QueueSpec, Request, Settlement, Span, SubId, VhostId,
+    AdminReply, AdminRequest, Backoff, ConnId, ConnRequest, DeliveryDurability, EngineConfig,
+    Event, KeyKind, KeyPart, LeaseMode, MessageId, MissingOrderingKey, Ordering, Output,
+    PublishResult, QueueChanges, QueueSpec, Request, Settlement, Span, SubId, SubRequest, VhostId,
 };
 
 struct Random(u64);
@@ -248,7 +248,8 @@ impl World {
                 self.h.engine.assert_invariants();
             }
         }
-        self.h.handle(Request::Disconnect { conn: sub.conn });
+        self.h
+            .handle(Request::Conn(sub.conn, ConnRequest::Disconnect));
     }
 
     fn admin(&mut self) {
@@ -315,12 +316,10 @@ impl World {
         }
         for sub in self.subs.clone() {
             let conn = sub.conn;
-            self.h.handle(Request::Drained {
-                conn,
-                bytes: 1 << 20,
-            });
+            self.h
+                .handle(Request::Conn(conn, ConnRequest::Drained(1 << 20)));
             if self.random.chance(50) {
-                self.h.handle(Request::Grant { sub, credit: 1 });
+                self.h.handle(Request::Sub(sub, SubRequest::Grant(1)));
             }
         }
         let out = self.h.run();
@@ -373,10 +372,10 @@ impl World {
                 }
             }
             let out = self.h.advance(200);
-            self.h.handle(Request::Drained {
-                conn: crate::harness::CONN,
-                bytes: 1 << 30,
-            });
+            self.h.handle(Request::Conn(
+                crate::harness::CONN,
+                ConnRequest::Drained(1 << 30),
+            ));
             for (_, batch) in deliveries(&out) {
                 let ids: Vec<_> = batch.items.iter().map(|item| item.id).collect();
                 for id in &ids {

@@ -10,9 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::harness::{CONN, Harness, Msg, batch, settle_batch};
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, Event, KeyKind, KeyPart, MessageId, Millis, Ordering, Output,
-    PublishResult, QueueChanges, QueueSpec, Reclassify, ReplyTo, Request, ScriptFailure, ScriptJob,
-    ScriptOutcome, Settlement, Span, SubId, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, Event, KeyKind, KeyPart, MessageId, Millis,
+    Ordering, Output, PublishResult, QueueChanges, QueueEvent, QueueRequest, QueueSpec, Reclassify,
+    ReplyTo, Request, ScriptFailure, ScriptJob, ScriptOutcome, Settlement, Span, SubId, SubRequest,
+    VhostId,
 };
 
 struct Random(u64);
@@ -122,7 +123,7 @@ impl World {
     fn see(&mut self, out: &[Output]) {
         for output in out {
             match &output.event {
-                Event::Published { token, results } => {
+                Event::Queue(token, QueueEvent::Published(results)) => {
                     let queues = self.asked.remove(token).expect("one answer");
                     for (queue, result) in queues.into_iter().zip(results) {
                         if let PublishResult::Stored(id) = result {
@@ -130,7 +131,7 @@ impl World {
                         }
                     }
                 }
-                Event::Delivery { batch, .. } => {
+                Event::Queue(_, QueueEvent::Delivery(batch)) => {
                     for item in &batch.items {
                         assert!(!self.acked.contains(&item.id), "{} again", item.id);
                         self.held.push((batch.queue.to_string(), item.id));
@@ -189,7 +190,7 @@ impl World {
         self.asked.insert(token, queues);
         let reply = ReplyTo { conn: CONN, token };
         let batch = batch(&messages);
-        self.handle(Request::Publish { reply, batch });
+        self.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
     }
 
     fn settle(&mut self) {
@@ -211,10 +212,13 @@ impl World {
         let token = self.h.token();
         let reply = ReplyTo { conn: CONN, token };
         let batch = settle_batch(&queue, &[(id, settlement)]);
-        let out = self.h.handle(Request::Settle { reply, batch });
-        let ok = out.iter().any(
-            |it| matches!(&it.event, Event::Settled { results, .. } if results[0] == Ok(Millis(0))),
-        );
+        let out = self
+            .h
+            .handle(Request::Queue(reply, QueueRequest::Settle(batch)));
+        let ok = out.iter().any(|it| {
+            matches!(&it.event, Event::Queue(_, QueueEvent::Settled(results))
+                if results[0] == Ok(Millis(0)))
+        });
         if ack && ok {
             self.acked.insert(id);
             if queue == "strict" {
@@ -252,7 +256,7 @@ impl World {
         self.subs.push(sub);
         if self.subs.len() > 6 {
             let conn = self.subs.remove(0).conn;
-            self.handle(Request::Disconnect { conn });
+            self.handle(Request::Conn(conn, ConnRequest::Disconnect));
         }
     }
 
@@ -331,7 +335,7 @@ impl World {
             _ => self.h.now = self.h.now.after_ms(self.random.below(700)),
         }
         if let Some(sub) = self.subs.last().copied() {
-            self.handle(Request::Grant { sub, credit: 1 });
+            self.handle(Request::Sub(sub, SubRequest::Grant(1)));
         }
         if self.random.chance(70) {
             self.run();
@@ -388,7 +392,8 @@ impl World {
             self.see(&out);
             let conn = CONN;
             let bytes = 1 << 30;
-            self.h.handle(Request::Drained { conn, bytes });
+            self.h
+                .handle(Request::Conn(conn, ConnRequest::Drained(bytes)));
             for (queue, id) in core::mem::take(&mut self.held) {
                 self.h.ack(&queue, &[id]);
                 assert!(self.acked.insert(id), "{id} twice");

@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::harness::{CONN, Harness, Msg, batch, deliveries, settle_batch};
 use tanda_engine::{
-    AdminReply, AdminRequest, Backoff, ConnId, DeliveryBatch, DeliveryDurability, EngineConfig,
-    Event, KeyKind, KeyPart, LeaseMode, Lsn, MaxLength, MessageId, MessageStatus,
-    MissingThrottleKey, Moved, Ordering, Output, Overflow, PublishResult, QueueChanges, QueueSpec,
-    Rebalancing, Reclassify, ReplyTo, Request, ScriptJob, SegmentUse, Settlement, Span, SubId,
-    SubscribeSpec, SurvivorCursor, ThrottleLimit, ThrottleSpec, VhostId,
+    AdminReply, AdminRequest, Backoff, ConnId, ConnRequest, DeliveryBatch, DeliveryDurability,
+    EngineConfig, Event, KeyKind, KeyPart, LeaseMode, Lsn, MaxLength, MessageId, MessageStatus,
+    MissingThrottleKey, Moved, Ordering, Output, Overflow, PublishResult, QueueChanges, QueueEvent,
+    QueueRequest, QueueSpec, Rebalancing, Reclassify, ReplyTo, Request, ScriptJob, SegmentUse,
+    Settlement, Span, SubId, SubRequest, SubscribeSpec, SurvivorCursor, ThrottleLimit,
+    ThrottleSpec, VhostId,
 };
 
 struct Random(u64);
@@ -226,7 +227,7 @@ impl World {
 
     fn take(&mut self, out: &[Output]) {
         for output in out {
-            if let Event::Published { results, .. } = &output.event {
+            if let Event::Queue(_, QueueEvent::Published(results)) = &output.event {
                 self.ids
                     .extend(results.iter().filter_map(|result| match result {
                         PublishResult::Stored(id) => Some(*id),
@@ -236,7 +237,7 @@ impl World {
                         | PublishResult::Refused(_) => None,
                     }));
             }
-            let Event::Delivery { batch, .. } = &output.event else {
+            let Event::Queue(_, QueueEvent::Delivery(batch)) = &output.event else {
                 continue;
             };
             if self.random.chance(10) {
@@ -306,7 +307,9 @@ impl World {
             conn: CONN,
             token: 9,
         };
-        let out = self.h.handle(Request::Publish { reply, batch });
+        let out = self
+            .h
+            .handle(Request::Queue(reply, QueueRequest::Publish(batch)));
         self.take(&out);
     }
 
@@ -370,7 +373,8 @@ impl World {
                 conn: CONN,
                 token: 9,
             };
-            self.h.handle(Request::Settle { reply, batch });
+            self.h
+                .handle(Request::Queue(reply, QueueRequest::Settle(batch)));
             if matches!(settlement, Settlement::Extend { .. }) {
                 self.held.push((queue, id));
             }
@@ -425,7 +429,7 @@ impl World {
             h.engine.undelivered(now, &mut h.journal, sub.conn, &batch);
         }
         h.release_unless_held(&mut others);
-        h.handle(Request::Disconnect { conn: sub.conn });
+        h.handle(Request::Conn(sub.conn, ConnRequest::Disconnect));
         self.take(&others);
     }
 
@@ -491,7 +495,7 @@ impl World {
 
     fn forget_ended_subs(&mut self, out: &[Output]) {
         for output in out {
-            if let Event::SubscriptionEnded { token, .. } = output.event {
+            if let Event::Queue(token, QueueEvent::SubscriptionEnded(_)) = output.event {
                 self.subs
                     .retain(|sub| (sub.conn, sub.token) != (output.conn, token));
             }
@@ -519,9 +523,10 @@ impl World {
         for sub in self.subs.clone() {
             let conn = sub.conn;
             let bytes = 1 << 20;
-            self.h.handle(Request::Drained { conn, bytes });
+            self.h
+                .handle(Request::Conn(conn, ConnRequest::Drained(bytes)));
             if self.random.chance(40) {
-                self.h.handle(Request::Grant { sub, credit: 1 });
+                self.h.handle(Request::Sub(sub, SubRequest::Grant(1)));
             }
         }
         if self.random.chance(80) {
@@ -593,7 +598,8 @@ impl World {
     /// could know them first and end its throttle windows earlier than a replay does.
     fn record_release_times(&mut self) {
         for sub in core::mem::take(&mut self.subs) {
-            self.h.handle(Request::Disconnect { conn: sub.conn });
+            self.h
+                .handle(Request::Conn(sub.conn, ConnRequest::Disconnect));
         }
         let out = self.h.advance(200);
         self.take(&out);
@@ -688,10 +694,10 @@ fn observe_throttles(h: &mut Harness) -> Vec<String> {
         }
     }
     for sub in subs {
-        h.handle(Request::Unsubscribe {
+        h.handle(Request::Sub(
             sub,
-            held: tanda_engine::Held::Requeue,
-        });
+            SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+        ));
     }
     seen
 }
@@ -775,10 +781,7 @@ fn drain(h: &mut Harness, names: &[String], (fast, places): Of<'_>, seen: &mut V
     for step in 0..30 {
         let out = h.advance(if step == 0 { 0 } else { 60 });
         let conn = CONN;
-        h.handle(Request::Drained {
-            conn,
-            bytes: 1 << 30,
-        });
+        h.handle(Request::Conn(conn, ConnRequest::Drained(1 << 30)));
         let mut lines = Vec::new();
         for (_, batch) in deliveries(&out) {
             for item in &batch.items {

@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 
 use crate::harness::{Harness, Msg};
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, DeliveryDurability, EngineConfig, Event, KeyKind,
-    KeyPart, LeaseMode, MessageId, Millis, MissingOrderingKey, MissingThrottleKey, Ordering,
-    Output, QueueSpec, ReplyTo, Request, Settlement, Span, SubId, SubscribeSpec, ThrottleLimit,
-    ThrottleSpec, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryDurability, EngineConfig,
+    Event, KeyKind, KeyPart, LeaseMode, MessageId, Millis, MissingOrderingKey, MissingThrottleKey,
+    Ordering, Output, QueueEvent, QueueSpec, ReplyTo, Request, Settlement, Span, SubId, SubRequest,
+    SubscribeSpec, ThrottleLimit, ThrottleSpec, VhostId,
 };
 
 struct Rng(u64);
@@ -130,7 +130,7 @@ impl World {
     fn keep(&mut self, out: Vec<Output>) {
         let held = out.into_iter();
         self.held
-            .extend(held.filter(|it| matches!(it.event, Event::Delivery { .. })));
+            .extend(held.filter(|it| matches!(it.event, Event::Queue(_, QueueEvent::Delivery(_)))));
     }
 
     fn run(&mut self) {
@@ -168,7 +168,8 @@ impl World {
             outbound_bytes_max: 1 << 30,
             subscriptions_max: 8,
         };
-        self.h.handle(Request::Connect { conn, limits });
+        self.h
+            .handle(Request::Conn(conn, ConnRequest::Connect(limits)));
         let spec = SubscribeSpec {
             queue: queue.to_owned(),
             credit,
@@ -189,12 +190,13 @@ impl World {
         self.held = kept;
         let gone: Vec<Output> = gone;
         for output in gone {
-            if let Event::Delivery { batch, .. } = &output.event {
+            if let Event::Queue(_, QueueEvent::Delivery(batch)) = &output.event {
                 let (now, h) = (self.h.now, &mut self.h);
                 h.engine.undelivered(now, &mut h.journal, sub.conn, batch);
             }
         }
-        self.h.handle(Request::Disconnect { conn: sub.conn });
+        self.h
+            .handle(Request::Conn(sub.conn, ConnRequest::Disconnect));
     }
 
     /// Releases the oldest deliveries.
@@ -204,7 +206,7 @@ impl World {
         self.h.release(&mut out);
         let now = self.h.now;
         for output in out {
-            let Event::Delivery { batch, .. } = output.event else {
+            let Event::Queue(_, QueueEvent::Delivery(batch)) = output.event else {
                 continue;
             };
             for item in &batch.items {
@@ -250,7 +252,7 @@ impl World {
             5 if !self.subs.is_empty() => {
                 let at = self.index(self.subs.len() as u64);
                 let sub = self.subs[at];
-                self.h.handle(Request::Grant { sub, credit: 3 });
+                self.h.handle(Request::Sub(sub, SubRequest::Grant(3)));
             }
             6 => self.h.take_snapshot(),
             7 if self.rng.below(4) == 0 => {
@@ -303,7 +305,7 @@ impl World {
             let ids: Vec<_> = out
                 .iter()
                 .filter_map(|it| match &it.event {
-                    Event::Delivery { batch, .. } => Some(batch),
+                    Event::Queue(_, QueueEvent::Delivery(batch)) => Some(batch),
                     _ => None,
                 })
                 .flat_map(|batch| batch.items.iter().map(|item| item.id))

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use tanda_engine::{
     AdminReply, AdminRequest, DeclaredQueue, DeliveryBatch, DeliveryItem, Event, Form, Got,
-    MessageId, PublishError, PublishResult, QueueId, Request, SubscribeError, SubscriptionEnd,
-    TopologyCode, TopologyError, VhostId,
+    MessageId, PublishError, PublishResult, QueueEvent, QueueId, QueueRequest, Request, SubRequest,
+    SubscribeError, SubscriptionEnd, TopologyCode, TopologyError, VhostId,
 };
 
 use crate::script::Script;
@@ -77,56 +77,42 @@ fn results(script: &mut Script<'_>, count: usize) -> Vec<PublishResult> {
 /// Generates a response, if the request has one.
 pub(crate) fn answer(script: &mut Script<'_>, request: &Request) -> Option<Event> {
     Some(match request {
-        Request::Publish { reply, batch } => Event::Published {
-            token: reply.token,
-            results: results(script, batch.items.len()),
-        },
-        Request::Settle { reply, .. } => Event::Settled {
-            token: reply.token,
-            results: Vec::new(),
-        },
-        Request::Subscribe { sub, .. } => match script.byte() {
-            0..=200 => Event::Subscribed {
-                token: sub.token,
-                consumer: 1,
-            },
-            _ => Event::SubscribeFailed {
-                token: sub.token,
-                error: SubscribeError::QueueNotFound,
-            },
+        Request::Queue(reply, QueueRequest::Publish(batch)) => Event::Queue(
+            reply.token,
+            QueueEvent::Published(results(script, batch.items.len())),
+        ),
+        Request::Queue(reply, QueueRequest::Settle(_)) => {
+            Event::Queue(reply.token, QueueEvent::Settled(Vec::new()))
+        }
+        Request::Sub(sub, SubRequest::Subscribe(_)) => match script.byte() {
+            0..=200 => Event::Queue(sub.token, QueueEvent::Subscribed(1)),
+            _ => Event::Queue(
+                sub.token,
+                QueueEvent::SubscribeFailed(SubscribeError::QueueNotFound),
+            ),
         },
         Request::Admin { reply: to, request } => Event::Admin {
             token: to.token,
             reply: Box::new(reply(script, request)),
         },
-        Request::Get { reply, .. } => {
+        Request::Queue(reply, QueueRequest::Get(_)) => {
             let batch = (script.byte() > 50).then(|| deliveries(script, 1));
-            Event::Got {
-                token: reply.token,
-                result: Ok(Got {
+            Event::Queue(
+                reply.token,
+                QueueEvent::Got(Ok(Got {
                     batch,
                     remaining: 3,
-                }),
-            }
+                })),
+            )
         }
-        Request::Transaction { reply, publish, .. } => Event::Committed {
-            token: reply.token,
-            published: results(script, publish.items.len()),
-            settled: Vec::new(),
-        },
-        Request::Connect { .. }
-        | Request::Disconnect { .. }
-        | Request::Drained { .. }
-        | Request::Grant { .. }
-        | Request::Unsubscribe { .. }
-        | Request::Pool { .. }
-        | Request::Keys { .. }
-        | Request::CancelWait { .. }
-        | Request::KeysUndelivered { .. }
-        | Request::GotUndelivered { .. }
-        | Request::Watch { .. }
-        | Request::Unwatch { .. }
-        | Request::WatchDrained { .. }
+        Request::Queue(reply, QueueRequest::Transaction(publish, _)) => Event::Queue(
+            reply.token,
+            QueueEvent::Committed(results(script, publish.items.len()), Vec::new()),
+        ),
+        Request::Conn(..)
+        | Request::Sub(_, SubRequest::Grant(_) | SubRequest::Unsubscribe(_))
+        | Request::Kv(..)
+        | Request::Watch(..)
         | Request::ScriptDone { .. } => return None,
     })
 }
@@ -138,32 +124,22 @@ pub(crate) fn any(script: &mut Script<'_>, token: u32) -> Event {
         reply: Box::new(reply),
     };
     match script.byte() % 10 {
-        0 => Event::Published {
+        0 => Event::Queue(token, QueueEvent::Published(results(script, 2))),
+        1 => Event::Queue(token, QueueEvent::Subscribed(1)),
+        2 => Event::Queue(
             token,
-            results: results(script, 2),
-        },
-        1 => Event::Subscribed { token, consumer: 1 },
-        2 => Event::SubscribeFailed {
+            QueueEvent::SubscribeFailed(SubscribeError::AccessRefused("no".to_owned())),
+        ),
+        3 => Event::Queue(
             token,
-            error: SubscribeError::AccessRefused("no".to_owned()),
-        },
-        3 => Event::SubscriptionEnded {
+            QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted),
+        ),
+        4 => Event::Queue(
             token,
-            reason: SubscriptionEnd::QueueDeleted,
-        },
-        4 => Event::SubscriptionEnded {
-            token,
-            reason: SubscriptionEnd::AckTimedOut { timeout_ms: 9 },
-        },
-        5 => Event::Committed {
-            token,
-            published: results(script, 1),
-            settled: Vec::new(),
-        },
-        6 => Event::Got {
-            token,
-            result: Ok(Got::default()),
-        },
+            QueueEvent::SubscriptionEnded(SubscriptionEnd::AckTimedOut { timeout_ms: 9 }),
+        ),
+        5 => Event::Queue(token, QueueEvent::Committed(results(script, 1), Vec::new())),
+        6 => Event::Queue(token, QueueEvent::Got(Ok(Got::default()))),
         7 => admin(declared(script, "q")),
         8 => admin(AdminReply::Bound(Err(error(script)))),
         _ => Event::StorageFailed { token },

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
-use tanda_engine::{ConnId, Event, Millis, Request};
+use tanda_engine::{ConnId, ConnRequest, Event, KvInput, Millis, QueueEvent, Request, WatchEvent};
 use tanda_session::Session;
 use tanda_session::login::{Identity, LoginError, Unrestricted};
 
@@ -87,7 +87,8 @@ impl<D: Dialect> Driven<D> {
     }
 
     pub(crate) fn event(&mut self, mut event: Event) {
-        if let Event::Subscribed { token, .. } | Event::Watching { token, .. } = &event
+        if let Event::Queue(token, QueueEvent::Subscribed(_))
+        | Event::Watch(token, WatchEvent::Started(_)) = &event
             && self.consumers.len() < TOKENS_MAX
         {
             self.consumers.push(*token);
@@ -118,7 +119,7 @@ impl<D: Dialect> Driven<D> {
         let token = self.token(script);
         let count = 1 + script.pick(5);
         let batch = answers::deliveries(script, count);
-        self.event(Event::Delivery { token, batch });
+        self.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     }
 
     pub(crate) fn token(&self, script: &mut Script<'_>) -> u32 {
@@ -196,18 +197,19 @@ impl<D: Dialect> Driven<D> {
 
     fn on_request(&mut self, request: Request) {
         let before = self.phase;
-        if matches!(request, Request::Connect { conn: CONN, .. }) {
+        if matches!(request, Request::Conn(CONN, ConnRequest::Connect(_))) {
             assert_eq!(before, ConnPhase::Nothing, "{request:?}");
             self.phase = ConnPhase::Connect;
         } else {
             let gives_back = matches!(
                 request,
-                Request::KeysUndelivered { .. } | Request::GotUndelivered { .. }
+                Request::Kv(_, KvInput::Undelivered(..))
+                    | Request::Conn(_, ConnRequest::GotUndelivered(_))
             );
             let after = gives_back && before == ConnPhase::Disconnect;
             assert!(before == ConnPhase::Connect || after, "{request:?}");
         }
-        if matches!(request, Request::Disconnect { conn: CONN }) {
+        if matches!(request, Request::Conn(CONN, ConnRequest::Disconnect)) {
             self.phase = ConnPhase::Disconnect;
         }
         if self.pending.len() < TOKENS_MAX {

@@ -12,9 +12,10 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, EngineConfig, Event, LeaseMode, MessageId,
-    Millis, PublishBatch, PublishItem, PublishTarget, QueueSpec, ReplyTo, Request, SettleBatch,
-    SettleItem, SettleQueue, Settlement, Span, SubId, SubscribeSpec, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, EngineConfig, Event, LeaseMode,
+    MessageId, Millis, PublishBatch, PublishItem, PublishTarget, QueueEvent, QueueRequest,
+    QueueSpec, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId,
+    SubRequest, SubscribeSpec, VhostId,
 };
 use tanda_node::{Node, NodeConfig};
 use tanda_wal::mem_disk::MemDisk;
@@ -155,7 +156,7 @@ impl World {
             outbound_bytes_max: 64 << 20,
             subscriptions_max: 100,
         };
-        world.handle(Request::Connect { conn: CONN, limits });
+        world.handle(Request::Conn(CONN, ConnRequest::Connect(limits)));
         world
     }
 
@@ -233,7 +234,7 @@ impl World {
             ..PublishBatch::default()
         };
         let reply = self.reply();
-        self.handle(Request::Publish { reply, batch });
+        self.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
     }
 
     fn subscribe(&mut self, credit: u32) {
@@ -246,14 +247,14 @@ impl World {
             ..SubscribeSpec::default()
         };
         let sub = SubId { conn: CONN, token };
-        self.handle(Request::Subscribe { sub, spec });
+        self.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
     }
 
     /// Acks the deliveries and returns their message numbers.
     fn ack(&mut self) -> Vec<u64> {
         let (mut numbers, mut ids) = (Vec::new(), Vec::<MessageId>::new());
         for (_, event) in core::mem::take(&mut self.events) {
-            let Event::Delivery { batch, .. } = event else {
+            let Event::Queue(_, QueueEvent::Delivery(batch)) = event else {
                 continue;
             };
             for item in &batch.items {
@@ -273,7 +274,7 @@ impl World {
             ..SettleBatch::default()
         };
         let reply = self.reply();
-        self.handle(Request::Settle { reply, batch });
+        self.handle(Request::Queue(reply, QueueRequest::Settle(batch)));
         self.run_until_idle();
         numbers
     }
@@ -293,18 +294,9 @@ impl World {
         let replies = core::mem::take(&mut self.events).into_iter();
         let mut stats = replies.filter_map(|(_, event)| match event {
             Event::Admin { reply, .. } => Some(*reply),
-            Event::Committed { .. }
-            | Event::Keys { .. }
-            | Event::Watching { .. }
-            | Event::Watched { .. }
-            | Event::WatchEnded { .. }
-            | Event::Got { .. }
-            | Event::Published { .. }
-            | Event::Settled { .. }
-            | Event::Subscribed { .. }
-            | Event::SubscribeFailed { .. }
-            | Event::Delivery { .. }
-            | Event::SubscriptionEnded { .. }
+            Event::Queue(..)
+            | Event::Kv { .. }
+            | Event::Watch(..)
             | Event::StorageFailed { .. } => None,
         });
         match stats.next() {

@@ -12,7 +12,8 @@ use std::collections::vec_deque;
 
 use hashbrown::HashMap;
 use tanda_engine::{
-    AdminReply, ConnId, DeliveryBatch, DeliveryItem, Event, KvReply, Lsn, Output, SubId, VhostId,
+    AdminReply, ConnId, DeliveryBatch, DeliveryItem, Event, KvReply, Lsn, Output, QueueEvent,
+    SubId, VhostId, WatchEvent,
 };
 
 /// Fixed seeds: the map is never iterated, its keys are the broker's own numbers.
@@ -198,26 +199,24 @@ impl EffectQueue {
 /// Whether the event must stay in order with the connection's other ordered events.
 pub(crate) const fn is_ordered(event: &Event) -> bool {
     match event {
-        Event::Delivery { .. }
-        | Event::Got { .. }
-        | Event::Subscribed { .. }
-        | Event::SubscriptionEnded { .. }
-        | Event::Watching { .. }
-        | Event::Watched { .. }
-        | Event::WatchEnded { .. } => true,
-        Event::Committed { .. }
-        | Event::Published { .. }
-        | Event::Settled { .. }
-        | Event::SubscribeFailed { .. }
-        | Event::Admin { .. }
-        | Event::Keys { .. }
-        | Event::StorageFailed { .. } => false,
+        Event::Queue(_, event) => match event {
+            QueueEvent::Delivery(_)
+            | QueueEvent::Got(_)
+            | QueueEvent::Subscribed(_)
+            | QueueEvent::SubscriptionEnded(_) => true,
+            QueueEvent::Committed(..)
+            | QueueEvent::Published(_)
+            | QueueEvent::Settled(_)
+            | QueueEvent::SubscribeFailed(_) => false,
+        },
+        Event::Watch(..) => true,
+        Event::Admin { .. } | Event::Kv { .. } | Event::StorageFailed { .. } => false,
     }
 }
 
 /// Whether the event is a delivery to the subscription `sub_token`.
 pub(crate) fn is_delivery_to(event: &Event, sub_token: u32) -> bool {
-    matches!(event, Event::Delivery { token, .. } if *token == sub_token)
+    matches!(event, Event::Queue(token, QueueEvent::Delivery(_)) if *token == sub_token)
 }
 
 /// The payload of an unsent event, to be returned to the engine.
@@ -234,9 +233,9 @@ pub(crate) enum Undelivered {
 /// Extracts the payload that must be returned if `event` is not sent.
 pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
     match event {
-        Event::Delivery { batch, .. } => Some(Undelivered::Messages(batch)),
-        Event::Got { result, .. } => result.ok()?.batch.map(Undelivered::Messages),
-        Event::Keys {
+        Event::Queue(_, QueueEvent::Delivery(batch)) => Some(Undelivered::Messages(batch)),
+        Event::Queue(_, QueueEvent::Got(result)) => result.ok()?.batch.map(Undelivered::Messages),
+        Event::Kv {
             token,
             vhost,
             result,
@@ -248,15 +247,16 @@ pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
                 answer,
             })
         }
-        Event::Published { .. }
-        | Event::Settled { .. }
-        | Event::Committed { .. }
-        | Event::Subscribed { .. }
-        | Event::SubscribeFailed { .. }
-        | Event::SubscriptionEnded { .. }
-        | Event::Watching { .. }
-        | Event::Watched { .. }
-        | Event::WatchEnded { .. }
+        Event::Queue(
+            _,
+            QueueEvent::Published(_)
+            | QueueEvent::Settled(_)
+            | QueueEvent::Committed(..)
+            | QueueEvent::Subscribed(_)
+            | QueueEvent::SubscribeFailed(_)
+            | QueueEvent::SubscriptionEnded(_),
+        )
+        | Event::Watch(..)
         | Event::Admin { .. }
         | Event::StorageFailed { .. } => None,
     }
@@ -266,20 +266,21 @@ pub(crate) fn undelivered_of(event: Event) -> Option<Undelivered> {
 /// response.
 pub(crate) const fn failed_answer(conn: ConnId, event: &Event) -> Option<(ConnId, Event)> {
     let token = match event {
-        Event::Published { token, .. }
-        | Event::Settled { token, .. }
-        | Event::Committed { token, .. }
-        | Event::Got { token, .. }
-        | Event::Subscribed { token, .. }
-        | Event::SubscribeFailed { token, .. }
+        Event::Queue(
+            token,
+            QueueEvent::Published(_)
+            | QueueEvent::Settled(_)
+            | QueueEvent::Committed(..)
+            | QueueEvent::Got(_)
+            | QueueEvent::Subscribed(_)
+            | QueueEvent::SubscribeFailed(_),
+        )
         | Event::Admin { token, .. }
-        | Event::Keys { token, .. }
-        | Event::Watching { token, .. }
+        | Event::Kv { token, .. }
+        | Event::Watch(token, WatchEvent::Started(_))
         | Event::StorageFailed { token } => *token,
-        Event::Delivery { .. }
-        | Event::SubscriptionEnded { .. }
-        | Event::Watched { .. }
-        | Event::WatchEnded { .. } => return None,
+        Event::Queue(_, QueueEvent::Delivery(_) | QueueEvent::SubscriptionEnded(_))
+        | Event::Watch(_, WatchEvent::Message(_) | WatchEvent::Ended) => return None,
     };
     Some((conn, Event::StorageFailed { token }))
 }
@@ -287,26 +288,29 @@ pub(crate) const fn failed_answer(conn: ConnId, event: &Event) -> Option<(ConnId
 /// Approximate memory held by the event, excluding contents stored in the log.
 fn event_bytes(event: &Event) -> usize {
     let held = match event {
-        Event::Published { results, .. } => size_of_val(results.as_slice()),
-        Event::Settled { results, .. } => size_of_val(results.as_slice()),
-        Event::Committed {
-            published, settled, ..
-        } => size_of_val(published.as_slice()) + size_of_val(settled.as_slice()),
-        Event::Delivery { batch, .. } => delivery_bytes(batch),
-        Event::Got { result, .. } => {
-            let got = result.as_ref().ok();
-            got.and_then(|got| got.batch.as_ref())
-                .map_or(0, delivery_bytes)
-        }
+        Event::Queue(_, event) => match event {
+            QueueEvent::Published(results) => size_of_val(results.as_slice()),
+            QueueEvent::Settled(results) => size_of_val(results.as_slice()),
+            QueueEvent::Committed(published, settled) => {
+                size_of_val(published.as_slice()) + size_of_val(settled.as_slice())
+            }
+            QueueEvent::Delivery(batch) => delivery_bytes(batch),
+            QueueEvent::Got(result) => {
+                let got = result.as_ref().ok();
+                got.and_then(|got| got.batch.as_ref())
+                    .map_or(0, delivery_bytes)
+            }
+            QueueEvent::Subscribed(_)
+            | QueueEvent::SubscribeFailed(_)
+            | QueueEvent::SubscriptionEnded(_) => 0,
+        },
         Event::Admin { reply, .. } => reply_bytes(reply),
-        Event::Keys { result, .. } => result.as_ref().map_or(0, KvReply::memory_bytes),
+        Event::Kv { result, .. } => result.as_ref().map_or(0, KvReply::memory_bytes),
         // The content is shared with other watchers.
-        Event::Watched { message, .. } => message.budget_bytes().try_into().unwrap_or(0),
-        Event::Subscribed { .. }
-        | Event::SubscribeFailed { .. }
-        | Event::SubscriptionEnded { .. }
-        | Event::Watching { .. }
-        | Event::WatchEnded { .. }
+        Event::Watch(_, WatchEvent::Message(message)) => {
+            message.budget_bytes().try_into().unwrap_or(0)
+        }
+        Event::Watch(_, WatchEvent::Started(_) | WatchEvent::Ended)
         | Event::StorageFailed { .. } => 0,
     };
     size_of::<Waiting>() + held

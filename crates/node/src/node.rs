@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{
-    ConnId, DeliveryBatch, Engine, Event, Lsn, Millis, Output, PublishBatch, ReplayError, Replica,
-    Request, SubId,
+    ConnId, ConnRequest, DeliveryBatch, Engine, Event, Lsn, Millis, Output, PublishBatch,
+    QueueEvent, ReplayError, Replica, Request, SubId, SubRequest,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome, Log};
 
@@ -186,9 +186,9 @@ impl<D: Disk> Node<D> {
             self.released.extend(storage_failed(&request));
             return;
         }
-        if let Request::Disconnect { conn } = &request {
+        if let Request::Conn(conn, ConnRequest::Disconnect) = &request {
             self.return_of_conn(*conn);
-        } else if let Request::Unsubscribe { sub, .. } = &request {
+        } else if let Request::Sub(sub, SubRequest::Unsubscribe(_)) = &request {
             self.return_of_sub(*sub);
         }
         let now = self.now;
@@ -416,7 +416,7 @@ impl<D: Disk> Node<D> {
 
     /// Releases an event whose log position is durable.
     fn release(&mut self, conn: ConnId, mut event: Event) {
-        if let Event::Delivery { token, batch } = &mut event {
+        if let Event::Queue(token, QueueEvent::Delivery(batch)) = &mut event {
             let sub = SubId {
                 conn,
                 token: *token,
@@ -426,7 +426,7 @@ impl<D: Disk> Node<D> {
                 return;
             }
             self.note_released(batch);
-        } else if let Event::Got { token, result } = &mut event
+        } else if let Event::Queue(token, QueueEvent::Got(result)) = &mut event
             && let Ok(got) = result
             && let Some(batch) = &mut got.batch
         {

@@ -1,6 +1,8 @@
 //! Returns unsent deliveries to the engine without counting an attempt.
 
-use tanda_engine::{ConnId, DeliveryBatch, Event, Millis, ReplyTo, Request, SubId};
+use tanda_engine::{
+    ConnId, ConnRequest, DeliveryBatch, Event, KvInput, Millis, ReplyTo, Request, SubId, SubRequest,
+};
 use tanda_wal::Disk;
 
 use crate::Node;
@@ -106,11 +108,8 @@ impl<D: Disk> Node<D> {
     fn abandon_corrupt(&mut self, sub: SubId, batch: &DeliveryBatch) {
         let now = self.now;
         let credit = u32::try_from(batch.items.len()).unwrap_or(u32::MAX);
-        let drained = Request::Drained {
-            conn: sub.conn,
-            bytes: batch.budget_bytes(),
-        };
-        for request in [drained, Request::Grant { sub, credit }] {
+        let drained = Request::Conn(sub.conn, ConnRequest::Drained(batch.budget_bytes()));
+        for request in [drained, Request::Sub(sub, SubRequest::Grant(credit))] {
             self.with_engine(|engine, journal, out| engine.handle(now, journal, request, out));
         }
     }
@@ -132,11 +131,10 @@ impl<D: Disk> Node<D> {
                     vhost,
                     answer,
                 } => {
-                    let request = Request::KeysUndelivered {
-                        reply: ReplyTo { conn, token },
-                        vhost,
-                        answer: Box::new(answer),
-                    };
+                    let request = Request::Kv(
+                        ReplyTo { conn, token },
+                        KvInput::Undelivered(vhost, Box::new(answer)),
+                    );
                     self.with_engine(|engine, journal, out| {
                         engine.handle(now, journal, request, out);
                     });

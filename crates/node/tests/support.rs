@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, DeliveryBatch, Event, LeaseMode, MessageId,
-    Millis, PublishBatch, PublishItem, PublishResult, PublishTarget, QueueSpec, QueueStats,
-    ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, SettleResult, Settlement, Span, SubId,
-    SubscribeSpec, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryBatch, Event, LeaseMode,
+    MessageId, Millis, PublishBatch, PublishItem, PublishResult, PublishTarget, QueueEvent,
+    QueueRequest, QueueSpec, QueueStats, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue,
+    SettleResult, Settlement, Span, SubId, SubRequest, SubscribeSpec, VhostId,
 };
 use tanda_node::{Node, NodeConfig};
 use tanda_wal::mem_disk::MemDisk;
@@ -68,7 +68,7 @@ impl World {
             outbound_bytes_max: 1 << 20,
             subscriptions_max: 100,
         };
-        self.handle(Request::Connect { conn, limits });
+        self.handle(Request::Conn(conn, ConnRequest::Connect(limits)));
     }
 
     pub(crate) fn handle(&mut self, request: Request) {
@@ -197,17 +197,16 @@ impl World {
             token,
         };
         let batch = publish_batch(queue, payloads);
-        self.handle(Request::Publish { reply, batch });
+        self.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
         token
     }
 
     pub(crate) fn published(&mut self, wanted: u32) -> Option<Vec<PublishResult>> {
-        let at = self
-            .events
-            .iter()
-            .position(|(_, e)| matches!(e, Event::Published { token, .. } if *token == wanted))?;
+        let at = self.events.iter().position(
+            |(_, e)| matches!(e, Event::Queue(token, QueueEvent::Published(_)) if *token == wanted),
+        )?;
         match self.events.remove(at).1 {
-            Event::Published { results, .. } => Some(results),
+            Event::Queue(_, QueueEvent::Published(results)) => Some(results),
             _ => None,
         }
     }
@@ -230,17 +229,16 @@ impl World {
                 .collect(),
             ..SettleBatch::default()
         };
-        self.handle(Request::Settle { reply, batch });
+        self.handle(Request::Queue(reply, QueueRequest::Settle(batch)));
         token
     }
 
     pub(crate) fn settled(&mut self, wanted: u32) -> Option<Vec<SettleResult>> {
-        let at = self
-            .events
-            .iter()
-            .position(|(_, e)| matches!(e, Event::Settled { token, .. } if *token == wanted))?;
+        let at = self.events.iter().position(
+            |(_, e)| matches!(e, Event::Queue(token, QueueEvent::Settled(_)) if *token == wanted),
+        )?;
         match self.events.remove(at).1 {
-            Event::Settled { results, .. } => Some(results),
+            Event::Queue(_, QueueEvent::Settled(results)) => Some(results),
             _ => None,
         }
     }
@@ -253,7 +251,7 @@ impl World {
             throttles: Vec::new(),
             ..SubscribeSpec::default()
         };
-        self.handle(Request::Subscribe { sub, spec });
+        self.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
     }
 
     /// Takes the deliveries released to `sub` and reports them as sent.
@@ -261,7 +259,9 @@ impl World {
         let mut found = Vec::new();
         for (conn, event) in std::mem::take(&mut self.events) {
             match event {
-                Event::Delivery { token, batch } if conn == sub.conn && token == sub.token => {
+                Event::Queue(token, QueueEvent::Delivery(batch))
+                    if conn == sub.conn && token == sub.token =>
+                {
                     found.push(batch);
                 }
                 other => self.events.push((conn, other)),
@@ -270,7 +270,7 @@ impl World {
         let bytes = found.iter().map(DeliveryBatch::budget_bytes).sum();
         if bytes > 0 {
             let conn = sub.conn;
-            self.handle(Request::Drained { conn, bytes });
+            self.handle(Request::Conn(conn, ConnRequest::Drained(bytes)));
         }
         found
     }

@@ -7,7 +7,9 @@ use std::{
     time::Duration,
 };
 
-use tanda_engine::{AdminReply, AdminRequest, ConnId, ConnLimits, Event, ReplyTo, Request};
+use tanda_engine::{
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, ReplyTo, Request,
+};
 use tokio::{sync::oneshot, time::timeout};
 
 use crate::shard::{Mailbox, Shard};
@@ -51,7 +53,7 @@ impl AdminHandle {
             outbound_bytes_max: 0,
             subscriptions_max: 0,
         };
-        shard.try_send(&mut vec![Request::Connect { conn, limits }]);
+        shard.try_send(&mut vec![Request::Conn(conn, ConnRequest::Connect(limits))]);
         let admin = Self {
             shard: shard.clone(),
             conn,
@@ -130,17 +132,6 @@ impl AdminHandle {
 const fn token_of(event: &Event) -> Option<u32> {
     match event {
         Event::Admin { token, .. } | Event::StorageFailed { token } => Some(*token),
-        Event::Committed { .. }
-        | Event::Keys { .. }
-        | Event::Watching { .. }
-        | Event::Watched { .. }
-        | Event::WatchEnded { .. }
-        | Event::Got { .. }
-        | Event::Published { .. }
-        | Event::Settled { .. }
-        | Event::Subscribed { .. }
-        | Event::SubscribeFailed { .. }
-        | Event::Delivery { .. }
-        | Event::SubscriptionEnded { .. } => None,
+        Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) => None,
     }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use tanda_engine::{ConnId, Millis, Request};
+use tanda_engine::{ConnId, ConnRequest, Millis, Request, SubRequest};
 
 /// Delay before rejected requests are retried.
 const RETRY_MS: u64 = 2;
@@ -57,7 +57,8 @@ impl Requests {
         let bytes = core::mem::take(&mut self.drained);
         if bytes > 0 {
             let conn = self.conn;
-            self.queue.push_back(Request::Drained { conn, bytes });
+            self.queue
+                .push_back(Request::Conn(conn, ConnRequest::Drained(bytes)));
         }
     }
 
@@ -110,18 +111,23 @@ impl Requests {
         self.unkeep();
         self.drained = 0;
         self.drained_due = None;
-        if matches!(self.queue.front(), Some(Request::Connect { .. })) {
+        if matches!(
+            self.queue.front(),
+            Some(Request::Conn(_, ConnRequest::Connect(_)))
+        ) {
             self.queue.clear();
             return false;
         }
         self.queue.retain(|request| {
             !matches!(
                 request,
-                Request::Grant { .. } | Request::Drained { .. } | Request::Pool { .. }
+                Request::Sub(_, SubRequest::Grant(_))
+                    | Request::Conn(_, ConnRequest::Drained(_) | ConnRequest::Pool(..))
             )
         });
         let conn = self.conn;
-        self.queue.push_back(Request::Disconnect { conn });
+        self.queue
+            .push_back(Request::Conn(conn, ConnRequest::Disconnect));
         true
     }
 }
@@ -133,7 +139,7 @@ mod tests {
     const CONN: ConnId = ConnId(1);
 
     fn drained(bytes: u64) -> Request {
-        Request::Drained { conn: CONN, bytes }
+        Request::Conn(CONN, ConnRequest::Drained(bytes))
     }
 
     fn names(requests: &mut Requests, now: u64) -> Vec<String> {
@@ -181,14 +187,14 @@ mod tests {
             outbound_bytes_max: 1,
             subscriptions_max: 1,
         };
-        requests.push(Request::Connect { conn: CONN, limits });
+        requests.push(Request::Conn(CONN, ConnRequest::Connect(limits)));
         requests.on_gone();
         assert_eq!(names(&mut requests, 0), Vec::<String>::new());
         requests.keep(Millis(0), drained(1));
-        let settle = Request::Disconnect { conn: ConnId(2) };
+        let settle = Request::Conn(ConnId(2), ConnRequest::Disconnect);
         requests.push(settle.clone());
         requests.on_gone();
-        let left = [settle, Request::Disconnect { conn: CONN }];
+        let left = [settle, Request::Conn(CONN, ConnRequest::Disconnect)];
         let left: Vec<String> = left.iter().map(|request| format!("{request:?}")).collect();
         assert_eq!(names(&mut requests, 0), left);
     }

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use tanda_engine::{
     AddedPart, AdminReply, AdminRequest, ApiKeyHash, ApiKeyTable, ConnId, ContentRead, Datum,
-    Engine, EngineConfig, Event, Grant, Journal, KvOp, KvReply, KvRequest, KvWrite, ListSide, Lsn,
-    Millis, NewApiKey, PageSlot, Permission, Replica, ReplyTo, Request, VhostId,
+    Engine, EngineConfig, Event, Grant, Journal, KvInput, KvOp, KvReply, KvRequest, KvWrite,
+    ListSide, Lsn, Millis, NewApiKey, PageSlot, Permission, Replica, ReplyTo, Request, VhostId,
 };
 
 const START: Millis = Millis(1_000_000);
@@ -132,11 +132,11 @@ pub(crate) fn taken(item: Datum) -> KvReply {
             conn: ConnId(1),
             token: 1,
         };
-        let request = Request::Keys { reply, request };
+        let request = Request::Kv(reply, KvInput::Command(request));
         engine.handle(START, &mut NoJournal, request, &mut out);
     }
     match out.pop().map(|output| output.event) {
-        Some(Event::Keys { result, .. }) => result.unwrap(),
+        Some(Event::Kv { result, .. }) => result.unwrap(),
         other => panic!("{other:?}"),
     }
 }

@@ -1,8 +1,8 @@
 //! Operations on a queue that holds a million messages.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, LeaseMode, Ordering, QueueChanges, QueueSpec, Reclassify,
-    Request, ScriptFailure, ScriptFault, Settlement, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, LeaseMode, Ordering, QueueChanges, QueueRequest,
+    QueueSpec, Reclassify, Request, ScriptFailure, ScriptFault, Settlement, VhostId,
 };
 use tanda_engine::{KeyKind, KeyPart, MissingOrderingKey, SettleBatch, SettleItem, SettleQueue};
 
@@ -161,7 +161,7 @@ fn a_connection_closes() {
     lab.run();
     lab.outputs();
     lab.measure();
-    lab.handle(Request::Disconnect { conn });
+    lab.handle(Request::Conn(conn, ConnRequest::Disconnect));
     lab.run();
     lab.report("a connection that holds 1 M messages goes");
     lab.subscribe(CONN, LeaseMode::Timed);
@@ -267,7 +267,7 @@ fn all_messages_fail() {
                 ..SettleBatch::default()
             };
             let reply = lab.reply();
-            lab.handle(Request::Settle { reply, batch });
+            lab.handle(Request::Queue(reply, QueueRequest::Settle(batch)));
             lab.run();
         }
     }

@@ -1,6 +1,9 @@
 //! Structures that grow with the number of messages.
 
-use tanda_engine::{Held, LeaseMode, Request, SettleBatch, SettleItem, SettleQueue, Settlement};
+use tanda_engine::{
+    Held, LeaseMode, QueueRequest, Request, SettleBatch, SettleItem, SettleQueue, Settlement,
+    SubRequest,
+};
 
 use crate::lab::{BATCH, CONN, Lab, MILLION, Shape, queue};
 
@@ -74,12 +77,12 @@ fn leases_are_added_and_settled() {
                 ..SettleBatch::default()
             };
             let reply = lab.reply();
-            lab.handle(Request::Settle { reply, batch });
+            lab.handle(Request::Queue(reply, QueueRequest::Settle(batch)));
             lab.run();
         }
         lab.report(&format!("2 M messages are acked, {mode:?}"));
         let held = Held::Keep;
-        lab.handle(Request::Unsubscribe { sub, held });
+        lab.handle(Request::Sub(sub, SubRequest::Unsubscribe(held)));
         lab.outputs();
         if backwards {
             lab.publish(2 * MILLION, Shape::default());

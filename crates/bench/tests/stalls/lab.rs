@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, CallContent, ConnId, ConnLimits, ContentRead, DeliveryBatch, Engine,
-    EngineConfig, Event, Journal, LeaseMode, Lsn, Millis, Output, PageSlot, PublishBatch,
-    PublishItem, PublishTarget, QueueSpec, Replica, ReplyTo, Request, ScriptFault, ScriptOutcome,
-    ScriptTask, Span, SubId, SubscribeSpec,
+    AdminReply, AdminRequest, CallContent, ConnId, ConnLimits, ConnRequest, ContentRead,
+    DeliveryBatch, Engine, EngineConfig, Event, Journal, LeaseMode, Lsn, Millis, Output, PageSlot,
+    PublishBatch, PublishItem, PublishTarget, QueueEvent, QueueRequest, QueueSpec, Replica,
+    ReplyTo, Request, ScriptFault, ScriptOutcome, ScriptTask, Span, SubId, SubRequest,
+    SubscribeSpec,
 };
 use tanda_script::thread_cpu_time;
 
@@ -123,7 +124,7 @@ impl Lab {
             outbound_bytes_max: u64::MAX,
             subscriptions_max: 1000,
         };
-        self.handle(Request::Connect { conn, limits });
+        self.handle(Request::Conn(conn, ConnRequest::Connect(limits)));
     }
 
     /// Resets the measurement.
@@ -155,7 +156,7 @@ impl Lab {
 
     fn let_go(&mut self) {
         for output in &mut self.out {
-            if let Event::Delivery { batch, .. } = &mut output.event {
+            if let Event::Queue(_, QueueEvent::Delivery(batch)) = &mut output.event {
                 self.engine.released(self.now, batch);
             }
         }
@@ -208,7 +209,7 @@ impl Lab {
 
     pub(crate) fn deliveries(&mut self) -> Vec<DeliveryBatch> {
         let deliveries = self.outputs().into_iter().filter_map(|event| match event {
-            Event::Delivery { batch, .. } => Some(batch),
+            Event::Queue(_, QueueEvent::Delivery(batch)) => Some(batch),
             _ => None,
         });
         deliveries.collect()
@@ -244,7 +245,7 @@ impl Lab {
         for from in (0..count).step_by(BATCH as usize) {
             let batch = batch(from..count.min(from + BATCH), shape);
             let reply = self.reply();
-            self.handle(Request::Publish { reply, batch });
+            self.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
             self.run();
             self.out.clear();
         }
@@ -267,7 +268,7 @@ impl Lab {
             queue: QUEUE.to_owned(),
             ..spec
         };
-        self.handle(Request::Subscribe { sub, spec });
+        self.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
         sub
     }
 }

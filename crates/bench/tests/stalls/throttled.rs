@@ -1,8 +1,8 @@
 //! A million messages wait for throttles.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, KeyKind, KeyPart, MissingThrottleKey, Request, SubscribeSpec,
-    ThrottleLimit, ThrottleSpec, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, KeyKind, KeyPart, MissingThrottleKey, Request,
+    SubscribeSpec, ThrottleLimit, ThrottleSpec, VhostId,
 };
 
 use crate::lab::{Lab, QUEUE, Shape, queue};
@@ -78,7 +78,7 @@ fn ended_in_each_way(kind: KeyKind, what: &str) {
         "{what}: statistics with the 10,000 buckets most wait for"
     ));
     lab.measure();
-    lab.handle(Request::Disconnect { conn: WORKER });
+    lab.handle(Request::Conn(WORKER, ConnRequest::Disconnect));
     lab.run();
     lab.report(&format!("{what}: the last subscriber goes"));
     let mut lab = waiting(kind, what);

@@ -22,76 +22,14 @@ pub struct Output {
     pub event: Event,
 }
 
-/// An event for a session. Tokens are the session's own.
+/// An event for a session, grouped by family so that code can skip a family as a whole. Each has
+/// the token that the session chose for the request, subscription or watch.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// Reply to `Publish`.
-    Published {
-        /// The request's token.
-        token: u32,
-        /// One per item, in request order.
-        results: Vec<PublishResult>,
-    },
-    /// Reply to `Settle`.
-    Settled {
-        /// The request's token.
-        token: u32,
-        /// One per item, in request order.
-        results: Vec<SettleResult>,
-    },
-    /// Reply to `Transaction`. If any result is an error, nothing took effect.
-    Committed {
-        /// The request's token.
-        token: u32,
-        /// One per message, in request order.
-        published: Vec<PublishResult>,
-        /// One per settlement, in request order.
-        settled: Vec<SettleResult>,
-    },
-    /// Reply to `Get`.
-    Got {
-        /// The request's token.
-        token: u32,
-        /// The messages, if any.
-        result: Result<Got, GetError>,
-    },
-    /// Reply to `Subscribe`; precedes the first delivery.
-    Subscribed {
-        /// The subscription's token.
-        token: u32,
-        /// The broker's number for this consumer.
-        consumer: u64,
-    },
-    /// Reply to a rejected `Subscribe`.
-    SubscribeFailed {
-        /// The subscription's token.
-        token: u32,
-        /// The reason.
-        error: SubscribeError,
-    },
-    /// Messages for a subscription.
-    Delivery {
-        /// The subscription's token.
-        token: u32,
-        /// The messages.
-        batch: DeliveryBatch,
-    },
-    /// The broker ended a subscription.
-    SubscriptionEnded {
-        /// The subscription's token.
-        token: u32,
-        /// The reason.
-        reason: SubscriptionEnd,
-    },
-    /// Reply to `Admin`.
-    Admin {
-        /// The request's token.
-        token: u32,
-        /// The reply.
-        reply: Box<AdminReply>,
-    },
+    /// An event about queued messages or a subscription.
+    Queue(u32, QueueEvent),
     /// Reply to a key-value command.
-    Keys {
+    Kv {
         /// The request's token.
         token: u32,
         /// The virtual host.
@@ -99,24 +37,14 @@ pub enum Event {
         /// The command's result.
         result: Result<KvReply, KvError>,
     },
-    /// Reply to `Watch`; precedes the first `Watched`.
-    Watching {
-        /// The watch's token.
+    /// An event of a watch.
+    Watch(u32, WatchEvent),
+    /// Reply to `Admin`.
+    Admin {
+        /// The request's token.
         token: u32,
-        /// Whether the watch started.
-        result: Result<(), TopologyError>,
-    },
-    /// A message for a watch.
-    Watched {
-        /// The watch's token.
-        token: u32,
-        /// The message.
-        message: Box<WatchedMessage>,
-    },
-    /// The watch ended because its exchange was deleted.
-    WatchEnded {
-        /// The watch's token.
-        token: u32,
+        /// The reply.
+        reply: Box<AdminReply>,
     },
     /// The log failed, so nothing more can be confirmed. The outcome of the token's request, if
     /// any, is unknown.
@@ -124,6 +52,39 @@ pub enum Event {
         /// The request's token.
         token: u32,
     },
+}
+
+/// An event caused by a [`crate::QueueRequest`] or a subscription. A list of results has one entry
+/// per item, in request order.
+#[derive(Clone, Debug)]
+pub enum QueueEvent {
+    /// Reply to `Publish`.
+    Published(Vec<PublishResult>),
+    /// Reply to `Settle`.
+    Settled(Vec<SettleResult>),
+    /// Reply to `Transaction`. If any result is an error, nothing took effect.
+    Committed(Vec<PublishResult>, Vec<SettleResult>),
+    /// Reply to `Get`.
+    Got(Result<Got, GetError>),
+    /// Reply to `Subscribe`, with the broker's number for the consumer; precedes its deliveries.
+    Subscribed(u64),
+    /// Reply to a rejected `Subscribe`.
+    SubscribeFailed(SubscribeError),
+    /// Messages for a subscription.
+    Delivery(DeliveryBatch),
+    /// The broker ended a subscription.
+    SubscriptionEnded(SubscriptionEnd),
+}
+
+/// An event of a watch on a topic exchange.
+#[derive(Clone, Debug)]
+pub enum WatchEvent {
+    /// Reply to `Start`; precedes the first `Message`.
+    Started(Result<(), TopologyError>),
+    /// A message for the watch.
+    Message(Box<WatchedMessage>),
+    /// The watch ended because its exchange was deleted.
+    Ended,
 }
 
 /// Why the broker ended a subscription.

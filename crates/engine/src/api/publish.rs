@@ -61,7 +61,8 @@ pub enum PublishTarget {
     #[default]
     Route,
     /// Like `Route`, but the exchange must be a topic exchange. A missing one is created as
-    /// durable, except in a [`crate::Request::Transaction`]. The result is [`PublishResult::Sent`].
+    /// durable, except in a [`crate::QueueRequest::Transaction`]. The result is
+    /// [`PublishResult::Sent`].
     Topic,
     /// Already rejected by the session; kept so that results stay in request order.
     Refused(PublishError),

@@ -16,147 +16,25 @@ pub struct ConnLimits {
     pub subscriptions_max: u32,
 }
 
-/// An input to the engine.
+/// An input to the engine, grouped by family so that code can skip a family as a whole.
 #[derive(Clone, Debug)]
 pub enum Request {
-    /// Opens a connection.
-    Connect {
-        /// The new connection.
-        conn: ConnId,
-        /// The connection's limits.
-        limits: ConnLimits,
-    },
-    /// Closes a connection. Its subscriptions end; timed leases continue.
-    Disconnect {
-        /// The closed connection.
-        conn: ConnId,
-    },
-    /// Reports deliveries written to the socket.
-    Drained {
-        /// The connection.
-        conn: ConnId,
-        /// Sum of [`crate::DeliveryBatch::budget_bytes`] since the last report.
-        bytes: u64,
-    },
-    /// Stores messages. Reply: `Published`.
-    Publish {
-        /// The reply destination.
-        reply: ReplyTo,
-        /// The messages.
-        batch: PublishBatch,
-    },
-    /// Settles or extends leases. Reply: `Settled`.
-    Settle {
-        /// The reply destination.
-        reply: ReplyTo,
-        /// The settlements.
-        batch: SettleBatch,
-    },
-    /// Starts a subscription. Reply: `Subscribed` or `SubscribeFailed`.
-    Subscribe {
-        /// The subscription's id.
-        sub: SubId,
-        /// The subscription's options.
-        spec: SubscribeSpec,
-    },
-    /// Adds credit, saturating. Ignored for an unknown or unlimited subscription.
-    Grant {
-        /// The subscription.
-        sub: SubId,
-        /// Additional deliveries.
-        credit: u32,
-    },
-    /// Ends a subscription; unknown ones are ignored. No reply.
-    Unsubscribe {
-        /// The subscription.
-        sub: SubId,
-        /// What happens to its unacknowledged messages.
-        held: Held,
-    },
-    /// Fetches or peeks at ready messages. Reply: `Got`.
-    Get {
-        /// The reply destination.
-        reply: ReplyTo,
-        /// The queue and fetch mode.
-        spec: GetSpec,
-    },
-    /// Changes a prefetch pool shared by a connection's consumers. No reply.
-    Pool {
-        /// The connection.
-        conn: ConnId,
-        /// The session's id for the pool.
-        pool: u32,
-        /// The change.
-        change: PoolChange,
-    },
-    /// Stores messages and settles leases atomically. Reply: `Committed`.
-    Transaction {
-        /// The reply destination.
-        reply: ReplyTo,
-        /// The messages.
-        publish: PublishBatch,
-        /// The settlements.
-        settle: SettleBatch,
-    },
-    /// An administrative request. Reply: `Admin`.
+    /// A request about a connection.
+    Conn(ConnId, ConnRequest),
+    /// An operation on queued messages.
+    Queue(ReplyTo, QueueRequest),
+    /// A request about a subscription to a queue.
+    Sub(SubId, SubRequest),
+    /// A request about a key-value command, which its reply destination identifies.
+    Kv(ReplyTo, KvInput),
+    /// A request about a watch. Watch ids are independent of subscription ids.
+    Watch(SubId, WatchRequest),
+    /// An administrative request. Reply: [`crate::Event::Admin`].
     Admin {
         /// The reply destination.
         reply: ReplyTo,
         /// The request.
         request: AdminRequest,
-    },
-    /// A key-value command. The reply is immediate or follows a wait.
-    Keys {
-        /// The reply destination; also identifies a blocked command.
-        reply: ReplyTo,
-        /// The command.
-        request: KvRequest,
-    },
-    /// Makes a blocked key-value command reply `Cancelled`, or a blocked `Get` reply without
-    /// messages. Other requests are unaffected. No reply of its own.
-    CancelWait {
-        /// The blocked request's reply destination.
-        reply: ReplyTo,
-    },
-    /// Reports that the messages of a [`crate::Take::Leased`] reply were not sent before the
-    /// connection closed. They are requeued without counting the attempt. Report the newest first.
-    /// No reply.
-    GotUndelivered {
-        /// The connection.
-        conn: ConnId,
-        /// The event's batch; `chunks` may be empty.
-        batch: Box<DeliveryBatch>,
-    },
-    /// Starts watching a topic exchange, replacing any watch with the same id. Reply: `Watching`,
-    /// then `Watched` events and possibly `WatchEnded`.
-    Watch {
-        /// The watch's id; independent of subscription ids.
-        sub: SubId,
-        /// The watch's options.
-        spec: Box<WatchSpec>,
-    },
-    /// Ends a watch; unknown ones are ignored. No reply; events in flight still arrive.
-    Unwatch {
-        /// The watch.
-        sub: SubId,
-    },
-    /// Reports watch events that were sent or discarded; ignored for an unknown watch. Report their
-    /// [`crate::WatchedMessage::budget_bytes`] with `Drained`. No reply.
-    WatchDrained {
-        /// The watch.
-        sub: SubId,
-        /// Events since the last report.
-        events: u32,
-    },
-    /// Reports that a key-value reply was not sent before the connection closed. A popped item is
-    /// restored and a lock is released. Report the newest first. No reply.
-    KeysUndelivered {
-        /// The command's reply destination.
-        reply: ReplyTo,
-        /// The event's virtual host.
-        vhost: VhostId,
-        /// The undelivered result.
-        answer: Box<KvReply>,
     },
     /// Completes a job from [`crate::Engine::take_script_jobs`]. Must never be rejected for lack of
     /// capacity, because replies wait for it. No reply.
@@ -168,32 +46,92 @@ pub enum Request {
     },
 }
 
+/// A request about a connection. None has a reply.
+#[derive(Clone, Debug)]
+pub enum ConnRequest {
+    /// Opens the connection.
+    Connect(ConnLimits),
+    /// Closes the connection. Its subscriptions end; timed leases continue.
+    Disconnect,
+    /// Reports deliveries written to the socket: the sum of [`DeliveryBatch::budget_bytes`] since
+    /// the last report.
+    Drained(u64),
+    /// Changes a prefetch pool shared by the connection's consumers. The session numbers its pools.
+    Pool(u32, PoolChange),
+    /// Makes the blocked key-value command with this token reply `Cancelled`, or the blocked `Get`
+    /// reply without messages. Other requests are unaffected.
+    CancelWait(u32),
+    /// Reports that the messages of a [`crate::Take::Leased`] reply were not sent before the
+    /// connection closed. They are requeued without counting the attempt. Report the newest first.
+    /// The batch's `chunks` may be empty.
+    GotUndelivered(Box<DeliveryBatch>),
+}
+
+/// An operation on queued messages. The reply is a [`crate::QueueEvent`].
+#[derive(Clone, Debug)]
+pub enum QueueRequest {
+    /// Stores messages. Reply: `Published`.
+    Publish(PublishBatch),
+    /// Settles or extends leases. Reply: `Settled`.
+    Settle(SettleBatch),
+    /// Fetches or peeks at ready messages. Reply: `Got`.
+    Get(GetSpec),
+    /// Stores messages and settles leases atomically. Reply: `Committed`.
+    Transaction(PublishBatch, SettleBatch),
+}
+
+/// A request about a subscription to a queue. Its events are [`crate::QueueEvent`]s.
+#[derive(Clone, Debug)]
+pub enum SubRequest {
+    /// Starts the subscription. Reply: `Subscribed` or `SubscribeFailed`.
+    Subscribe(SubscribeSpec),
+    /// Adds credit for this many deliveries, saturating. Ignored for an unknown or unlimited
+    /// subscription. No reply.
+    Grant(u32),
+    /// Ends the subscription; unknown ones are ignored. No reply.
+    Unsubscribe(Held),
+}
+
+/// A request about a key-value command.
+#[derive(Clone, Debug)]
+pub enum KvInput {
+    /// Runs the command. The reply, [`crate::Event::Kv`], is immediate or follows a wait.
+    Command(KvRequest),
+    /// Reports that the command's reply was not sent before the connection closed. A popped item is
+    /// restored and a lock is released. Report the newest first. No reply.
+    Undelivered(VhostId, Box<KvReply>),
+}
+
+/// A request about a watch on a topic exchange. Its events are [`crate::WatchEvent`]s.
+#[derive(Clone, Debug)]
+pub enum WatchRequest {
+    /// Starts the watch, replacing any watch with the same id. Reply: `Started`, then `Message`
+    /// events and possibly `Ended`.
+    Start(Box<WatchSpec>),
+    /// Ends the watch; unknown ones are ignored. No reply; events in flight still arrive.
+    Stop,
+    /// Reports the number of events sent or discarded since the last report; ignored for an unknown
+    /// watch. Report their [`crate::WatchedMessage::budget_bytes`] with [`ConnRequest::Drained`].
+    /// No reply.
+    Drained(u32),
+}
+
 impl Request {
     /// The reply destination, if the request has a reply.
     #[must_use]
     pub const fn reply_to(&self) -> Option<ReplyTo> {
         match self {
-            Self::Publish { reply, .. }
-            | Self::Settle { reply, .. }
-            | Self::Get { reply, .. }
-            | Self::Transaction { reply, .. }
-            | Self::Keys { reply, .. }
+            Self::Queue(reply, _)
+            | Self::Kv(reply, KvInput::Command(_))
             | Self::Admin { reply, .. } => Some(*reply),
-            Self::Subscribe { sub, .. } | Self::Watch { sub, .. } => Some(ReplyTo {
-                conn: sub.conn,
-                token: sub.token,
-            }),
-            Self::Connect { .. }
-            | Self::Disconnect { .. }
-            | Self::Drained { .. }
-            | Self::Grant { .. }
-            | Self::Unsubscribe { .. }
-            | Self::Pool { .. }
-            | Self::CancelWait { .. }
-            | Self::KeysUndelivered { .. }
-            | Self::GotUndelivered { .. }
-            | Self::Unwatch { .. }
-            | Self::WatchDrained { .. }
+            Self::Sub(sub, SubRequest::Subscribe(_)) | Self::Watch(sub, WatchRequest::Start(_)) => {
+                let SubId { conn, token } = *sub;
+                Some(ReplyTo { conn, token })
+            }
+            Self::Conn(..)
+            | Self::Sub(_, SubRequest::Grant(_) | SubRequest::Unsubscribe(_))
+            | Self::Kv(_, KvInput::Undelivered(..))
+            | Self::Watch(_, WatchRequest::Stop | WatchRequest::Drained(_))
             | Self::ScriptDone { .. } => None,
         }
     }
@@ -202,25 +140,11 @@ impl Request {
     #[must_use]
     pub const fn conn(&self) -> Option<ConnId> {
         match self {
-            Self::Connect { conn, .. }
-            | Self::Disconnect { conn }
-            | Self::Drained { conn, .. }
-            | Self::GotUndelivered { conn, .. }
-            | Self::Pool { conn, .. } => Some(*conn),
-            Self::Publish { reply, .. }
-            | Self::Settle { reply, .. }
-            | Self::Get { reply, .. }
-            | Self::Transaction { reply, .. }
-            | Self::Admin { reply, .. }
-            | Self::Keys { reply, .. }
-            | Self::CancelWait { reply }
-            | Self::KeysUndelivered { reply, .. } => Some(reply.conn),
-            Self::Subscribe { sub, .. }
-            | Self::Watch { sub, .. }
-            | Self::Unwatch { sub }
-            | Self::WatchDrained { sub, .. }
-            | Self::Grant { sub, .. }
-            | Self::Unsubscribe { sub, .. } => Some(sub.conn),
+            Self::Conn(conn, _) => Some(*conn),
+            Self::Queue(reply, _) | Self::Kv(reply, _) | Self::Admin { reply, .. } => {
+                Some(reply.conn)
+            }
+            Self::Sub(sub, _) | Self::Watch(sub, _) => Some(sub.conn),
             Self::ScriptDone { .. } => None,
         }
     }
@@ -229,29 +153,21 @@ impl Request {
     #[must_use]
     pub fn weight_bytes(&self) -> usize {
         const BASE: usize = 64;
-        match self {
-            Self::Publish { batch, .. } => BASE + batch.weight_bytes(),
-            Self::Settle { batch, .. } => BASE + batch.weight_bytes(),
-            Self::Transaction {
-                publish, settle, ..
-            } => BASE + publish.weight_bytes() + settle.weight_bytes(),
-            Self::Keys { request, .. } => BASE + request.weight_bytes(),
-            Self::Watch { spec, .. } => BASE + spec.exchange.len() + spec.pattern.len(),
-            Self::Connect { .. }
-            | Self::CancelWait { .. }
-            | Self::GotUndelivered { .. }
-            | Self::Unwatch { .. }
-            | Self::WatchDrained { .. }
-            | Self::KeysUndelivered { .. }
-            | Self::Disconnect { .. }
-            | Self::Drained { .. }
-            | Self::Subscribe { .. }
-            | Self::Grant { .. }
-            | Self::Unsubscribe { .. }
-            | Self::Get { .. }
-            | Self::Pool { .. }
-            | Self::ScriptDone { .. } => BASE,
-            Self::Admin { request, .. } => BASE + request.weight_bytes(),
+        BASE + match self {
+            Self::Queue(_, QueueRequest::Publish(batch)) => batch.weight_bytes(),
+            Self::Queue(_, QueueRequest::Settle(batch)) => batch.weight_bytes(),
+            Self::Queue(_, QueueRequest::Transaction(publish, settle)) => {
+                publish.weight_bytes() + settle.weight_bytes()
+            }
+            Self::Kv(_, KvInput::Command(request)) => request.weight_bytes(),
+            Self::Watch(_, WatchRequest::Start(spec)) => spec.exchange.len() + spec.pattern.len(),
+            Self::Admin { request, .. } => request.weight_bytes(),
+            Self::Conn(..)
+            | Self::Queue(_, QueueRequest::Get(_))
+            | Self::Sub(..)
+            | Self::Kv(_, KvInput::Undelivered(..))
+            | Self::Watch(_, WatchRequest::Stop | WatchRequest::Drained(_))
+            | Self::ScriptDone { .. } => 0,
         }
     }
 }

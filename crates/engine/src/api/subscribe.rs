@@ -11,7 +11,7 @@ pub struct SubscribeSpec {
     pub queue: String,
     /// Deliveries allowed before more is granted; `None` = unlimited.
     pub credit: Option<u32>,
-    /// A prefetch pool shared with other consumers of the connection ([`crate::Request::Pool`]).
+    /// A prefetch pool shared with the connection's other consumers ([`crate::ConnRequest::Pool`]).
     pub pool: Option<u32>,
     /// How leases end.
     pub lease: LeaseMode,
@@ -142,7 +142,7 @@ pub enum Take {
         ack_timeout_ms: Option<u64>,
     },
     /// Messages with a timed lease ([`LeaseMode::Timed`]). Blocked requests are served in arrival
-    /// order; [`crate::Request::Unsubscribe`] with the request's token ends the wait without a
+    /// order; [`crate::SubRequest::Unsubscribe`] with the request's token ends the wait without a
     /// reply.
     Leased {
         /// Maximum number of messages; the reply does not wait to reach it.

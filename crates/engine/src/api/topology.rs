@@ -189,7 +189,7 @@ pub struct ExchangeInfo {
     pub args: Bytes,
     /// Number of outgoing bindings; 0 for the default exchange.
     pub bindings: u64,
-    /// Number of watches ([`crate::Request::Watch`]).
+    /// Number of watches ([`crate::WatchRequest::Start`]).
     pub watches: u64,
 }
 

@@ -143,7 +143,7 @@ impl Engine {
 }
 
 fn kv_event(reply: ReplyTo, vhost: VhostId, outcome: Outcome) -> Event {
-    Event::Keys {
+    Event::Kv {
         token: reply.token,
         vhost,
         result: outcome,

@@ -47,7 +47,10 @@ use crate::state::topology::Topology;
 use crate::state::{Change, State};
 use crate::storage::Storage;
 use crate::throttle::registry::Throttles;
-use crate::{ConnId, DeliveryBatch, EngineConfig, Event, Journal, Lsn, Millis, Output, Request};
+use crate::{
+    ConnId, ConnRequest, DeliveryBatch, EngineConfig, Event, Journal, KvInput, Lsn, Millis, Output,
+    QueueRequest, ReplyTo, Request, SubRequest, WatchRequest,
+};
 
 /// One shard of the broker, as its leader.
 pub struct Engine {
@@ -159,35 +162,39 @@ impl Engine {
     ) {
         let cx = &mut Cx { now, journal, out };
         match request {
-            Request::Connect { conn, limits } => self.consumers.connect(conn, limits),
-            Request::Disconnect { conn } => self.on_disconnect(cx, conn),
-            Request::Drained { conn, bytes } => self.on_drained(conn, bytes),
-            Request::Publish { reply, batch } => self.on_publish(cx, reply, &batch),
-            Request::Settle { reply, batch } => self.on_settle(cx, reply, &batch),
-            Request::Subscribe { sub, spec } => self.on_subscribe(cx, sub, &spec),
-            Request::Grant { sub, credit } => self.on_grant(sub, credit),
-            Request::Unsubscribe { sub, held } => self.on_unsubscribe(cx, sub, held),
-            Request::Get { reply, spec } => self.on_get(cx, reply, &spec),
-            Request::Pool { conn, pool, change } => self.on_pool(conn, pool, change),
-            Request::Transaction {
-                reply,
-                publish,
-                settle,
-            } => self.on_transaction(cx, reply, (&publish, &settle)),
+            Request::Conn(conn, request) => match request {
+                ConnRequest::Connect(limits) => self.consumers.connect(conn, limits),
+                ConnRequest::Disconnect => self.on_disconnect(cx, conn),
+                ConnRequest::Drained(bytes) => self.on_drained(conn, bytes),
+                ConnRequest::Pool(pool, change) => self.on_pool(conn, pool, change),
+                ConnRequest::CancelWait(token) => self.on_cancel_wait(cx, ReplyTo { conn, token }),
+                ConnRequest::GotUndelivered(batch) => self.on_got_undelivered(cx, conn, *batch),
+            },
+            Request::Queue(reply, request) => match request {
+                QueueRequest::Publish(batch) => self.on_publish(cx, reply, &batch),
+                QueueRequest::Settle(batch) => self.on_settle(cx, reply, &batch),
+                QueueRequest::Get(spec) => self.on_get(cx, reply, &spec),
+                QueueRequest::Transaction(publish, settle) => {
+                    self.on_transaction(cx, reply, (&publish, &settle));
+                }
+            },
+            Request::Sub(sub, request) => match request {
+                SubRequest::Subscribe(spec) => self.on_subscribe(cx, sub, &spec),
+                SubRequest::Grant(credit) => self.on_grant(sub, credit),
+                SubRequest::Unsubscribe(held) => self.on_unsubscribe(cx, sub, held),
+            },
+            Request::Kv(reply, input) => match input {
+                KvInput::Command(request) => self.on_kv(cx, reply, request),
+                KvInput::Undelivered(vhost, answer) => {
+                    self.on_kv_undelivered(cx, reply, (vhost, *answer));
+                }
+            },
+            Request::Watch(sub, request) => match request {
+                WatchRequest::Start(spec) => self.on_watch(cx, sub, &spec),
+                WatchRequest::Stop => self.on_unwatch(sub),
+                WatchRequest::Drained(events) => self.on_watch_drained(sub, events),
+            },
             Request::Admin { reply, request } => self.on_admin(cx, reply, request),
-            Request::Keys { reply, request } => self.on_kv(cx, reply, request),
-            Request::CancelWait { reply } => self.on_cancel_wait(cx, reply),
-            Request::GotUndelivered { conn, batch } => {
-                self.on_got_undelivered(cx, conn, *batch);
-            }
-            Request::Watch { sub, spec } => self.on_watch(cx, sub, &spec),
-            Request::Unwatch { sub } => self.on_unwatch(sub),
-            Request::WatchDrained { sub, events } => self.on_watch_drained(sub, events),
-            Request::KeysUndelivered {
-                reply,
-                vhost,
-                answer,
-            } => self.on_kv_undelivered(cx, reply, (vhost, *answer)),
             Request::ScriptDone { job, outcome } => self.on_script_done(cx, *job, outcome),
         }
         self.routes.plan.clear();

@@ -1,6 +1,6 @@
 //! Queue TTL and delivery limits.
 
-use tanda_engine::{Held, LeaseMode, Request, Settlement, Span};
+use tanda_engine::{Held, LeaseMode, Request, Settlement, Span, SubRequest};
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::world::{Msg, REQUEUE, World, dead_to};
@@ -83,7 +83,7 @@ fn a_message_requeued_after_its_ttl_displaces_no_other() {
         }
         let sub = w.consume("q");
         let held = Held::Keep;
-        w.h.handle(Request::Unsubscribe { sub, held });
+        w.h.handle(Request::Sub(sub, SubRequest::Unsubscribe(held)));
         w.run();
         w.settle("b", REQUEUE);
         w.send(&Msg::to("q", "c"));

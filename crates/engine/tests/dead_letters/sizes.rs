@@ -2,8 +2,8 @@
 //! transaction.
 
 use tanda_engine::{
-    EngineConfig, Event, Limits, PublishBatch, PublishError, PublishResult, ReplyTo, Request,
-    SettleBatch, Span,
+    EngineConfig, Event, Limits, PublishBatch, PublishError, PublishResult, QueueEvent,
+    QueueRequest, ReplyTo, Request, SettleBatch, Span,
 };
 use tanda_wire::amqp::Value;
 
@@ -59,17 +59,15 @@ fn is_accepted(w: &mut World, request: impl FnOnce(ReplyTo) -> Request) -> bool 
     let token = w.h.token();
     let out = w.h.handle(request(ReplyTo { conn: CONN, token }));
     match &out[0].event {
-        Event::Published { results, .. } => !results.contains(&TOO_LARGE),
-        Event::Committed { published, .. } => !published.contains(&TOO_LARGE),
+        Event::Queue(_, QueueEvent::Published(results)) => !results.contains(&TOO_LARGE),
+        Event::Queue(_, QueueEvent::Committed(published, _)) => !published.contains(&TOO_LARGE),
         other => panic!("{other:?}"),
     }
 }
 
 fn commits(w: &mut World, publish: PublishBatch, settle: SettleBatch) -> bool {
-    is_accepted(w, |reply| Request::Transaction {
-        reply,
-        publish,
-        settle,
+    is_accepted(w, |reply| {
+        Request::Queue(reply, QueueRequest::Transaction(publish, settle))
     })
 }
 
@@ -95,10 +93,10 @@ fn a_key_that_is_too_long_is_cut_between_characters() {
     for shift in 0..4 {
         let key = "x".repeat(shift) + &"\u{1F600}".repeat(20_000);
         let batch = keyed(&Msg::to("a", "body"), &key);
-        assert!(is_accepted(&mut w, |reply| Request::Publish {
+        assert!(is_accepted(&mut w, |reply| Request::Queue(
             reply,
-            batch
-        }));
+            QueueRequest::Publish(batch)
+        )));
     }
     w.h.restart(0);
     assert_eq!(w.depths(["a"]), [4]);
@@ -110,9 +108,8 @@ fn a_message_whose_keys_fill_a_record_is_in_all_queues_or_none() {
     let mut taken = 0;
     for key_bytes in (1_500..2_500).step_by(20) {
         let batch = keyed(&to_all(), &"k".repeat(key_bytes));
-        taken += u64::from(is_accepted(&mut w, |reply| Request::Publish {
-            reply,
-            batch,
+        taken += u64::from(is_accepted(&mut w, |reply| {
+            Request::Queue(reply, QueueRequest::Publish(batch))
         }));
     }
     assert!((1..50).contains(&taken), "{taken}");

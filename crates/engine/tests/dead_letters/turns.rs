@@ -1,8 +1,8 @@
 //! Delivery order and starvation freedom on declared queues.
 
 use tanda_engine::{
-    AdminRequest, Event, FrameLimit, GetSpec, LeaseMode, PoolChange, ReplyTo, Request, Settlement,
-    SubId, SubscribeSpec, Take, VhostId,
+    AdminRequest, ConnRequest, Event, FrameLimit, GetSpec, LeaseMode, PoolChange, QueueEvent,
+    QueueRequest, ReplyTo, Request, Settlement, SubId, SubRequest, SubscribeSpec, Take, VhostId,
 };
 use tanda_wire::amqp::Value;
 
@@ -21,8 +21,10 @@ fn in_one_read(w: &mut World, requests: impl IntoIterator<Item = Request>) -> bo
     for request in requests {
         h.engine.handle(h.now, &mut h.journal, request, &mut out);
     }
-    let is_got =
-        |event: &Event| matches!(event, Event::Got { result: Ok(got), .. } if got.batch.is_some());
+    let is_got = |event: &Event| {
+        matches!(event, Event::Queue(_, QueueEvent::Got(Ok(got)))
+            if got.batch.is_some())
+    };
     let got = out.iter().any(|it| is_got(&it.event));
     w.take(out);
     w.run();
@@ -31,7 +33,7 @@ fn in_one_read(w: &mut World, requests: impl IntoIterator<Item = Request>) -> bo
 
 fn publish(msg: &Msg<'_>) -> Request {
     let (reply, batch) = (REPLY, publish_batch(msg));
-    Request::Publish { reply, batch }
+    Request::Queue(reply, QueueRequest::Publish(batch))
 }
 
 fn get() -> Request {
@@ -41,7 +43,7 @@ fn get() -> Request {
         frame_limit: FrameLimit::None,
         take: Take::NoAck,
     };
-    Request::Get { reply: REPLY, spec }
+    Request::Queue(REPLY, QueueRequest::Get(spec))
 }
 
 fn names(w: &World) -> String {
@@ -95,11 +97,7 @@ fn get_skips_any_number_of_expired_messages() {
 #[test]
 fn consumers_that_share_a_limit_take_turns() {
     let mut w = World::new();
-    let pool = |change| Request::Pool {
-        conn: CONN,
-        pool: 1,
-        change,
-    };
+    let pool = |change| Request::Conn(CONN, ConnRequest::Pool(1, change));
     in_one_read(&mut w, [pool(PoolChange::Set(0))]);
     for (token, queue) in (1..).zip(["a", "b", "c"]) {
         w.queue(queue, &[]);
@@ -110,7 +108,7 @@ fn consumers_that_share_a_limit_take_turns() {
             ..SubscribeSpec::default()
         };
         let sub = SubId { conn: CONN, token };
-        in_one_read(&mut w, [Request::Subscribe { sub, spec }]);
+        in_one_read(&mut w, [Request::Sub(sub, SubRequest::Subscribe(spec))]);
     }
     for _ in 0..9 {
         in_one_read(&mut w, [pool(PoolChange::Add(1))]);

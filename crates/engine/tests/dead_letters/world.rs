@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, Content, DeclareQueue,
+    AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ConnRequest, Content, DeclareQueue,
     DeliveryBatch, DeliveryItem, Destination, EngineConfig, Event, ExchangeSpec, Form, LeaseMode,
     Lsn, MessageId, Output, PublishBatch, PublishItem, PublishResult, PublishTarget, QueueCounts,
-    QueueId, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId,
-    SubscribeSpec, VhostId,
+    QueueEvent, QueueId, QueueRequest, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue,
+    Settlement, Span, SubId, SubRequest, SubscribeSpec, VhostId,
 };
 use tanda_wire::amqp::{Properties, Property, ShortStr, Table, TableWriter, Value};
 
@@ -247,14 +247,16 @@ impl World {
             token: self.h.token(),
         };
         let batch = publish_batch(msg);
-        let mut out = self.h.handle(Request::Publish { reply, batch });
+        let mut out = self
+            .h
+            .handle(Request::Queue(reply, QueueRequest::Publish(batch)));
         // A full queue delivers before it drops messages, so deliveries can precede the reply.
-        let is_answer = |it: &Output| matches!(it.event, Event::Published { .. });
+        let is_answer = |it: &Output| matches!(it.event, Event::Queue(_, QueueEvent::Published(_)));
         let answer = out.remove(out.iter().position(is_answer).unwrap());
         self.take(out);
         self.run();
         match answer.event {
-            Event::Published { results, .. } => (results[0], answer.after),
+            Event::Queue(_, QueueEvent::Published(results)) => (results[0], answer.after),
             other => panic!("{other:?}"),
         }
     }
@@ -275,7 +277,9 @@ impl World {
             outbound_bytes_max: 1 << 30,
             subscriptions_max: 10,
         };
-        let out = self.h.handle(Request::Connect { conn, limits });
+        let out = self
+            .h
+            .handle(Request::Conn(conn, ConnRequest::Connect(limits)));
         self.take(out);
         let spec = SubscribeSpec {
             queue: queue.to_owned(),
@@ -283,14 +287,18 @@ impl World {
             ..SubscribeSpec::default()
         };
         let sub = SubId { conn, token: 1 };
-        let out = self.h.handle(Request::Subscribe { sub, spec });
+        let out = self
+            .h
+            .handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
         self.take(out);
         self.run();
         sub
     }
 
     pub(crate) fn disconnect(&mut self, sub: SubId) {
-        let out = self.h.handle(Request::Disconnect { conn: sub.conn });
+        let out = self
+            .h
+            .handle(Request::Conn(sub.conn, ConnRequest::Disconnect));
         self.take(out);
         self.run();
     }
@@ -313,7 +321,7 @@ impl World {
 
     pub(crate) fn take(&mut self, out: Vec<Output>) {
         for output in out {
-            if let Event::Delivery { batch, .. } = output.event {
+            if let Event::Queue(_, QueueEvent::Delivery(batch)) = output.event {
                 for item in &batch.items {
                     let got = self.got(output.conn, &batch, item);
                     self.held.push(got);
@@ -359,7 +367,9 @@ impl World {
             token: self.h.token(),
         };
         let batch = settle_batch(&got, settlement);
-        let out = self.h.handle(Request::Settle { reply, batch });
+        let out = self
+            .h
+            .handle(Request::Queue(reply, QueueRequest::Settle(batch)));
         self.take(out);
         self.run();
         got

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, Event, GetSpec, Held, LeaseMode, Output,
-    PublishError, PublishResult, ReplyTo, Request, Settlement, SubId, SubscribeSpec, Take, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, GetSpec, Held, LeaseMode,
+    Output, PublishError, PublishResult, QueueEvent, QueueRequest, ReplyTo, Request, Settlement,
+    SubId, SubRequest, SubscribeSpec, Take, VhostId,
 };
 use tanda_wire::amqp::Value;
 
@@ -136,7 +137,7 @@ impl History {
             outbound_bytes_max: 1 << 30,
             subscriptions_max: 10,
         };
-        self.ask(Request::Connect { conn, limits });
+        self.ask(Request::Conn(conn, ConnRequest::Connect(limits)));
         conn
     }
 
@@ -152,7 +153,7 @@ impl History {
         };
         let sub_of = Some(sub);
         self.clients.insert(conn.0, Client { queue, sub: sub_of });
-        self.ask(Request::Subscribe { sub, spec });
+        self.ask(Request::Sub(sub, SubRequest::Subscribe(spec)));
         let now = self.w.h.now;
         let model = self.queues.get_mut(queue).unwrap();
         model.consumers.insert(conn.0, consumer);
@@ -162,7 +163,7 @@ impl History {
     pub(crate) fn grant(&mut self, client: u64, credit: u32) {
         let it = self.clients[&client];
         let Some(sub) = it.sub else { return };
-        self.ask(Request::Grant { sub, credit });
+        self.ask(Request::Sub(sub, SubRequest::Grant(credit)));
         let now = self.w.h.now;
         let model = self.queues.get_mut(it.queue).unwrap();
         model.consumers.get_mut(&client).unwrap().credit += credit;
@@ -175,7 +176,7 @@ impl History {
         let Some(sub) = it.sub.take() else { return };
         let queue = it.queue;
         let held = Held::Keep;
-        self.ask(Request::Unsubscribe { sub, held });
+        self.ask(Request::Sub(sub, SubRequest::Unsubscribe(held)));
         let model = self.queues.get_mut(queue).unwrap();
         model.consumers.remove(&client);
     }
@@ -184,7 +185,7 @@ impl History {
         let it = self.clients.remove(&client).unwrap();
         self.held.retain(|_, got| got.conn.0 != client);
         let conn = ConnId(client);
-        self.ask(Request::Disconnect { conn });
+        self.ask(Request::Conn(conn, ConnRequest::Disconnect));
         let now = self.w.h.now;
         self.queues.get_mut(it.queue).unwrap().leave(now, client);
     }
@@ -201,13 +202,8 @@ impl History {
             ..GetSpec::default()
         };
         let reply = ReplyTo { conn, token: 2 };
-        let answers = self.ask(Request::Get { reply, spec });
-        let [
-            Event::Got {
-                result: Ok(got), ..
-            },
-        ] = answers.as_slice()
-        else {
+        let answers = self.ask(Request::Queue(reply, QueueRequest::Get(spec)));
+        let [Event::Queue(_, QueueEvent::Got(Ok(got)))] = answers.as_slice() else {
             panic!("{answers:?}");
         };
         let left = usize::try_from(got.remaining).unwrap();
@@ -233,8 +229,8 @@ impl History {
             token: 3,
         };
         let batch = settle_batch(&got, settlement);
-        let answers = self.ask(Request::Settle { reply, batch });
-        let [Event::Settled { results, .. }] = answers.as_slice() else {
+        let answers = self.ask(Request::Queue(reply, QueueRequest::Settle(batch)));
+        let [Event::Queue(_, QueueEvent::Settled(results))] = answers.as_slice() else {
             panic!("{answers:?}");
         };
         assert!(results[0].is_ok(), "{results:?}");
@@ -295,13 +291,14 @@ impl History {
             lease: LeaseMode::NoAck,
             ..SubscribeSpec::default()
         };
-        self.ask(Request::Subscribe { sub, spec });
+        self.ask(Request::Sub(sub, SubRequest::Subscribe(spec)));
     }
 
     /// Handles a request, runs the engine and returns the replies.
     fn ask(&mut self, request: Request) -> Vec<Event> {
         let out = self.w.h.handle(request);
-        let is_delivery = |it: &Output| matches!(it.event, Event::Delivery { .. });
+        let is_delivery =
+            |it: &Output| matches!(it.event, Event::Queue(_, QueueEvent::Delivery(_)));
         let (deliveries, answers) = out.into_iter().partition(is_delivery);
         let answers: Vec<Output> = answers;
         self.w.take(deliveries);

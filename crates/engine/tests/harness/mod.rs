@@ -13,10 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, ContentRead, DeliveryBatch, Engine, EngineConfig,
-    Event, Got, Journal, LeaseMode, Lsn, MessageId, Millis, Output, PageSlot, PublishBatch,
-    PublishItem, PublishResult, PublishTarget, QueueSpec, Replica, ReplyTo, Request, SettleBatch,
-    SettleItem, SettleQueue, SettleResult, Settlement, Span, SubId, SubscribeSpec,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, ContentRead, DeliveryBatch, Engine,
+    EngineConfig, Event, Got, Journal, LeaseMode, Lsn, MessageId, Millis, Output, PageSlot,
+    PublishBatch, PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest, QueueSpec,
+    Replica, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, SettleResult, Settlement,
+    Span, SubId, SubRequest, SubscribeSpec,
 };
 
 /// Records with their positions; a record's position is that of its first byte.
@@ -318,14 +319,13 @@ impl Harness {
     pub(crate) fn release(&mut self, out: &mut [Output]) {
         for output in out {
             match &mut output.event {
-                Event::Delivery { batch, .. }
-                | Event::Got {
-                    result:
-                        Ok(Got {
-                            batch: Some(batch), ..
-                        }),
-                    ..
-                } => self.engine.released(self.now, batch),
+                Event::Queue(_, QueueEvent::Delivery(batch))
+                | Event::Queue(
+                    _,
+                    QueueEvent::Got(Ok(Got {
+                        batch: Some(batch), ..
+                    })),
+                ) => self.engine.released(self.now, batch),
                 _ => {}
             }
         }
@@ -362,7 +362,7 @@ impl Harness {
             outbound_bytes_max: 1 << 20,
             subscriptions_max: 100,
         };
-        self.handle(Request::Connect { conn, limits });
+        self.handle(Request::Conn(conn, ConnRequest::Connect(limits)));
     }
 
     pub(crate) fn admin(&mut self, request: AdminRequest) -> AdminReply {
@@ -399,14 +399,14 @@ impl Harness {
             conn: CONN,
             token: self.token(),
         };
-        let out = self.handle(Request::Publish {
+        let out = self.handle(Request::Queue(
             reply,
-            batch: batch(messages),
-        });
+            QueueRequest::Publish(batch(messages)),
+        ));
         match out.as_slice() {
             [
                 Output {
-                    event: Event::Published { results, .. },
+                    event: Event::Queue(_, QueueEvent::Published(results)),
                     ..
                 },
             ] => results.clone(),
@@ -451,8 +451,11 @@ impl Harness {
             conn,
             token: self.token(),
         };
-        let out = self.handle(Request::Subscribe { sub, spec });
-        assert!(matches!(out[0].event, Event::Subscribed { .. }), "{out:?}");
+        let out = self.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
+        assert!(
+            matches!(out[0].event, Event::Queue(_, QueueEvent::Subscribed(_))),
+            "{out:?}"
+        );
         sub
     }
 
@@ -475,11 +478,11 @@ impl Harness {
             token: self.token(),
         };
         let batch = settle_batch(queue, items);
-        let mut out = self.handle(Request::Settle { reply, batch });
+        let mut out = self.handle(Request::Queue(reply, QueueRequest::Settle(batch)));
         match out.pop() {
             Some(Output {
                 after,
-                event: Event::Settled { results, .. },
+                event: Event::Queue(_, QueueEvent::Settled(results)),
                 ..
             }) => (after, results),
             other => panic!("one Settled, not {other:?}"),
@@ -576,7 +579,7 @@ pub(crate) fn settle_batch(queue: &str, items: &[(MessageId, Settlement)]) -> Se
 /// The deliveries in `out`, as (subscription token, batch).
 pub(crate) fn deliveries(out: &[Output]) -> Vec<(u32, DeliveryBatch)> {
     let delivered = out.iter().filter_map(|output| match &output.event {
-        Event::Delivery { token, batch } => Some((*token, batch.clone())),
+        Event::Queue(token, QueueEvent::Delivery(batch)) => Some((*token, batch.clone())),
         _ => None,
     });
     delivered.collect()

@@ -1,8 +1,8 @@
 //! Key-value limits and memory accounting.
 
 use tanda_engine::{
-    AddedPart, EngineConfig, KeyType, KvError, KvOp, KvRead, KvRequest, KvWrite, Limits, ListSide,
-    Places, RemovedPart, Request, VhostId,
+    AddedPart, EngineConfig, KeyType, KvError, KvInput, KvOp, KvRead, KvRequest, KvWrite, Limits,
+    ListSide, Places, RemovedPart, Request, VhostId,
 };
 
 use super::world::{World, acquire, add, bool, count, field, pop, push, remove, score, set};
@@ -111,24 +111,26 @@ fn memory_is_released() {
 #[test]
 fn a_deleted_virtual_host_has_no_keys() {
     let mut w = World::new();
-    let ask = |vhost| Request::Keys {
-        reply: tanda_engine::ReplyTo {
-            conn: tanda_engine::ConnId(1),
-            token: 1,
-        },
-        request: KvRequest {
-            vhost,
-            answer_bytes_max: 10,
-            op: KvOp::Read {
-                key: "k".into(),
-                read: KvRead::Length(KeyType::Map),
+    let ask = |vhost| {
+        Request::Kv(
+            tanda_engine::ReplyTo {
+                conn: tanda_engine::ConnId(1),
+                token: 1,
             },
-        },
+            KvInput::Command(KvRequest {
+                vhost,
+                answer_bytes_max: 10,
+                op: KvOp::Read {
+                    key: "k".into(),
+                    read: KvRead::Length(KeyType::Map),
+                },
+            }),
+        )
     };
     let mut out = Vec::new();
     let now = tanda_engine::Millis(w.now);
     w.engine.handle(now, &mut w.log, ask(VhostId(7)), &mut out);
-    let tanda_engine::Event::Keys { result, .. } = &out[0].event else {
+    let tanda_engine::Event::Kv { result, .. } = &out[0].event else {
         panic!("{out:?}");
     };
     assert_eq!(*result, Err(KvError::VhostNotFound));

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use tanda_engine::{
-    AddedPart, AdminReply, AdminRequest, Caller, Condition, ConnId, ContentRead, Datum, DatumForm,
-    Engine, EngineConfig, Event, Journal, KeyScan, KvError, KvOp, KvRead, KvReply, KvRequest,
-    KvWrite, ListSide, Lsn, Millis, Output, PageSlot, Places, RankingPart, RankingSpan,
-    RemovedPart, Replica, ReplyTo, Request, VhostId,
+    AddedPart, AdminReply, AdminRequest, Caller, Condition, ConnId, ConnRequest, ContentRead,
+    Datum, DatumForm, Engine, EngineConfig, Event, Journal, KeyScan, KvError, KvInput, KvOp,
+    KvRead, KvReply, KvRequest, KvWrite, ListSide, Lsn, Millis, Output, PageSlot, Places,
+    RankingPart, RankingSpan, RemovedPart, Replica, ReplyTo, Request, VhostId,
 };
 
 pub(crate) type Outcome = Result<KvReply, KvError>;
@@ -118,7 +118,7 @@ impl World {
 
     fn keep(&mut self, out: Vec<Output>) {
         for Output { conn, after, event } in out {
-            let Event::Keys { token, result, .. } = event else {
+            let Event::Kv { token, result, .. } = event else {
                 continue;
             };
             self.answers.push(Answer {
@@ -142,7 +142,7 @@ impl World {
             answer_bytes_max: 1 << 20,
             op,
         };
-        self.request(Request::Keys { reply, request });
+        self.request(Request::Kv(reply, KvInput::Command(request)));
         reply
     }
 
@@ -157,7 +157,10 @@ impl World {
             answer_bytes_max: 1 << 20,
             op,
         };
-        let (now, request) = (Millis(self.now), Request::Keys { reply, request });
+        let (now, request) = (
+            Millis(self.now),
+            Request::Kv(reply, KvInput::Command(request)),
+        );
         self.engine
             .handle(now, &mut self.log, request, &mut Vec::new());
     }
@@ -201,22 +204,24 @@ impl World {
     }
 
     pub(crate) fn cancel(&mut self, reply: ReplyTo) {
-        self.request(Request::CancelWait { reply });
+        self.request(Request::Conn(
+            reply.conn,
+            ConnRequest::CancelWait(reply.token),
+        ));
     }
 
     pub(crate) fn disconnect(&mut self, conn: u64) {
         let conn = ConnId(conn);
-        self.request(Request::Disconnect { conn });
+        self.request(Request::Conn(conn, ConnRequest::Disconnect));
     }
 
     /// Reports that a reply never reached its client.
     pub(crate) fn undelivered(&mut self, answer: Answer) {
         let vhost = self.vhost;
-        self.request(Request::KeysUndelivered {
-            reply: answer.reply,
-            vhost,
-            answer: Box::new(answer.outcome.unwrap()),
-        });
+        self.request(Request::Kv(
+            answer.reply,
+            KvInput::Undelivered(vhost, Box::new(answer.outcome.unwrap())),
+        ));
     }
 
     /// Advances the clock and runs due work.

@@ -1,8 +1,8 @@
 //! Admin operations, applied to the engine and the model.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Event, QueueChanges, Redriven, ReplyTo, Request, SubscriptionEnd,
-    VhostId,
+    AdminReply, AdminRequest, Event, QueueChanges, QueueEvent, Redriven, ReplyTo, Request,
+    SubscriptionEnd, VhostId,
 };
 
 use crate::model::model::Location;
@@ -118,7 +118,7 @@ impl World {
             if **reply == AdminReply::Deleted(Ok(())));
         assert!(is_deleted, "{last:?}");
         let tokens = events.iter().map(|event| {
-            let Event::SubscriptionEnded { token, reason } = event else {
+            let Event::Queue(token, QueueEvent::SubscriptionEnded(reason)) = event else {
                 panic!("the end of a subscription, not {event:?}");
             };
             assert_eq!(*reason, SubscriptionEnd::QueueDeleted);

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use tanda_engine::{
-    ConnId, DeliveryBatch, Event, KeyKind, MessageId, Millis, Ordering, ReplyTo, Request,
-    SettleBatch, SettleItem, Settlement, Span, SubId, SubscribeError, SubscribeSpec, ThrottleSpec,
+    ConnId, ConnRequest, DeliveryBatch, Event, KeyKind, MessageId, Millis, Ordering, QueueEvent,
+    QueueRequest, ReplyTo, Request, SettleBatch, SettleItem, Settlement, Span, SubId, SubRequest,
+    SubscribeError, SubscribeSpec, ThrottleSpec,
 };
 
 use crate::harness::{Msg, batch, content};
@@ -35,10 +36,10 @@ impl World {
                 if let Some(sub) = self.choose_sub(*sub) {
                     self.model.unsubscribe(sub.number);
                     assert!(
-                        self.handle(Request::Unsubscribe {
-                            sub: sub.id,
-                            held: tanda_engine::Held::Requeue,
-                        })
+                        self.handle(Request::Sub(
+                            sub.id,
+                            SubRequest::Unsubscribe(tanda_engine::Held::Requeue)
+                        ))
                         .is_empty()
                     );
                 }
@@ -56,14 +57,20 @@ impl World {
                     it.credit = it.credit.map(|left| left + credit);
                     self.model.refresh(sub.number);
                     let (sub, credit) = (sub.id, *credit);
-                    assert!(self.handle(Request::Grant { sub, credit }).is_empty());
+                    assert!(
+                        self.handle(Request::Sub(sub, SubRequest::Grant(credit)))
+                            .is_empty()
+                    );
                 }
             }
             Op::Drained(conn, share) => {
                 let conn = conn_of(*conn);
                 let bytes = self.model.conn(conn).outbound / (1 + u64::from(*share));
                 self.model.drained(conn, bytes);
-                assert!(self.handle(Request::Drained { conn, bytes }).is_empty());
+                assert!(
+                    self.handle(Request::Conn(conn, ConnRequest::Drained(bytes)))
+                        .is_empty()
+                );
             }
             Op::Advance(ms) => self.advance(*ms),
             Op::Restart(down_ms) => self.restart(*down_ms),
@@ -93,8 +100,8 @@ impl World {
             token: self.next_token,
         };
         let batch = batch(&messages);
-        let events = self.handle(Request::Publish { reply, batch });
-        let [Event::Published { token, results }] = events.as_slice() else {
+        let events = self.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
+        let [Event::Queue(token, QueueEvent::Published(results))] = events.as_slice() else {
             panic!("one answer, not {events:?}");
         };
         assert_eq!((*token, results.len()), (reply.token, messages.len()));
@@ -234,13 +241,13 @@ impl World {
             items,
             ..SettleBatch::default()
         };
-        let events = self.handle(Request::Settle { reply, batch });
+        let events = self.handle(Request::Queue(reply, QueueRequest::Settle(batch)));
         let mut expected = Vec::new();
         for run in chosen.chunk_by(|a, b| a.0 == b.0) {
             let items: Vec<_> = run.iter().map(|(_, id, what)| (*id, *what)).collect();
             expected.extend(self.model.settle(&run[0].0, &items));
         }
-        let [Event::Settled { token, results }] = events.as_slice() else {
+        let [Event::Queue(token, QueueEvent::Settled(results))] = events.as_slice() else {
             panic!("one answer, not {events:?}");
         };
         assert_eq!((*token, results), (reply.token, &expected), "{chosen:?}");
@@ -265,11 +272,11 @@ impl World {
             throttles: self.throttles(&queue),
             ..SubscribeSpec::default()
         };
-        let events = self.handle(Request::Subscribe { sub, spec });
+        let events = self.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
         if self.model.queue(&queue).is_none() {
             let is_refused = matches!(
                 events.as_slice(),
-                [Event::SubscribeFailed { token, error: SubscribeError::QueueNotFound }]
+                [Event::Queue(token, QueueEvent::SubscribeFailed(SubscribeError::QueueNotFound))]
                     if *token == sub.token
             );
             assert!(is_refused, "{events:?}");
@@ -286,7 +293,7 @@ impl World {
         });
         let is_welcome = matches!(
             events.as_slice(),
-            [Event::Subscribed { token, consumer }]
+            [Event::Queue(token, QueueEvent::Subscribed(consumer))]
                 if (*token, *consumer) == (sub.token, expected)
         );
         assert!(is_welcome, "{events:?}");
@@ -305,7 +312,10 @@ impl World {
             self.model.unsubscribe(number);
         }
         self.model.conns.retain(|c| c.id != conn);
-        assert!(self.handle(Request::Disconnect { conn }).is_empty());
+        assert!(
+            self.handle(Request::Conn(conn, ConnRequest::Disconnect))
+                .is_empty()
+        );
         self.connect(conn);
     }
 

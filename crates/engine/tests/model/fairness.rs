@@ -1,7 +1,7 @@
 //! Checks that deliveries follow the documented weights exactly.
 
 use proptest::prelude::*;
-use tanda_engine::{QueueSpec, Request};
+use tanda_engine::{QueueSpec, Request, SubRequest};
 
 use crate::harness::{CONN, Harness, Msg, deliveries};
 
@@ -33,7 +33,7 @@ proptest! {
         let sub = h.subscribe(CONN, "q", Some(0));
         let mut seen: Vec<usize> = Vec::new();
         for portion in portions.iter().cycle() {
-            h.handle(Request::Grant { sub, credit: *portion });
+            h.handle(Request::Sub(sub, SubRequest::Grant(*portion)));
             for (_, batch) in deliveries(&h.run()) {
                 let keys = batch.items.iter().map(|item| batch.fairness_key(item));
                 seen.extend(keys.map(|key| key.parse::<usize>().unwrap()));

@@ -1,8 +1,8 @@
 //! Runs the engine and the model side by side and compares every output.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, DeliveryBatch, Engine, EngineConfig, Event, Lsn,
-    MessageId, Millis, Output, Replica, ReplyTo, Request,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryBatch, Engine, EngineConfig,
+    Event, Lsn, MessageId, Millis, Output, QueueEvent, Replica, ReplyTo, Request,
 };
 
 use crate::model::log::{Log, SEGMENT_SHIFT};
@@ -68,10 +68,7 @@ impl World {
     }
 
     fn connect_all(&mut self) {
-        self.handle(Request::Connect {
-            conn: ADMIN,
-            limits: limits(1 << 20),
-        });
+        self.handle(Request::Conn(ADMIN, ConnRequest::Connect(limits(1 << 20))));
         for number in 0..CONNS {
             self.connect(conn_of(number));
         }
@@ -80,7 +77,10 @@ impl World {
     pub(crate) fn connect(&mut self, conn: ConnId) {
         let outbound_max = self.setup.outbound_max;
         let limits = limits(outbound_max);
-        assert!(self.handle(Request::Connect { conn, limits }).is_empty());
+        assert!(
+            self.handle(Request::Conn(conn, ConnRequest::Connect(limits)))
+                .is_empty()
+        );
         self.model.connect(conn, outbound_max);
     }
 
@@ -105,7 +105,7 @@ impl World {
         let mut seen = SeenBy::new();
         let mut others = Vec::new();
         for output in out {
-            let Event::Delivery { token, batch } = output.event else {
+            let Event::Queue(token, QueueEvent::Delivery(batch)) = output.event else {
                 others.push(output.event);
                 continue;
             };

@@ -1,7 +1,8 @@
 //! AMQP and FireMQ consumers: unacknowledged messages, service order and cancellation.
 
 use tanda_engine::{
-    GetError, GetSpec, Held, LeaseMode, PoolChange, Request, SubscribeError, SubscribeSpec, Take,
+    ConnRequest, GetError, GetSpec, Held, LeaseMode, PoolChange, Request, SubscribeError,
+    SubscribeSpec, Take,
 };
 use tanda_wire::amqp::Value;
 
@@ -335,11 +336,7 @@ fn a_pool_limits_consumers_of_a_connection_together() {
         ..consume("jobs", None)
     };
     let change = |b: &mut Broker, change| {
-        b.handle(Request::Pool {
-            conn: c,
-            pool: 7,
-            change,
-        });
+        b.handle(Request::Conn(c, ConnRequest::Pool(7, change)));
         b.run();
     };
     change(&mut b, PoolChange::Set(3));

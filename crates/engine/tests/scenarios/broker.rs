@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, Content, DeliveryBatch, DeliveryItem, Event,
-    Form, Got, LeaseMode, Lsn, MessageId, Millis, Output, PublishResult, QueueCounts, QueueSpec,
-    QueueStats, Redriven, ReplyTo, Request, SettleError, SettleResult, Settlement, Span, SubId,
-    SubscribeSpec, ThrottleSpec, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Content, DeliveryBatch,
+    DeliveryItem, Event, Form, Got, LeaseMode, Lsn, MessageId, Millis, Output, PublishResult,
+    QueueCounts, QueueEvent, QueueRequest, QueueSpec, QueueStats, Redriven, ReplyTo, Request,
+    SettleError, SettleResult, Settlement, Span, SubId, SubRequest, SubscribeSpec, ThrottleSpec,
+    VhostId,
 };
 
 use crate::harness::{Harness, Msg, batch};
@@ -125,18 +126,16 @@ impl Broker {
             conn: CLIENT,
             token: self.h.token(),
         };
-        let request = Request::Publish {
-            reply,
-            batch: batch(messages),
-        };
+        let request = Request::Queue(reply, QueueRequest::Publish(batch(messages)));
         let mut out = self.h.handle(request);
         // Immediate deliveries can precede or follow the reply.
-        let published = |output: &Output| matches!(output.event, Event::Published { .. });
+        let published =
+            |output: &Output| matches!(output.event, Event::Queue(_, QueueEvent::Published(_)));
         let at = out.iter().position(published);
         let answer = out.remove(at.expect("an answer"));
         self.out.extend(out);
         let Output { after, event, .. } = &answer;
-        let Event::Published { results, .. } = event else {
+        let Event::Queue(_, QueueEvent::Published(results)) = event else {
             panic!("not {event:?}");
         };
         assert_eq!(messages.len(), results.len());
@@ -178,7 +177,7 @@ impl Broker {
     pub(crate) fn connect(&mut self, limits: ConnLimits) -> ConnId {
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
-        self.handle(Request::Connect { conn, limits });
+        self.handle(Request::Conn(conn, ConnRequest::Connect(limits)));
         conn
     }
 
@@ -240,20 +239,20 @@ impl Broker {
     }
 
     pub(crate) fn grant(&mut self, sub: SubId, credit: u32) {
-        self.handle(Request::Grant { sub, credit });
+        self.handle(Request::Sub(sub, SubRequest::Grant(credit)));
         self.run();
     }
 
     pub(crate) fn unsubscribe(&mut self, sub: SubId) {
-        self.handle(Request::Unsubscribe {
+        self.handle(Request::Sub(
             sub,
-            held: tanda_engine::Held::Requeue,
-        });
+            SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+        ));
         self.run();
     }
 
     pub(crate) fn disconnect(&mut self, sub: SubId) {
-        self.handle(Request::Disconnect { conn: sub.conn });
+        self.handle(Request::Conn(sub.conn, ConnRequest::Disconnect));
         self.run();
     }
 
@@ -382,11 +381,11 @@ impl Broker {
         let conn = output.conn;
         let name = |token| &self.workers[&SubId { conn, token }];
         match &output.event {
-            Event::Delivery { token, batch } => {
+            Event::Queue(token, QueueEvent::Delivery(batch)) => {
                 let items = batch.items.iter().map(|item| self.item(item));
                 format!("{}: {}", name(*token), items.collect::<Vec<_>>().join(" "))
             }
-            Event::Got { token, result } => {
+            Event::Queue(token, QueueEvent::Got(result)) => {
                 let name = name(*token);
                 match result {
                     Ok(Got { batch: None, .. }) => format!("{name} gets nothing"),
@@ -399,7 +398,9 @@ impl Broker {
                     Err(error) => format!("{name}: {error:?}"),
                 }
             }
-            Event::SubscriptionEnded { token, reason } => format!("{} {reason:?}", name(*token)),
+            Event::Queue(token, QueueEvent::SubscriptionEnded(reason)) => {
+                format!("{} {reason:?}", name(*token))
+            }
             other => format!("{other:?}"),
         }
     }
@@ -427,7 +428,7 @@ impl Broker {
         let out = core::mem::take(&mut self.out);
         for output in out {
             match &output.event {
-                Event::Delivery { token, batch }
+                Event::Queue(token, QueueEvent::Delivery(batch))
                     if (output.conn, *token) == (sub.conn, sub.token) =>
                 {
                     let (now, h) = (self.h.now, &mut self.h);
@@ -456,7 +457,7 @@ impl Broker {
         let out = core::mem::take(&mut self.out);
         out.into_iter()
             .filter_map(|output| match output.event {
-                Event::Delivery { batch, .. } => Some(batch),
+                Event::Queue(_, QueueEvent::Delivery(batch)) => Some(batch),
                 _ => None,
             })
             .collect()

@@ -1,7 +1,8 @@
 //! Consumers: credit, round-robin, and connections that do not read.
 
 use tanda_engine::{
-    ConnLimits, DeliveryItem, Event, LeaseMode, Request, SubId, SubscribeError, SubscribeSpec,
+    ConnLimits, ConnRequest, DeliveryItem, Event, LeaseMode, QueueEvent, Request, SubId,
+    SubRequest, SubscribeError, SubscribeSpec,
 };
 
 use crate::scenarios::broker::{Broker, job, jobs, queue};
@@ -99,10 +100,10 @@ fn a_subscription_says_why_it_is_refused() {
             ..SubscribeSpec::default()
         };
         let sub = SubId { conn, token };
-        b.handle(Request::Subscribe { sub, spec });
+        b.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
         match b.out.remove(0).event {
-            Event::Subscribed { .. } => Ok(()),
-            Event::SubscribeFailed { error, .. } => Err(error),
+            Event::Queue(_, QueueEvent::Subscribed(_)) => Ok(()),
+            Event::Queue(_, QueueEvent::SubscribeFailed(error)) => Err(error),
             other => panic!("not {other:?}"),
         }
     };
@@ -138,7 +139,7 @@ fn a_connection_that_does_not_drain_is_passed_over() {
     b.send(&jobs(["a", "b", "c", "d", "e", "f"]));
     assert_eq!(b.got(), ["slow: a c", "w: b d e f"]);
     // Draining half frees capacity for one message.
-    let drained = |bytes| Request::Drained { conn, bytes };
+    let drained = |bytes| Request::Conn(conn, ConnRequest::Drained(bytes));
     b.handle(drained(each));
     b.send(&jobs(["g", "h", "i"]));
     assert_eq!(b.got(), ["w: g i", "slow: h"]);
@@ -153,15 +154,12 @@ fn a_full_connection_does_not_lose_its_turn_for_ever() {
     b.send(&jobs(["a", "b", "c"]));
     assert_eq!(b.got(), ["slow: a"]);
     for expected in ["slow: b", "slow: c"] {
-        b.handle(Request::Drained { conn, bytes: each });
+        b.handle(Request::Conn(conn, ConnRequest::Drained(each)));
         b.run();
         assert_eq!(b.got(), [expected]);
     }
     // Reporting too many drained bytes must not add capacity.
-    b.handle(Request::Drained {
-        conn,
-        bytes: 100 * each,
-    });
+    b.handle(Request::Conn(conn, ConnRequest::Drained(100 * each)));
     b.send(&jobs(["d", "e"]));
     assert_eq!(b.got(), ["slow: d"]);
 }
@@ -178,10 +176,7 @@ fn subscriptions_share_their_connections_outbound_budget() {
     x.queue = "other".to_owned();
     b.send(&[x]);
     assert_eq!(b.got(), ["one: a b c"]);
-    b.handle(Request::Drained {
-        conn,
-        bytes: 2 * each,
-    });
+    b.handle(Request::Conn(conn, ConnRequest::Drained(2 * each)));
     b.run();
     assert_eq!(b.got(), ["two: x", "one: d"]);
 }

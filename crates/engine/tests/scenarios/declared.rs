@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, DeclareQueue, DeclaredQueue, Event, GetError,
-    GetSpec, Got, Held, LeaseMode, ReplyTo, Request, Settlement, SubId, SubscribeError,
-    SubscribeSpec, TopologyCode, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeclareQueue, DeclaredQueue, Event,
+    GetError, GetSpec, Got, Held, LeaseMode, QueueEvent, QueueRequest, ReplyTo, Request,
+    Settlement, SubId, SubRequest, SubscribeError, SubscribeSpec, TopologyCode, VhostId,
 };
 use tanda_wire::amqp::Value;
 
@@ -179,29 +179,33 @@ impl Broker {
     pub(crate) fn refused_consumer(&mut self, conn: ConnId, spec: SubscribeSpec) -> SubscribeError {
         let token = self.h.token();
         let sub = SubId { conn, token };
-        let out = self.h.handle(Request::Subscribe { sub, spec });
+        let out = self
+            .h
+            .handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
         match &out[0].event {
-            Event::SubscribeFailed { error, .. } => error.clone(),
+            Event::Queue(_, QueueEvent::SubscribeFailed(error)) => error.clone(),
             other => panic!("{other:?}"),
         }
     }
 
     pub(crate) fn cancel(&mut self, sub: SubId, held: Held) {
-        self.handle(Request::Unsubscribe { sub, held });
+        self.handle(Request::Sub(sub, SubRequest::Unsubscribe(held)));
         self.run();
     }
 
     pub(crate) fn leave(&mut self, conn: ConnId) {
-        self.handle(Request::Disconnect { conn });
+        self.handle(Request::Conn(conn, ConnRequest::Disconnect));
         self.run();
     }
 
     pub(crate) fn get_with(&mut self, conn: ConnId, spec: GetSpec) -> Result<Got, GetError> {
         let token = self.h.token();
         let reply = ReplyTo { conn, token };
-        let mut out = self.h.handle(Request::Get { reply, spec });
+        let mut out = self
+            .h
+            .handle(Request::Queue(reply, QueueRequest::Get(spec)));
         match out.pop().map(|output| output.event) {
-            Some(Event::Got { result, .. }) => result,
+            Some(Event::Queue(_, QueueEvent::Got(result))) => result,
             other => panic!("{other:?}"),
         }
     }
@@ -244,7 +248,7 @@ impl Broker {
         for output in out {
             let conn = output.conn;
             match output.event {
-                Event::Delivery { token, batch } => {
+                Event::Queue(token, QueueEvent::Delivery(batch)) => {
                     let names = batch.items.iter().map(|item| {
                         let again = if item.deliveries > 1 { "*" } else { "" };
                         format!("{}{again}", self.name_of(item.id))
@@ -253,7 +257,7 @@ impl Broker {
                     let worker = self.worker_name(SubId { conn, token });
                     lines.push(format!("{worker}: {}", names.join(" ")));
                 }
-                Event::SubscriptionEnded { token, reason } => {
+                Event::Queue(token, QueueEvent::SubscriptionEnded(reason)) => {
                     let worker = self.worker_name(SubId { conn, token });
                     lines.push(format!("{worker} {reason:?}"));
                 }

@@ -1,8 +1,8 @@
 //! A late settlement of a reclaimed delivery must not affect the next consumer's lease.
 
 use tanda_engine::{
-    ConnId, DeliveryBatch, Event, GetSpec, Held, ReplyTo, Request, SettleBatch, SettleItem,
-    SettleQueue, SettleResult, Settlement, SubscribeSpec,
+    ConnId, DeliveryBatch, Event, GetSpec, Held, QueueEvent, QueueRequest, ReplyTo, Request,
+    SettleBatch, SettleItem, SettleQueue, SettleResult, Settlement, SubscribeSpec,
 };
 use tanda_wire::amqp::Value;
 
@@ -24,17 +24,17 @@ impl Broker {
             items: vec![item],
             ..SettleBatch::default()
         };
-        self.handle(Request::Settle {
-            reply: ReplyTo {
+        self.handle(Request::Queue(
+            ReplyTo {
                 conn: ConnId(1),
                 token: 9,
             },
-            batch,
-        });
+            QueueRequest::Settle(batch),
+        ));
         self.run();
         let mut result = None;
         self.out.retain(|output| match &output.event {
-            Event::Settled { results, .. } => {
+            Event::Queue(_, QueueEvent::Settled(results)) => {
                 result = Some(results[0]);
                 false
             }

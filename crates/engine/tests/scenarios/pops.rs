@@ -1,8 +1,8 @@
 //! One-shot pops, whose leases outlive the connection, and peeks.
 
 use tanda_engine::{
-    ConnId, ConnLimits, Event, GetSpec, Got, Held, QueueSpec, ReplyTo, Request, Settlement, SubId,
-    Take,
+    ConnId, ConnLimits, ConnRequest, Event, GetSpec, Got, Held, QueueEvent, QueueRequest,
+    QueueSpec, ReplyTo, Request, Settlement, SubId, SubRequest, Take,
 };
 
 use crate::scenarios::broker::{Broker, CLIENT, NACK, OK, job, jobs, queue};
@@ -46,7 +46,7 @@ impl Broker {
             ..GetSpec::default()
         };
         let reply = ReplyTo { conn, token };
-        self.handle(Request::Get { reply, spec });
+        self.handle(Request::Queue(reply, QueueRequest::Get(spec)));
         sub
     }
 
@@ -116,7 +116,7 @@ fn the_lease_outlives_connection_and_restart() {
     b.send(&jobs(["a", "b", "c"]));
     let conn = b.client();
     b.ask_once((conn, "p"), "jobs", leased_for(2, 30_000));
-    b.handle(Request::Disconnect { conn });
+    b.handle(Request::Conn(conn, ConnRequest::Disconnect));
     assert_eq!(b.got(), ["p gets a b"]);
     assert_eq!(b.pops(leased_for(1, 500)), ["p gets c"]);
     b.restart(100);
@@ -186,30 +186,22 @@ fn a_waiting_pop_times_out() {
 fn a_cancelled_wait_is_answered_at_once_and_only_once() {
     let mut b = broker();
     let sub = b.ask_once((CLIENT, "p"), "jobs", pop(1, 300));
-    let reply = ReplyTo {
-        conn: sub.conn,
-        token: sub.token,
-    };
-    b.handle(Request::CancelWait { reply });
+    b.handle(Request::Conn(sub.conn, ConnRequest::CancelWait(sub.token)));
     assert_eq!((b.got(), b.consumers()), (vec!["p gets nothing".into()], 0));
     b.send(&jobs(["a"]));
-    b.handle(Request::CancelWait { reply });
+    b.handle(Request::Conn(sub.conn, ConnRequest::CancelWait(sub.token)));
     b.advance(1000);
     assert_eq!((b.got(), b.held("jobs")), (Vec::new(), (1, 0)));
     // Cancelling a wait does not affect a subscription.
     let sub = b.worker("w", "jobs", None);
-    let reply = ReplyTo {
-        conn: sub.conn,
-        token: sub.token,
-    };
-    b.handle(Request::CancelWait { reply });
+    b.handle(Request::Conn(sub.conn, ConnRequest::CancelWait(sub.token)));
     assert_eq!(b.got(), ["w: a"]);
     assert_eq!(b.consumers(), 1);
 }
 
 fn undelivered(conn: ConnId, batch: tanda_engine::DeliveryBatch) -> Request {
     let batch = Box::new(batch);
-    Request::GotUndelivered { conn, batch }
+    Request::Conn(conn, ConnRequest::GotUndelivered(batch))
 }
 
 /// Takes a connection's deliveries, so that the test can report them as undelivered.
@@ -217,12 +209,12 @@ fn batch_of(b: &mut Broker, conn: ConnId) -> Vec<tanda_engine::DeliveryBatch> {
     let out = core::mem::take(&mut b.out);
     let mut all = Vec::new();
     for output in out {
-        if let Event::Got {
-            result: Ok(Got {
+        if let Event::Queue(
+            _,
+            QueueEvent::Got(Ok(Got {
                 batch: Some(batch), ..
-            }),
-            ..
-        } = output.event
+            })),
+        ) = output.event
             && output.conn == conn
         {
             all.push(batch);
@@ -249,7 +241,7 @@ fn an_undelivered_pop_is_requeued_in_place_and_not_counted() {
         b.h.engine.assert_invariants();
     }
     assert_eq!((b.got(), b.held("jobs")), (Vec::new(), (4, 0)));
-    b.handle(Request::Disconnect { conn });
+    b.handle(Request::Conn(conn, ConnRequest::Disconnect));
     b.restart(0);
     assert_eq!(b.pops(pop(9, 0)), ["p gets a b c d"]);
 }
@@ -268,13 +260,13 @@ fn a_settled_or_re_leased_message_is_not_requeued() {
         b.handle(undelivered(conn, batch));
     }
     assert_eq!(b.held("jobs"), (0, 1));
-    b.handle(Request::Disconnect { conn });
+    b.handle(Request::Conn(conn, ConnRequest::Disconnect));
     // The same holds after the connection has closed.
     let other = b.client();
     b.send(&jobs(["c"]));
     b.ask_once((other, "p"), "jobs", pop(2, 0));
     let got = batch_of(&mut b, other);
-    b.handle(Request::Disconnect { conn: other });
+    b.handle(Request::Conn(other, ConnRequest::Disconnect));
     for batch in got {
         b.handle(undelivered(other, batch));
     }
@@ -286,10 +278,10 @@ fn a_cancelled_wait_is_not_answered_and_takes_nothing() {
     let mut b = broker();
     let sub = b.ask_once((CLIENT, "p"), "jobs", pop(1, 300));
     let held = Held::Requeue;
-    b.handle(Request::Unsubscribe { sub, held });
+    b.handle(Request::Sub(sub, SubRequest::Unsubscribe(held)));
     let conn = b.client();
     b.ask_once((conn, "q"), "jobs", pop(1, 300));
-    b.handle(Request::Disconnect { conn });
+    b.handle(Request::Conn(conn, ConnRequest::Disconnect));
     b.send(&jobs(["a"]));
     b.advance(1000);
     assert_eq!((b.got(), b.consumers()), (Vec::new(), 0));
@@ -315,12 +307,12 @@ fn an_unsent_pop_returns_to_its_position() {
     b.send(&jobs(["a", "b", "c"]));
     b.ask_once((CLIENT, "p"), "jobs", pop(2, 0));
     let mut out = core::mem::take(&mut b.out);
-    let Some(Event::Got {
-        result: Ok(Got {
+    let Some(Event::Queue(
+        _,
+        QueueEvent::Got(Ok(Got {
             batch: Some(batch), ..
-        }),
-        ..
-    }) = out.pop().map(|output| output.event)
+        })),
+    )) = out.pop().map(|output| output.event)
     else {
         panic!("nothing was got");
     };
@@ -345,7 +337,7 @@ fn a_pop_waits_for_outbound_capacity() {
     assert_eq!(b.got(), ["p gets a"]);
     b.ask_once((conn, "q"), "jobs", ONE);
     assert_eq!(b.got(), NOTHING);
-    b.handle(Request::Drained { conn, bytes: 1000 });
+    b.handle(Request::Conn(conn, ConnRequest::Drained(1000)));
     b.run();
     assert_eq!(b.got(), ["q gets b"]);
 }

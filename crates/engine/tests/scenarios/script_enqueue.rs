@@ -1,9 +1,10 @@
 //! The `on_enqueue` hook and the precedence of the scheduling metadata it returns.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, CheckScriptsError, ConnId, Content, CreateQueueError, EngineConfig,
-    Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering, QueueChanges, QueueSpec, Request,
-    ScriptFault, ScriptOutcome, ScriptTask, UpdateQueueError, VhostId,
+    AdminReply, AdminRequest, CheckScriptsError, ConnId, ConnRequest, Content, CreateQueueError,
+    EngineConfig, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering, QueueChanges,
+    QueueRequest, QueueSpec, Request, ScriptFault, ScriptOutcome, ScriptTask, UpdateQueueError,
+    VhostId,
 };
 
 use crate::harness::{CONN, Harness, Msg, batch};
@@ -215,8 +216,8 @@ fn messages_of_a_producer_that_left_are_stored() {
     s.h.connect(conn);
     let reply = tanda_engine::ReplyTo { conn, token: 1 };
     let batch = batch(&[msg("a")]);
-    s.h.handle(Request::Publish { reply, batch });
-    s.h.handle(Request::Disconnect { conn });
+    s.h.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
+    s.h.handle(Request::Conn(conn, ConnRequest::Disconnect));
     s.run();
     assert_eq!(s.consume("jobs"), ["jobs: a(*1)"]);
 }

@@ -224,7 +224,12 @@ fn a_deleted_queue_answers_its_nacks() {
     let out = s.ask(request);
     let settled: Vec<_> = out
         .iter()
-        .filter(|it| matches!(it.event, tanda_engine::Event::Settled { .. }))
+        .filter(|it| {
+            matches!(
+                it.event,
+                tanda_engine::Event::Queue(_, tanda_engine::QueueEvent::Settled(_))
+            )
+        })
         .cloned()
         .collect();
     let mut lines = s.lines(&settled);

@@ -28,10 +28,15 @@ fn one(s: &mut Scripted, message: crate::harness::Msg) -> MessageId {
         token: 77,
     };
     let batch = crate::harness::batch(&[message]);
-    let mut out = s.h.handle(tanda_engine::Request::Publish { reply, batch });
+    let mut out = s.h.handle(tanda_engine::Request::Queue(
+        reply,
+        tanda_engine::QueueRequest::Publish(batch),
+    ));
     out.extend(s.h.run_scripts());
     let stored = out.into_iter().find_map(|output| match output.event {
-        tanda_engine::Event::Published { results, .. } => Some(results),
+        tanda_engine::Event::Queue(_, tanda_engine::QueueEvent::Published(results)) => {
+            Some(results)
+        }
         _ => None,
     });
     match stored.as_deref() {

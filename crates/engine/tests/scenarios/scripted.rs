@@ -6,8 +6,9 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, Content, Event, Form, LeaseMode, MessageId, Millis, Output,
-    PublishResult, QueueChanges, QueueCounts, QueueSpec, ReplyTo, Request, ScriptFailure,
-    ScriptJob, SettleBatch, SettleItem, SettleQueue, Settlement, Span, VhostId,
+    PublishResult, QueueChanges, QueueCounts, QueueEvent, QueueRequest, QueueSpec, ReplyTo,
+    Request, ScriptFailure, ScriptJob, SettleBatch, SettleItem, SettleQueue, Settlement, Span,
+    VhostId,
 };
 
 use crate::harness::{CONN, Harness, Msg, batch};
@@ -62,7 +63,9 @@ impl Scripted {
     pub(crate) fn send(&mut self, messages: &[Msg]) -> Vec<String> {
         let reply = self.reply();
         let batch = batch(messages);
-        let out = self.h.handle(Request::Publish { reply, batch });
+        let out = self
+            .h
+            .handle(Request::Queue(reply, QueueRequest::Publish(batch)));
         self.lines(&out)
     }
 
@@ -119,7 +122,9 @@ impl Scripted {
             data: data.into(),
             ..SettleBatch::default()
         };
-        let out = self.h.handle(Request::Settle { reply, batch });
+        let out = self
+            .h
+            .handle(Request::Queue(reply, QueueRequest::Settle(batch)));
         self.lines(&out)
     }
 
@@ -210,7 +215,7 @@ impl Scripted {
 
     fn lines_of(&self, event: &Event) -> Vec<String> {
         match event {
-            Event::Published { token, results } => {
+            Event::Queue(token, QueueEvent::Published(results)) => {
                 let results = results.iter().map(|result| match result {
                     PublishResult::Stored(_) => "stored".to_owned(),
                     PublishResult::Duplicate(_) => "=dup".to_owned(),
@@ -221,7 +226,7 @@ impl Scripted {
                 let results: Vec<_> = results.collect();
                 vec![format!("#{token} {}", results.join(" "))]
             }
-            Event::Settled { token, results } => {
+            Event::Queue(token, QueueEvent::Settled(results)) => {
                 let results = results.iter().map(|result| match result {
                     Ok(Millis(0)) => "ok".to_owned(),
                     Ok(end) => format!("until {}", end.0),
@@ -230,7 +235,7 @@ impl Scripted {
                 let results: Vec<_> = results.collect();
                 vec![format!("#{token} {}", results.join(" "))]
             }
-            Event::Delivery { batch, .. } => {
+            Event::Queue(_, QueueEvent::Delivery(batch)) => {
                 let lines = batch.items.iter().map(|item| {
                     let content = self.h.journal.content(item.at, item.len).unwrap();
                     let content = Content::new(Form::Fila, &content);

@@ -1,8 +1,8 @@
 //! One publish into several queues: one body, one confirm, all or none.
 
 use tanda_engine::{
-    AdminRequest, EngineConfig, Event, Limits, Overflow, PublishTarget, QueueId, QueueSpec,
-    ReplyTo, Request, Span, VhostId,
+    AdminRequest, EngineConfig, Event, Limits, Overflow, PublishTarget, QueueEvent, QueueId,
+    QueueRequest, QueueSpec, ReplyTo, Request, Span, VhostId,
 };
 
 use crate::harness::{Harness, Msg, batch};
@@ -21,11 +21,12 @@ fn publish_to(b: &mut Broker, message: &Msg, ids: &[u32]) -> String {
         start: 0,
         len: u32::try_from(ids.len()).unwrap(),
     });
-    let mut out = b.h.handle(Request::Publish { reply, batch });
+    let mut out =
+        b.h.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
     let output = out.pop().expect("an answer");
     assert!(out.is_empty(), "one confirm");
     b.after = output.after;
-    let Event::Published { results, .. } = output.event else {
+    let Event::Queue(_, QueueEvent::Published(results)) = output.event else {
         panic!("not {:?}", output.event);
     };
     assert_eq!(results.len(), 1);

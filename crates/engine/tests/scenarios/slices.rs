@@ -1,8 +1,8 @@
 //! Long operations run in slices alongside other work, on the messages present when requested.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Event, MessageStatus, Ordering, Output, QueueSpec, Redriven, ReplyTo,
-    Request, VhostId,
+    AdminReply, AdminRequest, Event, MessageStatus, Ordering, Output, QueueEvent, QueueSpec,
+    Redriven, ReplyTo, Request, SubRequest, VhostId,
 };
 
 use crate::harness::Msg;
@@ -27,7 +27,7 @@ impl Broker {
         let mut seen = (0, 0);
         for output in &self.out {
             match &output.event {
-                Event::Delivery { batch, .. } => seen.0 += batch.items.len(),
+                Event::Queue(_, QueueEvent::Delivery(batch)) => seen.0 += batch.items.len(),
                 Event::Admin { .. } => seen.1 += 1,
                 _ => {}
             }
@@ -324,7 +324,7 @@ fn many_keys_are_counted_in_slices() {
         vhost: VhostId::DEFAULT,
         name,
     });
-    b.handle(Request::Grant { sub, credit: 5 });
+    b.handle(Request::Sub(sub, SubRequest::Grant(5)));
     b.pass();
     assert_eq!(b.seen(), (5, 0), "deliveries wait for the statistics");
     b.run();
@@ -348,7 +348,7 @@ fn many_queues_are_listed_in_slices() {
     b.send(&jobs(["a"]));
     let sub = b.worker("w", "jobs", Some(0));
     let token = b.ask(AdminRequest::ListQueues(VhostId::DEFAULT));
-    b.handle(Request::Grant { sub, credit: 5 });
+    b.handle(Request::Sub(sub, SubRequest::Grant(5)));
     b.pass();
     assert_eq!(b.seen(), (1, 0), "deliveries wait for the list");
     b.run();

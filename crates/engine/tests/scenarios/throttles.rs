@@ -1,8 +1,9 @@
 //! Throttles: at most N deliveries in any window of W, on one queue or several.
 
 use tanda_engine::{
-    EngineConfig, KeyKind, KeyPart, LeaseMode, MissingThrottleKey, Ordering, QueueSpec, Request,
-    Settlement, SubId, SubscribeError, SubscribeSpec, ThrottleLimit, ThrottleSpec,
+    ConnRequest, EngineConfig, KeyKind, KeyPart, LeaseMode, MissingThrottleKey, Ordering,
+    QueueSpec, Request, Settlement, SubId, SubRequest, SubscribeError, SubscribeSpec,
+    ThrottleLimit, ThrottleSpec,
 };
 
 use crate::harness::{Harness, Msg};
@@ -367,8 +368,15 @@ fn refusal(b: &mut Broker, throttles: &[ThrottleSpec]) -> Option<SubscribeError>
         throttles: throttles.to_vec(),
         ..SubscribeSpec::default()
     };
-    match b.h.handle(Request::Subscribe { sub, spec }).remove(0).event {
-        tanda_engine::Event::SubscribeFailed { error, .. } => Some(error),
+    match b
+        .h
+        .handle(Request::Sub(sub, SubRequest::Subscribe(spec)))
+        .remove(0)
+        .event
+    {
+        tanda_engine::Event::Queue(_, tanda_engine::QueueEvent::SubscribeFailed(error)) => {
+            Some(error)
+        }
         _ => None,
     }
 }
@@ -395,7 +403,7 @@ fn another_key_under_a_declared_name_is_a_conflict() {
         crate::scenarios::broker::CLIENT,
         crate::scenarios::broker::CLIENT,
     );
-    b.handle(Request::Disconnect { conn: client });
+    b.handle(Request::Conn(client, ConnRequest::Disconnect));
     b.h.connect(fresh);
     b.unsubscribe(w);
     assert_eq!(refusal(&mut b, &[per("api", 1, 1_000)]), None);

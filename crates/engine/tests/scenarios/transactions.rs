@@ -1,9 +1,9 @@
 //! Transactions are atomic.
 
 use tanda_engine::{
-    Event, MaxLength, MessageId, Overflow, PublishBatch, PublishResult, PublishTarget, QueueId,
-    QueueSpec, ReplyTo, Request, SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult,
-    Settlement, Span,
+    Event, MaxLength, MessageId, Overflow, PublishBatch, PublishResult, PublishTarget, QueueEvent,
+    QueueId, QueueRequest, QueueSpec, ReplyTo, Request, SettleBatch, SettleError, SettleItem,
+    SettleQueue, SettleResult, Settlement, Span,
 };
 
 use crate::harness::{Harness, Msg, batch};
@@ -42,20 +42,14 @@ fn commit_batch(
         conn: CLIENT,
         token,
     };
-    let mut out = b.h.handle(Request::Transaction {
+    let mut out = b.h.handle(Request::Queue(
         reply,
-        publish,
-        settle,
-    });
+        QueueRequest::Transaction(publish, settle),
+    ));
     let answer = out.remove(0);
     b.out.extend(out);
     b.after = answer.after;
-    let Event::Committed {
-        token: told,
-        published,
-        settled,
-    } = answer.event
-    else {
+    let Event::Queue(told, QueueEvent::Committed(published, settled)) = answer.event else {
         panic!("not {answer:?}");
     };
     assert_eq!(told, token);

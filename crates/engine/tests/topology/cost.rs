@@ -2,7 +2,7 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, Event, ExchangeSpec, PublishBatch, PublishError, PublishResult,
-    Request, SettleBatch, TopologyCode,
+    QueueEvent, QueueRequest, Request, SettleBatch, TopologyCode, WatchEvent, WatchRequest,
 };
 use tanda_wire::amqp::Value;
 
@@ -40,13 +40,9 @@ impl World {
 
     fn commit(&mut self, publish: PublishBatch) -> Vec<PublishResult> {
         let (reply, settle) = (self.reply(), SettleBatch::default());
-        let request = Request::Transaction {
-            reply,
-            publish,
-            settle,
-        };
+        let request = Request::Queue(reply, QueueRequest::Transaction(publish, settle));
         match self.h.handle(request).pop().unwrap().event {
-            Event::Committed { published, .. } => published,
+            Event::Queue(_, QueueEvent::Committed(published, _)) => published,
             other => panic!("{other:?}"),
         }
     }
@@ -155,8 +151,8 @@ fn absurd_new_bindings_and_watches_are_refused() {
     assert_eq!(code, TopologyCode::PreconditionFailed);
     assert!(text.starts_with("a topic pattern has at most 8 '#' wildcards, not 9"));
     let (sub, spec) = (watches::sub(1), watches::spec("amq.topic", &pattern(9), 1));
-    let out = w.h.handle(Request::Watch { sub, spec });
-    let Event::Watching { result, .. } = &out[0].event else {
+    let out = w.h.handle(Request::Watch(sub, WatchRequest::Start(spec)));
+    let Event::Watch(_, WatchEvent::Started(result)) = &out[0].event else {
         panic!("{out:?}")
     };
     assert_eq!(result.as_ref().unwrap_err().text, text);
@@ -235,7 +231,7 @@ fn a_plan_stops_at_its_budget_and_its_routes_are_not_searched_again() {
         assert!(w.h.engine.routing_steps() - before <= steps as u64);
     }
     let (before, reply) = (w.h.engine.routing_steps(), w.reply());
-    w.h.handle(Request::Publish { reply, batch });
+    w.h.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
     assert!(w.h.engine.routing_steps() - before < 200);
     assert_eq!(w.depths(), [5, 1, 1, 0]);
 }
@@ -248,6 +244,6 @@ fn a_plan_does_not_outlive_a_change_of_the_bindings() {
     assert_eq!(w.h.engine.items_within(&batch, &batch.items, 1_000), 1);
     w.bind("amq.direct", "q2", "k");
     let reply = w.reply();
-    w.h.handle(Request::Publish { reply, batch });
+    w.h.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
     assert_eq!(w.depths(), [1, 1, 0, 0]);
 }

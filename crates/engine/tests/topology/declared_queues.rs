@@ -1,8 +1,8 @@
 //! Bindings and routing to AMQP-declared queues.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, DeclareQueue, Destination, ExchangeSpec,
-    PublishResult, ReplyTo, Request, TopologyCode, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeclareQueue, Destination,
+    ExchangeSpec, PublishResult, ReplyTo, Request, TopologyCode, VhostId,
 };
 
 use crate::topology::world::{Msg, World, binding, durable};
@@ -59,10 +59,7 @@ fn another_connections_queue_cannot_be_bound_and_can_be_published_to() {
         outbound_bytes_max: 1 << 20,
         subscriptions_max: 8,
     };
-    w.h.handle(Request::Connect {
-        conn: OTHER,
-        limits,
-    });
+    w.h.handle(Request::Conn(OTHER, ConnRequest::Connect(limits)));
     let bind = AdminRequest::Bind(binding("amq.direct", "qx", "k", &[]));
     let unbind = AdminRequest::Unbind(binding("amq.direct", "qx", "k", &[]));
     for request in [bind, unbind] {
@@ -93,9 +90,7 @@ fn another_connections_queue_cannot_be_bound_and_can_be_published_to() {
     };
     assert_eq!(w.declare(auto), Ok(()));
     w.bind("x", "qx", "");
-    w.h.handle(Request::Disconnect {
-        conn: crate::harness::CONN,
-    });
+    w.h.handle(Request::Conn(crate::harness::CONN, ConnRequest::Disconnect));
     w.h.connect(crate::harness::CONN);
     assert_eq!(w.exchanges(), [""; 0]);
     assert_eq!(w.bindings(), [""; 0]);

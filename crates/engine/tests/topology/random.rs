@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use tanda_engine::{
-    AdminReply, AdminRequest, Event, ExchangeSpec, Output, PublishResult, Request, TopologyCode,
+    AdminReply, AdminRequest, Event, ExchangeSpec, Output, PublishResult, QueueEvent, QueueRequest,
+    Request, TopologyCode, WatchEvent, WatchRequest,
 };
 use tanda_wire::amqp::Value;
 
@@ -185,12 +186,12 @@ fn step(w: &mut World, model: &mut Model, op: &Op) {
         }
         Op::Unwatch(token) => {
             let sub = watches::sub(token);
-            w.h.handle(Request::Unwatch { sub });
+            w.h.handle(Request::Watch(sub, WatchRequest::Stop));
             model.watches.retain(|it| it.token != token);
         }
         Op::Drained(token, events) => {
             let sub = watches::sub(token);
-            w.h.handle(Request::WatchDrained { sub, events });
+            w.h.handle(Request::Watch(sub, WatchRequest::Drained(events)));
             for watch in model.watches.iter_mut().filter(|it| it.token == token) {
                 watch.under_way = watch.under_way.saturating_sub(events);
             }
@@ -222,7 +223,8 @@ fn publish(w: &mut World, model: &mut Model, (exchange, key, mask): (&str, &str,
     let fits = w.h.engine.items_within(&batch, &batch.items, steps);
     assert!(fits == 1 || steps < 1 << 20);
     let reply = w.reply();
-    let out = w.h.handle(Request::Publish { reply, batch });
+    let out =
+        w.h.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
     let after = w.depths();
     let more = before
         .iter()
@@ -244,7 +246,8 @@ fn publish(w: &mut World, model: &mut Model, (exchange, key, mask): (&str, &str,
     let mut events: Vec<_> = out.iter().filter_map(watched).collect();
     events.sort_unstable();
     assert_eq!(events, told, "{exchange:?} {key:?}");
-    let Some(Event::Published { results, .. }) = out.last().map(|it| &it.event) else {
+    let Some(Event::Queue(_, QueueEvent::Published(results))) = out.last().map(|it| &it.event)
+    else {
         panic!("{out:?}");
     };
     match results[0] {
@@ -260,7 +263,7 @@ fn publish(w: &mut World, model: &mut Model, (exchange, key, mask): (&str, &str,
 
 fn watched(output: &Output) -> Option<(u32, u64)> {
     match &output.event {
-        Event::Watched { token, message } => Some((*token, message.dropped)),
+        Event::Watch(token, WatchEvent::Message(message)) => Some((*token, message.dropped)),
         _ => None,
     }
 }
@@ -274,8 +277,8 @@ fn watch(
         watches::sub(token),
         watches::spec(exchange, pattern, buffer),
     );
-    let out = w.h.handle(Request::Watch { sub, spec });
-    let [Event::Watching { result, .. }] = [&out[0].event] else {
+    let out = w.h.handle(Request::Watch(sub, WatchRequest::Start(spec)));
+    let [Event::Watch(_, WatchEvent::Started(result))] = [&out[0].event] else {
         panic!("{out:?}");
     };
     model.watches.retain(|it| it.token != token);

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, Event, ExchangeSpec, Lsn, Output, PublishError,
-    PublishResult, PublishTarget, Request, SubId, TopologyCode, VhostId, WatchSpec, WatchedMessage,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, ExchangeSpec, Lsn, Output,
+    PublishError, PublishResult, PublishTarget, QueueEvent, Request, SubId, TopologyCode, VhostId,
+    WatchEvent, WatchRequest, WatchSpec, WatchedMessage,
 };
 
 use crate::harness::CONN;
@@ -28,19 +29,19 @@ pub(crate) fn spec(exchange: &str, pattern: &str, buffer: u32) -> Box<WatchSpec>
 /// Renders outputs without their log positions.
 fn rendered(out: &[Output]) -> Vec<String> {
     let text = |output: &Output| match &output.event {
-        Event::Watching { token, result } => match result {
+        Event::Watch(token, WatchEvent::Started(result)) => match result {
             Ok(()) => format!("{token} watches"),
             Err(error) => format!("{token}: {:?}", error.code),
         },
-        Event::Watched { token, message } => {
+        Event::Watch(token, WatchEvent::Message(message)) => {
             assert_eq!(output.after, Lsn::ZERO);
             let WatchedMessage {
                 channel, dropped, ..
             } = &**message;
             format!("{token} sees {channel} -{dropped}")
         }
-        Event::WatchEnded { token } => format!("{token} ends"),
-        Event::Published { results, .. } => match results[0] {
+        Event::Watch(token, WatchEvent::Ended) => format!("{token} ends"),
+        Event::Queue(_, QueueEvent::Published(results)) => match results[0] {
             PublishResult::Stored(_) => "stored".to_owned(),
             PublishResult::Sent { receivers } => format!("sent to {receivers}"),
             other => format!("{other:?}"),
@@ -57,7 +58,11 @@ fn rendered(out: &[Output]) -> Vec<String> {
 impl World {
     fn watch(&mut self, token: u32, exchange: &str, pattern: &str, buffer: u32) -> Vec<String> {
         let (sub, spec) = (sub(token), spec(exchange, pattern, buffer));
-        rendered(&self.h.handle(Request::Watch { sub, spec }))
+        rendered(
+            &self
+                .h
+                .handle(Request::Watch(sub, WatchRequest::Start(spec))),
+        )
     }
 
     fn send(&mut self, exchange: &str, key: &str) -> Vec<String> {
@@ -106,7 +111,7 @@ fn watchers_are_notified_immediately_alongside_queues() {
     assert_eq!(w.publish_topic("t", "b"), ["2 sees b -0", "sent to 2"]);
     w.bind("t", "q2", "b");
     assert_eq!(w.publish_topic("t", "b"), ["2 sees b -0", "sent to 3"]);
-    w.h.handle(Request::Unwatch { sub: sub(2) });
+    w.h.handle(Request::Watch(sub(2), WatchRequest::Stop));
     assert_eq!(w.send("t", "c"), ["Unroutable"]);
     assert_eq!(w.publish_topic("t", "c"), ["sent to 0"]);
     assert_eq!(w.channels("t"), Ok(vec!["a.*".to_owned()]));
@@ -125,7 +130,7 @@ fn watchers_share_the_original_message() {
     };
     let out = w.publish_all(&msg);
     let seen = out.iter().filter_map(|output| match &output.event {
-        Event::Watched { message, .. } => Some(message),
+        Event::Watch(_, WatchEvent::Message(message)) => Some(message),
         _ => None,
     });
     let seen: Vec<_> = seen.collect();
@@ -145,10 +150,7 @@ fn a_slow_watcher_drops_messages_and_gets_the_count() {
     w.send("t", "x");
     assert_eq!(w.send("t", "x"), ["2 sees x -0", "sent to 1"]);
     assert_eq!(w.send("t", "x"), ["2 sees x -0", "sent to 1"]);
-    let drained = |events| Request::WatchDrained {
-        sub: sub(1),
-        events,
-    };
+    let drained = |events| Request::Watch(sub(1), WatchRequest::Drained(events));
     w.h.handle(drained(1));
     let both = |n| {
         [
@@ -173,18 +175,12 @@ fn a_watcher_without_outbound_capacity_drops_messages() {
         outbound_bytes_max: 200,
         subscriptions_max: 1,
     };
-    w.h.handle(Request::Connect {
-        conn: NARROW,
-        limits,
-    });
+    w.h.handle(Request::Conn(NARROW, ConnRequest::Connect(limits)));
     let narrow = |token| SubId {
         conn: NARROW,
         token,
     };
-    let watch = |token| Request::Watch {
-        sub: narrow(token),
-        spec: spec("t", "x", 9),
-    };
+    let watch = |token| Request::Watch(narrow(token), WatchRequest::Start(spec("t", "x", 9)));
     assert_eq!(rendered(&w.h.handle(watch(1))), ["1 watches"]);
     assert_eq!(rendered(&w.h.handle(watch(2))), ["2: ResourceError"]);
     let seen = ["1 sees x -0", "sent to 1"];
@@ -192,9 +188,9 @@ fn a_watcher_without_outbound_capacity_drops_messages() {
     assert_eq!(w.send("t", "x"), seen);
     assert_eq!(w.send("t", "x"), ["sent to 0"]);
     let (conn, bytes) = (NARROW, 200);
-    w.h.handle(Request::Drained { conn, bytes });
+    w.h.handle(Request::Conn(conn, ConnRequest::Drained(bytes)));
     assert_eq!(w.send("t", "x"), ["1 sees x -1", "sent to 1"]);
-    w.h.handle(Request::Disconnect { conn });
+    w.h.handle(Request::Conn(conn, ConnRequest::Disconnect));
     assert_eq!(w.send("t", "x"), ["Unroutable"]);
     assert_eq!(w.channels("t"), Ok(Vec::new()));
 }

@@ -2,8 +2,8 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, BindingSpec, Destination, EngineConfig, Event, ExchangeSpec, Form,
-    Lsn, Output, PublishBatch, PublishItem, PublishResult, PublishTarget, ReplyTo, Request, Span,
-    TopologyCode, TopologyError, VhostId,
+    Lsn, Output, PublishBatch, PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest,
+    ReplyTo, Request, Span, TopologyCode, TopologyError, VhostId,
 };
 use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 
@@ -115,7 +115,7 @@ impl World {
     pub(crate) fn publish(&mut self, msg: &Msg<'_>) -> (PublishResult, Lsn) {
         let output = self.publish_all(msg).pop().unwrap();
         match output.event {
-            Event::Published { results, .. } => (results[0], output.after),
+            Event::Queue(_, QueueEvent::Published(results)) => (results[0], output.after),
             other => panic!("{other:?}"),
         }
     }
@@ -123,7 +123,8 @@ impl World {
     /// Publishes a message and returns all outputs.
     pub(crate) fn publish_all(&mut self, msg: &Msg<'_>) -> Vec<Output> {
         let (reply, batch) = (self.reply(), batch_of(&[*msg]));
-        self.h.handle(Request::Publish { reply, batch })
+        self.h
+            .handle(Request::Queue(reply, QueueRequest::Publish(batch)))
     }
 
     pub(crate) fn reply(&mut self) -> ReplyTo {

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use tanda_engine::{
     AdminReply, AdminRequest, Datum, DatumForm, Event, Form, GetError, Got, KeyType, KvError,
-    KvReply, MessageId, Millis, PublishError, PublishResult, QueueNotFound, Redriven, Request,
-    SettleError, TopologyCode, TopologyError, VersionedDatum, VhostCounts, VhostId, WatchedMessage,
+    KvInput, KvReply, MessageId, Millis, PublishError, PublishResult, QueueEvent, QueueNotFound,
+    QueueRequest, Redriven, Request, SettleError, TopologyCode, TopologyError, VersionedDatum,
+    VhostCounts, VhostId, WatchEvent, WatchRequest, WatchedMessage,
 };
 
 use crate::answers::deliveries;
@@ -97,7 +98,7 @@ fn keys(script: &mut Script<'_>, token: u32) -> Event {
     } else {
         Err(key_error(script))
     };
-    Event::Keys {
+    Event::Kv {
         token,
         vhost: VhostId::DEFAULT,
         result,
@@ -167,38 +168,38 @@ fn got(script: &mut Script<'_>, token: u32) -> Event {
             })
         }
     };
-    Event::Got { token, result }
+    Event::Queue(token, QueueEvent::Got(result))
 }
 
 /// Generates a response, if the request has one.
 pub(super) fn answer(script: &mut Script<'_>, request: &Request) -> Option<Event> {
-    let event = if let Request::Keys { reply, .. } = request {
+    let event = if let Request::Kv(reply, KvInput::Command(_)) = request {
         keys(script, reply.token)
-    } else if let Request::Publish { reply, batch } = request {
+    } else if let Request::Queue(reply, QueueRequest::Publish(batch)) = request {
         let token = reply.token;
         let results = published(script, batch.items.len());
-        Event::Published { token, results }
-    } else if let Request::Get { reply, .. } = request {
+        Event::Queue(token, QueueEvent::Published(results))
+    } else if let Request::Queue(reply, QueueRequest::Get(_)) = request {
         got(script, reply.token)
-    } else if let Request::Settle { reply, batch } = request {
+    } else if let Request::Queue(reply, QueueRequest::Settle(batch)) = request {
         let any = |script: &mut Script<'_>| match script.byte() {
             0..=100 => Err(SettleError::MessageNotFound),
             _ => Ok(Millis(7)),
         };
         let results = batch.items.iter().map(|_| any(script)).collect();
         let token = reply.token;
-        Event::Settled { token, results }
+        Event::Queue(token, QueueEvent::Settled(results))
     } else if let Request::Admin { reply, request } = request {
         let token = reply.token;
         let reply = Box::new(admin_reply(script, Some(request)));
         Event::Admin { token, reply }
-    } else if let Request::Watch { sub, .. } = request {
+    } else if let Request::Watch(sub, WatchRequest::Start(_)) = request {
         let result = match script.byte() {
             0..=200 => Ok(()),
             _ => Err(topology(script)),
         };
         let token = sub.token;
-        Event::Watching { token, result }
+        Event::Watch(token, WatchEvent::Started(result))
     } else {
         return None;
     };
@@ -212,21 +213,15 @@ pub(super) fn any(script: &mut Script<'_>, token: u32) -> Event {
         1 => got(script, token),
         2 => {
             let results = published(script, 1);
-            Event::Published { token, results }
+            Event::Queue(token, QueueEvent::Published(results))
         }
         3 => {
             let reply = Box::new(admin_reply(script, None));
             Event::Admin { token, reply }
         }
-        4 => Event::WatchEnded { token },
-        5 => Event::Settled {
-            token,
-            results: vec![Ok(Millis(1))],
-        },
-        6 => Event::Watching {
-            token,
-            result: Err(topology(script)),
-        },
+        4 => Event::Watch(token, WatchEvent::Ended),
+        5 => Event::Queue(token, QueueEvent::Settled(vec![Ok(Millis(1))])),
+        6 => Event::Watch(token, WatchEvent::Started(Err(topology(script)))),
         _ => Event::StorageFailed { token },
     }
 }

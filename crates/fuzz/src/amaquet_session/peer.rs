@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{Event, Request};
+use tanda_engine::{Event, Request, WatchEvent};
 use tanda_session::Session;
 use tanda_session::amaquet::{
     AmaquetConfig, AmaquetLimits, AmaquetSession, AmaquetShared, NodeIdentity, ServerFacts,
@@ -181,7 +181,7 @@ impl Peer {
     pub(super) fn watched(&mut self, script: &mut Script<'_>) {
         let token = self.token(script);
         let message = Box::new(answers::watched(script));
-        self.event(Event::Watched { token, message });
+        self.event(Event::Watch(token, WatchEvent::Message(message)));
     }
 
     /// Changes the API key table.

@@ -3,9 +3,9 @@
 use std::sync::OnceLock;
 
 use tanda_engine::{
-    AdminRequest, ConnId, DeliveryDurability, Engine, EngineConfig, Event, KeyKind, KeyPart, Lsn,
-    MaxLength, Millis, MissingOrderingKey, Ordering, Overflow, QueueSpec, Rebalancing, Replica,
-    Request, Settlement, VhostId,
+    AdminRequest, ConnId, ConnRequest, DeliveryDurability, Engine, EngineConfig, Event, KeyKind,
+    KeyPart, Lsn, MaxLength, Millis, MissingOrderingKey, Ordering, Overflow, QueueEvent, QueueSpec,
+    Rebalancing, Replica, Request, Settlement, VhostId,
 };
 
 use super::journal::MemJournal;
@@ -160,7 +160,7 @@ fn settle(driver: &mut Driver) {
     let mut settlements = settlements.iter().cycle();
     let mut is_first = true;
     for output in core::mem::take(&mut driver.out) {
-        let Event::Delivery { batch, .. } = output.event else {
+        let Event::Queue(_, QueueEvent::Delivery(batch)) = output.event else {
             continue;
         };
         if core::mem::take(&mut is_first) {
@@ -171,10 +171,7 @@ fn settle(driver: &mut Driver) {
             driver.settle(&batch.queue, item.id, *settlement);
         }
     }
-    driver.request(Request::Drained {
-        conn: ConnId(1),
-        bytes: 1 << 20,
-    });
+    driver.request(Request::Conn(ConnId(1), ConnRequest::Drained(1 << 20)));
 }
 
 #[cfg(test)]

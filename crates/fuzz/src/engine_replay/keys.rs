@@ -1,9 +1,9 @@
 //! Key-value commands of every kind.
 
 use tanda_engine::{
-    AddedPart, Caller, Condition, ConnId, Datum, DatumForm, KeyScan, KeyType, KvOp, KvRead,
-    KvRequest, KvWrite, ListSide, Places, RankingPart, RankingSpan, RemovedPart, ReplyTo, Request,
-    VhostId,
+    AddedPart, Caller, Condition, ConnId, ConnRequest, Datum, DatumForm, KeyScan, KeyType, KvInput,
+    KvOp, KvRead, KvRequest, KvWrite, ListSide, Places, RankingPart, RankingSpan, RemovedPart,
+    ReplyTo, Request, VhostId,
 };
 
 use super::serve::Driver;
@@ -46,7 +46,10 @@ pub(super) fn use_keys(driver: &mut Driver) {
     );
     driver.wait(40);
     let reply = reply(61);
-    driver.request(Request::CancelWait { reply });
+    driver.request(Request::Conn(
+        reply.conn,
+        ConnRequest::CancelWait(reply.token),
+    ));
     driver.wait(100);
 }
 
@@ -62,7 +65,7 @@ fn ask(driver: &mut Driver, token: u32, op: KvOp) {
         op,
     };
     let reply = reply(token);
-    driver.request(Request::Keys { reply, request });
+    driver.request(Request::Kv(reply, KvInput::Command(request)));
 }
 
 fn writes() -> Vec<(&'static str, KvWrite)> {

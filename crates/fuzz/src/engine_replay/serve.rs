@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminRequest, ConnId, ConnLimits, DeliveryBatch, Engine, Event, LeaseMode, MessageId, Millis,
-    Output, PublishBatch, PublishItem, PublishTarget, ReplyTo, Request, SettleBatch, SettleItem,
-    SettleQueue, Settlement, Span, SubId, SubscribeSpec, VhostId,
+    AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryBatch, Engine, Event, LeaseMode,
+    MessageId, Millis, Output, PublishBatch, PublishItem, PublishTarget, QueueEvent, QueueRequest,
+    ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId, SubRequest,
+    SubscribeSpec, VhostId,
 };
 use tanda_wire::fila::enqueue::encode_content;
 
@@ -102,11 +103,11 @@ impl Driver {
             outbound_bytes_max: 1 << 20,
             subscriptions_max: 100,
         };
-        self.request(Request::Connect { conn, limits });
+        self.request(Request::Conn(conn, ConnRequest::Connect(limits)));
     }
 
     pub(super) fn disconnect(&mut self, conn: ConnId) {
-        self.request(Request::Disconnect { conn });
+        self.request(Request::Conn(conn, ConnRequest::Disconnect));
     }
 
     pub(super) fn subscribe(&mut self, conn: ConnId, token: u32, queue: &str, credit: u32) {
@@ -122,8 +123,8 @@ impl Driver {
             ..SubscribeSpec::default()
         };
         let sub = SubId { conn, token };
-        self.request(Request::Subscribe { sub, spec });
-        self.request(Request::Grant { sub, credit });
+        self.request(Request::Sub(sub, SubRequest::Subscribe(spec)));
+        self.request(Request::Sub(sub, SubRequest::Grant(credit)));
     }
 
     pub(super) fn admin(&mut self, request: AdminRequest) {
@@ -161,10 +162,7 @@ impl Driver {
             items,
             ..PublishBatch::default()
         };
-        self.request(Request::Publish {
-            reply: REPLY,
-            batch,
-        });
+        self.request(Request::Queue(REPLY, QueueRequest::Publish(batch)));
     }
 
     pub(super) fn settle(&mut self, queue: &str, id: MessageId, settlement: Settlement) {
@@ -179,10 +177,7 @@ impl Driver {
             }],
             ..SettleBatch::default()
         };
-        self.request(Request::Settle {
-            reply: REPLY,
-            batch,
-        });
+        self.request(Request::Queue(REPLY, QueueRequest::Settle(batch)));
     }
 }
 
@@ -221,7 +216,7 @@ pub(super) fn serve(mut driver: Driver) {
     let settlements = [Settlement::Ack, Settlement::Requeue, Settlement::Reject];
     let mut settlements = settlements.iter().cycle();
     for output in out {
-        let Event::Delivery { batch, .. } = output.event else {
+        let Event::Queue(_, QueueEvent::Delivery(batch)) = output.event else {
             continue;
         };
         for item in &batch.items {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{Content, DeliveryBatch, DeliveryItem, Event, Form, Got};
+use tanda_engine::{Content, DeliveryBatch, DeliveryItem, Event, Form, Got, QueueEvent};
 use tanda_session::Session;
 use tanda_session::firemq::{FireConfig, FireSession};
 use tanda_wire::firemq::consume::{Ack, Credit, Get, Nack, Subscribe, Unsubscribe};
@@ -222,14 +222,14 @@ impl Dialect for Fire {
     }
 
     fn make_valid(event: &mut Event) {
-        if let Event::Delivery { batch, .. } = event {
+        if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
             make_valid(batch);
-        } else if let Event::Got {
-            result: Ok(Got {
+        } else if let Event::Queue(
+            _,
+            QueueEvent::Got(Ok(Got {
                 batch: Some(batch), ..
-            }),
-            ..
-        } = event
+            })),
+        ) = event
         {
             make_valid(batch);
         }

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use tanda_engine::{
     DeliveryBatch, DeliveryItem, Event, GetError, MessageId, Millis, PublishError, PublishResult,
-    Request, SettleError, Span, SubscribeError, SubscriptionEnd,
+    QueueEvent, QueueRequest, Request, SettleError, Span, SubRequest, SubscribeError,
+    SubscriptionEnd,
 };
 use tanda_wire::fila::enqueue::encode_content;
 
@@ -16,45 +17,33 @@ const UNASKED_MAX: usize = 40;
 /// Generates a response of the right kind, if the request has one.
 pub(super) fn answer(script: &mut Script<'_>, request: &Request) -> Option<Event> {
     Some(match request {
-        Request::Publish { reply, batch } => Event::Published {
-            token: reply.token,
-            results: published(script, batch.items.len()),
-        },
-        Request::Settle { reply, batch } => Event::Settled {
-            token: reply.token,
-            results: settled(script, batch.items.len()),
-        },
-        Request::Subscribe { sub, .. } => subscribed(script, sub.token),
+        Request::Queue(reply, QueueRequest::Publish(batch)) => Event::Queue(
+            reply.token,
+            QueueEvent::Published(published(script, batch.items.len())),
+        ),
+        Request::Queue(reply, QueueRequest::Settle(batch)) => Event::Queue(
+            reply.token,
+            QueueEvent::Settled(settled(script, batch.items.len())),
+        ),
+        Request::Sub(sub, SubRequest::Subscribe(_)) => subscribed(script, sub.token),
         Request::Admin { reply, request } => Event::Admin {
             token: reply.token,
             reply: Box::new(admin_replies::to(script, request)),
         },
-        Request::Get { reply, .. } => Event::Got {
-            token: reply.token,
-            result: Err(GetError::NotFound),
-        },
-        Request::Transaction {
-            reply,
-            publish,
-            settle,
-        } => Event::Committed {
-            token: reply.token,
-            published: published(script, publish.items.len()),
-            settled: settled(script, settle.items.len()),
-        },
-        Request::Connect { .. }
-        | Request::Disconnect { .. }
-        | Request::Drained { .. }
-        | Request::Grant { .. }
-        | Request::Unsubscribe { .. }
-        | Request::Pool { .. }
-        | Request::Keys { .. }
-        | Request::CancelWait { .. }
-        | Request::KeysUndelivered { .. }
-        | Request::GotUndelivered { .. }
-        | Request::Watch { .. }
-        | Request::Unwatch { .. }
-        | Request::WatchDrained { .. }
+        Request::Queue(reply, QueueRequest::Get(_)) => {
+            Event::Queue(reply.token, QueueEvent::Got(Err(GetError::NotFound)))
+        }
+        Request::Queue(reply, QueueRequest::Transaction(publish, settle)) => Event::Queue(
+            reply.token,
+            QueueEvent::Committed(
+                published(script, publish.items.len()),
+                settled(script, settle.items.len()),
+            ),
+        ),
+        Request::Conn(..)
+        | Request::Sub(_, SubRequest::Grant(_) | SubRequest::Unsubscribe(_))
+        | Request::Kv(..)
+        | Request::Watch(..)
         | Request::ScriptDone { .. } => return None,
     })
 }
@@ -62,34 +51,31 @@ pub(super) fn answer(script: &mut Script<'_>, request: &Request) -> Option<Event
 /// An event of any kind for a token.
 pub(super) fn any_event(script: &mut Script<'_>, token: u32) -> Event {
     match script.pick(8) {
-        0 => Event::Published {
+        0 => Event::Queue(
             token,
-            results: {
+            QueueEvent::Published({
                 let count = script.pick(UNASKED_MAX);
                 published(script, count)
-            },
-        },
-        1 => Event::Settled {
+            }),
+        ),
+        1 => Event::Queue(
             token,
-            results: {
+            QueueEvent::Settled({
                 let count = script.pick(UNASKED_MAX);
                 settled(script, count)
-            },
-        },
+            }),
+        ),
         2 => subscribed(script, token),
-        3 => Event::SubscriptionEnded {
+        3 => Event::Queue(
             token,
-            reason: SubscriptionEnd::QueueDeleted,
-        },
+            QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted),
+        ),
         4 | 5 => Event::Admin {
             token,
             reply: Box::new(admin_replies::any(script)),
         },
         6 => Event::StorageFailed { token },
-        _ => Event::Delivery {
-            token,
-            batch: deliveries(script, Millis(0)),
-        },
+        _ => Event::Queue(token, QueueEvent::Delivery(deliveries(script, Millis(0)))),
     }
 }
 
@@ -148,10 +134,10 @@ fn subscribed(script: &mut Script<'_>, token: u32) -> Event {
         2 => SubscribeError::TooMany { max: script.u32() },
         _ => {
             let consumer = script.u64();
-            return Event::Subscribed { token, consumer };
+            return Event::Queue(token, QueueEvent::Subscribed(consumer));
         }
     };
-    Event::SubscribeFailed { token, error }
+    Event::Queue(token, QueueEvent::SubscribeFailed(error))
 }
 
 /// Generates well-formed deliveries with payloads from the script.

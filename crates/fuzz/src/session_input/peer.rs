@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
-use tanda_engine::{ConnId, Event, Millis, Request};
+use tanda_engine::{ConnId, ConnRequest, Event, Millis, QueueEvent, Request, SubRequest};
 use tanda_session::Session;
 use tanda_session::fila::{Authentication, FilaSession, SessionConfig};
 use tanda_wire::fila::continuation::{Reassembler, ReassemblyLimits};
@@ -177,7 +177,7 @@ impl Peer {
         let at = script.pick(SUBSCRIPTIONS_MAX) % self.subscriptions.len().max(1);
         let batch = answers::deliveries(script, self.now);
         if let Some(token) = self.subscriptions.get(at).copied() {
-            self.event(Event::Delivery { token, batch });
+            self.event(Event::Queue(token, QueueEvent::Delivery(batch)));
         }
     }
 
@@ -273,11 +273,11 @@ impl Peer {
 
     fn on_request(&mut self, request: Request) {
         match (&request, self.phase) {
-            (Request::Connect { conn, .. }, ConnPhase::Nothing) => {
+            (Request::Conn(conn, ConnRequest::Connect(_)), ConnPhase::Nothing) => {
                 assert_eq!(*conn, CONN);
                 self.phase = ConnPhase::Connect;
             }
-            (Request::Disconnect { conn }, ConnPhase::Connect) => {
+            (Request::Conn(conn, ConnRequest::Disconnect), ConnPhase::Connect) => {
                 assert_eq!(*conn, CONN);
                 assert!(self.is_closed, "Disconnect while the connection lives");
                 self.phase = ConnPhase::Disconnect;
@@ -285,7 +285,7 @@ impl Peer {
             (_, ConnPhase::Connect) => {}
             (_, phase) => unreachable!("{request:?} after {phase:?}"),
         }
-        if let Request::Subscribe { sub, .. } = &request {
+        if let Request::Sub(sub, SubRequest::Subscribe(_)) = &request {
             if self.subscriptions.len() == SUBSCRIPTIONS_MAX {
                 self.subscriptions.remove(0);
             }

@@ -1,6 +1,8 @@
 use std::sync::Arc;
 
-use tanda_engine::{DeliveryBatch, MessageId, Millis, PublishResult, SubscriptionEnd};
+use tanda_engine::{
+    DeliveryBatch, MessageId, Millis, PublishResult, QueueEvent, SubscriptionEnd, WatchEvent,
+};
 
 use super::*;
 
@@ -11,10 +13,10 @@ fn published(conn: ConnId, after: u64, token: u32) -> Output {
     Output {
         conn,
         after: Lsn(after),
-        event: Event::Published {
+        event: Event::Queue(
             token,
-            results: vec![PublishResult::Stored(MessageId(7))],
-        },
+            QueueEvent::Published(vec![PublishResult::Stored(MessageId(7))]),
+        ),
     }
 }
 
@@ -22,10 +24,7 @@ fn settled(conn: ConnId, after: u64, token: u32) -> Output {
     Output {
         conn,
         after: Lsn(after),
-        event: Event::Settled {
-            token,
-            results: Vec::new(),
-        },
+        event: Event::Queue(token, QueueEvent::Settled(Vec::new())),
     }
 }
 
@@ -41,7 +40,7 @@ fn delivery(conn: ConnId, after: u64, token: u32, id: u128) -> Output {
     Output {
         conn,
         after: Lsn(after),
-        event: Event::Delivery { token, batch },
+        event: Event::Queue(token, QueueEvent::Delivery(batch)),
     }
 }
 
@@ -49,7 +48,7 @@ fn subscribed(conn: ConnId, after: u64, token: u32) -> Output {
     Output {
         conn,
         after: Lsn(after),
-        event: Event::Subscribed { token, consumer: 1 },
+        event: Event::Queue(token, QueueEvent::Subscribed(1)),
     }
 }
 
@@ -57,10 +56,10 @@ fn ended(conn: ConnId, after: u64, token: u32) -> Output {
     Output {
         conn,
         after: Lsn(after),
-        event: Event::SubscriptionEnded {
+        event: Event::Queue(
             token,
-            reason: SubscriptionEnd::QueueDeleted,
-        },
+            QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted),
+        ),
     }
 }
 
@@ -68,19 +67,21 @@ fn ended(conn: ConnId, after: u64, token: u32) -> Output {
 fn name(released: (ConnId, Event)) -> String {
     let (conn, event) = released;
     let what = match event {
-        Event::Published { token, .. } => format!("published {token}"),
-        Event::Settled { token, .. } => format!("settled {token}"),
-        Event::Subscribed { token, .. } => format!("subscribed {token}"),
-        Event::SubscribeFailed { token, .. } => format!("refused {token}"),
-        Event::Delivery { token, batch } => format!("delivery {token}:{}", batch.items[0].id.0),
-        Event::SubscriptionEnded { token, .. } => format!("ended {token}"),
-        Event::Committed { token, .. } => format!("committed {token}"),
-        Event::Got { token, .. } => format!("got {token}"),
+        Event::Queue(token, QueueEvent::Published(_)) => format!("published {token}"),
+        Event::Queue(token, QueueEvent::Settled(_)) => format!("settled {token}"),
+        Event::Queue(token, QueueEvent::Subscribed(_)) => format!("subscribed {token}"),
+        Event::Queue(token, QueueEvent::SubscribeFailed(_)) => format!("refused {token}"),
+        Event::Queue(token, QueueEvent::Delivery(batch)) => {
+            format!("delivery {token}:{}", batch.items[0].id.0)
+        }
+        Event::Queue(token, QueueEvent::SubscriptionEnded(_)) => format!("ended {token}"),
+        Event::Queue(token, QueueEvent::Committed(..)) => format!("committed {token}"),
+        Event::Queue(token, QueueEvent::Got(_)) => format!("got {token}"),
         Event::Admin { token, .. } => format!("admin {token}"),
-        Event::Keys { token, .. } => format!("keys {token}"),
-        Event::Watching { token, .. } => format!("watching {token}"),
-        Event::Watched { token, .. } => format!("watched {token}"),
-        Event::WatchEnded { token } => format!("watch ended {token}"),
+        Event::Kv { token, .. } => format!("keys {token}"),
+        Event::Watch(token, WatchEvent::Started(_)) => format!("watching {token}"),
+        Event::Watch(token, WatchEvent::Message(_)) => format!("watched {token}"),
+        Event::Watch(token, WatchEvent::Ended) => format!("watch ended {token}"),
         Event::StorageFailed { token } => format!("failed {token}"),
     };
     format!("{} {what}", conn.0)
@@ -272,7 +273,7 @@ fn a_lock_granted_to_a_closed_connection_is_returned() {
     let locked = |token, waited| Output {
         conn: A,
         after: Lsn(200),
-        event: Event::Keys {
+        event: Event::Kv {
             token,
             vhost: VhostId::DEFAULT,
             result: Ok(KvReply::Locked {

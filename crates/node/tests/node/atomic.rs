@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::support::{CONSUMER, PRODUCER, START, World, config, named, publish_batch, span, sub};
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, DeclareQueue, Event, Form, LeaseMode, PublishBatch,
-    PublishItem, PublishResult, PublishTarget, QueueId, QueueSpec, ReplyTo, Request, SettleBatch,
-    SettleItem, SettleQueue, Settlement, SubscribeSpec,
+    PublishItem, PublishResult, PublishTarget, QueueEvent, QueueId, QueueRequest, QueueSpec,
+    ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, SubRequest, SubscribeSpec,
 };
 use tanda_wal::mem_disk::MemDisk;
 
@@ -81,11 +81,10 @@ fn run(crash_after: u64) -> Run {
             token: 1_000,
         };
         let publish = to_both(&payloads);
-        world.handle(Request::Transaction {
+        world.handle(Request::Queue(
             reply,
-            publish,
-            settle,
-        });
+            QueueRequest::Transaction(publish, settle),
+        ));
         world.run_until_idle();
         committed += take_committed(&mut world);
         if world.node.failed().is_some() {
@@ -98,7 +97,7 @@ fn run(crash_after: u64) -> Run {
 fn take_committed(world: &mut World) -> usize {
     let events = world.take();
     let committed = events.iter().filter(|(_, event)| match event {
-        Event::Committed { published, .. } => published
+        Event::Queue(_, QueueEvent::Committed(published, _)) => published
             .iter()
             .all(|it| matches!(it, PublishResult::Stored(_))),
         _ => false,
@@ -213,7 +212,7 @@ fn hold(world: &mut World, token: u32, queue: &str) {
         ..SubscribeSpec::default()
     };
     let sub = sub(CONSUMER, token);
-    world.handle(Request::Subscribe { sub, spec });
+    world.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
 }
 
 /// Rejects six messages into a dead-letter queue while the disk stops after `crash_after`
@@ -232,7 +231,7 @@ fn run_dead_letters(crash_after: u64) -> (World, usize) {
             token: 500,
         };
         let batch = amqp_batch("in", &payload(n));
-        world.handle(Request::Publish { reply, batch });
+        world.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
     }
     hold(&mut world, 9, "in");
     world.run_until_idle();
@@ -258,7 +257,7 @@ fn run_dead_letters(crash_after: u64) -> (World, usize) {
             conn: CONSUMER,
             token: 600,
         };
-        world.handle(Request::Settle { reply, batch });
+        world.handle(Request::Queue(reply, QueueRequest::Settle(batch)));
         world.run_until_idle();
         if world.node.failed().is_some() {
             break;
@@ -315,7 +314,7 @@ fn fan_out(world: &mut World, n: usize) {
         conn: PRODUCER,
         token: 700,
     };
-    world.handle(Request::Publish { reply, batch });
+    world.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
 }
 
 #[test]

@@ -4,8 +4,8 @@
 use std::io;
 
 use tanda_engine::{
-    AdminRequest, ConnId, DeclareQueue, Event, GetSpec, LeaseMode, ReplyTo, Request, SubscribeSpec,
-    Take, VhostId,
+    AdminRequest, ConnId, DeclareQueue, Event, GetSpec, LeaseMode, QueueEvent, QueueRequest,
+    ReplyTo, Request, SubRequest, SubscribeSpec, Take, VhostId,
 };
 use tanda_node::{Node, OpenError};
 use tanda_wal::DiskCall;
@@ -41,7 +41,7 @@ impl World {
             ..SubscribeSpec::default()
         };
         let sub = sub(conn, 9);
-        self.handle(Request::Subscribe { sub, spec });
+        self.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
         self.run();
     }
 
@@ -55,7 +55,7 @@ impl World {
             conn: OTHER,
             token: 7,
         };
-        self.handle(Request::Get { reply, spec });
+        self.handle(Request::Queue(reply, QueueRequest::Get(spec)));
     }
 
     /// Returns the released deliveries, without flushing.
@@ -63,8 +63,10 @@ impl World {
         let mut seen = Seen::new();
         for (_, event) in self.take() {
             let batch = match event {
-                Event::Delivery { batch, .. } => batch,
-                Event::Got { result, .. } => result.unwrap().batch.unwrap_or_default(),
+                Event::Queue(_, QueueEvent::Delivery(batch)) => batch,
+                Event::Queue(_, QueueEvent::Got(result)) => {
+                    result.unwrap().batch.unwrap_or_default()
+                }
                 _ => continue,
             };
             let items = batch.items.iter();

@@ -2,8 +2,8 @@
 
 use crate::support::{CONSUMER, PRODUCER, World, named, stored, sub};
 use tanda_engine::{
-    AdminRequest, DeliveryDurability, Event, MessageId, QueueSpec, SettleError, Settlement,
-    SubscriptionEnd, VhostId,
+    AdminRequest, DeliveryDurability, Event, MessageId, QueueEvent, QueueSpec, SettleError,
+    Settlement, SubscriptionEnd, VhostId,
 };
 
 fn payloads(count: u8) -> Vec<Vec<u8>> {
@@ -73,8 +73,8 @@ fn subscribed_comes_before_the_first_delivery() {
         .map(|(conn, event)| {
             assert_eq!(*conn, CONSUMER);
             match event {
-                Event::Subscribed { .. } => "subscribed",
-                Event::Delivery { .. } => "delivery",
+                Event::Queue(_, QueueEvent::Subscribed(_)) => "subscribed",
+                Event::Queue(_, QueueEvent::Delivery(_)) => "delivery",
                 other => panic!("{other:?}"),
             }
         })
@@ -151,10 +151,10 @@ fn deleting_a_queue_ends_its_subscriptions_after_their_deliveries() {
         .unwrap();
     assert!(matches!(
         last.1,
-        Event::SubscriptionEnded {
-            token: 9,
-            reason: SubscriptionEnd::QueueDeleted
-        }
+        Event::Queue(
+            9,
+            QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted)
+        )
     ));
 }
 

@@ -1,7 +1,7 @@
 //! Unsent deliveries are requeued at their original position without counting an attempt.
 
 use crate::support::{CONSUMER, OTHER, World, named, sub};
-use tanda_engine::{QueueSpec, Request};
+use tanda_engine::{ConnRequest, QueueSpec, Request, SubRequest};
 
 fn world_with(messages: u8) -> World {
     let mut world = World::new();
@@ -35,7 +35,7 @@ fn a_disconnect_requeues_unreleased_deliveries() {
     world.subscribe(sub(CONSUMER, 9), "jobs", None);
     world.run();
     assert!(world.node.stats().waiting_effects > 0);
-    world.handle(Request::Disconnect { conn: CONSUMER });
+    world.handle(Request::Conn(CONSUMER, ConnRequest::Disconnect));
     world.run_until_idle();
     assert_eq!(world.received(sub(CONSUMER, 9)), []);
     assert_eq!(world.node.stats().returned_messages, 4);
@@ -48,10 +48,10 @@ fn an_unsubscribe_requeues_unreleased_deliveries() {
     let consumer = sub(CONSUMER, 9);
     world.subscribe(consumer, "jobs", None);
     world.run();
-    world.handle(Request::Unsubscribe {
-        sub: consumer,
-        held: tanda_engine::Held::Requeue,
-    });
+    world.handle(Request::Sub(
+        consumer,
+        SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+    ));
     world.run_until_idle();
     assert_eq!(world.received(consumer), []);
     assert_eq!(world.node.stats().returned_messages, 4);
@@ -65,7 +65,7 @@ fn released_but_undrained_deliveries_are_requeued() {
     world.run();
     let outcome = world.node.take_flush().unwrap().run();
     world.node.on_flushed(world.now, outcome);
-    world.handle(Request::Disconnect { conn: CONSUMER });
+    world.handle(Request::Conn(CONSUMER, ConnRequest::Disconnect));
     assert_eq!(world.received(sub(CONSUMER, 9)), []);
     assert_eq!(world.node.stats().returned_messages, 4);
     assert_all_go_to_another(&mut world, 4);
@@ -78,7 +78,7 @@ fn sent_deliveries_are_not_requeued() {
     world.subscribe(consumer, "jobs", Some(2));
     world.run_until_idle();
     assert_eq!(world.received(consumer).len(), 2);
-    world.handle(Request::Disconnect { conn: CONSUMER });
+    world.handle(Request::Conn(CONSUMER, ConnRequest::Disconnect));
     world.run_until_idle();
     assert_eq!(world.node.stats().returned_messages, 0);
     let stats = world.stats("jobs");
@@ -90,7 +90,7 @@ fn a_return_survives_a_crash() {
     let mut world = world_with(3);
     world.subscribe(sub(CONSUMER, 9), "jobs", None);
     world.run();
-    world.handle(Request::Disconnect { conn: CONSUMER });
+    world.handle(Request::Conn(CONSUMER, ConnRequest::Disconnect));
     world.run_until_idle();
     let mut world = crate::support::crash_and_reopen(world, 1);
     assert_all_go_to_another(&mut world, 3);
@@ -103,10 +103,10 @@ fn a_requeued_delivery_restores_budget_and_credit() {
     let first = sub(CONSUMER, 9);
     world.subscribe(first, "jobs", Some(1));
     world.run();
-    world.handle(Request::Unsubscribe {
-        sub: first,
-        held: tanda_engine::Held::Requeue,
-    });
+    world.handle(Request::Sub(
+        first,
+        SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+    ));
     let second = sub(CONSUMER, 10);
     world.subscribe(second, "jobs", None);
     world.run_until_idle();

@@ -4,11 +4,11 @@ use std::fmt::Write;
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, BindingSpec, DeclareQueue, DeliveryBatch, Destination, Event,
-    ExchangeSpec, Form, FrameLimit, GetSpec, NewTopicPermissions, NewUser, NewVhostPermissions,
-    PasswordChange, PasswordHash, PublishBatch, PublishItem, PublishTarget, ReplyTo, Request,
-    SettleBatch, SettleItem, SettleQueue, Settlement, Take, TopicPermissions, UserRequest, VhostId,
-    VhostPermissions,
+    AdminReply, AdminRequest, BindingSpec, ConnRequest, DeclareQueue, DeliveryBatch, Destination,
+    Event, ExchangeSpec, Form, FrameLimit, GetSpec, NewTopicPermissions, NewUser,
+    NewVhostPermissions, PasswordChange, PasswordHash, PublishBatch, PublishItem, PublishTarget,
+    QueueEvent, QueueRequest, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement,
+    Take, TopicPermissions, UserRequest, VhostId, VhostPermissions,
 };
 use tanda_wal::mem_disk::MemDisk;
 
@@ -204,7 +204,7 @@ fn publish(world: &mut World, vhost: VhostId, form: Form, number: u8) {
     batch.data = data.into();
     let (conn, token) = (PRODUCER, 88_888);
     let reply = ReplyTo { conn, token };
-    world.handle(Request::Publish { reply, batch });
+    world.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
     world.run_until_idle();
     assert_eq!(world.published(token).unwrap().len(), 5);
 }
@@ -283,7 +283,7 @@ fn settle_some(world: &mut World, vhost: VhostId) {
     };
     let (conn, token) = (PRODUCER, 66_666);
     let reply = ReplyTo { conn, token };
-    world.handle(Request::Settle { reply, batch });
+    world.handle(Request::Queue(reply, QueueRequest::Settle(batch)));
     world.run_until_idle();
     assert!(world.settled(token).unwrap().iter().all(Result::is_ok));
     assert!(get(world, vhost, "plain", false).is_some());
@@ -298,16 +298,16 @@ fn get(world: &mut World, vhost: VhostId, queue: &str, no_ack: bool) -> Option<D
         take: if no_ack { Take::NoAck } else { Take::default() },
     };
     let reply = ReplyTo { conn, token };
-    world.handle(Request::Get { reply, spec });
+    world.handle(Request::Queue(reply, QueueRequest::Get(spec)));
     world.run_until_idle();
     let events = world.take();
     let got = events.into_iter().find_map(|(_, event)| match event {
-        Event::Got { result, .. } => Some(result.unwrap()),
+        Event::Queue(_, QueueEvent::Got(result)) => Some(result.unwrap()),
         _ => None,
     });
     let batch = got.unwrap().batch?;
     let bytes = batch.budget_bytes();
-    world.handle(Request::Drained { conn, bytes });
+    world.handle(Request::Conn(conn, ConnRequest::Drained(bytes)));
     Some(batch)
 }
 

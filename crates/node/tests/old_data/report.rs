@@ -3,7 +3,8 @@
 use std::fmt::Write;
 
 use tanda_engine::{
-    AdminReply, AdminRequest, QueueCounts, QueueDetails, Request, Settlement, SubId, VhostId,
+    AdminReply, AdminRequest, QueueCounts, QueueDetails, Request, Settlement, SubId, SubRequest,
+    VhostId,
 };
 
 use crate::old_data::scenes::{Message, send};
@@ -187,10 +188,10 @@ fn drain(world: &mut World, text: &mut String, queue: &str, consumer: SubId) {
         }
         world.pass(60_000, 60_000);
     }
-    world.handle(Request::Unsubscribe {
-        sub: consumer,
-        held: tanda_engine::Held::Requeue,
-    });
+    world.handle(Request::Sub(
+        consumer,
+        SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+    ));
     let counts = world.stats(queue).counts;
     assert_eq!((counts.depth, counts.in_flight, counts.bytes), (0, 0, 0));
 }

@@ -2,8 +2,8 @@
 
 use tanda_engine::{
     AdminRequest, Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey,
-    Ordering, Overflow, PublishBatch, PublishItem, PublishTarget, QueueId, QueueSpec, Rebalancing,
-    ReplyTo, Request, Settlement, Span, VhostId,
+    Ordering, Overflow, PublishBatch, PublishItem, PublishTarget, QueueId, QueueRequest, QueueSpec,
+    Rebalancing, ReplyTo, Request, Settlement, Span, SubRequest, VhostId,
 };
 use tanda_wal::mem_disk::MemDisk;
 
@@ -147,10 +147,7 @@ fn settle_some(world: &mut World) {
         reclassify: tanda_engine::Reclassify::All,
     });
     world.run_until_idle();
-    world.handle(Request::Grant {
-        sub: consumer,
-        credit: 2,
-    });
+    world.handle(Request::Sub(consumer, SubRequest::Grant(2)));
     world.run_until_idle();
     let held = world.received(consumer);
     assert_eq!(held.len(), 2);
@@ -159,10 +156,10 @@ fn settle_some(world: &mut World) {
         &[held[1].id],
         Settlement::Extend { by_ms: 7_000_000 },
     );
-    world.handle(Request::Unsubscribe {
-        sub: consumer,
-        held: tanda_engine::Held::Requeue,
-    });
+    world.handle(Request::Sub(
+        consumer,
+        SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+    ));
     for queue in ["seq", "fast"] {
         let consumer = sub(CONSUMER, 2);
         world.subscribe(consumer, queue, Some(2));
@@ -170,10 +167,10 @@ fn settle_some(world: &mut World) {
         let received = world.received(consumer);
         world.settle(queue, &[received[0].id], Settlement::Ack);
         world.run_until_idle();
-        world.handle(Request::Unsubscribe {
-            sub: consumer,
-            held: tanda_engine::Held::Requeue,
-        });
+        world.handle(Request::Sub(
+            consumer,
+            SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+        ));
     }
     world.run_until_idle();
 }
@@ -194,7 +191,7 @@ fn fan_out(world: &mut World) {
         conn: PRODUCER,
         token: 77_777,
     };
-    world.handle(Request::Publish { reply, batch });
+    world.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
     world.run_until_idle();
     stored(&world.published(77_777).unwrap());
 }
@@ -315,10 +312,10 @@ fn drain(world: &mut World, queue: &str, count: usize) {
     let ids: Vec<_> = world.received(consumer).iter().map(|it| it.id).collect();
     assert_eq!(ids.len(), count);
     world.settle(queue, &ids, Settlement::Ack);
-    world.handle(Request::Unsubscribe {
-        sub: consumer,
-        held: tanda_engine::Held::Requeue,
-    });
+    world.handle(Request::Sub(
+        consumer,
+        SubRequest::Unsubscribe(tanda_engine::Held::Requeue),
+    ));
     world.run_until_idle();
 }
 
@@ -351,7 +348,7 @@ pub(crate) fn send(world: &mut World, queue: &str, messages: &[Message<'_>]) {
             conn: PRODUCER,
             token: 99_999,
         };
-        world.handle(Request::Publish { reply, batch });
+        world.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
     }
 }
 

@@ -1,6 +1,6 @@
 //! Thresholds for encoding and decoding work that would block other tasks for too long.
 
-use tanda_engine::{AdminReply, Event};
+use tanda_engine::{AdminReply, Event, QueueEvent};
 
 /// Input above this size is decoded with `block_in_place`.
 pub(super) const LONG_INPUT_BYTES: usize = 4 << 20;
@@ -16,7 +16,7 @@ pub(super) fn is_long(event: &Event) -> bool {
         } else {
             0
         }
-    } else if let Event::Published { results, .. } = event {
+    } else if let Event::Queue(_, QueueEvent::Published(results)) = event {
         results.len()
     } else {
         0

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ConnId, Request};
+use tanda_engine::{ConnId, ConnRequest, Request};
 
 use crate::shard::{Mailbox, Shard};
 
@@ -26,11 +26,11 @@ impl Registration {
     /// Call before sending a request. Returns true for the first one, after registering the mailbox
     /// with the shard.
     pub(super) fn note(&mut self, request: &Request, mailbox: &Arc<Mailbox>) -> bool {
-        let connects = matches!(request, Request::Connect { .. });
+        let connects = matches!(request, Request::Conn(_, ConnRequest::Connect(_)));
         if connects {
             self.shard.open(self.conn, Arc::clone(mailbox));
             self.known = true;
-        } else if matches!(request, Request::Disconnect { .. }) {
+        } else if matches!(request, Request::Conn(_, ConnRequest::Disconnect)) {
             self.known = false;
         }
         connects
@@ -41,7 +41,8 @@ impl Drop for Registration {
     fn drop(&mut self) {
         if self.known {
             let conn = self.conn;
-            self.shard.try_send(&mut vec![Request::Disconnect { conn }]);
+            self.shard
+                .try_send(&mut vec![Request::Conn(conn, ConnRequest::Disconnect)]);
         }
     }
 }

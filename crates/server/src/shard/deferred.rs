@@ -8,7 +8,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use tanda_engine::{ConnId, Event, PublishBatch, PublishItem, Request, VhostId};
+use tanda_engine::{ConnId, Event, PublishBatch, PublishItem, QueueRequest, Request, VhostId};
 
 use super::pieces::{Pieces, Split};
 
@@ -157,7 +157,7 @@ impl Backlog {
             (split, count)
         } else {
             let request = self.requests.pop_front()?;
-            let messages = if let Request::Publish { batch, .. } = &request {
+            let messages = if let Request::Queue(_, QueueRequest::Publish(batch)) = &request {
                 Some((batch, batch.items.as_slice()))
             } else {
                 None
@@ -180,9 +180,11 @@ impl Backlog {
 
 /// The virtual host of a request that can be deferred.
 pub(super) const fn vhost_of(request: &Request) -> Option<VhostId> {
-    if let Request::Publish { batch, .. } | Request::Transaction { publish: batch, .. } = request {
+    if let Request::Queue(_, QueueRequest::Publish(batch) | QueueRequest::Transaction(batch, _)) =
+        request
+    {
         Some(batch.vhost)
-    } else if let Request::Settle { batch, .. } = request {
+    } else if let Request::Queue(_, QueueRequest::Settle(batch)) = request {
         Some(batch.vhost)
     } else {
         None
@@ -190,14 +192,11 @@ pub(super) const fn vhost_of(request: &Request) -> Option<VhostId> {
 }
 
 fn item_count(request: &Request) -> usize {
-    if let Request::Publish { batch, .. } = request {
+    if let Request::Queue(_, QueueRequest::Publish(batch)) = request {
         batch.items.len()
-    } else if let Request::Settle { batch, .. } = request {
+    } else if let Request::Queue(_, QueueRequest::Settle(batch)) = request {
         batch.items.len()
-    } else if let Request::Transaction {
-        publish, settle, ..
-    } = request
-    {
+    } else if let Request::Queue(_, QueueRequest::Transaction(publish, settle)) = request {
         publish.items.len() + settle.items.len()
     } else {
         0
@@ -208,7 +207,8 @@ fn is_cheap(request: &Request, node: &mut impl Handler) -> bool {
     if item_count(request) > PIECE_ITEMS {
         return false;
     }
-    let (Request::Publish { batch, .. } | Request::Transaction { publish: batch, .. }) = request
+    let Request::Queue(_, QueueRequest::Publish(batch) | QueueRequest::Transaction(batch, _)) =
+        request
     else {
         return true;
     };

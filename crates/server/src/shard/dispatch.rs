@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use tanda_engine::{Millis, PublishBatch, PublishItem, Request};
+use tanda_engine::{ConnRequest, Millis, PublishBatch, PublishItem, Request};
 use tanda_node::Node;
 use tanda_wal::Disk;
 
@@ -30,7 +30,7 @@ impl<D: Disk> Handler for Dispatch<'_, D> {
     fn handle(&mut self, request: Request) {
         let gone = request
             .conn()
-            .filter(|_| matches!(request, Request::Disconnect { .. }));
+            .filter(|_| matches!(request, Request::Conn(_, ConnRequest::Disconnect)));
         self.node.handle(self.now, request);
         if let Some(conn) = gone {
             for request in self.outboxes.close(conn) {

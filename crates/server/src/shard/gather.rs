@@ -6,7 +6,7 @@
 
 use std::{future::poll_fn, task::Poll};
 
-use tanda_engine::{PublishTarget, Request};
+use tanda_engine::{KvInput, PublishTarget, QueueRequest, Request};
 
 use super::inbox::Inbox;
 
@@ -45,10 +45,10 @@ pub(super) async fn run<O, Q>(inbox: &Inbox<O, Q>) {
 
 /// Whether this is a key-value command or a pub/sub message.
 fn is_cheap(request: &Request) -> bool {
-    if let Request::Publish { batch, .. } = request {
+    if let Request::Queue(_, QueueRequest::Publish(batch)) = request {
         return matches!(batch.items.as_slice(), [item] if item.target == PublishTarget::Topic);
     }
-    matches!(request, Request::Keys { .. })
+    matches!(request, Request::Kv(_, KvInput::Command(_)))
 }
 
 /// Yields to the back of the runtime's run queue.

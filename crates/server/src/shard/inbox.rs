@@ -17,7 +17,7 @@ use std::{
     time::Instant,
 };
 
-use tanda_engine::{ConnId, Request, VhostId};
+use tanda_engine::{ConnId, ConnRequest, KvInput, Request, SubRequest, VhostId, WatchRequest};
 use tokio::sync::Notify;
 
 use super::{
@@ -426,25 +426,24 @@ enum Admission {
 
 const fn admission(request: &Request) -> Admission {
     match request {
-        Request::Connect { .. }
-        | Request::Disconnect { .. }
-        | Request::KeysUndelivered { .. }
-        | Request::GotUndelivered { .. }
+        Request::Conn(
+            _,
+            ConnRequest::Connect(_) | ConnRequest::Disconnect | ConnRequest::GotUndelivered(_),
+        )
+        | Request::Kv(_, KvInput::Undelivered(..))
         | Request::ScriptDone { .. } => Admission::Always,
-        Request::Drained { .. }
-        | Request::Grant { .. }
-        | Request::Pool { .. }
-        | Request::CancelWait { .. }
-        | Request::Unwatch { .. }
-        | Request::WatchDrained { .. }
-        | Request::Unsubscribe { .. } => Admission::Bookkeeping,
-        Request::Publish { .. }
-        | Request::Settle { .. }
-        | Request::Subscribe { .. }
-        | Request::Get { .. }
-        | Request::Transaction { .. }
-        | Request::Keys { .. }
-        | Request::Watch { .. }
+        Request::Conn(
+            _,
+            ConnRequest::Drained(_) | ConnRequest::Pool(..) | ConnRequest::CancelWait(_),
+        )
+        | Request::Sub(_, SubRequest::Grant(_) | SubRequest::Unsubscribe(_))
+        | Request::Watch(_, WatchRequest::Stop | WatchRequest::Drained(_)) => {
+            Admission::Bookkeeping
+        }
+        Request::Queue(..)
+        | Request::Sub(_, SubRequest::Subscribe(_))
+        | Request::Kv(_, KvInput::Command(_))
+        | Request::Watch(_, WatchRequest::Start(_))
         | Request::Admin { .. } => Admission::Ordinary,
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
-use tanda_engine::{ConnId, Event, KvReply, ReplyTo, Request};
+use tanda_engine::{ConnId, ConnRequest, Event, KvInput, KvReply, QueueEvent, ReplyTo, Request};
 
 use super::mailbox::Mailbox;
 
@@ -74,23 +74,22 @@ impl Outboxes {
 }
 
 fn undo_request(conn: ConnId, event: Event) -> Option<Request> {
-    if let Event::Keys {
+    if let Event::Kv {
         token,
         vhost,
         result,
     } = event
     {
         let answer = result.ok().filter(KvReply::is_taken)?;
-        return Some(Request::KeysUndelivered {
-            reply: ReplyTo { conn, token },
-            vhost,
-            answer: Box::new(answer),
-        });
+        return Some(Request::Kv(
+            ReplyTo { conn, token },
+            KvInput::Undelivered(vhost, Box::new(answer)),
+        ));
     }
     // Subscription deliveries are requeued with their subscription, or stay leased.
-    if let Event::Got { result, .. } = event {
+    if let Event::Queue(_, QueueEvent::Got(result)) = event {
         let batch = Box::new(result.ok()?.batch?);
-        return Some(Request::GotUndelivered { conn, batch });
+        return Some(Request::Conn(conn, ConnRequest::GotUndelivered(batch)));
     }
     None
 }
@@ -143,7 +142,7 @@ mod tests {
         let mut outboxes = Outboxes::default();
         let (conn, mailbox) = (ConnId(1), Arc::new(Mailbox::default()));
         outboxes.open(conn, Arc::clone(&mailbox));
-        let keys = |token, result| Event::Keys {
+        let keys = |token, result| Event::Kv {
             token,
             vhost: VhostId::DEFAULT,
             result,
@@ -163,7 +162,7 @@ mod tests {
         ]);
         outboxes.deliver(&mut vec![(conn, keys(4, locked(2)))]);
         let tokens = outboxes.close(conn).into_iter().map(|request| {
-            let Request::KeysUndelivered { reply, .. } = request else {
+            let Request::Kv(reply, KvInput::Undelivered(..)) = request else {
                 panic!("{request:?}")
             };
             reply.token

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 
 use tanda_engine::{
-    ConnId, Event, PublishBatch, PublishItem, PublishResult, ReplyTo, Request, SettleBatch,
-    SettleItem, SettleResult,
+    ConnId, Event, PublishBatch, PublishItem, PublishResult, QueueEvent, QueueRequest, ReplyTo,
+    Request, SettleBatch, SettleItem, SettleResult,
 };
 
 /// The connection ID for pieces, which no real connection has.
@@ -58,11 +58,11 @@ impl Pieces {
     /// it is one log record.
     pub(super) fn split(&mut self, whole: &mut Option<Request>) -> Option<Split> {
         let (reply, rest) = match whole.take() {
-            Some(Request::Publish { reply, mut batch }) => {
+            Some(Request::Queue(reply, QueueRequest::Publish(mut batch))) => {
                 let items = std::mem::take(&mut batch.items);
                 (reply, Rest::Publish(batch, items.into_iter()))
             }
-            Some(Request::Settle { reply, mut batch }) => {
+            Some(Request::Queue(reply, QueueRequest::Settle(mut batch))) => {
                 let items = std::mem::take(&mut batch.items);
                 (reply, Rest::Settle(batch, items.into_iter()))
             }
@@ -117,19 +117,22 @@ impl Pieces {
 
     fn on_answer(&mut self, event: Event) -> Option<(ConnId, Event)> {
         let (token, part) = match event {
-            Event::Published { token, results } => (token, Part::Published(results)),
-            Event::Settled { token, results } => (token, Part::Settled(results)),
+            Event::Queue(token, QueueEvent::Published(results)) => {
+                (token, Part::Published(results))
+            }
+            Event::Queue(token, QueueEvent::Settled(results)) => (token, Part::Settled(results)),
             Event::StorageFailed { token } => (token, Part::Failed),
-            Event::Subscribed { .. }
-            | Event::SubscribeFailed { .. }
-            | Event::Delivery { .. }
-            | Event::SubscriptionEnded { .. }
-            | Event::Committed { .. }
-            | Event::Got { .. }
-            | Event::Keys { .. }
-            | Event::Watching { .. }
-            | Event::Watched { .. }
-            | Event::WatchEnded { .. }
+            Event::Queue(
+                _,
+                QueueEvent::Subscribed(_)
+                | QueueEvent::SubscribeFailed(_)
+                | QueueEvent::Delivery(_)
+                | QueueEvent::SubscriptionEnded(_)
+                | QueueEvent::Committed(..)
+                | QueueEvent::Got(_),
+            )
+            | Event::Kv { .. }
+            | Event::Watch(..)
             | Event::Admin { .. } => return None,
         };
         let (id, index) = self.out.remove(&token)?;
@@ -147,20 +150,20 @@ impl Pieces {
 impl Rest {
     fn piece(&mut self, reply: ReplyTo, count: usize) -> Request {
         match self {
-            Self::Publish(batch, items) => Request::Publish {
+            Self::Publish(batch, items) => Request::Queue(
                 reply,
-                batch: PublishBatch {
+                QueueRequest::Publish(PublishBatch {
                     items: items.take(count).collect(),
                     ..batch.clone()
-                },
-            },
-            Self::Settle(batch, items) => Request::Settle {
+                }),
+            ),
+            Self::Settle(batch, items) => Request::Queue(
                 reply,
-                batch: SettleBatch {
+                QueueRequest::Settle(SettleBatch {
                     items: items.take(count).collect(),
                     ..batch.clone()
-                },
-            },
+                }),
+            ),
         }
     }
 }
@@ -206,10 +209,10 @@ impl PendingReply {
         }
         if settled.is_empty() {
             let results = published;
-            Event::Published { token, results }
+            Event::Queue(token, QueueEvent::Published(results))
         } else {
             let results = settled;
-            Event::Settled { token, results }
+            Event::Queue(token, QueueEvent::Settled(results))
         }
     }
 }

@@ -3,9 +3,9 @@
 use std::{io, sync::Arc, thread::JoinHandle};
 
 use tanda_engine::{
-    AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, DeliveryDurability, Destination,
-    Event, Form, GetSpec, Millis, PublishBatch, PublishItem, PublishResult, PublishTarget,
-    QueueSpec, ReplyTo, Request, Span, Take, VhostId,
+    AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ConnRequest, DeliveryDurability,
+    Destination, Event, Form, GetSpec, Millis, PublishBatch, PublishItem, PublishResult,
+    PublishTarget, QueueEvent, QueueRequest, QueueSpec, ReplyTo, Request, Span, Take, VhostId,
 };
 use tanda_node::{Node, NodeConfig};
 use tanda_wal::{
@@ -127,13 +127,13 @@ impl Bench {
 }
 
 const fn connect(conn: ConnId) -> Request {
-    Request::Connect {
+    Request::Conn(
         conn,
-        limits: ConnLimits {
+        ConnRequest::Connect(ConnLimits {
             outbound_bytes_max: 1 << 20,
             subscriptions_max: 1,
-        },
-    }
+        }),
+    )
 }
 
 /// Leases a message of the queue "q" for longer than any test.
@@ -148,7 +148,7 @@ fn pop(conn: ConnId, wait_ms: u64) -> Request {
         ..GetSpec::default()
     };
     let reply = ReplyTo { conn, token: 7 };
-    Request::Get { reply, spec }
+    Request::Queue(reply, QueueRequest::Get(spec))
 }
 
 fn publishing(queue: &str) -> Request {
@@ -172,14 +172,14 @@ fn publishing(queue: &str) -> Request {
         transient: false,
         ..PublishItem::default()
     };
-    Request::Publish {
-        reply: reply(2),
-        batch: PublishBatch {
+    Request::Queue(
+        reply(2),
+        QueueRequest::Publish(PublishBatch {
             data: data.into(),
             items: vec![item],
             ..PublishBatch::default()
-        },
-    }
+        }),
+    )
 }
 
 const fn reply(token: u32) -> ReplyTo {
@@ -196,7 +196,7 @@ fn a_publish_is_answered_when_it_is_durable() {
     assert!(matches!(**reply, AdminReply::Created(Ok(_))), "{created:?}");
     let syncs = bench.disk.calls(DiskCall::Sync);
     let published = bench.publish("q");
-    let Event::Published { results, .. } = &published else {
+    let Event::Queue(_, QueueEvent::Published(results)) = &published else {
         panic!("{published:?}")
     };
     assert!(
@@ -250,7 +250,7 @@ fn a_batch_with_costly_routing_lets_others_pass_and_gets_one_answer() {
         },
     };
     let reply = reply(2);
-    let publish = Request::Publish { reply, batch };
+    let publish = Request::Queue(reply, QueueRequest::Publish(batch));
     bench.send_all(vec![connect(conn), publish, depth(CONN), depth(conn)]);
     let said = |mailbox: &Mailbox, count| {
         let mut events = Vec::new();
@@ -261,7 +261,7 @@ fn a_batch_with_costly_routing_lets_others_pass_and_gets_one_answer() {
             events.append(&mut more);
         }
         let text = |event: &Event| {
-            if let Event::Published { results, .. } = event {
+            if let Event::Queue(_, QueueEvent::Published(results)) = event {
                 let is_stored = |it: &&PublishResult| matches!(it, PublishResult::Stored(_));
                 format!("stored {}", results.iter().filter(is_stored).count())
             } else if let Event::Admin { reply, .. } = event
@@ -330,7 +330,7 @@ fn a_message_popped_for_a_closed_connection_is_requeued_at_once() {
         } else {
             bench.publish("q");
         }
-        let disconnect = Request::Disconnect { conn: gone };
+        let disconnect = Request::Conn(gone, ConnRequest::Disconnect);
         if together {
             requests.push(disconnect);
             bench.send_all(requests);
@@ -342,16 +342,13 @@ fn a_message_popped_for_a_closed_connection_is_requeued_at_once() {
         if waits {
             let published = bench.event();
             assert!(
-                matches!(published, Event::Published { .. }),
+                matches!(published, Event::Queue(_, QueueEvent::Published(_))),
                 "{published:?}"
             );
         }
         bench.send(pop(CONN, 0));
         let answer = bench.event();
-        let Event::Got {
-            result: Ok(got), ..
-        } = &answer
-        else {
+        let Event::Queue(_, QueueEvent::Got(Ok(got))) = &answer else {
             panic!("{answer:?}")
         };
         let items = got.batch.iter().flat_map(|batch| &batch.items);

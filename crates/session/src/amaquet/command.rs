@@ -1,7 +1,7 @@
 //! COMMAND frames: dispatch, and the state kept until the reply.
 
 use tanda_engine::{
-    AdminRequest, Caller, GetSpec, KvRequest, Permission, QueueCounts, ReplyTo, Request,
+    AdminRequest, Caller, GetSpec, KvInput, KvRequest, Permission, QueueCounts, ReplyTo, Request,
 };
 use tanda_wire::amaquet::command::{ArgumentLimits, Command, Spec, write_commands};
 use tanda_wire::amaquet::envelope::Failure;
@@ -181,7 +181,8 @@ impl Link {
             Call::Keys
         };
         let reply = self.begin(admitted, call(command.spec()), wait)?;
-        self.requests.push(Request::Keys { reply, request });
+        self.requests
+            .push(Request::Kv(reply, KvInput::Command(request)));
         Ok(())
     }
 

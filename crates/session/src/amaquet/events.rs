@@ -3,7 +3,7 @@
 //! Replies can be large and arrive in bursts. While the peer is not reading, they are kept as
 //! events, which share their bytes with the store, and are encoded once the output has capacity.
 
-use tanda_engine::{Event, KvReply};
+use tanda_engine::{Event, KvReply, QueueEvent, WatchEvent};
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::envelope::Failure;
 
@@ -17,7 +17,10 @@ use crate::convert::Oversized;
 impl Link {
     /// Handles an event, or defers it while the output is full.
     pub(super) fn on_event(&mut self, event: Event) {
-        let is_answer = matches!(event, Event::Keys { .. } | Event::Got { .. });
+        let is_answer = matches!(
+            event,
+            Event::Kv { .. } | Event::Queue(_, QueueEvent::Got(_))
+        );
         if is_answer && self.outbound.unwritten() > self.config.limits.reply_bytes_max {
             self.deferred_bytes += memory_bytes(&event);
             self.deferred.push_back(event);
@@ -38,54 +41,58 @@ impl Link {
 
     fn take_event(&mut self, event: Event) {
         match event {
-            Event::Watched { token, message } => self.on_watched(token, &message),
-            Event::Watching { token, result } => self.on_watching(token, result),
-            Event::WatchEnded { token } => self.on_watch_ended(token),
+            Event::Watch(token, WatchEvent::Message(message)) => self.on_watched(token, &message),
+            Event::Watch(token, WatchEvent::Started(result)) => self.on_watching(token, result),
+            Event::Watch(token, WatchEvent::Ended) => self.on_watch_ended(token),
             Event::Admin { token, reply } if token == VHOST_TOKEN => self.on_vhost(&reply),
             Event::StorageFailed { token } => self.reply_storage_failed(token),
-            Event::Keys { token, .. }
-            | Event::Got { token, .. }
-            | Event::Published { token, .. }
-            | Event::Settled { token, .. }
+            Event::Kv { token, .. }
+            | Event::Queue(
+                token,
+                QueueEvent::Got(_) | QueueEvent::Published(_) | QueueEvent::Settled(_),
+            )
             | Event::Admin { token, .. } => {
                 if let Some(entry) = self.active.remove(token) {
                     self.on_answer(token, entry, event);
                 }
             }
             // Amaquet never sends the requests that cause these.
-            Event::Committed { .. }
-            | Event::Subscribed { .. }
-            | Event::SubscribeFailed { .. }
-            | Event::Delivery { .. }
-            | Event::SubscriptionEnded { .. } => {}
+            Event::Queue(
+                _,
+                QueueEvent::Committed(..)
+                | QueueEvent::Subscribed(_)
+                | QueueEvent::SubscribeFailed(_)
+                | QueueEvent::Delivery(_)
+                | QueueEvent::SubscriptionEnded(_),
+            ) => {}
         }
     }
 
     /// Answers a command.
     fn on_answer(&mut self, token: u32, entry: Entry, event: Event) {
         match (&entry.call, event) {
-            (Call::Keys(spec) | Call::ManyKeys(spec), Event::Keys { vhost, result, .. }) => {
+            (Call::Keys(spec) | Call::ManyKeys(spec), Event::Kv { vhost, result, .. }) => {
                 self.reply_keys(&entry, token, vhost, spec, result);
             }
-            (Call::Push(queue), Event::Published { results, .. }) => {
+            (Call::Push(queue), Event::Queue(_, QueueEvent::Published(results))) => {
                 self.reply_pushed(&entry, queue, &results);
             }
-            (Call::Publish, Event::Published { results, .. }) => {
+            (Call::Publish, Event::Queue(_, QueueEvent::Published(results))) => {
                 self.reply_published(&entry, &results);
             }
-            (Call::Pop(spec), Event::Got { result, .. }) => {
+            (Call::Pop(spec), Event::Queue(_, QueueEvent::Got(result))) => {
                 if self.reply_popped(&entry, &spec.queue, result) == Err(Oversized) {
                     let spec = (**spec).clone();
                     self.pop_again(entry, spec);
                 }
             }
-            (Call::Peek(queue), Event::Got { result, .. }) => {
+            (Call::Peek(queue), Event::Queue(_, QueueEvent::Got(result))) => {
                 self.reply_peeked(&entry, queue, result);
             }
-            (Call::Counted(counts), Event::Got { result, .. }) => {
+            (Call::Counted(counts), Event::Queue(_, QueueEvent::Got(result))) => {
                 self.reply_stats(&entry, counts, result);
             }
-            (Call::Settle { named, extends }, Event::Settled { results, .. }) => {
+            (Call::Settle { named, extends }, Event::Queue(_, QueueEvent::Settled(results))) => {
                 self.reply_settled(&entry, named, *extends, &results);
             }
             (Call::Info, Event::Admin { reply, .. }) => self.reply_info(&entry, &reply),
@@ -117,7 +124,7 @@ impl Link {
     #[expect(clippy::wildcard_enum_match_arm, reason = "others bring nothing")]
     pub(super) fn on_event_after_close(&mut self, event: Event) {
         match event {
-            Event::Keys {
+            Event::Kv {
                 token,
                 vhost,
                 result,
@@ -133,7 +140,7 @@ impl Link {
                     });
                 }
             }
-            Event::Got { result, .. } => {
+            Event::Queue(_, QueueEvent::Got(result)) => {
                 if let Ok(got) = result
                     && let Some(batch) = got.batch
                     && !is_peek(&batch)
@@ -160,24 +167,26 @@ impl Link {
 /// An event's approximate memory use.
 fn memory_bytes(event: &Event) -> usize {
     let held = match event {
-        Event::Keys { result, .. } => result.as_ref().map_or(0, KvReply::memory_bytes),
-        Event::Got { result, .. } => {
+        Event::Kv { result, .. } => result.as_ref().map_or(0, KvReply::memory_bytes),
+        Event::Queue(_, QueueEvent::Got(result)) => {
             let batch = result.as_ref().ok().and_then(|got| got.batch.as_ref());
             let bytes = batch.map_or(0, |batch| batch.budget_bytes());
             usize::try_from(bytes).unwrap_or(usize::MAX)
         }
-        Event::Watched { message, .. } => {
+        Event::Watch(_, WatchEvent::Message(message)) => {
             usize::try_from(message.budget_bytes()).unwrap_or(usize::MAX)
         }
-        Event::Published { .. }
-        | Event::Watching { .. }
-        | Event::WatchEnded { .. }
-        | Event::Settled { .. }
-        | Event::Committed { .. }
-        | Event::Subscribed { .. }
-        | Event::SubscribeFailed { .. }
-        | Event::Delivery { .. }
-        | Event::SubscriptionEnded { .. }
+        Event::Queue(
+            _,
+            QueueEvent::Published(_)
+            | QueueEvent::Settled(_)
+            | QueueEvent::Committed(..)
+            | QueueEvent::Subscribed(_)
+            | QueueEvent::SubscribeFailed(_)
+            | QueueEvent::Delivery(_)
+            | QueueEvent::SubscriptionEnded(_),
+        )
+        | Event::Watch(_, WatchEvent::Started(_) | WatchEvent::Ended)
         | Event::Admin { .. }
         | Event::StorageFailed { .. } => 0,
     };

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, Event, Millis, ReplyTo, Request, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, Millis, ReplyTo, Request,
+    VhostId,
 };
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::json::Writer;
@@ -87,7 +88,8 @@ impl Link {
             subscriptions_max: u32::MAX,
         };
         let conn = self.conn;
-        self.requests.push(Request::Connect { conn, limits });
+        self.requests
+            .push(Request::Conn(conn, ConnRequest::Connect(limits)));
         if self.config.vhost == DEFAULT_VHOST {
             self.vhost = Vhost::Known(VhostId::DEFAULT);
         } else {
@@ -190,8 +192,8 @@ impl Link {
         };
         if entry.wait.is_some() && entry.stopped.is_none() {
             entry.stopped = Some(reason);
-            let reply = self.reply_to(token);
-            self.requests.push(Request::CancelWait { reply });
+            let cancel = Request::Conn(self.conn, ConnRequest::CancelWait(token));
+            self.requests.push(cancel);
         }
     }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tanda_engine::{
     AdminReply, AdminRequest, PublishBatch, PublishError, PublishItem, PublishResult,
-    PublishTarget, Request,
+    PublishTarget, QueueRequest, Request,
 };
 use tanda_wire::amaquet::command::{PubsubChannels, PubsubPublish, TextFields};
 use tanda_wire::amaquet::envelope::Failure;
@@ -46,7 +46,8 @@ impl Link {
             ..PublishBatch::default()
         };
         let reply = self.begin(admitted, Call::Publish, None)?;
-        self.requests.push(Request::Publish { reply, batch });
+        self.requests
+            .push(Request::Queue(reply, QueueRequest::Publish(batch)));
         Ok(())
     }
 

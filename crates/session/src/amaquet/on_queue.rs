@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use tanda_engine::{
     AdminRequest, FrameLimit, GetSpec, MessageId, Permission, PublishBatch, PublishError,
-    PublishItem, PublishTarget, Reclassify, Request, SettleBatch, SettleItem, SettleQueue,
-    Settlement, Span, Take,
+    PublishItem, PublishTarget, QueueRequest, Reclassify, Request, SettleBatch, SettleItem,
+    SettleQueue, Settlement, Span, Take,
 };
 use tanda_wire::amaquet::command::{
     Command, NAME_BYTES_MAX, PushedMessage, QueueNack, QueuePop, QueuePush,
@@ -118,7 +118,8 @@ impl Link {
             ..PublishBatch::default()
         };
         let reply = self.begin(admitted, Call::Push(text(&push.queue.0)), None)?;
-        self.requests.push(Request::Publish { reply, batch });
+        self.requests
+            .push(Request::Queue(reply, QueueRequest::Publish(batch)));
         Ok(())
     }
 
@@ -173,7 +174,8 @@ impl Link {
         wait: Option<Wait>,
     ) -> Result<(), Failure> {
         let reply = self.begin(admitted, Call::Pop(Box::new(spec.clone())), wait)?;
-        self.requests.push(Request::Get { reply, spec });
+        self.requests
+            .push(Request::Queue(reply, QueueRequest::Get(spec)));
         Ok(())
     }
 
@@ -191,7 +193,8 @@ impl Link {
             take,
         };
         let reply = self.begin(admitted, call, None)?;
-        self.requests.push(Request::Get { reply, spec });
+        self.requests
+            .push(Request::Queue(reply, QueueRequest::Get(spec)));
         Ok(())
     }
 
@@ -238,7 +241,8 @@ impl Link {
         };
         let extends = matches!(settlement, Settlement::Extend { .. });
         let reply = self.begin(admitted, Call::Settle { named, extends }, None)?;
-        self.requests.push(Request::Settle { reply, batch });
+        self.requests
+            .push(Request::Queue(reply, QueueRequest::Settle(batch)));
         Ok(())
     }
 }

@@ -2,8 +2,8 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, DeleteQueueError, FrameLimit, GetError, GetSpec, Got, PublishError,
-    PublishResult, QueueCounts, QueueNotFound, RedriveError, Request, SettleError, SettleResult,
-    Take, TopologyCode, TopologyError,
+    PublishResult, QueueCounts, QueueNotFound, QueueRequest, RedriveError, Request, SettleError,
+    SettleResult, Take, TopologyCode, TopologyError,
 };
 use tanda_wire::amaquet::ErrorCode;
 use tanda_wire::amaquet::envelope::Failure;
@@ -219,7 +219,8 @@ impl Link {
         let admitted = Admitted::again(entry);
         let call = Call::Counted(Box::new(counts));
         if let Ok(reply) = self.begin(admitted, call, None) {
-            self.requests.push(Request::Get { reply, spec });
+            self.requests
+                .push(Request::Queue(reply, QueueRequest::Get(spec)));
         }
     }
 

@@ -5,7 +5,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_engine::{Millis, Permission, Request, SubId, TopologyError, WatchSpec, WatchedMessage};
+use tanda_engine::{
+    Millis, Permission, Request, SubId, TopologyError, WatchRequest, WatchSpec, WatchedMessage,
+};
 use tanda_wire::amaquet::command::{NAME_BYTES_MAX, ValueType};
 use tanda_wire::amaquet::envelope::Failure;
 use tanda_wire::amaquet::frame::{PAYLOAD_BYTES_HARD_MAX, write_frame};
@@ -164,7 +166,8 @@ impl Link {
         });
         self.subs.starting = Some(token);
         let sub = self.sub_id(token);
-        self.requests.push(Request::Watch { sub, spec });
+        self.requests
+            .push(Request::Watch(sub, WatchRequest::Start(spec)));
         Ok(())
     }
 
@@ -217,7 +220,7 @@ impl Link {
             self.subs.starting = None;
         }
         let sub = self.sub_id(token);
-        self.requests.push(Request::Unwatch { sub });
+        self.requests.push(Request::Watch(sub, WatchRequest::Stop));
         Some(removed)
     }
 
@@ -335,7 +338,8 @@ impl Link {
         let known = self.subs.by_token.get_mut(&token);
         let events = known.map_or(0, |sub| core::mem::take(&mut sub.left));
         if events > 0 {
-            self.requests.push(Request::WatchDrained { sub, events });
+            self.requests
+                .push(Request::Watch(sub, WatchRequest::Drained(events)));
         }
     }
 }

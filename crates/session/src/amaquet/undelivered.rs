@@ -1,7 +1,8 @@
 //! Returns items, locks and messages whose reply never reached the client.
 
 use tanda_engine::{
-    DeliveryBatch, DeliveryItem, KvReply, Millis, Request, SettleBatch, SettleItem, VhostId,
+    ConnRequest, DeliveryBatch, DeliveryItem, KvInput, KvReply, Millis, QueueRequest, Request,
+    SettleBatch, SettleItem, VhostId,
 };
 
 use super::link::Link;
@@ -50,7 +51,8 @@ impl Link {
             ..SettleBatch::default()
         };
         let reply = self.reply_to(NO_ANSWER);
-        self.requests.push(Request::Settle { reply, batch });
+        self.requests
+            .push(Request::Queue(reply, QueueRequest::Settle(batch)));
     }
 
     /// Returns a reply's acquisition to the engine.
@@ -60,15 +62,8 @@ impl Link {
                 token,
                 vhost,
                 answer,
-            } => Request::KeysUndelivered {
-                reply: self.reply_to(token),
-                vhost,
-                answer,
-            },
-            Lot::Popped(batch) => Request::GotUndelivered {
-                conn: self.conn,
-                batch,
-            },
+            } => Request::Kv(self.reply_to(token), KvInput::Undelivered(vhost, answer)),
+            Lot::Popped(batch) => Request::Conn(self.conn, ConnRequest::GotUndelivered(batch)),
         };
         self.requests.push(request);
     }

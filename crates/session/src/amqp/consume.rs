@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_engine::{
-    AdminRequest, DeclareQueue, GetSpec, Held, LeaseMode, PoolChange, Request, SubscribeSpec, Take,
-    ThrottleSpec,
+    AdminRequest, ConnRequest, DeclareQueue, GetSpec, Held, LeaseMode, PoolChange, QueueRequest,
+    Request, SubRequest, SubscribeSpec, Take, ThrottleSpec,
 };
 use tanda_wire::amqp::{Arguments, ReplyCode, basic};
 
@@ -106,11 +106,10 @@ impl Open {
         };
         channel.shared_prefetch = shared;
         if let Some(change) = change {
-            link.requests.push(Request::Pool {
-                conn: link.conn,
-                pool: u32::from(number),
-                change,
-            });
+            link.requests.push(Request::Conn(
+                link.conn,
+                ConnRequest::Pool(u32::from(number), change),
+            ));
         }
         link.outbound.method(number, basic::QosOk {});
         Ok(())
@@ -216,7 +215,8 @@ impl Open {
         };
         self.consumers.by_token.insert(token, consumer);
         let sub = link.sub_id(token);
-        link.requests.push(Request::Subscribe { sub, spec });
+        link.requests
+            .push(Request::Sub(sub, SubRequest::Subscribe(spec)));
     }
 
     /// Starts direct reply-to by declaring a private queue whose name is the reply address.
@@ -306,10 +306,10 @@ impl Open {
         };
         consumer.stage = Stage::Ending;
         let queue = consumer.queue.to_string();
-        link.requests.push(Request::Unsubscribe {
-            sub: link.sub_id(token),
-            held: Held::Keep,
-        });
+        link.requests.push(Request::Sub(
+            link.sub_id(token),
+            SubRequest::Unsubscribe(Held::Keep),
+        ));
         // A barrier: its reply arrives after the in-flight deliveries, and its content is ignored.
         let declare = DeclareQueue {
             vhost: link.vhost,
@@ -362,10 +362,10 @@ impl Open {
                 }
             }
             ended.insert(token);
-            link.requests.push(Request::Unsubscribe {
-                sub: link.sub_id(token),
-                held: Held::Requeue,
-            });
+            link.requests.push(Request::Sub(
+                link.sub_id(token),
+                SubRequest::Unsubscribe(Held::Requeue),
+            ));
         }
         if !ended.is_empty() {
             // The engine requeues these consumers' messages.
@@ -419,6 +419,7 @@ impl Open {
             },
         };
         let reply = link.reply_to(token);
-        link.requests.push(Request::Get { reply, spec });
+        link.requests
+            .push(Request::Queue(reply, QueueRequest::Get(spec)));
     }
 }

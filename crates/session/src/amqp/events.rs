@@ -1,7 +1,7 @@
 //! Converts engine events to frames.
 
 use tanda_engine::{
-    DeliveryBatch, Event, GetError, Got, SettleItem, SubscribeError, SubscriptionEnd,
+    DeliveryBatch, Event, GetError, Got, QueueEvent, SettleItem, SubscribeError, SubscriptionEnd,
 };
 use tanda_wire::amqp::{Arguments, MethodId, ReplyCode, ShortStr, basic};
 
@@ -25,23 +25,25 @@ impl Open {
     /// The connection must close.
     pub(super) fn on_event(&mut self, link: &mut Link, event: Event) -> Result<(), Fault> {
         match event {
-            Event::Delivery { token, batch } => self.on_delivery(link, token, &batch),
-            Event::Published { token, results } => self.on_published(link, token, &results),
-            Event::Settled { token, .. } => drop(link.pending.remove(token)),
-            Event::Subscribed { token, .. } => self.on_subscribed(link, token),
-            Event::SubscribeFailed { token, error } => {
+            Event::Queue(token, QueueEvent::Delivery(batch)) => {
+                self.on_delivery(link, token, &batch)
+            }
+            Event::Queue(token, QueueEvent::Published(results)) => {
+                self.on_published(link, token, &results)
+            }
+            Event::Queue(token, QueueEvent::Settled(_)) => drop(link.pending.remove(token)),
+            Event::Queue(token, QueueEvent::Subscribed(_)) => self.on_subscribed(link, token),
+            Event::Queue(token, QueueEvent::SubscribeFailed(error)) => {
                 return self.on_subscribe_failed(link, token, error);
             }
-            Event::SubscriptionEnded { token, reason } => {
+            Event::Queue(token, QueueEvent::SubscriptionEnded(reason)) => {
                 self.on_subscription_ended(link, token, reason);
             }
             Event::Admin { token, reply } => return self.on_reply(link, token, *reply),
-            Event::Got { token, result } => return self.on_got(link, token, result),
-            Event::Committed {
-                token,
-                published,
-                settled,
-            } => {
+            Event::Queue(token, QueueEvent::Got(result)) => {
+                return self.on_got(link, token, result);
+            }
+            Event::Queue(token, QueueEvent::Committed(published, settled)) => {
                 if let Some((number, call)) = self.answered(link, token)
                     && let Call::Commit {
                         published: sent,
@@ -57,10 +59,7 @@ impl Open {
             }
             Event::StorageFailed { token } => return self.on_storage_failed(link, token),
             // These belong to Amaquet.
-            Event::Keys { .. }
-            | Event::Watching { .. }
-            | Event::Watched { .. }
-            | Event::WatchEnded { .. } => {}
+            Event::Kv { .. } | Event::Watch(..) => {}
         }
         Ok(())
     }

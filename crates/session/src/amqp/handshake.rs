@@ -230,18 +230,7 @@ impl HandshakeState<Amqp> for Handshake {
             Event::StorageFailed { .. } => {
                 return Turn::Failed(Fault::new(ReplyCode::InternalError, "the log failed"));
             }
-            Event::Published { .. }
-            | Event::Settled { .. }
-            | Event::Subscribed { .. }
-            | Event::SubscribeFailed { .. }
-            | Event::Delivery { .. }
-            | Event::SubscriptionEnded { .. }
-            | Event::Committed { .. }
-            | Event::Got { .. }
-            | Event::Keys { .. }
-            | Event::Watching { .. }
-            | Event::Watched { .. }
-            | Event::WatchEnded { .. } => return Turn::Continue,
+            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) => return Turn::Continue,
         };
         if !matches!(link.pending.remove(token), Some(Waiting::Vhost)) {
             return Turn::Continue;

@@ -1,6 +1,6 @@
 //! Frame validation and dispatch for an open connection.
 
-use tanda_engine::{AdminRequest, Request, SettleBatch, SettleItem};
+use tanda_engine::{AdminRequest, QueueRequest, Request, SettleBatch, SettleItem};
 use tanda_wire::amqp::{
     Arguments, Frame, FrameType, Method, MethodError, MethodId, ReplyCode, basic, channel,
     connection,
@@ -240,7 +240,8 @@ impl Open {
                 items,
                 ..SettleBatch::default()
             };
-            link.requests.push(Request::Settle { reply, batch });
+            link.requests
+                .push(Request::Queue(reply, QueueRequest::Settle(batch)));
         }
         self.grant(link);
     }
@@ -282,7 +283,8 @@ impl Open {
             items,
             ..SettleBatch::default()
         };
-        link.requests.push(Request::Settle { reply, batch });
+        link.requests
+            .push(Request::Queue(reply, QueueRequest::Settle(batch)));
     }
 
     /// Whether the frame must wait: its channel is blocked, or it is a publish during an alarm.

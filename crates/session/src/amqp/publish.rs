@@ -3,7 +3,7 @@
 //! The envelope is built at the end of the connection's batch, with one copy from the frames. A
 //! message moves to a separate buffer only if it spans reads or another channel interleaves.
 
-use tanda_engine::{AdminRequest, ExchangeSpec, Request, Span};
+use tanda_engine::{AdminRequest, ExchangeSpec, QueueRequest, Request, Span};
 use tanda_wire::amqp::{Arguments, ContentHeader, ReplyCode, basic};
 
 use super::channel::{Batch, Channel, Mode, Phase, Segment, Tx};
@@ -274,7 +274,8 @@ impl Open {
         let (published, batch) = batch.into_request(link.vhost);
         let token = link.pending.insert(Waiting::Publish(published));
         let reply = link.reply_to(token);
-        link.requests.push(Request::Publish { reply, batch });
+        link.requests
+            .push(Request::Queue(reply, QueueRequest::Publish(batch)));
     }
 
     /// Buffers a message until the commit, but checks now that its exchange exists.

@@ -1,6 +1,6 @@
 //! Acknowledgements of all kinds: `ack`, `nack`, `reject`, `recover`.
 
-use tanda_engine::{PoolChange, Request, Settlement};
+use tanda_engine::{ConnRequest, PoolChange, Request, Settlement, SubRequest};
 use tanda_wire::amqp::{ReplyCode, basic};
 
 use super::channel::{Channel, Mode};
@@ -188,17 +188,17 @@ impl Open {
             let consumer = self.consumers.by_token.get(&token);
             if consumer.is_some_and(|consumer| consumer.is_limited) {
                 let sub = link.sub_id(token);
-                link.requests.push(Request::Grant { sub, credit });
+                link.requests
+                    .push(Request::Sub(sub, SubRequest::Grant(credit)));
             }
         }
         for (number, count) in self.pool_freed.drain(..) {
             let channel = self.channels.peek(number);
             if channel.is_some_and(|channel| channel.shared_prefetch.is_some()) {
-                link.requests.push(Request::Pool {
-                    conn: link.conn,
-                    pool: u32::from(number),
-                    change: PoolChange::Add(count),
-                });
+                link.requests.push(Request::Conn(
+                    link.conn,
+                    ConnRequest::Pool(u32::from(number), PoolChange::Add(count)),
+                ));
             }
         }
     }
@@ -214,11 +214,10 @@ impl Open {
             .map(|message| message.settled(Settlement::Requeue));
         Self::settle_now(link, items.collect());
         if ended.shared_prefetch.is_some() {
-            link.requests.push(Request::Pool {
-                conn: link.conn,
-                pool: u32::from(ended.number),
-                change: PoolChange::Unlimited,
-            });
+            link.requests.push(Request::Conn(
+                link.conn,
+                ConnRequest::Pool(u32::from(ended.number), PoolChange::Unlimited),
+            ));
         }
         if let Some(queue) = ended.reply_queue.take() {
             self.remove_reply_queue(link, queue);

@@ -1,6 +1,8 @@
 //! `tx`: atomic publishes and settlements on a channel.
 
-use tanda_engine::{PublishError, PublishResult, Request, SettleBatch, SettleResult, Settlement};
+use tanda_engine::{
+    PublishError, PublishResult, QueueRequest, Request, SettleBatch, SettleResult, Settlement,
+};
 use tanda_wire::amqp::{Arguments, tx};
 
 use super::channel::{Batch, Channel, Mode, Published, Tx};
@@ -83,11 +85,10 @@ impl Open {
             call: Call::Commit { published, settled },
         });
         let reply = link.reply_to(token);
-        link.requests.push(Request::Transaction {
+        link.requests.push(Request::Queue(
             reply,
-            publish,
-            settle,
-        });
+            QueueRequest::Transaction(publish, settle),
+        ));
         Ok(())
     }
 

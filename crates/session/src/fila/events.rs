@@ -1,7 +1,7 @@
 //! Converts engine events to frames.
 
 use tanda_engine::{
-    DeliveryBatch, Event, Form, MessageId, PublishError, PublishResult, SettleResult,
+    DeliveryBatch, Event, Form, MessageId, PublishError, PublishResult, QueueEvent, SettleResult,
     SubscribeError, SubscriptionEnd,
 };
 use tanda_wire::fila::consume::ConsumeOk;
@@ -28,12 +28,16 @@ const EMPTY_CONTENT: &[u8] = &[0; 6];
 /// Handles an event, ignoring those of ended requests and subscriptions.
 pub(super) fn on_event(link: &mut Link, event: Event) {
     match event {
-        Event::Published { token, results } => published(link, token, &results),
-        Event::Settled { token, results } => settled(link, token, &results),
-        Event::Subscribed { token, consumer } => subscribed(link, token, consumer),
-        Event::SubscribeFailed { token, error } => subscribe_failed(link, token, &error),
-        Event::Delivery { token, batch } => delivery(link, token, &batch),
-        Event::SubscriptionEnded { token, reason } => subscription_ended(link, token, reason),
+        Event::Queue(token, QueueEvent::Published(results)) => published(link, token, &results),
+        Event::Queue(token, QueueEvent::Settled(results)) => settled(link, token, &results),
+        Event::Queue(token, QueueEvent::Subscribed(consumer)) => subscribed(link, token, consumer),
+        Event::Queue(token, QueueEvent::SubscribeFailed(error)) => {
+            subscribe_failed(link, token, &error)
+        }
+        Event::Queue(token, QueueEvent::Delivery(batch)) => delivery(link, token, &batch),
+        Event::Queue(token, QueueEvent::SubscriptionEnded(reason)) => {
+            subscription_ended(link, token, reason)
+        }
         Event::Admin { token, reply } => {
             if let Some(entry) = link.slots.remove(token) {
                 replies::on_reply(link, &entry, &reply);
@@ -41,12 +45,9 @@ pub(super) fn on_event(link: &mut Link, event: Event) {
         }
         Event::StorageFailed { token } => storage_failed(link, token),
         // Fila never sends the requests that cause these.
-        Event::Committed { .. }
-        | Event::Got { .. }
-        | Event::Keys { .. }
-        | Event::Watching { .. }
-        | Event::Watched { .. }
-        | Event::WatchEnded { .. } => {}
+        Event::Queue(_, QueueEvent::Committed(..) | QueueEvent::Got(_))
+        | Event::Kv { .. }
+        | Event::Watch(..) => {}
     }
 }
 

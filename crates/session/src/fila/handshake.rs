@@ -1,6 +1,6 @@
 //! The Fila handshake.
 
-use tanda_engine::{ConnLimits, Millis, Request};
+use tanda_engine::{ConnLimits, ConnRequest, Millis, Request};
 use tanda_wire::fila::control::{Handshake, HandshakeOk};
 use tanda_wire::fila::error::META_MAX_VERSION;
 use tanda_wire::fila::frame::FrameHeader;
@@ -70,10 +70,8 @@ impl AwaitHandshake {
             server_capabilities: SERVER_CAPABILITIES,
         };
         link.outbound.body(0, &answer);
-        link.requests.push(Request::Connect {
-            conn: link.conn,
-            limits,
-        });
+        link.requests
+            .push(Request::Conn(link.conn, ConnRequest::Connect(limits)));
         link.is_connected = true;
         let has_credit = active.contains(Capabilities::CREDIT_FLOW_CONTROL);
         Some(Open::new(link, has_credit))

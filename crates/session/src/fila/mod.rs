@@ -52,7 +52,7 @@ mod tests;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-use tanda_engine::{ConnId, Millis, Request};
+use tanda_engine::{ConnId, ConnRequest, Millis, Request};
 use tanda_wire::fila::frame::{FrameError, FrameHeader, LENGTH_BYTES, split_frame};
 
 use crate::Session;
@@ -247,10 +247,9 @@ impl FilaSession {
         self.drained_due = None;
         let bytes = self.link.outbound.take_drained();
         if bytes > 0 {
-            self.link.requests.push(Request::Drained {
-                conn: self.link.conn,
-                bytes,
-            });
+            self.link
+                .requests
+                .push(Request::Conn(self.link.conn, ConnRequest::Drained(bytes)));
         }
     }
 

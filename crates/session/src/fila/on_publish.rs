@@ -2,7 +2,9 @@
 //!
 //! The frame is decoded in place: the engine gets spans into the received bytes.
 
-use tanda_engine::{PublishBatch, PublishError, PublishItem, PublishTarget, Request, Span};
+use tanda_engine::{
+    PublishBatch, PublishError, PublishItem, PublishTarget, QueueRequest, Request, Span,
+};
 use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::enqueue::{EnqueueBatch, EnqueueMessage};
 
@@ -31,7 +33,8 @@ pub(super) fn on_enqueue(link: &mut Link, call: Call) {
         items,
         ..PublishBatch::default()
     };
-    link.requests.push(Request::Publish { reply, batch });
+    link.requests
+        .push(Request::Queue(reply, QueueRequest::Publish(batch)));
 }
 
 /// Rejects a batch over the item limit. Returns true if it did.

@@ -1,6 +1,8 @@
 //! `Ack`, `Nack` and `ExtendLease`.
 
-use tanda_engine::{MessageId, Request, SettleBatch, SettleItem, SettleQueue, Settlement};
+use tanda_engine::{
+    MessageId, QueueRequest, Request, SettleBatch, SettleItem, SettleQueue, Settlement,
+};
 use tanda_wire::fila::batch::Batch;
 use tanda_wire::fila::field::Field;
 use tanda_wire::fila::settle::{AckItem, ExtendItem, NackItem};
@@ -81,5 +83,6 @@ fn settle(link: &mut Link, call: Call, items: Option<Vec<SettleItem>>, kind: Kin
         data: call.body,
         items,
     };
-    link.requests.push(Request::Settle { reply, batch });
+    link.requests
+        .push(Request::Queue(reply, QueueRequest::Settle(batch)));
 }

@@ -1,6 +1,6 @@
 //! `Consume`, `Credit` and `CancelConsume`.
 
-use tanda_engine::{LeaseMode, Request, SubscribeSpec};
+use tanda_engine::{LeaseMode, Request, SubRequest, SubscribeSpec};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::consume::{CancelConsume, Consume, Credit};
 
@@ -37,7 +37,8 @@ pub(super) fn on_consume(link: &mut Link, call: &Call, has_credit: bool) {
         link.slots.set_queue(token, &spec.queue);
     }
     let sub = link.sub_id(token);
-    link.requests.push(Request::Subscribe { sub, spec });
+    link.requests
+        .push(Request::Sub(sub, SubRequest::Subscribe(spec)));
 }
 
 /// The specification requires ignoring credit for an unknown subscription.
@@ -50,10 +51,10 @@ pub(super) fn on_credit(link: &mut Link, call: &Call) {
     };
     if credit.additional_credit > 0 {
         let sub = link.sub_id(token);
-        link.requests.push(Request::Grant {
+        link.requests.push(Request::Sub(
             sub,
-            credit: credit.additional_credit,
-        });
+            SubRequest::Grant(credit.additional_credit),
+        ));
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use tanda_engine::{ConnId, Millis, Request};
+use tanda_engine::{ConnId, ConnRequest, Millis, Request, SubRequest};
 
 /// Delay before a rejected request is retried.
 const RETRY_MS: u64 = 5;
@@ -69,40 +69,48 @@ impl Requests {
         while let Some(request) = self.kept.pop_back() {
             self.queue.push_front(request);
         }
-        if matches!(self.queue.front(), Some(Request::Connect { .. })) {
+        if matches!(
+            self.queue.front(),
+            Some(Request::Conn(_, ConnRequest::Connect(_)))
+        ) {
             self.queue.clear();
             return;
         }
+        self.queue.retain(|request| {
+            !matches!(
+                request,
+                Request::Sub(_, SubRequest::Grant(_)) | Request::Conn(_, ConnRequest::Drained(_))
+            )
+        });
         self.queue
-            .retain(|request| !matches!(request, Request::Grant { .. } | Request::Drained { .. }));
-        self.queue.push_back(Request::Disconnect { conn });
+            .push_back(Request::Conn(conn, ConnRequest::Disconnect));
     }
 }
 
 /// Nothing may overtake the first request of a connection.
 const fn must_go_first(request: &Request) -> bool {
-    matches!(request, Request::Connect { .. })
+    matches!(request, Request::Conn(_, ConnRequest::Connect(_)))
 }
 
 /// The last request of a connection may overtake nothing.
 const fn must_go_last(request: &Request) -> bool {
-    matches!(request, Request::Disconnect { .. })
+    matches!(request, Request::Conn(_, ConnRequest::Disconnect))
 }
 
 /// Merges `new` into `kept` if they have the same kind and target.
 fn merge(kept: &mut Request, new: &Request) -> bool {
     match (kept, new) {
         (
-            Request::Grant { sub, credit },
-            Request::Grant {
-                sub: new_sub,
-                credit: more,
-            },
+            Request::Sub(sub, SubRequest::Grant(credit)),
+            Request::Sub(new_sub, SubRequest::Grant(more)),
         ) if sub == new_sub => {
             *credit = credit.saturating_add(*more);
             true
         }
-        (Request::Drained { bytes, .. }, Request::Drained { bytes: more, .. }) => {
+        (
+            Request::Conn(_, ConnRequest::Drained(bytes)),
+            Request::Conn(_, ConnRequest::Drained(more)),
+        ) => {
             *bytes = bytes.saturating_add(*more);
             true
         }
@@ -119,35 +127,30 @@ mod tests {
     const CONN: ConnId = ConnId(1);
 
     fn grant(token: u32, credit: u32) -> Request {
-        Request::Grant {
-            sub: SubId { conn: CONN, token },
-            credit,
-        }
+        Request::Sub(SubId { conn: CONN, token }, SubRequest::Grant(credit))
     }
 
     fn names(requests: &mut Requests, now: u64) -> Vec<String> {
         let mut names = Vec::new();
         while let Some(request) = requests.pop(Millis(now)) {
             names.push(match request {
-                Request::Grant { sub, credit } => format!("grant {} {credit}", sub.token),
-                Request::Drained { bytes, .. } => format!("drained {bytes}"),
-                Request::Connect { .. } => "connect".to_owned(),
-                Request::Disconnect { .. } => "disconnect".to_owned(),
-                Request::Publish { .. }
-                | Request::Settle { .. }
-                | Request::Subscribe { .. }
-                | Request::Unsubscribe { .. }
-                | Request::Get { .. }
-                | Request::Pool { .. }
-                | Request::Transaction { .. }
+                Request::Sub(sub, SubRequest::Grant(credit)) => {
+                    format!("grant {} {credit}", sub.token)
+                }
+                Request::Conn(_, ConnRequest::Drained(bytes)) => format!("drained {bytes}"),
+                Request::Conn(_, ConnRequest::Connect(_)) => "connect".to_owned(),
+                Request::Conn(_, ConnRequest::Disconnect) => "disconnect".to_owned(),
+                Request::Queue(..)
+                | Request::Sub(_, SubRequest::Subscribe(_) | SubRequest::Unsubscribe(_))
+                | Request::Conn(
+                    _,
+                    ConnRequest::Pool(..)
+                    | ConnRequest::CancelWait(_)
+                    | ConnRequest::GotUndelivered(_),
+                )
                 | Request::Admin { .. }
-                | Request::Keys { .. }
-                | Request::CancelWait { .. }
-                | Request::KeysUndelivered { .. }
-                | Request::GotUndelivered { .. }
-                | Request::Watch { .. }
-                | Request::Unwatch { .. }
-                | Request::WatchDrained { .. }
+                | Request::Kv(..)
+                | Request::Watch(..)
                 | Request::ScriptDone { .. } => panic!("not pushed here: {request:?}"),
             });
         }
@@ -159,23 +162,11 @@ mod tests {
         let mut requests = Requests::default();
         let now = Millis(100);
         requests.keep(now, grant(1, 5));
-        requests.keep(
-            now,
-            Request::Drained {
-                conn: CONN,
-                bytes: 10,
-            },
-        );
+        requests.keep(now, Request::Conn(CONN, ConnRequest::Drained(10)));
         requests.keep(now, grant(2, u32::MAX));
         requests.keep(now, grant(1, 6));
         requests.keep(now, grant(2, 1));
-        requests.keep(
-            now,
-            Request::Drained {
-                conn: CONN,
-                bytes: 11,
-            },
-        );
+        requests.keep(now, Request::Conn(CONN, ConnRequest::Drained(11)));
         assert_eq!(names(&mut requests, 100), Vec::<String>::new());
         requests.push(grant(3, 1));
         assert_eq!(requests.retry_at(), Some(Millis(105)));
@@ -198,7 +189,7 @@ mod tests {
             outbound_bytes_max: 1,
             subscriptions_max: 1,
         };
-        requests.keep(Millis(0), Request::Connect { conn: CONN, limits });
+        requests.keep(Millis(0), Request::Conn(CONN, ConnRequest::Connect(limits)));
         requests.push(grant(3, 1));
         assert_eq!(names(&mut requests, 4), Vec::<String>::new());
         assert_eq!(names(&mut requests, 5), ["connect", "grant 3 1"]);
@@ -209,10 +200,7 @@ mod tests {
         let mut requests = Requests::default();
         requests.push(grant(1, 1));
         requests.on_gone(CONN);
-        let kept = Request::Drained {
-            conn: CONN,
-            bytes: 3,
-        };
+        let kept = Request::Conn(CONN, ConnRequest::Drained(3));
         // A request that the full inbox rejects after the connection closed.
         requests.keep(Millis(0), kept);
         assert_eq!(names(&mut requests, 4), Vec::<String>::new());

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use tanda_engine::{
-    DeliveryBatch, DeliveryItem, MessageId, Millis, QueueId, Request, SettleBatch, SettleItem,
-    SettleQueue, Settlement,
+    DeliveryBatch, DeliveryItem, MessageId, Millis, QueueId, QueueRequest, Request, SettleBatch,
+    SettleItem, SettleQueue, Settlement,
 };
 
 use super::link::Link;
@@ -64,12 +64,12 @@ impl Link {
         });
         let items = items.collect();
         let reply = self.reply_to(Slots::NO_ANSWER);
-        self.requests.push(Request::Settle {
+        self.requests.push(Request::Queue(
             reply,
-            batch: SettleBatch {
+            QueueRequest::Settle(SettleBatch {
                 items,
                 ..SettleBatch::default()
-            },
-        });
+            }),
+        ));
     }
 }

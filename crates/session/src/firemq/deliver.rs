@@ -3,7 +3,7 @@
 //! Frames are written directly from the engine's buffers to the output. Messages from other
 //! protocols are converted first.
 
-use tanda_engine::{DeliveryBatch, DeliveryItem, Request, SettleItem};
+use tanda_engine::{DeliveryBatch, DeliveryItem, Request, SettleItem, SubRequest};
 use tanda_wire::firemq::RawMap;
 use tanda_wire::firemq::consume::{Cancelled, Deliver, GetOk};
 use tanda_wire::firemq::frame::{Framing, write_head};
@@ -63,10 +63,10 @@ impl Open {
         if oversized > 0 {
             // Refund the credit of the oversized deliveries.
             self.pool_freed += i64::from(oversized) * i64::from(!no_ack);
-            link.requests.push(Request::Grant {
-                sub: link.sub_id(token),
-                credit: oversized,
-            });
+            link.requests.push(Request::Sub(
+                link.sub_id(token),
+                SubRequest::Grant(oversized),
+            ));
         }
     }
 

@@ -1,6 +1,8 @@
 //! Converts engine events to frames.
 
-use tanda_engine::{Event, GetError, Got, SubscribeError, SubscriptionEnd, TopologyCode};
+use tanda_engine::{
+    Event, GetError, Got, QueueEvent, SubscribeError, SubscriptionEnd, TopologyCode,
+};
 use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::reply::OkReply;
 
@@ -18,26 +20,27 @@ impl Open {
     /// The connection must close.
     pub(super) fn on_event(&mut self, link: &mut Link, event: Event) -> Result<(), Fault> {
         match event {
-            Event::Delivery { token, batch } => self.on_delivery(link, token, &batch),
-            Event::Published { token, results } => self.on_published(link, token, &results),
-            Event::Settled { token, .. } => drop(link.pending.remove(token)),
-            Event::Subscribed { token, .. } => self.on_subscribed(link, token),
-            Event::SubscribeFailed { token, error } => {
+            Event::Queue(token, QueueEvent::Delivery(batch)) => {
+                self.on_delivery(link, token, &batch)
+            }
+            Event::Queue(token, QueueEvent::Published(results)) => {
+                self.on_published(link, token, &results)
+            }
+            Event::Queue(token, QueueEvent::Settled(_)) => drop(link.pending.remove(token)),
+            Event::Queue(token, QueueEvent::Subscribed(_)) => self.on_subscribed(link, token),
+            Event::Queue(token, QueueEvent::SubscribeFailed(error)) => {
                 self.on_subscribe_failed(link, token, error);
             }
-            Event::SubscriptionEnded { token, reason } => {
+            Event::Queue(token, QueueEvent::SubscriptionEnded(reason)) => {
                 self.on_subscription_ended(link, token, reason);
             }
             Event::Admin { token, reply } => self.on_reply(link, token, *reply),
-            Event::Got { token, result } => self.on_got(link, token, result),
+            Event::Queue(token, QueueEvent::Got(result)) => self.on_got(link, token, result),
             // FireMQ has no transactions.
-            Event::Committed { .. } => {}
+            Event::Queue(_, QueueEvent::Committed(..)) => {}
             Event::StorageFailed { token } => return self.on_storage_failed(link, token),
             // These belong to Amaquet.
-            Event::Keys { .. }
-            | Event::Watching { .. }
-            | Event::Watched { .. }
-            | Event::WatchEnded { .. } => {}
+            Event::Kv { .. } | Event::Watch(..) => {}
         }
         self.report_freed(link);
         Ok(())

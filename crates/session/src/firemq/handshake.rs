@@ -143,18 +143,7 @@ impl HandshakeState<Fire> for Handshake {
             Event::StorageFailed { .. } => {
                 return Turn::Failed(Fault::new(ReplyCode::InternalError, "the log failed"));
             }
-            Event::Published { .. }
-            | Event::Settled { .. }
-            | Event::Subscribed { .. }
-            | Event::SubscribeFailed { .. }
-            | Event::Delivery { .. }
-            | Event::SubscriptionEnded { .. }
-            | Event::Committed { .. }
-            | Event::Keys { .. }
-            | Event::Watching { .. }
-            | Event::Watched { .. }
-            | Event::WatchEnded { .. }
-            | Event::Got { .. } => return Turn::Continue,
+            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) => return Turn::Continue,
         };
         let AdminReply::Vhost(vhost) = *reply else {
             return Turn::Continue;

@@ -2,7 +2,7 @@
 //!
 //! The envelope is appended to the current read's batch, with one copy of the body.
 
-use tanda_engine::{Form, PublishItem, PublishTarget, Request, Span};
+use tanda_engine::{Form, PublishItem, PublishTarget, QueueRequest, Request, Span};
 use tanda_wire::firemq::frame::Frame;
 use tanda_wire::firemq::publish::Publish;
 use tanda_wire::firemq::{Properties, RawMap, ReplyCode, Value, peek_uint};
@@ -204,7 +204,8 @@ impl Open {
         let (published, batch) = batch.into_request(link.vhost);
         let token = link.pending.insert(Waiting::Publish(published));
         let reply = link.reply_to(token);
-        link.requests.push(Request::Publish { reply, batch });
+        link.requests
+            .push(Request::Queue(reply, QueueRequest::Publish(batch)));
     }
 }
 

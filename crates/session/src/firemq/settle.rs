@@ -1,6 +1,8 @@
 //! `ack` and `nack`.
 
-use tanda_engine::{PoolChange, Request, SettleBatch, SettleItem, Settlement};
+use tanda_engine::{
+    ConnRequest, PoolChange, QueueRequest, Request, SettleBatch, SettleItem, Settlement,
+};
 use tanda_wire::firemq::consume::{Ack, Nack};
 
 use super::fault::Fault;
@@ -73,7 +75,8 @@ impl Open {
                 items,
                 ..SettleBatch::default()
             };
-            link.requests.push(Request::Settle { reply, batch });
+            link.requests
+                .push(Request::Queue(reply, QueueRequest::Settle(batch)));
         }
         self.report_freed(link);
     }
@@ -82,11 +85,10 @@ impl Open {
     pub(super) fn report_freed(&mut self, link: &mut Link) {
         let freed = core::mem::take(&mut self.pool_freed);
         if freed > 0 && self.has_pool {
-            link.requests.push(Request::Pool {
-                conn: link.conn,
-                pool: POOL,
-                change: PoolChange::Add(freed),
-            });
+            link.requests.push(Request::Conn(
+                link.conn,
+                ConnRequest::Pool(POOL, PoolChange::Add(freed)),
+            ));
         }
     }
 
@@ -101,7 +103,8 @@ impl Open {
             items,
             ..SettleBatch::default()
         };
-        link.requests.push(Request::Settle { reply, batch });
+        link.requests
+            .push(Request::Queue(reply, QueueRequest::Settle(batch)));
     }
 }
 

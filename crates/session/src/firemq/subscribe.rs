@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use tanda_engine::{
-    AdminRequest, DeclareQueue, GetSpec, Held, LeaseMode, PoolChange, Request, SubscribeSpec, Take,
+    AdminRequest, ConnRequest, DeclareQueue, GetSpec, Held, LeaseMode, PoolChange, QueueRequest,
+    Request, SubRequest, SubscribeSpec, Take,
 };
 use tanda_wire::amqp::Table;
 use tanda_wire::firemq::ReplyCode;
@@ -173,18 +174,18 @@ impl Open {
             is_ending: false,
         });
         let sub = link.sub_id(token);
-        link.requests.push(Request::Subscribe { sub, spec });
+        link.requests
+            .push(Request::Sub(sub, SubRequest::Subscribe(spec)));
         Ok(Next::Stay)
     }
 
     /// Sets the connection's unacked limit, once.
     fn open_pool(&mut self, link: &mut Link) {
         if !core::mem::replace(&mut self.has_pool, true) {
-            link.requests.push(Request::Pool {
-                conn: link.conn,
-                pool: POOL,
-                change: PoolChange::Set(i64::from(link.config.unacked_max)),
-            });
+            link.requests.push(Request::Conn(
+                link.conn,
+                ConnRequest::Pool(POOL, PoolChange::Set(i64::from(link.config.unacked_max))),
+            ));
         }
     }
 
@@ -203,10 +204,10 @@ impl Open {
         let queue = sub.queue.to_string();
         self.subs.end(token);
         self.flush(link);
-        link.requests.push(Request::Unsubscribe {
-            sub: link.sub_id(token),
-            held: Held::Keep,
-        });
+        link.requests.push(Request::Sub(
+            link.sub_id(token),
+            SubRequest::Unsubscribe(Held::Keep),
+        ));
         // A barrier: its reply arrives after the in-flight deliveries, and its content is ignored.
         let declare = DeclareQueue {
             vhost: link.vhost,
@@ -225,10 +226,10 @@ impl Open {
             && !sub.is_ending
             && it.credit > 0
         {
-            link.requests.push(Request::Grant {
-                sub: link.sub_id(token),
-                credit: credit(it.credit),
-            });
+            link.requests.push(Request::Sub(
+                link.sub_id(token),
+                SubRequest::Grant(credit(it.credit)),
+            ));
         }
     }
 
@@ -264,7 +265,8 @@ impl Open {
             call: Call::Get { no_ack, queue },
         });
         let reply = link.reply_to(token);
-        link.requests.push(Request::Get { reply, spec });
+        link.requests
+            .push(Request::Queue(reply, QueueRequest::Get(spec)));
     }
 }
 

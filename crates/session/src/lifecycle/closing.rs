@@ -1,6 +1,6 @@
 //! The close handshake.
 
-use tanda_engine::{AdminRequest, Event, Millis};
+use tanda_engine::{AdminRequest, Event, Millis, QueueEvent};
 
 use super::{Link, Protocol};
 use crate::pending::Awaited;
@@ -63,21 +63,22 @@ impl Closing {
     pub(super) fn on_last_event<P: Protocol>(&mut self, link: &mut Link<P>, event: &Event) {
         let token = match event {
             Event::Admin { token, .. } | Event::StorageFailed { token } => *token,
-            Event::Delivery { batch, .. } => {
+            Event::Queue(_, QueueEvent::Delivery(batch)) => {
                 link.outbound.count_drained(batch.budget_bytes());
                 return;
             }
-            Event::Published { .. }
-            | Event::Settled { .. }
-            | Event::Subscribed { .. }
-            | Event::SubscribeFailed { .. }
-            | Event::SubscriptionEnded { .. }
-            | Event::Committed { .. }
-            | Event::Keys { .. }
-            | Event::Watching { .. }
-            | Event::Watched { .. }
-            | Event::WatchEnded { .. }
-            | Event::Got { .. } => return,
+            Event::Queue(
+                _,
+                QueueEvent::Published(_)
+                | QueueEvent::Settled(_)
+                | QueueEvent::Subscribed(_)
+                | QueueEvent::SubscribeFailed(_)
+                | QueueEvent::SubscriptionEnded(_)
+                | QueueEvent::Committed(..)
+                | QueueEvent::Got(_),
+            )
+            | Event::Kv { .. }
+            | Event::Watch(..) => return,
         };
         if link
             .pending

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{AdminRequest, ConnId, ConnLimits, Millis, ReplyTo, Request, SubId, VhostId};
+use tanda_engine::{
+    AdminRequest, ConnId, ConnLimits, ConnRequest, Millis, ReplyTo, Request, SubId, VhostId,
+};
 
 use super::Protocol;
 use crate::audit::{AuditEvent, AuditOutcome};
@@ -113,7 +115,8 @@ impl<P: Protocol> Link<P> {
             subscriptions_max: self.limits.subscriptions_max,
         };
         let conn = self.conn;
-        self.requests.push(Request::Connect { conn, limits });
+        self.requests
+            .push(Request::Conn(conn, ConnRequest::Connect(limits)));
         self.is_connected = true;
         let name = self.vhost_name.clone();
         self.ask(waiting, AdminRequest::OpenVhost { name });

@@ -1,8 +1,9 @@
 //! Canaries: deliberate bugs between the sessions and the node.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, ConnId, DeliveryItem, Event, Form, KvOp,
-    KvWrite, MessageId, Millis, PublishResult, ReplyTo, Request, Settlement,
+    AdminReply, AdminRequest, ApiKeyId, ApiKeyInfo, ConnId, DeliveryItem, Event, Form, KvInput,
+    KvOp, KvWrite, MessageId, Millis, PublishResult, QueueEvent, QueueRequest, ReplyTo, Request,
+    Settlement, SubRequest,
 };
 
 use crate::Canary;
@@ -26,21 +27,25 @@ impl CanaryCounters {
         request: &Request,
     ) -> Option<(u64, Event)> {
         let (reply, event) = match request {
-            Request::Settle { reply, batch } if canary == Canary::ForgottenAcks => {
+            Request::Queue(reply, QueueRequest::Settle(batch))
+                if canary == Canary::ForgottenAcks =>
+            {
                 let is_ack = |item: &tanda_engine::SettleItem| item.settlement == Settlement::Ack;
                 if !batch.items.iter().all(is_ack) {
                     return None;
                 }
                 let results = batch.items.iter().map(|_| Ok(Millis(0))).collect();
                 let token = reply.token;
-                (reply, Event::Settled { token, results })
+                (reply, Event::Queue(token, QueueEvent::Settled(results)))
             }
-            Request::Publish { reply, batch } if canary == Canary::ForgottenMessages => {
+            Request::Queue(reply, QueueRequest::Publish(batch))
+                if canary == Canary::ForgottenMessages =>
+            {
                 let id = |n: usize| MessageId((u128::from(now.0) << 80) | n as u128);
                 let ids = (0..batch.items.len()).map(|n| PublishResult::Stored(id(n)));
                 let token = reply.token;
                 let results = ids.collect();
-                (reply, Event::Published { token, results })
+                (reply, Event::Queue(token, QueueEvent::Published(results)))
             }
             Request::Admin {
                 reply,
@@ -71,25 +76,12 @@ impl CanaryCounters {
                     },
                 ));
             }
-            Request::Settle { .. }
-            | Request::Publish { .. }
-            | Request::Connect { .. }
-            | Request::Disconnect { .. }
-            | Request::Drained { .. }
-            | Request::Subscribe { .. }
-            | Request::Grant { .. }
-            | Request::Unsubscribe { .. }
-            | Request::Get { .. }
-            | Request::Pool { .. }
-            | Request::Transaction { .. }
+            Request::Queue(..)
+            | Request::Conn(..)
+            | Request::Sub(..)
             | Request::Admin { .. }
-            | Request::Keys { .. }
-            | Request::CancelWait { .. }
-            | Request::KeysUndelivered { .. }
-            | Request::GotUndelivered { .. }
-            | Request::Watch { .. }
-            | Request::Unwatch { .. }
-            | Request::WatchDrained { .. }
+            | Request::Kv(..)
+            | Request::Watch(..)
             | Request::ScriptDone { .. } => return None,
         };
         self.requests += 1;
@@ -125,7 +117,7 @@ impl CanaryCounters {
 
     /// Whether to deliver the event twice.
     pub(super) fn repeats(&mut self, canary: Canary, event: &Event) -> bool {
-        let Event::Delivery { batch, .. } = event else {
+        let Event::Queue(_, QueueEvent::Delivery(batch)) = event else {
             return false;
         };
         let comes_again = |item: &DeliveryItem| item.deliveries > 1 && item.form == Form::Amqp;
@@ -144,7 +136,7 @@ impl CanaryCounters {
 
 /// Applies the canaries that corrupt deliveries.
 pub(super) fn spoil(canary: Canary, event: &mut Event) {
-    let Event::Delivery { batch, .. } = event else {
+    let Event::Queue(_, QueueEvent::Delivery(batch)) = event else {
         return;
     };
     if canary == Canary::FreshFire {
@@ -173,7 +165,7 @@ pub(super) fn spoil(canary: Canary, event: &mut Event) {
 
 /// Returns a request that puts back an item that the client also receives.
 pub(super) fn taken_back(canary: Canary, conn: u64, event: &Event) -> Option<Request> {
-    let Event::Keys {
+    let Event::Kv {
         token,
         vhost,
         result,
@@ -183,20 +175,21 @@ pub(super) fn taken_back(canary: Canary, conn: u64, event: &Event) -> Option<Req
     };
     let answer = result.as_ref().ok()?;
     let is_struck = canary == Canary::DoubleItems && answer.is_taken() && token % 5 == 0;
-    is_struck.then(|| Request::KeysUndelivered {
-        reply: ReplyTo {
-            conn: ConnId(conn),
-            token: *token,
-        },
-        vhost: *vhost,
-        answer: Box::new(answer.clone()),
+    is_struck.then(|| {
+        Request::Kv(
+            ReplyTo {
+                conn: ConnId(conn),
+                token: *token,
+            },
+            KvInput::Undelivered(*vhost, Box::new(answer.clone())),
+        )
     })
 }
 
 /// Applies the canaries that modify requests.
 pub(super) fn strip(canary: Canary, request: &mut Request) {
     if canary == Canary::LostDeadLetters
-        && let Request::Settle { batch, .. } = request
+        && let Request::Queue(_, QueueRequest::Settle(batch)) = request
     {
         for item in &mut batch.items {
             if item.settlement == (Settlement::Nack { requeue: false }) {
@@ -205,7 +198,7 @@ pub(super) fn strip(canary: Canary, request: &mut Request) {
         }
     }
     if canary == Canary::EarlyConfirms
-        && let Request::Publish { batch, .. } = request
+        && let Request::Queue(_, QueueRequest::Publish(batch)) = request
         && batch.items.iter().any(|item| item.form == Form::Amqp)
     {
         batch.confirm = false;
@@ -227,14 +220,14 @@ pub(super) fn strip(canary: Canary, request: &mut Request) {
         (declare.exclusive, declare.auto_delete) = (false, false);
     }
     if canary == Canary::TransientFire
-        && let Request::Publish { batch, .. } = request
+        && let Request::Queue(_, QueueRequest::Publish(batch)) = request
     {
         for item in &mut batch.items {
             item.transient |= item.form == Form::Fire;
         }
     }
     if canary == Canary::ForgottenAdditions
-        && let Request::Keys { request, reply } = request
+        && let Request::Kv(reply, KvInput::Command(request)) = request
         && reply.token % 5 == 0
         && let KvOp::Write {
             write: KvWrite::AddCounter { by, .. },
@@ -244,7 +237,7 @@ pub(super) fn strip(canary: Canary, request: &mut Request) {
         *by = 0;
     }
     if canary == Canary::ForgottenThrottles
-        && let Request::Subscribe { spec, .. } = request
+        && let Request::Sub(_, SubRequest::Subscribe(spec)) = request
     {
         spec.throttles.clear();
     }

@@ -4,7 +4,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ApiKeyTable, DeliveryItem, Event, Got, Millis, Request};
+use tanda_engine::{
+    ApiKeyTable, ConnRequest, DeliveryItem, Event, Got, Millis, QueueEvent, QueueRequest, Request,
+    WatchEvent,
+};
 use tanda_session::Session;
 
 use crate::invariants::bounded_memory::Bounds;
@@ -118,29 +121,26 @@ impl Conn {
     /// Updates the load for a request to the engine.
     pub(crate) fn note(&mut self, request: &Request) {
         let items = match request {
-            Request::Publish { batch, .. } => batch.items.len(),
-            Request::Settle { batch, .. } => batch.items.len(),
-            Request::Drained { bytes, .. } => {
+            Request::Queue(_, QueueRequest::Publish(batch)) => batch.items.len(),
+            Request::Queue(_, QueueRequest::Settle(batch)) => batch.items.len(),
+            Request::Conn(_, ConnRequest::Drained(bytes)) => {
                 let load = self.load.budget_bytes;
                 self.load.budget_bytes = load.saturating_sub(*bytes);
                 return;
             }
-            Request::Connect { .. }
-            | Request::Disconnect { .. }
-            | Request::Subscribe { .. }
-            | Request::Grant { .. }
-            | Request::Unsubscribe { .. }
-            | Request::Get { .. }
-            | Request::Pool { .. }
-            | Request::Transaction { .. }
+            Request::Conn(
+                _,
+                ConnRequest::Connect(_)
+                | ConnRequest::Disconnect
+                | ConnRequest::Pool(..)
+                | ConnRequest::CancelWait(_)
+                | ConnRequest::GotUndelivered(_),
+            )
+            | Request::Sub(..)
+            | Request::Queue(_, QueueRequest::Get(_) | QueueRequest::Transaction(..))
             | Request::Admin { .. }
-            | Request::Keys { .. }
-            | Request::CancelWait { .. }
-            | Request::KeysUndelivered { .. }
-            | Request::GotUndelivered { .. }
-            | Request::Watch { .. }
-            | Request::Unwatch { .. }
-            | Request::WatchDrained { .. }
+            | Request::Kv(..)
+            | Request::Watch(..)
             | Request::ScriptDone { .. } => return,
         };
         self.load.items_max = self.load.items_max.max(items);
@@ -148,21 +148,21 @@ impl Conn {
 
     /// Updates the load for an event from the engine.
     pub(crate) fn load_with(&mut self, event: &Event) {
-        if let Event::Got {
-            result: Ok(Got {
+        if let Event::Queue(
+            _,
+            QueueEvent::Got(Ok(Got {
                 batch: Some(batch), ..
-            }),
-            ..
-        } = event
+            })),
+        ) = event
         {
             self.load.budget_bytes += batch.budget_bytes();
             self.load.got_bytes = self.load.got_bytes.max(batch.budget_bytes());
         }
-        if let Event::Watched { message, .. } = event {
+        if let Event::Watch(_, WatchEvent::Message(message)) = event {
             self.load.budget_bytes += message.budget_bytes();
             self.load.heaviest_bytes = self.load.heaviest_bytes.max(message.budget_bytes());
         }
-        if let Event::Delivery { batch, .. } = event {
+        if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
             self.load.budget_bytes += batch.budget_bytes();
             let items = batch.items.iter().map(DeliveryItem::budget_bytes);
             let heaviest = items.max().unwrap_or(0);

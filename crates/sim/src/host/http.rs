@@ -47,18 +47,9 @@ impl Host {
         self.http.answer = match event {
             Event::Admin { reply, .. } => Some(Answer::Said(reply)),
             Event::StorageFailed { .. }
-            | Event::Published { .. }
-            | Event::Settled { .. }
-            | Event::Subscribed { .. }
-            | Event::SubscribeFailed { .. }
-            | Event::Delivery { .. }
-            | Event::Committed { .. }
-            | Event::Keys { .. }
-            | Event::Watching { .. }
-            | Event::Watched { .. }
-            | Event::WatchEnded { .. }
-            | Event::Got { .. }
-            | Event::SubscriptionEnded { .. } => Some(Answer::Unknown),
+            | Event::Queue(..)
+            | Event::Kv { .. }
+            | Event::Watch(..) => Some(Answer::Unknown),
         };
     }
 

@@ -18,7 +18,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Buf;
-use tanda_engine::{ConnId, Event, Millis, Request};
+use tanda_engine::{
+    ConnId, ConnRequest, Event, Millis, QueueEvent, QueueRequest, Request, WatchEvent,
+};
 use tanda_node::{Node, NodeConfig, OpenError};
 use tanda_session::amaquet::AmaquetConfig;
 use tanda_session::amqp::AmqpConfig;
@@ -271,7 +273,7 @@ impl Host {
         while let Some(request) = conn.session.next_request() {
             conn.note(&request);
             // A disconnect always fits, as in `server`.
-            let is_last = matches!(request, Request::Disconnect { .. });
+            let is_last = matches!(request, Request::Conn(_, ConnRequest::Disconnect));
             if self.channel.len() < CHANNEL_MAX || is_last {
                 self.channel.push_back(request);
             } else {
@@ -347,10 +349,7 @@ impl Host {
             trace.note(now, || {
                 format!("  released to c{}: {}", conn.0, name_of(&event))
             });
-            if let Event::Committed {
-                published, settled, ..
-            } = &event
-            {
+            if let Event::Queue(_, QueueEvent::Committed(published, settled)) = &event {
                 trace.note(now, || format!("  {published:?}, {settled:?}"));
             }
             if conn == HTTP_CONN {
@@ -363,11 +362,12 @@ impl Host {
             };
             conn.load_with(&event);
             if self.canary == Canary::DrainedEarly
-                && let Event::Delivery { batch, .. } = &event
+                && let Event::Queue(_, QueueEvent::Delivery(batch)) = &event
             {
                 let bytes = batch.budget_bytes();
                 let conn = ConnId(conn_number);
-                self.channel.push_back(Request::Drained { conn, bytes });
+                self.channel
+                    .push_back(Request::Conn(conn, ConnRequest::Drained(bytes)));
             }
             if let Some(request) = canary::taken_back(self.canary, conn_number, &event) {
                 self.channel.push_back(request);
@@ -413,18 +413,18 @@ impl Host {
 
 const fn name_of(event: &Event) -> &'static str {
     match event {
-        Event::Published { .. } => "published",
-        Event::Settled { .. } => "settled",
-        Event::Subscribed { .. } => "subscribed",
-        Event::SubscribeFailed { .. } => "subscribe failed",
-        Event::Delivery { .. } => "delivery",
-        Event::SubscriptionEnded { .. } => "subscription ended",
-        Event::Committed { .. } => "committed",
-        Event::Got { .. } => "got",
-        Event::Keys { .. } => "keys",
-        Event::Watching { .. } => "watching",
-        Event::Watched { .. } => "watched",
-        Event::WatchEnded { .. } => "watch ended",
+        Event::Queue(_, QueueEvent::Published(_)) => "published",
+        Event::Queue(_, QueueEvent::Settled(_)) => "settled",
+        Event::Queue(_, QueueEvent::Subscribed(_)) => "subscribed",
+        Event::Queue(_, QueueEvent::SubscribeFailed(_)) => "subscribe failed",
+        Event::Queue(_, QueueEvent::Delivery(_)) => "delivery",
+        Event::Queue(_, QueueEvent::SubscriptionEnded(_)) => "subscription ended",
+        Event::Queue(_, QueueEvent::Committed(..)) => "committed",
+        Event::Queue(_, QueueEvent::Got(_)) => "got",
+        Event::Kv { .. } => "keys",
+        Event::Watch(_, WatchEvent::Started(_)) => "watching",
+        Event::Watch(_, WatchEvent::Message(_)) => "watched",
+        Event::Watch(_, WatchEvent::Ended) => "watch ended",
         Event::Admin { .. } => "admin",
         Event::StorageFailed { .. } => "storage failed",
     }
@@ -443,7 +443,9 @@ impl Conn {
 /// Routes a batch before it is handled, as the shard does. The budget is so small that some batches
 /// are planned only in part.
 fn plan_routes(node: &mut Node<SimDisk>, request: &Request) {
-    if let Request::Publish { batch, .. } | Request::Transaction { publish: batch, .. } = request {
+    if let Request::Queue(_, QueueRequest::Publish(batch) | QueueRequest::Transaction(batch, _)) =
+        request
+    {
         let _planned = node.items_within(batch, &batch.items, 128);
     }
 }

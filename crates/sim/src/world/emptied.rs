@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, Content, DeliveryBatch, Event, LeaseMode, Millis,
-    ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, SubId, SubscribeSpec,
-    VhostId,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Content, DeliveryBatch, Event,
+    LeaseMode, Millis, QueueEvent, QueueRequest, ReplyTo, Request, SettleBatch, SettleItem,
+    SettleQueue, Settlement, SubId, SubRequest, SubscribeSpec, VhostId,
 };
 use tanda_node::Node;
 
@@ -69,7 +69,7 @@ impl Emptying<'_> {
         };
         let conn = CONN;
         self.node
-            .handle(self.now, Request::Connect { conn, limits });
+            .handle(self.now, Request::Conn(conn, ConnRequest::Connect(limits)));
         let queues = self.emptied.found.queues.iter();
         let names: Vec<String> = queues.map(|(name, ..)| name.clone()).collect();
         for (token, queue) in (0..).zip(names.iter().cloned()) {
@@ -80,7 +80,8 @@ impl Emptying<'_> {
                 ..SubscribeSpec::default()
             };
             let sub = SubId { conn, token };
-            self.node.handle(self.now, Request::Subscribe { sub, spec });
+            self.node
+                .handle(self.now, Request::Sub(sub, SubRequest::Subscribe(spec)));
         }
         let until = self.now.after_ms(DRAIN_MS_MAX);
         for _ in 0..STEPS_MAX {
@@ -115,7 +116,7 @@ impl Emptying<'_> {
         self.node.drain_released(&mut events);
         for (_, event) in events {
             moved = true;
-            if let Event::Delivery { batch, .. } = event {
+            if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
                 self.take(&batch);
             }
         }
@@ -147,7 +148,8 @@ impl Emptying<'_> {
             items,
             ..SettleBatch::default()
         };
-        self.node.handle(self.now, Request::Settle { reply, batch });
+        self.node
+            .handle(self.now, Request::Queue(reply, QueueRequest::Settle(batch)));
     }
 
     /// Whether all queues report no messages and no delivery arrived meanwhile.
@@ -173,7 +175,7 @@ impl Emptying<'_> {
         self.node.drain_released(&mut events);
         let mut is_empty = true;
         for (_, event) in events {
-            if let Event::Delivery { batch, .. } = &event {
+            if let Event::Queue(_, QueueEvent::Delivery(batch)) = &event {
                 self.take(batch);
                 is_empty = false;
             }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, Content, DeliveryBatch, Event, LeaseMode, Millis,
-    QueueChanges, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId,
-    SubscribeSpec, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Content, DeliveryBatch, Event,
+    LeaseMode, Millis, QueueChanges, QueueEvent, QueueRequest, ReplyTo, Request, SettleBatch,
+    SettleItem, SettleQueue, Settlement, Span, SubId, SubRequest, SubscribeSpec, VhostId,
 };
 use tanda_node::Node;
 
@@ -36,7 +36,7 @@ impl Drain<'_> {
             outbound_bytes_max: u64::MAX,
             subscriptions_max: u32::MAX,
         };
-        self.ask(Request::Connect { conn: CONN, limits });
+        self.ask(Request::Conn(CONN, ConnRequest::Connect(limits)));
         let names: Vec<String> = self.history.queues.keys().cloned().collect();
         let queues = names
             .iter()
@@ -68,7 +68,7 @@ impl Drain<'_> {
                 ..SubscribeSpec::default()
             };
             let sub = SubId { conn: CONN, token };
-            self.ask(Request::Subscribe { sub, spec });
+            self.ask(Request::Sub(sub, SubRequest::Subscribe(spec)));
         }
         let until = self.now.after_ms(DRAIN_MS_MAX);
         for _ in 0..STEPS_MAX {
@@ -108,7 +108,7 @@ impl Drain<'_> {
         self.node.drain_released(&mut events);
         for (_, event) in events {
             moved = true;
-            if let Event::Delivery { batch, .. } = event {
+            if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
                 self.take(&batch)?;
             }
         }
@@ -149,7 +149,7 @@ impl Drain<'_> {
             items,
             ..SettleBatch::default()
         };
-        self.ask(Request::Settle { reply, batch });
+        self.ask(Request::Queue(reply, QueueRequest::Settle(batch)));
         Ok(())
     }
 
@@ -181,21 +181,22 @@ impl Drain<'_> {
                         return Ok(false);
                     }
                 }
-                Event::Delivery { batch, .. } => {
+                Event::Queue(_, QueueEvent::Delivery(batch)) => {
                     self.take(&batch)?;
                     return Ok(false);
                 }
-                Event::Published { .. }
-                | Event::Settled { .. }
-                | Event::Subscribed { .. }
-                | Event::Committed { .. }
-                | Event::Keys { .. }
-                | Event::Watching { .. }
-                | Event::Watched { .. }
-                | Event::WatchEnded { .. }
-                | Event::Got { .. }
-                | Event::SubscribeFailed { .. }
-                | Event::SubscriptionEnded { .. }
+                Event::Queue(
+                    _,
+                    QueueEvent::Published(_)
+                    | QueueEvent::Settled(_)
+                    | QueueEvent::Subscribed(_)
+                    | QueueEvent::Committed(..)
+                    | QueueEvent::Got(_)
+                    | QueueEvent::SubscribeFailed(_)
+                    | QueueEvent::SubscriptionEnded(_),
+                )
+                | Event::Kv { .. }
+                | Event::Watch(..)
                 | Event::StorageFailed { .. } => {}
             }
         }

@@ -8,8 +8,8 @@ use crate::leader::publish::store::SharedBody;
 use crate::leader::queue::picks::Taken;
 use crate::record::atomic::records_in;
 use crate::{
-    AdminRequest, ConnId, ConnLimits, Engine, EngineConfig, MaxLength, Millis, Output, Overflow,
-    QueueSpec, Replica, ReplyTo, Request,
+    AdminRequest, ConnId, ConnLimits, ConnRequest, Engine, EngineConfig, MaxLength, Millis, Output,
+    Overflow, QueueSpec, Replica, ReplyTo, Request,
 };
 
 /// An in-memory log.
@@ -69,7 +69,7 @@ fn started() -> (Engine, Memory) {
     engine.handle(
         NOW,
         &mut journal,
-        Request::Connect { conn: CONN, limits },
+        Request::Conn(CONN, ConnRequest::Connect(limits)),
         out,
     );
     for name in ["a", "b"] {

@@ -8,10 +8,10 @@ use crate::leader::publish::incoming::Incoming;
 use crate::record::queue::Role;
 use crate::state::queue::entries::Location;
 use crate::{
-    AdminRequest, ConnId, ConnLimits, Engine, EngineConfig, Event, Lsn, MaxLength, MessageStatus,
-    Output, Overflow, PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget,
-    QueueSpec, Replica, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span,
-    SubId, SubscribeSpec,
+    AdminRequest, ConnId, ConnLimits, ConnRequest, Engine, EngineConfig, Event, Lsn, MaxLength,
+    MessageStatus, Output, Overflow, PublishBatch, PublishError, PublishItem, PublishResult,
+    PublishTarget, QueueEvent, QueueRequest, QueueSpec, Replica, ReplyTo, Request, SettleBatch,
+    SettleItem, SettleQueue, Settlement, Span, SubId, SubRequest, SubscribeSpec,
 };
 
 const CONN: ConnId = ConnId(1);
@@ -38,7 +38,7 @@ fn world(queues: &[&str], rules: &[(&str, Option<&str>)]) -> World {
         outbound_bytes_max: 1 << 30,
         subscriptions_max: 10,
     };
-    world.handle(Request::Connect { conn: CONN, limits });
+    world.handle(Request::Conn(CONN, ConnRequest::Connect(limits)));
     for name in queues {
         let spec = QueueSpec {
             name: (*name).to_owned(),
@@ -144,9 +144,9 @@ impl World {
         };
         self.engine.state.queues.at_mut(index).state.set_role(plain);
         let reply = reply();
-        self.handle(Request::Publish { reply, batch });
+        self.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
         self.engine.state.queues.at_mut(index).state.set_role(role);
-        let Event::Published { results, .. } = &self.out[0].event else {
+        let Event::Queue(_, QueueEvent::Published(results)) = &self.out[0].event else {
             panic!("not {:?}", self.out[0].event);
         };
         results[0]
@@ -161,7 +161,7 @@ impl World {
             conn: CONN,
             token: 9,
         };
-        self.handle(Request::Subscribe { sub, spec });
+        self.handle(Request::Sub(sub, SubRequest::Subscribe(spec)));
         self.run();
     }
 
@@ -189,7 +189,7 @@ impl World {
 
     fn settle(&mut self, batch: SettleBatch) {
         let reply = reply();
-        self.handle(Request::Settle { reply, batch });
+        self.handle(Request::Queue(reply, QueueRequest::Settle(batch)));
     }
 
     /// Lists each message's queue, body and history (`queue reason count`).
@@ -284,11 +284,10 @@ fn a_transaction_includes_its_dead_letters() {
     let mut w = world_with_leased_message();
     let records = w.journal.records.len();
     let settle = w.reject("in");
-    w.handle(Request::Transaction {
-        reply: reply(),
-        publish: PublishBatch::default(),
-        settle,
-    });
+    w.handle(Request::Queue(
+        reply(),
+        QueueRequest::Transaction(PublishBatch::default(), settle),
+    ));
     assert_eq!(w.journal.records.len(), records + 1);
     assert_eq!(w.replayed(), ["dead: m, in rejected 1"]);
 }

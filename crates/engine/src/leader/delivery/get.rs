@@ -10,7 +10,7 @@ use crate::leader::Cx;
 use crate::state::queue::entries::{Flags, Location};
 use crate::{
     ConnId, DeliveryBatch, Engine, Event, FrameLimit, GetError, GetSpec, Got, LeaseMode, Lsn,
-    PoolChange, ReplyTo, SubId, Take, TopologyCode,
+    PoolChange, QueueEvent, ReplyTo, SubId, Take, TopologyCode,
 };
 
 impl Engine {
@@ -70,7 +70,8 @@ impl Engine {
             Err(error) => (self.catalog_lsn, Err(GetError::Topology(error))),
         };
         let token = reply.token;
-        cx.emit(reply.conn, after, Event::Got { token, result });
+        let event = Event::Queue(token, QueueEvent::Got(result));
+        cx.emit(reply.conn, after, event);
     }
 
     /// The reply to a peek.

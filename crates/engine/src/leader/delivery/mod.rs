@@ -34,7 +34,7 @@ use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::{
     DeliveryBatch, DeliveryDurability, DeliveryItem, Engine, Event, FrameLimit, Got, LeaseMode,
-    Lsn, Millis, Ordering, Span, SubId,
+    Lsn, Millis, Ordering, QueueEvent, Span, SubId,
 };
 
 /// Buffers reused across passes.
@@ -163,9 +163,9 @@ impl Engine {
                 pass.served.push(open.consumer);
                 let batch = Some(batch);
                 let result = Ok(Got { batch, remaining });
-                Event::Got { token, result }
+                Event::Queue(token, QueueEvent::Got(result))
             } else {
-                Event::Delivery { token, batch }
+                Event::Queue(token, QueueEvent::Delivery(batch))
             };
             cx.emit(open.sub.conn, after, event);
         }

@@ -13,7 +13,7 @@ use crate::leader::queue::looks::PeekResult;
 use crate::state::queue::entries::Slot;
 use crate::{
     ConnId, DeliveryBatch, Engine, Event, FrameLimit, GetError, Got, Held, LeaseMode, Millis,
-    ReplyTo, SubId,
+    QueueEvent, ReplyTo, SubId,
 };
 
 /// Maximum expired messages removed before serving a request.
@@ -131,10 +131,7 @@ impl Engine {
     fn reply_empty(&self, cx: &mut Cx<'_>, index: QueueIndex, sub: SubId) {
         let queue = self.state.queues.at(index);
         let (batch, remaining) = (None, queue.depth());
-        let event = Event::Got {
-            token: sub.token,
-            result: Ok(Got { batch, remaining }),
-        };
+        let event = Event::Queue(sub.token, QueueEvent::Got(Ok(Got { batch, remaining })));
         cx.emit(sub.conn, queue.last_lsn, event);
     }
 
@@ -206,8 +203,5 @@ impl Engine {
 
 /// The reply to a blocked pop whose queue was deleted.
 pub(crate) const fn queue_deleted_event(token: u32) -> Event {
-    Event::Got {
-        token,
-        result: Err(GetError::NotFound),
-    }
+    Event::Queue(token, QueueEvent::Got(Err(GetError::NotFound)))
 }

@@ -7,7 +7,8 @@ use crate::leader::Cx;
 use crate::leader::throttle::wake::Outcome;
 use crate::state::messages::LeaseChange;
 use crate::{
-    ConnId, DeliveryBatch, Engine, Event, SubId, SubscribeError, SubscribeSpec, TopologyError,
+    ConnId, DeliveryBatch, Engine, Event, QueueEvent, SubId, SubscribeError, SubscribeSpec,
+    TopologyError,
 };
 
 impl Engine {
@@ -17,7 +18,8 @@ impl Engine {
             Ok(index) => index,
             Err(error) => {
                 let after = self.catalog_lsn;
-                cx.emit(sub.conn, after, Event::SubscribeFailed { token, error });
+                let event = Event::Queue(token, QueueEvent::SubscribeFailed(error));
+                cx.emit(sub.conn, after, event);
                 return;
             }
         };
@@ -41,14 +43,8 @@ impl Engine {
             queue.exclusive = Some(consumer);
         }
         let after = queue.last_lsn;
-        cx.emit(
-            sub.conn,
-            after,
-            Event::Subscribed {
-                token,
-                consumer: number,
-            },
-        );
+        let event = Event::Queue(token, QueueEvent::Subscribed(number));
+        cx.emit(sub.conn, after, event);
         self.choose_active(index);
         self.refresh_consumer(consumer);
         self.touch(index);

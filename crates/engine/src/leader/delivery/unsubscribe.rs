@@ -13,8 +13,8 @@ use crate::leader::queue::leases::Lease;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Location, Slot};
 use crate::{
-    ConnId, DeliveryDurability, Engine, Event, Held, LeaseMode, Millis, SettleItem, SubId,
-    SubscriptionEnd,
+    ConnId, DeliveryDurability, Engine, Event, Held, LeaseMode, Millis, QueueEvent, SettleItem,
+    SubId, SubscriptionEnd,
 };
 
 /// Acknowledgement timeouts checked per pass.
@@ -214,10 +214,10 @@ impl Engine {
             let event = if it.options.once.is_some() {
                 queue_deleted_event(it.sub.token)
             } else {
-                Event::SubscriptionEnded {
-                    token: it.sub.token,
-                    reason: SubscriptionEnd::QueueDeleted,
-                }
+                Event::Queue(
+                    it.sub.token,
+                    QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted),
+                )
             };
             cx.emit(it.sub.conn, after, event);
         }
@@ -275,10 +275,10 @@ impl Engine {
         if end > cx.now {
             return self.arm_ack_timer(consumer, end);
         }
-        let event = Event::SubscriptionEnded {
-            token: it.sub.token,
-            reason: SubscriptionEnd::AckTimedOut { timeout_ms },
-        };
+        let event = Event::Queue(
+            it.sub.token,
+            QueueEvent::SubscriptionEnded(SubscriptionEnd::AckTimedOut { timeout_ms }),
+        );
         cx.emit(it.sub.conn, queue.last_lsn, event);
         self.end_consumer(cx, consumer, Held::Requeue);
     }

@@ -21,7 +21,7 @@ use crate::record::stored::{StoredHead, StoredMessage};
 use crate::state::messages::MessageChange;
 use crate::{
     Content, Engine, Event, Lsn, MessageId, PublishBatch, PublishError, PublishItem, PublishResult,
-    PublishTarget, QueueId, QueueKind, ReplyTo, Span,
+    PublishTarget, QueueEvent, QueueId, QueueKind, ReplyTo, Span,
 };
 
 /// The limit of the record format.
@@ -36,7 +36,8 @@ impl Engine {
             let overloaded = PublishResult::Refused(PublishError::Overloaded);
             let results = vec![overloaded; batch.items.len()];
             let token = reply.token;
-            return cx.emit(reply.conn, Lsn::ZERO, Event::Published { token, results });
+            let event = Event::Queue(token, QueueEvent::Published(results));
+            return cx.emit(reply.conn, Lsn::ZERO, event);
         }
         let begin = cx.journal.end();
         let mut results = Vec::with_capacity(batch.items.len());

@@ -19,8 +19,8 @@ use crate::state::topology::budget::COPY_STEPS;
 use crate::state::topology::watched::WatchMatch;
 use crate::{
     Engine, Event, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem,
-    PublishResult, PublishTarget, ReplyTo, SettleBatch, SettleError, SettleItem, SettleQueue,
-    SettleResult, Settlement,
+    PublishResult, PublishTarget, QueueEvent, ReplyTo, SettleBatch, SettleError, SettleItem,
+    SettleQueue, SettleResult, Settlement,
 };
 
 /// The result of valid messages in a transaction that failed for another reason.
@@ -69,11 +69,7 @@ impl Engine {
             (published, settled, cx.journal.end())
         };
         let after = if publish.confirm { after } else { Lsn::ZERO };
-        let event = Event::Committed {
-            token: reply.token,
-            published,
-            settled,
-        };
+        let event = Event::Queue(reply.token, QueueEvent::Committed(published, settled));
         cx.emit(reply.conn, after, event);
     }
 

@@ -1,7 +1,7 @@
 //! Replies deferred until scripts have decided every item of a batch.
 
 use crate::leader::Cx;
-use crate::{Engine, Event, Lsn, PublishError, PublishResult, ReplyTo, SettleResult};
+use crate::{Engine, Event, Lsn, PublishError, PublishResult, QueueEvent, ReplyTo, SettleResult};
 
 /// A reference to an undecided item of a deferred reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -160,7 +160,8 @@ impl Engine {
         } = new;
         let Some(answer) = answer else {
             let token = reply.token;
-            return cx.emit(reply.conn, after, Event::Published { token, results });
+            let event = Event::Queue(token, QueueEvent::Published(results));
+            return cx.emit(reply.conn, after, event);
         };
         let deferred_replies = &mut self.scripts.deferred_replies;
         if let Some(Some(it)) = deferred_replies.slots.get_mut(answer as usize) {
@@ -182,7 +183,8 @@ impl Engine {
         let ReplyBuilder { reply, answer, .. } = new;
         let Some(answer) = answer else {
             let token = reply.token;
-            return cx.emit(reply.conn, after, Event::Settled { token, results });
+            let event = Event::Queue(token, QueueEvent::Settled(results));
+            return cx.emit(reply.conn, after, event);
         };
         let deferred_replies = &mut self.scripts.deferred_replies;
         if let Some(Some(it)) = deferred_replies.slots.get_mut(answer as usize) {
@@ -246,9 +248,9 @@ impl Engine {
                         *result = PublishResult::Sent { receivers };
                     }
                 }
-                Event::Published { token, results }
+                Event::Queue(token, QueueEvent::Published(results))
             }
-            Results::Settled(results) => Event::Settled { token, results },
+            Results::Settled(results) => Event::Queue(token, QueueEvent::Settled(results)),
         };
         cx.emit(it.reply.conn, it.after, event);
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::leader::Cx;
 use crate::state::topology::watched::WatchMatch;
-use crate::{Content, Engine, Event, Lsn, WatchedMessage};
+use crate::{Content, Engine, Event, Lsn, WatchEvent, WatchedMessage};
 
 impl Engine {
     /// Sends a message to watches, dropping it for those that are full. Returns how many received
@@ -42,10 +42,7 @@ impl Engine {
             conn.outbound_bytes = conn.outbound_bytes.saturating_add(message.budget_bytes());
             watch.in_flight += 1;
             taken += 1;
-            let event = Event::Watched {
-                token: watch.sub.token,
-                message: Box::new(message),
-            };
+            let event = Event::Watch(watch.sub.token, WatchEvent::Message(Box::new(message)));
             cx.emit(watch.sub.conn, Lsn::ZERO, event);
         }
         taken

@@ -4,7 +4,8 @@ use super::Watch;
 use crate::leader::Cx;
 use crate::state::topology::topic::check_pattern;
 use crate::{
-    ConnId, Engine, Event, ExchangeKind, SubId, TopologyCode, TopologyError, VhostId, WatchSpec,
+    ConnId, Engine, Event, ExchangeKind, SubId, TopologyCode, TopologyError, VhostId, WatchEvent,
+    WatchSpec,
 };
 
 /// AMQP's limit for binding keys.
@@ -16,7 +17,8 @@ impl Engine {
         let result = self.watch(cx, sub, spec);
         let token = sub.token;
         let after = self.catalog_lsn;
-        cx.emit(sub.conn, after, Event::Watching { token, result });
+        let event = Event::Watch(token, WatchEvent::Started(result));
+        cx.emit(sub.conn, after, event);
     }
 
     fn watch(
@@ -113,7 +115,8 @@ impl Engine {
             if let Some(conn) = self.consumers.conn_mut(conn) {
                 conn.watches -= 1;
             }
-            cx.emit(conn, self.catalog_lsn, Event::WatchEnded { token });
+            let event = Event::Watch(token, WatchEvent::Ended);
+            cx.emit(conn, self.catalog_lsn, event);
         }
     }
 

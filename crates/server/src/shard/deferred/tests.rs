@@ -1,6 +1,6 @@
 //! Tests the order in which deferred requests reach the node, and their replies.
 
-use tanda_engine::{MessageId, PublishResult, ReplyTo, SettleBatch};
+use tanda_engine::{MessageId, PublishResult, QueueEvent, QueueRequest, ReplyTo, SettleBatch};
 
 use super::*;
 
@@ -65,7 +65,8 @@ impl Shard {
 }
 
 fn batch_of(request: &Request) -> &PublishBatch {
-    let (Request::Publish { batch, .. } | Request::Transaction { publish: batch, .. }) = request
+    let Request::Queue(_, QueueRequest::Publish(batch) | QueueRequest::Transaction(batch, _)) =
+        request
     else {
         panic!("{request:?}")
     };
@@ -78,17 +79,17 @@ fn publish(conn: u32, items: usize, steps_each: usize) -> Request {
         weight: u32::try_from(steps_each).unwrap(),
         ..PublishItem::default()
     };
-    Request::Publish {
-        reply: ReplyTo {
+    Request::Queue(
+        ReplyTo {
             conn: ConnId(conn.into()),
             token: 7,
         },
-        batch: PublishBatch {
+        QueueRequest::Publish(PublishBatch {
             vhost: VhostId(conn / 100),
             items: vec![item; items],
             ..PublishBatch::default()
-        },
-    }
+        }),
+    )
 }
 
 /// The node's reply to a piece; every message ID is filled with `mark`.
@@ -96,7 +97,7 @@ fn published(piece: &Request, mark: u8) -> (ConnId, Event) {
     let ReplyTo { conn, token } = piece.reply_to().unwrap();
     let id = MessageId::from_bytes([mark; 16]);
     let results = vec![PublishResult::Stored(id); item_count(piece)];
-    (conn, Event::Published { token, results })
+    (conn, Event::Queue(token, QueueEvent::Published(results)))
 }
 
 #[test]
@@ -150,11 +151,10 @@ fn a_virtual_host_gets_its_share_whatever_another_one_sends() {
 fn a_costly_transaction_waits_for_a_turn_stays_whole_and_is_paid_for() {
     let mut shard = Shard::default();
     let like = publish(1, 3, TURN_STEPS);
-    assert!(!shard.send(Request::Transaction {
-        reply: like.reply_to().unwrap(),
-        publish: batch_of(&like).clone(),
-        settle: SettleBatch::default(),
-    }));
+    assert!(!shard.send(Request::Queue(
+        like.reply_to().unwrap(),
+        QueueRequest::Transaction(batch_of(&like).clone(), SettleBatch::default())
+    )));
     assert!(!shard.send(publish(1, 1, 0)));
     assert_eq!(shard.turns(), [vec![3], vec![], vec![], vec![1]]);
 }
@@ -174,7 +174,7 @@ fn replies_to_pieces_are_joined_in_order() {
     assert!(matches!(released[..], [(ConnId(2), _)]));
     released = vec![published(&second, 2)];
     shard.deferred.join(&mut released);
-    let [(ConnId(1), Event::Published { token: 7, results })] = &released[..] else {
+    let [(ConnId(1), Event::Queue(7, QueueEvent::Published(results)))] = &released[..] else {
         panic!("{released:?}")
     };
     let stored = |mark| PublishResult::Stored(MessageId::from_bytes([mark; 16]));

@@ -2,7 +2,9 @@
 
 use std::task::{Context, Waker};
 
-use tanda_engine::{ConnLimits, PublishBatch, PublishItem, ReplyTo, SubId};
+use tanda_engine::{
+    ConnLimits, ConnRequest, PublishBatch, PublishItem, QueueRequest, ReplyTo, SubId, SubRequest,
+};
 
 use super::*;
 use crate::shard::deferred::Handler;
@@ -23,34 +25,34 @@ fn inbox(requests_max: usize, bytes_max: usize) -> TestInbox {
 }
 
 fn publish(token: u32, bytes: usize) -> Request {
-    Request::Publish {
-        reply: ReplyTo {
+    Request::Queue(
+        ReplyTo {
             conn: ConnId(1),
             token,
         },
-        batch: PublishBatch {
+        QueueRequest::Publish(PublishBatch {
             data: vec![0; bytes].into(),
             ..PublishBatch::default()
-        },
-    }
+        }),
+    )
 }
 
 fn grant() -> Request {
-    Request::Grant {
-        sub: SubId {
+    Request::Sub(
+        SubId {
             conn: ConnId(1),
             token: 9,
         },
-        credit: 1,
-    }
+        SubRequest::Grant(1),
+    )
 }
 
 fn tokens(requests: impl IntoIterator<Item = Request>) -> Vec<u32> {
     let token = |request| {
-        if let Request::Publish { reply, .. } = request {
+        if let Request::Queue(reply, QueueRequest::Publish(_)) = request {
             return reply.token;
         }
-        let Request::Grant { sub, .. } = request else {
+        let Request::Sub(sub, SubRequest::Grant(_)) = request else {
             panic!("{request:?}")
         };
         sub.token
@@ -173,8 +175,8 @@ fn connect_and_disconnect_always_pass_and_bookkeeping_has_a_bound() {
         publish(1, 0),
         grant(),
         grant(),
-        Request::Connect { conn, limits },
-        Request::Disconnect { conn },
+        Request::Conn(conn, ConnRequest::Connect(limits)),
+        Request::Conn(conn, ConnRequest::Disconnect),
     ];
     inbox.try_send(&mut requests);
     assert_eq!(tokens(requests), [9]);
@@ -292,7 +294,7 @@ impl Handler for Slow {
 fn deferred_requests_of_one_virtual_host_leave_room_for_others() {
     let to = |vhost, token| {
         let mut request = publish(token, 0);
-        if let Request::Publish { batch, .. } = &mut request {
+        if let Request::Queue(_, QueueRequest::Publish(batch)) = &mut request {
             batch.vhost = VhostId(vhost);
             batch.items.push(PublishItem::default());
         }

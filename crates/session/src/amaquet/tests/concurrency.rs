@@ -1,6 +1,6 @@
 //! Concurrent commands: ordering, ids, limits, cancellation, and returning unwritten results.
 
-use tanda_engine::{Datum, DatumForm, KvError, KvReply, Request, VhostId};
+use tanda_engine::{Datum, DatumForm, KvError, KvInput, KvReply, Request, VhostId};
 use tanda_wire::amaquet::Opcode;
 
 use super::*;
@@ -9,7 +9,7 @@ const GET: &str = r#"{"command":"counter.get","key":"a"}"#;
 const POP: &str = r#"{"command":"list.pop","key":"l","wait_ms":500}"#;
 
 fn keys(token: u32, result: Result<KvReply, KvError>) -> Event {
-    Event::Keys {
+    Event::Kv {
         token,
         vhost: VhostId::DEFAULT,
         result,
@@ -20,7 +20,7 @@ fn keys(token: u32, result: Result<KvReply, KvError>) -> Event {
 fn tokens(peer: &mut Peer) -> Vec<u32> {
     let requests = core::iter::from_fn(|| peer.session.next_request());
     let token = |request| {
-        let Request::Keys { reply, .. } = request else {
+        let Request::Kv(reply, KvInput::Command(_)) = request else {
             panic!("{request:?}")
         };
         reply.token
@@ -134,7 +134,7 @@ fn commands_rejected_by_a_full_inbox_get_overloaded() {
     let token = tokens(&mut peer)[0];
     peer.say(Opcode::Cancel, 9, r#"{"request_id":8}"#);
     let cancel = peer.session.next_request().unwrap();
-    let name = format!("{cancel:?}");
+    let name = shown_request(&cancel);
     peer.session.on_refused(cancel);
     assert!(!peer.session.wants_read());
     assert_eq!(peer.requests(), [""; 0]);
@@ -198,7 +198,7 @@ fn unwritten_results_are_returned_newest_first() {
     peer.event(keys(tokens[3], Ok(taken("d"))));
     let back = peer.requests();
     let with = |at: usize, text: &str| {
-        assert!(back[at].starts_with("KeysUndelivered"), "{back:?}");
+        assert!(back[at].starts_with("Kv Undelivered"), "{back:?}");
         assert!(back[at].contains(text), "{back:?}");
     };
     with(0, "\"c\"");
@@ -218,8 +218,8 @@ fn an_oversized_popped_item_is_returned() {
     let back = peer.requests();
     assert_eq!(back.len(), 2);
     // Otherwise the other command would never be answered.
-    assert!(back[0].starts_with("CancelWait"), "{}", &back[0][..20]);
-    assert!(back[1].starts_with("KeysUndelivered"), "{}", &back[1][..90]);
+    assert!(back[0].starts_with("CancelWait"), "{:.20}", back[0]);
+    assert!(back[1].starts_with("Kv Undelivered"), "{}", &back[1][..90]);
     let read = peer.read();
     assert!(read[0].contains("PAYLOAD_TOO_LARGE"), "{read:?}");
 }
@@ -306,7 +306,7 @@ fn a_blocking_result_is_returned_after_end_of_input() {
     peer.event(keys(token, Ok(taken("a"))));
     let back = peer.requests();
     assert_eq!(back.len(), 1, "{back:?}");
-    assert!(back[0].starts_with("KeysUndelivered"), "{back:?}");
+    assert!(back[0].starts_with("Kv Undelivered"), "{back:?}");
     let cancelled = failed("COMMAND", 7, "CANCELLED", "the connection is being closed");
     assert_eq!(peer.read(), [cancelled]);
     peer.session.close();

@@ -1,7 +1,7 @@
 //! Key-value commands: the engine requests and the encoding of their replies.
 
 use tanda_engine::{
-    Datum, DatumForm, KeyType, KvError, KvOp, KvReply, Request, VersionedDatum, VhostId,
+    Datum, DatumForm, KeyType, KvError, KvInput, KvOp, KvReply, Request, VersionedDatum, VhostId,
 };
 
 use super::*;
@@ -35,7 +35,7 @@ impl Peer {
     /// Takes the only pending request, which must be a key-value request.
     fn key_request(&mut self) -> (u32, KvOp) {
         let request = self.session.next_request();
-        let Some(Request::Keys { reply, request }) = request else {
+        let Some(Request::Kv(reply, KvInput::Command(request))) = request else {
             panic!("{request:?}")
         };
         assert_eq!(reply.conn, CONN);
@@ -46,7 +46,7 @@ impl Peer {
     }
 
     fn answer_keys(&mut self, token: u32, result: Result<KvReply, KvError>) {
-        self.event(Event::Keys {
+        self.event(Event::Kv {
             token,
             vhost: VhostId::DEFAULT,
             result,

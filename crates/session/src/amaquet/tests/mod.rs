@@ -11,7 +11,7 @@ mod subscriptions;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tanda_engine::{ConnId, ConnLimits, Event, Millis, Request};
+use tanda_engine::{ConnId, ConnLimits, ConnRequest, Event, Millis, Request};
 use tanda_wire::amaquet::{Header, Opcode, Sender, Split, split_frame};
 
 use super::{AmaquetConfig, AmaquetLimits, AmaquetSession, AmaquetShared};
@@ -163,7 +163,7 @@ impl Peer {
     /// Drains and renders the engine requests.
     fn requests(&mut self) -> Vec<String> {
         let requests = core::iter::from_fn(|| self.session.next_request());
-        requests.map(|request| format!("{request:?}")).collect()
+        requests.map(|request| shown_request(&request)).collect()
     }
 
     /// Advances the clock.
@@ -178,11 +178,25 @@ impl Peer {
     }
 }
 
+/// Renders a request so that its kind comes first.
+fn shown_request(request: &Request) -> String {
+    match request {
+        Request::Conn(CONN, request) => format!("{request:?}"),
+        Request::Kv(_, input) => format!("Kv {input:?}"),
+        Request::Watch(_, request) => format!("Watch {request:?}"),
+        Request::Conn(..)
+        | Request::Queue(..)
+        | Request::Sub(..)
+        | Request::Admin { .. }
+        | Request::ScriptDone { .. } => format!("{request:?}"),
+    }
+}
+
 /// The expected first engine request.
 fn connect() -> String {
     let limits = ConnLimits {
         outbound_bytes_max: 8 << 20,
         subscriptions_max: u32::MAX,
     };
-    format!("{:?}", Request::Connect { conn: CONN, limits })
+    format!("{:?}", ConnRequest::Connect(limits))
 }

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{ApiKeyTable, KvError, Permission, Request, VhostId};
+use tanda_engine::{
+    ApiKeyTable, KvError, KvInput, Permission, Request, VhostId, WatchEvent, WatchRequest,
+};
 use tanda_wire::amaquet::Opcode;
 
 use super::*;
@@ -143,7 +145,8 @@ fn with_its_permission_a_command_is_run() {
         r#""key.scan""#,
     ] {
         peer.ask(5, &format!(r#"{{"command":{command}}}"#));
-        let Some(Request::Keys { reply, request }) = peer.session.next_request() else {
+        let Some(Request::Kv(reply, KvInput::Command(request))) = peer.session.next_request()
+        else {
             panic!("{command}: {:?}", peer.read())
         };
         let asked = format!("{request:?}");
@@ -152,7 +155,7 @@ fn with_its_permission_a_command_is_run() {
             command.contains("scan"),
             "{asked}"
         );
-        peer.event(Event::Keys {
+        peer.event(Event::Kv {
             token: reply.token,
             vhost: VhostId::DEFAULT,
             result: Err(KvError::NotFound),
@@ -165,21 +168,21 @@ fn with_its_permission_a_command_is_run() {
 fn waiting(table: &Arc<ApiKeyTable>) -> (Peer, u32, u32) {
     let mut peer = open_as("some", table);
     peer.ask(5, r#"{"command":"list.pop","key":"l","wait_ms":500}"#);
-    let Some(Request::Keys { reply, .. }) = peer.session.next_request() else {
+    let Some(Request::Kv(reply, KvInput::Command(_))) = peer.session.next_request() else {
         panic!("{:?}", peer.read())
     };
     peer.say(Opcode::Subscribe, 6, r#"{"key":"bus","channel":"c"}"#);
-    let Some(Request::Watch { sub, .. }) = peer.session.next_request() else {
+    let Some(Request::Watch(sub, WatchRequest::Start(_))) = peer.session.next_request() else {
         panic!("{:?}", peer.read())
     };
     let (token, result) = (sub.token, Ok(()));
-    peer.event(Event::Watching { token, result });
+    peer.event(Event::Watch(token, WatchEvent::Started(result)));
     assert_eq!(peer.read().len(), 1);
     (peer, reply.token, token)
 }
 
 fn cancelled(token: u32) -> Event {
-    Event::Keys {
+    Event::Kv {
         token,
         vhost: VhostId::DEFAULT,
         result: Err(KvError::Cancelled),
@@ -199,7 +202,7 @@ fn revoking_a_key_ends_waits_and_subscriptions() {
     Session::on_keys(&mut peer.session, START, &keys.table());
     let told = peer.requests();
     assert!(
-        told[0].starts_with("CancelWait") && told[1].starts_with("Unwatch"),
+        told[0].starts_with("CancelWait") && told[1].starts_with("Watch Stop"),
         "{told:?}"
     );
     peer.event(cancelled(wait));
@@ -228,7 +231,7 @@ fn revoking_a_permission_ends_the_operations_that_need_it() {
     Session::on_keys(&mut peer.session, START, &keys.table());
     let told = peer.requests();
     assert!(
-        told[0].starts_with("Unwatch") && told.len() == 1,
+        told[0].starts_with("Watch Stop") && told.len() == 1,
         "{told:?}"
     );
     let text = "the consume permission for this subscription was revoked";

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use tanda_engine::{
-    AdminReply, Form, PublishError, PublishResult, PublishTarget, Request, TopologyCode,
-    TopologyError, WatchedMessage,
+    AdminReply, Form, PublishError, PublishResult, PublishTarget, QueueEvent, QueueRequest,
+    Request, TopologyCode, TopologyError, WatchEvent, WatchRequest, WatchedMessage,
 };
 use tanda_wire::amaquet::command::TextFields;
 use tanda_wire::amaquet::{Opcode, Payload};
@@ -43,7 +43,7 @@ impl Peer {
     /// The token and rendering of the pending watch request.
     fn watch_request(&mut self) -> (u32, String) {
         let request = self.session.next_request();
-        let Some(Request::Watch { sub, spec }) = request else {
+        let Some(Request::Watch(sub, WatchRequest::Start(spec))) = request else {
             panic!("{request:?}, {:?}", self.read())
         };
         assert_eq!(sub.conn, CONN);
@@ -52,12 +52,12 @@ impl Peer {
     }
 
     fn watching(&mut self, token: u32, result: Result<(), TopologyError>) {
-        self.event(Event::Watching { token, result });
+        self.event(Event::Watch(token, WatchEvent::Started(result)));
     }
 
     fn watched(&mut self, token: u32, message: WatchedMessage) {
         let message = Box::new(message);
-        self.event(Event::Watched { token, message });
+        self.event(Event::Watch(token, WatchEvent::Message(message)));
     }
 
     /// Subscribes to `bus` with request id 7.
@@ -90,10 +90,7 @@ fn a_subscription_brings_events() {
     assert_eq!(peer.read(), all);
     // Written events are reported per quarter of the buffer.
     let told = peer.requests();
-    assert!(
-        told[1].starts_with("WatchDrained") && told[1].ends_with("events: 1 }"),
-        "{told:?}"
-    );
+    assert_eq!(told[1], "Watch Drained(1)", "{told:?}");
     assert!(told.iter().any(|it| it.starts_with("Drained")), "{told:?}");
 }
 
@@ -112,10 +109,7 @@ fn written_events_of_a_large_buffer_are_reported_after_a_delay() {
     assert_eq!(peer.session.next_deadline(), Some(START.after_ms(20)));
     peer.wait(20);
     let told = peer.requests();
-    assert!(
-        told.iter().any(|it| it.ends_with("events: 3 }")),
-        "{told:?}"
-    );
+    assert!(told.iter().any(|it| it == "Watch Drained(3)"), "{told:?}");
     assert_eq!(peer.session.next_deadline(), None);
 }
 
@@ -221,7 +215,7 @@ fn the_id_of_a_subscription_is_in_use_until_it_ends() {
     let pong = r#"COMMAND 7 {"ok":true,"result":{"pong":true}}"#.to_owned();
     assert_eq!(peer.read(), [ended(true), ended(false), pong]);
     let told = peer.requests();
-    assert!(told[0].starts_with("Unwatch"), "{told:?}");
+    assert!(told[0].starts_with("Watch Stop"), "{told:?}");
     // Events still in flight are discarded and their budget is released.
     peer.watched(token, message(&Payload::Text("t".into()), 0));
     assert_eq!(peer.read(), [""; 0]);
@@ -234,8 +228,9 @@ fn a_duplicate_subscription_replaces_the_first() {
     for id in [7, 8] {
         let (mut peer, first) = Peer::subscribed();
         peer.say(Opcode::Subscribe, id, BUS);
-        let unwatch = format!("{:?}", peer.session.next_request());
-        assert!(unwatch.contains("Unwatch"), "{unwatch}");
+        let unwatch = peer.session.next_request();
+        let is_stop = matches!(unwatch, Some(Request::Watch(_, WatchRequest::Stop)));
+        assert!(is_stop, "{unwatch:?}");
         let (second, _) = peer.watch_request();
         assert_ne!(first, second);
         peer.watched(first, message(&Payload::Text("t".into()), 0));
@@ -260,7 +255,7 @@ fn a_duplicate_subscription_replaces_the_first() {
 #[test]
 fn a_subscription_ends_with_its_exchange() {
     let (mut peer, token) = Peer::subscribed();
-    peer.event(Event::WatchEnded { token });
+    peer.event(Event::Watch(token, WatchEvent::Ended));
     let text = "the key of the subscription was deleted";
     assert_eq!(peer.read(), [failed("SUBSCRIBE", 7, "NOT_FOUND", text)]);
     peer.say(Opcode::Unsubscribe, 7, BUS);
@@ -277,7 +272,7 @@ fn an_oversized_event_counts_as_dropped() {
     assert_eq!(peer.read(), [""; 0]);
     let told = peer.requests();
     assert!(
-        told.iter().any(|it| it.starts_with("WatchDrained")),
+        told.iter().any(|it| it.starts_with("Watch Drained")),
         "{told:?}"
     );
     assert!(told.iter().any(|it| it.starts_with("Drained")), "{told:?}");
@@ -307,7 +302,7 @@ fn a_publish_goes_to_a_topic_exchange() {
         let mut peer = Peer::open();
         peer.ask(5, publish);
         let request = peer.session.next_request();
-        let Some(Request::Publish { reply, batch }) = request else {
+        let Some(Request::Queue(reply, QueueRequest::Publish(batch))) = request else {
             panic!("{request:?}")
         };
         let [item] = &batch.items[..] else {
@@ -320,10 +315,7 @@ fn a_publish_goes_to_a_topic_exchange() {
             r#"\x03bus\x03a.b\x00\x00\x00\x14\x90\x00\x10application/json\x02\x00\x00\x00\x03\"x\""#
         );
         let token = reply.token;
-        peer.event(Event::Published {
-            token,
-            results: vec![result],
-        });
+        peer.event(Event::Queue(token, QueueEvent::Published(vec![result])));
         assert_eq!(peer.read(), [told]);
     }
     let mut peer = Peer::open();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{Event, PublishError, PublishResult};
+use tanda_engine::{Event, PublishError, PublishResult, QueueEvent};
 use tanda_wire::amqp::{basic, connection};
 
 use super::{AmqpConfig, Peer, frame, line, plain, raw_frame, short};
@@ -153,7 +153,7 @@ fn a_message_overtaken_by_an_alarm_is_rejected_with_the_cause() {
     let (token, _) = peer.published();
     peer.session.on_alarm(peer.now, Some("memory"));
     let results = vec![PublishResult::Refused(PublishError::Storage)];
-    peer.event(Event::Published { token, results });
+    peer.event(Event::Queue(token, QueueEvent::Published(results)));
     let close = peer.lines().pop().unwrap();
     assert!(close.contains("the broker is low on memory"), "{close}");
 }

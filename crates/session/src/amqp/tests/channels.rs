@@ -1,6 +1,9 @@
 //! Channel open and close, and unexpected frames.
 
-use tanda_engine::{AdminReply, AdminRequest, Event, Held, Request, Settlement, TopologyCode};
+use tanda_engine::{
+    AdminReply, AdminRequest, Event, Held, QueueEvent, QueueRequest, Request, Settlement,
+    SubRequest, TopologyCode,
+};
 use tanda_wire::amqp::{access, basic, channel, connection, queue};
 
 use super::{
@@ -172,7 +175,11 @@ fn a_pending_method_does_not_block_other_channels() {
     };
     peer.send(&[frame(1, purge), plain(2, "q", b"x")].concat());
     let requests = peer.requests();
-    let [Request::Admin { reply, .. }, Request::Publish { .. }] = &requests[..] else {
+    let [
+        Request::Admin { reply, .. },
+        Request::Queue(_, QueueRequest::Publish(_)),
+    ] = &requests[..]
+    else {
         panic!("{requests:?}")
     };
     assert!(peer.session.wants_read());
@@ -248,7 +255,7 @@ fn closing_a_channel_requeues_its_unacked_messages() {
         no_ack: false,
     };
     peer.say(1, get);
-    let Request::Get { reply, .. } = peer.request() else {
+    let Request::Queue(reply, QueueRequest::Get(_)) = peer.request() else {
         panic!("no get")
     };
     let got = tanda_engine::Got {
@@ -256,18 +263,15 @@ fn closing_a_channel_requeues_its_unacked_messages() {
         remaining: 0,
     };
     let token = reply.token;
-    peer.event(Event::Got {
-        token,
-        result: Ok(got),
-    });
+    peer.event(Event::Queue(token, QueueEvent::Got(Ok(got))));
     peer.bytes();
     peer.requests();
     peer.say(1, channel::Close::default());
     assert_eq!(peer.lines(), [line(1, channel::CloseOk {})]);
     let requests = peer.requests();
     let [
-        Request::Unsubscribe { held, .. },
-        Request::Settle { batch, .. },
+        Request::Sub(_, SubRequest::Unsubscribe(held)),
+        Request::Queue(_, QueueRequest::Settle(batch)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")

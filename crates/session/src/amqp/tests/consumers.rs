@@ -1,8 +1,9 @@
 //! Consumer options, replies and cancellation.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Event, FrameLimit, Held, LeaseMode, MissingThrottleKey, Request,
-    Settlement, SubscribeError, SubscribeSpec, SubscriptionEnd, TopologyCode,
+    AdminReply, AdminRequest, Event, FrameLimit, Held, LeaseMode, MissingThrottleKey, QueueEvent,
+    QueueRequest, Request, Settlement, SubRequest, SubscribeError, SubscribeSpec, SubscriptionEnd,
+    TopologyCode,
 };
 use tanda_wire::amqp::{Table, TableWriter, Value, basic, channel};
 
@@ -25,7 +26,7 @@ fn consume(tag: &str) -> basic::Consume<'_> {
 fn spec(peer: &mut Peer, consume: basic::Consume<'_>) -> SubscribeSpec {
     peer.say(1, consume);
     let request = peer.request();
-    let Request::Subscribe { spec, .. } = request else {
+    let Request::Sub(_, SubRequest::Subscribe(spec)) = request else {
         panic!("{request:?}")
     };
     spec
@@ -128,12 +129,12 @@ fn a_new_prefetch_does_not_affect_existing_consumers_or_gets() {
         peer.say(1, prefetch(count));
         peer.say(1, consume(tag));
         let request = peer.request();
-        let Request::Subscribe { sub, spec } = request else {
+        let Request::Sub(sub, SubRequest::Subscribe(spec)) = request else {
             panic!("{request:?}")
         };
         assert_eq!(spec.credit, Some(credit));
         let token = sub.token;
-        peer.event(Event::Subscribed { token, consumer: 1 });
+        peer.event(Event::Queue(token, QueueEvent::Subscribed(1)));
     }
     // The consumer is at its limit of one, but a get still succeeds.
     let get = basic::Get {
@@ -141,7 +142,10 @@ fn a_new_prefetch_does_not_affect_existing_consumers_or_gets() {
         no_ack: false,
     };
     peer.say(1, get);
-    assert!(matches!(peer.request(), Request::Get { .. }));
+    assert!(matches!(
+        peer.request(),
+        Request::Queue(_, QueueRequest::Get(_))
+    ));
 }
 
 #[test]
@@ -149,7 +153,7 @@ fn an_empty_consumer_tag_is_generated_by_the_server() {
     let mut peer = Peer::open();
     peer.say(1, consume(""));
     let request = peer.request();
-    let Request::Subscribe { sub, spec } = request else {
+    let Request::Sub(sub, SubRequest::Subscribe(spec)) = request else {
         panic!("{request:?}")
     };
     assert!(
@@ -157,17 +161,14 @@ fn an_empty_consumer_tag_is_generated_by_the_server() {
         "{}",
         spec.tag
     );
-    peer.event(Event::Subscribed {
-        token: sub.token,
-        consumer: 1,
-    });
+    peer.event(Event::Queue(sub.token, QueueEvent::Subscribed(1)));
     let consume_ok = basic::ConsumeOk {
         consumer_tag: short(&spec.tag),
     };
     assert_eq!(peer.lines(), [line(1, consume_ok)]);
     peer.say(1, consume(""));
     let request = peer.request();
-    let Request::Subscribe { spec: other, .. } = request else {
+    let Request::Sub(_, SubRequest::Subscribe(other)) = request else {
         panic!("{request:?}")
     };
     assert_ne!(spec.tag, other.tag);
@@ -218,13 +219,10 @@ fn consume_errors_have_their_reply_codes() {
         let mut peer = Peer::open();
         peer.say(1, consume("c"));
         let request = peer.request();
-        let Request::Subscribe { sub, .. } = request else {
+        let Request::Sub(sub, SubRequest::Subscribe(_)) = request else {
             panic!("{request:?}")
         };
-        peer.event(Event::SubscribeFailed {
-            token: sub.token,
-            error,
-        });
+        peer.event(Event::Queue(sub.token, QueueEvent::SubscribeFailed(error)));
         peer.expect_channel_close(1, code, &text, (60, 20));
         // The tag is free again.
         peer.consume_q();
@@ -243,9 +241,7 @@ fn cancel_keeps_unacked_messages_and_replies_after_deliveries() {
     peer.say(1, cancel);
     let requests = peer.requests();
     let [
-        Request::Unsubscribe {
-            held: Held::Keep, ..
-        },
+        Request::Sub(_, SubRequest::Unsubscribe(Held::Keep)),
         Request::Admin { reply, request },
     ] = &requests[..]
     else {
@@ -254,10 +250,7 @@ fn cancel_keeps_unacked_messages_and_replies_after_deliveries() {
     assert!(matches!(request, AdminRequest::DeclareQueue(it) if it.passive && it.name == "q"));
     let reply = reply.token;
     // An in-flight delivery is still sent.
-    peer.event(Event::Delivery {
-        token,
-        batch: deliveries(2, 1),
-    });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(deliveries(2, 1))));
     assert_eq!(peer.lines().len(), 3);
     let error = topology_error(TopologyCode::NotFound, "gone meanwhile");
     peer.admin(reply, AdminReply::QueueDeclared(error));
@@ -266,10 +259,7 @@ fn cancel_keeps_unacked_messages_and_replies_after_deliveries() {
     };
     assert_eq!(peer.lines(), [line(1, cancel_ok)]);
     // A delivery after `cancel-ok` is requeued.
-    peer.event(Event::Delivery {
-        token,
-        batch: deliveries(3, 1),
-    });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(deliveries(3, 1))));
     assert_eq!(peer.bytes(), b"");
     let (_, batch) = peer.settled();
     assert_eq!(batch.items[0].id, id(3));
@@ -312,10 +302,10 @@ fn cancelling_an_unknown_consumer_succeeds() {
 fn queue_deletion_sends_cancel_to_clients_that_support_it() {
     let mut peer = Peer::open();
     let token = peer.consume_q();
-    let gone = Event::SubscriptionEnded {
+    let gone = Event::Queue(
         token,
-        reason: SubscriptionEnd::QueueDeleted,
-    };
+        QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted),
+    );
     peer.event(gone);
     let cancel = basic::Cancel {
         consumer_tag: short("c"),
@@ -334,20 +324,22 @@ fn queue_deletion_sends_cancel_to_clients_that_support_it() {
     let mut peer = Peer::open_as(AmqpConfig::default(), &[], identity);
     peer.open_channel(1);
     let token = peer.consume_q();
-    peer.event(Event::SubscriptionEnded {
+    peer.event(Event::Queue(
         token,
-        reason: SubscriptionEnd::QueueDeleted,
-    });
+        QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted),
+    ));
     assert_eq!(peer.bytes(), b"");
 }
 
 #[test]
 fn an_ack_timeout_cancels_the_consumer_or_closes_the_channel() {
-    let late = |token| Event::SubscriptionEnded {
-        token,
-        reason: SubscriptionEnd::AckTimedOut {
-            timeout_ms: 1_800_000,
-        },
+    let late = |token| {
+        Event::Queue(
+            token,
+            QueueEvent::SubscriptionEnded(SubscriptionEnd::AckTimedOut {
+                timeout_ms: 1_800_000,
+            }),
+        )
     };
     let mut peer = Peer::open();
     let token = peer.consume_q();
@@ -369,7 +361,7 @@ fn an_ack_timeout_cancels_the_consumer_or_closes_the_channel() {
     assert_eq!(peer.bytes(), b"");
     // Another consumer may hold the message, so the ack must not reach the engine.
     let requests = peer.requests();
-    let settles = |it: &Request| matches!(it, Request::Settle { .. });
+    let settles = |it: &Request| matches!(it, Request::Queue(_, QueueRequest::Settle(_)));
     assert!(!requests.iter().any(settles), "{requests:?}");
     let identity = std::sync::Arc::new(Unrestricted::new("guest"));
     let mut peer = Peer::open_as(AmqpConfig::default(), &[], identity);
@@ -485,8 +477,8 @@ fn a_starting_consumer_is_dropped_when_its_channel_closes() {
     peer.send(&[lost, frame(1, consume("c"))].concat());
     let requests = peer.requests();
     let [
-        Request::Publish { reply, .. },
-        Request::Subscribe { sub, .. },
+        Request::Queue(reply, QueueRequest::Publish(_)),
+        Request::Sub(sub, SubRequest::Subscribe(_)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")
@@ -494,29 +486,17 @@ fn a_starting_consumer_is_dropped_when_its_channel_closes() {
     let missing =
         tanda_engine::PublishResult::Refused(tanda_engine::PublishError::ExchangeNotFound);
     let (reply, sub) = (reply.token, sub.token);
-    peer.event(Event::Published {
-        token: reply,
-        results: vec![missing],
-    });
+    peer.event(Event::Queue(reply, QueueEvent::Published(vec![missing])));
     assert_eq!(peer.lines().len(), 1);
     let request = peer.request();
     assert!(matches!(
         request,
-        Request::Unsubscribe {
-            held: Held::Requeue,
-            ..
-        }
+        Request::Sub(_, SubRequest::Unsubscribe(Held::Requeue))
     ));
     // The peer's `close-ok` waits for the engine's reply.
     peer.say(1, channel::CloseOk {});
-    peer.event(Event::Delivery {
-        token: sub,
-        batch: deliveries(1, 1),
-    });
-    peer.event(Event::Subscribed {
-        token: sub,
-        consumer: 1,
-    });
+    peer.event(Event::Queue(sub, QueueEvent::Delivery(deliveries(1, 1))));
+    peer.event(Event::Queue(sub, QueueEvent::Subscribed(1)));
     assert_eq!(peer.bytes(), b"");
     assert_eq!(peer.settled().1.items.len(), 1);
     peer.open_channel(1);

@@ -1,8 +1,8 @@
 //! Deliveries and `basic.get`.
 
 use tanda_engine::{
-    Event, Form, FrameLimit, GetError, Got, MessageId, Request, SettleBatch, SettleItem,
-    Settlement, Take,
+    ConnRequest, Event, Form, FrameLimit, GetError, Got, MessageId, QueueEvent, QueueRequest,
+    Request, SettleBatch, SettleItem, Settlement, SubRequest, Take,
 };
 use tanda_wire::amqp::{
     Properties, Property, PropertyValues, Table, TableWriter, Value, basic, channel,
@@ -43,7 +43,7 @@ fn deliveries_are_method_header_and_bodies() {
     ];
     let mut batch = deliveries_of(1, Form::Amqp, &contents);
     batch.items[1].deliveries = 2;
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     let expected = [
         deliver(1, false, "ex", "key"),
         "1 header 5 \\x10\\x00\\x02".to_owned(),
@@ -61,7 +61,7 @@ fn a_body_is_split_by_the_negotiated_frame_size() {
     let token = peer.consume_q();
     let body = vec![b'y'; 300_000];
     let batch = deliveries_of(1, Form::Amqp, &[envelope("", "q", &[0, 0], &body)]);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     let bytes = peer.bytes();
     let mut sizes = Vec::new();
     let mut rest = &bytes[..];
@@ -86,20 +86,20 @@ fn written_bytes_are_reported_and_undeliverable_messages_requeued() {
     let token = peer.consume_q();
     let batch = deliveries(1, 2);
     let weight = batch.budget_bytes();
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert!(peer.all_requests().is_empty());
     peer.bytes();
     assert_eq!(peer.session.next_deadline(), Some(peer.now.after_ms(20)));
     peer.pass_ms(20);
     let requests = peer.all_requests();
     assert!(
-        matches!(requests[..], [Request::Drained { bytes, .. }] if bytes == weight),
+        matches!(requests[..], [Request::Conn(_, ConnRequest::Drained(bytes))] if bytes == weight),
         "{requests:?}"
     );
-    peer.event(Event::Delivery {
-        token: token + 1,
-        batch: deliveries(8, 1),
-    });
+    peer.event(Event::Queue(
+        token + 1,
+        QueueEvent::Delivery(deliveries(8, 1)),
+    ));
     assert_eq!(peer.bytes(), b"");
     let (_, batch) = peer.settled();
     assert_eq!(batch.items[0].id, id(8));
@@ -114,14 +114,11 @@ fn get(no_ack: bool) -> basic::Get<'static> {
 
 fn got(peer: &mut Peer, result: Result<Got, GetError>) {
     let request = peer.request();
-    let Request::Get { reply, spec } = request else {
+    let Request::Queue(reply, QueueRequest::Get(spec)) = request else {
         panic!("{request:?}")
     };
     assert_eq!(spec.queue, "q");
-    peer.event(Event::Got {
-        token: reply.token,
-        result,
-    });
+    peer.event(Event::Queue(reply.token, QueueEvent::Got(result)));
 }
 
 #[test]
@@ -160,7 +157,7 @@ fn get_replies_with_get_ok_or_get_empty() {
     );
     let requests = peer.requests();
     assert!(
-        matches!(requests[..], [Request::Settle { .. }]),
+        matches!(requests[..], [Request::Queue(_, QueueRequest::Settle(_))]),
         "{requests:?}"
     );
     peer.say(1, get(true));
@@ -217,7 +214,7 @@ fn delivered(form: Form, content: Vec<u8>) -> (String, Vec<String>) {
     let mut peer = Peer::open();
     let token = peer.consume_q();
     let batch = deliveries_of(1, form, &[content]);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     let bytes = peer.bytes();
     let lines = super::shown(&bytes);
     let mut rest = &bytes[..];
@@ -316,7 +313,7 @@ fn a_message_with_oversized_headers_is_left_for_other_consumers() {
     let mut peer = Peer::open();
     let token = peer.consume_q();
     let batch = deliveries_of(1, Form::Fila, &[content]);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert_eq!(peer.lines(), [""; 0]);
     let (_, batch) = peer.settled();
     assert_eq!(oversized(&batch, FrameLimit::Amqp(131_072)), [id(1)]);
@@ -366,15 +363,15 @@ fn headers_over_a_clients_frame_max_are_not_delivered_to_it() {
     // The frame adds 8 bytes and the content header 12.
     let contents = [4076, 4077, 200].map(of_properties);
     let batch = deliveries_of(1, Form::Amqp, &contents);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     let lines = peer.lines();
     let methods: Vec<_> = lines.iter().step_by(3).map(String::as_str).collect();
     let expected = [deliver(1, false, "", "q"), deliver(2, false, "", "q")];
     assert_eq!(methods, expected);
     let requests = peer.requests();
     let [
-        Request::Settle { batch, .. },
-        Request::Grant { credit: 1, .. },
+        Request::Queue(_, QueueRequest::Settle(batch)),
+        Request::Sub(_, SubRequest::Grant(1)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")
@@ -390,7 +387,7 @@ fn headers_added_on_delivery_count_against_frame_max() {
     let mut batch = deliveries_of(1, Form::Amqp, &[of_properties(4076)]);
     batch.counts_returns = true;
     batch.items[0].deliveries = 2;
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert_eq!(peer.lines(), [""; 0]);
     let (_, batch) = peer.settled();
     assert_eq!(oversized(&batch, SMALLEST), [id(1)]);
@@ -405,7 +402,7 @@ fn get_skips_messages_over_frame_max() {
             no_ack,
         };
         peer.say(1, get);
-        let Request::Get { reply, .. } = peer.request() else {
+        let Request::Queue(reply, QueueRequest::Get(_)) = peer.request() else {
             panic!("no get");
         };
         let mut batch = deliveries_of(1, Form::Amqp, &[of_properties(4077)]);
@@ -415,10 +412,14 @@ fn get_skips_messages_over_frame_max() {
             remaining: 1,
         });
         let token = reply.token;
-        peer.event(Event::Got { token, result });
+        peer.event(Event::Queue(token, QueueEvent::Got(result)));
         assert_eq!(peer.lines(), [""; 0]);
         let requests = peer.requests();
-        let [Request::Settle { batch, .. }, Request::Get { reply, spec }] = &requests[..] else {
+        let [
+            Request::Queue(_, QueueRequest::Settle(batch)),
+            Request::Queue(reply, QueueRequest::Get(spec)),
+        ] = &requests[..]
+        else {
             panic!("{requests:?}")
         };
         assert_eq!(oversized(batch, SMALLEST), [id(1)]);
@@ -426,7 +427,7 @@ fn get_skips_messages_over_frame_max() {
         assert_eq!(spec.take == Take::NoAck, no_ack);
         let token = reply.token;
         let result = Ok(Got::default());
-        peer.event(Event::Got { token, result });
+        peer.event(Event::Queue(token, QueueEvent::Got(result)));
         assert_eq!(peer.lines().len(), 1);
     }
 }
@@ -445,10 +446,10 @@ fn the_session_settles_possibly_oversized_no_ack_deliveries() {
     for item in batch.items.iter_mut().take(2) {
         item.is_leased = true;
     }
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert_eq!(peer.lines().len(), 6);
     let requests = peer.requests();
-    let [Request::Settle { batch, .. }] = &requests[..] else {
+    let [Request::Queue(_, QueueRequest::Settle(batch))] = &requests[..] else {
         panic!("{requests:?}")
     };
     assert_eq!(oversized(batch, SMALLEST), [id(2)]);
@@ -480,7 +481,7 @@ fn a_requeued_message_carries_x_delivery_count() {
         for (item, deliveries) in batch.items.iter_mut().zip([1, 3, 2]) {
             item.deliveries = deliveries;
         }
-        peer.event(Event::Delivery { token, batch });
+        peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
         let lines = peer.lines();
         let headers: Vec<&str> = lines
             .iter()

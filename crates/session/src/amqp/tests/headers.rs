@@ -161,7 +161,10 @@ fn cc_and_bcc_add_routing_keys_and_bcc_is_stripped() {
     let (token, batch) = peer.published();
     assert_eq!(keys(&batch, &batch.items[1]), ["c"]);
     let results = vec![tanda_engine::PublishResult::Unroutable; 2];
-    peer.event(tanda_engine::Event::Published { token, results });
+    peer.event(tanda_engine::Event::Queue(
+        token,
+        tanda_engine::QueueEvent::Published(results),
+    ));
     let lines = peer.lines();
     assert_eq!(
         lines

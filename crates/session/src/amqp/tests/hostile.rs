@@ -2,7 +2,7 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, DeclaredQueue, Event, Form, Got, PublishError, PublishResult,
-    Request, SubscribeError, SubscriptionEnd, TopologyCode,
+    QueueEvent, QueueRequest, Request, SubRequest, SubscribeError, SubscriptionEnd, TopologyCode,
 };
 use tanda_wire::amqp::{
     MethodId, PropertyValues, Table, TableWriter, Value, basic, channel, confirm, connection,
@@ -191,53 +191,39 @@ fn plain_reply(request: &AdminRequest) -> AdminReply {
 /// The immediate reply of an engine on which everything succeeds.
 fn plain_answer(request: &Request) -> Vec<Event> {
     match request {
-        Request::Publish { reply, batch } => vec![Event::Published {
-            token: reply.token,
-            results: vec![PublishResult::Unroutable; batch.items.len()],
-        }],
-        Request::Settle { reply, .. } => vec![Event::Settled {
-            token: reply.token,
-            results: Vec::new(),
-        }],
-        Request::Subscribe { sub, .. } => vec![
-            Event::Subscribed {
-                token: sub.token,
-                consumer: 1,
-            },
-            Event::Delivery {
-                token: sub.token,
-                batch: deliveries(1, 2),
-            },
+        Request::Queue(reply, QueueRequest::Publish(batch)) => vec![Event::Queue(
+            reply.token,
+            QueueEvent::Published(vec![PublishResult::Unroutable; batch.items.len()]),
+        )],
+        Request::Queue(reply, QueueRequest::Settle(_)) => {
+            vec![Event::Queue(reply.token, QueueEvent::Settled(Vec::new()))]
+        }
+        Request::Sub(sub, SubRequest::Subscribe(_)) => vec![
+            Event::Queue(sub.token, QueueEvent::Subscribed(1)),
+            Event::Queue(sub.token, QueueEvent::Delivery(deliveries(1, 2))),
         ],
         Request::Admin { reply, request } => vec![Event::Admin {
             token: reply.token,
             reply: Box::new(plain_reply(request)),
         }],
-        Request::Get { reply, .. } => vec![Event::Got {
-            token: reply.token,
-            result: Ok(Got {
+        Request::Queue(reply, QueueRequest::Get(_)) => vec![Event::Queue(
+            reply.token,
+            QueueEvent::Got(Ok(Got {
                 batch: Some(deliveries(5, 1)),
                 remaining: 1,
-            }),
-        }],
-        Request::Transaction { reply, publish, .. } => vec![Event::Committed {
-            token: reply.token,
-            published: vec![PublishResult::Stored(id(1)); publish.items.len()],
-            settled: Vec::new(),
-        }],
-        Request::Connect { .. }
-        | Request::Disconnect { .. }
-        | Request::Drained { .. }
-        | Request::Grant { .. }
-        | Request::Unsubscribe { .. }
-        | Request::Pool { .. }
-        | Request::Keys { .. }
-        | Request::CancelWait { .. }
-        | Request::KeysUndelivered { .. }
-        | Request::GotUndelivered { .. }
-        | Request::Watch { .. }
-        | Request::Unwatch { .. }
-        | Request::WatchDrained { .. }
+            })),
+        )],
+        Request::Queue(reply, QueueRequest::Transaction(publish, _)) => vec![Event::Queue(
+            reply.token,
+            QueueEvent::Committed(
+                vec![PublishResult::Stored(id(1)); publish.items.len()],
+                Vec::new(),
+            ),
+        )],
+        Request::Conn(..)
+        | Request::Sub(_, SubRequest::Grant(_) | SubRequest::Unsubscribe(_))
+        | Request::Kv(..)
+        | Request::Watch(..)
         | Request::ScriptDone { .. } => Vec::new(),
     }
 }
@@ -316,52 +302,39 @@ fn any_event(random: &mut Random, token: u32) -> Event {
         reply: Box::new(reply),
     };
     match random.below(14) {
-        0 => Event::Published {
+        0 => Event::Queue(token, QueueEvent::Published(any_results(random))),
+        1 => Event::Queue(token, QueueEvent::Settled(vec![])),
+        2 => Event::Queue(token, QueueEvent::Subscribed(1)),
+        3 => Event::Queue(
             token,
-            results: any_results(random),
-        },
-        1 => Event::Settled {
-            token,
-            results: vec![],
-        },
-        2 => Event::Subscribed { token, consumer: 1 },
-        3 => Event::SubscribeFailed {
-            token,
-            error: SubscribeError::QueueNotFound,
-        },
-        4 => Event::Delivery {
-            token,
-            batch: deliveries(1, 3),
-        },
+            QueueEvent::SubscribeFailed(SubscribeError::QueueNotFound),
+        ),
+        4 => Event::Queue(token, QueueEvent::Delivery(deliveries(1, 3))),
         5 => {
             let len = random.below(40);
             let content = random.bytes(len);
             let form = [Form::Fila, Form::Amqp, Form::Fire][random.below(3)];
-            Event::Delivery {
+            Event::Queue(
                 token,
-                batch: deliveries_of(1, form, &[content]),
-            }
+                QueueEvent::Delivery(deliveries_of(1, form, &[content])),
+            )
         }
-        6 => Event::SubscriptionEnded {
+        6 => Event::Queue(
             token,
-            reason: SubscriptionEnd::QueueDeleted,
-        },
-        7 => Event::SubscriptionEnded {
+            QueueEvent::SubscriptionEnded(SubscriptionEnd::QueueDeleted),
+        ),
+        7 => Event::Queue(
             token,
-            reason: SubscriptionEnd::AckTimedOut { timeout_ms: 5 },
-        },
-        8 => Event::Committed {
+            QueueEvent::SubscriptionEnded(SubscriptionEnd::AckTimedOut { timeout_ms: 5 }),
+        ),
+        8 => Event::Queue(token, QueueEvent::Committed(any_results(random), vec![])),
+        9 => Event::Queue(
             token,
-            published: any_results(random),
-            settled: vec![],
-        },
-        9 => Event::Got {
-            token,
-            result: Ok(Got {
+            QueueEvent::Got(Ok(Got {
                 batch: Some(deliveries(1, 1)),
                 remaining: 1,
-            }),
-        },
+            })),
+        ),
         10 => reply(AdminReply::Vhost(Ok(VHOST))),
         11 => reply(AdminReply::QueueDeclared(error())),
         12 => reply(AdminReply::Bound(Ok(()))),
@@ -385,26 +358,11 @@ const LIMITS: fn() -> AmqpConfig = || AmqpConfig {
 
 fn token_of(request: &Request) -> Option<u32> {
     match request {
-        Request::Publish { reply, .. }
-        | Request::Settle { reply, .. }
-        | Request::Get { reply, .. }
-        | Request::Transaction { reply, .. }
-        | Request::Admin { reply, .. } => Some(reply.token),
-        Request::Subscribe { sub, .. }
-        | Request::Grant { sub, .. }
-        | Request::Unsubscribe { sub, .. } => Some(sub.token),
-        Request::Connect { .. }
-        | Request::Disconnect { .. }
-        | Request::Drained { .. }
-        | Request::Pool { .. }
-        | Request::Keys { .. }
-        | Request::CancelWait { .. }
-        | Request::KeysUndelivered { .. }
-        | Request::GotUndelivered { .. }
-        | Request::Watch { .. }
-        | Request::Unwatch { .. }
-        | Request::WatchDrained { .. }
-        | Request::ScriptDone { .. } => None,
+        Request::Queue(reply, _) | Request::Admin { reply, .. } => Some(reply.token),
+        Request::Sub(sub, _) => Some(sub.token),
+        Request::Conn(..) | Request::Kv(..) | Request::Watch(..) | Request::ScriptDone { .. } => {
+            None
+        }
     }
 }
 

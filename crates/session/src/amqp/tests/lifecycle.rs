@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{AdminReply, AdminRequest, Event, Request};
+use tanda_engine::{
+    AdminReply, AdminRequest, ConnRequest, Event, QueueEvent, QueueRequest, Request,
+};
 use tanda_wire::amqp::{LongStr, basic, channel, connection, queue};
 
 use super::{Peer, connection_close, declared, frame, line, plain, raw_frame, short};
@@ -39,7 +41,10 @@ fn heartbeats_are_sent_and_missed_ones_close_the_connection() {
     assert!(peer.session.is_closing());
     assert_eq!(peer.bytes(), b"");
     peer.session.close();
-    assert!(matches!(peer.requests()[..], [Request::Disconnect { .. }]));
+    assert!(matches!(
+        peer.requests()[..],
+        [Request::Conn(_, ConnRequest::Disconnect)]
+    ));
 }
 
 #[test]
@@ -81,7 +86,11 @@ fn close_ok_waits_until_exclusive_queues_are_deleted() {
     peer.bytes();
     peer.send(&[plain(1, "q", b"last"), frame(0, close())].concat());
     let requests = peer.requests();
-    let [Request::Publish { .. }, Request::Admin { reply, request }] = &requests[..] else {
+    let [
+        Request::Queue(_, QueueRequest::Publish(_)),
+        Request::Admin { reply, request },
+    ] = &requests[..]
+    else {
         panic!("{requests:?}")
     };
     assert!(matches!(request, AdminRequest::RemoveOwnQueues));
@@ -92,7 +101,10 @@ fn close_ok_waits_until_exclusive_queues_are_deleted() {
     assert_eq!(peer.lines(), [line(0, connection::CloseOk {})]);
     assert!(peer.session.is_closing());
     peer.session.close();
-    assert!(matches!(peer.requests()[..], [Request::Disconnect { .. }]));
+    assert!(matches!(
+        peer.requests()[..],
+        [Request::Conn(_, ConnRequest::Disconnect)]
+    ));
 }
 
 #[test]
@@ -276,14 +288,17 @@ fn a_closed_session_produces_no_output() {
     peer.session.close();
     peer.say(1, channel::Close::default());
     assert!(peer.input.is_empty());
-    peer.event(Event::Delivery {
+    peer.event(Event::Queue(
         token,
-        batch: super::deliveries(1, 1),
-    });
+        QueueEvent::Delivery(super::deliveries(1, 1)),
+    ));
     peer.session.begin_shutdown(peer.now);
     peer.session.on_written(10);
     peer.pass_ms(100_000);
     assert_eq!(peer.bytes(), b"");
-    assert!(matches!(peer.requests()[..], [Request::Disconnect { .. }]));
+    assert!(matches!(
+        peer.requests()[..],
+        [Request::Conn(_, ConnRequest::Disconnect)]
+    ));
     assert!(!peer.session.wants_read());
 }

@@ -21,9 +21,9 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, DeclaredQueue, DeliveryBatch, DeliveryItem, Event, Form,
-    MessageId, Millis, PublishBatch, PublishResult, QueueId, Request, SettleBatch, TopologyCode,
-    TopologyError, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, DeclaredQueue, DeliveryBatch, DeliveryItem,
+    Event, Form, MessageId, Millis, PublishBatch, PublishResult, QueueEvent, QueueId, QueueRequest,
+    Request, SettleBatch, SubRequest, TopologyCode, TopologyError, VhostId,
 };
 use tanda_wire::amqp::{
     FrameType, LongStr, Method, Properties, PropertyValues, ShortStr, Split, Table, TableWriter,
@@ -239,7 +239,7 @@ impl Peer {
         self.send(&frame(0, open));
         let requests = self.requests();
         let [
-            Request::Connect { conn: CONN, .. },
+            Request::Conn(CONN, ConnRequest::Connect(_)),
             Request::Admin { reply, .. },
         ] = &requests[..]
         else {
@@ -297,7 +297,7 @@ impl Peer {
     /// All requests except drain reports.
     fn requests(&mut self) -> Vec<Request> {
         let mut requests = self.all_requests();
-        requests.retain(|request| !matches!(request, Request::Drained { .. }));
+        requests.retain(|request| !matches!(request, Request::Conn(_, ConnRequest::Drained(_))));
         requests
     }
 
@@ -323,7 +323,7 @@ impl Peer {
     /// Takes the only request, which must be a publish.
     fn published(&mut self) -> (u32, PublishBatch) {
         let request = self.request();
-        let Request::Publish { reply, batch } = request else {
+        let Request::Queue(reply, QueueRequest::Publish(batch)) = request else {
             panic!("{request:?}")
         };
         (reply.token, batch)
@@ -333,8 +333,8 @@ impl Peer {
     fn settled(&mut self) -> (u32, SettleBatch) {
         let mut requests = self.requests();
         // Ignore the accompanying credit grants.
-        requests.retain(|request| !matches!(request, Request::Grant { .. }));
-        let [Request::Settle { reply, batch }] = &requests[..] else {
+        requests.retain(|request| !matches!(request, Request::Sub(_, SubRequest::Grant(_))));
+        let [Request::Queue(reply, QueueRequest::Settle(batch))] = &requests[..] else {
             panic!("{requests:?}")
         };
         (reply.token, batch.clone())
@@ -380,11 +380,11 @@ impl Peer {
     fn consume(&mut self, number: u16, consume: basic::Consume<'_>) -> u32 {
         self.say(number, consume);
         let request = self.request();
-        let Request::Subscribe { sub, .. } = request else {
+        let Request::Sub(sub, SubRequest::Subscribe(_)) = request else {
             panic!("{request:?}")
         };
         let token = sub.token;
-        self.event(Event::Subscribed { token, consumer: 5 });
+        self.event(Event::Queue(token, QueueEvent::Subscribed(5)));
         let consume_ok = basic::ConsumeOk {
             consumer_tag: consume.consumer_tag,
         };
@@ -405,7 +405,7 @@ impl Peer {
     /// Delivers messages with ids from 1 and discards the output.
     fn deliver(&mut self, token: u32, count: u64) {
         let batch = deliveries(1, count);
-        self.event(Event::Delivery { token, batch });
+        self.event(Event::Queue(token, QueueEvent::Delivery(batch)));
         self.bytes();
     }
 
@@ -471,10 +471,10 @@ fn deliveries(first: u64, count: u64) -> DeliveryBatch {
 }
 
 fn stored(token: u32, count: usize) -> Event {
-    Event::Published {
+    Event::Queue(
         token,
-        results: vec![PublishResult::Stored(id(1)); count],
-    }
+        QueueEvent::Published(vec![PublishResult::Stored(id(1)); count]),
+    )
 }
 
 fn declared(name: &str, messages: u64, consumers: u32) -> AdminReply {

@@ -1,6 +1,6 @@
 //! Assembly of publish frames into batches.
 
-use tanda_engine::{Form, PublishTarget, Request};
+use tanda_engine::{Form, PublishTarget, QueueRequest, Request};
 use tanda_wire::amqp::{PropertyValues, basic, channel, encode};
 
 use super::{AmqpConfig, Peer, envelope, frame, message, plain, raw_frame, short};
@@ -111,7 +111,7 @@ fn a_body_comes_in_any_number_of_frames_and_reads() {
         for part in whole.chunks(size) {
             peer.send(part);
             for request in peer.requests() {
-                let Request::Publish { batch, .. } = request else {
+                let Request::Queue(_, QueueRequest::Publish(batch)) = request else {
                     panic!("{request:?}")
                 };
                 all.extend(bodies(&batch));
@@ -168,7 +168,7 @@ fn channels_may_interleave_frames_anywhere() {
             peer.send(&all);
             let mut found = Vec::new();
             for request in peer.requests() {
-                let Request::Publish { batch, .. } = request else {
+                let Request::Queue(_, QueueRequest::Publish(batch)) = request else {
                     panic!("{request:?}")
                 };
                 found.extend(bodies(&batch));
@@ -255,7 +255,7 @@ fn a_large_read_is_sent_in_pieces() {
     let requests = peer.requests();
     assert!(requests.len() > 2, "{}", requests.len());
     let counts = requests.iter().map(|request| {
-        let Request::Publish { batch, .. } = request else {
+        let Request::Queue(_, QueueRequest::Publish(batch)) = request else {
             panic!("{request:?}")
         };
         assert!(batch.data.len() < 300_000);
@@ -280,7 +280,7 @@ fn input_pauses_while_many_publishes_are_in_flight() {
     assert_eq!(requests.len(), 2);
     peer.send(&plain(1, "q", b"later"));
     assert!(peer.requests().is_empty());
-    let Request::Publish { reply, .. } = &requests[0] else {
+    let Request::Queue(reply, QueueRequest::Publish(_)) = &requests[0] else {
         panic!("{requests:?}")
     };
     peer.event(super::stored(reply.token, 1));

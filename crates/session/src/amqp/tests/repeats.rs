@@ -1,7 +1,7 @@
 //! The fast path for repeated publishes must match the regular path, which feeding one frame at a
 //! time forces.
 
-use tanda_engine::{PublishItem, Request, Span};
+use tanda_engine::{PublishItem, QueueRequest, Request, Span};
 use tanda_wire::amqp::{
     LongStr, PropertyValues, Split, Table, TableWriter, Value, basic, split_frame,
 };
@@ -21,7 +21,7 @@ struct Outcome {
 
 fn drain(peer: &mut Peer, outcome: &mut Outcome) {
     for request in peer.requests() {
-        let Request::Publish { reply, batch } = request else {
+        let Request::Queue(reply, QueueRequest::Publish(batch)) = request else {
             panic!("{request:?}")
         };
         for item in &batch.items {

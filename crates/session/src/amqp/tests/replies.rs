@@ -1,6 +1,8 @@
 //! Direct reply-to.
 
-use tanda_engine::{AdminReply, AdminRequest, Event, LeaseMode, Request, TopologyCode};
+use tanda_engine::{
+    AdminReply, AdminRequest, Event, LeaseMode, QueueEvent, Request, SubRequest, TopologyCode,
+};
 use tanda_wire::amqp::{Properties, PropertyValues, basic, channel, queue};
 
 use super::{Peer, declared, line, message, short, topology_error};
@@ -33,17 +35,14 @@ fn consuming() -> (Peer, String, u32) {
     );
     peer.admin(token, declared(&address, 0, 0));
     let request = peer.request();
-    let Request::Subscribe { sub, spec } = request else {
+    let Request::Sub(sub, SubRequest::Subscribe(spec)) = request else {
         panic!("{request:?}")
     };
     assert_eq!(
         (spec.queue.as_str(), spec.lease),
         (address.as_str(), LeaseMode::NoAck)
     );
-    peer.event(Event::Subscribed {
-        token: sub.token,
-        consumer: 1,
-    });
+    peer.event(Event::Queue(sub.token, QueueEvent::Subscribed(1)));
     assert_eq!(
         peer.lines(),
         [line(
@@ -75,7 +74,7 @@ fn direct_replies_use_a_per_channel_queue() {
     assert_eq!(sent.reply_to().unwrap().to_str().unwrap(), address);
     let reply = super::envelope("", &address, &[0, 0], b"answer");
     let batch = super::deliveries_of(1, tanda_engine::Form::Amqp, &[reply]);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     let deliver = basic::Deliver {
         consumer_tag: short("r"),
         delivery_tag: 1,
@@ -110,7 +109,11 @@ fn direct_reply_to_requires_a_single_no_ack_consumer() {
     peer.expect_channel_close(1, 406, text, (60, 20));
     // The reply queue is deleted with the channel.
     let requests = peer.requests();
-    let [Request::Unsubscribe { .. }, Request::Admin { request, .. }] = &requests[..] else {
+    let [
+        Request::Sub(_, SubRequest::Unsubscribe(_)),
+        Request::Admin { request, .. },
+    ] = &requests[..]
+    else {
         panic!("{requests:?}")
     };
     assert!(matches!(request, AdminRequest::RemoveQueue { name, .. } if *name == address));
@@ -187,7 +190,11 @@ fn the_reply_queue_is_deleted_with_its_consumer() {
         },
     );
     let requests = peer.requests();
-    let [Request::Unsubscribe { .. }, Request::Admin { reply, .. }] = &requests[..] else {
+    let [
+        Request::Sub(_, SubRequest::Unsubscribe(_)),
+        Request::Admin { reply, .. },
+    ] = &requests[..]
+    else {
         panic!("{requests:?}")
     };
     let token = reply.token;

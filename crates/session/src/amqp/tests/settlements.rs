@@ -1,6 +1,9 @@
 //! Acknowledgements: tag ranges and the resulting engine requests.
 
-use tanda_engine::{Event, Got, PoolChange, QueueId, Request, SettleQueue, Settlement};
+use tanda_engine::{
+    ConnRequest, Event, Got, PoolChange, QueueEvent, QueueId, QueueRequest, Request, SettleQueue,
+    Settlement, SubRequest,
+};
 use tanda_wire::amqp::basic;
 
 use super::{Peer, frame, id, line, short};
@@ -41,8 +44,8 @@ fn acks_of_one_read_are_one_request_and_restore_credit() {
     peer.send(&acks.concat());
     let requests = peer.requests();
     let [
-        Request::Settle { batch, .. },
-        Request::Grant { credit: 4, .. },
+        Request::Queue(_, QueueRequest::Settle(batch)),
+        Request::Sub(_, SubRequest::Grant(4)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")
@@ -156,7 +159,7 @@ fn recover_requeues_messages_from_get() {
     };
     peer.say(1, get);
     let request = peer.request();
-    let Request::Get { reply, .. } = request else {
+    let Request::Queue(reply, QueueRequest::Get(_)) = request else {
         panic!("{request:?}")
     };
     let got = Got {
@@ -164,10 +167,7 @@ fn recover_requeues_messages_from_get() {
         remaining: 0,
     };
     let token = reply.token;
-    peer.event(Event::Got {
-        token,
-        result: Ok(got),
-    });
+    peer.event(Event::Queue(token, QueueEvent::Got(Ok(got))));
     peer.bytes();
     peer.say(1, basic::Recover { requeue: true });
     assert_eq!(peer.lines(), [line(1, basic::RecoverOk {})]);
@@ -189,10 +189,7 @@ fn acks_restore_the_shared_channel_prefetch() {
     peer.say(1, qos);
     assert_eq!(peer.lines(), [line(1, basic::QosOk {})]);
     let request = peer.request();
-    let Request::Pool {
-        pool: 1, change, ..
-    } = request
-    else {
+    let Request::Conn(_, ConnRequest::Pool(1, change)) = request else {
         panic!("{request:?}")
     };
     // Three messages are already unacked.
@@ -201,8 +198,8 @@ fn acks_restore_the_shared_channel_prefetch() {
     let requests = peer.requests();
     let [
         _,
-        Request::Grant { credit: 2, .. },
-        Request::Pool { change, .. },
+        Request::Sub(_, SubRequest::Grant(2)),
+        Request::Conn(_, ConnRequest::Pool(_, change)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")
@@ -214,7 +211,7 @@ fn acks_restore_the_shared_channel_prefetch() {
     };
     peer.say(1, none);
     let request = peer.request();
-    let Request::Pool { change, .. } = request else {
+    let Request::Conn(_, ConnRequest::Pool(_, change)) = request else {
         panic!("{request:?}")
     };
     assert_eq!(change, PoolChange::Unlimited);
@@ -234,9 +231,9 @@ fn publishes_of_a_read_reach_the_engine_before_its_acks() {
     assert!(matches!(
         requests[..],
         [
-            Request::Publish { .. },
-            Request::Settle { .. },
-            Request::Grant { .. }
+            Request::Queue(_, QueueRequest::Publish(_)),
+            Request::Queue(_, QueueRequest::Settle(_)),
+            Request::Sub(_, SubRequest::Grant(_))
         ]
     ));
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tanda_engine::{
     AdminReply, AdminRequest, BindingSpec, DeclareQueue, Destination, Event, ExchangeSpec, Got,
-    Request, TopologyCode,
+    QueueEvent, QueueRequest, Request, SubRequest, TopologyCode,
 };
 use tanda_wire::amqp::{Method, Table, Value, basic, channel, exchange, queue};
 
@@ -339,20 +339,20 @@ fn every_queue_method_accepts_an_empty_name() {
     peer.bytes();
     peer.say(1, basic::Consume::default());
     let request = peer.request();
-    let Request::Subscribe { sub, spec } = request else {
+    let Request::Sub(sub, SubRequest::Subscribe(spec)) = request else {
         panic!("{request:?}")
     };
     assert_eq!(spec.queue, "amq.gen-1");
     let token = sub.token;
-    peer.event(Event::Subscribed { token, consumer: 1 });
+    peer.event(Event::Queue(token, QueueEvent::Subscribed(1)));
     peer.say(1, basic::Get::default());
     let request = peer.request();
-    let Request::Get { reply, spec } = request else {
+    let Request::Queue(reply, QueueRequest::Get(spec)) = request else {
         panic!("{request:?}")
     };
     assert_eq!(spec.queue, "amq.gen-1");
     let (token, result) = (reply.token, Ok(Got::default()));
-    peer.event(Event::Got { token, result });
+    peer.event(Event::Queue(token, QueueEvent::Got(result)));
     peer.say(1, queue::Delete::default());
     let (_, request) = peer.asked();
     assert!(matches!(request, AdminRequest::RemoveQueue { name, .. } if name == "amq.gen-1"));

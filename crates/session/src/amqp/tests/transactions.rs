@@ -1,8 +1,8 @@
 //! AMQP transactions.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Event, Millis, PublishError, PublishResult, Request, Settlement,
-    TopologyCode,
+    AdminReply, AdminRequest, Event, Millis, PublishError, PublishResult, QueueEvent, QueueRequest,
+    Request, Settlement, SubRequest, TopologyCode,
 };
 use tanda_wire::amqp::{PropertyValues, basic, channel, confirm, tx};
 
@@ -64,12 +64,7 @@ fn publishes_and_acks_wait_for_the_commit() {
     assert!(peer.requests().is_empty());
     peer.say(1, tx::Commit {});
     let request = peer.request();
-    let Request::Transaction {
-        reply,
-        publish,
-        settle,
-    } = request
-    else {
+    let Request::Queue(reply, QueueRequest::Transaction(publish, settle)) = request else {
         panic!("{request:?}")
     };
     assert_eq!(publish.items.len(), 2);
@@ -87,15 +82,17 @@ fn publishes_and_acks_wait_for_the_commit() {
         ]
     );
     assert!(!peer.session.wants_input() || peer.bytes().is_empty());
-    peer.event(Event::Committed {
-        token: reply.token,
-        published: vec![PublishResult::Stored(id(9)); 2],
-        settled: vec![Ok(Millis(0)); 2],
-    });
+    peer.event(Event::Queue(
+        reply.token,
+        QueueEvent::Committed(
+            vec![PublishResult::Stored(id(9)); 2],
+            vec![Ok(Millis(0)); 2],
+        ),
+    ));
     assert_eq!(peer.lines(), [line(1, tx::CommitOk {})]);
     let request = peer.request();
     assert!(
-        matches!(request, Request::Grant { credit: 2, .. }),
+        matches!(request, Request::Sub(_, SubRequest::Grant(2))),
         "{request:?}"
     );
     // The next transaction is empty.
@@ -117,10 +114,7 @@ fn a_rollback_discards_publishes_and_acks_without_requeueing() {
     assert_eq!(peer.bytes(), b"");
     peer.say(1, tx::Commit {});
     let request = peer.request();
-    let Request::Transaction {
-        publish, settle, ..
-    } = request
-    else {
+    let Request::Queue(_, QueueRequest::Transaction(publish, settle)) = request else {
         panic!("{request:?}")
     };
     assert_eq!((publish.items.len(), settle.items.len()), (0, 2));
@@ -136,15 +130,14 @@ fn returns_precede_commit_ok() {
     peer.send(&message(1, publish, &PropertyValues::default(), b"x"));
     peer.say(1, tx::Commit {});
     let request = peer.request();
-    let Request::Transaction { reply, .. } = request else {
+    let Request::Queue(reply, QueueRequest::Transaction(..)) = request else {
         panic!("{request:?}")
     };
     let published = vec![PublishResult::Unroutable];
-    peer.event(Event::Committed {
-        token: reply.token,
-        published,
-        settled: vec![],
-    });
+    peer.event(Event::Queue(
+        reply.token,
+        QueueEvent::Committed(published, vec![]),
+    ));
     let lines = peer.lines();
     assert_eq!(lines.len(), 4, "{lines:?}");
     assert!(lines[0].contains("NO_ROUTE"));
@@ -164,7 +157,7 @@ fn a_transaction_returns_exactly_its_unroutable_messages() {
     }
     peer.say(1, tx::Commit {});
     let request = peer.request();
-    let Request::Transaction { reply, .. } = request else {
+    let Request::Queue(reply, QueueRequest::Transaction(..)) = request else {
         panic!("{request:?}")
     };
     let published = vec![
@@ -172,11 +165,10 @@ fn a_transaction_returns_exactly_its_unroutable_messages() {
         PublishResult::Stored(id(2)),
         PublishResult::Unroutable,
     ];
-    peer.event(Event::Committed {
-        token: reply.token,
-        published,
-        settled: vec![],
-    });
+    peer.event(Event::Queue(
+        reply.token,
+        QueueEvent::Committed(published, vec![]),
+    ));
     let lines = peer.lines();
     assert_eq!(lines.len(), 4, "{lines:?}");
     assert!(lines[0].contains("NO_ROUTE") && lines[2].contains("told"));
@@ -220,19 +212,21 @@ fn a_failed_commit_closes_the_channel_and_requeues() {
     peer.send(&[plain(1, "q", b"a"), ack(1)].concat());
     peer.say(1, tx::Commit {});
     let request = peer.request();
-    let Request::Transaction { reply, .. } = request else {
+    let Request::Queue(reply, QueueRequest::Transaction(..)) = request else {
         panic!("{request:?}")
     };
-    peer.event(Event::Committed {
-        token: reply.token,
-        published: vec![PublishResult::Refused(PublishError::QueueFull)],
-        settled: vec![],
-    });
+    peer.event(Event::Queue(
+        reply.token,
+        QueueEvent::Committed(
+            vec![PublishResult::Refused(PublishError::QueueFull)],
+            vec![],
+        ),
+    ));
     let text = "PRECONDITION_FAILED - partial tx completion: QueueFull";
     assert_eq!(peer.lines(), [channel_close(1, 406, text, (90, 20))]);
     let request = peer.request();
     assert!(
-        matches!(request, Request::Unsubscribe { .. }),
+        matches!(request, Request::Sub(_, SubRequest::Unsubscribe(_))),
         "{request:?}"
     );
 }
@@ -247,7 +241,7 @@ fn closing_a_channel_requeues_uncommitted_settlements() {
     // Unsubscribing requeues both, so no other request is needed.
     let request = peer.request();
     assert!(
-        matches!(request, Request::Unsubscribe { .. }),
+        matches!(request, Request::Sub(_, SubRequest::Unsubscribe(_))),
         "{request:?}"
     );
     peer.bytes();

@@ -8,7 +8,8 @@
 use std::sync::Arc;
 
 use tanda_engine::{
-    AdminReply, ApiKeyId, ApiKeyTable, CredentialError, Event, Permission, Request,
+    AdminReply, ApiKeyId, ApiKeyTable, ConnRequest, CredentialError, Event, Permission, QueueEvent,
+    Request, SubRequest,
 };
 use tanda_wire::fila::consume::{Consume, ConsumeOk};
 use tanda_wire::fila::control::{Disconnect, Handshake, HandshakeOk, Ping, Pong};
@@ -45,7 +46,10 @@ pub(super) fn open_as(name: &str, table: &Arc<ApiKeyTable>) -> Peer {
     peer.session.on_keys(peer.now, table);
     peer.send(&handshake_with(Some(name)));
     let _: HandshakeOk = peer.frame().decode();
-    assert!(matches!(peer.request(), Request::Connect { .. }));
+    assert!(matches!(
+        peer.request(),
+        Request::Conn(_, ConnRequest::Connect(_))
+    ));
     peer
 }
 
@@ -199,7 +203,10 @@ fn a_key_expires_while_it_is_in_use() {
     peer.pass_ms(1);
     let text = peer.refusal(7, ErrorCode::Unauthorized);
     assert!(text.contains("expired"), "{text}");
-    assert!(matches!(peer.request(), Request::Unsubscribe { .. }));
+    assert!(matches!(
+        peer.request(),
+        Request::Sub(_, SubRequest::Unsubscribe(_))
+    ));
     peer.pass_ms(2_000);
     peer.refusal(0, ErrorCode::Unauthorized);
     assert!(peer.session.is_closing());
@@ -230,7 +237,7 @@ fn new_permissions_are_in_force_at_once() {
     };
     let q = peer.subscribe(7);
     peer.call(8, &consume("r"));
-    let Request::Subscribe { sub: r, .. } = peer.request() else {
+    let Request::Sub(r, SubRequest::Subscribe(_)) = peer.request() else {
         panic!("no Subscribe")
     };
     // Another key's permissions do not matter.
@@ -245,16 +252,18 @@ fn new_permissions_are_in_force_at_once() {
     peer.session.on_keys(peer.now, &keys.table());
     let text = peer.refusal(7, ErrorCode::Forbidden);
     assert!(text.contains("\"q\""), "{text}");
-    assert!(matches!(peer.request(), Request::Unsubscribe { sub, .. } if sub.token == q));
-    peer.event(Event::Subscribed {
-        token: r.token,
-        consumer: 1,
-    });
+    assert!(
+        matches!(peer.request(), Request::Sub(sub, SubRequest::Unsubscribe(_)) if sub.token == q)
+    );
+    peer.event(Event::Queue(r.token, QueueEvent::Subscribed(1)));
     let _: ConsumeOk<'_> = peer.frame().decode();
     peer.call(9, &consume("q"));
     peer.refusal(9, ErrorCode::Forbidden);
     peer.call(9, &consume("s"));
-    assert!(matches!(peer.request(), Request::Subscribe { .. }));
+    assert!(matches!(
+        peer.request(),
+        Request::Sub(_, SubRequest::Subscribe(_))
+    ));
 
     // A pending subscription ends too, with the error as its reply.
     keys.set_acl(&id, &[]);
@@ -262,10 +271,10 @@ fn new_permissions_are_in_force_at_once() {
     peer.refusal(8, ErrorCode::Forbidden);
     let ends = peer.requests();
     assert_eq!(ends.len(), 2);
-    peer.event(Event::Subscribed {
-        token: super::token(&ends[1]),
-        consumer: 2,
-    });
+    peer.event(Event::Queue(
+        super::token(&ends[1]),
+        QueueEvent::Subscribed(2),
+    ));
     peer.refusal(9, ErrorCode::Forbidden);
     assert!(!peer.session.is_closing(), "the key is still good");
 }
@@ -274,10 +283,8 @@ fn new_permissions_are_in_force_at_once() {
 fn only_completely_unwritten_deliveries_are_withdrawn() {
     let (mut keys, _) = worker();
     let table = keys.table();
-    let delivery = |token, payload: &[u8]| Event::Delivery {
-        token,
-        batch: deliveries(&[payload]),
-    };
+    let delivery =
+        |token, payload: &[u8]| Event::Queue(token, QueueEvent::Delivery(deliveries(&[payload])));
     let gone = Keys::new().table();
     // Bytes of the first delivery already written.
     for (written, kept) in [(0, false), (1, true), (9_000, true)] {
@@ -301,7 +308,7 @@ fn only_completely_unwritten_deliveries_are_withdrawn() {
             .requests()
             .into_iter()
             .find_map(|request| match request {
-                Request::Drained { bytes, .. } => Some(bytes),
+                Request::Conn(_, ConnRequest::Drained(bytes)) => Some(bytes),
                 _ => None,
             });
         let one = deliveries(&[&[0; 10_000]]).budget_bytes();

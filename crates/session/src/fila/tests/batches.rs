@@ -1,8 +1,8 @@
 //! `Enqueue`, `Ack`, `Nack`, `ExtendLease` and their results.
 
 use tanda_engine::{
-    Event, MessageId, Millis, PublishError, PublishResult, PublishTarget, Request, SettleError,
-    SettleQueue, Settlement,
+    Event, MessageId, Millis, PublishError, PublishResult, PublishTarget, QueueEvent, QueueRequest,
+    Request, SettleError, SettleQueue, Settlement,
 };
 use tanda_wire::fila::enqueue::{
     EnqueueItem, EnqueueItemResult, EnqueueMessage, EnqueueResult, EnqueueWriter,
@@ -54,7 +54,7 @@ fn an_enqueue_becomes_one_publish_with_spans_into_the_frame() {
         &[(plain, &[]), (full, &[("a", "1"), ("", "")])],
     ));
     let request = peer.request();
-    let Request::Publish { batch, .. } = &request else {
+    let Request::Queue(_, QueueRequest::Publish(batch)) = &request else {
         panic!("no Publish")
     };
     let [first, second] = &batch.items[..] else {
@@ -88,10 +88,10 @@ fn an_enqueue_becomes_one_publish_with_spans_into_the_frame() {
         PublishResult::Stored(id(9, 1)),
         PublishResult::Duplicate(id(8, 2)),
     ];
-    peer.event(Event::Published {
-        token: token(&request),
-        results,
-    });
+    peer.event(Event::Queue(
+        token(&request),
+        QueueEvent::Published(results),
+    ));
     let frame = peer.frame();
     assert_eq!(frame.header, FrameHeader::new(Opcode::EnqueueResult, 5));
     let ok = |id: MessageId, duplicate| EnqueueItemResult {
@@ -135,7 +135,7 @@ fn each_refusal_has_its_code() {
         .iter()
         .map(|(error, _)| PublishResult::Refused(*error))
         .collect();
-    peer.event(Event::Published { token, results });
+    peer.event(Event::Queue(token, QueueEvent::Published(results)));
     let frame = peer.frame();
     let result: EnqueueResult<'_> = frame.decode();
     for (item, (error, code)) in result.results.iter().zip(codes) {
@@ -153,7 +153,7 @@ fn a_full_script_backlog_is_channel_full_for_the_batch() {
     peer.send(&enqueue(5, &[]));
     let token = token(&peer.request());
     let results = vec![PublishResult::Refused(PublishError::Overloaded); 2];
-    peer.event(Event::Published { token, results });
+    peer.event(Event::Queue(token, QueueEvent::Published(results)));
     let text = peer.refusal(5, ErrorCode::ChannelFull);
     assert!(text.contains("try again"), "{text}");
 }
@@ -176,7 +176,7 @@ fn a_message_over_the_limit_is_refused_alone() {
         ..item.clone()
     };
     peer.send(&enqueue(5, &[(item, &[]), (larger, &[])]));
-    let Request::Publish { batch, .. } = peer.request() else {
+    let Request::Queue(_, QueueRequest::Publish(batch)) = peer.request() else {
         panic!("no Publish")
     };
     assert!(matches!(batch.items[0].target, PublishTarget::Name(_)));
@@ -203,7 +203,10 @@ fn batches_have_an_item_limit() {
         (item, &[]),
     ];
     peer.send(&enqueue(5, &items[..2]));
-    assert!(matches!(peer.request(), Request::Publish { .. }));
+    assert!(matches!(
+        peer.request(),
+        Request::Queue(_, QueueRequest::Publish(_))
+    ));
     let text = peer.expect_invalid(&enqueue(6, &items), 6);
     assert!(text.contains("at most 2"), "{text}");
     let mut ack = vec![0, 0, 0, 3];
@@ -223,14 +226,8 @@ fn empty_batches_are_legal() {
         peer.send(&raw_frame(opcode, 0, 5, &[0; 4]));
         let token = token(&peer.request());
         peer.event(match opcode {
-            0x10 => Event::Published {
-                token,
-                results: vec![],
-            },
-            _ => Event::Settled {
-                token,
-                results: vec![],
-            },
+            0x10 => Event::Queue(token, QueueEvent::Published(vec![])),
+            _ => Event::Queue(token, QueueEvent::Settled(vec![])),
         });
         let frame = peer.frame();
         assert_eq!(frame.header, FrameHeader::new(answer, 5));
@@ -296,7 +293,7 @@ fn acks_nacks_and_extensions_become_settlements() {
     peer.send(&settlements());
     let requests = peer.requests();
     let batches = requests.iter().map(|request| {
-        let Request::Settle { batch, .. } = request else {
+        let Request::Queue(_, QueueRequest::Settle(batch)) = request else {
             panic!("{request:?}")
         };
         batch
@@ -342,10 +339,7 @@ fn settlements_are_answered_in_their_own_frames() {
     ];
     for request in &requests {
         let results = results.clone();
-        peer.event(Event::Settled {
-            token: token(request),
-            results,
-        });
+        peer.event(Event::Queue(token(request), QueueEvent::Settled(results)));
     }
     let codes = vec![
         ErrorCode::Ok,
@@ -382,24 +376,24 @@ fn a_request_id_may_be_used_again_before_its_answer() {
     peer.send(&enqueue(5, &[]));
     peer.send(&raw_frame(0x17, 0, 5, &[0; 4]));
     let requests = peer.requests();
-    peer.event(Event::Settled {
-        token: token(&requests[1]),
-        results: vec![],
-    });
+    peer.event(Event::Queue(
+        token(&requests[1]),
+        QueueEvent::Settled(vec![]),
+    ));
     assert_eq!(peer.frame().header, FrameHeader::new(Opcode::AckResult, 5));
-    peer.event(Event::Published {
-        token: token(&requests[0]),
-        results: vec![],
-    });
+    peer.event(Event::Queue(
+        token(&requests[0]),
+        QueueEvent::Published(vec![]),
+    ));
     assert_eq!(
         peer.frame().header,
         FrameHeader::new(Opcode::EnqueueResult, 5)
     );
     // A duplicate reply is ignored.
-    peer.event(Event::Published {
-        token: token(&requests[0]),
-        results: vec![],
-    });
+    peer.event(Event::Queue(
+        token(&requests[0]),
+        QueueEvent::Published(vec![]),
+    ));
     assert!(peer.frames().is_empty());
 }
 
@@ -410,10 +404,7 @@ fn a_log_failure_is_reported_for_each_request() {
     let token = token(&peer.request());
     peer.event(Event::StorageFailed { token });
     peer.refusal(5, ErrorCode::StorageError);
-    peer.event(Event::Published {
-        token,
-        results: vec![],
-    });
+    peer.event(Event::Queue(token, QueueEvent::Published(vec![])));
     assert!(peer.frames().is_empty());
 }
 
@@ -427,7 +418,7 @@ fn a_long_result_uses_continuation_frames() {
     peer.send(&enqueue(5, &[]));
     let token = token(&peer.request());
     let results = vec![PublishResult::Stored(id(1, 1)); 1000];
-    peer.event(Event::Published { token, results });
+    peer.event(Event::Queue(token, QueueEvent::Published(results)));
     let bytes = peer.bytes();
     let first = u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]);
     assert_eq!(first, 1024);
@@ -457,7 +448,7 @@ fn the_overhead_examples_of_the_protocol_decode() {
     assert_eq!(out.len(), 104_214);
     let mut peer = Peer::open();
     peer.send(&out);
-    let Request::Publish { batch, .. } = peer.request() else {
+    let Request::Queue(_, QueueRequest::Publish(batch)) = peer.request() else {
         panic!("no Publish")
     };
     assert_eq!(batch.items.len(), 100);

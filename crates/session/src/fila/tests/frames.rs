@@ -1,6 +1,6 @@
 //! Frame-level errors and continuation frames.
 
-use tanda_engine::Request;
+use tanda_engine::{QueueRequest, Request, SubRequest};
 use tanda_wire::fila::consume::{CancelConsume, Credit};
 use tanda_wire::fila::control::Ping;
 use tanda_wire::fila::frame::FrameHeader;
@@ -50,7 +50,10 @@ fn a_live_subscription_owns_its_request_id() {
     peer.expect_invalid(&frame_of(3, &Ping {}), 3);
     peer.expect_invalid(&raw_frame(0x12, 0, 3, &[0, 1, b'q', 0, 0, 0, 0, 0, 0]), 3);
     peer.call(3, &CancelConsume {});
-    assert!(matches!(peer.request(), Request::Unsubscribe { .. }));
+    assert!(matches!(
+        peer.request(),
+        Request::Sub(_, SubRequest::Unsubscribe(_))
+    ));
     peer.call(3, &ListQueues {});
     assert!(matches!(peer.request(), Request::Admin { .. }));
 }
@@ -65,7 +68,7 @@ fn frames_that_start_no_request_are_exempt_from_id_checks() {
             additional_credit: 4,
         },
     );
-    let Request::Grant { sub, credit: 4 } = peer.request() else {
+    let Request::Sub(sub, SubRequest::Grant(4)) = peer.request() else {
         panic!("no Grant")
     };
     assert_eq!(sub.token, token);
@@ -153,7 +156,7 @@ fn bytes_after_a_body_are_ignored() {
     let mut enqueue = enqueue_body();
     enqueue.extend_from_slice(b"from the future");
     peer.send(&raw_frame(0x10, 0, 5, &enqueue));
-    let Request::Publish { batch, .. } = peer.request() else {
+    let Request::Queue(_, QueueRequest::Publish(batch)) = peer.request() else {
         panic!("no Publish")
     };
     assert_eq!(batch.items.len(), 1);
@@ -220,7 +223,7 @@ fn parts_are_joined_per_request() {
     peer.send(&raw_frame(0x10, 1, 7, &body[3..10]));
     assert!(peer.requests().is_empty());
     peer.send(&raw_frame(0x10, 0, 7, &body[10..]));
-    let Request::Publish { batch, .. } = peer.request() else {
+    let Request::Queue(_, QueueRequest::Publish(batch)) = peer.request() else {
         panic!("no Publish")
     };
     assert_eq!(batch.data, body);
@@ -238,7 +241,10 @@ fn a_part_that_changes_the_opcode_is_invalid_and_kept() {
     assert!(text.contains("Enqueue"), "{text}");
     // The parts were discarded, so the ID is free.
     peer.send(&raw_frame(0x10, 0, 7, &body));
-    assert!(matches!(peer.request(), Request::Publish { .. }));
+    assert!(matches!(
+        peer.request(),
+        Request::Queue(_, QueueRequest::Publish(_))
+    ));
 }
 
 #[test]

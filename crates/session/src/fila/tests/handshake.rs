@@ -1,4 +1,4 @@
-use tanda_engine::{LeaseMode, Request, SubscribeSpec};
+use tanda_engine::{ConnRequest, LeaseMode, Request, SubRequest, SubscribeSpec};
 use tanda_wire::fila::consume::Consume;
 use tanda_wire::fila::control::{Handshake, HandshakeOk};
 use tanda_wire::fila::error::META_MAX_VERSION;
@@ -21,7 +21,7 @@ fn a_handshake_opens_the_connection() {
     assert_eq!(ok.node_id, 0);
     assert_eq!(ok.max_frame_size, 16 << 20);
     assert_eq!(ok.server_capabilities, Capabilities::CREDIT_FLOW_CONTROL);
-    let Request::Connect { limits, .. } = peer.request() else {
+    let Request::Conn(_, ConnRequest::Connect(limits)) = peer.request() else {
         panic!("no Connect")
     };
     assert_eq!(limits.outbound_bytes_max, 8 << 20);
@@ -142,7 +142,7 @@ fn credit_applies_only_when_both_sides_support_it() {
     ] {
         let mut peer = Peer::open_with(config(), capabilities);
         peer.call(1, &consume);
-        let Request::Subscribe { spec, .. } = peer.request() else {
+        let Request::Sub(_, SubRequest::Subscribe(spec)) = peer.request() else {
             panic!("no Subscribe")
         };
         let queue = "q".to_owned();

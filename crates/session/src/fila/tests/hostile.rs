@@ -1,7 +1,10 @@
 //! No input panics a session, and fragmentation has no effect.
 
 use bytes::BytesMut;
-use tanda_engine::{AdminReply, Event, PublishResult, QueueNotFound, Request, SubscribeError};
+use tanda_engine::{
+    AdminReply, ConnRequest, Event, PublishResult, QueueEvent, QueueNotFound, QueueRequest,
+    Request, SubRequest, SubscribeError,
+};
 use tanda_wire::fila::config::{GetConfig, SetConfig};
 use tanda_wire::fila::consume::{CancelConsume, Consume, Credit};
 use tanda_wire::fila::control::{Disconnect, Ping};
@@ -94,37 +97,29 @@ fn transcript(chunks: &[&[u8]]) -> (Vec<String>, Vec<u8>) {
 
 fn plain_answer(request: &Request) -> Option<Event> {
     Some(match request {
-        Request::Publish { reply, batch } => Event::Published {
-            token: reply.token,
-            results: vec![PublishResult::Stored(id(1, 1)); batch.items.len()],
-        },
-        Request::Settle { reply, batch } => Event::Settled {
-            token: reply.token,
-            results: vec![Err(tanda_engine::SettleError::MessageNotFound); batch.items.len()],
-        },
-        Request::Subscribe { sub, .. } => Event::Subscribed {
-            token: sub.token,
-            consumer: 1,
-        },
+        Request::Queue(reply, QueueRequest::Publish(batch)) => Event::Queue(
+            reply.token,
+            QueueEvent::Published(vec![PublishResult::Stored(id(1, 1)); batch.items.len()]),
+        ),
+        Request::Queue(reply, QueueRequest::Settle(batch)) => Event::Queue(
+            reply.token,
+            QueueEvent::Settled(vec![
+                Err(tanda_engine::SettleError::MessageNotFound);
+                batch.items.len()
+            ]),
+        ),
+        Request::Sub(sub, SubRequest::Subscribe(_)) => {
+            Event::Queue(sub.token, QueueEvent::Subscribed(1))
+        }
         Request::Admin { reply, .. } => Event::Admin {
             token: reply.token,
             reply: Box::new(AdminReply::Inspected(Err(QueueNotFound))),
         },
-        Request::Connect { .. }
-        | Request::Disconnect { .. }
-        | Request::Drained { .. }
-        | Request::Grant { .. }
-        | Request::Unsubscribe { .. }
-        | Request::Pool { .. }
-        | Request::Get { .. }
-        | Request::Transaction { .. }
-        | Request::Keys { .. }
-        | Request::CancelWait { .. }
-        | Request::KeysUndelivered { .. }
-        | Request::GotUndelivered { .. }
-        | Request::Watch { .. }
-        | Request::Unwatch { .. }
-        | Request::WatchDrained { .. }
+        Request::Conn(..)
+        | Request::Sub(_, SubRequest::Grant(_) | SubRequest::Unsubscribe(_))
+        | Request::Queue(_, QueueRequest::Get(_) | QueueRequest::Transaction(..))
+        | Request::Kv(..)
+        | Request::Watch(..)
         | Request::ScriptDone { .. } => return None,
     })
 }
@@ -191,27 +186,21 @@ fn a_conversation_without_answers_is_the_same_to_the_byte() {
 /// A random event for any token. The session must tolerate unexpected ones.
 fn any_event(random: &mut Random, token: u32) -> Event {
     match random.below(9) {
-        0 => Event::Published {
+        0 => Event::Queue(
             token,
-            results: vec![PublishResult::Stored(id(1, 1))],
-        },
-        1 => Event::Settled {
+            QueueEvent::Published(vec![PublishResult::Stored(id(1, 1))]),
+        ),
+        1 => Event::Queue(token, QueueEvent::Settled(vec![])),
+        2 => Event::Queue(token, QueueEvent::Subscribed(1)),
+        3 => Event::Queue(
             token,
-            results: vec![],
-        },
-        2 => Event::Subscribed { token, consumer: 1 },
-        3 => Event::SubscribeFailed {
+            QueueEvent::SubscribeFailed(SubscribeError::QueueNotFound),
+        ),
+        4 => Event::Queue(token, QueueEvent::Delivery(deliveries(&[b"x", b"y"]))),
+        5 => Event::Queue(
             token,
-            error: SubscribeError::QueueNotFound,
-        },
-        4 => Event::Delivery {
-            token,
-            batch: deliveries(&[b"x", b"y"]),
-        },
-        5 => Event::SubscriptionEnded {
-            token,
-            reason: tanda_engine::SubscriptionEnd::QueueDeleted,
-        },
+            QueueEvent::SubscriptionEnded(tanda_engine::SubscriptionEnd::QueueDeleted),
+        ),
         6 => Event::Admin {
             token,
             reply: Box::new(AdminReply::Queues(vec![])),
@@ -278,7 +267,10 @@ fn fuzz_session(seed: u64, frames: &[Vec<u8>]) {
                 peer.session.on_refused(request);
             } else if !matches!(
                 request,
-                Request::Connect { .. } | Request::Disconnect { .. } | Request::Drained { .. }
+                Request::Conn(
+                    _,
+                    ConnRequest::Connect(_) | ConnRequest::Disconnect | ConnRequest::Drained(_)
+                )
             ) {
                 tokens.push(token(&request));
             }
@@ -355,5 +347,8 @@ fn a_closed_session_produces_no_output() {
     peer.session.on_written(10);
     peer.pass_ms(100_000);
     assert!(peer.session.output().is_empty());
-    assert!(matches!(peer.requests()[..], [Request::Disconnect { .. }]));
+    assert!(matches!(
+        peer.requests()[..],
+        [Request::Conn(_, ConnRequest::Disconnect)]
+    ));
 }

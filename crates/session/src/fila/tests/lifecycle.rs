@@ -1,6 +1,6 @@
 //! Keepalive, backpressure and connection shutdown.
 
-use tanda_engine::{Event, Request};
+use tanda_engine::{ConnRequest, Event, QueueEvent, QueueRequest, Request, SubRequest};
 use tanda_wire::fila::consume::Consume;
 use tanda_wire::fila::control::Disconnect;
 use tanda_wire::fila::frame::FrameHeader;
@@ -52,10 +52,10 @@ fn nothing_follows_the_part_of_a_frame_that_a_dead_peer_got() {
     assert!(peer.session.is_closing());
     // In-flight replies and a delivery.
     peer.event(Event::StorageFailed { token: asked });
-    peer.event(Event::Delivery {
-        token: subscription,
-        batch: deliveries(&[b"a"]),
-    });
+    peer.event(Event::Queue(
+        subscription,
+        QueueEvent::Delivery(deliveries(&[b"a"])),
+    ));
     peer.send(&raw_frame(0x04, 0, 0x8000_0001, &[]));
     assert!(peer.session.output().is_empty());
     peer.session.assert_invariants();
@@ -131,16 +131,16 @@ fn requests_beyond_the_bound_wait_in_the_input() {
     assert_eq!(requests.len(), 2);
     assert!(!peer.session.wants_read());
     assert_eq!(peer.input.len(), 28);
-    peer.event(Event::Published {
-        token: token(&requests[1]),
-        results: vec![],
-    });
+    peer.event(Event::Queue(
+        token(&requests[1]),
+        QueueEvent::Published(vec![]),
+    ));
     assert_eq!(peer.requests().len(), 1);
     assert_eq!(peer.input.len(), 14);
-    peer.event(Event::Published {
-        token: token(&requests[0]),
-        results: vec![],
-    });
+    peer.event(Event::Queue(
+        token(&requests[0]),
+        QueueEvent::Published(vec![]),
+    ));
     assert_eq!(peer.requests().len(), 1);
     assert!(peer.input.is_empty());
 }
@@ -186,10 +186,10 @@ fn unread_deliveries_do_not_stop_decoding() {
     };
     let mut peer = Peer::open_with(limits, Capabilities::NONE);
     let token = peer.subscribe(1);
-    peer.event(Event::Delivery {
+    peer.event(Event::Queue(
         token,
-        batch: deliveries(&[&[0; 1000]]),
-    });
+        QueueEvent::Delivery(deliveries(&[&[0; 1000]])),
+    ));
     assert!(peer.session.wants_read());
     peer.send(&raw_frame(0x17, 0, 2, &[0; 4]));
     assert_eq!(peer.requests().len(), 1);
@@ -212,16 +212,10 @@ fn disconnect_finishes_in_flight_requests() {
     peer.send(&last);
     let requests = peer.requests();
     let [
-        Request::Publish { reply, .. },
-        Request::Subscribe { sub: wanted, .. },
-        Request::Unsubscribe {
-            sub: first,
-            held: tanda_engine::Held::Requeue,
-        },
-        Request::Unsubscribe {
-            sub: second,
-            held: tanda_engine::Held::Requeue,
-        },
+        Request::Queue(reply, QueueRequest::Publish(_)),
+        Request::Sub(wanted, SubRequest::Subscribe(_)),
+        Request::Sub(first, SubRequest::Unsubscribe(tanda_engine::Held::Requeue)),
+        Request::Sub(second, SubRequest::Unsubscribe(tanda_engine::Held::Requeue)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")
@@ -231,23 +225,20 @@ fn disconnect_finishes_in_flight_requests() {
     assert!(peer.session.wants_read());
     peer.send(&raw_frame(0x03, 0, 3, &[]));
     assert!(peer.frames().is_empty());
-    peer.event(Event::Subscribed {
-        token: wanted.token,
-        consumer: 1,
-    });
+    peer.event(Event::Queue(wanted.token, QueueEvent::Subscribed(1)));
     assert_eq!(peer.frame().header.opcode, Opcode::ConsumeOk);
     assert!(!peer.session.is_closing());
-    peer.event(Event::Published {
-        token: reply.token,
-        results: vec![],
-    });
+    peer.event(Event::Queue(reply.token, QueueEvent::Published(vec![])));
     assert!(peer.session.is_closing());
     assert_eq!(
         peer.frame().header,
         FrameHeader::new(Opcode::EnqueueResult, 1)
     );
     peer.session.close();
-    assert!(matches!(peer.request(), Request::Disconnect { .. }));
+    assert!(matches!(
+        peer.request(),
+        Request::Conn(_, ConnRequest::Disconnect)
+    ));
     assert!(!peer.session.wants_read());
     assert_eq!(peer.session.next_deadline(), None);
     peer.session.close();
@@ -264,7 +255,9 @@ fn the_end_of_the_input_is_like_a_disconnect() {
     peer.send(&[0, 0, 0, 100, 0x10]);
     peer.session.on_end(peer.now);
     let request = peer.request();
-    assert!(matches!(request, Request::Unsubscribe { sub, .. } if sub.token == subscribed));
+    assert!(
+        matches!(request, Request::Sub(sub, SubRequest::Unsubscribe(_)) if sub.token == subscribed)
+    );
     assert!(!peer.session.is_closing());
     peer.event(Event::StorageFailed { token: asked });
     assert_eq!(peer.frame().header, FrameHeader::new(Opcode::Error, 2));
@@ -303,10 +296,7 @@ fn shutdown_sends_disconnect() {
     peer.send(&raw_frame(0x10, 0, 2, &[0; 4]));
     assert!(peer.requests().is_empty());
     assert!(!peer.session.is_closing());
-    peer.event(Event::Published {
-        token,
-        results: vec![],
-    });
+    peer.event(Event::Queue(token, QueueEvent::Published(vec![])));
     assert_eq!(peer.frames().len(), 1);
     assert!(peer.session.is_closing());
     // No `Disconnect` is sent before the handshake.
@@ -322,23 +312,26 @@ fn requests_received_before_a_close_reach_the_engine() {
     let sub = peer.subscribe(7);
     peer.send(&raw_frame(0x17, 0, 1, &[0; 4]));
     peer.send(&raw_frame(0x15, 0, 7, &[0, 0, 0, 1]));
-    peer.event(Event::Delivery {
-        token: sub,
-        batch: deliveries(&[b"unsent"]),
-    });
+    peer.event(Event::Queue(
+        sub,
+        QueueEvent::Delivery(deliveries(&[b"unsent"])),
+    ));
     peer.session.close();
     let requests = peer.requests();
     assert!(
         matches!(
             requests[..],
-            [Request::Settle { .. }, Request::Disconnect { .. }]
+            [
+                Request::Queue(_, QueueRequest::Settle(_)),
+                Request::Conn(_, ConnRequest::Disconnect)
+            ]
         ),
         "{requests:?}"
     );
-    peer.event(Event::Settled {
-        token: token(&requests[0]),
-        results: vec![],
-    });
+    peer.event(Event::Queue(
+        token(&requests[0]),
+        QueueEvent::Settled(vec![]),
+    ));
     assert!(peer.frames().is_empty());
     assert!(peer.session.is_closing());
 }

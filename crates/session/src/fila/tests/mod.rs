@@ -20,7 +20,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use tanda_engine::{ConnId, DeliveryBatch, DeliveryItem, Event, MessageId, Millis, Request, Span};
+use tanda_engine::{
+    ConnId, ConnRequest, DeliveryBatch, DeliveryItem, Event, MessageId, Millis, QueueEvent,
+    Request, Span, SubRequest,
+};
 use tanda_wire::fila::control::Handshake;
 use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::frame::{FrameHeader, split_frame, write_body, write_frame};
@@ -110,7 +113,7 @@ impl Peer {
         assert_eq!(peer.frames().len(), 1);
         assert!(matches!(
             peer.requests()[..],
-            [Request::Connect { conn: CONN, .. }]
+            [Request::Conn(CONN, ConnRequest::Connect(_))]
         ));
         peer
     }
@@ -208,13 +211,10 @@ impl Peer {
             ..tanda_wire::fila::consume::Consume::default()
         };
         self.call(request_id, &consume);
-        let Request::Subscribe { sub, .. } = self.request() else {
+        let Request::Sub(sub, SubRequest::Subscribe(_)) = self.request() else {
             panic!("no Subscribe")
         };
-        self.event(Event::Subscribed {
-            token: sub.token,
-            consumer: 5,
-        });
+        self.event(Event::Queue(sub.token, QueueEvent::Subscribed(5)));
         assert_eq!(
             self.frame().header,
             FrameHeader::new(Opcode::ConsumeOk, request_id)
@@ -249,26 +249,11 @@ fn parse(mut bytes: &[u8]) -> Vec<Seen> {
 /// The token of a request that has an answer.
 fn token(request: &Request) -> u32 {
     match request {
-        Request::Publish { reply, .. }
-        | Request::Settle { reply, .. }
-        | Request::Get { reply, .. }
-        | Request::Transaction { reply, .. }
-        | Request::Admin { reply, .. } => reply.token,
-        Request::Subscribe { sub, .. }
-        | Request::Grant { sub, .. }
-        | Request::Unsubscribe { sub, .. } => sub.token,
-        Request::Connect { .. }
-        | Request::Disconnect { .. }
-        | Request::Drained { .. }
-        | Request::Pool { .. }
-        | Request::Keys { .. }
-        | Request::CancelWait { .. }
-        | Request::KeysUndelivered { .. }
-        | Request::GotUndelivered { .. }
-        | Request::Watch { .. }
-        | Request::Unwatch { .. }
-        | Request::WatchDrained { .. }
-        | Request::ScriptDone { .. } => panic!("no token in {request:?}"),
+        Request::Queue(reply, _) | Request::Admin { reply, .. } => reply.token,
+        Request::Sub(sub, _) => sub.token,
+        Request::Conn(..) | Request::Kv(..) | Request::Watch(..) | Request::ScriptDone { .. } => {
+            panic!("no token in {request:?}")
+        }
     }
 }
 

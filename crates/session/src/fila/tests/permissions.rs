@@ -2,7 +2,8 @@
 
 use tanda_engine::{
     AdminReply, Event, MessageId, Millis, Permission, PublishError, PublishResult, PublishTarget,
-    QueueCounts, QueueSummary, Request, SettleError, Settlement,
+    QueueCounts, QueueEvent, QueueRequest, QueueSummary, Request, SettleError, Settlement,
+    SubRequest,
 };
 use tanda_wire::fila::cluster::{
     DrainNode, DrainNodeResult, GetClusterStatus, GetClusterStatusResult, GetRoutes,
@@ -216,7 +217,10 @@ fn consume_needs_consume_and_says_so_in_an_error() {
     assert_eq!((&*audit[0].action, &*audit[0].object), ("Consume", "q"));
     let mut peer = peer_with(&[(Permission::Consume, "q")]);
     peer.call(5, &consume);
-    assert!(matches!(peer.request(), Request::Subscribe { .. }));
+    assert!(matches!(
+        peer.request(),
+        Request::Sub(_, SubRequest::Subscribe(_))
+    ));
 }
 
 #[test]
@@ -245,7 +249,7 @@ fn a_batch_is_refused_item_by_item() {
     let mut peer = peer_with(&[(Permission::Produce, "a*"), (Permission::Consume, "b")]);
     peer.send(&enqueue(&["a", "b", "b", "a2", "c"]));
     let request = peer.request();
-    let Request::Publish { reply, batch } = &request else {
+    let Request::Queue(reply, QueueRequest::Publish(batch)) = &request else {
         panic!("{request:?}")
     };
     let refused: Vec<bool> = batch
@@ -256,10 +260,10 @@ fn a_batch_is_refused_item_by_item() {
     assert_eq!(refused, [false, true, true, false, true]);
     let stored = PublishResult::Stored(MessageId(1));
     let no = PublishResult::Refused(PublishError::Forbidden);
-    peer.event(Event::Published {
-        token: reply.token,
-        results: vec![stored, no, no, stored, no],
-    });
+    peer.event(Event::Queue(
+        reply.token,
+        QueueEvent::Published(vec![stored, no, no, stored, no]),
+    ));
     let frame = peer.frame();
     let codes: Vec<u8> = frame.body[4..94].chunks(18).map(|item| item[0]).collect();
     assert_eq!(codes, [0, 0x0B, 0x0B, 0, 0x0B]);
@@ -287,7 +291,7 @@ fn settlements_are_refused_item_by_item() {
         }
         peer.send(&raw_frame(opcode, 0, 5, &body));
         let request = peer.request();
-        let Request::Settle { reply, batch } = &request else {
+        let Request::Queue(reply, QueueRequest::Settle(batch)) = &request else {
             panic!("{request:?}")
         };
         let refused = Settlement::Refused(SettleError::Forbidden);
@@ -297,10 +301,14 @@ fn settlements_are_refused_item_by_item() {
             .map(|item| item.settlement == refused)
             .collect();
         assert_eq!(which, [false, true, false]);
-        peer.event(Event::Settled {
-            token: reply.token,
-            results: vec![Ok(Millis(0)), Err(SettleError::Forbidden), Ok(Millis(0))],
-        });
+        peer.event(Event::Queue(
+            reply.token,
+            QueueEvent::Settled(vec![
+                Ok(Millis(0)),
+                Err(SettleError::Forbidden),
+                Ok(Millis(0)),
+            ]),
+        ));
         let frame = peer.frame();
         let size = if opcode == 0x1B { 9 } else { 1 };
         let codes: Vec<u8> = frame.body[4..].chunks(size).map(|item| item[0]).collect();

@@ -1,6 +1,8 @@
 //! Behaviour when the engine's inbox is full.
 
-use tanda_engine::{Event, Request, SettleBatch};
+use tanda_engine::{
+    ConnRequest, Event, QueueEvent, QueueRequest, Request, SettleBatch, SubRequest,
+};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::consume::{CancelConsume, Consume, Credit};
 use tanda_wire::fila::error::META_RETRY_AFTER_MS;
@@ -37,11 +39,11 @@ fn retryable_requests_fail_with_channel_full() {
         assert!(!peer.session.is_closing());
         // The request is finished, so its ID is free.
         peer.call(5, &consume);
-        assert!(matches!(peer.request(), Request::Subscribe { .. }));
-        peer.event(Event::Published {
-            token: stale,
-            results: vec![],
-        });
+        assert!(matches!(
+            peer.request(),
+            Request::Sub(_, SubRequest::Subscribe(_))
+        ));
+        peer.event(Event::Queue(stale, QueueEvent::Published(vec![])));
         assert!(peer.frames().is_empty());
     }
 }
@@ -68,12 +70,9 @@ fn requests_without_a_reply_are_merged_and_retried() {
     peer.pass_ms(wait);
     let requests = peer.requests();
     let [
-        Request::Grant { sub: a, credit: 7 },
-        Request::Grant { sub: b, credit: 3 },
-        Request::Unsubscribe {
-            sub: c,
-            held: tanda_engine::Held::Requeue,
-        },
+        Request::Sub(a, SubRequest::Grant(7)),
+        Request::Sub(b, SubRequest::Grant(3)),
+        Request::Sub(c, SubRequest::Unsubscribe(tanda_engine::Held::Requeue)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")
@@ -88,7 +87,7 @@ fn a_refused_connect_holds_everything_back() {
     peer.send(&handshake(1, tanda_wire::fila::Capabilities::NONE));
     peer.send(&super::frame_of(9, &ListQueues {}));
     let connect = peer.session.next_request().unwrap();
-    assert!(matches!(connect, Request::Connect { .. }));
+    assert!(matches!(connect, Request::Conn(_, ConnRequest::Connect(_))));
     peer.session.on_refused(connect);
     assert!(peer.requests().is_empty());
     let wait = peer.now.until(peer.session.next_deadline().unwrap());
@@ -96,7 +95,10 @@ fn a_refused_connect_holds_everything_back() {
     let requests = peer.requests();
     assert!(matches!(
         requests[..],
-        [Request::Connect { .. }, Request::Admin { .. }]
+        [
+            Request::Conn(_, ConnRequest::Connect(_)),
+            Request::Admin { .. }
+        ]
     ));
 }
 
@@ -116,10 +118,10 @@ fn requeues_are_not_lost_to_a_full_inbox() {
     let token = peer.subscribe(1);
     peer.call(1, &CancelConsume {});
     assert_eq!(peer.requests().len(), 1);
-    peer.event(Event::Delivery {
+    peer.event(Event::Queue(
         token,
-        batch: deliveries(&[b"a", b"b"]),
-    });
+        QueueEvent::Delivery(deliveries(&[b"a", b"b"])),
+    ));
     for request in peer.requests() {
         peer.session.on_refused(request);
     }
@@ -127,11 +129,8 @@ fn requeues_are_not_lost_to_a_full_inbox() {
     peer.session.close();
     let requests = peer.requests();
     let [
-        Request::Settle {
-            batch: SettleBatch { items, .. },
-            ..
-        },
-        Request::Disconnect { .. },
+        Request::Queue(_, QueueRequest::Settle(SettleBatch { items, .. })),
+        Request::Conn(_, ConnRequest::Disconnect),
     ] = &requests[..]
     else {
         panic!("{requests:?}")

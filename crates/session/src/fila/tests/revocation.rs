@@ -5,7 +5,10 @@
     reason = "a test stops at what it does not expect"
 )]
 
-use tanda_engine::{DeliveryBatch, Event, MessageId, Permission, Request, Settlement};
+use tanda_engine::{
+    ConnRequest, DeliveryBatch, Event, MessageId, Permission, QueueEvent, QueueRequest, Request,
+    Settlement, SubRequest,
+};
 use tanda_wire::fila::consume::Consume;
 use tanda_wire::fila::control::Ping;
 use tanda_wire::fila::frame::FrameHeader;
@@ -22,10 +25,10 @@ fn a_revocation_ends_subscriptions_and_deliveries_at_once() {
     let live = peer.subscribe(7);
     // An unwritten delivery, queued behind a reply.
     peer.call(5, &Ping {});
-    peer.event(Event::Delivery {
-        token: live,
-        batch: deliveries(&[b"never", b"seen"]),
-    });
+    peer.event(Event::Queue(
+        live,
+        QueueEvent::Delivery(deliveries(&[b"never", b"seen"])),
+    ));
     peer.call(6, &Ping {});
     // A subscription that the engine has not answered.
     let consume = Consume {
@@ -33,7 +36,7 @@ fn a_revocation_ends_subscriptions_and_deliveries_at_once() {
         ..Consume::default()
     };
     peer.call(8, &consume);
-    let Request::Subscribe { sub: wanted, .. } = peer.request() else {
+    let Request::Sub(wanted, SubRequest::Subscribe(_)) = peer.request() else {
         panic!("no Subscribe")
     };
     keys.revoke(&id);
@@ -54,16 +57,10 @@ fn a_revocation_ends_subscriptions_and_deliveries_at_once() {
     assert_eq!(frames[2].error().error_code, ErrorCode::Unauthorized);
     // In-flight deliveries are requeued, as are late ones.
     let late = deliveries(&[b"late"]);
-    peer.event(Event::Delivery {
-        token: live,
-        batch: late.clone(),
-    });
+    peer.event(Event::Queue(live, QueueEvent::Delivery(late.clone())));
     assert!(peer.frames().is_empty());
     assert_eq!(returned(&peer.requests()), unsent(&late));
-    peer.event(Event::Subscribed {
-        token: wanted.token,
-        consumer: 1,
-    });
+    peer.event(Event::Queue(wanted.token, QueueEvent::Subscribed(1)));
     peer.refusal(8, ErrorCode::Unauthorized);
 }
 
@@ -80,17 +77,14 @@ fn revoking_a_permission_withdraws_its_deliveries() {
     };
     // The first delivery is partly written, so it must be completed.
     let begun = of("q", b"begun");
-    peer.event(Event::Delivery {
-        token: lost,
-        batch: begun,
-    });
+    peer.event(Event::Queue(lost, QueueEvent::Delivery(begun)));
     let head = peer.session.output().split_to(9);
     peer.session.on_written(head.len());
     let gone = [of("q", b"one"), of("q", b"two")];
     let stays = of("q2", b"stays");
     for (token, batch) in [(lost, &gone[0]), (kept, &stays), (lost, &gone[1])] {
         let batch = batch.clone();
-        peer.event(Event::Delivery { token, batch });
+        peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     }
     peer.call(5, &Ping {});
     peer.requests();
@@ -121,7 +115,7 @@ fn revoking_a_permission_withdraws_its_deliveries() {
 /// The tokens of the unsubscribe requests.
 fn ended(requests: &[Request]) -> Vec<u32> {
     let ended = requests.iter().filter_map(|request| match request {
-        Request::Unsubscribe { sub, .. } => Some(sub.token),
+        Request::Sub(sub, SubRequest::Unsubscribe(_)) => Some(sub.token),
         _ => None,
     });
     ended.collect()
@@ -130,7 +124,7 @@ fn ended(requests: &[Request]) -> Vec<u32> {
 /// Total bytes reported as drained.
 fn drained(requests: &[Request]) -> u64 {
     let drained = requests.iter().map(|request| match request {
-        Request::Drained { bytes, .. } => *bytes,
+        Request::Conn(_, ConnRequest::Drained(bytes)) => *bytes,
         _ => 0,
     });
     drained.sum()
@@ -139,7 +133,7 @@ fn drained(requests: &[Request]) -> u64 {
 /// The settlements sent to the engine.
 fn returned(requests: &[Request]) -> Vec<(MessageId, Settlement)> {
     let settled = requests.iter().filter_map(|request| match request {
-        Request::Settle { batch, .. } => Some(batch),
+        Request::Queue(_, QueueRequest::Settle(batch)) => Some(batch),
         _ => None,
     });
     let items = settled.flat_map(|batch| &batch.items);

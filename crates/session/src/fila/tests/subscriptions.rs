@@ -1,8 +1,8 @@
 //! `Consume`, deliveries, and how subscriptions end.
 
 use tanda_engine::{
-    Event, KeyKind, MissingThrottleKey, QueueId, Request, SettleQueue, Settlement, SubscribeError,
-    SubscriptionEnd, ThrottleSpec,
+    ConnRequest, Event, KeyKind, MissingThrottleKey, QueueEvent, QueueId, QueueRequest, Request,
+    SettleQueue, Settlement, SubRequest, SubscribeError, SubscriptionEnd, ThrottleSpec,
 };
 use tanda_wire::fila::consume::{
     CancelConsume, Consume, ConsumeOk, Credit, ThrottleDeclaration, ThrottleLimit,
@@ -29,14 +29,11 @@ fn credit_0_is_unlimited_and_the_consumer_is_named() {
     let mut peer = Peer::open();
     peer.call(CONSUME, &consume());
     let request = peer.request();
-    let Request::Subscribe { sub, spec } = &request else {
+    let Request::Sub(sub, SubRequest::Subscribe(spec)) = &request else {
         panic!("no Subscribe")
     };
     assert_eq!(spec.credit, None);
-    peer.event(Event::Subscribed {
-        token: sub.token,
-        consumer: 12,
-    });
+    peer.event(Event::Queue(sub.token, QueueEvent::Subscribed(12)));
     let frame = peer.frame();
     assert_eq!(frame.header.request_id, CONSUME);
     assert_eq!(frame.decode::<ConsumeOk<'_>>().consumer_id, "c12");
@@ -62,11 +59,14 @@ fn each_refusal_has_its_code() {
         let mut peer = Peer::open();
         peer.call(CONSUME, &consume());
         let token = token(&peer.request());
-        peer.event(Event::SubscribeFailed { token, error });
+        peer.event(Event::Queue(token, QueueEvent::SubscribeFailed(error)));
         peer.refusal(CONSUME, code);
         // The ID is free again.
         peer.call(CONSUME, &consume());
-        assert!(matches!(peer.request(), Request::Subscribe { .. }));
+        assert!(matches!(
+            peer.request(),
+            Request::Sub(_, SubRequest::Subscribe(_))
+        ));
     }
 }
 
@@ -97,7 +97,7 @@ fn with(throttle: &ThrottleDeclaration<'static>) -> Consume<'static> {
 fn throttles_are_declared_with_a_consume() {
     let mut peer = Peer::open();
     peer.call(CONSUME, &with(&declaration()));
-    let Request::Subscribe { spec, .. } = peer.request() else {
+    let Request::Sub(_, SubRequest::Subscribe(spec)) = peer.request() else {
         panic!("not a subscription");
     };
     let part = |kind, name: &str| tanda_engine::KeyPart {
@@ -140,7 +140,7 @@ fn a_refused_throttle_fails_the_consume() {
         let mut peer = Peer::open();
         peer.call(CONSUME, &with(&declaration()));
         let token = token(&peer.request());
-        peer.event(Event::SubscribeFailed { token, error });
+        peer.event(Event::Queue(token, QueueEvent::SubscribeFailed(error)));
         let text = peer.refusal(CONSUME, code);
         assert!(text.contains("api"), "{text}");
     }
@@ -178,10 +178,10 @@ fn a_throttle_with_unknown_enum_values_is_invalid() {
 fn a_delivery_carries_all_its_metadata() {
     let mut peer = Peer::open();
     let token = peer.subscribe(CONSUME);
-    peer.event(Event::Delivery {
+    peer.event(Event::Queue(
         token,
-        batch: deliveries(&[b"one", b"two"]),
-    });
+        QueueEvent::Delivery(deliveries(&[b"one", b"two"])),
+    ));
     let frame = peer.frame();
     assert_eq!(frame.header, FrameHeader::new(Opcode::Delivery, CONSUME));
     let items: Vec<_> = DeliveryBatch::decode_header(&frame.body)
@@ -227,7 +227,7 @@ fn properties_of_other_protocols_are_delivered_as_headers() {
     item.start = 0;
     item.len = u32::try_from(of_amqp.len()).unwrap();
     batch.chunks.push(bytes::Bytes::from_static(of_amqp));
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     let frame = peer.frame();
     let items = DeliveryBatch::decode_header(&frame.body).unwrap();
     let items: Vec<_> = items.map(Result::unwrap).collect();
@@ -245,7 +245,7 @@ fn a_large_batch_goes_in_several_frames() {
     let token = peer.subscribe(CONSUME);
     let payload = vec![b'x'; 300 << 10];
     let batch = deliveries(&[&payload[..]; 8]);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     let frames = peer.frames();
     assert_eq!(frames.len(), 3);
     let mut ids = Vec::new();
@@ -268,7 +268,7 @@ fn a_message_larger_than_a_frame_uses_continuation_frames() {
     let token = peer.subscribe(CONSUME);
     let large = vec![b'x'; 10_000];
     let batch = deliveries(&[b"small", &large, b"small", b"small"]);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     let counts: Vec<_> = peer
         .frames()
         .iter()
@@ -286,7 +286,7 @@ fn in_flight_deliveries_are_requeued_after_a_cancel() {
     let mut peer = Peer::open();
     let token = peer.subscribe(CONSUME);
     peer.call(CONSUME, &CancelConsume {});
-    let Request::Unsubscribe { sub, .. } = peer.request() else {
+    let Request::Sub(sub, SubRequest::Unsubscribe(_)) = peer.request() else {
         panic!("no Unsubscribe")
     };
     assert_eq!(sub.token, token);
@@ -298,12 +298,12 @@ fn in_flight_deliveries_are_requeued_after_a_cancel() {
     batch.items[0].deliveries = 2;
     batch.items[0].redrives = 1;
     let budget = batch.budget_bytes();
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert!(peer.frames().is_empty());
     let requests = peer.requests();
     let [
-        Request::Settle { reply, batch },
-        Request::Drained { bytes, .. },
+        Request::Queue(reply, QueueRequest::Settle(batch)),
+        Request::Conn(_, ConnRequest::Drained(bytes)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")
@@ -317,15 +317,15 @@ fn in_flight_deliveries_are_requeued_after_a_cancel() {
     assert_eq!(batch.items[0].settlement, unsent);
     assert_eq!(batch.items[0].queue, SettleQueue::Id(QueueId(9)));
     assert_eq!(batch.items[0].id, id(1_500, 1));
-    peer.event(Event::Settled {
-        token: reply.token,
-        results: vec![Ok(tanda_engine::Millis(0))],
-    });
+    peer.event(Event::Queue(
+        reply.token,
+        QueueEvent::Settled(vec![Ok(tanda_engine::Millis(0))]),
+    ));
     assert!(peer.frames().is_empty());
-    peer.event(Event::Delivery {
-        token: again,
-        batch: deliveries(&[b"new"]),
-    });
+    peer.event(Event::Queue(
+        again,
+        QueueEvent::Delivery(deliveries(&[b"new"])),
+    ));
     assert_eq!(
         peer.frame().header,
         FrameHeader::new(Opcode::Delivery, CONSUME)
@@ -341,12 +341,12 @@ fn messages_near_lease_expiry_are_not_requeued() {
     peer.pass_ms(29_000);
     peer.frames();
     let batch = deliveries(&[b"late"]);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert!(peer.frames().is_empty());
     peer.pass_ms(20);
     let requests = peer.requests();
     assert!(
-        matches!(requests[..], [Request::Drained { .. }]),
+        matches!(requests[..], [Request::Conn(_, ConnRequest::Drained(_))]),
         "{requests:?}"
     );
 }
@@ -364,28 +364,22 @@ fn a_consume_cancelled_before_its_answer_still_gets_it() {
     );
     let requests = peer.requests();
     let [
-        Request::Subscribe { sub, .. },
-        Request::Unsubscribe {
-            sub: ended,
-            held: tanda_engine::Held::Requeue,
-        },
+        Request::Sub(sub, SubRequest::Subscribe(_)),
+        Request::Sub(ended, SubRequest::Unsubscribe(tanda_engine::Held::Requeue)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")
     };
     assert_eq!(sub, ended);
-    peer.event(Event::Subscribed {
-        token: sub.token,
-        consumer: 1,
-    });
+    peer.event(Event::Queue(sub.token, QueueEvent::Subscribed(1)));
     assert_eq!(
         peer.frame().header,
         FrameHeader::new(Opcode::ConsumeOk, CONSUME)
     );
-    peer.event(Event::Delivery {
-        token: sub.token,
-        batch: deliveries(&[b"late"]),
-    });
+    peer.event(Event::Queue(
+        sub.token,
+        QueueEvent::Delivery(deliveries(&[b"late"])),
+    ));
     assert!(peer.frames().is_empty());
 }
 
@@ -394,11 +388,11 @@ fn a_deleted_queue_ends_its_subscriptions() {
     let mut peer = Peer::open();
     let token = peer.subscribe(CONSUME);
     let reason = SubscriptionEnd::QueueDeleted;
-    peer.event(Event::SubscriptionEnded { token, reason });
+    peer.event(Event::Queue(token, QueueEvent::SubscriptionEnded(reason)));
     peer.refusal(CONSUME, ErrorCode::QueueNotFound);
     peer.call(CONSUME, &CancelConsume {});
     assert!(peer.requests().is_empty());
-    peer.event(Event::SubscriptionEnded { token, reason });
+    peer.event(Event::Queue(token, QueueEvent::SubscriptionEnded(reason)));
     assert!(peer.frames().is_empty());
 }
 
@@ -423,7 +417,7 @@ fn subscriptions_have_credit_of_their_own() {
         .requests()
         .iter()
         .map(|request| {
-            let Request::Grant { sub, credit } = request else {
+            let Request::Sub(sub, SubRequest::Grant(credit)) = request else {
                 panic!("{request:?}")
             };
             (sub.token, *credit)

@@ -1,7 +1,8 @@
 //! `deliver`, `get` and `get_ok`.
 
 use tanda_engine::{
-    Event, Form, FrameLimit, GetError, Got, Request, SettleItem, Settlement, Take, TopologyCode,
+    ConnRequest, Event, Form, FrameLimit, GetError, Got, QueueEvent, QueueRequest, Request,
+    SettleItem, Settlement, SubRequest, Take, TopologyCode,
 };
 use tanda_wire::firemq::consume::{Get, Subscribe};
 use tanda_wire::firemq::{Properties, Value};
@@ -22,7 +23,7 @@ const GET: Get<'_> = Get {
 fn getting(peer: &mut Peer, get: &Get<'_>) -> u32 {
     peer.say(get);
     let request = peer.request();
-    let Request::Get { reply, spec } = request else {
+    let Request::Queue(reply, QueueRequest::Get(spec)) = request else {
         panic!("{request:?}")
     };
     assert_eq!((spec.vhost, spec.queue.as_str()), (VHOST, get.queue));
@@ -40,7 +41,7 @@ fn getting(peer: &mut Peer, get: &Get<'_>) -> u32 {
 }
 
 fn got(token: u32, result: Result<Got, GetError>) -> Event {
-    Event::Got { token, result }
+    Event::Queue(token, QueueEvent::Got(result))
 }
 
 /// A delivery batch whose body exceeds the frame size.
@@ -86,7 +87,7 @@ fn a_delivery_carries_all_published_fields() {
     ]);
     let content = envelope("ex", "k", &kept(true, &props, &headers), b"body");
     let batch = deliveries_of(1, Form::Fire, &[content]);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     let line = "deliver sub=1 tag=1 exchange=ex key=k \
                 props={content_type=text/plain expiration=60000 priority=3} \
                 headers={nil=nil big=18446744073709551615 ext=ext(5 x)} | body";
@@ -103,7 +104,7 @@ fn tags_are_unique_and_increase_from_1_on_the_connection() {
     });
     for token in [first, second, first] {
         let batch = deliveries(1, 1);
-        peer.event(Event::Delivery { token, batch });
+        peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     }
     let token = getting(&mut peer, &GET);
     let result = Ok(Got {
@@ -126,10 +127,7 @@ fn a_repeated_delivery_is_marked_redelivered() {
     let token = peer.subscribe_q();
     let mut batch = deliveries(1, 1);
     batch.items[0].deliveries = 2;
-    peer.event(Event::Delivery {
-        token,
-        batch: batch.clone(),
-    });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch.clone())));
     let line = "deliver sub=1 tag=1 redelivered=true exchange=ex key=key | body";
     assert_eq!(peer.lines(), [line]);
     let token = getting(&mut peer, &GET);
@@ -229,7 +227,7 @@ fn an_oversized_message_is_skipped_and_left_for_other_consumers() {
         let mut peer = small_frames();
         let token = peer.subscribe_q();
         let batch = large(form);
-        peer.event(Event::Delivery { token, batch });
+        peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
         let lines = peer.lines();
         assert_eq!(lines.len(), 2, "{lines:?}");
         assert_eq!(lines[0], "deliver sub=1 tag=1 exchange=ex key=key | small");
@@ -237,9 +235,9 @@ fn an_oversized_message_is_skipped_and_left_for_other_consumers() {
         assert!(lines[1].starts_with(behind), "{lines:?}");
         let requests = peer.requests();
         let [
-            Request::Settle { batch, .. },
-            Request::Grant { credit: 1, .. },
-            Request::Pool { .. },
+            Request::Queue(_, QueueRequest::Settle(batch)),
+            Request::Sub(_, SubRequest::Grant(1)),
+            Request::Conn(_, ConnRequest::Pool(..)),
         ] = &requests[..]
         else {
             panic!("{requests:?}")
@@ -260,10 +258,10 @@ fn a_message_with_oversized_headers_is_not_delivered() {
     let mut peer = small_frames();
     let token = peer.subscribe_q();
     let batch = deliveries_of(1, Form::Fila, &[content]);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert_eq!(peer.lines(), [""; 0]);
     let requests = peer.requests();
-    let Some(Request::Settle { batch, .. }) = requests.first() else {
+    let Some(Request::Queue(_, QueueRequest::Settle(batch))) = requests.first() else {
         panic!("{requests:?}")
     };
     assert!(is_oversized(&batch.items[0], 1), "{batch:?}");
@@ -285,7 +283,11 @@ fn a_get_is_answered_with_the_next_message_that_fits() {
         peer.event(got(token, result));
         assert_eq!(peer.lines(), [""; 0]);
         let requests = peer.requests();
-        let [Request::Settle { batch, .. }, Request::Get { reply, spec }] = &requests[..] else {
+        let [
+            Request::Queue(_, QueueRequest::Settle(batch)),
+            Request::Queue(reply, QueueRequest::Get(spec)),
+        ] = &requests[..]
+        else {
             panic!("{requests:?}")
         };
         assert!(is_oversized(&batch.items[0], 1), "{batch:?}");
@@ -308,7 +310,7 @@ fn a_no_ack_delivery_already_removed_from_its_queue_is_sent() {
         ..to_q(1)
     });
     let batch = large(Form::Fire);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert_eq!(peer.lines().len(), 3);
     assert_eq!(peer.requests().len(), 0);
 }
@@ -324,12 +326,12 @@ fn a_possibly_oversized_no_ack_delivery_is_settled_by_the_session() {
     for item in &mut batch.items {
         item.is_leased = true;
     }
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert_eq!(peer.lines().len(), 2);
     let requests = peer.requests();
     let [
-        Request::Settle { batch, .. },
-        Request::Grant { credit: 1, .. },
+        Request::Queue(_, QueueRequest::Settle(batch)),
+        Request::Sub(_, SubRequest::Grant(1)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")
@@ -349,12 +351,12 @@ fn a_written_delivery_is_reported_to_the_engine() {
     let token = peer.subscribe_q();
     let batch = deliveries(1, 3);
     let budget = batch.budget_bytes();
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     peer.bytes();
     peer.pass_ms(20);
     let request = peer.session.next_request();
     assert!(
-        matches!(request, Some(Request::Drained { bytes, .. }) if bytes == budget),
+        matches!(request, Some(Request::Conn(_, ConnRequest::Drained(bytes))) if bytes == budget),
         "{request:?}"
     );
 }
@@ -397,6 +399,6 @@ fn keys_of_stored_headers_are_delivered_as_strings() {
     assert!(peer.bytes().ends_with(strings));
     let token = peer.subscribe_q();
     let batch = deliveries_of(2, Form::Fire, &content);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert!(peer.bytes().ends_with(strings));
 }

@@ -1,6 +1,8 @@
 //! `close`, shutdown, overload and broken connections.
 
-use tanda_engine::{AdminReply, AdminRequest, Event, Request};
+use tanda_engine::{
+    AdminReply, AdminRequest, ConnRequest, Event, QueueEvent, QueueRequest, Request, SubRequest,
+};
 use tanda_wire::firemq::ReplyCode;
 use tanda_wire::firemq::session::Close;
 use tanda_wire::firemq::topology::{DeclareQueue, PurgeQueue};
@@ -22,7 +24,10 @@ fn a_close_is_answered_with_close_and_the_socket_is_closed() {
     assert_eq!(peer.lines(), ["close code=200"]);
     assert!(peer.session.is_closing());
     peer.session.close();
-    assert!(matches!(peer.request(), Request::Disconnect { conn: CONN }));
+    assert!(matches!(
+        peer.request(),
+        Request::Conn(CONN, ConnRequest::Disconnect)
+    ));
     assert_eq!(peer.session.next_deadline(), None);
 }
 
@@ -54,8 +59,8 @@ fn earlier_requests_are_answered_before_close() {
     let requests = peer.requests();
     let [
         Request::Admin { reply, .. },
-        Request::Pool { .. },
-        Request::Subscribe { sub, .. },
+        Request::Conn(_, ConnRequest::Pool(..)),
+        Request::Sub(sub, SubRequest::Subscribe(_)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")
@@ -63,7 +68,7 @@ fn earlier_requests_are_answered_before_close() {
     let (purge, token) = (reply.token, sub.token);
     peer.admin(purge, AdminReply::QueuePurged(Ok(4)));
     assert_eq!(peer.lines(), ["ok rid=1 messages=4"]);
-    peer.event(Event::Subscribed { token, consumer: 5 });
+    peer.event(Event::Queue(token, QueueEvent::Subscribed(5)));
     assert_eq!(peer.lines(), ["ok rid=77", "close code=200"]);
     assert!(peer.session.is_closing());
 }
@@ -158,7 +163,7 @@ fn a_server_that_shuts_down_sends_close_320_and_waits_for_the_answer() {
     // No more input is processed and no more output is sent.
     peer.send(&message(1, "q", b"late"));
     let batch = deliveries(1, 1);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert_eq!(peer.bytes(), b"");
     peer.say(&CLOSE);
     assert!(peer.session.is_closing());
@@ -218,7 +223,10 @@ fn a_closed_socket_ends_the_session() {
     assert!(
         matches!(
             &requests[..],
-            [Request::Publish { .. }, Request::Disconnect { conn: CONN }]
+            [
+                Request::Queue(_, QueueRequest::Publish(_)),
+                Request::Conn(CONN, ConnRequest::Disconnect)
+            ]
         ),
         "{requests:?}"
     );

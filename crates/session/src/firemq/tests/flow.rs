@@ -1,7 +1,7 @@
 //! `flow` during resource alarms.
 
 use std::sync::Arc;
-use tanda_engine::{Event, PublishError, PublishResult};
+use tanda_engine::{Event, PublishError, PublishResult, QueueEvent};
 use tanda_wire::firemq::consume::Ack;
 use tanda_wire::firemq::session::Close;
 
@@ -90,7 +90,7 @@ fn a_message_overtaken_by_an_alarm_is_rejected_with_the_cause() {
     let (token, _) = peer.published();
     peer.session.on_alarm(peer.now, Some("file descriptors"));
     let results = vec![PublishResult::Refused(PublishError::Storage)];
-    peer.event(Event::Published { token, results });
+    peer.event(Event::Queue(token, QueueEvent::Published(results)));
     let nack = "confirm seq=1 nack=true code=506 msg=the broker is low on file descriptors";
     assert_eq!(peer.lines(), ["flow pause=true", nack]);
 }

@@ -1,6 +1,6 @@
 //! Framing, limits, header rules, unknown ops.
 
-use tanda_engine::{Request, Take};
+use tanda_engine::{ConnRequest, QueueRequest, Request, Take};
 use tanda_wire::firemq::consume::{Ack, Get, Nack};
 use tanda_wire::firemq::frame::MAX_FRAME_BEFORE_WELCOME;
 use tanda_wire::firemq::session::{Hello, Ping, Pong};
@@ -155,7 +155,7 @@ fn unknown_keys_are_ignored_and_nil_counts_as_absent() {
     ]);
     peer.send(&raw_frame(0x37, &header, b""));
     let request = peer.request();
-    let Request::Get { spec, .. } = &request else {
+    let Request::Queue(_, QueueRequest::Get(spec)) = &request else {
         panic!("{request:?}");
     };
     assert_eq!(
@@ -245,10 +245,10 @@ fn frames_of_one_read_are_taken_together() {
     );
     let requests = peer.requests();
     let [
-        Request::Publish { batch, .. },
-        Request::Settle { batch: settled, .. },
-        Request::Pool { .. },
-        Request::Get { .. },
+        Request::Queue(_, QueueRequest::Publish(batch)),
+        Request::Queue(_, QueueRequest::Settle(settled)),
+        Request::Conn(_, ConnRequest::Pool(..)),
+        Request::Queue(_, QueueRequest::Get(_)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")

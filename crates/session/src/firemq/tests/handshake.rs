@@ -1,6 +1,8 @@
 //! `hello`, `welcome`, and rejected handshakes.
 
-use tanda_engine::{AdminReply, AdminRequest, Event, Request, TopologyCode};
+use tanda_engine::{
+    AdminReply, AdminRequest, ConnRequest, Event, Request, SubRequest, TopologyCode,
+};
 use tanda_wire::firemq::session::{Auth, Hello};
 use tanda_wire::firemq::{ReplyCode, Value};
 
@@ -42,7 +44,7 @@ fn a_client_sends_fmq1_and_hello_and_is_welcomed() {
     peer.session.on_login(peer.now, Ok(identity));
     let requests = peer.requests();
     let [
-        Request::Connect { conn: CONN, .. },
+        Request::Conn(CONN, ConnRequest::Connect(_)),
         Request::Admin {
             reply,
             request: AdminRequest::OpenVhost { name },
@@ -58,7 +60,8 @@ fn a_client_sends_fmq1_and_hello_and_is_welcomed() {
     peer.say(&to_q(1));
     let requests = peer.requests();
     assert!(
-        matches!(&requests[..], [_, Request::Subscribe { spec, .. }] if spec.vhost == VHOST),
+        matches!(&requests[..], [_, Request::Sub(_, SubRequest::Subscribe(spec))]
+            if spec.vhost == VHOST),
         "{requests:?}"
     );
 }
@@ -262,7 +265,10 @@ fn an_unknown_vhost_is_a_fatal_530_and_a_forbidden_one_403() {
     let text = "access to vhost 'secret' refused for user 'anna'";
     expect_fatal(&mut peer, 403, text);
     peer.session.close();
-    assert!(matches!(peer.request(), Request::Disconnect { conn: CONN }));
+    assert!(matches!(
+        peer.request(),
+        Request::Conn(CONN, ConnRequest::Disconnect)
+    ));
 }
 
 #[test]

@@ -20,9 +20,9 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, DeclaredQueue, DeliveryBatch, DeliveryItem, Event, Form,
-    MessageId, Millis, PublishBatch, PublishResult, QueueId, Request, SettleBatch, TopologyCode,
-    TopologyError, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, DeclaredQueue, DeliveryBatch, DeliveryItem,
+    Event, Form, MessageId, Millis, PublishBatch, PublishResult, QueueEvent, QueueId, QueueRequest,
+    Request, SettleBatch, SubRequest, TopologyCode, TopologyError, VhostId,
 };
 use tanda_wire::firemq::consume::Subscribe;
 use tanda_wire::firemq::frame::{Framing, Split, split_frame, write_head};
@@ -202,7 +202,7 @@ impl Peer {
     fn enter(&mut self) {
         let requests = self.requests();
         let [
-            Request::Connect { conn: CONN, .. },
+            Request::Conn(CONN, ConnRequest::Connect(_)),
             Request::Admin { reply, .. },
         ] = &requests[..]
         else {
@@ -251,7 +251,8 @@ impl Peer {
     /// All requests except drain reports.
     fn requests(&mut self) -> Vec<Request> {
         let requests = std::iter::from_fn(|| self.session.next_request());
-        let is_news = |request: &Request| !matches!(request, Request::Drained { .. });
+        let is_news =
+            |request: &Request| !matches!(request, Request::Conn(_, ConnRequest::Drained(_)));
         requests.filter(is_news).collect()
     }
 
@@ -273,7 +274,7 @@ impl Peer {
     /// Takes the only request, which must be a publish.
     fn published(&mut self) -> (u32, PublishBatch) {
         let request = self.request();
-        let Request::Publish { reply, batch } = request else {
+        let Request::Queue(reply, QueueRequest::Publish(batch)) = request else {
             panic!("{request:?}")
         };
         (reply.token, batch)
@@ -282,8 +283,8 @@ impl Peer {
     /// Takes the only settlement request, ignoring credit updates.
     fn settled(&mut self) -> (u32, SettleBatch) {
         let mut requests = self.requests();
-        requests.retain(|request| !matches!(request, Request::Pool { .. }));
-        let [Request::Settle { reply, batch }] = &requests[..] else {
+        requests.retain(|request| !matches!(request, Request::Conn(_, ConnRequest::Pool(..))));
+        let [Request::Queue(reply, QueueRequest::Settle(batch))] = &requests[..] else {
             panic!("{requests:?}")
         };
         (reply.token, batch.clone())
@@ -312,7 +313,7 @@ impl Peer {
     fn subscribe(&mut self, subscribe: &Subscribe<'_>) -> u32 {
         self.say(subscribe);
         let token = self.subscribing();
-        self.event(Event::Subscribed { token, consumer: 5 });
+        self.event(Event::Queue(token, QueueEvent::Subscribed(5)));
         assert_eq!(self.lines(), [format!("ok rid={}", subscribe.rid)]);
         token
     }
@@ -320,8 +321,8 @@ impl Peer {
     /// The token of a subscription that is being started.
     fn subscribing(&mut self) -> u32 {
         let mut requests = self.requests();
-        requests.retain(|request| !matches!(request, Request::Pool { .. }));
-        let [Request::Subscribe { sub, .. }] = &requests[..] else {
+        requests.retain(|request| !matches!(request, Request::Conn(_, ConnRequest::Pool(..))));
+        let [Request::Sub(sub, SubRequest::Subscribe(_))] = &requests[..] else {
             panic!("{requests:?}")
         };
         sub.token
@@ -335,7 +336,7 @@ impl Peer {
     /// Delivers messages with ids from 1 and discards the output.
     fn deliver(&mut self, token: u32, count: u64) {
         let batch = deliveries(1, count);
-        self.event(Event::Delivery { token, batch });
+        self.event(Event::Queue(token, QueueEvent::Delivery(batch)));
         self.bytes();
     }
 }
@@ -417,10 +418,10 @@ fn deliveries(first: u64, count: u64) -> DeliveryBatch {
 }
 
 fn stored(token: u32, count: usize) -> Event {
-    Event::Published {
+    Event::Queue(
         token,
-        results: vec![PublishResult::Stored(id(1)); count],
-    }
+        QueueEvent::Published(vec![PublishResult::Stored(id(1)); count]),
+    )
 }
 
 fn declared(name: &str, messages: u64, consumers: u32) -> AdminReply {

@@ -1,6 +1,6 @@
 //! `ack` and `nack`.
 
-use tanda_engine::{Event, QueueId, SettleQueue, Settlement};
+use tanda_engine::{Event, QueueEvent, QueueId, SettleQueue, Settlement};
 use tanda_wire::firemq::consume::{Ack, Nack, Subscribe};
 
 use super::{Peer, deliveries, id, to_q};
@@ -40,10 +40,7 @@ fn an_ack_settles_one_and_has_no_reply() {
     peer.say(&ack(3, false));
     assert_eq!(settled(&mut peer), [(3, Settlement::Ack)]);
     assert_eq!(peer.bytes(), b"");
-    peer.event(Event::Settled {
-        token: 0,
-        results: Vec::new(),
-    });
+    peer.event(Event::Queue(0, QueueEvent::Settled(Vec::new())));
     assert_eq!(peer.bytes(), b"");
 }
 
@@ -54,7 +51,8 @@ fn with_multiple_all_up_to_the_tag_are_settled() {
     peer.say(&ack(4, true));
     let mut settled = Vec::new();
     for request in peer.requests() {
-        if let tanda_engine::Request::Settle { batch, .. } = request {
+        if let tanda_engine::Request::Queue(_, tanda_engine::QueueRequest::Settle(batch)) = request
+        {
             settled.push(batch.items.len());
         }
     }
@@ -126,7 +124,7 @@ fn a_delivery_without_ack_cannot_be_settled() {
         ..to_q(1)
     });
     let batch = deliveries(1, 3);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     peer.bytes();
     peer.say(&ack(3, false));
     assert_eq!(peer.lines(), UNKNOWN);
@@ -141,9 +139,14 @@ fn settlements_come_behind_the_messages_of_the_same_read() {
     ];
     peer.send(&both.concat());
     let requests = peer.requests();
-    use tanda_engine::Request::{Pool, Publish, Settle};
+    use tanda_engine::ConnRequest::Pool;
+    use tanda_engine::QueueRequest::{Publish, Settle};
+    use tanda_engine::Request::{Conn, Queue};
     assert!(
-        matches!(&requests[..], [Publish { .. }, Settle { .. }, Pool { .. }]),
+        matches!(
+            &requests[..],
+            [Queue(_, Publish(_)), Queue(_, Settle(_)), Conn(_, Pool(..))]
+        ),
         "{requests:?}"
     );
 }

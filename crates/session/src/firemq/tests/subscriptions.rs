@@ -1,8 +1,8 @@
 //! `subscribe`, `unsubscribe`, `credit`, `cancelled`.
 
 use tanda_engine::{
-    AdminRequest, Event, FrameLimit, Held, LeaseMode, PoolChange, Request, SubscribeError,
-    SubscribeSpec, SubscriptionEnd,
+    AdminRequest, ConnRequest, Event, FrameLimit, Held, LeaseMode, PoolChange, QueueEvent,
+    QueueRequest, Request, SubRequest, SubscribeError, SubscribeSpec, SubscriptionEnd,
 };
 use tanda_wire::firemq::consume::{Ack, Credit, Subscribe, Unsubscribe};
 use tanda_wire::firemq::writer::{ArrayWriter, MapWriter};
@@ -17,7 +17,7 @@ fn spec_of(subscribe: &Subscribe<'_>) -> SubscribeSpec {
     let mut peer = Peer::open();
     peer.say(subscribe);
     let mut requests = peer.requests();
-    let Some(Request::Subscribe { spec, .. }) = requests.pop() else {
+    let Some(Request::Sub(_, SubRequest::Subscribe(spec))) = requests.pop() else {
         panic!("{requests:?} {:?}", peer.lines())
     };
     spec
@@ -93,7 +93,7 @@ fn credit_is_added() {
     for (credit, granted) in [(5, 5), (u64::MAX, u32::MAX)] {
         peer.say(&Credit { sub: 1, credit });
         let request = peer.request();
-        let Request::Grant { sub, credit } = request else {
+        let Request::Sub(sub, SubRequest::Grant(credit)) = request else {
             panic!("{request:?}")
         };
         assert_eq!((sub.token, credit), (token, granted));
@@ -107,7 +107,7 @@ fn credit_is_added() {
     let requests = peer.requests();
     let grants = requests
         .iter()
-        .filter(|request| matches!(request, Request::Grant { .. }));
+        .filter(|request| matches!(request, Request::Sub(_, SubRequest::Grant(_))));
     assert_eq!(grants.count(), 0);
 }
 
@@ -130,18 +130,14 @@ fn unacked_deliveries_are_bounded_regardless_of_credit() {
     peer.say(&to_q(1));
     let requests = peer.requests();
     let [
-        Request::Pool {
-            pool: 0,
-            change: PoolChange::Set(50),
-            ..
-        },
-        Request::Subscribe { sub, .. },
+        Request::Conn(_, ConnRequest::Pool(0, PoolChange::Set(50))),
+        Request::Sub(sub, SubRequest::Subscribe(_)),
     ] = &requests[..]
     else {
         panic!("{requests:?}")
     };
     let token = sub.token;
-    peer.event(Event::Subscribed { token, consumer: 5 });
+    peer.event(Event::Queue(token, QueueEvent::Subscribed(5)));
     peer.deliver(token, 3);
     peer.say(&Ack {
         tag: 3,
@@ -149,18 +145,18 @@ fn unacked_deliveries_are_bounded_regardless_of_credit() {
     });
     let requests = peer.requests();
     let [
-        Request::Settle { .. },
-        Request::Pool {
-            change: PoolChange::Add(3),
-            ..
-        },
+        Request::Queue(_, QueueRequest::Settle(_)),
+        Request::Conn(_, ConnRequest::Pool(_, PoolChange::Add(3))),
     ] = &requests[..]
     else {
         panic!("{requests:?}")
     };
     // The second subscription shares the limit.
     peer.say(&to_q(2));
-    assert!(matches!(peer.request(), Request::Subscribe { .. }));
+    assert!(matches!(
+        peer.request(),
+        Request::Sub(_, SubRequest::Subscribe(_))
+    ));
 }
 
 #[test]
@@ -171,7 +167,7 @@ fn a_sub_is_unique_on_the_connection() {
     let line = "error rid=77 code=530 msg=subscription 1 is in use";
     assert_eq!(peer.lines(), [line]);
     let token = peer.subscribing();
-    peer.event(Event::Subscribed { token, consumer: 5 });
+    peer.event(Event::Queue(token, QueueEvent::Subscribed(5)));
     assert_eq!(peer.lines(), ["ok rid=77"]);
     peer.say(&to_q(1));
     assert_eq!(peer.lines(), [line]);
@@ -219,7 +215,7 @@ fn a_refused_subscription_says_why_and_leaves_no_trace() {
         let mut peer = Peer::open();
         peer.say(&to_q(1));
         let token = peer.subscribing();
-        peer.event(Event::SubscribeFailed { token, error });
+        peer.event(Event::Queue(token, QueueEvent::SubscribeFailed(error)));
         assert_eq!(peer.lines(), [format!("error rid=77 {line}")]);
         peer.subscribe_q();
     }
@@ -282,10 +278,7 @@ fn unsubscribing(peer: &mut Peer, expected: u32) -> u32 {
     peer.say(&UNSUBSCRIBE);
     let requests = peer.requests();
     let [
-        Request::Unsubscribe {
-            sub,
-            held: Held::Keep,
-        },
+        Request::Sub(sub, SubRequest::Unsubscribe(Held::Keep)),
         Request::Admin {
             reply,
             request: AdminRequest::DeclareQueue(declare),
@@ -304,7 +297,7 @@ fn unsubscribe_replies_after_the_last_delivery_and_keeps_unacked() {
     let token = peer.subscribe_q();
     let wait = unsubscribing(&mut peer, token);
     let batch = deliveries(1, 1);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     let line = "deliver sub=1 tag=1 exchange=ex key=key | body";
     assert_eq!(peer.lines(), [line]);
     peer.admin(wait, declared("q", 0, 0));
@@ -325,7 +318,7 @@ fn a_delivery_after_unsubscribe_is_requeued() {
     peer.admin(wait, declared("q", 0, 0));
     peer.lines();
     let batch = deliveries(1, 2);
-    peer.event(Event::Delivery { token, batch });
+    peer.event(Event::Queue(token, QueueEvent::Delivery(batch)));
     assert_eq!(peer.bytes(), b"");
     let (_, batch) = peer.settled();
     assert_eq!(batch.items.len(), 2);
@@ -365,14 +358,14 @@ fn unsubscribing_before_the_answer_gets_both_answers() {
     peer.say(&to_q(1));
     let token = peer.subscribing();
     let wait = unsubscribing(&mut peer, token);
-    peer.event(Event::Subscribed { token, consumer: 5 });
+    peer.event(Event::Queue(token, QueueEvent::Subscribed(5)));
     peer.admin(wait, declared("q", 0, 0));
     assert_eq!(peer.lines(), ["ok rid=77", "ok rid=5"]);
     peer.say(&to_q(1));
     let token = peer.subscribing();
     let wait = unsubscribing(&mut peer, token);
     let error = SubscribeError::QueueNotFound;
-    peer.event(Event::SubscribeFailed { token, error });
+    peer.event(Event::Queue(token, QueueEvent::SubscribeFailed(error)));
     peer.admin(wait, declared("q", 0, 0));
     let lines = [
         "error rid=77 code=404 msg=no queue 'q' in vhost '/'",
@@ -387,7 +380,7 @@ fn a_subscription_that_the_server_ends_is_cancelled() {
     let token = peer.subscribe_q();
     peer.deliver(token, 1);
     let reason = SubscriptionEnd::QueueDeleted;
-    peer.event(Event::SubscriptionEnded { token, reason });
+    peer.event(Event::Queue(token, QueueEvent::SubscriptionEnded(reason)));
     let line = "cancelled sub=1 code=404 msg=the queue was deleted";
     assert_eq!(peer.lines(), [line]);
     // An ack may cross `cancelled`.
@@ -407,7 +400,7 @@ fn a_subscription_that_holds_a_message_too_long_is_cancelled_and_holds_nothing()
     let token = peer.subscribe_q();
     peer.deliver(token, 2);
     let reason = SubscriptionEnd::AckTimedOut { timeout_ms: 900 };
-    peer.event(Event::SubscriptionEnded { token, reason });
+    peer.event(Event::Queue(token, QueueEvent::SubscriptionEnded(reason)));
     let msg = "a delivery was not acknowledged for 900 ms; all that the subscription held were \
                requeued";
     assert_eq!(
@@ -428,7 +421,7 @@ fn a_pending_unsubscribe_suppresses_cancelled() {
     let token = peer.subscribe_q();
     let wait = unsubscribing(&mut peer, token);
     let reason = SubscriptionEnd::QueueDeleted;
-    peer.event(Event::SubscriptionEnded { token, reason });
+    peer.event(Event::Queue(token, QueueEvent::SubscriptionEnded(reason)));
     assert_eq!(peer.bytes(), b"");
     peer.admin(wait, declared("q", 0, 0));
     assert_eq!(peer.lines(), ["ok rid=5"]);

@@ -435,11 +435,12 @@ fn a_request_comes_behind_the_messages_before_it() {
     let purge = super::frame(&PurgeQueue { rid: 1, name: "q" });
     peer.send(&[message(1, "q", b"x"), purge, message(2, "q", b"y")].concat());
     let requests = peer.requests();
-    use tanda_engine::Request::{Admin, Publish};
+    use tanda_engine::QueueRequest::Publish;
+    use tanda_engine::Request::{Admin, Queue};
     assert!(
         matches!(
             &requests[..],
-            [Publish { .. }, Admin { .. }, Publish { .. }]
+            [Queue(_, Publish(_)), Admin { .. }, Queue(_, Publish(_))]
         ),
         "{requests:?}"
     );
