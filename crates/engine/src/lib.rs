@@ -89,8 +89,9 @@ pub use leader::dead_letter::report::{
     DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports,
 };
 pub use leader::publish::key_hash::idempotency_hash;
-pub use leader::relocate::{Moved, Survivor, SurvivorCursor};
+pub use leader::relocate::{Moved, Relocator, Survivor, SurvivorCursor};
 pub use record::{may_hold_contents, named_snapshot, snapshot_record};
+pub use replica::describe::describe_snapshot;
 pub use replica::expand::expand_state;
 pub use replica::salvage::{Inlined, inline_contents, record_kind};
 pub use replica::{ReadPage, Replica};

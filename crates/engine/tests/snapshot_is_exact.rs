@@ -544,7 +544,12 @@ impl World {
         let (mut cursor, mut survivors) = (SurvivorCursor::default(), Vec::new());
         let (engine, journal) = (&mut self.h.engine, &mut self.h.journal);
         let budget = u32::try_from(1 + self.random.below(9)).unwrap();
-        while !engine.survivors_slice(journal, &victims, &mut cursor, budget, &mut survivors) {}
+        while !engine.relocator(journal).survivors_slice(
+            &victims,
+            &mut cursor,
+            budget,
+            &mut survivors,
+        ) {}
         let mut moved = Vec::new();
         // The target segment must not be one of those being emptied.
         self.next_cold += 1 << 12;
@@ -555,14 +560,14 @@ impl World {
             self.origins.insert(new_at, origin.unwrap_or(survivor.at));
             moved.push(Moved { survivor, new_at });
         }
-        engine.relocate(journal, &moved);
+        engine.relocator(journal).relocate(&moved);
         engine.assert_invariants();
         journal.copies = self.origins.clone();
         for victim in victims {
             assert_eq!(engine.segment_use(victim), SegmentUse::default());
         }
         // Relocating again is a no-op.
-        engine.relocate(journal, &moved);
+        engine.relocator(journal).relocate(&moved);
         engine.assert_invariants();
         self.moved += moved.len();
     }
@@ -615,7 +620,7 @@ impl World {
         }
         let down_ms = 2 + self.random.below(400);
         let mut whole = self.twin();
-        whole.restart(down_ms);
+        whole.restart_from(self.h.journal.records.clone(), down_ms);
         let mut quick = self.twin();
         quick.restart_from_snapshot(from, snapshot, down_ms);
         whole.now = whole.now.max(quick.now);
@@ -823,7 +828,7 @@ fn scenario(seed: u64, steps: u32) -> World {
 fn a_snapshot_plus_later_records_equals_the_full_log() {
     let (mut compared, mut paged, mut moved, mut unclassified) = (0, 0, 0, 0);
     let mut charged = 0;
-    for seed in 0..34 {
+    for seed in 0..40 {
         let outcome = std::panic::catch_unwind(|| {
             let world = scenario(seed, 150);
             let pages = u32::from(world.pages_seen);
@@ -838,7 +843,7 @@ fn a_snapshot_plus_later_records_equals_the_full_log() {
         moved += contents;
         unclassified += parked;
     }
-    // `paged` counts seeds with more than three pages at once, about 10 of 34: a third disables
+    // `paged` counts seeds with more than three pages at once, about 11 of 40: a third disables
     // paging, and half of the rest never builds a backlog. Fewer means paging is no longer
     // exercised.
     let sums = (compared, paged, moved, unclassified, charged);
@@ -846,4 +851,22 @@ fn a_snapshot_plus_later_records_equals_the_full_log() {
         compared > 60 && paged > 8 && moved > 1_000 && unclassified > 100 && charged > 5,
         "{sums:?}"
     );
+}
+
+proptest::proptest! {
+    #![proptest_config(proptest::prelude::ProptestConfig::with_cases(48))]
+
+    #[test]
+    fn a_replica_that_only_applies_records_equals_the_leader(seed: u64) {
+        let mut world = World::new(seed);
+        for step in 0..150 {
+            world.step();
+            // The comparison takes its own snapshot.
+            world.capture = None;
+            while !world.h.engine.snapshot_slice(1 << 20, &mut Vec::new()) {}
+            if step % 5 == 4 {
+                world.h.assert_replicated();
+            }
+        }
+    }
 }

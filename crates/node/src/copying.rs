@@ -35,7 +35,10 @@ impl<D: Disk> Node<D> {
                 };
                 let engine = &mut self.engine;
                 let list = found.list();
-                if engine.survivors_slice(&mut journal, segments, cursor, SLICE, list) {
+                if engine
+                    .relocator(&mut journal)
+                    .survivors_slice(segments, cursor, SLICE, list)
+                {
                     self.reclaim.on_searched(self.log.reader());
                 }
             }
@@ -128,7 +131,7 @@ impl<D: Disk> Node<D> {
             self.emptied.insert(window, end);
         }
         self.sweep_once_durable.get_or_insert(end);
-        self.with_engine(|engine, journal, _| engine.relocate(journal, &moved));
+        self.with_engine(|engine, journal, _| engine.relocator(journal).relocate(&moved));
     }
 
     /// When the next step of reclaim is due.

@@ -97,7 +97,7 @@ impl Engine {
         let mut buckets = Vec::new();
         let throttled = &mut deleted.queue.throttled;
         let done = throttled.forget_some(SLICE_BUCKETS, &mut buckets);
-        self.forget_waiters(now, deleted.index, &buckets);
+        self.throttles.forget_waiters(now, deleted.index, &buckets);
         done
     }
 }

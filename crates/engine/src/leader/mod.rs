@@ -8,6 +8,7 @@ pub(crate) mod atomic;
 pub(crate) mod cleanup;
 pub(crate) mod dead_letter;
 pub(crate) mod delivery;
+pub(crate) mod inspect;
 pub(crate) mod kv;
 pub(crate) mod paging;
 pub(crate) mod publish;
@@ -392,7 +393,7 @@ impl Engine {
             .sum::<u64>();
         for (index, queue) in self.state.queues.iter() {
             queue.assert_invariants();
-            self.assert_consumers(index, queue);
+            self.inspector().assert_consumers(index, queue);
             needed += queue.segment_refs();
             let waiting = queue.can_deliver();
             let name = &queue.identity().name;
@@ -417,7 +418,7 @@ impl Engine {
             });
             assert!(armed, "{name} has a deadline without a timer");
         }
-        self.assert_waiters();
+        self.inspector().assert_waiters();
         assert_eq!(
             needed,
             self.storage.segments.total(),

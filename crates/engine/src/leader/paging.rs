@@ -59,7 +59,8 @@ impl Engine {
     pub(crate) fn take_ready(
         &mut self,
         cx: &mut Cx<'_>,
-        (index, limit): (QueueIndex, u64),
+        index: QueueIndex,
+        limit: u64,
         next: &mut Next<'_>,
         reads: &mut u32,
     ) -> TakeResult {
@@ -81,7 +82,7 @@ impl Engine {
             };
             match taken {
                 Taken::Message(slot) => {
-                    self.unwake(cx.now, index, slot);
+                    self.gate().unwake(cx.now, index, slot);
                     return TakeResult::Message(slot);
                 }
                 Taken::Nothing => return TakeResult::Nothing,

@@ -6,9 +6,12 @@
 
 use std::collections::BTreeSet;
 
+use super::queue::Queue;
 use crate::api::ids::QueueIndex;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::state::queue::keys::PageCursor;
+use crate::state::queues::Queues;
+use crate::storage::Storage;
 use crate::storage::page_ref::PageRef;
 use crate::{Engine, Journal, Lsn, QueueId};
 
@@ -39,7 +42,7 @@ enum SurvivorLocation {
 /// A survivor's content has been copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moved {
-    /// As returned by [`Engine::survivors_slice`].
+    /// As returned by [`Relocator::survivors_slice`].
     pub survivor: Survivor,
     /// The location of the copy.
     pub new_at: Lsn,
@@ -58,26 +61,43 @@ pub struct SurvivorCursor {
 /// Slots scanned per unit of budget.
 const SLOTS_PER_COST: u32 = 8;
 
+/// Finds the contents in segments that are to be freed, and points their messages to the copies.
+pub struct Relocator<'a> {
+    queues: &'a mut Queues<Queue>,
+    storage: &'a mut Storage,
+    journal: &'a mut dyn Journal,
+}
+
 impl Engine {
+    /// Borrows what relocating contents needs.
+    pub const fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
+        Relocator {
+            queues: &mut self.state.queues,
+            storage: &mut self.storage,
+            journal,
+        }
+    }
+}
+
+impl Relocator<'_> {
     /// Appends more messages with contents in `victims` to `out`, doing about `budget` messages of
     /// work. Returns true when all queues are scanned. Messages that move meanwhile may be missed,
     /// leaving their segments non-empty.
     pub fn survivors_slice(
         &mut self,
-        journal: &mut dyn Journal,
         victims: &BTreeSet<u64>,
         cursor: &mut SurvivorCursor,
         budget: u32,
         out: &mut Vec<Survivor>,
     ) -> bool {
         let mut left = budget.max(1);
-        while cursor.queue < self.state.queues.end() {
+        while cursor.queue < self.queues.end() {
             if left == 0 {
                 return false;
             }
             left -= 1;
             let is_over = if cursor.among_pages {
-                self.paged_survivors(journal, victims, cursor, &mut left, out)
+                self.paged_survivors(victims, cursor, &mut left, out)
             } else {
                 self.survivors_in_memory(victims, cursor, &mut left, out);
                 false
@@ -100,7 +120,7 @@ impl Engine {
         out: &mut Vec<Survivor>,
     ) {
         let segments = &self.storage.segments;
-        let Some(queue) = self.state.queues.get(cursor.queue) else {
+        let Some(queue) = self.queues.get(cursor.queue) else {
             cursor.among_pages = true;
             return;
         };
@@ -128,14 +148,13 @@ impl Engine {
     /// Scans pages; returns true when the queue has no more.
     fn paged_survivors(
         &mut self,
-        journal: &mut dyn Journal,
         victims: &BTreeSet<u64>,
         cursor: &mut SurvivorCursor,
         left: &mut u32,
         out: &mut Vec<Survivor>,
     ) -> bool {
         loop {
-            let Some(queue) = self.state.queues.get_mut(cursor.queue) else {
+            let Some(queue) = self.queues.get_mut(cursor.queue) else {
                 return true;
             };
             let id = queue.identity().id;
@@ -152,7 +171,7 @@ impl Engine {
             };
             *left = left.saturating_sub(page.count);
             let lane = cursor.page.lane;
-            self.page_survivors(journal, (id, lane), &page, victims, out);
+            self.page_survivors(id, lane, &page, victims, out);
             if *left == 0 {
                 return false;
             }
@@ -161,8 +180,8 @@ impl Engine {
 
     fn page_survivors(
         &mut self,
-        journal: &mut dyn Journal,
-        (queue, lane): (QueueId, u32),
+        queue: QueueId,
+        lane: u32,
         page: &PageRef,
         victims: &BTreeSet<u64>,
         out: &mut Vec<Survivor>,
@@ -175,7 +194,7 @@ impl Engine {
         // An unreadable page keeps its segments alive.
         for message in self
             .storage
-            .read_page(journal, queue, page)
+            .read_page(self.journal, queue, page)
             .unwrap_or_default()
         {
             if victims.contains(&self.storage.segments.segment_of(message.at)) {
@@ -193,27 +212,27 @@ impl Engine {
     /// Points messages at their copied contents, which must be readable. Messages that moved since
     /// the scan are skipped; pages are rewritten to new slots. Pass messages in scan order, so that
     /// each page is rewritten once.
-    pub fn relocate(&mut self, journal: &mut dyn Journal, moved: &[Moved]) {
+    pub fn relocate(&mut self, moved: &[Moved]) {
         let mut rest = moved;
         while let Some(first) = rest.first() {
             let of = (first.survivor.queue, first.survivor.place);
             let same = |it: &&Moved| (it.survivor.queue, it.survivor.place) == of;
             let (these, others) = rest.split_at(rest.iter().take_while(same).count());
             rest = others;
-            let Some(index) = self.state.queues.index_of(of.0) else {
+            let Some(index) = self.queues.index_of(of.0) else {
                 continue;
             };
             match of.1 {
                 SurvivorLocation::Memory(slot) => self.relocate_entry(index, slot, first),
                 SurvivorLocation::Page { lane, id, first } => {
-                    self.relocate_page(journal, index, (lane, id, first), these);
+                    self.relocate_page(index, lane, id, first, these);
                 }
             }
         }
     }
 
     fn relocate_entry(&mut self, index: QueueIndex, slot: Slot, moved: &Moved) {
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.queues.at_mut(index);
         let (position, at) = (moved.survivor.position, moved.survivor.at);
         let entry = queue.entries.live(slot);
         let here = entry.is_some_and(|it| (it.position, it.at) == (position, at));
@@ -226,17 +245,18 @@ impl Engine {
 
     fn relocate_page(
         &mut self,
-        journal: &mut dyn Journal,
         index: QueueIndex,
-        (lane, id, first): (u32, u64, u64),
+        lane: u32,
+        id: u64,
+        first: u64,
         moved: &[Moved],
     ) {
-        let queue = self.state.queues.at(index);
+        let queue = self.queues.at(index);
         let queue_id = queue.identity().id;
         let Some(page) = queue.keys.page_of(lane, id, first).cloned() else {
             return;
         };
-        let Some(mut messages) = self.storage.read_page(journal, queue_id, &page) else {
+        let Some(mut messages) = self.storage.read_page(self.journal, queue_id, &page) else {
             return;
         };
         let mut moves = moved.iter().peekable();
@@ -249,15 +269,14 @@ impl Engine {
                 message.at = it.new_at;
             }
         }
-        let Some(fresh) = self.storage.write_page(journal, queue_id, id, &messages) else {
+        let Some(fresh) = self
+            .storage
+            .write_page(self.journal, queue_id, id, &messages)
+        else {
             return;
         };
-        self.state
-            .queues
-            .at_mut(index)
-            .state
-            .replace_page(lane, fresh);
-        journal.free_page(page.slot);
+        self.queues.at_mut(index).state.replace_page(lane, fresh);
+        self.journal.free_page(page.slot);
         for (old, new, len) in places {
             self.storage.segments.add(new, len);
             self.storage.segments.remove(old, len);

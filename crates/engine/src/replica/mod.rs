@@ -3,6 +3,7 @@
 //! A salvaged log can lack records. Replay therefore skips positions that it does not know, and
 //! keeps messages whose queue is described later. A queue still unnamed at the end is damage.
 
+pub(crate) mod describe;
 pub(crate) mod expand;
 pub(crate) mod messages;
 pub(crate) mod salvage;
@@ -16,11 +17,11 @@ use crate::record::atomic::records_in;
 use crate::record::catalog::CatalogRecord;
 use crate::record::queue::Identity;
 use crate::record::reader::{Header, Reader};
-use crate::state::Change;
-use crate::state::State;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::location::ReleaseCursor;
+use crate::state::snapshot::SnapshotProgress;
 use crate::state::topology::record::deleted_vhost;
+use crate::state::{Change, State};
 use crate::storage::Storage;
 use crate::throttle::replay::ThrottleReplay;
 use crate::{EngineConfig, Lsn, MessageId, Millis, PageSlot, QueueId, ReplayError, SegmentUse};
@@ -88,6 +89,25 @@ impl Replica {
             .map(|(_, page)| page.slot)
             .chain(self.freed.iter().copied())
             .collect()
+    }
+
+    /// A snapshot of the state, taken in one step. `position` is the end of the replayed log.
+    pub fn snapshot(&mut self, position: Lsn) -> Vec<Vec<u8>> {
+        let mut records = Vec::new();
+        let mut progress = Some(SnapshotProgress::begin(
+            &self.state,
+            self.newest_time(),
+            position,
+        ));
+        while let Some(it) = progress {
+            progress = it.advance(
+                &mut self.state,
+                &self.throttles.throttles,
+                1 << 20,
+                &mut records,
+            );
+        }
+        records
     }
 
     /// Applies the next record of a log without pages. `at` is the address of its first byte.

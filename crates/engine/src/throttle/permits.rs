@@ -6,6 +6,8 @@
 
 use std::collections::VecDeque;
 
+use super::registry::Throttles;
+use crate::api::ids::QueueIndex;
 use crate::state::queue::entries::NIL;
 use crate::{Lsn, Millis};
 
@@ -165,5 +167,62 @@ impl Permits {
         let charges = (0..).zip(&self.charges);
         let out = charges.filter(|(at, _)| free.binary_search(at).is_err());
         out.map(|(_, charge)| charge.bucket).collect()
+    }
+}
+
+/// The outcome of a granted delivery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    /// Sent to the consumer.
+    Sent,
+    /// Never sent.
+    Refunded,
+}
+
+impl Throttles {
+    /// Ends permits and returns their buckets, once per charge. The buckets exist until passed to
+    /// [`Self::follow_buckets`].
+    pub(crate) fn end_permits(
+        &mut self,
+        now: Millis,
+        permits: impl Iterator<Item = u32>,
+        outcome: Outcome,
+    ) -> Vec<u32> {
+        let mut buckets = Vec::new();
+        for permit in permits {
+            self.permits.finish(permit, &mut buckets);
+        }
+        if outcome == Outcome::Sent {
+            self.permits.on_release(now);
+        }
+        for bucket in &buckets {
+            match outcome {
+                Outcome::Sent => self.release(*bucket, now),
+                Outcome::Refunded => {
+                    let change = crate::throttle::history::History::refund;
+                    self.buckets.change(*bucket, change);
+                }
+            }
+        }
+        buckets
+    }
+
+    /// Updates buckets after their permits ended, removing idle ones.
+    pub(crate) fn follow_buckets(&mut self, now: Millis, mut buckets: Vec<u32>) {
+        buckets.sort_unstable();
+        buckets.dedup();
+        for bucket in buckets {
+            self.follow(bucket, now);
+        }
+    }
+
+    /// Deregisters a deleted queue from buckets, which may already have dropped it.
+    pub(crate) fn forget_waiters(&mut self, now: Millis, index: QueueIndex, buckets: &[u32]) {
+        for bucket in buckets {
+            if let Some(it) = self.buckets.live_mut(*bucket) {
+                it.waiters.retain(|unit| unit.0 != index);
+                self.follow(*bucket, now);
+            }
+        }
     }
 }

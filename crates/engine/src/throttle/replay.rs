@@ -14,7 +14,7 @@ use crate::{KeyPart, Lsn, Millis, ReplayError, ThrottleLimit};
 /// the result can be stricter than what the leader had, but never more permissive.
 #[derive(Debug)]
 pub(crate) struct ThrottleReplay {
-    throttles: Throttles,
+    pub(crate) throttles: Throttles,
     charges: Vec<Pending>,
     /// By bucket: the snapshot already includes the records before this position.
     throttled_until: Vec<Lsn>,

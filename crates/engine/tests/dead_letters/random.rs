@@ -137,6 +137,7 @@ fn nothing_confirmed_is_lost_and_nothing_is_doubled() {
         for _ in 0..60 {
             step(&mut w, &mut random, &mut known);
         }
+        w.h.assert_replicated();
         let snapshot = random.below(3) == 0;
         if snapshot {
             w.h.take_snapshot();
@@ -151,7 +152,7 @@ fn nothing_confirmed_is_lost_and_nothing_is_doubled() {
         let last = w.h.journal.records.last().unwrap();
         let cut = Lsn(last.0.0 + last.1.len() as u64);
         w.held.clear();
-        w.h.restart(random.below(1_000));
+        w.h.restart_unchecked(random.below(1_000));
         dead += check(&mut w, &known, cut);
     }
     assert!(dead > 400, "only {dead} dead letters");

@@ -8,6 +8,7 @@
 )]
 
 pub(crate) mod host;
+pub(crate) mod replica;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -497,6 +498,12 @@ impl Harness {
 
     /// Restarts from the journal after `down_ms`, as after a crash that lost nothing.
     pub(crate) fn restart(&mut self, down_ms: u64) {
+        self.assert_replicated();
+        self.restart_unchecked(down_ms);
+    }
+
+    /// Like [`Self::restart`], when the journal lacks something that the engine has.
+    pub(crate) fn restart_unchecked(&mut self, down_ms: u64) {
         if let Some((from, snapshot)) = self.snapshot.clone() {
             return self.restart_from_snapshot(from, &snapshot, down_ms);
         }
@@ -517,9 +524,8 @@ impl Harness {
         self.engine.assert_invariants();
     }
 
-    /// Restarts from a snapshot and replays the journal from its position.
-    pub(crate) fn restart_from_snapshot(&mut self, from: Lsn, snapshot: &[Vec<u8>], down_ms: u64) {
-        self.now = self.now.after_ms(down_ms);
+    /// A replica that has applied a snapshot and the journal from its position.
+    fn replica(&self, from: Lsn, snapshot: &[Vec<u8>]) -> Replica {
         let mut replica = Replica::new(self.config.clone());
         let tail = self.journal.records.iter().filter(|(at, _)| *at >= from);
         let tail: Vec<_> = tail.cloned().collect();
@@ -534,6 +540,24 @@ impl Harness {
             let result = replica.replay_with_pages(at, record, &mut read);
             result.unwrap();
         }
+        replica
+    }
+
+    /// Panics unless a replica of the journal holds the same state as the engine.
+    pub(crate) fn assert_replicated(&mut self) {
+        let (from, snapshot) = self.snapshot.clone().unwrap_or_default();
+        let mut replica = self.replica(from, &snapshot);
+        let mut journal = MemJournal {
+            pages_unreadable: false,
+            ..self.journal.clone()
+        };
+        replica::assert_same_state(&mut self.engine, &mut replica, &mut journal, self.now);
+    }
+
+    /// Restarts from a snapshot and replays the journal from its position.
+    pub(crate) fn restart_from_snapshot(&mut self, from: Lsn, snapshot: &[Vec<u8>], down_ms: u64) {
+        self.now = self.now.after_ms(down_ms);
+        let replica = self.replica(from, snapshot);
         self.journal.pages_freed.clear();
         self.now = self.now.max(replica.newest_time());
         self.engine = Engine::start(replica, self.now, &mut self.journal).unwrap();

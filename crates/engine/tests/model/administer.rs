@@ -5,8 +5,8 @@ use tanda_engine::{
     SubscriptionEnd, VhostId,
 };
 
-use crate::model::model::Location;
 use crate::model::ops::SOURCES;
+use crate::model::reference::Location;
 use crate::model::world::{ADMIN, World};
 
 impl World {

@@ -8,8 +8,8 @@ use tanda_engine::{
 };
 
 use crate::harness::{Msg, batch, content};
-use crate::model::model::{NewMessage, Sub};
 use crate::model::ops::{Item, Op, Outcome, ThrottleKey};
+use crate::model::reference::{NewMessage, Sub};
 use crate::model::world::{ADMIN, CONNS, World, conn_of, queue_of, seen_items};
 
 /// Picks a missing queue, a dead-letter queue (which rejects publishes) or a regular queue.

@@ -5,7 +5,7 @@ use tanda_engine::{
     QueueStats, QueueSummary, VhostId,
 };
 
-use crate::model::model::{Location, Model, Queue};
+use crate::model::reference::{Location, Model, Queue};
 use crate::model::world::World;
 
 impl World {

@@ -5,7 +5,7 @@ use tanda_engine::{
     QueueChanges, QueueConfig, SettleError, SettleResult, Settlement, SubId,
 };
 
-use crate::model::model::{Conn, Location, Message, Model, NewMessage, Queue, Remembered, Sub};
+use crate::model::reference::{Conn, Location, Message, Model, NewMessage, Queue, Remembered, Sub};
 
 impl Model {
     pub(crate) fn queue(&mut self, name: &str) -> Option<&mut Queue> {
@@ -237,7 +237,7 @@ impl Model {
                 let end = now.after_ms(by_ms);
                 // A lease without a timeout needs no extension.
                 if lease.end.is_some() {
-                    message.place = Location::Leased(crate::model::model::Lease {
+                    message.place = Location::Leased(crate::model::reference::Lease {
                         end: Some(end),
                         reclaim: false,
                         ..lease

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::{DeliveryDurability, MessageId, Millis};
 
-use crate::model::model::{Lease, Location, Message, Model, Sub, Turn};
+use crate::model::reference::{Lease, Location, Message, Model, Sub, Turn};
 
 /// One delivered message as its consumer saw it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -261,7 +261,7 @@ impl Model {
     }
 }
 
-impl crate::model::model::Queue {
+impl crate::model::reference::Queue {
     /// The next key to serve: the first of the highest priority, or one tied with it.
     fn next_turn(&mut self, seen: MessageId) -> Turn {
         let top = self.turns.iter().map(|t| t.priority).max().unwrap();

@@ -8,8 +8,8 @@ use tanda_engine::{
     KeyKind, KeyPart, MessageId, Millis, MissingThrottleKey, ThrottleLimit, ThrottleSpec,
 };
 
-use crate::model::model::{Location, Model};
 use crate::model::ops::{ThrottleDraw, ThrottleKey};
+use crate::model::reference::{Location, Model};
 use crate::model::schedule::SeenBy;
 
 /// One delivery in its bucket.

@@ -6,8 +6,8 @@ use tanda_engine::{
 };
 
 use crate::model::log::{Log, SEGMENT_SHIFT};
-use crate::model::model::Model;
 use crate::model::ops::{Op, Setup};
+use crate::model::reference::Model;
 use crate::model::schedule::{Seen, SeenBy};
 use crate::model::throttled::Throttle;
 

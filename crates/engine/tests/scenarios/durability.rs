@@ -295,7 +295,9 @@ fn leases_of_a_queue_that_becomes_committed_are_on_disk() {
         changes: Box::new(changes),
     });
     b.ack("jobs", ["b"]);
-    b.restart(0);
+    // The fast queue did not log the delivery count.
+    b.h.restart_unchecked(0);
+    b.run();
     b.worker("v", "jobs", None);
     b.advance(29_999);
     assert_eq!(b.got(), Vec::<String>::new(), "`w` may still hold it");

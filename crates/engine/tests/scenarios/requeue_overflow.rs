@@ -108,3 +108,10 @@ fn requeued_on_failure() {
     b.advance(60_000);
     check(b);
 }
+
+#[test]
+fn requeued_in_a_transaction() {
+    let (mut b, _) = full(consumer);
+    super::transactions::commit(&mut b, &[], &[("a", REQUEUE), ("b", REQUEUE)]);
+    check(b);
+}

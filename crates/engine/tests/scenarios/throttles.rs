@@ -442,8 +442,8 @@ fn an_invalid_throttle_is_rejected_with_a_reason() {
             "never reached",
         ),
         (vec![keyed(KeyKind::Payload, "")], "deduplication"),
-        (vec![keyed(KeyKind::Header, "")], "names"),
-        (vec![keyed(KeyKind::FairnessKey, "x")], "names"),
+        (vec![keyed(KeyKind::Header, "")], "need a name"),
+        (vec![keyed(KeyKind::FairnessKey, "x")], "need a name"),
         (
             (0..17).map(|n| per(&format!("t{n}"), 1, 1)).collect(),
             "16 are allowed",

@@ -12,7 +12,7 @@ use crate::scenarios::broker::{Broker, CLIENT, NOT_LEASED, OK, fail, job, jobs, 
 type Results = (Vec<String>, Vec<SettleResult>);
 
 /// Publishes and settles in one transaction; settlements are of queue `jobs`.
-fn commit(b: &mut Broker, messages: &[Msg], settled: &[(&str, Settlement)]) -> Results {
+pub(crate) fn commit(b: &mut Broker, messages: &[Msg], settled: &[(&str, Settlement)]) -> Results {
     let ids: Vec<_> = settled
         .iter()
         .map(|(name, how)| (b.id(name), *how))
@@ -111,7 +111,8 @@ fn a_transaction_whose_record_is_lost_has_no_effect() {
         &[("a", Settlement::Ack)],
     );
     b.h.journal.records.truncate(end);
-    b.restart(0);
+    b.h.restart_unchecked(0);
+    b.run();
     assert_eq!(b.counts("full").depth, 0);
     b.advance(300_000);
     b.got();

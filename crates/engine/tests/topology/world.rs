@@ -142,7 +142,7 @@ impl World {
                 record[at..at + from.len()].copy_from_slice(to);
             }
         }
-        self.h.restart(0);
+        self.h.restart_unchecked(0);
     }
 
     /// Messages added to each queue since the last call.

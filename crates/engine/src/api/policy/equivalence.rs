@@ -38,8 +38,8 @@ pub(crate) fn check_same(
     text: &QueueText<'_>,
 ) -> Result<(), TopologyError> {
     let durable = spec.durable && !spec.exclusive;
-    check_property("durable", (durable, current.durable), text)?;
-    check_property("auto_delete", (spec.auto_delete, current.auto_delete), text)?;
+    check_property("durable", durable, current.durable, text)?;
+    check_property("auto_delete", spec.auto_delete, current.auto_delete, text)?;
     let (new, old) = (
         Args::read(&spec.args, text)?,
         Args::read(&current.args, text)?,
@@ -48,15 +48,15 @@ pub(crate) fn check_same(
     if kind != kind_before {
         let received = ArgValue::Plain(Value::text(kind.name()));
         let is = ArgValue::Plain(Value::text(kind_before.name()));
-        return Err(differs("x-queue-type", (received, is), text));
+        return Err(differs("x-queue-type", received, is, text));
     }
     for key in COMPARED {
-        check_argument(key, (new.find(key)?, old.find(key)?), text)?;
+        check_argument(key, new.find(key)?, old.find(key)?, text)?;
     }
     // A client that asks for less than the queue guarantees loses nothing.
     if !current.dead_letters_at_least_once && new.is_at_least_once().unwrap_or(false) {
         let key = "x-dead-letter-strategy";
-        check_argument(key, (new.find(key)?, old.find(key)?), text)?;
+        check_argument(key, new.find(key)?, old.find(key)?, text)?;
     }
     Ok(())
 }
@@ -72,7 +72,8 @@ impl QueueKind {
 
 fn check_property(
     name: &str,
-    (received, is): (bool, bool),
+    received: bool,
+    is: bool,
     text: &QueueText<'_>,
 ) -> Result<(), TopologyError> {
     if received == is {
@@ -86,7 +87,8 @@ fn check_property(
 
 fn check_argument(
     key: &str,
-    (received, is): (Option<Value<'_>>, Option<Value<'_>>),
+    received: Option<Value<'_>>,
+    is: Option<Value<'_>>,
     text: &QueueText<'_>,
 ) -> Result<(), TopologyError> {
     let (received, is) = match (received, is) {
@@ -95,12 +97,13 @@ fn check_argument(
         (Some(received), Some(is)) => (ArgValue::Plain(received), ArgValue::Plain(is)),
         (received, is) => (ArgValue::of(received), ArgValue::of(is)),
     };
-    Err(differs(key, (received, is), text))
+    Err(differs(key, received, is, text))
 }
 
 fn differs(
     key: &str,
-    (received, is): (ArgValue<'_>, ArgValue<'_>),
+    received: ArgValue<'_>,
+    is: ArgValue<'_>,
     text: &QueueText<'_>,
 ) -> TopologyError {
     refused(format!(

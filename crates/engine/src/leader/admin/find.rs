@@ -1,9 +1,9 @@
 //! Searches a queue for a message id, in slices.
 
-use super::explain::AHEAD_MAX;
 use super::jobs::SLICE_SLOTS;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
+use crate::leader::inspect::explain::AHEAD_MAX;
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::Slot;
@@ -110,7 +110,7 @@ impl Engine {
                 MessageStatus::Unknown
             }
         };
-        let explanation = self.explanation(index, Some(location));
+        let explanation = self.inspector().explanation(index, Some(location));
         Some(AdminReply::Explained(Ok(explanation)))
     }
 
@@ -129,7 +129,7 @@ impl Engine {
         let queue = self.state.queues.at(index);
         let mut slots = queue.entries.live_slots(*next, SLICE_SLOTS);
         if let Some(slot) = slots.find(|slot| queue.entries.at(*slot).id == search.id) {
-            return Found::Location(self.status_of(cx, index, slot));
+            return Found::Location(self.inspector().status_of(cx, index, slot));
         }
         *next = next.saturating_add(SLICE_SLOTS);
         if *next >= queue.entries.slots() {
@@ -173,7 +173,9 @@ impl Engine {
                 .read_page(cx.journal, queue.identity().id, page);
             let mut messages = (0..).zip(messages.unwrap_or_default());
             if let Some((at, it)) = messages.find(|(_, it)| it.id == search.id) {
-                let throttled = self.throttled_status(cx, (index, next.lane, None), it.failures);
+                let throttled =
+                    self.inspector()
+                        .throttled_status(cx, index, next.lane, None, it.failures);
                 let ready = || status_in_page(queue, next.lane, page, at, &it);
                 return Found::Location(throttled.unwrap_or_else(ready));
             }

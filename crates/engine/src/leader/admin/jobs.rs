@@ -2,11 +2,11 @@
 
 use super::declare::purge::Purge;
 use super::find::Search;
-use super::stats::{FairnessKeyWalk, QueueWalk};
-use super::vhost_queues::VhostWalk;
 use crate::leader::Cx;
+use crate::leader::inspect::listing::VhostWalk;
+use crate::leader::inspect::stats::{FairnessKeyWalk, QueueWalk};
+use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::script::redrive::{Candidates, Redrive};
-use crate::leader::throttle::stats::BucketWalk;
 use crate::{AdminReply, Engine, QueueId, QueueNotFound, ReplyTo, ThrottleNotFound};
 
 /// A long operation and the destination of its reply.
@@ -64,13 +64,13 @@ impl Engine {
 
     fn job_slice(&mut self, cx: &mut Cx<'_>, job: &mut Job) -> SliceResult {
         if let Work::List(walk) = &mut job.work {
-            return SliceResult::of(self.list_slice(walk));
+            return SliceResult::of(self.inspector().list_slice(walk));
         }
         if let Work::ListOf(walk) = &mut job.work {
-            return SliceResult::of(self.list_of_slice(walk));
+            return SliceResult::of(self.inspector().list_of_slice(walk));
         }
         if let Work::Buckets(walk) = &mut job.work {
-            return SliceResult::of(self.bucket_slice(cx.now, walk));
+            return SliceResult::of(self.inspector().bucket_slice(cx.now, walk));
         }
         let Some(index) = job.queue.and_then(|id| self.state.queues.index_of(id)) else {
             return SliceResult::done(job.abandoned());
@@ -79,10 +79,10 @@ impl Engine {
             Work::Redrive(work) => return self.redrive_slice(cx, index, work),
             Work::Purge(work) => self.purge_slice(cx, index, work),
             Work::Find(search) => self.find_slice(cx, index, search),
-            Work::Stats(walk) => self.stats_slice(index, walk),
-            Work::List(walk) => self.list_slice(walk),
-            Work::ListOf(walk) => self.list_of_slice(walk),
-            Work::Buckets(walk) => self.bucket_slice(cx.now, walk),
+            Work::Stats(walk) => self.inspector().stats_slice(index, walk),
+            Work::List(walk) => self.inspector().list_slice(walk),
+            Work::ListOf(walk) => self.inspector().list_of_slice(walk),
+            Work::Buckets(walk) => self.inspector().bucket_slice(cx.now, walk),
         };
         SliceResult::of(reply)
     }

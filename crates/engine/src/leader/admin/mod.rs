@@ -5,15 +5,13 @@ pub(crate) mod bindings;
 pub(crate) mod cluster;
 pub(crate) mod declare;
 pub(crate) mod exchanges;
-pub(crate) mod explain;
 pub(crate) mod find;
+pub(crate) mod inspect;
 pub(crate) mod jobs;
 pub(crate) mod runtime_config;
-pub(crate) mod stats;
 pub(crate) mod topology_lists;
 pub(crate) mod users;
 pub(crate) mod validate;
-pub(crate) mod vhost_queues;
 pub(crate) mod vhosts;
 
 use tanda_base::collections::ChunkedDeque;
@@ -82,13 +80,13 @@ impl Engine {
                 values,
             } => {
                 let of = (name.as_str(), shared, values.as_slice());
-                AdminReply::ThrottleBucket(self.throttle_bucket(cx.now, of))
+                AdminReply::ThrottleBucket(self.inspector().throttle_bucket(cx.now, of))
             }
             AdminRequest::QueueStats { vhost, name } => {
                 return self.stats(cx, to, (vhost, &name));
             }
             AdminRequest::InspectQueue { vhost, name } => {
-                AdminReply::Inspected(self.inspect((vhost, &name)))
+                AdminReply::Inspected(self.inspector().inspect((vhost, &name)))
             }
             AdminRequest::ListQueues(vhost) => return self.list(cx, to, vhost),
             AdminRequest::SetConfig { key, value } => {
@@ -282,7 +280,7 @@ impl Engine {
         changes: &QueueChanges,
     ) -> Result<(), UpdateQueueError> {
         let index = self.check_update(name, changes)?;
-        let config = changes.apply(&self.state.queues.at(index).config(), &self.config.defaults);
+        let config = changes.apply(self.state.queues.at(index).config(), &self.config.defaults);
         let both = [Some(index), self.state.queues.dead_letters_of(index)];
         let was_fast = self.state.queues.at(index).config().durability == DeliveryDurability::Fast;
         if was_fast && config.durability == DeliveryDurability::Committed {

@@ -171,7 +171,8 @@ fn exchanged() -> (Engine, Memory) {
             for index in [b, a] {
                 engine.store_shared(
                     cx,
-                    (index, &MessageKeys::default()),
+                    index,
+                    &MessageKeys::default(),
                     &incoming(b"third"),
                     body,
                 );

@@ -15,7 +15,8 @@ const CC: &str = "CC";
 /// Rewrites a message's properties for dead-lettering.
 pub(super) fn rewrite_properties(
     raw: &[u8],
-    (routing_key, has_broker_history): (&str, bool),
+    routing_key: &str,
+    has_broker_history: bool,
     it: &DeathContext<'_>,
 ) -> RewrittenProperties {
     // Malformed properties are rejected at publish time.
@@ -44,8 +45,10 @@ pub(super) fn rewrite_properties(
     write(
         &mut entries,
         headers,
-        (&history, &new),
-        (has_broker_history, replaced),
+        &history,
+        &new,
+        has_broker_history,
+        replaced,
     );
     let headers = Table::new(&entries).unwrap_or(headers);
     let mut out = Vec::with_capacity(raw.len() + 256);
@@ -131,8 +134,10 @@ fn read_death(table: Table<'_>) -> Death {
 fn write(
     out: &mut Vec<u8>,
     headers: Table<'_>,
-    (history, new): (&History, &NewDeath<'_>),
-    (has_broker_history, drops_cc): (bool, bool),
+    history: &History,
+    new: &NewDeath<'_>,
+    has_broker_history: bool,
+    drops_cc: bool,
 ) {
     let mut dropped = vec![DEATHS.as_bytes()];
     dropped.extend(LAST.map(str::as_bytes));

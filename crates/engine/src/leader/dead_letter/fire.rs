@@ -12,7 +12,8 @@ use super::{DeathContext, RewrittenProperties};
 /// Rewrites a message's properties for dead-lettering.
 pub(super) fn rewrite_properties(
     raw: &[u8],
-    (routing_key, has_broker_history): (&str, bool),
+    routing_key: &str,
+    has_broker_history: bool,
     it: &DeathContext<'_>,
 ) -> RewrittenProperties {
     let FireMessage {
@@ -52,7 +53,7 @@ pub(super) fn rewrite_properties(
     if let Some(location) = out.first_chunk_mut::<4>() {
         *location = head;
     }
-    write(&mut out, headers, (&history, &new), has_broker_history);
+    write(&mut out, headers, &history, &new, has_broker_history);
     RewrittenProperties {
         properties: out,
         keys,
@@ -117,7 +118,8 @@ fn read_death(map: RawMap<'_>) -> Death {
 fn write(
     out: &mut Vec<u8>,
     headers: RawMap<'_>,
-    (history, new): (&History, &NewDeath<'_>),
+    history: &History,
+    new: &NewDeath<'_>,
     has_broker_history: bool,
 ) {
     let is_dropped = |key: &str| {

@@ -230,7 +230,7 @@ impl World {
             journal: &mut self.journal,
             out,
         };
-        self.engine.status_of(cx, index, slots[0])
+        self.engine.inspector().status_of(cx, index, slots[0])
     }
 
     fn stats(&self, name: &str) -> (u64, u64, u64) {

@@ -114,7 +114,7 @@ impl DeadLetter {
             exchange,
             routing_key: death.routing_key,
         };
-        let how = (key, has_broker_history);
+
         let RewrittenProperties {
             properties,
             keys,
@@ -122,8 +122,10 @@ impl DeadLetter {
             priority,
             history,
         } = match form {
-            Form::Fire => fire::rewrite_properties(&properties, how, &burial),
-            Form::Fila | Form::Amqp => amqp::rewrite_properties(&properties, how, &burial),
+            Form::Fire => fire::rewrite_properties(&properties, key, has_broker_history, &burial),
+            Form::Fila | Form::Amqp => {
+                amqp::rewrite_properties(&properties, key, has_broker_history, &burial)
+            }
         };
         let payload = content.payload().unwrap_or_default();
         let mut bytes = Vec::with_capacity(payload.len() + properties.len() + 64);

@@ -195,7 +195,8 @@ impl Consumers {
         &mut self,
         sub: SubId,
         queue: QueueIndex,
-        (options, state): (ConsumerOptions, ConsumerState),
+        options: ConsumerOptions,
+        state: ConsumerState,
     ) -> (u32, u64) {
         let number = self.next_number;
         self.next_number += 1;
@@ -287,12 +288,7 @@ pub(crate) struct ConsumerOptions {
     pub(crate) throttles: Box<[ThrottleSpec]>,
 }
 
-impl ConsumerOptions {
-    /// The consumer's scheduling class in its queue.
-    pub(crate) const fn scheduling_class(&self) -> (i32, FrameLimit) {
-        (self.priority, self.frame_limit)
-    }
-}
+impl ConsumerOptions {}
 
 impl Consumer {
     /// Whether the consumer has credit and its connection has capacity.

@@ -31,7 +31,7 @@ impl Engine {
         for _ in 0..budget.min(room) {
             match self.state.queues.at_mut(index).take_expired(until) {
                 Expired::Message(slot) => {
-                    self.unwake(cx.now, index, slot);
+                    self.gate().unwake(cx.now, index, slot);
                     slots.push(slot);
                 }
                 Expired::InPage(lane) if reads > 0 => {

@@ -4,7 +4,8 @@
 //! exists while it holds any.
 
 use super::consumers::{ConsumerOptions, ConsumerState};
-use super::{PassScratch, Picked, Recipient, add_item, new_batch};
+use super::pop::Pop;
+use super::{Delivery, PassScratch, Picked, Recipient, add_item, new_batch};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::state::queue::entries::{Flags, Location};
@@ -38,8 +39,18 @@ impl Engine {
                     lease_ms,
                     wait_ms,
                 } => {
-                    let to = (reply, spec.frame_limit);
-                    return self.pop(cx, index, to, (max, lease_ms, wait_ms));
+                    let frame_limit = spec.frame_limit;
+                    return self.pop(
+                        cx,
+                        index,
+                        reply,
+                        Pop {
+                            frame_limit,
+                            max,
+                            lease_ms,
+                            wait_ms,
+                        },
+                    );
                 }
                 Take::PeekNext { max } => {
                     let batch = self.peek(cx, index, max);
@@ -52,15 +63,13 @@ impl Engine {
                 Take::NoAck => {
                     // A possibly oversized message is held until its session has sent it.
                     let may_hold = spec.frame_limit != FrameLimit::None;
-                    let getter = may_hold.then(|| self.getter(index, (reply, None)));
-                    let how = (LeaseMode::NoAck, spec.frame_limit);
-                    let (after, got) = self.get(cx, index, (reply, getter), how);
+                    let getter = may_hold.then(|| self.getter(index, reply, None));
+                    let (after, got) = self.get(cx, index, reply, getter, spec);
                     (after, Ok(got))
                 }
                 Take::Held { ack_timeout_ms } => {
-                    let getter = self.getter(index, (reply, ack_timeout_ms));
-                    let how = (LeaseMode::Connection, spec.frame_limit);
-                    let (after, got) = self.get(cx, index, (reply, Some(getter)), how);
+                    let getter = self.getter(index, reply, ack_timeout_ms);
+                    let (after, got) = self.get(cx, index, reply, Some(getter), spec);
                     (after, Ok(got))
                 }
             },
@@ -89,14 +98,19 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        (reply, getter): (ReplyTo, Option<(u32, u64)>),
-        (lease, frame_limit): (LeaseMode, FrameLimit),
+        reply: ReplyTo,
+        getter: Option<(u32, u64)>,
+        spec: &GetSpec,
     ) -> (Lsn, Got) {
         self.state.queues.at_mut(index).used_at = cx.now;
         let recipient = Recipient {
             number: getter.map_or(0, |(_, number)| number),
-            lease,
-            frame_limit,
+            lease: if spec.take == Take::NoAck {
+                LeaseMode::NoAck
+            } else {
+                LeaseMode::Connection
+            },
+            frame_limit: spec.frame_limit,
             lease_ms: None,
         };
         let mut pass = core::mem::take(&mut self.pass);
@@ -139,15 +153,15 @@ impl Engine {
                     self.load_page(cx, index, lane);
                 }
                 Picked::InPage(_) | Picked::Nothing => return None,
-                Picked::Message {
+                Picked::Message(Delivery {
                     slot,
                     permit,
                     expires_at,
-                } => {
+                }) => {
                     let queue = self.state.queues.at(index);
-                    let mut batch = new_batch(queue, recipient.number, (cx.now, expires_at));
+                    let mut batch = new_batch(queue, recipient.number, cx.now, expires_at);
                     batch.throttled = permit != 0;
-                    add_item(queue, (slot, permit), &mut batch);
+                    add_item(queue, slot, permit, &mut batch);
                     let entry = queue.entries.at(slot);
                     if entry.location != Location::Leased {
                         pass.gone.push(slot);
@@ -168,7 +182,8 @@ impl Engine {
     fn getter(
         &mut self,
         index: QueueIndex,
-        (reply, ack_timeout_ms): (ReplyTo, Option<u64>),
+        reply: ReplyTo,
+        ack_timeout_ms: Option<u64>,
     ) -> (u32, u64) {
         let sub = SubId {
             conn: reply.conn,
@@ -194,7 +209,7 @@ impl Engine {
         };
         let getter = self
             .consumers
-            .insert(sub, index, (options, ConsumerState::Getter));
+            .insert(sub, index, options, ConsumerState::Getter);
         self.state.queues.at_mut(index).cancelled.push(getter.0);
         getter
     }

@@ -4,7 +4,6 @@
 //! Within a queue the lanes pick the message and the consumers take turns. A turn's leases form one
 //! record, which its deliveries wait for.
 
-pub(crate) mod consumer_checks;
 pub(crate) mod consumers;
 pub(crate) mod expire;
 pub(crate) mod get;
@@ -73,13 +72,7 @@ pub(crate) struct Recipient {
 /// The result of picking a message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Picked {
-    Message {
-        slot: Slot,
-        /// The throttle permit.
-        permit: u32,
-        /// The end of the lease.
-        expires_at: Millis,
-    },
+    Message(Delivery),
     /// The next message was throttled; try again for another.
     Again,
     /// The next message is in the first page of this lane.
@@ -110,6 +103,15 @@ struct OpenBatch {
 const TURN_MESSAGES: u32 = 1024;
 /// Turns in one pass.
 const PASS_TURNS: usize = 8;
+
+/// A message that was taken for a consumer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Delivery {
+    pub(crate) slot: Slot,
+    /// Its throttle permit; 0 if no throttle applies.
+    pub(crate) permit: u32,
+    pub(crate) expires_at: Millis,
+}
 
 impl PassScratch {
     /// Resets the page read budget.
@@ -189,12 +191,8 @@ impl Engine {
             Picked::Again => Served::One,
             Picked::InPage(lane) => Served::InPage(lane),
             Picked::Nothing => Served::Nothing,
-            Picked::Message {
-                slot,
-                permit,
-                expires_at,
-            } => {
-                self.put_delivery(index, turn, (slot, permit), (cx.now, expires_at), pass);
+            Picked::Message(delivery) => {
+                self.put_delivery(cx.now, index, turn, delivery, pass);
                 Served::One
             }
         }
@@ -210,7 +208,10 @@ impl Engine {
     ) -> Picked {
         let throttled = self.state.queues.at(index).throttled.is_any();
         if throttled {
-            match self.admit(cx, (index, recipient.frame_limit), &mut pass.throttle) {
+            match self
+                .gate()
+                .admit(cx, index, recipient.frame_limit, &mut pass.throttle)
+            {
                 Admission::Go => {}
                 Admission::Again => return Picked::Again,
                 Admission::InPage(lane) => return Picked::InPage(lane),
@@ -226,25 +227,29 @@ impl Engine {
         };
         self.change_lease(index, slot, LeaseChange::Leased(expires_at));
         let permit = if throttled {
-            self.unwake(cx.now, index, slot);
-            self.charge(cx.now, index, &mut pass.throttle)
+            self.gate().unwake(cx.now, index, slot);
+            self.gate().charge(cx.now, index, &mut pass.throttle)
         } else {
             0
         };
-        Picked::Message {
+        Picked::Message(Delivery {
             slot,
             permit,
             expires_at,
-        }
+        })
     }
 
     /// Adds a message to its consumer's batch for this turn.
     fn put_delivery(
         &mut self,
+        now: Millis,
         index: QueueIndex,
         turn: Turn,
-        (slot, permit): (Slot, u32),
-        (now, expires_at): (Millis, Millis),
+        Delivery {
+            slot,
+            permit,
+            expires_at,
+        }: Delivery,
         pass: &mut PassScratch,
     ) {
         let queue = self.state.queues.at_mut(index);
@@ -277,7 +282,7 @@ impl Engine {
             .is_none_or(|open| open.consumer != consumer)
         {
             it.batch = u32::try_from(pass.batches.len()).unwrap_or(u32::MAX);
-            let batch = new_batch(queue, it.number, (now, expires_at));
+            let batch = new_batch(queue, it.number, now, expires_at);
             pass.batches.push(OpenBatch {
                 sub: it.sub,
                 consumer,
@@ -286,7 +291,7 @@ impl Engine {
         }
         if let Some(open) = pass.batches.get_mut(it.batch as usize) {
             open.batch.throttled |= permit != 0;
-            let item = add_item(queue, (slot, permit), &mut open.batch);
+            let item = add_item(queue, slot, permit, &mut open.batch);
             conn.outbound_bytes += item.budget_bytes();
         }
         it.take_credit(conn);
@@ -393,7 +398,9 @@ impl Queue {
     /// Takes the next message for a consumer, with the end of its lease.
     fn take_for(&mut self, recipient: Recipient, now: Millis) -> (Millis, Taken) {
         let expires_at = match recipient.lease {
-            LeaseMode::Timed => now.after_ms(recipient.lease_ms.unwrap_or(self.config().lease_ms)),
+            LeaseMode::Timed => {
+                now.after_ms(recipient.lease_ms.unwrap_or_else(|| self.config().lease_ms))
+            }
             LeaseMode::Connection | LeaseMode::NoAck => Millis::NEVER,
         };
         let taken = self.take_next(recipient.frame_limit);
@@ -421,7 +428,8 @@ impl Queue {
 pub(crate) fn new_batch(
     queue: &Queue,
     consumer: u64,
-    (leased_at, lease_expires_at): (Millis, Millis),
+    leased_at: Millis,
+    lease_expires_at: Millis,
 ) -> DeliveryBatch {
     DeliveryBatch {
         consumer,
@@ -440,7 +448,8 @@ pub(crate) fn new_batch(
 
 pub(crate) fn add_item(
     queue: &Queue,
-    (slot, permit): (Slot, u32),
+    slot: Slot,
+    permit: u32,
     batch: &mut DeliveryBatch,
 ) -> DeliveryItem {
     let entry = queue.entries.at(slot);

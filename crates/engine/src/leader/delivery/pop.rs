@@ -25,14 +25,28 @@ const PEEK_BYTES_MAX: u64 = 16 << 20;
 /// How long a non-blocking request may wait for outbound capacity or an expiry backlog.
 const HELD_UP_MS: u64 = 1000;
 
+/// The parameters of [`Take::Leased`](crate::Take::Leased).
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Pop {
+    pub(crate) frame_limit: FrameLimit,
+    pub(crate) max: u32,
+    pub(crate) lease_ms: Option<u64>,
+    pub(crate) wait_ms: u64,
+}
+
 impl Engine {
     /// Replies immediately or registers a one-shot consumer.
     pub(crate) fn pop(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        (reply, frame_limit): (ReplyTo, FrameLimit),
-        (max, lease_ms, wait_ms): (u32, Option<u64>, u64),
+        reply: ReplyTo,
+        Pop {
+            frame_limit,
+            max,
+            lease_ms,
+            wait_ms,
+        }: Pop,
     ) {
         let sub = SubId {
             conn: reply.conn,
@@ -57,7 +71,7 @@ impl Engine {
         };
         let (consumer, _) = self
             .consumers
-            .insert(sub, index, (options, ConsumerState::Live));
+            .insert(sub, index, options, ConsumerState::Live);
         self.state.queues.at_mut(index).consumers.push(consumer);
         self.choose_active(index);
         self.refresh_consumer(consumer);
@@ -189,10 +203,10 @@ impl Engine {
     fn peek_batch(&self, now: Millis, index: QueueIndex, slots: &[Slot]) -> Option<DeliveryBatch> {
         let queue = self.state.queues.at(index);
         // This consumer number matches no lease.
-        let mut batch = new_batch(queue, u64::MAX, (now, Millis(0)));
+        let mut batch = new_batch(queue, u64::MAX, now, Millis(0));
         let mut bytes = 0;
         for slot in slots {
-            bytes += add_item(queue, (*slot, 0), &mut batch).budget_bytes();
+            bytes += add_item(queue, *slot, 0, &mut batch).budget_bytes();
             if bytes >= PEEK_BYTES_MAX {
                 break;
             }

@@ -34,7 +34,7 @@ impl Engine {
         let number = it.number;
         let mut held = it.holds.take();
         if held.len() <= SLICES_AT_ONCE * self.config.slice() {
-            return self.return_some(cx, index, (number, &mut held), usize::MAX);
+            return self.return_some(cx, index, number, &mut held, usize::MAX);
         }
         let queue = self.state.queues.at_mut(index);
         queue.returning += 1;
@@ -50,12 +50,13 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        (consumer, held): (u64, &mut ChunkedDeque<(Millis, Slot)>),
+        consumer: u64,
+        held: &mut ChunkedDeque<(Millis, Slot)>,
         most: usize,
     ) {
         let queue = self.state.queues.at(index);
         let some = core::iter::from_fn(|| held.pop_front()).take(most);
-        let some = some.filter(|hold| queue.is_held(consumer, *hold));
+        let some = some.filter(|(at, slot)| queue.is_held(consumer, *at, *slot));
         let mut slots: Vec<_> = some.map(|(_, slot)| slot).collect();
         // Restore position order. A reused slot may appear twice.
         slots.sort_unstable_by_key(|slot| queue.entries.at(*slot).position);
@@ -73,7 +74,7 @@ impl Engine {
             return;
         };
         let most = self.config.slice();
-        self.return_some(cx, index, (it.consumer, &mut it.held), most);
+        self.return_some(cx, index, it.consumer, &mut it.held, most);
         if it.held.len() > 0 {
             self.agenda.returns.push_front(it);
         } else {

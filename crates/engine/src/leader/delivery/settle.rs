@@ -30,7 +30,7 @@ pub(crate) struct SettleScratch {
     /// Messages whose delivery is not counted.
     uncounted: Vec<u64>,
     /// Whether any message was requeued.
-    any_requeued: bool,
+    pub(crate) any_requeued: bool,
 }
 
 impl SettleScratch {
@@ -60,10 +60,18 @@ impl Timed {
     }
 }
 
+/// The reply to a settle request, while it is built.
+struct SettleReplies {
+    results: Vec<SettleResult>,
+    answer: ReplyBuilder,
+}
+
 impl Engine {
     pub(crate) fn on_settle(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: &SettleBatch) {
-        let mut results = Vec::with_capacity(batch.items.len());
-        let mut answer = ReplyBuilder::new(reply);
+        let mut replies = SettleReplies {
+            results: Vec::with_capacity(batch.items.len()),
+            answer: ReplyBuilder::new(reply),
+        };
         let mut after = Lsn::ZERO;
         let mut rest = batch.items.as_slice();
         while let Some(first) = rest.first() {
@@ -75,30 +83,25 @@ impl Engine {
             };
             let run = rest.iter().take_while(same).count();
             let (items, others) = rest.split_at(run);
-            let deferred_replies = (&mut results, &mut answer);
-            after = after.max(self.settle_run(cx, (first.queue, items), batch, deferred_replies));
+            let index = self.settle_queue(first, batch);
+            after = after.max(self.settle_run(cx, index, items, &batch.data, &mut replies));
             rest = others;
         }
-        self.reply_to_settle(cx, answer, results, after);
+        self.scripts
+            .deferred_replies
+            .reply_to_settle(cx, replies.answer, replies.results, after);
     }
 
     /// Settles items of one queue and returns the log position the reply waits for.
     fn settle_run(
         &mut self,
         cx: &mut Cx<'_>,
-        (queue, items): (SettleQueue, &[SettleItem]),
-        batch: &SettleBatch,
-        (results, answer): (&mut Vec<SettleResult>, &mut ReplyBuilder),
+        index: Option<QueueIndex>,
+        items: &[SettleItem],
+        data: &[u8],
+        replies: &mut SettleReplies,
     ) -> Lsn {
-        let index = match queue {
-            SettleQueue::Name(name) => self
-                .state
-                .queues
-                .find_in(batch.vhost, name.text(&batch.data)),
-            SettleQueue::Id(id) | SettleQueue::Held { queue: id, .. } => {
-                self.state.queues.index_of(id)
-            }
-        };
+        let SettleReplies { results, answer } = replies;
         let Some(index) = index else {
             results.extend(items.iter().map(|item| match item.settlement {
                 // Do not reveal to an unauthorized client whether the queue exists.
@@ -121,7 +124,7 @@ impl Engine {
                 let item = &item.on_queue_of(declared);
                 if let Some(lease) = self.lease_for_script(index, item) {
                     let pending_item = self.scripts.deferred_replies.defer(answer, results.len());
-                    self.defer_nack_to_script(index, (lease, pending_item), item, &batch.data);
+                    self.defer_nack_to_script(index, lease, pending_item, item, data);
                     // Placeholder until the script decides.
                     results.push(Ok(Millis(0)));
                     continue;
@@ -231,7 +234,8 @@ impl Engine {
     fn defer_nack_to_script(
         &mut self,
         index: QueueIndex,
-        (lease, pending_item): (Lease, PendingItem),
+        lease: Lease,
+        pending_item: PendingItem,
         item: &SettleItem,
         data: &[u8],
     ) {

@@ -4,8 +4,8 @@ use super::consumers::{ConsumerOptions, ConsumerState};
 use crate::api::ids::QueueIndex;
 use crate::api::throttle::check_declarations;
 use crate::leader::Cx;
-use crate::leader::throttle::wake::Outcome;
 use crate::state::messages::LeaseChange;
+use crate::throttle::permits::Outcome;
 use crate::{
     ConnId, DeliveryBatch, Engine, Event, QueueEvent, SubId, SubscribeError, SubscribeSpec,
     TopologyError,
@@ -34,9 +34,9 @@ impl Engine {
                 .or_else(|| self.ack_timeout_ms(index, spec.ack_timeout_ms)),
             throttles: spec.throttles.as_slice().into(),
         };
-        self.declare(cx.now, index, &spec.throttles);
+        self.gate().declare(cx.now, index, &spec.throttles);
         let state = ConsumerState::Live;
-        let (consumer, number) = self.consumers.insert(sub, index, (options, state));
+        let (consumer, number) = self.consumers.insert(sub, index, options, state);
         let queue = self.state.queues.at_mut(index);
         queue.consumers.push(consumer);
         if spec.exclusive {
@@ -112,7 +112,9 @@ impl Engine {
         }
         it.is_ready = true;
         let index = it.queue;
-        queue.turns.push(it.options.scheduling_class(), consumer);
+        queue
+            .turns
+            .push(it.options.priority, it.options.frame_limit, consumer);
         self.touch(index);
     }
 
@@ -155,10 +157,12 @@ impl Engine {
             it.outbound_bytes = it.outbound_bytes.saturating_sub(batch.budget_bytes());
         }
         let permits = batch.items.iter().map(|item| item.permit);
-        let mut buckets = self.end_permits(cx.now, permits, Outcome::Refunded);
+        let mut buckets = self
+            .throttles
+            .end_permits(cx.now, permits, Outcome::Refunded);
         self.throttles
             .write_refunded(&mut cx.writer(&mut self.record), &mut buckets);
-        self.follow_buckets(cx.now, buckets);
+        self.throttles.follow_buckets(cx.now, buckets);
         if let Some(consumer) = self.consumers.index_of(batch.consumer)
             && let Some((it, conn)) = self.consumers.with_conn(consumer)
         {

@@ -77,7 +77,8 @@ impl Engine {
         let Some(it) = self.consumers.at_mut(consumer) else {
             return;
         };
-        let (was_ready, location) = (it.is_ready, it.options.scheduling_class());
+        let (was_ready, priority, frame_limit) =
+            (it.is_ready, it.options.priority, it.options.frame_limit);
         it.is_ready = false;
         let throttles = core::mem::take(&mut it.options.throttles);
         let queue = self.state.queues.at_mut(index);
@@ -85,11 +86,11 @@ impl Engine {
             queue.consumers.remove(at);
         }
         if was_ready {
-            queue.turns.remove(location, consumer);
+            queue.turns.remove(priority, frame_limit, consumer);
         }
         queue.exclusive = queue.exclusive.filter(|other| *other != consumer);
         queue.used_at = cx.now;
-        self.withdraw(cx.now, index, &throttles);
+        self.gate().withdraw(cx.now, index, &throttles);
     }
 
     /// Removes a consumer completely.
@@ -162,7 +163,7 @@ impl Engine {
         let index = it.queue;
         if it.holds.remove(slot) {
             let queue = self.state.queues.at(index);
-            it.holds.sweep(|at, slot| queue.is_held(number, (at, slot)));
+            it.holds.sweep(|at, slot| queue.is_held(number, at, slot));
         }
         if it.holds.len() == 0 && it.state != ConsumerState::Live {
             self.drop_consumer(index, consumer);
@@ -210,7 +211,7 @@ impl Engine {
             if it.state != ConsumerState::Live {
                 continue;
             }
-            self.withdraw(cx.now, index, &it.options.throttles);
+            self.gate().withdraw(cx.now, index, &it.options.throttles);
             let event = if it.options.once.is_some() {
                 queue_deleted_event(it.sub.token)
             } else {
@@ -266,9 +267,7 @@ impl Engine {
             return;
         };
         let (number, queue) = (it.number, self.state.queues.at(it.queue));
-        let oldest = it
-            .holds
-            .oldest(|at, slot| queue.is_held(number, (at, slot)));
+        let oldest = it.holds.oldest(|at, slot| queue.is_held(number, at, slot));
         let Some(end) = oldest.map(|at| at.after_ms(timeout_ms)) else {
             return;
         };
@@ -286,7 +285,7 @@ impl Engine {
 
 impl Queue {
     /// Whether the message leased to `consumer` at `at` is still leased to it.
-    pub(crate) fn is_held(&self, consumer: u64, (at, slot): (Millis, Slot)) -> bool {
+    pub(crate) fn is_held(&self, consumer: u64, at: Millis, slot: Slot) -> bool {
         let entry = self.entries.live(slot);
         let Some(entry) = entry.filter(|it| it.location == Location::Leased) else {
             return false;

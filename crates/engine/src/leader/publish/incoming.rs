@@ -3,14 +3,13 @@
 use bytes::Bytes;
 
 use super::key_hash::{Properties, WHOLE_QUEUE, key_hash};
-use crate::api::ids::QueueIndex;
-use crate::leader::Cx;
 use crate::leader::dead_letter::copies::marks_dead_letter;
+use crate::leader::queue::Queue;
 use crate::leader::queue::parking::NextTry;
 use crate::state::queue::unclassified::Unclassified;
 use crate::{
-    Content, Engine, Form, KeyKind, KeyPart, Limits, MessageId, MissingOrderingKey, Ordering,
-    Overflow, PublishError, PublishItem, idempotency_hash,
+    Content, Form, KeyKind, KeyPart, Limits, MissingOrderingKey, Ordering, Overflow, PublishError,
+    PublishItem, idempotency_hash,
 };
 
 /// A new message's properties, from the publish request or a script result.
@@ -88,15 +87,39 @@ fn needs_script(parts: &[KeyPart]) -> bool {
     })
 }
 
-impl Engine {
-    /// Computes the message's keys; fails if it is too large or lacks a required ordering key.
-    pub(crate) fn message_keys(
+/// Checks a new message against one queue, and computes its keys there.
+pub(crate) struct Intake<'a> {
+    pub(crate) queue: &'a Queue,
+    pub(crate) limits: &'a Limits,
+}
+
+impl Intake<'_> {
+    pub(crate) fn keys_before_script(
         &self,
-        index: QueueIndex,
         new: &Incoming<'_>,
-    ) -> Result<MessageKeys, PublishError> {
+    ) -> Result<(MessageKeys, Option<NewParked>), PublishError> {
+        let mut keys = self.unclassified_message_keys(new)?;
+        let mut known = Unclassified::default();
+        let config = &self.queue.config();
+        if config.dedup_needs_script() {
+            known.dedup = keys.dedup.take();
+            let mut parts = config.dedup_key.iter().flatten();
+            if parts.any(|part| part.kind == KeyKind::IdempotencyKey) {
+                known.idempotency_key = new.idempotency_key.into();
+            }
+        }
+        let parked = NewParked {
+            known,
+            next: NextTry::Soon,
+            error: String::new(),
+        };
+        Ok((keys, Some(parked)))
+    }
+
+    /// Computes the message's keys; fails if it is too large or lacks a required ordering key.
+    pub(crate) fn message_keys(&self, new: &Incoming<'_>) -> Result<MessageKeys, PublishError> {
         self.check_size(new)?;
-        let queue = self.state.queues.at(index);
+        let queue = self.queue;
         let group = match &queue.config().ordering {
             Ordering::None => None,
             Ordering::Queue => Some(WHOLE_QUEUE),
@@ -105,13 +128,13 @@ impl Engine {
                 (hash, _) => hash,
             },
         };
-        let dedup = self.dedup_of(index, new);
+        let dedup = self.dedup_of(new);
         Ok(MessageKeys { dedup, group })
     }
 
     /// The hash of a message's deduplication key.
-    pub(crate) fn dedup_of(&self, index: QueueIndex, new: &Incoming<'_>) -> Option<u128> {
-        match &self.state.queues.at(index).config().dedup_key {
+    pub(crate) fn dedup_of(&self, new: &Incoming<'_>) -> Option<u128> {
+        match &self.queue.config().dedup_key {
             Some(parts) => key_hash(parts, new.properties()),
             None if new.idempotency_key.is_empty() => None,
             None => Some(idempotency_hash(new.idempotency_key)),
@@ -122,17 +145,13 @@ impl Engine {
     /// ordering key may be missing if a script can still supply it.
     pub(crate) fn unclassified_message_keys(
         &self,
-        index: QueueIndex,
         new: &Incoming<'_>,
     ) -> Result<MessageKeys, PublishError> {
-        match (
-            self.message_keys(index, new),
-            &self.state.queues.at(index).config().ordering,
-        ) {
+        match (self.message_keys(new), &self.queue.config().ordering) {
             (Err(PublishError::OrderingKeyMissing), Ordering::Key { key, .. })
                 if needs_script(key) =>
             {
-                let dedup = self.dedup_of(index, new);
+                let dedup = self.dedup_of(new);
                 Ok(MessageKeys { dedup, group: None })
             }
             (keys, _) => keys,
@@ -140,7 +159,7 @@ impl Engine {
     }
 
     pub(crate) fn check_size(&self, new: &Incoming<'_>) -> Result<(), PublishError> {
-        let max = self.config.limits.message_bytes_max as usize;
+        let max = self.limits.message_bytes_max as usize;
         // A dead letter passed this check before its history was added.
         let is_dead_letter = marks_dead_letter(new.attributes);
         if new.content.len() <= max || is_dead_letter {
@@ -156,12 +175,8 @@ impl Engine {
 
     /// Fails if the queue is full and rejects overflow. Not called for duplicates, which need no
     /// space.
-    pub(crate) fn check_capacity(
-        &self,
-        index: QueueIndex,
-        new: &Incoming<'_>,
-    ) -> Result<(), PublishError> {
-        let queue = self.state.queues.at(index);
+    pub(crate) fn check_capacity(&self, new: &Incoming<'_>) -> Result<(), PublishError> {
+        let queue = self.queue;
         let refuses = queue.overflow() == Some(Overflow::Reject);
         // For a dead letter, `dead_letter_target` decides whether waiting dead letters count.
         let counts_waiting = !marks_dead_letter(new.attributes);
@@ -171,21 +186,5 @@ impl Engine {
             return Err(PublishError::QueueFull);
         }
         Ok(())
-    }
-
-    /// The id of the earlier message with this deduplication key.
-    pub(crate) fn remembered(
-        &mut self,
-        cx: &Cx<'_>,
-        index: QueueIndex,
-        dedup: Option<u128>,
-    ) -> Option<MessageId> {
-        let key = dedup?;
-        self.state
-            .queues
-            .at_mut(index)
-            .state
-            .expire_dedup_keys(cx.now, usize::MAX);
-        self.state.queues.at(index).dedup.find(key)
     }
 }

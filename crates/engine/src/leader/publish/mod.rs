@@ -10,7 +10,7 @@ pub(crate) mod transaction;
 
 use std::borrow::Cow;
 
-use self::incoming::{Incoming, MessageKeys};
+use self::incoming::{Incoming, Intake, MessageKeys};
 use self::store::{RECORD_BYTES, SharedBody};
 use super::Cx;
 use super::queue::Queue;
@@ -30,6 +30,29 @@ const FAIRNESS_KEY_BYTES_MAX: usize = 65_535;
 const QUORUM_HIGH_PRIORITY: u8 = 5;
 
 impl Engine {
+    /// The id of the earlier message with this deduplication key.
+    pub(crate) fn remembered(
+        &mut self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        dedup: Option<u128>,
+    ) -> Option<MessageId> {
+        let key = dedup?;
+        self.state
+            .queues
+            .at_mut(index)
+            .state
+            .expire_dedup_keys(cx.now, usize::MAX);
+        self.state.queues.at(index).dedup.find(key)
+    }
+
+    pub(crate) fn intake(&self, index: QueueIndex) -> Intake<'_> {
+        Intake {
+            queue: self.state.queues.at(index),
+            limits: &self.config.limits,
+        }
+    }
+
     pub(crate) fn on_publish(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: &PublishBatch) {
         if self.scripts.are_used() && !self.has_script_capacity(batch) {
             // Reject before storing anything, so that the producer can retry the whole batch.
@@ -44,11 +67,11 @@ impl Engine {
         let mut answer = ReplyBuilder::new(reply);
         let mut after = Lsn::ZERO;
         let (mut target, mut route) = (LastTarget::default(), LastRoute::default());
-        for item in &batch.items {
+        for (at, item) in batch.items.iter().enumerate() {
+            let new = BatchItem { item, batch, at };
             let result = match item.target {
                 PublishTarget::Refused(error) => PublishResult::Refused(error),
                 PublishTarget::Route | PublishTarget::Topic => {
-                    let new = (item, batch, results.len());
                     let stored = self.publish_routed(cx, new, &mut route, &mut answer);
                     for index in route.queues().unwrap_or_default() {
                         after = after.max(self.state.queues.at(*index).last_lsn);
@@ -64,7 +87,6 @@ impl Engine {
                     if let Ok(index) = index {
                         after = after.max(self.state.queues.at(index).last_lsn);
                     }
-                    let new = (item, batch, results.len());
                     let stored = index.and_then(|index| self.take_one(cx, index, new, &mut answer));
                     stored.unwrap_or_else(PublishResult::Refused)
                 }
@@ -73,7 +95,6 @@ impl Engine {
                     for index in ids.iter().filter_map(|id| self.state.queues.index_of(*id)) {
                         after = after.max(self.state.queues.at(index).last_lsn);
                     }
-                    let new = (item, batch, results.len());
                     let stored = self.store_in_all(cx, ids, new, &mut answer);
                     stored.unwrap_or_else(PublishResult::Refused)
                 }
@@ -95,7 +116,9 @@ impl Engine {
             after = if end == begin { after } else { end };
         }
         let after = if batch.confirm { after } else { Lsn::ZERO };
-        self.reply_to_publish(cx, answer, results, after);
+        self.scripts
+            .deferred_replies
+            .reply_to_publish(cx, answer, results, after);
     }
 
     pub(crate) fn publish_target(
@@ -129,10 +152,10 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         ids: &[QueueId],
-        new: (&PublishItem, &PublishBatch, usize),
+        new: BatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
-        let (item, batch, _) = new;
+        let BatchItem { item, batch, .. } = new;
         let incoming = Incoming::new(item, &batch.data);
         let mut targets = Vec::with_capacity(ids.len());
         for id in ids {
@@ -164,11 +187,11 @@ impl Engine {
             return Err(PublishError::ReservedQueueName);
         }
         if self.state.queues.at(index).holds_publishes() {
-            return self.check_size(new).map(|()| (index, None));
+            return self.intake(index).check_size(new).map(|()| (index, None));
         }
-        let keys = self.message_keys(index, new)?;
+        let keys = self.intake(index).message_keys(new)?;
         if self.remembered(cx, index, keys.dedup).is_none() {
-            self.check_capacity(index, new)?;
+            self.intake(index).check_capacity(new)?;
         }
         Ok((index, Some(keys)))
     }
@@ -177,15 +200,15 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        new: (&PublishItem, &PublishBatch, usize),
+        new: BatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
-        let (item, batch, _) = new;
+        let BatchItem { item, batch, .. } = new;
         let incoming = Incoming::new(item, &batch.data);
         if !self.state.queues.at(index).holds_publishes() {
             return self.store_one(cx, index, &incoming);
         }
-        self.check_size(&incoming)?;
+        self.intake(index).check_size(&incoming)?;
         if let Some(id) = self.early_duplicate(cx, index, &incoming) {
             return Ok(PublishResult::Duplicate(id));
         }
@@ -201,11 +224,11 @@ impl Engine {
         incoming: &Incoming<'_>,
     ) -> Result<PublishResult, PublishError> {
         self.store_into(cx, index);
-        let keys = self.message_keys(index, incoming)?;
+        let keys = self.intake(index).message_keys(incoming)?;
         if let Some(id) = self.remembered(cx, index, keys.dedup) {
             return Ok(PublishResult::Duplicate(id));
         }
-        if let Err(error) = self.check_capacity(index, incoming) {
+        if let Err(error) = self.intake(index).check_capacity(incoming) {
             self.refuse(index, incoming, error);
             return Err(error);
         }
@@ -369,4 +392,13 @@ impl Queue {
         let hooks = self.hooks.as_ref();
         hooks.is_some_and(|hooks| hooks.holds_publishes())
     }
+}
+
+/// One message of a publish request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BatchItem<'a> {
+    pub(crate) item: &'a PublishItem,
+    pub(crate) batch: &'a PublishBatch,
+    /// Its index in the batch.
+    pub(crate) at: usize,
 }

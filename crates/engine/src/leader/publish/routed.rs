@@ -1,5 +1,6 @@
 //! Publishes through exchanges.
 
+use super::BatchItem;
 use super::incoming::{Incoming, MessageKeys};
 use super::store::SharedBody;
 use crate::api::ids::QueueIndex;
@@ -16,11 +17,11 @@ impl Engine {
     pub(crate) fn publish_routed(
         &mut self,
         cx: &mut Cx<'_>,
-        new: (&PublishItem, &PublishBatch, usize),
+        new: BatchItem<'_>,
         route: &mut LastRoute,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
-        let (item, batch, at) = new;
+        let BatchItem { item, batch, at } = new;
         let is_topic = item.target == PublishTarget::Topic;
         if is_topic {
             let content = Content::new(item.form, item.content.of(&batch.data));
@@ -50,7 +51,7 @@ impl Engine {
         if route.watches.is_empty() && !is_topic {
             return Ok(stored);
         }
-        let notified = self.notify_watches_of(cx, (item, batch), &route.watches);
+        let notified = self.notify_watches_of(cx, item, batch, &route.watches);
         if !is_topic {
             return Ok(watched(stored, notified));
         }
@@ -71,7 +72,8 @@ impl Engine {
     pub(crate) fn notify_watches_of(
         &mut self,
         cx: &mut Cx<'_>,
-        (item, batch): (&PublishItem, &PublishBatch),
+        item: &PublishItem,
+        batch: &PublishBatch,
         seen: &[WatchMatch],
     ) -> u32 {
         if seen.is_empty() {
@@ -89,10 +91,10 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         targets: Vec<(QueueIndex, Option<MessageKeys>)>,
-        new: (&PublishItem, &PublishBatch, usize),
+        new: BatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
-        let (item, batch, _) = new;
+        let BatchItem { item, batch, .. } = new;
         let incoming = Incoming::new(item, &batch.data);
         let (mut stored, mut duplicate, mut body) = (None, None, SharedBody::default());
         let mut waits = false;
@@ -107,7 +109,7 @@ impl Engine {
                 duplicate = duplicate.or(Some(id));
                 continue;
             }
-            let id = self.store_shared(cx, (index, &keys), &incoming, &mut body);
+            let id = self.store_shared(cx, index, &keys, &incoming, &mut body);
             stored = stored.or(Some(id));
         }
         let stored = stored.map(PublishResult::Stored);
@@ -123,10 +125,10 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         queues: &[QueueIndex],
-        new: (&PublishItem, &PublishBatch, usize),
+        new: BatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
-        let (item, batch, _) = new;
+        let BatchItem { item, batch, .. } = new;
         let incoming = Incoming::new(item, &batch.data);
         let mut room = self.atomic_budget();
         room.take_message(&incoming, &self.state.queues, queues.iter().copied())?;
@@ -141,10 +143,10 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         queues: &[QueueIndex],
-        new: (&PublishItem, &PublishBatch, usize),
+        new: BatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
-        let (item, batch, _) = new;
+        let BatchItem { item, batch, .. } = new;
         let incoming = Incoming::new(item, &batch.data);
         let (mut stored, mut duplicate, mut body) = (None, None, SharedBody::default());
         let (mut waits, mut refused) = (false, None);
@@ -170,7 +172,7 @@ impl Engine {
                 duplicate = duplicate.or(Some(id));
                 continue;
             }
-            let id = self.store_shared(cx, (index, &keys), &incoming, &mut body);
+            let id = self.store_shared(cx, index, &keys, &incoming, &mut body);
             stored = stored.or(Some(id));
             answer.stored_in += 1;
         }

@@ -56,7 +56,8 @@ impl Engine {
     pub(crate) fn store_shared(
         &mut self,
         cx: &mut Cx<'_>,
-        (index, keys): (QueueIndex, &MessageKeys),
+        index: QueueIndex,
+        keys: &MessageKeys,
         new: &Incoming<'_>,
         body: &mut SharedBody,
     ) -> MessageId {
@@ -204,8 +205,13 @@ impl Engine {
     /// Takes the oldest message that is ready or delayed.
     fn take_head(&mut self, cx: &mut Cx<'_>, index: QueueIndex, reads: &mut u32) -> Option<Slot> {
         let delayed = self.state.queues.at(index).oldest_delayed_position();
-        let before = (index, delayed.unwrap_or(u64::MAX));
-        match self.take_ready(cx, before, &mut Next::Oldest, reads) {
+        match self.take_ready(
+            cx,
+            index,
+            delayed.unwrap_or(u64::MAX),
+            &mut Next::Oldest,
+            reads,
+        ) {
             TakeResult::Message(slot) => Some(slot),
             TakeResult::Nothing => self.state.queues.at_mut(index).take_oldest_delayed(),
             TakeResult::OutOfReads => None,

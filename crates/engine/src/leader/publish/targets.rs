@@ -8,9 +8,7 @@ use super::incoming::{Incoming, MessageKeys, NewParked};
 use super::store::SharedBody;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
-use crate::leader::queue::parking::NextTry;
-use crate::state::queue::unclassified::Unclassified;
-use crate::{Engine, KeyKind, MessageId, PublishError};
+use crate::{Engine, MessageId, PublishError};
 
 /// A queue that accepts a message.
 #[derive(Debug)]
@@ -51,41 +49,18 @@ impl Engine {
         new: &Incoming<'_>,
     ) -> Result<Target, PublishError> {
         let (keys, parked) = if self.state.queues.at(index).holds_publishes() {
-            self.keys_before_script(index, new)?
+            self.intake(index).keys_before_script(new)?
         } else {
-            (self.message_keys(index, new)?, None)
+            (self.intake(index).message_keys(new)?, None)
         };
         if self.remembered(cx, index, keys.dedup).is_none() {
-            self.check_capacity(index, new)?;
+            self.intake(index).check_capacity(new)?;
         }
         Ok(Target {
             index,
             keys,
             parked,
         })
-    }
-
-    fn keys_before_script(
-        &self,
-        index: QueueIndex,
-        new: &Incoming<'_>,
-    ) -> Result<(MessageKeys, Option<NewParked>), PublishError> {
-        let mut keys = self.unclassified_message_keys(index, new)?;
-        let mut known = Unclassified::default();
-        let config = &self.state.queues.at(index).config();
-        if config.dedup_needs_script() {
-            known.dedup = keys.dedup.take();
-            let mut parts = config.dedup_key.iter().flatten();
-            if parts.any(|part| part.kind == KeyKind::IdempotencyKey) {
-                known.idempotency_key = new.idempotency_key.into();
-            }
-        }
-        let parked = NewParked {
-            known,
-            next: NextTry::Soon,
-            error: String::new(),
-        };
-        Ok((keys, Some(parked)))
     }
 
     /// Stores a message with a shared body in checked targets. Call within an atomic step.
@@ -111,7 +86,7 @@ impl Engine {
                 parked,
                 ..new.clone()
             };
-            let id = self.store_shared(cx, (index, &keys), &new, &mut body);
+            let id = self.store_shared(cx, index, &keys, &new, &mut body);
             placed.stored = placed.stored.or(Some(id));
         }
         placed

@@ -39,6 +39,15 @@ fn is_refusal(result: &SettleResult) -> bool {
     !matches!(result, Ok(_) | Err(SettleError::MessageNotFound))
 }
 
+/// What the check of one message leaves for the next.
+#[derive(Default)]
+struct CheckProgress {
+    last: LastTarget,
+    route: LastRoute,
+    /// The messages that each queue is about to get.
+    coming: BTreeMap<QueueIndex, u64>,
+}
+
 impl Engine {
     pub(crate) fn on_transaction(
         &mut self,
@@ -79,8 +88,7 @@ impl Engine {
         batch: &PublishBatch,
         room: &mut AtomicBudget,
     ) -> Vec<Checked> {
-        let (mut target, mut route) = (LastTarget::default(), LastRoute::default());
-        let mut coming = BTreeMap::new();
+        let mut progress = CheckProgress::default();
         let mut checked: Vec<Checked> = Vec::with_capacity(batch.items.len());
         let mut steps_limit = self.routing_steps() + ROUTING_STEPS_MAX;
         for item in &batch.items {
@@ -90,10 +98,7 @@ impl Engine {
                     Err(*error)
                 }
                 _ if self.routing_steps() > steps_limit => Err(PublishError::RouteTooCostly),
-                _ => {
-                    let last = (&mut target, &mut route);
-                    self.check_publish(cx, (item, batch), last, &mut coming, room)
-                }
+                _ => self.check_publish(cx, item, batch, &mut progress, room),
             });
             let stored = checked.last().and_then(|it| it.as_ref().ok());
             let copies = stored.map_or(0, |(targets, _)| targets.len());
@@ -105,12 +110,16 @@ impl Engine {
     fn check_publish(
         &mut self,
         cx: &mut Cx<'_>,
-        (item, batch): (&PublishItem, &PublishBatch),
-        (last, route): (&mut LastTarget, &mut LastRoute),
-        coming: &mut BTreeMap<QueueIndex, u64>,
+        item: &PublishItem,
+        batch: &PublishBatch,
+        CheckProgress {
+            last,
+            route,
+            coming,
+        }: &mut CheckProgress,
         room: &mut AtomicBudget,
     ) -> Checked {
-        let indexes = self.transaction_targets(item, batch, (last, route))?;
+        let indexes = self.transaction_targets(item, batch, last, route)?;
         let is_routed = matches!(item.target, PublishTarget::Route | PublishTarget::Topic);
         let watches = if is_routed { &*route.watches } else { &[] };
         self.routes.charge_copies(indexes.len() + watches.len());
@@ -139,7 +148,8 @@ impl Engine {
         &mut self,
         item: &PublishItem,
         batch: &PublishBatch,
-        (last, route): (&mut LastTarget, &mut LastRoute),
+        last: &mut LastTarget,
+        route: &mut LastRoute,
     ) -> Result<Vec<QueueIndex>, PublishError> {
         let mut indexes = match item.target {
             PublishTarget::Refused(error) => return Err(error),
@@ -192,13 +202,17 @@ impl Engine {
             if seen.is_empty() {
                 return result;
             }
-            let receivers = self.notify_watches_of(cx, (item, batch), &seen);
+            let receivers = self.notify_watches_of(cx, item, batch, &seen);
             watched(result, receivers)
         });
         results.collect()
     }
 
-    fn settle_queue(&self, item: &SettleItem, batch: &SettleBatch) -> Option<QueueIndex> {
+    pub(crate) fn settle_queue(
+        &self,
+        item: &SettleItem,
+        batch: &SettleBatch,
+    ) -> Option<QueueIndex> {
         match item.queue {
             SettleQueue::Name(name) => self
                 .state
@@ -253,6 +267,11 @@ impl Engine {
             }
             self.finish_settle(cx, *index, &mut scratch);
             self.atomic.note_touched(*index);
+            let is_declared = self.state.queues.at(*index).config().amqp.is_some();
+            if core::mem::take(&mut scratch.any_requeued) && is_declared {
+                // Requeued messages count against the maximum length again.
+                self.atomic.note_stored(*index);
+            }
             self.send_dead_letters_in_transaction(cx, *index, room);
             if let Some(dead_letters) = self.state.queues.dead_letters_of(*index) {
                 self.atomic.note_touched(dead_letters);

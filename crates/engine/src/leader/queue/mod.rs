@@ -140,7 +140,7 @@ impl QueueRole for Queue {
             held_for_redrive: 0,
             hooks: None,
             late_duplicates: 0,
-            behind_due: IncrementalMap::new(hasher.clone()),
+            behind_due: IncrementalMap::new(hasher),
             consumers: Vec::new(),
             turns: Turns::default(),
             cancelled: Vec::new(),

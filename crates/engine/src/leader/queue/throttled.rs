@@ -166,12 +166,7 @@ impl Throttled {
 
     /// Whether delivering from this lane now, with `room` capacity, would overtake a message
     /// waiting for the bucket.
-    pub(crate) fn has_others(
-        &self,
-        hold: BucketRef,
-        (lane, priority): (u32, u8),
-        room: u64,
-    ) -> bool {
+    pub(crate) fn has_others(&self, hold: BucketRef, lane: u32, priority: u8, room: u64) -> bool {
         let waiting = self.wait(hold, priority);
         waiting.is_some_and(|it| it.in_wait_lists.saturating_add(it.woken) >= room)
             || self.by_lane.contains_key(&(hold.bucket, lane))
@@ -187,7 +182,7 @@ impl Throttled {
     }
 
     /// Untracks a woken message that left its lane and returns its bucket, which may wake another.
-    pub(crate) fn unwake(&mut self, (lane, priority): (u32, u8), slot: Slot) -> Option<BucketRef> {
+    pub(crate) fn unwake(&mut self, lane: u32, priority: u8, slot: Slot) -> Option<BucketRef> {
         let hold = self.woken.remove(&(lane, slot))?;
         if let Some(it) = self.wait_mut(hold, priority) {
             it.woken = it.woken.saturating_sub(1);
@@ -200,7 +195,7 @@ impl Throttled {
     pub(crate) fn unwake_lane(&mut self, lane: u32, priority: u8, out: &mut Vec<BucketRef>) {
         while let Some((key, _)) = self.woken.range((lane, 0)..=(lane, NIL)).next() {
             let slot = key.1;
-            out.extend(self.unwake((lane, priority), slot));
+            out.extend(self.unwake(lane, priority, slot));
         }
     }
 

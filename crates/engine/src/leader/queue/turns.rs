@@ -85,7 +85,7 @@ impl Turns {
     }
 
     /// Adds a consumer behind the others of its priority.
-    pub(crate) fn push(&mut self, (priority, limit): (i32, FrameLimit), consumer: u32) {
+    pub(crate) fn push(&mut self, priority: i32, limit: FrameLimit, consumer: u32) {
         let ticket = self.new_ticket();
         let location = (ticket, consumer);
         let at = self
@@ -117,7 +117,7 @@ impl Turns {
     }
 
     /// Removes a consumer from any position.
-    pub(crate) fn remove(&mut self, (priority, limit): (i32, FrameLimit), consumer: u32) {
+    pub(crate) fn remove(&mut self, priority: i32, limit: FrameLimit, consumer: u32) {
         let at = self
             .levels
             .partition_point(|level| level.priority > priority);
@@ -208,20 +208,20 @@ mod tests {
                 (5, small, 5),
             ];
             for (priority, limit, consumer) in all {
-                turns.push((priority, limit), consumer);
+                turns.push(priority, limit, consumer);
             }
             assert_eq!(line(&turns), [2, 5, 1, 3, 4]);
             rotate(&mut turns);
             assert_eq!(line(&turns), [5, 2, 1, 3, 4]);
             assert_eq!(pop(&mut turns), Some(5));
-            turns.remove((0, ANY), 1);
-            turns.remove((7, ANY), 3);
+            turns.remove(0, ANY, 1);
+            turns.remove(7, ANY, 3);
             assert_eq!(line(&turns), [2, 3, 4]);
             assert_eq!(pop(&mut turns), Some(2));
             rotate(&mut turns);
             assert_eq!(line(&turns), [3, 4]);
-            turns.remove((0, small), 3);
-            turns.remove((-1, small), 4);
+            turns.remove(0, small, 3);
+            turns.remove(-1, small, 4);
             assert_eq!(pop(&mut turns), None);
         }
     }
@@ -231,9 +231,9 @@ mod tests {
         let mut turns = Turns::default();
         for consumer in 0..6 {
             let limit = if consumer % 2 == 0 { SMALL } else { ANY };
-            turns.push((0, limit), consumer);
+            turns.push(0, limit, consumer);
         }
-        turns.push((-1, ANY), 6);
+        turns.push(-1, ANY, 6);
         let large = |turns: &Turns| turns.front(|limit| limit == ANY);
         for expected in [1, 3, 5, 1] {
             let turn = large(&turns).unwrap();

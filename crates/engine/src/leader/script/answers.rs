@@ -1,7 +1,7 @@
 //! Replies deferred until scripts have decided every item of a batch.
 
 use crate::leader::Cx;
-use crate::{Engine, Event, Lsn, PublishError, PublishResult, QueueEvent, ReplyTo, SettleResult};
+use crate::{Event, Lsn, PublishError, PublishResult, QueueEvent, ReplyTo, SettleResult};
 
 /// A reference to an undecided item of a deferred reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,7 +143,7 @@ fn merge(before: PublishResult, now: PublishResult) -> PublishResult {
     }
 }
 
-impl Engine {
+impl DeferredReplies {
     /// Replies to a publish, now or when its last item is decided.
     pub(crate) fn reply_to_publish(
         &mut self,
@@ -163,8 +163,7 @@ impl Engine {
             let event = Event::Queue(token, QueueEvent::Published(results));
             return cx.emit(reply.conn, after, event);
         };
-        let deferred_replies = &mut self.scripts.deferred_replies;
-        if let Some(Some(it)) = deferred_replies.slots.get_mut(answer as usize) {
+        if let Some(Some(it)) = self.slots.get_mut(answer as usize) {
             it.results = Results::Published(results);
             it.sent = sent;
             it.after = after;
@@ -186,8 +185,7 @@ impl Engine {
             let event = Event::Queue(token, QueueEvent::Settled(results));
             return cx.emit(reply.conn, after, event);
         };
-        let deferred_replies = &mut self.scripts.deferred_replies;
-        if let Some(Some(it)) = deferred_replies.slots.get_mut(answer as usize) {
+        if let Some(Some(it)) = self.slots.get_mut(answer as usize) {
             it.results = Results::Settled(results);
             it.after = after;
         }
@@ -202,7 +200,7 @@ impl Engine {
         result: PublishResult,
         after: Lsn,
     ) {
-        if let Some(it) = self.scripts.deferred_replies.at_mut(pending_item) {
+        if let Some(it) = self.at_mut(pending_item) {
             it.left -= 1;
             it.after = it.after.max(after);
             if let Results::Published(results) = &mut it.results
@@ -222,7 +220,7 @@ impl Engine {
         result: SettleResult,
         after: Lsn,
     ) {
-        if let Some(it) = self.scripts.deferred_replies.at_mut(pending_item) {
+        if let Some(it) = self.at_mut(pending_item) {
             it.left -= 1;
             it.after = it.after.max(after);
             if let Results::Settled(results) = &mut it.results
@@ -235,7 +233,7 @@ impl Engine {
     }
 
     fn emit_decided(&mut self, cx: &mut Cx<'_>, answer: u32) {
-        let Some(it) = self.scripts.deferred_replies.take_if_decided(answer) else {
+        let Some(it) = self.take_if_decided(answer) else {
             return;
         };
         let token = it.reply.token;

@@ -29,8 +29,14 @@ impl Engine {
         if let Err(error) = self.check_create(&spec) {
             return self.answer(cx, to, AdminReply::Created(Err(error)));
         }
-        let of = (QueueId(0), spec.name.as_str().into());
-        self.check_scripts(of, (on_enqueue, on_failure), (to, AfterCheck::Create(spec)));
+        let (id, queue) = (QueueId(0), spec.name.as_str().into());
+        self.check_scripts(
+            id,
+            queue,
+            on_enqueue,
+            on_failure,
+            Purpose::Check(to, AfterCheck::Create(spec)),
+        );
     }
 
     /// Updates a queue, after validating any new scripts.
@@ -50,9 +56,15 @@ impl Engine {
             Err(error) => self.answer(cx, to, AdminReply::Updated(Err(error))),
             Ok(index) if on_enqueue.is_some() || on_failure.is_some() => {
                 let queue = self.state.queues.at(index);
-                let of = (queue.identity().id, Arc::clone(&queue.identity().name));
+                let (id, queue) = (queue.identity().id, Arc::clone(&queue.identity().name));
                 let wanted = AfterCheck::Update((vhost, name), changes);
-                self.check_scripts(of, (on_enqueue, on_failure), (to, wanted));
+                self.check_scripts(
+                    id,
+                    queue,
+                    on_enqueue,
+                    on_failure,
+                    Purpose::Check(to, wanted),
+                );
             }
             Ok(_) => {
                 let updated = self.update(cx, (vhost, &name), &changes);
@@ -81,23 +93,36 @@ impl Engine {
             return self.answer(cx, to, AdminReply::ScriptsChecked(Err(error)));
         }
         let [on_enqueue, on_failure] = [on_enqueue, on_failure].map(|it| it.map(Arc::from));
-        let of = (QueueId(0), "".into());
-        self.check_scripts(of, (on_enqueue, on_failure), (to, AfterCheck::Nothing));
+        let (id, queue) = (QueueId(0), "".into());
+        self.check_scripts(
+            id,
+            queue,
+            on_enqueue,
+            on_failure,
+            Purpose::Check(to, AfterCheck::Nothing),
+        );
     }
 
     fn check_scripts(
         &mut self,
-        of: (QueueId, Arc<str>),
-        (on_enqueue, on_failure): (Option<Arc<str>>, Option<Arc<str>>),
-        (to, wanted): (ReplyTo, AfterCheck),
+        queue_id: QueueId,
+        queue: Arc<str>,
+        on_enqueue: Option<Arc<str>>,
+        on_failure: Option<Arc<str>>,
+        purpose: Purpose,
     ) {
         let scripts = QueueScripts {
             version: self.scripts.next_version(),
             on_enqueue,
             on_failure,
         };
-        let purpose = Purpose::Check(to, wanted);
-        self.send_job(of, Arc::new(scripts), ScriptTask::Check, purpose);
+        self.send_job(
+            queue_id,
+            queue,
+            Arc::new(scripts),
+            ScriptTask::Check,
+            purpose,
+        );
     }
 
     /// Handles a validation result. The request is checked again, since the state may have changed.

@@ -123,13 +123,14 @@ impl Engine {
     pub(super) fn record_try(
         &mut self,
         cx: &mut Cx<'_>,
-        (index, slot): (QueueIndex, Slot),
+        index: QueueIndex,
+        slot: Slot,
         failed: FailedTry,
         out: &mut ClassifiedRecord,
     ) {
         let entry = &Classified::Failed(failed);
         self.apply(index, MessageChange::Classified(slot, entry));
-        self.add_classified(cx, (index, slot), entry, out);
+        self.add_classified(cx, index, slot, entry, out);
     }
 
     /// Applies and logs a classification. Without `content` the message keeps its current one,
@@ -137,7 +138,7 @@ impl Engine {
     pub(super) fn record_classified(
         &mut self,
         cx: &mut Cx<'_>,
-        (index, slot): (QueueIndex, Slot),
+        MessageRef { index, slot }: MessageRef,
         new: NewValues<'_>,
         content: Option<Content<'_>>,
         out: &mut ClassifiedRecord,
@@ -170,13 +171,14 @@ impl Engine {
         queue
             .lanes
             .add_pending(queue.entries.at(slot).lane, &queue.state.keys);
-        self.add_classified(cx, (index, slot), entry, out);
+        self.add_classified(cx, index, slot, entry, out);
     }
 
     fn add_classified(
         &mut self,
         cx: &mut Cx<'_>,
-        (index, slot): (QueueIndex, Slot),
+        index: QueueIndex,
+        slot: Slot,
         entry: &Classified<'_>,
         out: &mut ClassifiedRecord,
     ) {
@@ -219,4 +221,11 @@ impl Engine {
                 .locate(slot, Lsn(at.0 + offset as u64), &mut self.storage.segments);
         }
     }
+}
+
+/// A message in memory.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct MessageRef {
+    pub(super) index: QueueIndex,
+    pub(super) slot: Slot,
 }

@@ -11,7 +11,7 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::delivery::moves::Move;
 use crate::leader::publish::incoming::{Incoming, NewParked};
-use crate::leader::publish::{LastTarget, routes_of};
+use crate::leader::publish::{BatchItem, LastTarget, routes_of};
 use crate::leader::routing::LastRoute;
 use crate::record::MoveReason;
 use crate::state::queue::unclassified::Unclassified;
@@ -80,7 +80,7 @@ impl Engine {
         if self.state.queues.at(index).config().dedup_needs_script() {
             return None;
         }
-        let dedup = self.dedup_of(index, new);
+        let dedup = self.intake(index).dedup_of(new);
         self.remembered(cx, index, dedup)
     }
 
@@ -88,7 +88,7 @@ impl Engine {
     pub(crate) fn wait_for_script(
         &mut self,
         index: QueueIndex,
-        (item, batch, at): (&PublishItem, &PublishBatch, usize),
+        BatchItem { item, batch, at }: BatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) {
         let pending_item = self.scripts.deferred_replies.defer(answer, at);
@@ -135,7 +135,7 @@ impl Engine {
         if hooks.scripts.on_enqueue.is_none() {
             let unchanged = items.iter().map(|_| Ok(Classification::default()));
             let results = unchanged.collect();
-            return self.store_decided(cx, index, items, (results, 0));
+            return self.store_decided(cx, index, items, results, 0);
         }
         hooks.out.publish = true;
         let calls = items.iter().map(call_of).collect();
@@ -147,7 +147,8 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         queue: QueueId,
-        (items, job): (Vec<Waiting>, &ScriptJob),
+        items: Vec<Waiting>,
+        job: &ScriptJob,
         results: Vec<Result<Classification, ScriptFault>>,
     ) {
         let Some(index) = self.state.queues.index_of(queue) else {
@@ -158,7 +159,7 @@ impl Engine {
         if let Some(hooks) = &mut queue.hooks {
             hooks.out.publish = false;
         }
-        self.store_decided(cx, index, items, (results, version));
+        self.store_decided(cx, index, items, results, version);
     }
 
     /// Stores messages according to their results and replies. `version` is the script that ran; 0
@@ -168,7 +169,8 @@ impl Engine {
         cx: &mut Cx<'_>,
         index: QueueIndex,
         items: Vec<Waiting>,
-        (results, version): (Vec<Result<Classification, ScriptFault>>, u64),
+        results: Vec<Result<Classification, ScriptFault>>,
+        version: u64,
     ) {
         if let Some(hooks) = &mut self.state.queues.at_mut(index).hooks {
             for item in &items {
@@ -180,7 +182,7 @@ impl Engine {
         let mut decided = Vec::with_capacity(items.len());
         for item in items {
             let result = results.next().unwrap_or_else(|| Err(no_result()));
-            let stored = self.store_as_decided(cx, index, &item, (result, version));
+            let stored = self.store_as_decided(cx, index, &item, result, version);
             decided.push((
                 item.pending_item,
                 stored.unwrap_or_else(PublishResult::Refused),
@@ -190,7 +192,9 @@ impl Engine {
         self.dead_letter_unclassified(cx, index);
         let after = cx.journal.end();
         for (pending_item, result) in decided {
-            self.decide_publish(cx, pending_item, result, after);
+            self.scripts
+                .deferred_replies
+                .decide_publish(cx, pending_item, result, after);
         }
         self.touch(index);
     }
@@ -200,7 +204,8 @@ impl Engine {
         cx: &mut Cx<'_>,
         index: QueueIndex,
         waiting: &Waiting,
-        (result, version): (Result<Classification, ScriptFault>, u64),
+        result: Result<Classification, ScriptFault>,
+        version: u64,
     ) -> Result<PublishResult, PublishError> {
         if self.space.is_full {
             return Err(PublishError::Storage);
@@ -224,7 +229,7 @@ impl Engine {
                     ScriptFailure::Reject if faulted.timed_out => Err(PublishError::ScriptTimedOut),
                     ScriptFailure::Reject => Err(PublishError::ScriptFailed),
                     ScriptFailure::Park => {
-                        self.store_unclassified(cx, index, new, (faulted, version))
+                        self.store_unclassified(cx, index, new, faulted, version)
                     }
                 }
             }
@@ -236,10 +241,11 @@ impl Engine {
         cx: &mut Cx<'_>,
         index: QueueIndex,
         mut new: Incoming<'_>,
-        (faulted, version): (Faulted, u64),
+        faulted: Faulted,
+        version: u64,
     ) -> Result<PublishResult, PublishError> {
         self.store_into(cx, index);
-        let mut keys = self.unclassified_message_keys(index, &new)?;
+        let mut keys = self.intake(index).unclassified_message_keys(&new)?;
         let mut known = Unclassified {
             tries: 1,
             timeouts: u32::from(faulted.timed_out),
@@ -257,7 +263,7 @@ impl Engine {
         if let Some(id) = self.remembered(cx, index, keys.dedup) {
             return Ok(PublishResult::Duplicate(id));
         }
-        self.check_capacity(index, &new)?;
+        self.intake(index).check_capacity(&new)?;
         let timeouts = known.timeouts;
         let next = classify::next_try(self.state.queues.at(index), version, timeouts, cx.now);
         new.parked = Some(NewParked {

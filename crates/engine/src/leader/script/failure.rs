@@ -94,7 +94,9 @@ impl Engine {
         for (pending_item, is_here) in deferred_replies {
             let gone = SettleError::MessageNotFound;
             let result = if is_here { Ok(Millis(0)) } else { Err(gone) };
-            self.decide_settle(cx, pending_item, result, after);
+            self.scripts
+                .deferred_replies
+                .decide_settle(cx, pending_item, result, after);
         }
     }
 

@@ -140,10 +140,10 @@ impl Engine {
         match purpose {
             Purpose::Check(reply, wanted) => self.on_checked(cx, reply, wanted, outcome),
             Purpose::Publish(queue, items) => {
-                self.on_enqueue_done(cx, queue, (items, &job), enqueue_results(outcome));
+                self.on_enqueue_done(cx, queue, items, &job, enqueue_results(outcome));
             }
             Purpose::Reclassify(queue, tried) => {
-                self.on_reclassified(cx, queue, (tried, &job), enqueue_results(outcome));
+                self.on_reclassified(cx, queue, tried, &job, enqueue_results(outcome));
             }
             Purpose::Failure(queue, items) => self.on_failure_done(cx, queue, items, outcome),
             Purpose::Redrive(work, candidates) => {
@@ -209,7 +209,8 @@ impl Engine {
 
     fn send_job(
         &mut self,
-        (queue_id, queue): (QueueId, Arc<str>),
+        queue_id: QueueId,
+        queue: Arc<str>,
         scripts: Arc<QueueScripts>,
         task: ScriptTask,
         purpose: Purpose,
@@ -230,10 +231,15 @@ impl Engine {
     /// Sends a job with the queue's current scripts.
     fn send_job_of(&mut self, index: QueueIndex, task: ScriptTask, purpose: Purpose) {
         let queue = self.state.queues.at(index);
-        let of = (queue.identity().id, Arc::clone(&queue.identity().name));
         if let Some(hooks) = &queue.hooks {
             let scripts = Arc::clone(&hooks.scripts);
-            self.send_job(of, scripts, task, purpose);
+            self.send_job(
+                queue.identity().id,
+                Arc::clone(&queue.identity().name),
+                scripts,
+                task,
+                purpose,
+            );
         }
     }
 
@@ -273,10 +279,17 @@ impl Engine {
         let after = self.catalog_lsn;
         for it in waiting {
             let gone = PublishResult::Refused(PublishError::QueueNotFound);
-            self.decide_publish(cx, it.pending_item, gone, after);
+            self.scripts
+                .deferred_replies
+                .decide_publish(cx, it.pending_item, gone, after);
         }
         for pending_item in failures.into_iter().filter_map(|it| it.pending_item) {
-            self.decide_settle(cx, pending_item, Err(SettleError::MessageNotFound), after);
+            self.scripts.deferred_replies.decide_settle(
+                cx,
+                pending_item,
+                Err(SettleError::MessageNotFound),
+                after,
+            );
         }
         for job in jobs {
             self.answer(cx, job.reply, job.abandoned());

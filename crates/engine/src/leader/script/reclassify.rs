@@ -1,7 +1,7 @@
 //! Retries unclassified messages after a script change or a timeout.
 
 use super::claims::reclassified;
-use super::classify::{ClassifiedRecord, Faulted, NewValues};
+use super::classify::{ClassifiedRecord, Faulted, MessageRef, NewValues};
 use super::{JOB_BYTES, JOB_CALLS, Purpose, STEP_MESSAGES, classify, no_result};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
@@ -74,7 +74,7 @@ impl Engine {
                 dedup,
                 attributes: &[],
             };
-            self.classify_parked(cx, (index, slot), new, None, &mut tried);
+            self.classify_parked(cx, MessageRef { index, slot }, new, None, &mut tried);
         }
         self.finish_tries(cx, index, tried);
     }
@@ -83,7 +83,8 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         queue: QueueId,
-        (asked, job): (Vec<(u64, MessageId)>, &ScriptJob),
+        asked: Vec<(u64, MessageId)>,
+        job: &ScriptJob,
         results: Vec<Result<Classification, ScriptFault>>,
     ) {
         let Some(index) = self.state.queues.index_of(queue) else {
@@ -115,8 +116,16 @@ impl Engine {
                 continue;
             }
             let result = result.and_then(classify::checked);
-            if let Err(fault) = self.try_result(cx, (index, slot), (result, content), &mut tried) {
-                self.note_failed_try(cx, (index, slot), (fault, version), &mut tried.record);
+            if let Err(fault) =
+                self.try_result(cx, MessageRef { index, slot }, result, content, &mut tried)
+            {
+                self.note_failed_try(
+                    cx,
+                    MessageRef { index, slot },
+                    fault,
+                    version,
+                    &mut tried.record,
+                );
             }
         }
         self.finish_tries(cx, index, tried);
@@ -125,8 +134,9 @@ impl Engine {
     fn try_result(
         &mut self,
         cx: &mut Cx<'_>,
-        (index, slot): (QueueIndex, Slot),
-        (result, content): (Result<Classification, ScriptFault>, Content<'_>),
+        MessageRef { index, slot }: MessageRef,
+        result: Result<Classification, ScriptFault>,
+        content: Content<'_>,
         tried: &mut Tried,
     ) -> Result<(), ScriptFault> {
         let classification = result?;
@@ -135,8 +145,7 @@ impl Engine {
         let checks_dedup = queue.checks_dedup_late(slot);
         let (key, weight) = queue.producers_values(slot);
         let (key, weight, attributes) = reclassified(classification, content, (&key, weight));
-        let of = (content, &*known.idempotency_key);
-        let keys = self.late_keys(index, (&key, &attributes), of)?;
+        let keys = self.late_keys(index, &key, &attributes, content, &known.idempotency_key)?;
         let new = NewValues {
             key: &key,
             weight,
@@ -144,7 +153,7 @@ impl Engine {
             dedup: keys.dedup.filter(|_| checks_dedup),
             attributes: &attributes,
         };
-        self.classify_parked(cx, (index, slot), new, Some(content), tried);
+        self.classify_parked(cx, MessageRef { index, slot }, new, Some(content), tried);
         Ok(())
     }
 
@@ -152,8 +161,10 @@ impl Engine {
     pub(super) fn late_keys(
         &self,
         index: QueueIndex,
-        (key, attributes): (&str, &[u8]),
-        (content, idempotency_key): (Content<'_>, &[u8]),
+        key: &str,
+        attributes: &[u8],
+        content: Content<'_>,
+        idempotency_key: &[u8],
     ) -> Result<MessageKeys, ScriptFault> {
         let new = Incoming {
             content: content.without_attributes(),
@@ -169,7 +180,7 @@ impl Engine {
             transient: false,
             parked: None,
         };
-        self.message_keys(index, &new).map_err(|error| {
+        self.intake(index).message_keys(&new).map_err(|error| {
             let reason = if error == PublishError::OrderingKeyMissing {
                 "on_enqueue left no value for the ordering key"
             } else {
@@ -182,7 +193,7 @@ impl Engine {
     fn classify_parked(
         &mut self,
         cx: &mut Cx<'_>,
-        (index, slot): (QueueIndex, Slot),
+        MessageRef { index, slot }: MessageRef,
         new: NewValues<'_>,
         content: Option<Content<'_>>,
         tried: &mut Tried,
@@ -191,15 +202,22 @@ impl Engine {
             tried.duplicates.push(slot);
             return;
         }
-        self.record_classified(cx, (index, slot), new, content, &mut tried.record);
+        self.record_classified(
+            cx,
+            MessageRef { index, slot },
+            new,
+            content,
+            &mut tried.record,
+        );
         self.state.queues.at_mut(index).unpark(slot);
     }
 
     fn note_failed_try(
         &mut self,
         cx: &mut Cx<'_>,
-        (index, slot): (QueueIndex, Slot),
-        (fault, version): (ScriptFault, u64),
+        MessageRef { index, slot }: MessageRef,
+        fault: ScriptFault,
+        version: u64,
         record: &mut ClassifiedRecord,
     ) {
         let faulted = Faulted::of(fault);
@@ -215,7 +233,7 @@ impl Engine {
             version,
             timed_out: faulted.timed_out,
         };
-        self.record_try(cx, (index, slot), failed, record);
+        self.record_try(cx, index, slot, failed, record);
         let queue = self.state.queues.at_mut(index);
         let known = queue.unclassified(slot);
         let next = classify::next_try(queue, version, known.timeouts, cx.now);

@@ -3,7 +3,7 @@
 use tanda_base::collections::ChunkedDeque;
 
 use super::claims::reclassified;
-use super::classify::{ClassifiedRecord, Faulted, NewValues};
+use super::classify::{ClassifiedRecord, Faulted, MessageRef, NewValues};
 use super::reclassify::with_content;
 use super::{JOB_BYTES, JOB_CALLS, Purpose, classify, no_result};
 use crate::api::ids::QueueIndex;
@@ -57,6 +57,15 @@ pub(crate) struct Redrive {
 
 /// Messages moved in one slice.
 const SLICE: usize = 1024;
+
+/// What the script said about one dead letter.
+struct Rerun<'a> {
+    slot: Slot,
+    result: Result<Classification, ScriptFault>,
+    content: Content<'a>,
+    /// The version of the script; 0 if it has changed since.
+    version: u64,
+}
 
 impl Engine {
     pub(crate) fn redrive_slice(
@@ -114,7 +123,17 @@ impl Engine {
         if calls > 0 {
             return SliceResult::Ask(Candidates(candidates));
         }
-        self.redrive(cx, (from, to), (candidates, None), work);
+        self.redrive(
+            cx,
+            Move {
+                from,
+                to,
+                reason: MoveReason::Redrive,
+            },
+            candidates,
+            None,
+            work,
+        );
         work.is_over = finished || work.left == 0;
         if work.is_over {
             return self.end_redrive(from, work);
@@ -130,7 +149,7 @@ impl Engine {
         limit: u64,
         reads: &mut u32,
     ) -> TakeResult<(Slot, Option<Millis>)> {
-        match self.take_ready(cx, (from, limit), &mut Next::Oldest, reads) {
+        match self.take_ready(cx, from, limit, &mut Next::Oldest, reads) {
             TakeResult::Message(slot) => TakeResult::Message((slot, None)),
             TakeResult::OutOfReads => TakeResult::OutOfReads,
             TakeResult::Nothing => match self.state.queues.at_mut(from).take_first_delayed(limit) {
@@ -168,7 +187,17 @@ impl Engine {
         };
         if let (Work::Redrive(work), Some(to)) = (&mut job.work, self.state.queues.source_of(from))
         {
-            self.redrive(cx, (from, to), (candidates, Some(ran)), work);
+            self.redrive(
+                cx,
+                Move {
+                    from,
+                    to,
+                    reason: MoveReason::Redrive,
+                },
+                candidates,
+                Some(ran),
+                work,
+            );
         }
         // The next slice checks whether more remains.
         self.agenda.jobs.push_back(job);
@@ -179,10 +208,12 @@ impl Engine {
     fn redrive(
         &mut self,
         cx: &mut Cx<'_>,
-        (from, to): (QueueIndex, QueueIndex),
-        (candidates, ran): (Vec<Candidate>, Option<FinishedJob<'_>>),
+        how: Move,
+        candidates: Vec<Candidate>,
+        ran: Option<FinishedJob<'_>>,
         work: &mut Redrive,
     ) {
+        let Move { from, to, .. } = how;
         let (results, version, calls) = match ran {
             Some(FinishedJob { job, results }) => {
                 let version = classify::version_of(self.state.queues.at(to), &job.scripts);
@@ -201,10 +232,15 @@ impl Engine {
             let should_move = if it.lease_for_script {
                 let result = results.next().unwrap_or_else(|| Err(no_result()));
                 let (result, content) = with_content(result, calls.next());
-                let result = (result.and_then(classify::checked), content, version);
-                self.apply_redrive_result(cx, (from, to, it.slot), result, &mut record, work)
+                let outcome = Rerun {
+                    result: result.and_then(classify::checked),
+                    content,
+                    version,
+                    slot: it.slot,
+                };
+                self.apply_redrive_result(cx, how, outcome, &mut record, work)
             } else {
-                self.classify_unchanged(cx, (from, it.slot), &mut record);
+                self.classify_unchanged(cx, from, it.slot, &mut record);
                 true
             };
             debug_assert_eq!(self.state.queues.at(from).entries.at(it.slot).id, it.id);
@@ -215,11 +251,7 @@ impl Engine {
             }
         }
         self.finish_classified(cx, from, &mut record);
-        let how = Move {
-            from,
-            to,
-            reason: MoveReason::Redrive,
-        };
+
         self.move_all(cx, how, &moved);
         let moved = moved.len() as u64;
         work.left = work.left.saturating_sub(moved);
@@ -230,7 +262,8 @@ impl Engine {
     fn classify_unchanged(
         &mut self,
         cx: &mut Cx<'_>,
-        (from, slot): (QueueIndex, Slot),
+        from: QueueIndex,
+        slot: Slot,
         record: &mut ClassifiedRecord,
     ) {
         let queue = self.state.queues.at(from);
@@ -245,15 +278,20 @@ impl Engine {
             dedup: None,
             attributes: &[],
         };
-        self.record_classified(cx, (from, slot), new, None, record);
+        self.record_classified(cx, MessageRef { index: from, slot }, new, None, record);
     }
 
     /// Applies a script result to a dead letter. Returns false if it must not be moved.
     fn apply_redrive_result(
         &mut self,
         cx: &mut Cx<'_>,
-        (from, to, slot): (QueueIndex, QueueIndex, Slot),
-        (result, content, version): (Result<Classification, ScriptFault>, Content<'_>, u64),
+        Move { from, to, .. }: Move,
+        Rerun {
+            slot,
+            result,
+            content,
+            version,
+        }: Rerun<'_>,
         record: &mut ClassifiedRecord,
         work: &mut Redrive,
     ) -> bool {
@@ -261,7 +299,7 @@ impl Engine {
         let (key, weight) = queue.producers_values(slot);
         let outcome = result.and_then(|it| {
             let (key, weight, attributes) = reclassified(it, content, (&key, weight));
-            let keys = self.late_keys(to, (&key, &attributes), (content, &[]))?;
+            let keys = self.late_keys(to, &key, &attributes, content, &[])?;
             Ok((key, weight, keys.group, attributes))
         });
         let fault = match outcome {
@@ -273,7 +311,13 @@ impl Engine {
                     dedup: None,
                     attributes: &attributes,
                 };
-                self.record_classified(cx, (from, slot), new, Some(content), record);
+                self.record_classified(
+                    cx,
+                    MessageRef { index: from, slot },
+                    new,
+                    Some(content),
+                    record,
+                );
 
                 return true;
             }
@@ -293,7 +337,7 @@ impl Engine {
                     version,
                     timed_out: fault.timed_out,
                 };
-                self.record_try(cx, (from, slot), failed, record);
+                self.record_try(cx, from, slot, failed, record);
                 true
             }
         }

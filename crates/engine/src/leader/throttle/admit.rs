@@ -3,15 +3,16 @@
 //! Keys are evaluated when a message's turn comes, so declaring a throttle reads no backlog. A
 //! message is charged to all its buckets or to none.
 
-use super::wanted::{Scratch, Wanted};
+use super::wanted::{BucketFinder, Scratch, Wanted};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
+use crate::leader::queue::Queue;
 use crate::leader::queue::picks::Taken;
 use crate::leader::queue::throttled::BucketRef;
 use crate::state::queue::entries::Slot;
-use crate::throttle::history::NextAvailable;
-use crate::throttle::registry::Scope;
-use crate::{ContentRead, Engine, FrameLimit, Millis};
+use crate::state::queues::Queues;
+use crate::throttle::registry::{Scope, Throttles};
+use crate::{ContentRead, Engine, EngineConfig, FrameLimit, Millis, ThrottleSpec};
 
 /// The result of checking the next message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,12 +36,63 @@ const RETRY_MS: u64 = 1_000;
 /// A throttle is small if it has fewer than 1/`SMALL_SHARE` of the bucket limit.
 const SMALL_SHARE: usize = 1024;
 
+/// Decides whether throttles let the next message of a queue go, and charges it.
+pub(crate) struct ThrottleGate<'a> {
+    config: &'a EngineConfig,
+    queues: &'a mut Queues<Queue>,
+    throttles: &'a mut Throttles,
+}
+
 impl Engine {
+    pub(crate) const fn gate(&mut self) -> ThrottleGate<'_> {
+        ThrottleGate {
+            config: &self.config,
+            queues: &mut self.state.queues,
+            throttles: &mut self.throttles,
+        }
+    }
+}
+
+impl ThrottleGate<'_> {
+    fn finder(&self, index: QueueIndex) -> BucketFinder<'_> {
+        BucketFinder {
+            queue: self.queues.at(index),
+            throttles: self.throttles,
+        }
+    }
+
+    /// Adds a subscriber's throttle declarations.
+    pub(crate) fn declare(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
+        for spec in throttles {
+            let at = self.throttles.declare(spec, index, now);
+            let Some(scope) = self.throttles.at(at).map(|it| it.scope) else {
+                continue;
+            };
+            self.queues.at_mut(index).throttled.declare(at, scope);
+        }
+    }
+
+    /// Removes a subscriber's throttle declarations.
+    pub(crate) fn withdraw(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
+        for spec in throttles {
+            let at = self.throttles.find(&spec.name, &spec.key);
+            let queue = self.queues.get_mut(index);
+            if let (Some(at), Some(queue)) = (at, queue)
+                && queue.throttled.withdraw(at)
+                && !self.throttles.draining.contains(&index)
+            {
+                self.throttles.draining.push(index);
+            }
+            self.throttles.withdraw(spec, index, now);
+        }
+    }
+
     /// Checks the next message for a consumer with this frame limit.
     pub(crate) fn admit(
         &mut self,
         cx: &mut Cx<'_>,
-        (index, limit): (QueueIndex, FrameLimit),
+        index: QueueIndex,
+        limit: FrameLimit,
         scratch: &mut Scratch,
     ) -> Admission {
         scratch.wanted.clear();
@@ -48,20 +100,20 @@ impl Engine {
         if self.close_queue(cx.now, index, scratch) {
             return Admission::Nothing;
         }
-        let queue = self.state.queues.at(index);
+        let queue = self.queues.at(index);
         let Some(lane) = queue.lanes.turn_lane(queue, limit) else {
             return Admission::Nothing;
         };
-        if self.block_lane(cx.now, (index, lane), scratch) {
+        if self.block_lane(cx.now, index, lane, scratch) {
             return Admission::Again;
         }
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.queues.at_mut(index);
         let by_message = queue.throttled.applying().any(|it| it.1 == Scope::Message);
         match queue.lanes.head_of(&queue.state.entries, lane) {
             Taken::Message(_) if !by_message => Admission::Go,
-            Taken::Message(slot) => self.admit_message(cx, (index, lane, slot), scratch),
+            Taken::Message(slot) => self.admit_message(cx, index, lane, slot, scratch),
             Taken::InPage(_) if by_message && self.wait_lists_are_full(index) => {
-                self.hold_lane(cx.now, (index, lane), scratch);
+                self.hold_lane(cx.now, index, lane, scratch);
                 Admission::Again
             }
             Taken::InPage(lane) => Admission::InPage(lane),
@@ -96,8 +148,8 @@ impl Engine {
             bucket,
         };
         if wanted.scope == Scope::Queue {
-            let is_new = self.state.queues.at_mut(index).throttled.close(hold);
-            self.register_waiter(now, index, 0, (hold, is_new));
+            let is_new = self.queues.at_mut(index).throttled.close(hold);
+            self.register_waiter(now, index, 0, hold, is_new);
         }
     }
 
@@ -107,7 +159,8 @@ impl Engine {
         now: Millis,
         index: QueueIndex,
         priority: u8,
-        (hold, is_new): (BucketRef, bool),
+        hold: BucketRef,
+        is_new: bool,
     ) {
         if is_new {
             let waiters = &mut self.throttles.buckets.at_mut(hold.bucket).waiters;
@@ -118,12 +171,12 @@ impl Engine {
 
     /// Checks unkeyed throttles. Returns true if the queue is now blocked.
     fn close_queue(&mut self, now: Millis, index: QueueIndex, scratch: &mut Scratch) -> bool {
-        self.want_queue(index, scratch);
+        self.finder(index).want_queue(scratch);
         let Some(hold) = self.full(&scratch.wanted, now) else {
             return false;
         };
-        let is_new = self.state.queues.at_mut(index).throttled.close(hold);
-        self.register_waiter(now, index, 0, (hold, is_new));
+        let is_new = self.queues.at_mut(index).throttled.close(hold);
+        self.register_waiter(now, index, 0, hold, is_new);
         true
     }
 
@@ -140,45 +193,42 @@ impl Engine {
     fn block_lane(
         &mut self,
         now: Millis,
-        (index, lane): (QueueIndex, u32),
+        index: QueueIndex,
+        lane: u32,
         scratch: &mut Scratch,
     ) -> bool {
         let first = scratch.wanted.len();
-        self.want_lane((index, lane), scratch);
+        self.finder(index).want_lane(lane, scratch);
         if self.lacks_memory(scratch) {
-            self.hold_lane(now, (index, lane), scratch);
+            self.hold_lane(now, index, lane, scratch);
             return true;
         }
         let wanted = scratch.wanted.get(first..).unwrap_or_default();
         let Some(hold) = self.full(wanted, now) else {
             return false;
         };
-        self.block(now, (index, lane), hold, scratch);
+        self.block(now, index, lane, hold, scratch);
         true
     }
 
     fn block(
         &mut self,
         now: Millis,
-        (index, lane): (QueueIndex, u32),
+        index: QueueIndex,
+        lane: u32,
         hold: BucketRef,
         scratch: &mut Scratch,
     ) {
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.queues.at_mut(index);
         let is_new = queue.block_lane(hold, lane);
         let priority = queue.keys.priority(lane);
-        self.unwake_lane(now, (index, lane), scratch);
-        self.register_waiter(now, index, priority, (hold, is_new));
+        self.unwake_lane(now, index, lane, scratch);
+        self.register_waiter(now, index, priority, hold, is_new);
     }
 
     /// Woken messages in a blocked lane would prevent others from being woken.
-    fn unwake_lane(
-        &mut self,
-        now: Millis,
-        (index, lane): (QueueIndex, u32),
-        scratch: &mut Scratch,
-    ) {
-        let queue = self.state.queues.at_mut(index);
+    fn unwake_lane(&mut self, now: Millis, index: QueueIndex, lane: u32, scratch: &mut Scratch) {
+        let queue = self.queues.at_mut(index);
         let priority = queue.keys.priority(lane);
         let mut woken = core::mem::take(&mut scratch.holds);
         queue.throttled.unwake_lane(lane, priority, &mut woken);
@@ -207,47 +257,49 @@ impl Engine {
     }
 
     fn wait_lists_are_full(&self, index: QueueIndex) -> bool {
-        self.state.queues.at(index).throttled.in_wait_lists >= u64::from(self.config.throttled_hot)
+        self.queues.at(index).throttled.in_wait_lists >= u64::from(self.config.throttled_hot)
     }
 
     /// Blocks a lane until memory may be available.
-    fn hold_lane(&mut self, now: Millis, (index, lane): (QueueIndex, u32), scratch: &mut Scratch) {
-        let queue = self.state.queues.at_mut(index);
+    fn hold_lane(&mut self, now: Millis, index: QueueIndex, lane: u32, scratch: &mut Scratch) {
+        let queue = self.queues.at_mut(index);
         queue.lanes.block(lane);
         let again = now.after_ms(RETRY_MS);
         queue.throttled.held.push_back((again, lane));
-        self.unwake_lane(now, (index, lane), scratch);
+        self.unwake_lane(now, index, lane, scratch);
     }
 
     /// Checks throttles keyed by header or attribute; a throttled message waits individually.
     fn admit_message(
         &mut self,
         cx: &mut Cx<'_>,
-        (index, lane, slot): (QueueIndex, u32, Slot),
+        index: QueueIndex,
+        lane: u32,
+        slot: Slot,
         scratch: &mut Scratch,
     ) -> Admission {
         let first = scratch.wanted.len();
-        match self.read_headers(cx, (index, slot), scratch) {
+        match self.finder(index).read_headers(cx, slot, scratch) {
             Some(ContentRead::Cached) => {}
             Some(ContentRead::FromDisk) => scratch.reads = scratch.reads.saturating_sub(1),
             Some(ContentRead::Unavailable) => {
-                let queue = self.state.queues.at_mut(index);
+                let queue = self.queues.at_mut(index);
                 queue.lanes.take_first(&queue.state.entries, lane);
                 self.unwake(cx.now, index, slot);
                 let due = cx.now.after_ms(RETRY_MS);
-                self.state.queues.at_mut(index).postpone(slot, due);
+                self.queues.at_mut(index).postpone(slot, due);
                 return Admission::Again;
             }
             // The delivery path detects the corruption and lets the lease expire.
             Some(ContentRead::Damaged) => return Admission::Go,
             None => return Admission::Nothing,
         }
-        self.want_message(index, slot, scratch);
+        self.finder(index).want_message(slot, scratch);
         if self.lacks_memory(scratch) {
-            self.hold_lane(cx.now, (index, lane), scratch);
+            self.hold_lane(cx.now, index, lane, scratch);
             return Admission::Again;
         }
-        let queue = self.state.queues.at(index);
+        let queue = self.queues.at(index);
         let priority = queue.keys.priority(lane);
         let woken = queue.throttled.is_woken(lane, slot);
         let wanted = scratch.wanted.get(first..).unwrap_or_default();
@@ -256,60 +308,32 @@ impl Engine {
             let throttle = it.throttle;
             let hold = BucketRef { throttle, bucket };
             let available = self.throttles.available(bucket, cx.now);
-            let lane = (lane, priority);
-            let waits =
-                available == 0 || !woken && queue.throttled.has_others(hold, lane, available);
+
+            let waits = available == 0
+                || !woken && queue.throttled.has_others(hold, lane, priority, available);
             waits.then_some(hold)
         });
         let Some(hold) = full else {
             return Admission::Go;
         };
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.queues.at_mut(index);
         queue.lanes.take_first(&queue.state.entries, lane);
         self.unwake(cx.now, index, slot);
-        let is_new = self.state.queues.at_mut(index).add_to_wait_list(hold, slot);
-        self.register_waiter(cx.now, index, priority, (hold, is_new));
+        let is_new = self.queues.at_mut(index).add_to_wait_list(hold, slot);
+        self.register_waiter(cx.now, index, priority, hold, is_new);
         Admission::Again
     }
 
     /// Call when a message leaves its lane: if it was woken, its bucket may wake another.
     pub(crate) fn unwake(&mut self, now: Millis, index: QueueIndex, slot: Slot) {
-        let queue = self.state.queues.at_mut(index);
+        let queue = self.queues.at_mut(index);
         if !queue.throttled.has_woken() {
             return;
         }
         let lane = queue.entries.at(slot).lane;
         let priority = queue.keys.priority(lane);
-        if let Some(hold) = queue.throttled.unwake((lane, priority), slot) {
+        if let Some(hold) = queue.throttled.unwake(lane, priority, slot) {
             self.throttles.follow(hold.bucket, now);
         }
-    }
-
-    /// Of a message's exhausted buckets, the last to regain capacity. For a paged message only lane
-    /// and queue throttles are considered.
-    pub(crate) fn waits_for(
-        &self,
-        cx: &mut Cx<'_>,
-        (index, lane, slot): (QueueIndex, u32, Option<Slot>),
-    ) -> Option<u32> {
-        let mut scratch = Scratch {
-            reads: 1,
-            ..Scratch::default()
-        };
-        self.want_queue(index, &mut scratch);
-        self.want_lane((index, lane), &mut scratch);
-        if let Some(slot) = slot {
-            let read = self.read_headers(cx, (index, slot), &mut scratch);
-            if read.is_some_and(ContentRead::is_read) {
-                self.want_message(index, slot, &mut scratch);
-            }
-        }
-        let next = |it: &Wanted| {
-            let bucket = it.bucket?;
-            let next = self.throttles.next_available(bucket, cx.now);
-            (next != NextAvailable::Now).then_some((next, bucket))
-        };
-        let latest = scratch.wanted.iter().filter_map(next).max();
-        latest.map(|(_, bucket)| bucket)
     }
 }

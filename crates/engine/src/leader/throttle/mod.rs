@@ -1,6 +1,5 @@
 //! Throttle checks in the scheduler: admitting, parking and waking messages.
 
 pub(crate) mod admit;
-pub(crate) mod stats;
 pub(crate) mod wake;
 pub(crate) mod wanted;

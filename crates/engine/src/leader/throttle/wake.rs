@@ -1,10 +1,10 @@
 //! Wakes waiting messages when deliveries are sent or refunded, windows pass or throttles are
 //! withdrawn.
 
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::throttled::BucketRef;
-use crate::{DeliveryBatch, Engine, Millis, ThrottleSpec};
+use crate::throttle::permits::Outcome;
+use crate::{DeliveryBatch, Engine, Millis};
 
 /// Maximum messages woken per pass.
 const WAKE_MESSAGES: u64 = 4096;
@@ -21,70 +21,8 @@ impl Engine {
         if core::mem::replace(&mut batch.throttled, false) {
             let permits = batch.items.iter_mut();
             let permits = permits.map(|item| core::mem::take(&mut item.permit));
-            let buckets = self.end_permits(now, permits, Outcome::Sent);
-            self.follow_buckets(now, buckets);
-        }
-    }
-
-    /// Ends permits and returns their buckets, once per charge. The buckets exist until passed to
-    /// [`Self::follow_buckets`].
-    pub(crate) fn end_permits(
-        &mut self,
-        now: Millis,
-        permits: impl Iterator<Item = u32>,
-        outcome: Outcome,
-    ) -> Vec<u32> {
-        let mut buckets = Vec::new();
-        for permit in permits {
-            self.throttles.permits.finish(permit, &mut buckets);
-        }
-        if outcome == Outcome::Sent {
-            self.throttles.permits.on_release(now);
-        }
-        for bucket in &buckets {
-            match outcome {
-                Outcome::Sent => self.throttles.release(*bucket, now),
-                Outcome::Refunded => {
-                    let change = crate::throttle::history::History::refund;
-                    self.throttles.buckets.change(*bucket, change);
-                }
-            }
-        }
-        buckets
-    }
-
-    /// Updates buckets after their permits ended, removing idle ones.
-    pub(crate) fn follow_buckets(&mut self, now: Millis, mut buckets: Vec<u32>) {
-        buckets.sort_unstable();
-        buckets.dedup();
-        for bucket in buckets {
-            self.throttles.follow(bucket, now);
-        }
-    }
-
-    /// Adds a subscriber's throttle declarations.
-    pub(crate) fn declare(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
-        for spec in throttles {
-            let at = self.throttles.declare(spec, index, now);
-            let Some(scope) = self.throttles.at(at).map(|it| it.scope) else {
-                continue;
-            };
-            self.state.queues.at_mut(index).throttled.declare(at, scope);
-        }
-    }
-
-    /// Removes a subscriber's throttle declarations.
-    pub(crate) fn withdraw(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
-        for spec in throttles {
-            let at = self.throttles.find(&spec.name, &spec.key);
-            let queue = self.state.queues.get_mut(index);
-            if let (Some(at), Some(queue)) = (at, queue)
-                && queue.throttled.withdraw(at)
-                && !self.throttles.draining.contains(&index)
-            {
-                self.throttles.draining.push(index);
-            }
-            self.throttles.withdraw(spec, index, now);
+            let buckets = self.throttles.end_permits(now, permits, Outcome::Sent);
+            self.throttles.follow_buckets(now, buckets);
         }
     }
 
@@ -199,54 +137,4 @@ impl Engine {
             self.throttles.rest(bucket, now);
         }
     }
-
-    /// Panics if buckets and queues disagree about waiters.
-    pub(crate) fn assert_waiters(&self) {
-        self.throttles.assert_invariants();
-        let mut listed = Vec::new();
-        for (index, queue) in self.state.queues.iter() {
-            listed.extend(queue.throttled.listed().map(|bucket| (bucket, index)));
-            for (throttle, _) in queue.throttled.applying() {
-                let it = self.throttles.at(throttle);
-                let declared = it.is_some_and(|it| it.queues.contains_key(&index));
-                assert!(declared, "throttle {throttle} on {}", queue.identity().name);
-            }
-        }
-        let mut known = Vec::new();
-        for bucket in 0..self.throttles.buckets.end() {
-            let it = self.throttles.buckets.live(bucket);
-            let waiters = it.into_iter().flat_map(|it| &it.waiters);
-            let waiters = waiters.filter(|(index, _)| {
-                let dead = self.deleted_queues.holds(*index);
-                assert!(
-                    dead || self.state.queues.get(*index).is_some(),
-                    "queue {index}"
-                );
-                !dead
-            });
-            known.extend(waiters.map(|(index, _)| (bucket, *index)));
-        }
-        listed.sort_unstable();
-        known.sort_unstable();
-        assert_eq!(listed, known, "waiters of buckets");
-    }
-
-    /// Deregisters a deleted queue from buckets, which may already have dropped it.
-    pub(crate) fn forget_waiters(&mut self, now: Millis, index: QueueIndex, buckets: &[u32]) {
-        for bucket in buckets {
-            if let Some(it) = self.throttles.buckets.live_mut(*bucket) {
-                it.waiters.retain(|unit| unit.0 != index);
-                self.throttles.follow(*bucket, now);
-            }
-        }
-    }
-}
-
-/// The outcome of a granted delivery.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
-    /// Sent to the consumer.
-    Sent,
-    /// Never sent.
-    Refunded,
 }

@@ -3,14 +3,15 @@
 use core::ops::Range;
 
 use crate::api::content::fila::Pairs;
-use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
+use crate::leader::queue::Queue;
 use crate::leader::queue::throttled::BucketRef;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::throttle::buckets::{BucketKey, Buckets};
-use crate::throttle::registry::Scope;
+use crate::throttle::history::NextAvailable;
+use crate::throttle::registry::{Scope, Throttles};
 use crate::throttle::values;
-use crate::{Content, ContentRead, Engine, Form, KeyKind, Lsn, MissingThrottleKey};
+use crate::{Content, ContentRead, Form, KeyKind, Lsn, MissingThrottleKey};
 
 /// Size of the content prefix read first to find the headers.
 const HEADER_BYTES: u32 = 4096;
@@ -46,17 +47,47 @@ pub(crate) struct Wanted {
     pub(crate) bucket: Option<u32>,
 }
 
-impl Engine {
-    pub(crate) fn want_queue(&self, index: QueueIndex, scratch: &mut Scratch) {
-        let applying = self.state.queues.at(index).throttled.applying();
+/// Finds the buckets that apply to the messages of one queue.
+pub(crate) struct BucketFinder<'a> {
+    pub(crate) queue: &'a Queue,
+    pub(crate) throttles: &'a Throttles,
+}
+
+impl BucketFinder<'_> {
+    /// Of a message's exhausted buckets, the last to regain capacity. For a paged message only lane
+    /// and queue throttles are considered.
+    pub(crate) fn waits_for(&self, cx: &mut Cx<'_>, lane: u32, slot: Option<Slot>) -> Option<u32> {
+        let mut scratch = Scratch {
+            reads: 1,
+            ..Scratch::default()
+        };
+        self.want_queue(&mut scratch);
+        self.want_lane(lane, &mut scratch);
+        if let Some(slot) = slot {
+            let read = self.read_headers(cx, slot, &mut scratch);
+            if read.is_some_and(ContentRead::is_read) {
+                self.want_message(slot, &mut scratch);
+            }
+        }
+        let next = |it: &Wanted| {
+            let bucket = it.bucket?;
+            let next = self.throttles.next_available(bucket, cx.now);
+            (next != NextAvailable::Now).then_some((next, bucket))
+        };
+        let latest = scratch.wanted.iter().filter_map(next).max();
+        latest.map(|(_, bucket)| bucket)
+    }
+
+    pub(crate) fn want_queue(&self, scratch: &mut Scratch) {
+        let applying = self.queue.throttled.applying();
         for (throttle, scope) in applying.filter(|it| it.1 == Scope::Queue) {
             let values = scratch.bytes.len()..scratch.bytes.len();
-            scratch.want(&self.throttles.buckets, (throttle, scope), false, values);
+            scratch.want(&self.throttles.buckets, throttle, scope, false, values);
         }
     }
 
-    pub(crate) fn want_lane(&self, (index, lane): (QueueIndex, u32), scratch: &mut Scratch) {
-        let queue = self.state.queues.at(index);
+    pub(crate) fn want_lane(&self, lane: u32, scratch: &mut Scratch) {
+        let queue = self.queue;
         let key = queue.keys.at(lane).name.as_bytes();
         let shared = key.is_empty();
         let applying = queue.throttled.applying();
@@ -75,7 +106,7 @@ impl Engine {
                 }
             }
             let values = start..scratch.bytes.len();
-            scratch.want(&self.throttles.buckets, (throttle, scope), shared, values);
+            scratch.want(&self.throttles.buckets, throttle, scope, shared, values);
         }
     }
 
@@ -84,10 +115,10 @@ impl Engine {
     pub(crate) fn read_headers(
         &self,
         cx: &mut Cx<'_>,
-        (index, slot): (QueueIndex, Slot),
+        slot: Slot,
         scratch: &mut Scratch,
     ) -> Option<ContentRead> {
-        let queue = self.state.queues.at(index);
+        let queue = self.queue;
         let entry = queue.entries.at(slot);
         let form = entry.flags.form();
         let asks = |kind: KeyKind| {
@@ -135,8 +166,8 @@ impl Engine {
     }
 
     /// Adds the buckets keyed by the message's headers or attributes.
-    pub(crate) fn want_message(&self, index: QueueIndex, slot: Slot, scratch: &mut Scratch) {
-        let queue = self.state.queues.at(index);
+    pub(crate) fn want_message(&self, slot: Slot, scratch: &mut Scratch) {
+        let queue = self.queue;
         let entry = queue.entries.at(slot);
         let (lane, form) = (queue.keys.at(entry.lane), entry.flags.form());
         let content = core::mem::take(&mut scratch.content);
@@ -172,12 +203,7 @@ impl Engine {
                 }
             }
             let values = start..scratch.bytes.len();
-            scratch.want(
-                &self.throttles.buckets,
-                (throttle, scope),
-                !complete,
-                values,
-            );
+            scratch.want(&self.throttles.buckets, throttle, scope, !complete, values);
         }
         (scratch.content, scratch.attributes) = (content, attributes);
     }
@@ -195,7 +221,8 @@ impl Scratch {
     fn want(
         &mut self,
         buckets: &Buckets,
-        (throttle, scope): (u32, Scope),
+        throttle: u32,
+        scope: Scope,
         shared: bool,
         values: Range<usize>,
     ) {

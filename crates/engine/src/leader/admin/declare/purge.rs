@@ -108,7 +108,7 @@ impl Engine {
     ) -> Option<AdminReply> {
         let mut slots = Vec::new();
         work.round.slices += 1;
-        let is_over = self.find_purged(cx, index, (&mut work.round, work.limit), &mut slots);
+        let is_over = self.find_purged(cx, index, &mut work.round, work.limit, &mut slots);
         work.round.found += slots.len() as u64;
         work.done += slots.len() as u64;
         self.remove_all(cx, index, &slots);
@@ -126,7 +126,8 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        (round, limit): (&mut Round, u64),
+        round: &mut Round,
+        limit: u64,
         slots: &mut Vec<Slot>,
     ) -> bool {
         (round.groups.visits, round.lanes.visits) = (VISITS_MAX, VISITS_MAX);
@@ -142,7 +143,7 @@ impl Engine {
         }
         let (mut next, mut reads) = (Next::Any(&mut round.lanes), READS_MAX);
         while slots.len() < most {
-            match self.take_ready(cx, (index, limit), &mut next, &mut reads) {
+            match self.take_ready(cx, index, limit, &mut next, &mut reads) {
                 TakeResult::Message(slot) => slots.push(slot),
                 TakeResult::Nothing => break,
                 TakeResult::OutOfReads => return false,

@@ -2,13 +2,11 @@
 
 use bytes::Bytes;
 
-use super::jobs::{Job, Work};
+use super::Inspector;
 use crate::api::ids::QueueIndex;
-use crate::leader::Cx;
 use crate::leader::queue::Queue;
 use crate::{
-    AdminReply, Engine, QueueConfig, QueueCounts, QueueDetails, QueueInfo, QueueKind, QueueOrigin,
-    ReplyTo, TopologyCode, TopologyError, VhostId,
+    AdminReply, QueueConfig, QueueCounts, QueueDetails, QueueInfo, QueueKind, QueueOrigin, VhostId,
 };
 
 /// Queues visited per slice; takes well under a millisecond.
@@ -22,28 +20,23 @@ pub(crate) struct VhostWalk {
     queues: Vec<QueueInfo>,
 }
 
-impl Engine {
-    pub(crate) fn list_queues_of(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, vhost: VhostId) {
-        if self.state.topology.vhost_name(vhost).is_none() {
-            let text = "the virtual host no longer exists".to_owned();
-            let error = TopologyError::new(TopologyCode::NotFound, text);
-            return self.answer(cx, reply, AdminReply::QueuesOf(Err(error)));
-        }
-        let work = Work::ListOf(VhostWalk {
+impl VhostWalk {
+    pub(crate) const fn new(vhost: VhostId) -> Self {
+        Self {
             vhost,
             next: 0,
             queues: Vec::new(),
-        });
-        let queue = None;
-        self.start_job(cx, Job { reply, queue, work });
+        }
     }
+}
 
+impl Inspector<'_> {
     /// Visits one slice of queues; returns the sorted reply when done.
     pub(crate) fn list_of_slice(&self, walk: &mut VhostWalk) -> Option<AdminReply> {
-        let end = self.state.queues.end();
+        let end = self.queues.end();
         let stop = walk.next.saturating_add(SLICE_QUEUES).min(end);
         for index in walk.next..stop {
-            let queue = self.state.queues.get(index);
+            let queue = self.queues.get(index);
             if let Some(queue) = queue.filter(|it| it.identity().vhost == walk.vhost) {
                 walk.queues.push(info(queue));
             }
@@ -61,7 +54,7 @@ impl Engine {
 fn info(queue: &Queue) -> QueueInfo {
     let name = queue.identity().name.to_string();
     let counts = queue.counts();
-    info_of((name, queue.is_dead_letter()), &queue.config(), counts)
+    info_of(name, queue.is_dead_letter(), queue.config(), counts)
 }
 
 impl QueueDetails {
@@ -69,12 +62,13 @@ impl QueueDetails {
     #[must_use]
     pub fn info(self) -> QueueInfo {
         let is_dead_letter = self.parent.is_some();
-        info_of((self.name, is_dead_letter), &self.config, self.counts)
+        info_of(self.name, is_dead_letter, &self.config, self.counts)
     }
 }
 
 fn info_of(
-    (name, is_dead_letter): (String, bool),
+    name: String,
+    is_dead_letter: bool,
     config: &QueueConfig,
     counts: QueueCounts,
 ) -> QueueInfo {

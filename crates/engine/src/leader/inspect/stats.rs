@@ -1,12 +1,8 @@
 //! Queue statistics and listings, gathered in slices.
 
-use super::jobs::{Job, Work};
+use super::Inspector;
 use crate::api::ids::QueueIndex;
-use crate::leader::Cx;
-use crate::{
-    AdminReply, Engine, KeyStats, QueueDetails, QueueNotFound, QueueStats, QueueSummary, ReplyTo,
-    VhostId,
-};
+use crate::{AdminReply, KeyStats, QueueDetails, QueueNotFound, QueueStats, QueueSummary, VhostId};
 
 /// Lanes visited per slice; takes well under a millisecond.
 const SLICE_LANES: u32 = 4096;
@@ -28,42 +24,23 @@ pub(crate) struct QueueWalk {
     queues: Vec<QueueSummary>,
 }
 
-impl Engine {
-    pub(crate) fn stats(&mut self, cx: &mut Cx<'_>, to: ReplyTo, (vhost, name): (VhostId, &str)) {
-        let Some(index) = self.state.queues.find_in(vhost, name) else {
-            return self.answer(cx, to, AdminReply::Stats(Err(QueueNotFound)));
-        };
-        let queue = Some(self.state.queues.at(index).identity().id);
-        let work = Work::Stats(FairnessKeyWalk::default());
-        self.start_job(
-            cx,
-            Job {
-                reply: to,
-                queue,
-                work,
-            },
-        );
+impl QueueWalk {
+    pub(crate) fn new(vhost: VhostId) -> Self {
+        Self {
+            vhost,
+            ..Self::default()
+        }
     }
+}
 
-    pub(crate) fn list(&mut self, cx: &mut Cx<'_>, to: ReplyTo, vhost: VhostId) {
-        let job = Job {
-            reply: to,
-            queue: None,
-            work: Work::List(QueueWalk {
-                vhost,
-                ..QueueWalk::default()
-            }),
-        };
-        self.start_job(cx, job);
-    }
-
+impl Inspector<'_> {
     /// Visits one slice of lanes; returns the reply when done.
     pub(crate) fn stats_slice(
         &self,
         index: QueueIndex,
         walk: &mut FairnessKeyWalk,
     ) -> Option<AdminReply> {
-        let queue = self.state.queues.at(index);
+        let queue = self.queues.at(index);
         let (lanes, next) = queue.lanes.some(walk.next, SLICE_LANES);
         let lanes = lanes.filter(|(_, lane)| lane.pending > 0);
         let mut lanes: Vec<_> = lanes
@@ -99,18 +76,14 @@ impl Engine {
         &self,
         (vhost, name): (VhostId, &str),
     ) -> Result<QueueDetails, QueueNotFound> {
-        let index = self
-            .state
-            .queues
-            .find_in(vhost, name)
-            .ok_or(QueueNotFound)?;
-        let queue = self.state.queues.at(index);
-        let name_of = |index: QueueIndex| self.state.queues.at(index).identity().name.to_string();
+        let index = self.queues.find_in(vhost, name).ok_or(QueueNotFound)?;
+        let queue = self.queues.at(index);
+        let name_of = |index: QueueIndex| self.queues.at(index).identity().name.to_string();
         Ok(QueueDetails {
             id: queue.identity().id.to_string(),
             name: name.to_owned(),
-            dead_letter_queue: self.state.queues.dead_letters_of(index).map(name_of),
-            parent: self.state.queues.source_of(index).map(name_of),
+            dead_letter_queue: self.queues.dead_letters_of(index).map(name_of),
+            parent: self.queues.source_of(index).map(name_of),
             config: queue.config().clone(),
             counts: queue.counts(),
         })
@@ -119,15 +92,15 @@ impl Engine {
     /// Visits one slice of queues; returns the reply when done.
     pub(crate) fn list_slice(&self, walk: &mut QueueWalk) -> Option<AdminReply> {
         if walk.next == 0 {
-            walk.queues.reserve(self.state.queues.len());
+            walk.queues.reserve(self.queues.len());
         }
         let known = walk.queues.len();
         let end = walk
             .next
             .saturating_add(SLICE_QUEUES)
-            .min(self.state.queues.end());
+            .min(self.queues.end());
         for index in walk.next..end {
-            let found = self.state.queues.get(index);
+            let found = self.queues.get(index);
             let Some(queue) = found.filter(|it| it.identity().vhost == walk.vhost) else {
                 continue;
             };
@@ -140,7 +113,6 @@ impl Engine {
             found.sort_by(|a, b| a.name.cmp(&b.name));
         }
         walk.next = end;
-        (end == self.state.queues.end())
-            .then(|| AdminReply::Queues(core::mem::take(&mut walk.queues)))
+        (end == self.queues.end()).then(|| AdminReply::Queues(core::mem::take(&mut walk.queues)))
     }
 }

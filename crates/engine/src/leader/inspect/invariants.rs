@@ -2,13 +2,42 @@
 
 use std::collections::BTreeMap;
 
-use super::consumers::ConsumerState;
+use super::Inspector;
+use crate::LeaseMode;
 use crate::api::ids::QueueIndex;
+use crate::leader::delivery::consumers::ConsumerState;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::{Location, Slot};
-use crate::{Engine, LeaseMode};
 
-impl Engine {
+impl Inspector<'_> {
+    /// Panics if buckets and queues disagree about waiters.
+    pub(crate) fn assert_waiters(&self) {
+        self.throttles.assert_invariants();
+        let mut listed = Vec::new();
+        for (index, queue) in self.queues.iter() {
+            listed.extend(queue.throttled.listed().map(|bucket| (bucket, index)));
+            for (throttle, _) in queue.throttled.applying() {
+                let it = self.throttles.at(throttle);
+                let declared = it.is_some_and(|it| it.queues.contains_key(&index));
+                assert!(declared, "throttle {throttle} on {}", queue.identity().name);
+            }
+        }
+        let mut known = Vec::new();
+        for bucket in 0..self.throttles.buckets.end() {
+            let it = self.throttles.buckets.live(bucket);
+            let waiters = it.into_iter().flat_map(|it| &it.waiters);
+            let waiters = waiters.filter(|(index, _)| {
+                let dead = self.deleted_queues.holds(*index);
+                assert!(dead || self.queues.get(*index).is_some(), "queue {index}");
+                !dead
+            });
+            known.extend(waiters.map(|(index, _)| (bucket, *index)));
+        }
+        listed.sort_unstable();
+        known.sort_unstable();
+        assert_eq!(listed, known, "waiters of buckets");
+    }
+
     /// Panics if a queue and its consumers are inconsistent.
     pub(crate) fn assert_consumers(&self, index: QueueIndex, queue: &Queue) {
         let name = &queue.identity().name;
@@ -59,7 +88,7 @@ impl Engine {
                 let is_known = it
                     .holds
                     .iter()
-                    .any(|(at, other)| other == *slot && queue.is_held(it.number, (at, other)));
+                    .any(|(at, other)| other == *slot && queue.is_held(it.number, at, other));
                 assert!(
                     is_known,
                     "{name}: slot {slot} is not tracked by its consumer"
@@ -74,6 +103,12 @@ impl Engine {
                 "{name}: an acknowledgement timeout has no timer"
             );
         }
+        self.assert_special_consumers(queue);
+    }
+
+    /// Checks the active and the exclusive consumer, and the owner of an exclusive queue.
+    fn assert_special_consumers(&self, queue: &Queue) {
+        let name = &queue.identity().name;
         let both = [queue.active, queue.exclusive];
         let known = both.into_iter().flatten().all(|consumer| {
             queue.consumers.contains(&consumer) || queue.cancelled.contains(&consumer)

@@ -3,21 +3,17 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
+use super::Inspector;
 use crate::api::ids::QueueIndex;
-use crate::leader::Cx;
-use crate::leader::admin::jobs::{Job, Work};
 use crate::leader::queue::throttled::BucketRef;
 use crate::throttle::buckets::{Bucket, BucketKey};
 use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::Throttle;
 use crate::throttle::values;
-use crate::{
-    AdminReply, BucketStats, Engine, Millis, ReplyTo, ThrottleNotFound, ThrottleStats,
-    ThrottleSummary,
-};
+use crate::{AdminReply, BucketStats, Millis, ThrottleNotFound, ThrottleStats, ThrottleSummary};
 
 /// Progress of collecting a throttle's statistics.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct BucketWalk {
     name: String,
     top: usize,
@@ -39,32 +35,18 @@ const SLICE_BUCKETS: u32 = 4096;
 /// Buckets reported per slice.
 const SLICE_SHOWN: usize = 256;
 
-impl Engine {
-    pub(crate) fn throttle_stats(
-        &mut self,
-        cx: &mut Cx<'_>,
-        to: ReplyTo,
-        (name, top): (String, u32),
-    ) {
-        let walk = BucketWalk {
+impl BucketWalk {
+    pub(crate) fn new(name: String, top: u32) -> Self {
+        let top = usize::try_from(top).unwrap_or(TOP_MAX).min(TOP_MAX);
+        Self {
             name,
-            top: usize::try_from(top).unwrap_or(TOP_MAX).min(TOP_MAX),
-            next: 0,
-            active: 0,
-            at_limit: 0,
-            waiting: 0,
-            most: BinaryHeap::new(),
-            rest: VecDeque::new(),
-            shown: Vec::new(),
-        };
-        let job = Job {
-            reply: to,
-            queue: None,
-            work: Work::Buckets(Box::new(walk)),
-        };
-        self.start_job(cx, job);
+            top,
+            ..Self::default()
+        }
     }
+}
 
+impl Inspector<'_> {
     /// Visits one slice of buckets; returns the reply when done.
     pub(crate) fn bucket_slice(&self, now: Millis, walk: &mut BucketWalk) -> Option<AdminReply> {
         let declared = self.throttles.declared(&walk.name);
@@ -112,10 +94,7 @@ impl Engine {
         if !walk.rest.is_empty() {
             return None;
         }
-        let names = throttle
-            .queues
-            .keys()
-            .filter_map(|it| self.state.queues.get(*it));
+        let names = throttle.queues.keys().filter_map(|it| self.queues.get(*it));
         let mut queues: Vec<_> = names.map(|it| it.identity().name.to_string()).collect();
         queues.sort_unstable();
         Some(AdminReply::Throttle(Ok(ThrottleStats {
@@ -192,7 +171,7 @@ impl Engine {
             bucket: number,
         };
         let waiting = bucket.waiters.iter().filter_map(|(index, priority)| {
-            let queue = self.state.queues.get(*index)?;
+            let queue = self.queues.get(*index)?;
             Some(queue.waiting_for(hold, *priority))
         });
         waiting.sum()
@@ -200,7 +179,7 @@ impl Engine {
 
     /// Throttles that apply to a queue, by name.
     pub(crate) fn queue_throttles(&self, index: QueueIndex) -> Vec<ThrottleSummary> {
-        let applying = self.state.queues.at(index).throttled.applying();
+        let applying = self.queues.at(index).throttled.applying();
         let mut summaries: Vec<_> = applying
             .filter_map(|(at, _)| {
                 let it = self.throttles.at(at)?;

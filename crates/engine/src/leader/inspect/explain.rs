@@ -1,54 +1,24 @@
 //! Explains why a queue or a message is not being delivered.
 
-use super::find::Search;
-use super::jobs::{Job, Work};
+use super::Inspector;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::parking::NextTry;
+use crate::leader::throttle::wanted::BucketFinder;
 use crate::state::queue::entries::{Location, Slot};
-use crate::{
-    AdminReply, Engine, FrameLimit, MessageId, MessageStatus, Millis, QueueExplanation,
-    QueueNotFound, ReplyTo, VhostId,
-};
+use crate::{FrameLimit, MessageStatus, Millis, QueueExplanation};
 
 /// Upper bound when counting the messages ahead of another.
 pub(crate) const AHEAD_MAX: u64 = 10_000;
 
-impl Engine {
-    pub(crate) fn explain(
-        &mut self,
-        cx: &mut Cx<'_>,
-        reply: ReplyTo,
-        (vhost, name): (VhostId, &str),
-        message: Option<MessageId>,
-    ) {
-        let Some(index) = self.state.queues.find_in(vhost, name) else {
-            return self.answer(cx, reply, AdminReply::Explained(Err(QueueNotFound)));
-        };
-        let queue = self.state.queues.at(index);
-        let leased = message.and_then(|id| queue.leases.find(id));
-        if let (Some(id), None) = (message, leased) {
-            // Only leased messages are indexed by id; others need a scan.
-            let work = Work::Find(Search::new(id));
-            self.agenda.jobs.push_back(Job {
-                reply,
-                queue: Some(queue.identity().id),
-                work,
-            });
-            return;
-        }
-        let location = leased.map(|lease| self.status_of(cx, index, lease.slot));
-        let explanation = self.explanation(index, location);
-        self.answer(cx, reply, AdminReply::Explained(Ok(explanation)));
-    }
-
+impl Inspector<'_> {
     pub(crate) fn explanation(
         &self,
         index: QueueIndex,
         message: Option<MessageStatus>,
     ) -> QueueExplanation {
-        let queue = self.state.queues.at(index);
+        let queue = self.queues.at(index);
         let (oversized, first_oversized) = self.oversized(index);
         let (mut ready, mut without_credit, mut full) = (0, 0, 0);
         for consumer in queue
@@ -91,14 +61,12 @@ impl Engine {
         index: QueueIndex,
         slot: Slot,
     ) -> MessageStatus {
-        let queue = self.state.queues.at(index);
+        let queue = self.queues.at(index);
         let entry = queue.entries.at(slot);
         match entry.location {
-            Location::Ready | Location::Throttled => {
-                let of = (index, entry.lane, Some(slot));
-                self.throttled_status(cx, of, entry.failures)
-                    .unwrap_or_else(|| self.ready_status(index, slot))
-            }
+            Location::Ready | Location::Throttled => self
+                .throttled_status(cx, index, entry.lane, Some(slot), entry.failures)
+                .unwrap_or_else(|| self.ready_status(index, slot)),
             Location::Behind => {
                 let head = queue.groups.head(entry.group);
                 MessageStatus::Behind {
@@ -132,7 +100,7 @@ impl Engine {
     }
 
     fn ready_status(&self, index: QueueIndex, slot: Slot) -> MessageStatus {
-        let queue = self.state.queues.at(index);
+        let queue = self.queues.at(index);
         let entry = queue.entries.at(slot);
         let limits = self.frame_limits(index);
         let fits = limits.is_empty() || queue.lanes.fits_any(entry.lane, &limits);
@@ -151,14 +119,14 @@ impl Engine {
         if limits.is_empty() {
             return (0, None);
         }
-        let queue = self.state.queues.at(index);
+        let queue = self.queues.at(index);
         queue.lanes.oversized(&queue.state.entries, &limits)
     }
 
     /// The distinct frame limits of a queue's consumers.
     fn frame_limits(&self, index: QueueIndex) -> Vec<FrameLimit> {
         let mut limits = Vec::new();
-        let consumers = self.state.queues.at(index).consumers.iter();
+        let consumers = self.queues.at(index).consumers.iter();
         for it in consumers.filter_map(|consumer| self.consumers.at(*consumer)) {
             if !limits.contains(&it.options.frame_limit) {
                 limits.push(it.options.frame_limit);
@@ -171,14 +139,20 @@ impl Engine {
     pub(crate) fn throttled_status(
         &self,
         cx: &mut Cx<'_>,
-        (index, lane, slot): (QueueIndex, u32, Option<Slot>),
+        index: QueueIndex,
+        lane: u32,
+        slot: Option<Slot>,
         attempts: u32,
     ) -> Option<MessageStatus> {
-        let queue = self.state.queues.at(index);
+        let queue = self.queues.at(index);
         if !queue.throttled.is_any() {
             return None;
         }
-        let bucket = self.waits_for(cx, (index, lane, slot))?;
+        let finder = BucketFinder {
+            queue,
+            throttles: self.throttles,
+        };
+        let bucket = finder.waits_for(cx, lane, slot)?;
         Some(MessageStatus::Throttled {
             throttle: self.throttles.of_bucket(bucket)?.name.to_string(),
             bucket: Box::new(self.bucket_stats(cx.now, bucket)),

@@ -1,0 +1,37 @@
+//! Read-only views of the leader: statistics, listings, explanations and invariant checks.
+
+pub(crate) mod explain;
+pub(crate) mod invariants;
+pub(crate) mod listing;
+pub(crate) mod stats;
+pub(crate) mod throttles;
+
+use super::Agenda;
+use super::cleanup::DeletedQueues;
+use super::delivery::consumers::Consumers;
+use super::queue::Queue;
+use crate::state::queues::Queues;
+use crate::throttle::registry::Throttles;
+use crate::{Engine, EngineConfig};
+
+pub(crate) struct Inspector<'a> {
+    config: &'a EngineConfig,
+    queues: &'a Queues<Queue>,
+    consumers: &'a Consumers,
+    throttles: &'a Throttles,
+    agenda: &'a Agenda,
+    deleted_queues: &'a DeletedQueues,
+}
+
+impl Engine {
+    pub(crate) const fn inspector(&self) -> Inspector<'_> {
+        Inspector {
+            config: &self.config,
+            queues: &self.state.queues,
+            consumers: &self.consumers,
+            throttles: &self.throttles,
+            agenda: &self.agenda,
+            deleted_queues: &self.deleted_queues,
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The replicated state in a snapshot as sorted lines of text, so that tests can compare nodes.
+
+use std::collections::BTreeMap;
+
+use crate::record::Kind;
+use crate::record::atomic::HEADER;
+use crate::record::image::{Image, ImageContent, KeyImage};
+use crate::record::queue::QueueRecord;
+use crate::record::reader::{Header, Reader};
+use crate::{DeliveryDurability, Lsn, Millis, QueueConfig, ReplayError};
+
+/// Describes a snapshot whose pages have been [expanded](crate::expand_state). Two nodes that
+/// applied the same log give the same lines, since these leave out:
+///
+/// - log addresses, and throttles, of which the log holds only bounds;
+/// - what has ended by `now` without a record: delays and deduplication windows;
+/// - what the leader applies without logging it: leases that end with their connection, the
+///   deliveries of fast queues, and the positions and ids that transient messages and exchanges
+///   used up.
+///
+/// # Errors
+/// A record is invalid.
+pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>, ReplayError> {
+    let mut configs = BTreeMap::new();
+    for record in records {
+        let reader = &mut Reader::new(record);
+        let header = Header::decode(reader)?;
+        if header.kind == Kind::Queue {
+            let queue = QueueRecord::decode(header.queue, reader)?;
+            configs.extend([queue.id, queue.dead_letters].map(|id| (id, queue.config.clone())));
+        }
+    }
+    let mut lines = Vec::new();
+    for record in records {
+        let reader = &mut Reader::new(record);
+        let Header { kind, queue, .. } = Header::decode(reader)?;
+        let body = record.get(HEADER..).unwrap_or_default();
+        match (kind, configs.get(&queue)) {
+            (Kind::Image, Some(config)) => {
+                for _ in 0..reader.u32()? {
+                    let image = Image::decode(reader)?;
+                    let (key, priority, weight) = (image.key, image.priority, image.key_weight);
+                    lines.push(format!(
+                        "{queue} key {key:?} at priority {priority} weighs {weight}"
+                    ));
+                    lines.push(format!("{queue} {:?}", logged_part(image, config, now)));
+                }
+            }
+            (Kind::Remembered, Some(config)) => {
+                for _ in 0..reader.u32()? {
+                    let key = KeyImage::decode(reader)?;
+                    if key
+                        .left
+                        .is_none_or(|left| left.after_ms(config.dedup_window_ms) > now)
+                    {
+                        lines.push(format!("{queue} {key:?}"));
+                    }
+                }
+            }
+            (Kind::Queue, _) => {
+                let mut record = QueueRecord::decode(queue, reader)?;
+                (record.next_position, record.dead_letters_next_position) = (0, 0);
+                lines.push(format!("{record:?}"));
+            }
+            (Kind::Throttle, _) => {}
+            (Kind::Vhost, _) if body.first() == Some(&VHOST_COUNTERS) => {}
+            _ => lines.push(format!("{kind:?} {queue} {body:?}")),
+        }
+    }
+    lines.sort_unstable();
+    lines.dedup();
+    Ok(lines)
+}
+
+/// The first byte of the `Vhost` record that holds the next ids.
+const VHOST_COUNTERS: u8 = 3;
+
+/// Due times up to this one mark dead letters that wait.
+const MARKER_MAX: Millis = Millis(4);
+
+fn logged_part<'a>(image: Image<'a>, config: &QueueConfig, now: Millis) -> Image<'a> {
+    let logs_deliveries =
+        config.durability == DeliveryDurability::Committed || config.amqp.is_some();
+    Image {
+        content: ImageContent::At {
+            at: Lsn::ZERO,
+            len: image.content.len(),
+        },
+        key_weight: 0,
+        deliveries: if logs_deliveries { image.deliveries } else { 0 },
+        due: image.due.filter(|due| *due > now || *due <= MARKER_MAX),
+        lease: image.lease.filter(|end| *end != Millis::NEVER),
+        ..image
+    }
+}

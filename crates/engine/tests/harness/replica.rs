@@ -1,0 +1,34 @@
+//! Compares a leader with a replica that has only applied its records.
+
+use tanda_engine::{Engine, Journal, Millis, Replica, describe_snapshot, expand_state};
+
+/// Panics unless both hold the same replicated state. Completes a snapshot in progress.
+pub(crate) fn assert_same_state(
+    leader: &mut Engine,
+    replica: &mut Replica,
+    journal: &mut dyn Journal,
+    now: Millis,
+) {
+    while !leader.snapshot_slice(1 << 20, &mut Vec::new()) {}
+    let position = leader.begin_snapshot(now, journal);
+    let mut decided = Vec::new();
+    while !leader.snapshot_slice(1 << 20, &mut decided) {}
+    let [decided, applied] = [decided, replica.snapshot(position)].map(|snapshot| {
+        let mut records = Vec::new();
+        let read = &mut |slot, into: &mut Vec<u8>| journal.read_page(slot, into);
+        for record in snapshot {
+            expand_state(&record, read, &mut records).unwrap();
+        }
+        describe_snapshot(&records, now).unwrap()
+    });
+    let only_in = |a: &[String], b: &[String]| -> Vec<String> {
+        let missing = a.iter().filter(|line| b.binary_search(line).is_err());
+        missing.take(5).cloned().collect()
+    };
+    assert!(
+        decided == applied,
+        "only the leader has {:#?}\nonly the replica has {:#?}",
+        only_in(&decided, &applied),
+        only_in(&applied, &decided),
+    );
+}
