@@ -25,6 +25,7 @@ pub use api::admin::{
     PurgeQueueError, QueueDetails, QueueNotFound, Rebalancing, Reclassify, RedriveError, Redriven,
     RuntimeConfigError, UpdateQueueError,
 };
+pub use api::admin_call::{self, AdminCall};
 pub use api::auth::api_key_request::{
     AclOf, ApiKeyInfo, ApiKeyNotFound, Bootstrapped, CreateApiKeyError, NewApiKey, SetAclError,
 };

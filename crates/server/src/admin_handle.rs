@@ -8,7 +8,7 @@ use std::{
 };
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, ReplyTo, Request,
+    AdminCall, AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, Event, ReplyTo, Request,
 };
 use tokio::{sync::oneshot, time::timeout};
 
@@ -90,7 +90,11 @@ impl AdminHandle {
     }
 
     /// Sends a request and waits for the reply.
-    pub(crate) async fn ask(&self, request: AdminRequest) -> Result<AdminReply, AdminError> {
+    pub(crate) async fn ask<C: AdminCall>(&self, call: C) -> Result<C::Reply, AdminError> {
+        reply_to::<C>(self.send(call.into_request()).await?)
+    }
+
+    async fn send(&self, request: AdminRequest) -> Result<AdminReply, AdminError> {
         let (answer, receiver) = oneshot::channel();
         let token = self.register(answer).ok_or(AdminError::Busy)?;
         let reply = ReplyTo {
@@ -127,6 +131,18 @@ impl AdminHandle {
     fn pending(&self) -> MutexGuard<'_, Pending> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Unwraps the engine's reply to a `C`.
+pub(crate) fn reply_to<C: AdminCall>(reply: AdminReply) -> Result<C::Reply, AdminError> {
+    C::from_reply(reply).ok_or_else(|| {
+        let request = std::any::type_name::<C>();
+        tracing::error!(
+            request,
+            "bug: the engine's reply does not match the request"
+        );
+        AdminError::Stopped
+    })
 }
 
 const fn token_of(event: &Event) -> Option<u32> {

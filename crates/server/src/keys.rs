@@ -7,8 +7,8 @@ use std::{
 };
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ApiKeyHash, Bootstrapped, ConnId, CreateApiKeyError, Event, ReplyTo,
-    Request,
+    AdminCall, ApiKeyHash, Bootstrapped, ConnId, CreateApiKeyError, Event, ReplyTo, Request,
+    admin_call,
 };
 use tanda_node::Node;
 use tanda_session::fila::Authentication;
@@ -147,21 +147,19 @@ fn create_bootstrap_key<D: Disk>(
     hash: ApiKeyHash,
     node: &mut Node<D>,
 ) -> Result<Bootstrapped, BootstrapError> {
-    match ask(node, AdminRequest::Bootstrap { hash }) {
-        Some(AdminReply::Bootstrapped(result)) => result.map_err(BootstrapError::Refused),
-        Some(_) | None => Err(BootstrapError::Storage),
-    }
+    let result = ask(node, admin_call::Bootstrap { hash }).ok_or(BootstrapError::Storage)?;
+    result.map_err(BootstrapError::Refused)
 }
 
 /// Runs a request on a node whose threads have not started, and waits until the result is on disk.
 /// `None` if the log failed.
-pub(crate) fn ask<D: Disk>(node: &mut Node<D>, request: AdminRequest) -> Option<AdminReply> {
+pub(crate) fn ask<D: Disk, C: AdminCall>(node: &mut Node<D>, call: C) -> Option<C::Reply> {
     let now = node.clock_floor();
     node.handle(
         now,
         Request::Admin {
             reply: NO_CONNECTION,
-            request,
+            request: call.into_request(),
         },
     );
     while let Some(job) = node.take_flush() {
@@ -172,7 +170,7 @@ pub(crate) fn ask<D: Disk>(node: &mut Node<D>, request: AdminRequest) -> Option<
     node.drain_released(&mut released);
     for (_, event) in released {
         if let Event::Admin { reply, .. } = event {
-            return Some(*reply);
+            return C::from_reply(*reply);
         }
     }
     None

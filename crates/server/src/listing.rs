@@ -7,8 +7,8 @@ use tanda_api::{
     user::{Permission, TopicPermission},
 };
 use tanda_engine::{
-    AdminReply, AdminRequest, BindingInfo, Destination, ExchangeInfo, QueueInfo, QueueKind, User,
-    VhostId, VhostInfo,
+    BindingInfo, Destination, ExchangeInfo, QueueInfo, QueueKind, User, VhostId, VhostInfo,
+    admin_call,
 };
 
 use crate::{
@@ -18,11 +18,7 @@ use crate::{
 
 /// All virtual hosts, sorted by name.
 pub(crate) async fn vhosts(admin: &AdminHandle) -> Result<Vec<VhostInfo>, AdminError> {
-    let reply = admin.ask(AdminRequest::ListVhosts).await?;
-    let AdminReply::Vhosts(vhosts) = reply else {
-        return Err(mismatch(&reply));
-    };
-    Ok(vhosts)
+    admin.ask(admin_call::ListVhosts {}).await
 }
 
 /// A virtual host's exchanges, sorted by name; empty if it has been deleted.
@@ -30,10 +26,7 @@ pub(crate) async fn exchanges(
     admin: &AdminHandle,
     vhost: VhostId,
 ) -> Result<Vec<ExchangeInfo>, AdminError> {
-    let reply = admin.ask(AdminRequest::ListExchanges { vhost }).await?;
-    let AdminReply::Exchanges(result) = reply else {
-        return Err(mismatch(&reply));
-    };
+    let result = admin.ask(admin_call::ListExchanges { vhost }).await?;
     Ok(result.unwrap_or_default())
 }
 
@@ -42,10 +35,7 @@ pub(crate) async fn bindings(
     admin: &AdminHandle,
     vhost: VhostId,
 ) -> Result<Vec<BindingInfo>, AdminError> {
-    let reply = admin.ask(AdminRequest::ListBindings { vhost }).await?;
-    let AdminReply::Bindings(result) = reply else {
-        return Err(mismatch(&reply));
-    };
+    let result = admin.ask(admin_call::ListBindings { vhost }).await?;
     Ok(result.unwrap_or_default())
 }
 
@@ -54,16 +44,8 @@ pub(crate) async fn queues(
     admin: &AdminHandle,
     vhost: VhostId,
 ) -> Result<Vec<QueueInfo>, AdminError> {
-    let reply = admin.ask(AdminRequest::ListQueuesOf { vhost }).await?;
-    let AdminReply::QueuesOf(result) = reply else {
-        return Err(mismatch(&reply));
-    };
+    let result = admin.ask(admin_call::ListQueuesOf { vhost }).await?;
     Ok(result.unwrap_or_default())
-}
-
-fn mismatch(reply: &AdminReply) -> AdminError {
-    tracing::error!(?reply, "bug: the engine's reply does not match the request");
-    AdminError::Stopped
 }
 
 /// An exchange, as it appears in lists and definitions.

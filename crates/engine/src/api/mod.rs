@@ -1,6 +1,7 @@
 //! The public types of the engine: requests, events, configuration and identifiers.
 
 pub(crate) mod admin;
+pub mod admin_call;
 pub(crate) mod auth;
 pub(crate) mod config;
 pub(crate) mod content;

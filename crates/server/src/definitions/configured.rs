@@ -2,11 +2,11 @@
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
-use tanda_engine::{AdminReply, AdminRequest, NewUser, PasswordChange, VhostId};
+use tanda_engine::{NewUser, PasswordChange, VhostId, admin_call};
 
 use super::{Broker, Definitions, Item, ReadUser, load, target::unanswered};
 use crate::{
-    admin_handle::{AdminError, AdminHandle},
+    admin_handle::AdminHandle,
     config::{ConfiguredPassword, ConfiguredUser},
     users::password,
 };
@@ -17,15 +17,12 @@ use crate::{
 /// If the broker rejects it.
 pub(crate) async fn ensure_vhost(name: &str, admin: &AdminHandle) -> Result<VhostId, String> {
     let name = || name.to_owned();
-    let made = admin.ask(AdminRequest::CreateVhost { name: name() }).await;
-    if let Ok(AdminReply::VhostChanged(Err(refusal))) = made {
+    let made = admin.ask(admin_call::CreateVhost { name: name() }).await;
+    if let Ok(Err(refusal)) = made {
         return Err(refusal.text);
     }
-    let opened = admin.ask(AdminRequest::OpenVhost { name: name() }).await;
-    let AdminReply::Vhost(found) = opened.map_err(unanswered)? else {
-        return Err(unanswered(AdminError::Stopped));
-    };
-    found.map_err(|refusal| refusal.text)
+    let opened = admin.ask(admin_call::OpenVhost { name: name() }).await;
+    opened.map_err(unanswered)?.map_err(|refusal| refusal.text)
 }
 
 /// Creates missing users and their missing permissions. Existing ones are left unchanged, so that a

@@ -7,13 +7,13 @@ use std::{
 };
 
 use tanda_engine::{
-    AdminReply, AdminRequest, ConnId, ContentRead, Engine, EngineConfig, Event, Journal, Lsn,
-    Millis, NewUser, PageSlot, PasswordChange, Replica, ReplyTo, Request, User, UserRequest,
+    AdminCall, AdminReply, AdminRequest, ConnId, ContentRead, Engine, EngineConfig, Event, Journal,
+    Lsn, Millis, NewUser, PageSlot, PasswordChange, Replica, ReplyTo, Request, User, UserRequest,
     UserTable,
 };
 
 use super::{Definitions, ReadUser, load::load_into, report::Report, target::Target};
-use crate::admin_handle::AdminError;
+use crate::admin_handle::{AdminError, reply_to};
 
 const NOW: Millis = Millis(0);
 
@@ -89,8 +89,9 @@ impl DryRun {
 }
 
 impl Target for DryRun {
-    async fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, AdminError> {
-        self.handle(request).ok_or(AdminError::Stopped)
+    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, AdminError> {
+        let reply = self.handle(call.into_request());
+        reply_to::<C>(reply.ok_or(AdminError::Stopped)?)
     }
 
     async fn prepare(&self, user: ReadUser) -> Result<NewUser, AdminError> {

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use tanda_engine::{
-    AdminReply, AdminRequest, BindingSpec, DeclareQueue, ExchangeSpec, NewTopicPermissions,
-    NewVhostPermissions, PermissionError, PutUserError, TopologyCode, TopologyError, UserReply,
-    UserRequest, VhostId,
+    AdminCall, BindingSpec, DeclareQueue, ExchangeSpec, NewTopicPermissions, NewVhostPermissions,
+    PermissionError, PutUserError, TopologyCode, TopologyError, VhostId, admin_call,
 };
 
 use super::{
@@ -47,10 +46,15 @@ pub(super) async fn load_into(
     import.restrict(definitions.topic_permissions).await?;
     import.grant(definitions.permissions).await?;
     import.revoke_failed().await?;
-    let exchange =
-        |vhost, it| AdminRequest::DeclareExchange(Box::new(ExchangeSpec { vhost, ..it }));
-    let queue = |vhost, it| AdminRequest::DeclareQueue(Box::new(DeclareQueue { vhost, ..it }));
-    let binding = |vhost, it| AdminRequest::Bind(Box::new(BindingSpec { vhost, ..it }));
+    let exchange = |vhost, it| admin_call::DeclareExchange {
+        spec: ExchangeSpec { vhost, ..it },
+    };
+    let queue = |vhost, it| admin_call::DeclareQueue {
+        spec: DeclareQueue { vhost, ..it },
+    };
+    let binding = |vhost, it| admin_call::Bind {
+        spec: BindingSpec { vhost, ..it },
+    };
     import
         .declare("exchanges", definitions.exchanges, exchange)
         .await?;
@@ -73,12 +77,11 @@ struct Import<'a, T> {
 impl<T: Target> Import<'_, T> {
     async fn vhosts(&mut self, items: Vec<Item<String>>) -> Result<(), AdminError> {
         for Item { label, value: name } in items {
-            let reply = self.target.ask(AdminRequest::CreateVhost { name }).await?;
-            self.record("vhosts", &label, outcome(reply));
+            let outcome = self.change(admin_call::CreateVhost { name }).await?;
+            self.record("vhosts", &label, outcome);
         }
-        if let AdminReply::Vhosts(all) = self.target.ask(AdminRequest::ListVhosts).await? {
-            self.vhosts = all.into_iter().map(|it| (it.name, it.id)).collect();
-        }
+        let all = self.target.ask(admin_call::ListVhosts {}).await?;
+        self.vhosts = all.into_iter().map(|it| (it.name, it.id)).collect();
         Ok(())
     }
 
@@ -86,7 +89,7 @@ impl<T: Target> Import<'_, T> {
         for Item { label, value } in items {
             let user = self.target.prepare(value).await?;
             let name = user.name.clone();
-            let outcome = self.change(UserRequest::Put(Box::new(user))).await?;
+            let outcome = self.change(admin_call::PutUser { new: user }).await?;
             if !self.record("users", &label, outcome) {
                 self.failed.users.insert(name);
             }
@@ -106,7 +109,7 @@ impl<T: Target> Import<'_, T> {
             let outcome = if self.failed.users.contains(&value.user) {
                 Err(Refusal::Invalid(USER_FAILED.to_owned()))
             } else {
-                let request = UserRequest::SetTopicPermissions(Box::new(value));
+                let request = admin_call::SetTopicPermissions { new: value };
                 self.change(request).await?
             };
             if !self.record("topic_permissions", &label, outcome) {
@@ -131,7 +134,7 @@ impl<T: Target> Import<'_, T> {
             } else if self.failed.permissions.contains(&scope) {
                 withheld(TWIN_FAILED)
             } else {
-                let request = UserRequest::SetPermissions(Box::new(value));
+                let request = admin_call::SetPermissions { new: value };
                 self.change(request).await?
             };
             if !self.record("permissions", &label, outcome) {
@@ -157,7 +160,7 @@ impl<T: Target> Import<'_, T> {
                 quote(&user),
                 quote(&vhost)
             );
-            let request = UserRequest::ClearPermissions { user, vhost };
+            let request = admin_call::ClearPermissions { user, vhost };
             let reason = match self.change(request).await? {
                 Ok(()) => "the user now has none there, because an entry for them failed".into(),
                 Err(Refusal::Missing(_)) => continue,
@@ -173,17 +176,17 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn declare<S>(
+    async fn declare<S, R, C: AdminCall<Reply = Result<R, TopologyError>>>(
         &mut self,
         list: &'static str,
         items: Vec<Item<InVhost<S>>>,
-        request: fn(VhostId, S) -> AdminRequest,
+        request: fn(VhostId, S) -> C,
     ) -> Result<(), AdminError> {
         for Item { label, value } in items {
             let (vhost, spec) = value;
             let outcome = match self.vhosts.get(&vhost) {
                 None => Err(PermissionError::VhostNotFound.into()),
-                Some(id) => outcome(self.target.ask(request(*id, spec)).await?),
+                Some(id) => self.change(request(*id, spec)).await?,
             };
             self.record(list, &label, outcome);
         }
@@ -195,20 +198,10 @@ impl<T: Target> Import<'_, T> {
         for policies in policies.chunk_by(|a, b| a.vhost == b.vhost) {
             let (mut queues, mut exchanges) = (Vec::new(), Vec::new());
             if let Some(&vhost) = policies.first().and_then(|it| self.vhosts.get(&it.vhost)) {
-                let reply = self
-                    .target
-                    .ask(AdminRequest::ListQueuesOf { vhost })
-                    .await?;
-                if let AdminReply::QueuesOf(Ok(all)) = reply {
-                    queues = all;
-                }
-                let reply = self
-                    .target
-                    .ask(AdminRequest::ListExchanges { vhost })
-                    .await?;
-                if let AdminReply::Exchanges(Ok(all)) = reply {
-                    exchanges = all;
-                }
+                let found = self.target.ask(admin_call::ListQueuesOf { vhost }).await?;
+                queues = found.unwrap_or_default();
+                let found = self.target.ask(admin_call::ListExchanges { vhost }).await?;
+                exchanges = found.unwrap_or_default();
             }
             for policy in policies {
                 self.report
@@ -221,11 +214,11 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn change(&mut self, request: UserRequest) -> Result<Outcome, AdminError> {
-        self.target
-            .ask(AdminRequest::User(request))
-            .await
-            .map(outcome)
+    async fn change<R, E: Into<Refusal>>(
+        &mut self,
+        call: impl AdminCall<Reply = Result<R, E>>,
+    ) -> Result<Outcome, AdminError> {
+        Ok(self.target.ask(call).await?.map(drop).map_err(E::into))
     }
 
     /// Adds an entry to the report. False when it failed.
@@ -253,24 +246,6 @@ enum Refusal {
     /// The entry refers to an object that does not exist.
     Missing(String),
     Invalid(String),
-}
-
-fn outcome(reply: AdminReply) -> Outcome {
-    if let AdminReply::VhostChanged(result)
-    | AdminReply::ExchangeDeclared(result)
-    | AdminReply::Bound(result) = reply
-    {
-        Ok(result?)
-    } else if let AdminReply::QueueDeclared(result) = reply {
-        Ok(result.map(drop)?)
-    } else if let AdminReply::User(UserReply::Put(result)) = reply {
-        Ok(result.map(drop)?)
-    } else if let AdminReply::User(UserReply::PermissionsChanged(result)) = reply {
-        Ok(result?)
-    } else {
-        let reason = "the broker's reply does not match the request, which is a bug";
-        Err(Refusal::Invalid(reason.to_owned()))
-    }
 }
 
 impl From<TopologyError> for Refusal {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::{AdminReply, AdminRequest, NewUser, PasswordChange, User};
+use tanda_engine::{AdminCall, NewUser, PasswordChange, User};
 
 use super::ReadUser;
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
 
 /// Receives the requests of an import.
 pub(super) trait Target {
-    async fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, AdminError>;
+    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, AdminError>;
 
     /// Hashes the user's password.
     async fn prepare(&self, user: ReadUser) -> Result<NewUser, AdminError>;
@@ -31,8 +31,8 @@ pub(crate) struct Broker<'a> {
 }
 
 impl Target for Broker<'_> {
-    async fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, AdminError> {
-        self.admin.ask(request).await
+    async fn ask<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, AdminError> {
+        self.admin.ask(call).await
     }
 
     /// A password that the user already has is kept, so that its connections stay open.

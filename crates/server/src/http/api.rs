@@ -15,7 +15,7 @@ use tanda_api::{
     node::Metrics,
     queue::{CheckScripts, ScriptsChecked},
 };
-use tanda_engine::{AdminReply, AdminRequest, CheckScriptsError};
+use tanda_engine::{CheckScriptsError, admin_call};
 
 use super::{
     ApiState,
@@ -74,14 +74,11 @@ async fn check_scripts(
     axum::Json(scripts): axum::Json<Value>,
 ) -> Answer<ScriptsChecked> {
     let scripts: CheckScripts = fields(scripts);
-    let request = AdminRequest::CheckScripts {
+    let request = admin_call::CheckScripts {
         on_enqueue: scripts.on_enqueue.valid().cloned(),
         on_failure: scripts.on_failure.valid().cloned(),
     };
-    let reply = door.admin.ask(request).await?;
-    let AdminReply::ScriptsChecked(outcome) = reply else {
-        return Err(mismatch(&reply));
-    };
+    let outcome = door.admin.ask(request).await?;
     let problem = outcome.err().map(|error| match error {
         CheckScriptsError::Unsupported => "this broker does not support scripts".to_owned(),
         CheckScriptsError::Refused { problem } => problem,
@@ -109,15 +106,5 @@ async fn method_not_allowed(method: Method, uri: Uri) -> Problem {
         "method_not_allowed",
         format!("{} does not support {method}", uri.path()),
         "docs/http-api.md lists the methods of each path",
-    )
-}
-
-pub(super) fn mismatch(reply: &AdminReply) -> Problem {
-    tracing::error!(?reply, "bug: the engine's reply does not match the request");
-    Problem::new(
-        StatusCode::INTERNAL_SERVER_ERROR,
-        "bug",
-        "the broker's internal reply does not match the request",
-        "report this bug with the broker's log",
     )
 }

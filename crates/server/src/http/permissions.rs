@@ -16,17 +16,16 @@ use tanda_api::{
     user::{Permission, PutPermission, PutTopicPermission, TopicPermission},
 };
 use tanda_engine::{
-    AdminReply, NewTopicPermissions, NewVhostPermissions, PermissionError, TopicPermissions,
-    UserReply, UserRequest, VhostPermissions,
+    AdminCall, NewTopicPermissions, NewVhostPermissions, PermissionError, TopicPermissions,
+    VhostPermissions, admin_call,
 };
 
 use super::{
     ApiState,
-    api::mismatch,
     auth::AuthContext,
     body::{Json, bad, object, text},
     problem::Problem,
-    users::{ask, find, no_user, no_vhost, users},
+    users::{find, no_user, no_vhost, users},
 };
 use crate::{
     listing::{permissions_json, topics_json},
@@ -121,13 +120,7 @@ async fn set_permission(
         user: user.clone(),
         vhost: vhost.clone(),
     };
-    change(
-        &door,
-        UserRequest::SetPermissions(Box::new(new)),
-        &user,
-        &vhost,
-    )
-    .await?;
+    change(&door, admin_call::SetPermissions { new }, &user, &vhost).await?;
     auth.audit_success("SetPermissions", &format!("{user} in {vhost}"));
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -144,7 +137,7 @@ async fn clear_permission(
     Path((vhost, user)): Path<(String, String)>,
 ) -> Done {
     auth.require_superadmin("ClearPermissions")?;
-    let request = UserRequest::ClearPermissions {
+    let request = admin_call::ClearPermissions {
         user: user.clone(),
         vhost: vhost.clone(),
     };
@@ -202,7 +195,7 @@ async fn set_topic(
     };
     change(
         &door,
-        UserRequest::SetTopicPermissions(Box::new(new)),
+        admin_call::SetTopicPermissions { new },
         &user,
         &vhost,
     )
@@ -235,7 +228,7 @@ async fn clear(
     exchange: Option<String>,
 ) -> Done {
     auth.require_superadmin("ClearTopicPermissions")?;
-    let request = UserRequest::ClearTopicPermissions {
+    let request = admin_call::ClearTopicPermissions {
         user: user.clone(),
         vhost: vhost.clone(),
         exchange,
@@ -247,14 +240,11 @@ async fn clear(
 
 async fn change(
     door: &ApiState,
-    request: UserRequest,
+    request: impl AdminCall<Reply = Result<(), PermissionError>>,
     user: &str,
     vhost: &str,
 ) -> Result<(), Problem> {
-    let reply = ask(door, request).await?;
-    let UserReply::PermissionsChanged(result) = reply else {
-        return Err(mismatch(&AdminReply::User(reply)));
-    };
+    let result = door.admin.ask(request).await?;
     result.map_err(|error| match error {
         PermissionError::UserNotFound => no_user(user),
         PermissionError::VhostNotFound => no_vhost(vhost),

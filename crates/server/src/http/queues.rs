@@ -16,13 +16,11 @@ use tanda_api::{
     topology::Queue,
 };
 use tanda_engine::{
-    AdminReply, AdminRequest, MessageId, Permission, PurgeQueueError, QueueDetails, QueueNotFound,
-    VhostId,
+    MessageId, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId, admin_call,
 };
 
 use super::{
     ApiState,
-    api::mismatch,
     auth::AuthContext,
     body::{Json, bad, refused},
     json,
@@ -80,13 +78,10 @@ impl<'a> QueueRef<'a> {
             "/" => name.to_owned(),
             vhost => format!("{vhost}/{name}"),
         };
-        let request = AdminRequest::OpenVhost {
+        let request = admin_call::OpenVhost {
             name: vhost.to_owned(),
         };
-        let reply = door.admin.ask(request).await?;
-        let AdminReply::Vhost(found) = reply else {
-            return Err(mismatch(&reply));
-        };
+        let found = door.admin.ask(request).await?;
         let vhost = found.ok().ok_or_else(|| no_vhost(vhost))?;
         Ok(Self {
             door,
@@ -97,14 +92,11 @@ impl<'a> QueueRef<'a> {
     }
 
     async fn details(&self) -> Result<QueueDetails, Problem> {
-        let request = AdminRequest::InspectQueue {
+        let request = admin_call::InspectQueue {
             vhost: self.vhost,
             name: self.name.to_owned(),
         };
-        let reply = self.door.admin.ask(request).await?;
-        let AdminReply::Inspected(outcome) = reply else {
-            return Err(mismatch(&reply));
-        };
+        let outcome = self.door.admin.ask(request).await?;
         outcome.map_err(|QueueNotFound| self.not_found())
     }
 
@@ -114,13 +106,8 @@ impl<'a> QueueRef<'a> {
 }
 
 async fn list(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Answer<List> {
-    let reply = door
-        .admin
-        .ask(AdminRequest::ListQueues(door.fila_vhost))
-        .await?;
-    let AdminReply::Queues(mut queues) = reply else {
-        return Err(mismatch(&reply));
-    };
+    let vhost = door.fila_vhost;
+    let mut queues = door.admin.ask(admin_call::ListQueues { vhost }).await?;
     queues.retain(|queue| {
         auth.principal
             .has_any_permission(&door.config.fila_vhost, &queue.name)
@@ -173,14 +160,11 @@ async fn stats(
     Path((vhost, name)): Path<Names>,
 ) -> Answer<Stats> {
     let queue = QueueRef::find(&door, &auth, &vhost, &name, "stats").await?;
-    let request = AdminRequest::QueueStats {
+    let request = admin_call::QueueStats {
         vhost: queue.vhost,
         name: name.clone(),
     };
-    let reply = door.admin.ask(request).await?;
-    let AdminReply::Stats(outcome) = reply else {
-        return Err(mismatch(&reply));
-    };
+    let outcome = door.admin.ask(request).await?;
     let stats = outcome.map_err(|QueueNotFound| queue.not_found())?;
     Ok(Json(json::stats(&stats)))
 }
@@ -192,15 +176,12 @@ async fn explain(
     RawQuery(query): RawQuery,
 ) -> Answer<Explanation> {
     let queue = QueueRef::find(&door, &auth, &vhost, &name, "explain").await?;
-    let request = AdminRequest::Explain {
+    let request = admin_call::Explain {
         vhost: queue.vhost,
         name: name.clone(),
         message: message_of(query.as_deref())?,
     };
-    let reply = door.admin.ask(request).await?;
-    let AdminReply::Explained(outcome) = reply else {
-        return Err(mismatch(&reply));
-    };
+    let outcome = door.admin.ask(request).await?;
     let explanation = outcome.map_err(|QueueNotFound| queue.not_found())?;
     Ok(Json(json::explanation(&explanation)))
 }
@@ -211,14 +192,11 @@ async fn purge(
     Path((vhost, name)): Path<Names>,
 ) -> Answer<Purged> {
     let queue = QueueRef::find(&door, &auth, &vhost, &name, "purge").await?;
-    let request = AdminRequest::PurgeQueue {
+    let request = admin_call::PurgeQueue {
         vhost: queue.vhost,
         name: name.clone(),
     };
-    let reply = door.admin.ask(request).await?;
-    let AdminReply::Purged(outcome) = reply else {
-        return Err(mismatch(&reply));
-    };
+    let outcome = door.admin.ask(request).await?;
     let count = outcome.map_err(|error| match error {
         PurgeQueueError::NotFound => queue.not_found(),
         PurgeQueueError::Exclusive => Problem::new(
@@ -260,16 +238,13 @@ async fn remove(
             "a dead-letter queue can only be deleted together with its parent queue",
         ));
     }
-    let request = AdminRequest::RemoveQueue {
+    let request = admin_call::RemoveQueue {
         vhost: queue.vhost,
         name: name.clone(),
         if_unused: query.is("if-unused")?,
         if_empty: query.is("if-empty")?,
     };
-    let reply = door.admin.ask(request).await?;
-    let AdminReply::QueueRemoved(outcome) = reply else {
-        return Err(mismatch(&reply));
-    };
+    let outcome = door.admin.ask(request).await?;
     outcome.map_err(|error| refused(error, || queue.not_found()))?;
     auth.audit_success("DeleteQueue", &queue.audit_name);
     Ok(StatusCode::NO_CONTENT.into_response())

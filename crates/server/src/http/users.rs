@@ -15,14 +15,12 @@ use tanda_api::{
     user::{self, Authenticate, Authenticated, PutUser, Tags, Whoami},
 };
 use tanda_engine::{
-    AdminReply, AdminRequest, NewUser, PasswordChange, PasswordHash, PutUserError, User,
-    UserNotFound, UserReply, UserRequest,
+    NewUser, PasswordChange, PasswordHash, PutUserError, User, UserNotFound, admin_call,
 };
 use tanda_session::login::{Login, LoginError, Password, Proof};
 
 use super::{
     ApiState,
-    api::mismatch,
     auth::AuthContext,
     body::{Json, bad, object, text},
     problem::Problem,
@@ -105,10 +103,7 @@ async fn put(
         password,
         tags,
     };
-    let reply = ask(&door, UserRequest::Put(Box::new(new))).await?;
-    let UserReply::Put(result) = reply else {
-        return Err(mismatch(&AdminReply::User(reply)));
-    };
+    let result = door.admin.ask(admin_call::PutUser { new }).await?;
     let is_new = result.map_err(put_refused)?;
     auth.audit_success("PutUser", &name);
     let status = if is_new {
@@ -162,10 +157,8 @@ async fn remove(
     Path(name): Path<String>,
 ) -> Done {
     auth.require_superadmin("DeleteUser")?;
-    let reply = ask(&door, UserRequest::Delete { name: name.clone() }).await?;
-    let UserReply::Deleted(result) = reply else {
-        return Err(mismatch(&AdminReply::User(reply)));
-    };
+    let request = admin_call::DeleteUser { name: name.clone() };
+    let result = door.admin.ask(request).await?;
     result.map_err(|UserNotFound| no_user(&name))?;
     auth.audit_success("DeleteUser", &name);
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -195,14 +188,6 @@ async fn check(
         Err(LoginError::Refused | LoginError::LoopbackOnly) => false,
     };
     Ok(Json(Authenticated { ok }))
-}
-
-pub(super) async fn ask(door: &ApiState, request: UserRequest) -> Result<UserReply, Problem> {
-    let reply = door.admin.ask(AdminRequest::User(request)).await?;
-    let AdminReply::User(reply) = reply else {
-        return Err(mismatch(&reply));
-    };
-    Ok(reply)
 }
 
 fn put_refused(error: PutUserError) -> Problem {

@@ -10,11 +10,10 @@ use axum::{
     routing::get,
 };
 use tanda_api::topology::Vhost;
-use tanda_engine::{AdminReply, AdminRequest, VhostId};
+use tanda_engine::{VhostId, admin_call};
 
 use super::{
     ApiState,
-    api::mismatch,
     auth::AuthContext,
     body::{Json, bad, refused},
     problem::Problem,
@@ -28,10 +27,7 @@ pub(super) fn routes() -> Router<Arc<ApiState>> {
 }
 
 async fn names(door: &ApiState) -> Result<Vec<String>, Problem> {
-    let reply = door.admin.ask(AdminRequest::ListVhosts).await?;
-    let AdminReply::Vhosts(vhosts) = reply else {
-        return Err(mismatch(&reply));
-    };
+    let vhosts = door.admin.ask(admin_call::ListVhosts {}).await?;
     Ok(vhosts.into_iter().map(|vhost| vhost.name).collect())
 }
 
@@ -63,11 +59,8 @@ async fn put(
 ) -> Result<Response, Problem> {
     auth.require_superadmin("CreateVhost")?;
     let exists = names(&door).await?.contains(&name);
-    let request = AdminRequest::CreateVhost { name: name.clone() };
-    let reply = door.admin.ask(request).await?;
-    let AdminReply::VhostChanged(result) = reply else {
-        return Err(mismatch(&reply));
-    };
+    let request = admin_call::CreateVhost { name: name.clone() };
+    let result = door.admin.ask(request).await?;
     result.map_err(|error| refused(error, || no_vhost(&name)))?;
     auth.audit_success("CreateVhost", &name);
     let status = if exists {
@@ -93,11 +86,8 @@ async fn remove(
             format!("Fila serves virtual host {name:?}: start with another fila.vhost first");
         return Err(bad(text));
     }
-    let request = AdminRequest::DeleteVhost { name: name.clone() };
-    let reply = door.admin.ask(request).await?;
-    let AdminReply::VhostDeleted(result) = reply else {
-        return Err(mismatch(&reply));
-    };
+    let request = admin_call::DeleteVhost { name: name.clone() };
+    let result = door.admin.ask(request).await?;
     result.map_err(|error| refused(error, || no_vhost(&name)))?;
     auth.audit_success("DeleteVhost", &name);
     Ok(StatusCode::NO_CONTENT.into_response())

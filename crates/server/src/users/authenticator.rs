@@ -7,7 +7,7 @@ use std::{
     time::Instant,
 };
 
-use tanda_engine::{PasswordHash, User, UserId, UserRequest};
+use tanda_engine::{PasswordHash, User, UserId, admin_call::Rehash};
 use tanda_session::login::{Identity, Login, LoginError, Proof};
 use tokio::sync::{Semaphore, mpsc, watch};
 
@@ -48,7 +48,7 @@ pub(crate) struct Authenticator {
     password_cache: PasswordCache,
     identities: Mutex<HashMap<UserId, Arc<UserIdentity>>>,
     /// Receives upgraded password hashes.
-    rehash: mpsc::Sender<UserRequest>,
+    rehash: mpsc::Sender<Rehash>,
 }
 
 impl Authenticator {
@@ -56,7 +56,7 @@ impl Authenticator {
         principals: watch::Receiver<Principals>,
         clock: Clock,
         rules: Rules,
-        rehash: mpsc::Sender<UserRequest>,
+        rehash: mpsc::Sender<Rehash>,
     ) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Self {
@@ -192,7 +192,7 @@ impl Authenticator {
 
     /// Upgrades an outdated hash, which is only possible at login, when the password is known.
     fn rehash(&self, user: &User, from: PasswordHash, to: &str) {
-        let request = UserRequest::Rehash {
+        let request = Rehash {
             user: user.name.to_string(),
             from,
             to: PasswordHash::new(to),

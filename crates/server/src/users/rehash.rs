@@ -1,6 +1,6 @@
 //! Stores upgraded password hashes.
 
-use tanda_engine::{AdminRequest, UserRequest};
+use tanda_engine::admin_call::Rehash;
 use tokio::sync::mpsc;
 
 use crate::admin_handle::AdminHandle;
@@ -9,9 +9,9 @@ use crate::admin_handle::AdminHandle;
 pub(crate) const REHASHES_MAX: usize = 64;
 
 /// Stores upgraded hashes until the channel closes.
-pub(crate) async fn write_hashes(mut hashes: mpsc::Receiver<UserRequest>, admin: AdminHandle) {
+pub(crate) async fn write_hashes(mut hashes: mpsc::Receiver<Rehash>, admin: AdminHandle) {
     while let Some(request) = hashes.recv().await {
-        if let Err(error) = admin.ask(AdminRequest::User(request)).await {
+        if let Err(error) = admin.ask(request).await {
             tracing::debug!(
                 ?error,
                 "cannot upgrade a password hash; keeping the old one"

@@ -1,8 +1,6 @@
 //! The default user.
 
-use tanda_engine::{
-    AdminReply, AdminRequest, NewUser, PasswordChange, PasswordHash, UserReply, UserRequest,
-};
+use tanda_engine::{NewUser, PasswordChange, PasswordHash, admin_call};
 use tanda_node::Node;
 use tanda_wal::Disk;
 
@@ -26,6 +24,5 @@ pub(crate) fn seed<D: Disk>(node: &mut Node<D>) -> bool {
         password: PasswordChange::Set(PasswordHash::new(&hash)),
         tags: Some(vec!["administrator".to_owned()]),
     };
-    let reply = ask(node, AdminRequest::User(UserRequest::Seed(Box::new(guest))));
-    matches!(reply, Some(AdminReply::User(UserReply::Seeded(Ok(_)))))
+    matches!(ask(node, admin_call::SeedUser { new: guest }), Some(Ok(_)))
 }

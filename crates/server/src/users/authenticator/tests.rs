@@ -10,7 +10,7 @@ use crate::users::Renewal;
 struct Fixture {
     authenticator: Arc<Authenticator>,
     publish: watch::Sender<Principals>,
-    rehashed: mpsc::Receiver<UserRequest>,
+    rehashed: mpsc::Receiver<Rehash>,
     users: Vec<User>,
 }
 
@@ -148,9 +148,7 @@ async fn an_outdated_hash_is_upgraded_at_login() {
     assert_eq!(fixture.refusal("anna", "test13").await, LoginError::Refused);
     assert!(fixture.rehashed.try_recv().is_err());
     fixture.admit("anna", "test12", local()).await.unwrap();
-    let UserRequest::Rehash { user, from, to } = fixture.rehashed.try_recv().unwrap() else {
-        panic!("something else")
-    };
+    let Rehash { user, from, to } = fixture.rehashed.try_recv().unwrap();
     assert_eq!((user.as_str(), from.reveal()), ("anna", old));
     let verdict = password::verify(Some(to.reveal()), b"test12");
     assert_eq!(verdict, Verdict::Right);
