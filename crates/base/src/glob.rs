@@ -8,7 +8,8 @@ use core::str::Chars;
 /// Whether `name` matches `pattern`.
 ///
 /// Only the most recent `*` backtracks, so the cost is at most the product of the lengths.
-pub(crate) fn matches_glob(pattern: &str, name: &str) -> bool {
+#[must_use]
+pub fn matches_glob(pattern: &str, name: &str) -> bool {
     let (mut pattern, mut name) = (pattern.chars(), name.chars());
     // The pattern after the most recent `*`, and the position in the name last tried for it.
     let mut star: Option<(Chars<'_>, Chars<'_>)> = None;
@@ -32,18 +33,19 @@ pub(crate) fn matches_glob(pattern: &str, name: &str) -> bool {
                 (pattern, name) = (pattern_rest, name_rest);
             }
             (_, Some(_)) => {
-                let Some((behind, tried)) = &mut star else {
+                let Some((after_star, tried)) = &mut star else {
                     return false;
                 };
                 tried.next();
-                (pattern, name) = (behind.clone(), tried.clone());
+                (pattern, name) = (after_star.clone(), tried.clone());
             }
         }
     }
 }
 
 /// Whether `pattern` matches every name.
-pub(crate) fn is_everything(pattern: &str) -> bool {
+#[must_use]
+pub fn is_everything(pattern: &str) -> bool {
     !pattern.is_empty() && pattern.bytes().all(|byte| byte == b'*')
 }
 

@@ -1,10 +1,11 @@
 //! Types shared by the engine, the key-value store and the write-ahead log: time, ids, the
-//! primitives of the record encoding, and incrementally resized collections.
+//! primitives of the record encoding, glob matching, and incrementally resized collections.
 //!
 //! Nothing here knows about queues, keys or protocols.
 
 pub mod collections;
 pub mod encode;
+pub mod glob;
 mod ids;
 mod reader;
 

@@ -1,9 +1,9 @@
 //! The broker as a deterministic state machine.
 //!
 //! Implements queues, scheduling, leases, retries, deduplication, dead letters, runtime
-//! configuration, statistics and the key-value store. It performs no I/O and reads no clock:
-//! requests and time are arguments, records go to a [`Journal`], and effects are returned as
-//! [`Output`] values with the log position they must wait for.
+//! configuration and statistics, and hosts the key-value store of [`tanda_kv`]. It performs no I/O
+//! and reads no clock: requests and time are arguments, records go to a [`Journal`], and effects
+//! are returned as [`Output`] values with the log position they must wait for.
 //!
 //! ```text
 //!  Request, now ──► Engine ──► records ──► Journal (the log)
@@ -12,7 +12,6 @@
 //! ```
 
 mod api;
-mod kv;
 mod leader;
 mod record;
 mod replica;
@@ -47,6 +46,7 @@ pub use api::explanation::{MessageStatus, QueueExplanation};
 pub use api::ids::{
     ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId,
 };
+pub use api::kv::{KeyScan, KvOp, KvRequest};
 pub use api::output::{
     DeliveryBatch, DeliveryItem, Event, Output, QueueEvent, SubscriptionEnd, WatchEvent,
 };
@@ -79,11 +79,6 @@ pub use api::topology::{
     ExchangeSpec, TopologyCode, TopologyError, VhostInfo,
 };
 pub use api::watch::{WatchSpec, WatchedMessage};
-pub use kv::datum::{Datum, DatumForm, KeyType};
-pub use kv::op::{
-    AddedPart, Condition, KeyScan, KvError, KvOp, KvRead, KvReply, KvRequest, KvWrite, ListSide,
-    Places, RankingPart, RankingSpan, RemovedPart, TakenFrom, VersionedDatum,
-};
 pub use leader::Engine;
 pub use leader::cleanup::Garbage;
 pub use leader::dead_letter::report::{
@@ -101,3 +96,7 @@ pub use storage::journal::{ContentRead, Journal};
 pub use storage::page::page_bytes;
 pub use storage::segments::SegmentUse;
 pub use tanda_base::ReplayError;
+pub use tanda_kv::{
+    AddedPart, Condition, Datum, DatumForm, IndexRange, KeyType, KvError, KvRead, KvReply, KvWrite,
+    ListSide, RankingPart, RankingSpan, RemovedPart, TakenFrom, VersionedDatum,
+};

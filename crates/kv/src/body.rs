@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ahash::RandomState;
+use tanda_base::{Lsn, Millis};
 
-use super::datum::{Datum, KeyType};
-use super::list::List;
-use super::ranking::Ranking;
-use crate::Lsn;
+use crate::datum::{Datum, DatumForm, KeyType};
+use crate::list::List;
+use crate::ranking::Ranking;
 
 /// The expiry time of a key without a TTL.
 pub(crate) const NEVER: u64 = u64::MAX;
@@ -54,11 +54,11 @@ pub(crate) struct Key {
 }
 
 impl Body {
-    pub(crate) fn empty(of: KeyType, hasher: &RandomState) -> Self {
-        match of {
+    pub(crate) fn empty(key_type: KeyType, hasher: &RandomState) -> Self {
+        match key_type {
             KeyType::Value => Self::Value {
                 version: 0,
-                datum: Datum::new(super::datum::DatumForm::Json, b"null"),
+                datum: Datum::new(DatumForm::Json, b"null"),
             },
             KeyType::Counter => Self::Counter(0),
             KeyType::Map => Self::Map(Box::default()),
@@ -183,7 +183,7 @@ impl Key {
         size_of::<Self>() + self.name.len() + INDEX + timer + self.body.memory_bytes()
     }
 
-    pub(crate) const fn is_expired(&self, now: crate::Millis) -> bool {
+    pub(crate) const fn is_expired(&self, now: Millis) -> bool {
         self.expires_at <= now.0
     }
 }

@@ -2,18 +2,18 @@
 //! the resulting value, so replaying it twice, or onto a newer snapshot, converges to the same
 //! state.
 
-use super::body::NEVER;
-use super::datum::{Datum, DatumForm, KeyType};
-use crate::ReplayError;
-use crate::record::reader::Reader;
-use crate::record::{put_short, put_varint};
+use tanda_base::encode::{put_short, put_varint};
+use tanda_base::{Reader, ReplayError};
+
+use crate::body::NEVER;
+use crate::datum::{Datum, DatumForm, KeyType};
 
 /// A change to one key.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Change {
     /// The key was created, empty.
     Created {
-        of: KeyType,
+        key_type: KeyType,
         expires_at: u64,
         name: Box<str>,
     },
@@ -48,7 +48,7 @@ pub(crate) enum Change {
         position: i64,
     },
     /// The list was trimmed to these positions.
-    Kept {
+    Trimmed {
         low: i64,
         high: i64,
     },
@@ -134,7 +134,7 @@ impl Change {
             Self::FieldRemoved { .. } => 8,
             Self::Items { .. } => 9,
             Self::ItemRemoved { .. } => 10,
-            Self::Kept { .. } => 11,
+            Self::Trimmed { .. } => 11,
             Self::Bounds { .. } => 12,
             Self::Members { .. } => 13,
             Self::MembersRemoved { .. } => 14,
@@ -152,11 +152,11 @@ impl Change {
         put_varint(out, id);
         match self {
             Self::Created {
-                of,
+                key_type,
                 expires_at,
                 name,
             } => {
-                out.push(*of as u8);
+                out.push(*key_type as u8);
                 put_varint(out, expires_at.wrapping_add(1));
                 put_short(out, name.as_bytes());
             }
@@ -182,7 +182,7 @@ impl Change {
                 }
             }
             Self::ItemRemoved { position } => put_varint(out, zigzag(*position)),
-            Self::Kept { low, high } | Self::Bounds { low, high } => {
+            Self::Trimmed { low, high } | Self::Bounds { low, high } => {
                 put_varint(out, zigzag(*low));
                 put_varint(out, zigzag(*high));
             }
@@ -215,12 +215,12 @@ impl Change {
         }
         Ok(match tag {
             1 => {
-                let of = reader.u8()?;
-                let Some(of) = KeyType::from_byte(of) else {
-                    return Err(reader.problem(&format!("a key of kind {of}")));
+                let key_type = reader.u8()?;
+                let Some(key_type) = KeyType::from_byte(key_type) else {
+                    return Err(reader.problem(&format!("a key of kind {key_type}")));
                 };
                 Self::Created {
-                    of,
+                    key_type,
                     expires_at: expiry(reader)?,
                     name: reader.short()?.into(),
                 }
@@ -260,7 +260,7 @@ impl Change {
             11 | 12 => {
                 let (low, high) = (unzigzag(reader.varint()?), unzigzag(reader.varint()?));
                 if tag == 11 {
-                    Self::Kept { low, high }
+                    Self::Trimmed { low, high }
                 } else {
                     Self::Bounds { low, high }
                 }
@@ -347,7 +347,6 @@ fn texts(reader: &mut Reader<'_>) -> Result<Vec<Box<str>>, ReplayError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::reader::Reader;
 
     fn samples() -> Vec<(Change, Vec<u8>)> {
         let datum = Datum::new(DatumForm::Text, b"hi");
@@ -355,7 +354,7 @@ mod tests {
         vec![
             (
                 Change::Created {
-                    of: KeyType::Map,
+                    key_type: KeyType::Map,
                     expires_at: NEVER,
                     name: name.clone(),
                 },
@@ -391,7 +390,7 @@ mod tests {
                 vec![9, 7, 1, 1, 2, 2, b'h', b'i'],
             ),
             (Change::ItemRemoved { position: 1 }, vec![10, 7, 2]),
-            (Change::Kept { low: 0, high: 1 }, vec![11, 7, 0, 2]),
+            (Change::Trimmed { low: 0, high: 1 }, vec![11, 7, 0, 2]),
             (Change::Bounds { low: -1, high: 0 }, vec![12, 7, 1, 0]),
         ]
     }
@@ -460,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn malformed_changes_are_rejected() {
         for bytes in [
             &[0, 0][..],
             &[20, 0],

@@ -1,16 +1,17 @@
 //! One virtual host's keys and waits, and the helpers shared by all commands.
 
 use ahash::RandomState;
+use tanda_base::{Lsn, Millis, ReplyTo, VhostId};
 
-use super::body::{Body, Key, Map, NEVER, Set};
-use super::change::{Change, Counters};
-use super::datum::KeyType;
-use super::list::List;
-use super::op::{KvError, KvReply};
-use super::ranking::Ranking;
-use super::store::Store;
-use super::waits::{WaitKind, Waits, Wanted};
-use crate::{Lsn, Millis, ReplyTo};
+use crate::body::{Body, Key, Map, NEVER, Set};
+use crate::change::{Change, Counters};
+use crate::datum::KeyType;
+use crate::keyspaces::{Context, begin_kv_record};
+use crate::list::List;
+use crate::op::{KvError, KvReply};
+use crate::ranking::Ranking;
+use crate::store::Store;
+use crate::waits::{WaitKind, WaitTarget, Waits};
 
 /// The result of a command.
 pub(crate) type Outcome = Result<KvReply, KvError>;
@@ -23,20 +24,20 @@ pub(crate) struct Keyspace {
     /// The newest record that deleted or renamed a key.
     pub(crate) deleted_lsn: Lsn,
     /// The newest record of this keyspace.
-    pub(crate) newest: Lsn,
+    pub(crate) newest_lsn: Lsn,
 }
 
-/// The record and replies produced by one step.
-#[derive(Debug)]
+/// The record and the replies that one request or timer pass produces.
 pub(crate) struct Step<'a> {
     pub(crate) now: Millis,
     /// Changes are appended here.
-    pub(crate) record: &'a mut Vec<u8>,
+    record: &'a mut Vec<u8>,
+    append: &'a mut dyn FnMut(&[u8]) -> Lsn,
     /// Whether any change was appended.
-    pub(crate) has_changes: bool,
+    has_changes: bool,
     /// False while disk or memory is full.
-    pub(crate) may_add: bool,
-    pub(crate) keys_max: u32,
+    may_add: bool,
+    keys_max: u32,
     /// Ids of the keys that the record changes.
     touched: Vec<u64>,
     /// The record deletes or renames a key.
@@ -46,20 +47,23 @@ pub(crate) struct Step<'a> {
 }
 
 impl<'a> Step<'a> {
-    pub(crate) const fn new(now: Millis, record: &'a mut Vec<u8>) -> Self {
+    pub(crate) fn begin(cx: &'a mut Context<'_>, vhost: VhostId) -> Self {
+        begin_kv_record(cx.record, cx.now, vhost);
         Self {
-            now,
-            record,
+            now: cx.now,
+            record: cx.record,
+            append: cx.append,
             has_changes: false,
-            may_add: true,
-            keys_max: u32::MAX,
+            may_add: cx.may_add,
+            keys_max: cx.keys_max,
             touched: Vec::new(),
             frees_names: false,
             replies: Vec::new(),
         }
     }
 
-    pub(crate) const fn ends_at(&self, ttl_ms: Option<u64>) -> u64 {
+    /// When a key with this TTL expires. A huge TTL still counts as a TTL, not as `NEVER`.
+    pub(crate) const fn expiry_after(&self, ttl_ms: Option<u64>) -> u64 {
         match ttl_ms {
             Some(ttl_ms) => {
                 let at = self.now.after_ms(ttl_ms).0;
@@ -74,7 +78,7 @@ impl<'a> Step<'a> {
 macro_rules! typed {
     ($name:ident, $variant:ident, $type:ty) => {
         pub(crate) fn $name(&self, now: Millis, name: &str) -> Result<&$type, KvError> {
-            let key = self.live(now, name).ok_or(KvError::NotFound)?;
+            let key = self.find(now, name).ok_or(KvError::NotFound)?;
             match &key.body {
                 Body::$variant(body) => Ok(body),
                 other => Err(KvError::WrongType {
@@ -91,7 +95,7 @@ impl Keyspace {
             store: Store::new(hasher),
             waits: Waits::default(),
             deleted_lsn: Lsn::ZERO,
-            newest: Lsn::ZERO,
+            newest_lsn: Lsn::ZERO,
         }
     }
 
@@ -102,19 +106,19 @@ impl Keyspace {
     typed!(ranking, Ranking, Ranking);
 
     /// Finds a key that has not expired.
-    pub(crate) fn live(&self, now: Millis, name: &str) -> Option<&Key> {
+    pub(crate) fn find(&self, now: Millis, name: &str) -> Option<&Key> {
         self.store.find(name).filter(|key| !key.is_expired(now))
     }
 
-    /// Like [`Self::live`], but fails if the key has another type.
-    pub(crate) fn live_of(
+    /// Like [`Self::find`], but fails if the key has another type.
+    pub(crate) fn find_typed(
         &self,
         now: Millis,
         name: &str,
-        of: KeyType,
+        key_type: KeyType,
     ) -> Result<Option<&Key>, KvError> {
-        match self.live(now, name) {
-            Some(key) if key.body.key_type() != of => Err(KvError::WrongType {
+        match self.find(now, name) {
+            Some(key) if key.body.key_type() != key_type => Err(KvError::WrongType {
                 found: key.body.key_type(),
             }),
             found => Ok(found),
@@ -128,7 +132,7 @@ impl Keyspace {
     }
 
     /// Appends a change to the record and applies it.
-    pub(crate) fn put(&mut self, step: &mut Step<'_>, id: u64, change: Change) {
+    pub(crate) fn record_change(&mut self, step: &mut Step<'_>, id: u64, change: Change) {
         change.encode(id, step.record);
         step.has_changes = true;
         step.frees_names |= matches!(change, Change::Deleted | Change::Renamed { .. });
@@ -138,15 +142,20 @@ impl Keyspace {
         self.store.apply(id, change);
     }
 
-    /// Sets the log position of the keys that the step changed.
-    pub(crate) fn note_written(&mut self, step: &Step<'_>, at: Lsn) {
+    /// Appends the step's record to the log, if it has changes, and returns the new end of the log.
+    pub(crate) fn commit(&mut self, step: &mut Step<'_>) -> Option<Lsn> {
+        if !step.has_changes {
+            return None;
+        }
+        let end = (step.append)(step.record);
         for id in &step.touched {
-            self.store.note_written(*id, at);
+            self.store.set_written(*id, end);
         }
         if step.frees_names {
-            self.deleted_lsn = at;
+            self.deleted_lsn = end;
         }
-        self.newest = at;
+        self.newest_lsn = end;
+        Some(end)
     }
 
     /// Checks the storage state and the key limit.
@@ -166,33 +175,33 @@ impl Keyspace {
         &mut self,
         step: &mut Step<'_>,
         name: &str,
-        of: KeyType,
+        key_type: KeyType,
         expires_at: u64,
     ) -> u64 {
         let id = self.store.counters.id.saturating_add(1);
         let name = name.into();
         let change = Change::Created {
-            of,
+            key_type,
             expires_at,
             name,
         };
-        self.put(step, id, change);
+        self.record_change(step, id, change);
         id
     }
 
-    /// Finds a key of type `of`, or creates it with `ttl_ms`.
-    pub(crate) fn open(
+    /// Finds a key of type `key_type`, or creates it with `ttl_ms`.
+    pub(crate) fn find_or_create(
         &mut self,
         step: &mut Step<'_>,
         name: &str,
-        of: KeyType,
+        key_type: KeyType,
         ttl_ms: Option<u64>,
     ) -> Result<u64, KvError> {
-        let found = self.live_of(step.now, name, of)?.map(|key| key.id);
+        let found = self.find_typed(step.now, name, key_type)?.map(|key| key.id);
         self.check_capacity(step, found.is_none())?;
         Ok(match found {
             Some(id) => id,
-            None => self.create(step, name, of, step.ends_at(ttl_ms)),
+            None => self.create(step, name, key_type, step.expiry_after(ttl_ms)),
         })
     }
 
@@ -202,8 +211,8 @@ impl Keyspace {
             return;
         };
         let name = key.name.clone();
-        self.keep_version(step, id);
-        self.put(step, id, Change::Deleted);
+        self.retire_version(step, id);
+        self.record_change(step, id, Change::Deleted);
         self.serve_lock(step, &name);
     }
 
@@ -215,7 +224,7 @@ impl Keyspace {
     }
 
     /// Retires the version of a deleted or renamed value, so that no later value reuses it.
-    pub(crate) fn keep_version(&mut self, step: &mut Step<'_>, id: u64) {
+    pub(crate) fn retire_version(&mut self, step: &mut Step<'_>, id: u64) {
         let body = self.store.keys.get(id).map(|key| &key.body);
         if let Some(Body::Value { version, .. }) = body
             && *version > self.store.counters.version
@@ -224,12 +233,12 @@ impl Keyspace {
                 version: *version,
                 ..Counters::default()
             };
-            self.put(step, 0, Change::Counters(counters));
+            self.record_change(step, 0, Change::Counters(counters));
         }
     }
 
     /// Removes the key if it has expired, so that a write does not find it.
-    pub(crate) fn expire(&mut self, step: &mut Step<'_>, name: &str) {
+    pub(crate) fn remove_if_expired(&mut self, step: &mut Step<'_>, name: &str) {
         let found = self.store.find(name);
         if let Some(id) = found
             .filter(|key| key.is_expired(step.now))
@@ -242,29 +251,29 @@ impl Keyspace {
     /// Hands list items to waiting clients.
     pub(crate) fn serve_items(&mut self, step: &mut Step<'_>, name: &str) {
         while self.waits.has(WaitKind::Items, name) {
-            let Ok(Some(key)) = self.live_of(step.now, name, KeyType::List) else {
+            let Ok(Some(key)) = self.find_typed(step.now, name, KeyType::List) else {
                 return;
             };
             let id = key.id;
-            let Some(wait) = self.next_wait(step, WaitKind::Items, name) else {
+            let Some((reply, target)) = self.next_wait(step, WaitKind::Items, name) else {
                 return;
             };
-            let Wanted::Item { side } = wait.1 else {
+            let WaitTarget::Item { side } = target else {
                 continue;
             };
-            let taken = self.take_item(step, id, side);
-            step.replies.push((wait.0, taken));
+            let taken = self.pop_item(step, id, side);
+            step.replies.push((reply, taken));
         }
     }
 
     /// Grants a free lock to the next waiter.
     pub(crate) fn serve_lock(&mut self, step: &mut Step<'_>, name: &str) {
         let is_wanted = self.waits.has(WaitKind::Locks, name);
-        if !is_wanted || self.live(step.now, name).is_some() {
+        if !is_wanted || self.find(step.now, name).is_some() {
             return;
         }
-        if let Some((reply, wanted)) = self.next_wait(step, WaitKind::Locks, name)
-            && let Wanted::Lock { ttl_ms } = wanted
+        if let Some((reply, target)) = self.next_wait(step, WaitKind::Locks, name)
+            && let WaitTarget::Lock { ttl_ms } = target
         {
             let granted = self.grant(step, name, ttl_ms, true);
             step.replies.push((reply, Ok(granted)));
@@ -275,16 +284,16 @@ impl Keyspace {
     fn next_wait(
         &mut self,
         step: &mut Step<'_>,
-        line: WaitKind,
+        kind: WaitKind,
         name: &str,
-    ) -> Option<(ReplyTo, Wanted)> {
-        self.end_waits(step, usize::MAX);
-        let wait = self.waits.take_first(line, name)?;
-        Some((wait.reply, wait.wanted))
+    ) -> Option<(ReplyTo, WaitTarget)> {
+        self.time_out_waits(step, usize::MAX);
+        let wait = self.waits.take_first(kind, name)?;
+        Some((wait.reply, wait.target))
     }
 
     /// Times out at most `max` overdue waits. Returns true if more may be due.
-    fn end_waits(&mut self, step: &mut Step<'_>, max: usize) -> bool {
+    fn time_out_waits(&mut self, step: &mut Step<'_>, max: usize) -> bool {
         for _ in 0..max {
             let Some(wait) = self.waits.take_timed_out(step.now) else {
                 return false;
@@ -295,8 +304,8 @@ impl Keyspace {
     }
 
     /// Background work: times out waits, expires keys and frees deleted collections.
-    pub(crate) fn run(&mut self, step: &mut Step<'_>, budget: usize) {
-        self.end_waits(step, budget);
+    pub(crate) fn run_timers(&mut self, step: &mut Step<'_>, budget: usize) {
+        self.time_out_waits(step, budget);
         for _ in 0..budget {
             let due = self.store.first_expiry();
             let Some((_, id)) = due.filter(|(at, _)| *at <= step.now.0) else {
@@ -310,7 +319,10 @@ impl Keyspace {
     /// The next key expiry or wait timeout.
     pub(crate) fn next_time(&self) -> Option<Millis> {
         let expiry = self.store.first_expiry().map(|(at, _)| Millis(at));
-        [expiry, self.waits.first_end()].into_iter().flatten().min()
+        [expiry, self.waits.first_deadline()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {

@@ -1,49 +1,28 @@
-//! The key-value store: values, counters, maps, lists, sets, rankings and locks, per virtual host.
-//!
-//! Covers contents, expiry, blocking pops and lock waits, and their records. Permissions are
-//! checked elsewhere, except for filtering scans.
-//!
-//! ```text
-//!  KeyRequest ──► serve ──► on_* decide ──► Change ──► record ──► Journal
-//!                                             └──► Store::apply ◄── replay
-//! ```
-//!
-//! - A command produces a list of changes, written as one record and applied one by one; replay
-//!   applies the same changes. They use unique key ids and absolute values, so they can be replayed
-//!   onto a newer snapshot.
-//! - An expired key is invisible. The first write to it, or a timer, removes it.
-//! - Waiting clients are served in arrival order by the step that pushes an item or frees a lock,
-//!   in the same record.
-
-pub(crate) mod body;
-pub(crate) mod capture;
-pub(crate) mod change;
-pub(crate) mod datum;
-pub(crate) mod ids;
-pub(crate) mod list;
-pub(crate) mod on_collections;
-pub(crate) mod on_keys;
-pub(crate) mod on_lists;
-pub(crate) mod on_request;
-pub(crate) mod on_values;
-pub(crate) mod op;
-pub(crate) mod ranking;
-pub(crate) mod space;
-pub(crate) mod store;
-pub(crate) mod waits;
+//! The public entry point: the keyspaces of all virtual hosts.
 
 use std::collections::BTreeMap;
 
 use ahash::RandomState;
-use change::Change;
-use space::Keyspace;
+use tanda_base::encode::begin_record;
+use tanda_base::{ConnId, Lsn, Millis, Reader, ReplayError, ReplyTo, VhostId};
 
-use crate::record::reader::Reader;
-use crate::{ConnId, Lsn, Millis, ReplayError, VhostId};
+use crate::change::Change;
+use crate::commands::ReplyBudget;
+use crate::keyspace::{Keyspace, Outcome, Step};
+use crate::op::{KeyFilter, KvError, KvReply, KvRequest};
+
+/// The kind byte in the header of key-value records.
+pub const RECORD_KIND: u8 = 28;
+
+/// Expired keys, timed-out waits and elements of deleted collections handled per pass.
+const TIMER_BUDGET: usize = 1_024;
 
 /// The key-value stores of all virtual hosts.
+///
+/// A new value is in recovery: [`apply`](Self::apply) the records of the snapshot and the log,
+/// then call [`start`](Self::start) before executing requests.
 #[derive(Debug)]
-pub(crate) struct Keyspaces {
+pub struct Keyspaces {
     pub(crate) spaces: BTreeMap<VhostId, Keyspace>,
     hasher: RandomState,
     is_live: bool,
@@ -51,8 +30,37 @@ pub(crate) struct Keyspaces {
     start: Lsn,
 }
 
+/// The time, the limits and the log for a call that may write.
+pub struct Context<'a> {
+    /// The current time.
+    pub now: Millis,
+    /// False while disk or memory is full; commands that need space then fail.
+    pub may_add: bool,
+    /// Maximum keys per virtual host.
+    pub keys_max: u32,
+    /// A reusable buffer for the record being written.
+    pub record: &'a mut Vec<u8>,
+    /// Appends a record to the log and returns the new end of the log.
+    pub append: &'a mut dyn FnMut(&[u8]) -> Lsn,
+}
+
+/// The reply to a request.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Reply {
+    /// The request.
+    pub to: ReplyTo,
+    /// The virtual host of the request.
+    pub vhost: VhostId,
+    /// The reply may be sent once the log is durable up to this position.
+    pub after: Lsn,
+    /// The result of the command.
+    pub result: Result<KvReply, KvError>,
+}
+
 impl Keyspaces {
-    pub(crate) fn new(hasher: &RandomState) -> Self {
+    /// Creates an empty store.
+    #[must_use]
+    pub fn new(hasher: &RandomState) -> Self {
         Self {
             spaces: BTreeMap::new(),
             hasher: hasher.clone(),
@@ -61,22 +69,110 @@ impl Keyspaces {
         }
     }
 
-    /// Returns a virtual host's keyspace, creating it if needed.
-    pub(crate) fn open(&mut self, vhost: VhostId) -> &mut Keyspace {
-        let (hasher, is_live, start) = (&self.hasher, self.is_live, self.start);
-        self.spaces.entry(vhost).or_insert_with(|| {
-            let mut space = Keyspace::new(hasher);
-            (space.deleted_lsn, space.newest) = (start, start);
-            if is_live {
-                // Cannot fail: an empty store has no duplicate names.
-                drop(space.store.start());
-            }
-            space
+    /// Executes a command and writes at most one record. Returns the command's reply, unless it
+    /// blocks, followed by the replies to the waits that it completed.
+    pub fn execute<F: KeyFilter>(
+        &mut self,
+        cx: &mut Context<'_>,
+        to: ReplyTo,
+        request: KvRequest<F>,
+    ) -> impl Iterator<Item = Reply> + use<F> {
+        let (vhost, op) = (request.vhost, request.op);
+        let budget = ReplyBudget::new(request.answer_bytes_max);
+        let space = self.find_or_create(vhost);
+        let depends_on = space.depends_on(&op);
+        let mut step = Step::begin(cx, vhost);
+        let result = space.execute(&mut step, to, op, budget);
+        let written = space.commit(&mut step);
+        let reply = result.map(|result| Reply {
+            to,
+            vhost,
+            after: written.unwrap_or(depends_on),
+            result,
+        });
+        reply
+            .into_iter()
+            .chain(wait_replies(step.replies, vhost, written))
+    }
+
+    /// Undoes a pop or lock grant whose reply never reached the client on `conn`, and drops that
+    /// connection's waits. Returns the replies to the waits that receive the item or lock.
+    pub fn undo(
+        &mut self,
+        cx: &mut Context<'_>,
+        conn: ConnId,
+        vhost: VhostId,
+        undelivered: KvReply,
+    ) -> impl Iterator<Item = Reply> + use<> {
+        // Do not hand the item or lock to another wait on the same connection.
+        self.forget_conn(conn);
+        let space = self.find_or_create(vhost);
+        let mut step = Step::begin(cx, vhost);
+        space.undo(&mut step, undelivered);
+        let written = space.commit(&mut step);
+        wait_replies(step.replies, vhost, written)
+    }
+
+    /// Expires keys, times out waits and frees deleted collections, up to a fixed budget. Call it
+    /// while [`has_work`](Self::has_work) is true.
+    #[must_use]
+    pub fn run_timers(&mut self, cx: &mut Context<'_>) -> Vec<Reply> {
+        let mut replies = Vec::new();
+        if !self.has_work(cx.now) {
+            return replies;
+        }
+        for (vhost, space) in &mut self.spaces {
+            let mut step = Step::begin(cx, *vhost);
+            space.run_timers(&mut step, TIMER_BUDGET);
+            let written = space.commit(&mut step);
+            replies.extend(wait_replies(step.replies, *vhost, written));
+        }
+        replies
+    }
+
+    /// Cancels a blocked command and returns its `Cancelled` reply; `None` if there is none.
+    #[must_use]
+    pub fn cancel(&mut self, to: ReplyTo) -> Option<Reply> {
+        self.spaces.iter_mut().find_map(|(vhost, space)| {
+            space.waits.take(to).map(|_| Reply {
+                to,
+                vhost: *vhost,
+                after: Lsn::ZERO,
+                result: Err(KvError::Cancelled),
+            })
         })
     }
 
-    pub(crate) fn apply(&mut self, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
-        let space = self.open(VhostId(reader.u32()?));
+    /// Drops a closed connection's waits.
+    pub fn forget_conn(&mut self, conn: ConnId) {
+        for space in self.spaces.values_mut() {
+            space.waits.remove_conn(conn);
+        }
+    }
+
+    /// Drops the keyspace of a virtual host whose deletion is logged up to `after`, and fails its
+    /// waits.
+    #[must_use]
+    pub fn delete_vhost(&mut self, vhost: VhostId, after: Lsn) -> Vec<Reply> {
+        let Some(mut space) = self.spaces.remove(&vhost) else {
+            return Vec::new();
+        };
+        let waits = core::iter::from_fn(|| space.waits.take_timed_out(Millis::NEVER));
+        let replies = waits.map(|wait| Reply {
+            to: wait.reply,
+            vhost,
+            after,
+            result: Err(KvError::VhostNotFound),
+        });
+        replies.collect()
+    }
+
+    /// Replays a record of [`RECORD_KIND`]; `reader` is positioned after the header.
+    ///
+    /// # Errors
+    /// The record is malformed.
+    pub fn apply(&mut self, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
+        let space = self.find_or_create(VhostId(reader.u32()?));
         while reader.has_more() {
             let (id, change) = Change::decode(reader)?;
             space.store.apply(id, change);
@@ -84,75 +180,112 @@ impl Keyspaces {
         Ok(())
     }
 
-    /// Removes a deleted virtual host's keyspace. Also used by replay.
-    pub(crate) fn forget_vhost(&mut self, vhost: VhostId) -> Option<Keyspace> {
-        self.spaces.remove(&vhost)
-    }
-
     /// Replays the deletion of a virtual host.
-    pub(crate) fn apply_vhost_deleted(&mut self, vhost: VhostId) {
-        drop(self.forget_vhost(vhost));
-    }
-
-    /// Virtual hosts that have a keyspace.
-    pub(crate) fn vhosts(&self) -> impl Iterator<Item = VhostId> + '_ {
-        self.spaces.keys().copied()
+    pub fn apply_vhost_deleted(&mut self, vhost: VhostId) {
+        self.spaces.remove(&vhost);
     }
 
     /// Removes inconsistent entries after salvaging a log with gaps.
-    pub(crate) fn repair(&mut self) {
+    pub fn repair(&mut self) {
         for space in self.spaces.values_mut() {
             space.store.repair();
         }
     }
 
-    /// Ends recovery and builds the name index and timers.
-    pub(crate) fn start(&mut self, end: Lsn) -> Result<(), ReplayError> {
+    /// Ends recovery and builds the name index and timers. `end` is the end of the log.
+    ///
+    /// # Errors
+    /// Two keys have the same name or a collection is empty, which an intact log never causes.
+    pub fn start(&mut self, end: Lsn) -> Result<(), ReplayError> {
         (self.is_live, self.start) = (true, end);
         for (vhost, space) in &mut self.spaces {
             let started = space.store.start();
             started.map_err(|problem| ReplayError {
                 problem: format!("virtual host {}: {problem}", vhost.0),
             })?;
-            (space.deleted_lsn, space.newest) = (end, end);
+            (space.deleted_lsn, space.newest_lsn) = (end, end);
             space.store.keys.change_all(|key| key.written = end);
         }
         Ok(())
     }
 
+    /// Virtual hosts that have a keyspace.
+    pub fn vhosts(&self) -> impl Iterator<Item = VhostId> + '_ {
+        self.spaces.keys().copied()
+    }
+
     /// The next key expiry or wait timeout.
-    pub(crate) fn next_time(&self) -> Option<Millis> {
+    #[inline]
+    #[must_use]
+    pub fn next_time(&self) -> Option<Millis> {
         let times = self.spaces.values().filter_map(Keyspace::next_time);
         times.min()
     }
 
-    pub(crate) fn has_work(&self, now: Millis) -> bool {
+    /// Whether [`run_timers`](Self::run_timers) has anything to do.
+    #[inline]
+    #[must_use]
+    pub fn has_work(&self, now: Millis) -> bool {
         let is_due = |space: &Keyspace| space.next_time().is_some_and(|at| at <= now);
         let mut spaces = self.spaces.values();
         spaces.any(|space| space.store.has_garbage() || is_due(space))
     }
 
-    /// Drops a closed connection's waits.
-    pub(crate) fn forget_conn(&mut self, conn: ConnId) {
-        for space in self.spaces.values_mut() {
-            space.waits.forget(conn);
-        }
-    }
-
     /// Approximate memory usage.
-    pub(crate) fn memory_bytes(&self) -> usize {
+    #[inline]
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
         self.spaces.values().map(Keyspace::memory_bytes).sum()
     }
 
-    /// Number of keys in a virtual host.
-    pub(crate) fn count(&self, vhost: VhostId) -> usize {
+    /// Number of keys in a virtual host, including expired ones not yet removed.
+    #[must_use]
+    pub fn count(&self, vhost: VhostId) -> usize {
         let space = self.spaces.get(&vhost);
         space.map_or(0, |space| space.store.keys.len())
     }
 
-    pub(crate) fn assert_invariants(&self) {
+    /// Checks indexes, timers and memory accounting against the keys.
+    ///
+    /// # Panics
+    /// An invariant does not hold.
+    pub fn assert_invariants(&self) {
         for space in self.spaces.values() {
             space.assert_invariants();
         }
     }
+
+    fn find_or_create(&mut self, vhost: VhostId) -> &mut Keyspace {
+        let (hasher, is_live, start) = (&self.hasher, self.is_live, self.start);
+        self.spaces.entry(vhost).or_insert_with(|| {
+            let mut space = Keyspace::new(hasher);
+            (space.deleted_lsn, space.newest_lsn) = (start, start);
+            if is_live {
+                // Cannot fail: an empty store has no duplicate names.
+                drop(space.store.start());
+            }
+            space
+        })
+    }
+}
+
+/// Starts a key-value record for a virtual host.
+pub(crate) fn begin_kv_record(out: &mut Vec<u8>, now: Millis, vhost: VhostId) {
+    begin_record(out, RECORD_KIND, 0, now);
+    out.extend_from_slice(&vhost.0.to_be_bytes());
+}
+
+/// `written` is the end of the step's record, if it wrote one.
+fn wait_replies(
+    completed: Vec<(ReplyTo, Outcome)>,
+    vhost: VhostId,
+    written: Option<Lsn>,
+) -> impl Iterator<Item = Reply> {
+    completed.into_iter().map(move |(to, result)| Reply {
+        to,
+        vhost,
+        // A failed wait reveals no state, so it need not wait for the log.
+        after: written.filter(|_| result.is_ok()).unwrap_or(Lsn::ZERO),
+        result,
+    })
 }

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use super::datum::Datum;
+use crate::datum::Datum;
 
 /// Maximum items per part.
 const PART: usize = 1024;
@@ -37,14 +37,14 @@ fn bytes_of(datum: &Datum) -> usize {
 }
 
 /// Shrinks a mostly empty buffer, because memory is accounted per item.
-fn fit<T>(row: &mut VecDeque<T>) {
-    if !is_fit(row) {
-        row.shrink_to(2 * row.len());
+fn shrink_if_sparse<T>(buffer: &mut VecDeque<T>) {
+    if !is_compact(buffer) {
+        buffer.shrink_to(2 * buffer.len());
     }
 }
 
-fn is_fit<T>(row: &VecDeque<T>) -> bool {
-    row.capacity() <= 4 * row.len().max(1)
+fn is_compact<T>(buffer: &VecDeque<T>) -> bool {
+    buffer.capacity() <= 4 * buffer.len().max(1)
 }
 
 impl Part {
@@ -68,7 +68,7 @@ impl Part {
     fn split_off(&mut self, at: usize) -> Self {
         let behind = Self::of(self.items.split_off(at));
         self.bytes -= behind.bytes;
-        fit(&mut self.items);
+        shrink_if_sparse(&mut self.items);
         behind
     }
 }
@@ -98,7 +98,7 @@ impl List {
     }
 
     /// Extends the bounds.
-    pub(crate) fn widen(&mut self, (low, high): (i64, i64)) {
+    pub(crate) fn widen(&mut self, low: i64, high: i64) {
         self.low = self.low.min(low);
         self.high = self.high.max(high);
     }
@@ -112,7 +112,7 @@ impl List {
     pub(crate) fn put(&mut self, position: i64, datum: Datum) {
         // Appending is the common case; skip the search and its cache misses.
         let is_last = position >= self.high && position != i64::MAX;
-        self.widen((position.saturating_sub(1), position.saturating_add(1)));
+        self.widen(position.saturating_sub(1), position.saturating_add(1));
         let number = if is_last {
             self.last_part()
         } else {
@@ -123,12 +123,12 @@ impl List {
         };
         let bytes = bytes_of(&datum);
         (part.bytes, self.bytes) = (part.bytes + bytes, self.bytes + bytes);
-        let place = if is_last {
+        let slot = if is_last {
             Err(part.items.len())
         } else {
             part.find(position)
         };
-        match place {
+        match slot {
             Ok(at) => {
                 if let Some((_, before)) = part.items.get_mut(at) {
                     let bytes = bytes_of(before);
@@ -186,9 +186,9 @@ impl List {
         self.len -= 1;
         if part.items.is_empty() {
             self.parts.remove(number);
-            fit(&mut self.parts);
+            shrink_if_sparse(&mut self.parts);
         } else {
-            fit(&mut part.items);
+            shrink_if_sparse(&mut part.items);
         }
         Some(datum)
     }
@@ -246,7 +246,7 @@ impl List {
             (left.len, left.bytes) = (left.len + part.items.len(), left.bytes + part.bytes);
             left.parts.push_back(part);
         }
-        fit(&mut self.parts);
+        shrink_if_sparse(&mut self.parts);
         (self.len, self.bytes) = (self.len - left.len, self.bytes - left.bytes);
         left
     }
@@ -283,7 +283,7 @@ impl List {
             assert!(!part.items.is_empty(), "a part is empty");
             assert!(part.items.len() <= PART, "{} items", part.items.len());
             assert!(
-                is_fit(&part.items),
+                is_compact(&part.items),
                 "excess capacity: {}",
                 part.items.capacity()
             );
@@ -296,7 +296,7 @@ impl List {
             (len, all) = (len + part.items.len(), all + part.bytes);
         }
         assert!(
-            is_fit(&self.parts),
+            is_compact(&self.parts),
             "excess capacity: {}",
             self.parts.capacity()
         );
@@ -311,8 +311,8 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use super::super::datum::DatumForm;
     use super::*;
+    use crate::datum::DatumForm;
 
     fn datum(n: i64) -> Datum {
         Datum::new(DatumForm::Text, n.to_string().as_bytes())
@@ -322,8 +322,8 @@ mod tests {
     fn compare(list: &List, model: &BTreeMap<i64, Datum>) {
         list.assert_invariants();
         assert_eq!(list.len(), model.len());
-        let of = |(at, datum): (&i64, &Datum)| (*at, datum.clone());
-        let all: Vec<_> = model.iter().map(of).collect();
+        let entry = |(at, datum): (&i64, &Datum)| (*at, datum.clone());
+        let all: Vec<_> = model.iter().map(entry).collect();
         assert!(list.from(i64::MIN).eq(&all));
         assert_eq!((list.front(), list.back()), (all.first(), all.last()));
         for index in [0, 1, 1023, 1024, 1500, 3000] {
@@ -367,16 +367,16 @@ mod tests {
                     }
                     _ => {
                         let mut left = list.keep(from, from + count);
-                        let mut gone = model.split_off(&(from + count + 1));
+                        let mut removed = model.split_off(&(from + count + 1));
                         let kept = model.split_off(&from);
-                        gone.append(&mut core::mem::replace(&mut model, kept));
-                        left.widen((-3000, 8000));
-                        let of = |(at, datum): (&i64, &Datum)| (*at, datum.clone());
-                        let all: Vec<_> = gone.iter().map(of).collect();
+                        removed.append(&mut core::mem::replace(&mut model, kept));
+                        left.widen(-3000, 8000);
+                        let entry = |(at, datum): (&i64, &Datum)| (*at, datum.clone());
+                        let all: Vec<_> = removed.iter().map(entry).collect();
                         let mut found: Vec<_> = left.skip_to(0).cloned().collect();
                         found.sort_by_key(|(at, _)| *at);
                         prop_assert_eq!(found, all);
-                        prop_assert_eq!(left.len(), gone.len());
+                        prop_assert_eq!(left.len(), removed.len());
                         while left.shrink() {}
                     }
                 }

@@ -1,17 +1,18 @@
 //! Key-value commands and their replies.
 
-use super::datum::{Datum, KeyType};
-use crate::{Caller, Millis, VhostId};
+use tanda_base::{Millis, VhostId};
 
-/// A key-value request.
+use crate::datum::{Datum, KeyType};
+
+/// A key-value request. `F` is the [`KeyFilter`] of a scan.
 #[derive(Clone, Debug)]
-pub struct KvRequest {
+pub struct KvRequest<F> {
     /// The virtual host.
     pub vhost: VhostId,
     /// Maximum bytes of payloads and names in the reply.
     pub answer_bytes_max: usize,
     /// The command.
-    pub op: KvOp,
+    pub op: KvOp<F>,
 }
 
 /// An end of a list.
@@ -26,22 +27,22 @@ pub enum ListSide {
 /// An inclusive index range of a list or ranking. Indices start at 0; negative ones count from the
 /// end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Places {
+pub struct IndexRange {
     /// The first index.
     pub start: i64,
     /// The last index.
     pub stop: i64,
 }
 
-impl Places {
+impl IndexRange {
     /// Resolves to a half-open range within `len`.
     pub(crate) fn within(self, len: usize) -> (usize, usize) {
         let len = i64::try_from(len).unwrap_or(i64::MAX);
         let from_end = |at: i64| if at < 0 { at.saturating_add(len) } else { at };
         let start = from_end(self.start).clamp(0, len);
         let end = from_end(self.stop).saturating_add(1).clamp(start, len);
-        let place = |at: i64| usize::try_from(at).unwrap_or_default();
-        (place(start), place(end))
+        let index = |at: i64| usize::try_from(at).unwrap_or_default();
+        (index(start), index(end))
     }
 }
 
@@ -49,7 +50,7 @@ impl Places {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum RankingSpan {
     /// By rank; counted from the highest score if reversed.
-    Places(Places),
+    Ranks(IndexRange),
     /// By score, inclusive.
     Scores {
         /// The lowest score.
@@ -70,7 +71,7 @@ pub struct Condition {
 
 /// A key-value command. Key names have at most 65,535 bytes.
 #[derive(Clone, Debug)]
-pub enum KvOp {
+pub enum KvOp<F> {
     /// Reads a key.
     Read {
         /// The key.
@@ -91,7 +92,7 @@ pub enum KvOp {
         keys: Vec<Box<str>>,
     },
     /// Lists keys. Reply: `Scanned`.
-    Scan(KeyScan),
+    Scan(KeyScan<F>),
     /// Pops an item from a list. Reply: `Taken`.
     Pop {
         /// The list.
@@ -130,7 +131,7 @@ pub enum KvRead {
     /// All fields of a map. Reply: `Fields`.
     Fields,
     /// Items of a list. Reply: `Items`.
-    Items(Places),
+    Items(IndexRange),
     /// Whether a set has a member. Reply: `Bool`.
     Contains(Box<str>),
     /// All members of a set. Reply: `Members`.
@@ -267,7 +268,7 @@ pub enum RemovedPart {
     /// A map field. Reply: `Bool`.
     Field(Box<str>),
     /// All list items outside this range. Reply: `Count`.
-    ItemsBut(Places),
+    ItemsBut(IndexRange),
     /// Set members. Reply: `Count`.
     Members(Vec<Box<str>>),
     /// A ranking member. Reply: `Bool`.
@@ -287,15 +288,25 @@ pub struct RankingPart {
 
 /// A scan of keys.
 #[derive(Clone, Debug)]
-pub struct KeyScan {
-    /// Only keys on which the caller has the consume permission are returned.
-    pub caller: Caller,
+pub struct KeyScan<F> {
+    /// Only keys that this [`KeyFilter`] allows are returned.
+    pub caller: F,
     /// Only names that match this pattern are returned.
     pub glob: Option<Box<str>>,
     /// The cursor from the previous reply.
     pub cursor: Option<Box<str>>,
     /// Maximum names in the reply.
     pub limit: usize,
+}
+
+/// Decides which keys a scan may reveal to its caller.
+pub trait KeyFilter {
+    /// Whether the caller may see the key `name`.
+    fn allows(&self, name: &str) -> bool;
+
+    /// Total length of the patterns that [`allows`](Self::allows) matches against a name. A scan
+    /// uses it to bound its work.
+    fn pattern_bytes(&self) -> usize;
 }
 
 /// A value with its version.
@@ -351,7 +362,7 @@ pub enum KvReply {
         /// The item.
         item: Datum,
         /// Where to restore the item if the reply is not delivered.
-        place: Box<TakenFrom>,
+        origin: Box<TakenFrom>,
     },
     /// Items of a list.
     Items(Vec<Datum>),
@@ -441,6 +452,7 @@ pub enum KvError {
 impl KvReply {
     /// Whether the command must be undone if this reply is not delivered.
     #[must_use]
+    #[inline]
     pub const fn is_taken(&self) -> bool {
         matches!(self, Self::Taken { .. } | Self::Locked { waited: true, .. })
     }
@@ -477,15 +489,16 @@ impl KvReply {
     }
 }
 
-impl KvRequest {
+impl<F> KvRequest<F> {
     /// Approximate memory usage.
-    pub(crate) fn weight_bytes(&self) -> usize {
-        let held = match &self.op {
+    #[must_use]
+    pub fn weight_bytes(&self) -> usize {
+        let payload = match &self.op {
             KvOp::GetMany { keys } => texts_bytes(keys),
             KvOp::Write { write, .. } => write.weight_bytes(),
             KvOp::Read { .. } | KvOp::Scan(_) | KvOp::Pop { .. } | KvOp::Acquire { .. } => 0,
         };
-        size_of::<Self>() + held
+        size_of::<Self>() + payload
     }
 }
 

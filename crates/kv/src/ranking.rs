@@ -137,7 +137,7 @@ impl Ranking {
         let Some(number) = self.by_member.remove(hash, is_it) else {
             return false;
         };
-        self.root = self.take_out(self.root, number);
+        self.root = self.unlink(self.root, number);
         let node = self.at_mut(number);
         let member = core::mem::take(&mut node.member);
         self.text_bytes -= member.len();
@@ -162,30 +162,30 @@ impl Ranking {
             let right = self.insert(self.at(tree).right, new);
             self.at_mut(tree).right = right;
         }
-        self.balanced(tree)
+        self.rebalance(tree)
     }
 
     /// Removes `node`, which must be in `tree`, and returns the new root.
-    fn take_out(&mut self, tree: u32, node: u32) -> u32 {
+    fn unlink(&mut self, tree: u32, node: u32) -> u32 {
         if tree == NIL {
             return NIL;
         }
         let (left, right) = (self.at(tree).left, self.at(tree).right);
         if tree == node {
-            return self.joined(left, right);
+            return self.join(left, right);
         }
         if order(self.key(node), self.key(tree)).is_lt() {
-            let left = self.take_out(left, node);
+            let left = self.unlink(left, node);
             self.at_mut(tree).left = left;
         } else {
-            let right = self.take_out(right, node);
+            let right = self.unlink(right, node);
             self.at_mut(tree).right = right;
         }
-        self.balanced(tree)
+        self.rebalance(tree)
     }
 
     /// Joins two trees; all of `left` sorts before `right`.
-    fn joined(&mut self, left: u32, right: u32) -> u32 {
+    fn join(&mut self, left: u32, right: u32) -> u32 {
         if left == NIL {
             return right;
         }
@@ -194,18 +194,18 @@ impl Ranking {
         }
         let middle = if self.size(left) > self.size(right) {
             let last = self.edge(left, |node| node.right);
-            let left = self.take_out(left, last);
+            let left = self.unlink(left, last);
             self.at_mut(last).left = left;
             self.at_mut(last).right = right;
             last
         } else {
             let first = self.edge(right, |node| node.left);
-            let right = self.take_out(right, first);
+            let right = self.unlink(right, first);
             self.at_mut(first).left = left;
             self.at_mut(first).right = right;
             first
         };
-        self.balanced(middle)
+        self.rebalance(middle)
     }
 
     fn edge(&self, tree: u32, next: impl Fn(&Node) -> u32) -> u32 {
@@ -216,14 +216,14 @@ impl Ranking {
         node
     }
 
-    fn count(&mut self, tree: u32) {
+    fn update_size(&mut self, tree: u32) {
         let (left, right) = (self.at(tree).left, self.at(tree).right);
         self.at_mut(tree).size = self.size(left) + self.size(right) + 1;
     }
 
     /// Rebalances a node whose subtrees are balanced and at most one node out of proportion.
-    fn balanced(&mut self, tree: u32) -> u32 {
-        self.count(tree);
+    fn rebalance(&mut self, tree: u32) -> u32 {
+        self.update_size(tree);
         let (left, right) = (self.at(tree).left, self.at(tree).right);
         let (l, r) = (u64::from(self.size(left)), u64::from(self.size(right)));
         if l + r <= 1 {
@@ -251,18 +251,18 @@ impl Ranking {
     fn rotate_left(&mut self, tree: u32) -> u32 {
         let top = self.at(tree).right;
         self.at_mut(tree).right = self.at(top).left;
-        self.count(tree);
+        self.update_size(tree);
         self.at_mut(top).left = tree;
-        self.count(top);
+        self.update_size(top);
         top
     }
 
     fn rotate_right(&mut self, tree: u32) -> u32 {
         let top = self.at(tree).left;
         self.at_mut(tree).left = self.at(top).right;
-        self.count(tree);
+        self.update_size(tree);
         self.at_mut(top).right = tree;
-        self.count(top);
+        self.update_size(top);
         top
     }
 
@@ -288,15 +288,15 @@ impl Ranking {
     }
 
     /// The half-open rank range of scores in `min..=max`.
-    pub(crate) fn places(&self, min: f64, max: f64) -> (usize, usize) {
+    pub(crate) fn rank_range(&self, min: f64, max: f64) -> (usize, usize) {
         let first = self.count_where(|(score, _)| score < min);
         let end = self.count_where(|(score, _)| score <= max);
         (first, end.max(first))
     }
 
     /// The member with the given rank.
-    pub(crate) fn select(&self, place: usize) -> Option<(&str, f64)> {
-        let (mut node, mut left) = (self.root, place);
+    pub(crate) fn select(&self, rank: usize) -> Option<(&str, f64)> {
+        let (mut node, mut left) = (self.root, rank);
         while node != NIL {
             let before = self.size(self.at(node).left) as usize;
             match left.cmp(&before) {
@@ -391,15 +391,15 @@ mod tests {
                 tree.assert_invariants();
             }
             prop_assert_eq!(tree.len(), list.len());
-            for (place, (score, member)) in list.iter().enumerate() {
-                prop_assert_eq!(tree.rank(member), Some(place));
+            for (rank, (score, member)) in list.iter().enumerate() {
+                prop_assert_eq!(tree.rank(member), Some(rank));
                 prop_assert_eq!(tree.score(member), Some(*score));
-                prop_assert_eq!(tree.select(place), Some((member.as_str(), *score)));
+                prop_assert_eq!(tree.select(rank), Some((member.as_str(), *score)));
             }
             prop_assert_eq!(tree.select(list.len()), None);
             prop_assert_eq!(tree.rank("x"), None);
             let (min, max) = (f64::from(min), f64::from(max));
-            let (first, end) = tree.places(min, max);
+            let (first, end) = tree.rank_range(min, max);
             let within: Vec<_> = (first..end).filter_map(|at| tree.select(at)).collect();
             let expected = list.iter().filter(|(it, _)| (min..=max).contains(it));
             let expected: Vec<_> = expected.map(|(it, member)| (member.as_str(), *it)).collect();

@@ -5,21 +5,21 @@
 
 use core::ops::Bound::{Excluded, Unbounded};
 
-use super::Keyspaces;
-use super::body::{Body, Key};
-use super::change::Change;
-use super::space::Keyspace;
-use crate::leader::kv::begin_kv_record;
-use crate::{Millis, VhostId};
+use tanda_base::{Millis, VhostId};
+
+use crate::body::{Body, Key};
+use crate::change::Change;
+use crate::keyspace::Keyspace;
+use crate::keyspaces::{Keyspaces, begin_kv_record};
 
 /// Target record size.
 const RECORD_BYTES: usize = 256 << 10;
-/// Each multiple of this size charges an entry once more against the slice budget.
+/// A change costs one unit of the slice budget, plus one per this many bytes.
 const BYTES_PER_ENTRY: usize = 4 << 10;
 
-/// Progress of a key-value snapshot.
+/// Progress of a snapshot. The default is the beginning.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KvCursor {
+pub struct SnapshotCursor {
     /// The virtual host; `None` before the first one.
     vhost: Option<VhostId>,
     /// Keys up to this id are written.
@@ -33,7 +33,7 @@ pub(crate) struct KvCursor {
 #[derive(Clone, Debug, Default)]
 enum Part {
     #[default]
-    Whole,
+    Start,
     /// Fields or members after this one.
     After(Box<str>),
     /// Items from this position on.
@@ -43,14 +43,16 @@ enum Part {
 }
 
 impl Keyspaces {
-    /// Writes about `budget` more keys and elements. Returns the next cursor, or `None` when done.
-    pub(crate) fn snapshot(
+    /// Appends the records of about `budget` more keys and elements to `out`, and reduces `budget`
+    /// accordingly. Returns the next cursor, or `None` when the snapshot is complete.
+    #[must_use]
+    pub fn snapshot(
         &self,
         now: Millis,
-        mut cursor: KvCursor,
+        mut cursor: SnapshotCursor,
         budget: &mut usize,
         out: &mut Vec<Vec<u8>>,
-    ) -> Option<KvCursor> {
+    ) -> Option<SnapshotCursor> {
         let vhost = match cursor.vhost {
             Some(vhost) => vhost,
             None => self.begin_vhost(&mut cursor, now, None, out)?,
@@ -64,24 +66,24 @@ impl Keyspaces {
             record: Vec::new(),
             now,
             vhost,
-            left: (*budget).max(1),
+            budget: (*budget).max(1),
             out,
         };
-        while slice.left > 0 {
+        while slice.budget > 0 {
             if !space.snapshot_key(&mut cursor, &mut slice) {
-                *budget = slice.end();
+                *budget = slice.finish();
                 self.begin_vhost(&mut cursor, now, Some(vhost), out)?;
                 return Some(cursor);
             }
         }
-        *budget = slice.end();
+        *budget = slice.finish();
         Some(cursor)
     }
 
     /// Advances to the next virtual host and writes its counters.
     fn begin_vhost(
         &self,
-        cursor: &mut KvCursor,
+        cursor: &mut SnapshotCursor,
         now: Millis,
         after: Option<VhostId>,
         out: &mut Vec<Vec<u8>>,
@@ -89,11 +91,11 @@ impl Keyspaces {
         let from = after.map_or(Unbounded, Excluded);
         let (vhost, space) = self.spaces.range((from, Unbounded)).next()?;
         let counters = space.store.counters;
-        *cursor = KvCursor {
+        *cursor = SnapshotCursor {
             vhost: Some(*vhost),
             id: 0,
             end: counters.id,
-            part: Part::Whole,
+            part: Part::Start,
         };
         let mut record = Vec::new();
         begin_kv_record(&mut record, now, *vhost);
@@ -108,7 +110,7 @@ struct Slice<'a> {
     record: Vec<u8>,
     now: Millis,
     vhost: VhostId,
-    left: usize,
+    budget: usize,
     out: &'a mut Vec<Vec<u8>>,
 }
 
@@ -123,37 +125,37 @@ impl Slice<'_> {
         if self.record.len() >= RECORD_BYTES {
             self.out.push(core::mem::take(&mut self.record));
         }
-        self.left = self.left.saturating_sub(cost);
+        self.budget = self.budget.saturating_sub(cost);
     }
 
-    fn end(self) -> usize {
+    fn finish(self) -> usize {
         if !self.record.is_empty() {
             self.out.push(self.record);
         }
-        self.left
+        self.budget
     }
 }
 
 impl Keyspace {
     /// Writes the next key or a part of it. Returns false if none is left.
-    fn snapshot_key(&self, cursor: &mut KvCursor, slice: &mut Slice<'_>) -> bool {
+    fn snapshot_key(&self, cursor: &mut SnapshotCursor, slice: &mut Slice<'_>) -> bool {
         let next = cursor.id.saturating_add(1);
         let mut keys = self.store.keys.range(next..);
         let Some((id, key)) = keys.next().filter(|(id, _)| *id <= cursor.end) else {
             return false;
         };
-        if id != next && !matches!(cursor.part, Part::Whole) {
+        if id != next && !matches!(cursor.part, Part::Start) {
             // The partly written key was deleted.
-            (cursor.id, cursor.part) = (id - 1, Part::Whole);
+            (cursor.id, cursor.part) = (id - 1, Part::Start);
             return true;
         }
         cursor.id = id - 1;
-        if matches!(cursor.part, Part::Whole) {
+        if matches!(cursor.part, Part::Start) {
             snapshot_head(key, slice);
         }
         match snapshot_part(key, &cursor.part, slice) {
             Some(part) => cursor.part = part,
-            None => (cursor.id, cursor.part) = (id, Part::Whole),
+            None => (cursor.id, cursor.part) = (id, Part::Start),
         }
         true
     }
@@ -161,7 +163,7 @@ impl Keyspace {
 
 fn snapshot_head(key: &Key, slice: &mut Slice<'_>) {
     let created = Change::Created {
-        of: key.body.key_type(),
+        key_type: key.body.key_type(),
         expires_at: key.expires_at,
         name: key.name.clone(),
     };
@@ -187,7 +189,7 @@ fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> 
     let id = key.id;
     let after = match part {
         Part::After(name) => Excluded(&**name),
-        Part::Whole | Part::Items(_) | Part::Nodes(_) => Unbounded,
+        Part::Start | Part::Items(_) | Part::Nodes(_) => Unbounded,
     };
     match &key.body {
         Body::Value { .. } | Body::Counter(_) | Body::Lock { .. } => {}
@@ -197,7 +199,7 @@ fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> 
                 let last = field.clone();
                 let datum = datum.clone();
                 slice.put(id, &Change::Field { field, datum });
-                if slice.left == 0 {
+                if slice.budget == 0 {
                     return Some(Part::After(last));
                 }
             }
@@ -206,7 +208,7 @@ fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> 
             for member in set.members().range::<str, _>((after, Unbounded)) {
                 let members = vec![member.clone()];
                 slice.put(id, &Change::Members { members });
-                if slice.left == 0 {
+                if slice.budget == 0 {
                     return Some(Part::After(member.clone()));
                 }
             }
@@ -214,13 +216,13 @@ fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> 
         Body::List(list) => {
             let from = match part {
                 Part::Items(from) => *from,
-                Part::Whole | Part::After(_) | Part::Nodes(_) => i64::MIN,
+                Part::Start | Part::After(_) | Part::Nodes(_) => i64::MIN,
             };
             for (position, item) in list.from(from) {
                 let items = vec![item.clone()];
                 let first = *position;
                 slice.put(id, &Change::Items { first, items });
-                if slice.left == 0 {
+                if slice.budget == 0 {
                     return Some(Part::Items(first.saturating_add(1)));
                 }
             }
@@ -228,7 +230,7 @@ fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> 
         Body::Ranking(ranking) => {
             let from = match part {
                 Part::Nodes(from) => *from,
-                Part::Whole | Part::After(_) | Part::Items(_) => 0,
+                Part::Start | Part::After(_) | Part::Items(_) => 0,
             };
             for number in from.. {
                 let Some(node) = ranking.node(number) else {
@@ -238,9 +240,9 @@ fn snapshot_part(key: &Key, part: &Part, slice: &mut Slice<'_>) -> Option<Part> 
                     let member = member.into();
                     slice.put(id, &Change::Score { member, score });
                 } else {
-                    slice.left = slice.left.saturating_sub(1);
+                    slice.budget = slice.budget.saturating_sub(1);
                 }
-                if slice.left == 0 {
+                if slice.budget == 0 {
                     return Some(Part::Nodes(number + 1));
                 }
             }

@@ -4,16 +4,16 @@ use core::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ahash::RandomState;
+use tanda_base::Lsn;
 use tanda_base::collections::IncrementalTable;
 
-use super::body::{Body, Key, NEVER};
-use super::change::{Change, Counters};
-use super::datum::KeyType;
-use super::ids::IdMap;
-use crate::Lsn;
+use crate::body::{Body, Key, NEVER};
+use crate::change::{Change, Counters};
+use crate::datum::KeyType;
+use crate::id_map::IdMap;
 
 /// Deleted collections larger than this are freed incrementally.
-const DROPPED_AT_ONCE: usize = 1_000;
+const INLINE_DROP_MAX: usize = 1_000;
 
 /// Empty index parts kept for reuse.
 const PARTS_KEPT: usize = 4;
@@ -26,7 +26,7 @@ pub(crate) struct Store {
     /// two keys may briefly share a name.
     index: IncrementalTable<(u64, u64)>,
     /// Caches the last lookup, since a command looks up its key several times.
-    found_last: Cell<Option<u64>>,
+    last_found: Cell<Option<u64>>,
     /// Expiry times with key ids.
     timers: BTreeSet<(u64, u64)>,
     is_live: bool,
@@ -42,7 +42,7 @@ impl Store {
             keys: IdMap::new(),
             counters: Counters::default(),
             index: IncrementalTable::new(),
-            found_last: Cell::new(None),
+            last_found: Cell::new(None),
             timers: BTreeSet::new(),
             is_live: false,
             hasher: hasher.clone(),
@@ -57,7 +57,7 @@ impl Store {
 
     pub(crate) fn find(&self, name: &str) -> Option<&Key> {
         let named = |id: u64| self.keys.get(id).filter(|key| &*key.name == name);
-        if let Some(key) = self.found_last.get().and_then(named) {
+        if let Some(key) = self.last_found.get().and_then(named) {
             return Some(key);
         }
         let (hash, mut found) = (self.hasher.hash_one(name), None);
@@ -65,7 +65,7 @@ impl Store {
             found = (*other == hash).then(|| named(*id)).flatten();
             found.is_some()
         })?;
-        self.found_last.set(Some(*id));
+        self.last_found.set(Some(*id));
         found
     }
 
@@ -74,7 +74,7 @@ impl Store {
     }
 
     /// Sets the position of the newest record that changed a key.
-    pub(crate) fn note_written(&mut self, id: u64, at: Lsn) {
+    pub(crate) fn set_written(&mut self, id: u64, at: Lsn) {
         if let Some(key) = self.keys.get_mut(id) {
             key.written = at;
         }
@@ -83,15 +83,15 @@ impl Store {
     /// After salvage: removes empty collections and all but the newest key of each name.
     pub(crate) fn repair(&mut self) {
         let mut newest: BTreeMap<&str, u64> = BTreeMap::new();
-        let mut bad = Vec::new();
+        let mut invalid = Vec::new();
         for (id, key) in self.keys.iter() {
             if key.body.len() == 0 {
-                bad.push(id);
+                invalid.push(id);
             } else {
-                bad.extend(newest.insert(&key.name, id));
+                invalid.extend(newest.insert(&key.name, id));
             }
         }
-        for id in bad {
+        for id in invalid {
             self.remove(id);
         }
     }
@@ -111,13 +111,13 @@ impl Store {
             if key.body.len() == 0 {
                 return Err(format!("key {id}, {:?}, is empty", key.name));
             }
-            self.enter(id);
+            self.add_to_index(id);
         }
         Ok(())
     }
 
     /// Adds a key to the index and timers.
-    fn enter(&mut self, id: u64) {
+    fn add_to_index(&mut self, id: u64) {
         let Some(key) = self.keys.get(id) else {
             return;
         };
@@ -133,7 +133,7 @@ impl Store {
     }
 
     /// Removes a key from the index and timers.
-    fn leave(&mut self, id: u64) {
+    fn remove_from_index(&mut self, id: u64) {
         let Some(key) = self.keys.get(id) else {
             return;
         };
@@ -152,19 +152,19 @@ impl Store {
         match change {
             Change::Counters(counters) => self.counters.raise(counters),
             Change::Created {
-                of,
+                key_type,
                 expires_at,
                 name,
-            } => self.create(id, of, expires_at, name),
+            } => self.create(id, key_type, expires_at, name),
             Change::Deleted => self.remove(id),
             Change::Renamed { name } => {
-                self.leave(id);
-                self.change(id, |key| key.name = name);
-                self.enter(id);
+                self.remove_from_index(id);
+                self.update(id, |key| key.name = name);
+                self.add_to_index(id);
             }
             Change::Expires { expires_at } => {
                 let before = self.keys.get(id).map(|key| key.expires_at);
-                self.change(id, |key| key.expires_at = expires_at);
+                self.update(id, |key| key.expires_at = expires_at);
                 if self.is_live
                     && let Some(before) = before
                 {
@@ -174,10 +174,10 @@ impl Store {
                     }
                 }
             }
-            change @ Change::Kept { .. } => self.trim(id, &change),
+            change @ Change::Trimmed { .. } => self.trim(id, &change),
             change @ Change::Lock { token } => {
                 self.counters.token = self.counters.token.max(token);
-                self.change(id, |key| apply_to(&mut key.body, change));
+                self.update(id, |key| apply_to(&mut key.body, change));
             }
             change @ (Change::Value { .. }
             | Change::Version { .. }
@@ -191,12 +191,12 @@ impl Store {
             | Change::MembersRemoved { .. }
             | Change::Score { .. }
             | Change::ScoreRemoved { .. }) => {
-                self.change(id, |key| apply_to(&mut key.body, change));
+                self.update(id, |key| apply_to(&mut key.body, change));
             }
         }
     }
 
-    fn change(&mut self, id: u64, change: impl FnOnce(&mut Key)) {
+    fn update(&mut self, id: u64, change: impl FnOnce(&mut Key)) {
         let Some(key) = self.keys.get_mut(id) else {
             return;
         };
@@ -205,7 +205,7 @@ impl Store {
         self.bytes += key.memory_bytes();
     }
 
-    fn create(&mut self, id: u64, of: KeyType, expires_at: u64, name: Box<str>) {
+    fn create(&mut self, id: u64, key_type: KeyType, expires_at: u64, name: Box<str>) {
         self.remove(id);
         self.counters.id = self.counters.id.max(id);
         let key = Key {
@@ -213,15 +213,15 @@ impl Store {
             name,
             expires_at,
             written: Lsn::ZERO,
-            body: Body::empty(of, &self.hasher),
+            body: Body::empty(key_type, &self.hasher),
         };
         self.bytes += key.memory_bytes();
         self.keys.insert(id, key);
-        self.enter(id);
+        self.add_to_index(id);
     }
 
     fn remove(&mut self, id: u64) {
-        self.leave(id);
+        self.remove_from_index(id);
         if let Some(key) = self.keys.remove(id) {
             self.bytes -= key.memory_bytes();
             self.defer_drop(key.body);
@@ -229,22 +229,22 @@ impl Store {
     }
 
     fn trim(&mut self, id: u64, change: &Change) {
-        let Change::Kept { low, high } = *change else {
+        let Change::Trimmed { low, high } = *change else {
             return;
         };
-        let mut left = None;
-        self.change(id, |key| {
+        let mut removed = None;
+        self.update(id, |key| {
             if let Body::List(list) = &mut key.body {
-                left = Some(list.keep(low, high));
+                removed = Some(list.keep(low, high));
             }
         });
-        if let Some(left) = left {
-            self.defer_drop(Body::List(Box::new(left)));
+        if let Some(removed) = removed {
+            self.defer_drop(Body::List(Box::new(removed)));
         }
     }
 
     fn defer_drop(&mut self, body: Body) {
-        if body.len() > DROPPED_AT_ONCE {
+        if body.len() > INLINE_DROP_MAX {
             let bytes = body.memory_bytes();
             self.bytes += bytes;
             self.garbage.push((bytes, body));
@@ -318,7 +318,7 @@ fn apply_to(body: &mut Body, change: Change) {
             }
         }
         (Body::List(list), Change::ItemRemoved { position }) => _ = list.take(position),
-        (Body::List(list), Change::Bounds { low, high }) => list.widen((low, high)),
+        (Body::List(list), Change::Bounds { low, high }) => list.widen(low, high),
         (Body::Set(set), Change::Members { members }) => {
             for member in members {
                 set.add(member);

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::op::ListSide;
-use crate::{ConnId, Millis, ReplyTo};
+use tanda_base::{ConnId, Millis, ReplyTo};
+
+use crate::op::ListSide;
 
 /// What a client waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wanted {
+pub(crate) enum WaitTarget {
     /// A list item.
     Item { side: ListSide },
     /// A lock with this TTL.
@@ -26,12 +27,12 @@ pub(crate) enum WaitKind {
 pub(crate) struct Wait {
     pub(crate) reply: ReplyTo,
     pub(crate) key: Box<str>,
-    pub(crate) wanted: Wanted,
-    ends_at: Millis,
+    pub(crate) target: WaitTarget,
+    deadline: Millis,
 }
 
-impl Wanted {
-    const fn line(self) -> WaitKind {
+impl WaitTarget {
+    const fn kind(self) -> WaitKind {
         match self {
             Self::Item { .. } => WaitKind::Items,
             Self::Lock { .. } => WaitKind::Locks,
@@ -44,40 +45,47 @@ impl Wanted {
 pub(crate) struct Waits {
     /// By arrival number.
     all: BTreeMap<u64, Wait>,
-    lines: BTreeMap<(WaitKind, Box<str>), BTreeSet<u64>>,
+    /// The arrival numbers of the waits on each key.
+    lists: BTreeMap<(WaitKind, Box<str>), BTreeSet<u64>>,
     by_reply: BTreeMap<ReplyTo, u64>,
-    ends: BTreeSet<(Millis, u64)>,
-    arrived: u64,
+    deadlines: BTreeSet<(Millis, u64)>,
+    last_number: u64,
 }
 
 impl Waits {
     /// Appends a wait to its list.
-    pub(crate) fn add(&mut self, reply: ReplyTo, key: Box<str>, wanted: Wanted, ends_at: Millis) {
-        self.arrived += 1;
-        let number = self.arrived;
-        let line = (wanted.line(), key.clone());
-        self.lines.entry(line).or_default().insert(number);
+    pub(crate) fn add(
+        &mut self,
+        reply: ReplyTo,
+        key: Box<str>,
+        target: WaitTarget,
+        deadline: Millis,
+    ) {
+        self.last_number += 1;
+        let number = self.last_number;
+        let list = (target.kind(), key.clone());
+        self.lists.entry(list).or_default().insert(number);
         self.by_reply.insert(reply, number);
-        self.ends.insert((ends_at, number));
+        self.deadlines.insert((deadline, number));
         let wait = Wait {
             reply,
             key,
-            wanted,
-            ends_at,
+            target,
+            deadline,
         };
         self.all.insert(number, wait);
     }
 
-    pub(crate) fn has(&self, line: WaitKind, key: &str) -> bool {
-        !self.lines.is_empty() && self.lines.contains_key(&(line, key.into()))
+    pub(crate) fn has(&self, kind: WaitKind, key: &str) -> bool {
+        !self.lists.is_empty() && self.lists.contains_key(&(kind, key.into()))
     }
 
-    pub(crate) fn take_first(&mut self, line: WaitKind, key: &str) -> Option<Wait> {
-        if self.lines.is_empty() {
+    pub(crate) fn take_first(&mut self, kind: WaitKind, key: &str) -> Option<Wait> {
+        if self.lists.is_empty() {
             return None;
         }
-        let line = self.lines.get(&(line, key.into()))?;
-        let number = line.first().copied()?;
+        let list = self.lists.get(&(kind, key.into()))?;
+        let number = list.first().copied()?;
         self.remove(number)
     }
 
@@ -89,19 +97,19 @@ impl Waits {
 
     /// Removes a wait whose deadline has passed.
     pub(crate) fn take_timed_out(&mut self, now: Millis) -> Option<Wait> {
-        let (ends_at, number) = self.ends.first().copied()?;
-        if ends_at > now {
+        let (deadline, number) = self.deadlines.first().copied()?;
+        if deadline > now {
             return None;
         }
         self.remove(number)
     }
 
     /// Removes all waits of a closed connection.
-    pub(crate) fn forget(&mut self, conn: ConnId) {
+    pub(crate) fn remove_conn(&mut self, conn: ConnId) {
         let reply = |token| ReplyTo { conn, token };
-        let gone = self.by_reply.range(reply(0)..=reply(u32::MAX));
-        let gone: Vec<u64> = gone.map(|(_, number)| *number).collect();
-        for number in gone {
+        let numbers = self.by_reply.range(reply(0)..=reply(u32::MAX));
+        let numbers: Vec<u64> = numbers.map(|(_, number)| *number).collect();
+        for number in numbers {
             self.remove(number);
         }
     }
@@ -109,19 +117,19 @@ impl Waits {
     fn remove(&mut self, number: u64) -> Option<Wait> {
         let wait = self.all.remove(&number)?;
         self.by_reply.remove(&wait.reply);
-        self.ends.remove(&(wait.ends_at, number));
-        let line = (wait.wanted.line(), wait.key.clone());
-        if let Some(numbers) = self.lines.get_mut(&line) {
+        self.deadlines.remove(&(wait.deadline, number));
+        let list = (wait.target.kind(), wait.key.clone());
+        if let Some(numbers) = self.lists.get_mut(&list) {
             numbers.remove(&number);
             if numbers.is_empty() {
-                self.lines.remove(&line);
+                self.lists.remove(&list);
             }
         }
         Some(wait)
     }
 
-    pub(crate) fn first_end(&self) -> Option<Millis> {
-        self.ends.first().map(|(at, _)| *at)
+    pub(crate) fn first_deadline(&self) -> Option<Millis> {
+        self.deadlines.first().map(|(at, _)| *at)
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
@@ -131,9 +139,9 @@ impl Waits {
 
     pub(crate) fn assert_invariants(&self) {
         assert_eq!(self.all.len(), self.by_reply.len());
-        assert_eq!(self.all.len(), self.ends.len());
-        let in_wait_lists = self.lines.values().map(BTreeSet::len);
+        assert_eq!(self.all.len(), self.deadlines.len());
+        let in_wait_lists = self.lists.values().map(BTreeSet::len);
         assert_eq!(self.all.len(), in_wait_lists.sum::<usize>());
-        assert!(self.lines.values().all(|line| !line.is_empty()));
+        assert!(self.lists.values().all(|list| !list.is_empty()));
     }
 }

@@ -36,7 +36,8 @@ const fn outer(name: &'static str, may_use: &'static [&'static str]) -> Layer {
 pub const LAYERS: &[Layer] = &[
     pure("tanda-wire", &[]),
     pure("tanda-base", &[]),
-    pure("tanda-engine", &["tanda-wire", "tanda-base"]),
+    pure("tanda-kv", &["tanda-base"]),
+    pure("tanda-engine", &["tanda-wire", "tanda-base", "tanda-kv"]),
     pure("tanda-wal", &["tanda-base"]),
     pure("tanda-session", &["tanda-wire", "tanda-engine"]),
     pure("tanda-node", &["tanda-engine", "tanda-wal"]),

@@ -8,6 +8,7 @@ pub(crate) mod content;
 pub(crate) mod counts;
 pub(crate) mod explanation;
 pub(crate) mod ids;
+pub(crate) mod kv;
 pub(crate) mod output;
 pub(crate) mod policy;
 pub(crate) mod publish;

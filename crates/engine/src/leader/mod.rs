@@ -187,7 +187,7 @@ impl Engine {
             Request::Kv(reply, input) => match input {
                 KvInput::Command(request) => self.on_kv(cx, reply, request),
                 KvInput::Undelivered(vhost, answer) => {
-                    self.on_kv_undelivered(cx, reply, (vhost, *answer));
+                    self.on_kv_undelivered(cx, reply, vhost, *answer);
                 }
             },
             Request::Watch(sub, request) => match request {

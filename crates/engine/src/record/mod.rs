@@ -79,7 +79,7 @@ pub(crate) enum Kind {
     /// Nested records that apply together or not at all.
     Atomic = 27,
     /// Changes to a virtual host's key-value store.
-    Keys = 28,
+    Keys = tanda_kv::RECORD_KIND,
 }
 
 impl Kind {
@@ -112,7 +112,7 @@ impl Kind {
             25 => Self::User,
             26 => Self::Permission,
             27 => Self::Atomic,
-            28 => Self::Keys,
+            tanda_kv::RECORD_KIND => Self::Keys,
             _ => return None,
         })
     }

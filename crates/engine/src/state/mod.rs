@@ -16,6 +16,8 @@ pub(crate) mod snapshot;
 pub(crate) mod topology;
 pub(crate) mod users;
 
+use tanda_kv::Keyspaces;
+
 use self::api_keys::ApiKeys;
 use self::messages::MessageChange;
 use self::queue::entries::{NIL, Slot};
@@ -24,7 +26,6 @@ use self::settings::Settings;
 use self::topology::Topology;
 use self::users::Users;
 use crate::api::ids::QueueIndex;
-use crate::kv::Keyspaces;
 use crate::record::catalog::CatalogRecord;
 use crate::storage::segments::SegmentRefs;
 use crate::{EngineConfig, Lsn, ReplayError};

@@ -17,7 +17,6 @@ use super::queues::{QueueRole, Queues};
 use super::settings::Settings;
 use super::topology::record::Cursor;
 use crate::api::ids::QueueIndex;
-use crate::kv::capture::KvCursor;
 use crate::record::catalog::CatalogRecord;
 use crate::throttle::registry::Throttles;
 use crate::{ApiKeyId, Lsn, Millis, QueueId};
@@ -45,7 +44,7 @@ enum Stage {
     Topology(Cursor),
     /// Users after this one.
     Users(Option<Arc<str>>),
-    Keyspaces(KvCursor),
+    Keyspaces(tanda_kv::SnapshotCursor),
     /// Throttle buckets from this one on.
     Buckets(u32),
     /// A queue; `None` before its own record.
@@ -106,7 +105,7 @@ impl SnapshotProgress {
                     next.map_or(Stage::Users(None), Stage::Topology)
                 }
                 Stage::Users(after) => match state.users.snapshot(now, after.as_deref(), out) {
-                    None => Stage::Keyspaces(KvCursor::default()),
+                    None => Stage::Keyspaces(tanda_kv::SnapshotCursor::default()),
                     next => Stage::Users(next),
                 },
                 Stage::Keyspaces(cursor) => {

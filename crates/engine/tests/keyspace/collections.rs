@@ -1,8 +1,8 @@
 //! Maps, lists, sets and rankings.
 
 use tanda_engine::{
-    AddedPart, Datum, DatumForm, KeyType, KvError, KvRead, KvReply, ListSide, Places, RankingPart,
-    RankingSpan, RemovedPart,
+    AddedPart, Datum, DatumForm, IndexRange, KeyType, KvError, KvRead, KvReply, ListSide,
+    RankingPart, RankingSpan, RemovedPart,
 };
 
 use super::world::{
@@ -60,7 +60,7 @@ fn map_fields_can_be_incremented() {
 }
 
 fn items(w: &mut World, start: i64, stop: i64) -> String {
-    match w.read("l", KvRead::Items(Places { start, stop })) {
+    match w.read("l", KvRead::Items(IndexRange { start, stop })) {
         Ok(KvReply::Items(items)) => items.iter().map(super::world::text).collect(),
         other => format!("{other:?}"),
     }
@@ -94,7 +94,7 @@ fn lists_grow_and_shrink_at_both_ends() {
 #[test]
 fn lists_are_trimmed() {
     let mut w = World::new();
-    let trim = |start, stop| remove(RemovedPart::ItemsBut(Places { start, stop }));
+    let trim = |start, stop| remove(RemovedPart::ItemsBut(IndexRange { start, stop }));
     w.did("l", push(&["a", "b", "c", "d", "e"], ListSide::Back));
     assert_eq!(w.write("l", trim(0, -1)), count(5));
     assert_eq!(w.write("l", trim(1, -2)), count(3));
@@ -166,7 +166,7 @@ fn rankings_are_in_order() {
         w.read("r", KvRead::Score("x".into())),
         Err(KvError::NotFound)
     );
-    let all = Places { start: 0, stop: -1 };
+    let all = IndexRange { start: 0, stop: -1 };
     assert_eq!(ranked(w.read("r", range(all))), "c-1.5 zero0 a2 b2 d3");
     let part = |span, reverse, limit| {
         KvRead::Range(RankingPart {
@@ -175,7 +175,7 @@ fn rankings_are_in_order() {
             limit,
         })
     };
-    let places = |start, stop| RankingSpan::Places(Places { start, stop });
+    let places = |start, stop| RankingSpan::Ranks(IndexRange { start, stop });
     let scores = |min, max| RankingSpan::Scores { min, max };
     for (span, reverse, limit, replies) in [
         (places(0, 1), true, None, "d3 b2"),

@@ -1,8 +1,8 @@
 //! Key-value limits and memory accounting.
 
 use tanda_engine::{
-    AddedPart, EngineConfig, KeyType, KvError, KvInput, KvOp, KvRead, KvRequest, KvWrite, Limits,
-    ListSide, Places, RemovedPart, Request, VhostId,
+    AddedPart, EngineConfig, IndexRange, KeyType, KvError, KvInput, KvOp, KvRead, KvRequest,
+    KvWrite, Limits, ListSide, RemovedPart, Request, VhostId,
 };
 
 use super::world::{World, acquire, add, bool, count, field, pop, push, remove, score, set};
@@ -72,10 +72,10 @@ fn replies_are_bounded() {
     w.did("m", field("a", &big));
     w.did("m", field("b", &big));
     let too_large = Err(KvError::AnswerTooLarge { bytes_max: 1 << 20 });
-    let all = Places { start: 0, stop: -1 };
+    let all = IndexRange { start: 0, stop: -1 };
     assert_eq!(w.read("l", KvRead::Items(all)), too_large);
     assert_eq!(w.read("m", KvRead::Fields), too_large);
-    let one = Places { start: 1, stop: 1 };
+    let one = IndexRange { start: 1, stop: 1 };
     assert!(w.read("l", KvRead::Items(one)).is_ok());
 }
 
@@ -93,7 +93,7 @@ fn memory_is_released() {
     }
     let full = w.engine.memory_bytes();
     assert!(full > empty + 500_000, "{empty} {full}");
-    let kept = remove(RemovedPart::ItemsBut(Places { start: 0, stop: 0 }));
+    let kept = remove(RemovedPart::ItemsBut(IndexRange { start: 0, stop: 0 }));
     assert_eq!(w.write("l", kept), count(1));
     for key in ["l", "s", "r"] {
         assert_eq!(w.write(key, KvWrite::Delete), bool(true));
@@ -141,7 +141,7 @@ fn replies_with_many_short_entries_are_bounded() {
     const MOST: usize = (1 << 20) / 16;
     let mut w = World::new();
     w.did("l", push(&vec![""; MOST], ListSide::Back));
-    let all = Places { start: 0, stop: -1 };
+    let all = IndexRange { start: 0, stop: -1 };
     assert!(w.read("l", KvRead::Items(all)).is_ok());
     w.did("l", push(&[""], ListSide::Back));
     let too_large = Err(KvError::AnswerTooLarge { bytes_max: 1 << 20 });

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_engine::{
-    AddedPart, KeyType, KvError, KvOp, KvRead, KvReply, KvWrite, ListSide, Places, RankingSpan,
+    AddedPart, IndexRange, KeyType, KvError, KvOp, KvRead, KvReply, KvWrite, ListSide, RankingSpan,
     RemovedPart,
 };
 
@@ -128,7 +128,7 @@ impl Body {
     }
 }
 
-fn slice<T: Clone>(of: &[T], places: Places) -> Vec<T> {
+fn slice<T: Clone>(of: &[T], places: IndexRange) -> Vec<T> {
     let len = i64::try_from(of.len()).unwrap();
     let at = |place: i64| if place < 0 { place + len } else { place };
     let (start, stop) = (at(places.start).max(0), at(places.stop));
@@ -377,7 +377,7 @@ impl Model {
                     members.reverse();
                 }
                 let mut found = match part.span {
-                    RankingSpan::Places(places) => slice(&members, places),
+                    RankingSpan::Ranks(places) => slice(&members, places),
                     RankingSpan::Scores { min, max } => {
                         members.retain(|(_, at)| (min..=max).contains(at));
                         members

@@ -2,7 +2,7 @@
 //! snapshot taken in slices between commands.
 
 use tanda_engine::{
-    AddedPart, Condition, KeyType, KvOp, KvRead, KvWrite, ListSide, Lsn, Millis, Places,
+    AddedPart, Condition, IndexRange, KeyType, KvOp, KvRead, KvWrite, ListSide, Lsn, Millis,
     RankingPart, RankingSpan, RemovedPart, ReplyTo,
 };
 
@@ -36,8 +36,8 @@ impl Random {
         self.chance(30).then(|| 1 + self.below(40))
     }
 
-    fn places(&mut self) -> Places {
-        Places {
+    fn places(&mut self) -> IndexRange {
+        IndexRange {
             start: self.small(),
             stop: self.small(),
         }
@@ -74,7 +74,7 @@ impl Random {
             },
             12 => KvRead::Range(RankingPart {
                 span: if self.chance(50) {
-                    RankingSpan::Places(self.places())
+                    RankingSpan::Ranks(self.places())
                 } else {
                     let (min, max) = (self.small(), self.small());
                     let of = |it: i64| f64::from(i32::try_from(it).unwrap());

@@ -1,8 +1,8 @@
 //! Persistence across restarts, the record format, and invalid records.
 
 use tanda_engine::{
-    AdminReply, AdminRequest, Engine, EngineConfig, Journal as _, KvError, KvRead, KvReply,
-    KvWrite, ListSide, Lsn, Millis, Places, Replica, VhostId,
+    AdminReply, AdminRequest, Engine, EngineConfig, IndexRange, Journal as _, KvError, KvRead,
+    KvReply, KvWrite, ListSide, Lsn, Millis, Replica, VhostId,
 };
 
 use super::world::{START, World, acquire, bool, field, pop, push, score, set};
@@ -149,6 +149,6 @@ fn damaged_records_are_refused_and_never_panic() {
             }
         }
     }
-    let all = Places { start: 0, stop: -1 };
+    let all = IndexRange { start: 0, stop: -1 };
     assert!(w.read("a", KvRead::Items(all)).is_ok());
 }

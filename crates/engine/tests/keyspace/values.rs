@@ -179,7 +179,7 @@ fn removing_a_missing_entry_is_a_no_op() {
         (RemovedPart::Score("m".into()), bool(false)),
         (RemovedPart::Members(members(&["a"])), Ok(KvReply::Count(0))),
         (
-            RemovedPart::ItemsBut(tanda_engine::Places { start: 0, stop: 1 }),
+            RemovedPart::ItemsBut(tanda_engine::IndexRange { start: 0, stop: 1 }),
             Ok(KvReply::Count(0)),
         ),
     ] {

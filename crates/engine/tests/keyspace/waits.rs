@@ -1,7 +1,7 @@
 //! Blocking pops and lock waits: fairness, cancellation and disconnects.
 
 use tanda_engine::{
-    Journal as _, KvError, KvOp, KvRead, KvReply, KvWrite, ListSide, Lsn, Millis, Places,
+    IndexRange, Journal as _, KvError, KvOp, KvRead, KvReply, KvWrite, ListSide, Lsn, Millis,
 };
 
 use super::world::{Answer, Outcome, World, acquire, bool, count, item, pop, push, set};
@@ -103,7 +103,7 @@ fn waits_are_cancelled_and_forgotten() {
 }
 
 fn items(w: &mut World) -> String {
-    let all = Places { start: 0, stop: -1 };
+    let all = IndexRange { start: 0, stop: -1 };
     match w.read("l", KvRead::Items(all)) {
         Ok(KvReply::Items(items)) => items.iter().map(super::world::text).collect(),
         other => format!("{other:?}"),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use tanda_engine::{
     AddedPart, AdminReply, AdminRequest, Caller, Condition, ConnId, ConnRequest, ContentRead,
-    Datum, DatumForm, Engine, EngineConfig, Event, Journal, KeyScan, KvError, KvInput, KvOp,
-    KvRead, KvReply, KvRequest, KvWrite, ListSide, Lsn, Millis, Output, PageSlot, Places,
+    Datum, DatumForm, Engine, EngineConfig, Event, IndexRange, Journal, KeyScan, KvError, KvInput,
+    KvOp, KvRead, KvReply, KvRequest, KvWrite, ListSide, Lsn, Millis, Output, PageSlot,
     RankingPart, RankingSpan, RemovedPart, Replica, ReplyTo, Request, VhostId,
 };
 
@@ -263,7 +263,7 @@ impl World {
                 panic!("{name} is gone");
             };
             let ttl = self.read(&name, KvRead::Ttl);
-            let all = Places { start: 0, stop: -1 };
+            let all = IndexRange { start: 0, stop: -1 };
             let holds = match kind.name() {
                 "value" => self.read(&name, KvRead::Value),
                 "counter" => self.read(&name, KvRead::Counter),
@@ -303,9 +303,9 @@ impl World {
     }
 }
 
-pub(crate) fn range(places: Places) -> KvRead {
+pub(crate) fn range(places: IndexRange) -> KvRead {
     KvRead::Range(RankingPart {
-        span: RankingSpan::Places(places),
+        span: RankingSpan::Ranks(places),
         reverse: false,
         limit: None,
     })

@@ -1,9 +1,9 @@
 //! Key-value commands of every kind.
 
 use tanda_engine::{
-    AddedPart, Caller, Condition, ConnId, ConnRequest, Datum, DatumForm, KeyScan, KeyType, KvInput,
-    KvOp, KvRead, KvRequest, KvWrite, ListSide, Places, RankingPart, RankingSpan, RemovedPart,
-    ReplyTo, Request, VhostId,
+    AddedPart, Caller, Condition, ConnId, ConnRequest, Datum, DatumForm, IndexRange, KeyScan,
+    KeyType, KvInput, KvOp, KvRead, KvRequest, KvWrite, ListSide, RankingPart, RankingSpan,
+    RemovedPart, ReplyTo, Request, VhostId,
 };
 
 use super::serve::Driver;
@@ -110,7 +110,7 @@ fn writes() -> Vec<(&'static str, KvWrite)> {
         ("list", add(items(ListSide::Front), None)),
         (
             "list",
-            KvWrite::Remove(RemovedPart::ItemsBut(Places { start: 1, stop: -2 })),
+            KvWrite::Remove(RemovedPart::ItemsBut(IndexRange { start: 1, stop: -2 })),
         ),
         ("set", add(AddedPart::Members(names()), None)),
         (
@@ -127,9 +127,9 @@ fn writes() -> Vec<(&'static str, KvWrite)> {
 }
 
 fn reads() -> Vec<KvRead> {
-    let all = Places { start: 0, stop: -1 };
+    let all = IndexRange { start: 0, stop: -1 };
     let range = RankingPart {
-        span: RankingSpan::Places(all),
+        span: RankingSpan::Ranks(all),
         reverse: true,
         limit: Some(5),
     };

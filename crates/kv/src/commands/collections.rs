@@ -1,14 +1,15 @@
 //! Maps, sets and rankings.
 
-use super::change::Change;
-use super::datum::{Datum, KeyType};
-use super::on_request::{ReplyBudget, count};
-use super::op::{KvError, KvReply, RankingPart, RankingSpan};
-use super::space::{Keyspace, Outcome, Step};
-use crate::Millis;
+use tanda_base::Millis;
+
+use super::{ReplyBudget, count};
+use crate::change::Change;
+use crate::datum::{Datum, KeyType};
+use crate::keyspace::{Keyspace, Outcome, Step};
+use crate::op::{KvError, KvReply, RankingPart, RankingSpan};
 
 /// Maps `NotFound` to `None`.
-fn or_absent<T>(found: Result<T, KvError>) -> Result<Option<T>, KvError> {
+fn optional<T>(found: Result<T, KvError>) -> Result<Option<T>, KvError> {
     match found {
         Ok(found) => Ok(Some(found)),
         Err(KvError::NotFound) => Ok(None),
@@ -36,13 +37,14 @@ impl Keyspace {
         &mut self,
         step: &mut Step<'_>,
         key: &str,
-        (field, datum): (Box<str>, Datum),
+        field: Box<str>,
+        datum: Datum,
         ttl_ms: Option<u64>,
     ) -> Outcome {
-        let map = or_absent(self.map(step.now, key))?;
+        let map = optional(self.map(step.now, key))?;
         let is_new = !map.is_some_and(|map| map.fields().contains_key(&field));
-        let id = self.open(step, key, KeyType::Map, ttl_ms)?;
-        self.put(step, id, Change::Field { field, datum });
+        let id = self.find_or_create(step, key, KeyType::Map, ttl_ms)?;
+        self.record_change(step, id, Change::Field { field, datum });
         Ok(KvReply::Bool(is_new))
     }
 
@@ -50,10 +52,11 @@ impl Keyspace {
         &mut self,
         step: &mut Step<'_>,
         key: &str,
-        (field, by): (Box<str>, i64),
+        field: Box<str>,
+        by: i64,
         ttl_ms: Option<u64>,
     ) -> Outcome {
-        let map = or_absent(self.map(step.now, key))?;
+        let map = optional(self.map(step.now, key))?;
         let value = match map.and_then(|map| map.fields().get(&field)) {
             None => 0,
             Some(datum) => datum.integer().ok_or(KvError::WrongType {
@@ -61,9 +64,9 @@ impl Keyspace {
             })?,
         };
         let sum = value.checked_add(by).ok_or(KvError::Overflow { value })?;
-        let id = self.open(step, key, KeyType::Map, ttl_ms)?;
+        let id = self.find_or_create(step, key, KeyType::Map, ttl_ms)?;
         let datum = Datum::of_integer(sum);
-        self.put(step, id, Change::Field { field, datum });
+        self.record_change(step, id, Change::Field { field, datum });
         Ok(KvReply::Integer(sum))
     }
 
@@ -73,13 +76,13 @@ impl Keyspace {
         key: &str,
         field: Box<str>,
     ) -> Outcome {
-        let map = or_absent(self.map(step.now, key))?;
-        let is_there = map.is_some_and(|map| map.fields().contains_key(&field));
-        if is_there && let Some(id) = self.live(step.now, key).map(|key| key.id) {
-            self.put(step, id, Change::FieldRemoved { field });
+        let map = optional(self.map(step.now, key))?;
+        let exists = map.is_some_and(|map| map.fields().contains_key(&field));
+        if exists && let Some(id) = self.find(step.now, key).map(|key| key.id) {
+            self.record_change(step, id, Change::FieldRemoved { field });
             self.remove_if_empty(step, id);
         }
-        Ok(KvReply::Bool(is_there))
+        Ok(KvReply::Bool(exists))
     }
 
     pub(crate) fn set_members(&self, now: Millis, key: &str, mut budget: ReplyBudget) -> Outcome {
@@ -98,14 +101,14 @@ impl Keyspace {
         mut members: Vec<Box<str>>,
         ttl_ms: Option<u64>,
     ) -> Outcome {
-        let set = or_absent(self.set(step.now, key))?;
+        let set = optional(self.set(step.now, key))?;
         members.sort_unstable();
         members.dedup();
         members.retain(|member| !set.is_some_and(|set| set.members().contains(member)));
         let added = members.len();
         if added > 0 {
-            let id = self.open(step, key, KeyType::Set, ttl_ms)?;
-            self.put(step, id, Change::Members { members });
+            let id = self.find_or_create(step, key, KeyType::Set, ttl_ms)?;
+            self.record_change(step, id, Change::Members { members });
         }
         Ok(count(added))
     }
@@ -116,15 +119,15 @@ impl Keyspace {
         key: &str,
         mut members: Vec<Box<str>>,
     ) -> Outcome {
-        let set = or_absent(self.set(step.now, key))?;
+        let set = optional(self.set(step.now, key))?;
         members.sort_unstable();
         members.dedup();
         members.retain(|member| set.is_some_and(|set| set.members().contains(member)));
         let removed = members.len();
         if removed > 0
-            && let Some(id) = self.live(step.now, key).map(|key| key.id)
+            && let Some(id) = self.find(step.now, key).map(|key| key.id)
         {
-            self.put(step, id, Change::MembersRemoved { members });
+            self.record_change(step, id, Change::MembersRemoved { members });
             self.remove_if_empty(step, id);
         }
         Ok(count(removed))
@@ -139,7 +142,8 @@ impl Keyspace {
         &self,
         now: Millis,
         key: &str,
-        (member, reverse): (&str, bool),
+        member: &str,
+        reverse: bool,
     ) -> Outcome {
         let ranking = self.ranking(now, key)?;
         let rank = ranking.rank(member).ok_or(KvError::NotFound)?;
@@ -161,9 +165,9 @@ impl Keyspace {
         let ranking = self.ranking(now, key)?;
         let len = ranking.len();
         let (first, end) = match part.span {
-            RankingSpan::Scores { min, max } => ranking.places(min, max),
-            RankingSpan::Places(places) => {
-                let (first, end) = places.within(len);
+            RankingSpan::Scores { min, max } => ranking.rank_range(min, max),
+            RankingSpan::Ranks(range) => {
+                let (first, end) = range.within(len);
                 if part.reverse {
                     (len - end, len - first)
                 } else {
@@ -175,12 +179,12 @@ impl Keyspace {
         let taken = limit.unwrap_or(usize::MAX).min(end - first);
         let mut members = Vec::new();
         for at in 0..taken {
-            let place = if part.reverse {
+            let rank = if part.reverse {
                 end - 1 - at
             } else {
                 first + at
             };
-            let Some((member, score)) = ranking.select(place) else {
+            let Some((member, score)) = ranking.select(rank) else {
                 break;
             };
             budget.take(member.len() + size_of::<f64>())?;
@@ -193,16 +197,17 @@ impl Keyspace {
         &mut self,
         step: &mut Step<'_>,
         key: &str,
-        (member, score): (Box<str>, f64),
+        member: Box<str>,
+        score: f64,
         ttl_ms: Option<u64>,
     ) -> Outcome {
         // Normalize -0.0 to 0.0.
         let score = score + 0.0;
-        let ranking = or_absent(self.ranking(step.now, key))?;
+        let ranking = optional(self.ranking(step.now, key))?;
         let before = ranking.and_then(|ranking| ranking.score(&member));
-        let id = self.open(step, key, KeyType::Ranking, ttl_ms)?;
+        let id = self.find_or_create(step, key, KeyType::Ranking, ttl_ms)?;
         if before != Some(score) {
-            self.put(step, id, Change::Score { member, score });
+            self.record_change(step, id, Change::Score { member, score });
         }
         Ok(KvReply::Bool(before.is_none()))
     }
@@ -213,12 +218,12 @@ impl Keyspace {
         key: &str,
         member: Box<str>,
     ) -> Outcome {
-        let ranking = or_absent(self.ranking(step.now, key))?;
-        let is_there = ranking.is_some_and(|ranking| ranking.score(&member).is_some());
-        if is_there && let Some(id) = self.live(step.now, key).map(|key| key.id) {
-            self.put(step, id, Change::ScoreRemoved { member });
+        let ranking = optional(self.ranking(step.now, key))?;
+        let exists = ranking.is_some_and(|ranking| ranking.score(&member).is_some());
+        if exists && let Some(id) = self.find(step.now, key).map(|key| key.id) {
+            self.record_change(step, id, Change::ScoreRemoved { member });
             self.remove_if_empty(step, id);
         }
-        Ok(KvReply::Bool(is_there))
+        Ok(KvReply::Bool(exists))
     }
 }

@@ -1,10 +1,19 @@
-//! Dispatches key-value commands.
+//! Dispatches key-value commands. A command validates its input, then records its changes.
 
-use super::body::Key;
-use super::op::{AddedPart, KvError, KvOp, KvRead, KvReply, KvWrite, ListSide, RemovedPart};
-use super::space::{Keyspace, Outcome, Step};
-use super::waits::Wanted;
-use crate::{Lsn, Millis, ReplyTo};
+mod collections;
+mod keys;
+mod lists;
+mod values;
+
+use tanda_base::{Lsn, Millis, ReplyTo};
+
+use crate::body::Key;
+use crate::datum::KeyType;
+use crate::keyspace::{Keyspace, Outcome, Step};
+use crate::op::{
+    AddedPart, KeyFilter, KvError, KvOp, KvRead, KvReply, KvWrite, ListSide, RemovedPart,
+};
+use crate::waits::WaitTarget;
 
 /// Minimum size charged per reply entry, since short and empty entries cost work too.
 const ENTRY_BYTES_MIN: usize = 16;
@@ -31,36 +40,50 @@ impl ReplyBudget {
     }
 }
 
-/// A command and the destination of its reply.
-#[derive(Debug)]
-pub(crate) struct Command {
-    pub(crate) reply: ReplyTo,
-    pub(crate) budget: ReplyBudget,
-    pub(crate) op: KvOp,
-}
-
 impl Keyspace {
     /// Executes a command; `None` if it blocks. It may also complete other clients' waits.
-    pub(crate) fn execute(&mut self, step: &mut Step<'_>, command: Command) -> Option<Outcome> {
-        let Command { reply, budget, op } = command;
+    pub(crate) fn execute(
+        &mut self,
+        step: &mut Step<'_>,
+        reply: ReplyTo,
+        op: KvOp<impl KeyFilter>,
+        budget: ReplyBudget,
+    ) -> Option<Outcome> {
         Some(match op {
             KvOp::Read { key, read } => self.read(step.now, &key, &read, budget),
             KvOp::Write { key, write } => {
                 // Log the removal of an expired key before writing to it.
-                self.expire(step, &key);
+                self.remove_if_expired(step, &key);
                 self.write(step, &key, write)
             }
             KvOp::GetMany { keys } => self.value_get_many(step.now, &keys, budget),
             KvOp::Scan(scan) => self.scan(step.now, &scan, budget),
             KvOp::Pop { key, side, wait_ms } => {
-                return self.list_pop(step, reply, (key, side), wait_ms);
+                return self.list_pop(step, reply, key, side, wait_ms);
             }
             KvOp::Acquire {
                 key,
                 ttl_ms,
                 wait_ms,
-            } => return self.lock_acquire(step, reply, (key, ttl_ms), wait_ms),
+            } => return self.lock_acquire(step, reply, key, ttl_ms, wait_ms),
         })
+    }
+
+    /// Undoes the pop or lock grant that `undelivered` reports.
+    pub(crate) fn undo(&mut self, step: &mut Step<'_>, undelivered: KvReply) {
+        if let KvReply::Taken { item, origin } = undelivered {
+            self.restore_item(step, item, *origin);
+        } else if let KvReply::Locked {
+            key,
+            token,
+            waited: true,
+            ..
+        } = undelivered
+        {
+            self.remove_if_expired(step, &key);
+            // An error means that the token no longer holds the lock.
+            drop(self.lock_release(step, &key, token));
+        }
     }
 
     fn write(&mut self, step: &mut Step<'_>, key: &str, write: KvWrite) -> Outcome {
@@ -73,7 +96,7 @@ impl Keyspace {
                 value,
                 ttl_ms,
                 condition,
-            } => self.value_set(step, key, (value, ttl_ms), condition),
+            } => self.value_set(step, key, value, ttl_ms, condition),
             KvWrite::DeleteValue { if_version } => self.value_delete(step, key, if_version),
             KvWrite::SwapValue { value, ttl_ms } => self.value_swap(step, key, value, ttl_ms),
             KvWrite::AddCounter { by, ttl_ms } => self.counter_add(step, key, by, ttl_ms),
@@ -93,12 +116,12 @@ impl Keyspace {
         ttl_ms: Option<u64>,
     ) -> Outcome {
         match part {
-            AddedPart::Field { field, value } => self.map_set(step, key, (field, value), ttl_ms),
-            AddedPart::ToField { field, by } => self.map_add(step, key, (field, by), ttl_ms),
-            AddedPart::Items { values, side } => self.list_push(step, key, (values, side), ttl_ms),
+            AddedPart::Field { field, value } => self.map_set(step, key, field, value, ttl_ms),
+            AddedPart::ToField { field, by } => self.map_add(step, key, field, by, ttl_ms),
+            AddedPart::Items { values, side } => self.list_push(step, key, values, side, ttl_ms),
             AddedPart::Members(members) => self.set_add(step, key, members, ttl_ms),
             AddedPart::Score { member, score } => {
-                self.ranking_add(step, key, (member, score), ttl_ms)
+                self.ranking_add(step, key, member, score, ttl_ms)
             }
         }
     }
@@ -106,7 +129,7 @@ impl Keyspace {
     fn remove_part(&mut self, step: &mut Step<'_>, key: &str, part: RemovedPart) -> Outcome {
         match part {
             RemovedPart::Field(field) => self.map_remove(step, key, field),
-            RemovedPart::ItemsBut(places) => self.list_trim(step, key, places),
+            RemovedPart::ItemsBut(range) => self.list_trim(step, key, range),
             RemovedPart::Members(members) => self.set_remove(step, key, members),
             RemovedPart::Score(member) => self.ranking_remove(step, key, member),
         }
@@ -114,24 +137,24 @@ impl Keyspace {
 
     fn read(&self, now: Millis, key: &str, read: &KvRead, budget: ReplyBudget) -> Outcome {
         match read {
-            KvRead::Exists => Ok(KvReply::Bool(self.live(now, key).is_some())),
+            KvRead::Exists => Ok(KvReply::Bool(self.find(now, key).is_some())),
             KvRead::Kind => self.kind(now, key),
             KvRead::Ttl => self.ttl(now, key),
             KvRead::Value => self.value_get(now, key),
             KvRead::Counter => self.counter(now, key).copied().map(KvReply::Integer),
             KvRead::Field(field) => self.map_get(now, key, field),
             KvRead::Fields => self.map_all(now, key, budget),
-            KvRead::Items(places) => self.list_range(now, key, *places, budget),
+            KvRead::Items(range) => self.list_range(now, key, *range, budget),
             KvRead::Contains(member) => {
                 let set = self.set(now, key)?;
                 Ok(KvReply::Bool(set.members().contains(member)))
             }
             KvRead::Members => self.set_members(now, key, budget),
             KvRead::Score(member) => self.ranking_score(now, key, member),
-            KvRead::Rank { member, reverse } => self.ranking_rank(now, key, (member, *reverse)),
+            KvRead::Rank { member, reverse } => self.ranking_rank(now, key, member, *reverse),
             KvRead::Range(part) => self.ranking_range(now, key, *part, budget),
-            KvRead::Length(of) => {
-                let found = self.live_of(now, key, *of)?;
+            KvRead::Length(key_type) => {
+                let found = self.find_typed(now, key, *key_type)?;
                 let key = found.ok_or(KvError::NotFound)?;
                 Ok(count(key.body.len()))
             }
@@ -139,9 +162,9 @@ impl Keyspace {
     }
 
     /// The newest record affecting the keys of `op`.
-    pub(crate) fn depends_on(&self, op: &KvOp) -> Lsn {
+    pub(crate) fn depends_on(&self, op: &KvOp<impl KeyFilter>) -> Lsn {
         match op {
-            KvOp::Scan(_) => self.newest,
+            KvOp::Scan(_) => self.newest_lsn,
             KvOp::GetMany { keys } => {
                 let written = keys.iter().map(|key| self.written(key));
                 written.max().unwrap_or(Lsn::ZERO)
@@ -158,18 +181,19 @@ impl Keyspace {
     }
 
     /// Registers a wait; returns false if `wait_ms` is zero.
-    pub(crate) fn wait(
+    fn wait(
         &mut self,
         step: &Step<'_>,
         reply: ReplyTo,
-        (key, wanted): (Box<str>, Wanted),
+        key: Box<str>,
+        target: WaitTarget,
         wait_ms: u64,
     ) -> bool {
         if wait_ms == 0 {
             return false;
         }
-        let ends_at = step.now.after_ms(wait_ms);
-        self.waits.add(reply, key, wanted, ends_at);
+        let deadline = step.now.after_ms(wait_ms);
+        self.waits.add(reply, key, target, deadline);
         true
     }
 
@@ -177,18 +201,18 @@ impl Keyspace {
         &mut self,
         step: &mut Step<'_>,
         reply: ReplyTo,
-        (key, side): (Box<str>, ListSide),
+        key: Box<str>,
+        side: ListSide,
         wait_ms: u64,
     ) -> Option<Outcome> {
-        self.expire(step, &key);
-        let found = self.live_of(step.now, &key, super::datum::KeyType::List);
+        self.remove_if_expired(step, &key);
+        let found = self.find_typed(step.now, &key, KeyType::List);
         match found.map(|found| found.map(|key: &Key| key.id)) {
             Err(error) => Some(Err(error)),
-            Ok(Some(id)) => Some(self.take_item(step, id, side)),
+            Ok(Some(id)) => Some(self.pop_item(step, id, side)),
             Ok(None) => {
-                let wanted = (key, Wanted::Item { side });
-                let waits = self.wait(step, reply, wanted, wait_ms);
-                (!waits).then_some(Err(KvError::NotFound))
+                let is_waiting = self.wait(step, reply, key, WaitTarget::Item { side }, wait_ms);
+                (!is_waiting).then_some(Err(KvError::NotFound))
             }
         }
     }
@@ -197,11 +221,12 @@ impl Keyspace {
         &mut self,
         step: &mut Step<'_>,
         reply: ReplyTo,
-        (key, ttl_ms): (Box<str>, u64),
+        key: Box<str>,
+        ttl_ms: u64,
         wait_ms: u64,
     ) -> Option<Outcome> {
-        self.expire(step, &key);
-        let found = self.live_of(step.now, &key, super::datum::KeyType::Lock);
+        self.remove_if_expired(step, &key);
+        let found = self.find_typed(step.now, &key, KeyType::Lock);
         match found.map(|found| found.map(|key: &Key| key.expires_at)) {
             Err(error) => Some(Err(error)),
             Ok(None) => Some(match self.check_capacity(step, true) {
@@ -209,10 +234,9 @@ impl Keyspace {
                 Err(error) => Err(error),
             }),
             Ok(Some(until)) => {
-                let wanted = (key, Wanted::Lock { ttl_ms });
-                let waits = self.wait(step, reply, wanted, wait_ms);
+                let is_waiting = self.wait(step, reply, key, WaitTarget::Lock { ttl_ms }, wait_ms);
                 let until = Millis(until);
-                (!waits).then_some(Err(KvError::Held { until }))
+                (!is_waiting).then_some(Err(KvError::Held { until }))
             }
         }
     }

@@ -1,16 +1,17 @@
 //! Values, counters and locks.
 
-use super::body::{Body, NEVER};
-use super::change::Change;
-use super::datum::{Datum, KeyType};
-use super::on_request::ReplyBudget;
-use super::op::{Condition, KvError, KvReply, VersionedDatum};
-use super::space::{Keyspace, Outcome, Step};
-use crate::Millis;
+use tanda_base::Millis;
+
+use super::ReplyBudget;
+use crate::body::{Body, NEVER};
+use crate::change::Change;
+use crate::datum::{Datum, KeyType};
+use crate::keyspace::{Keyspace, Outcome, Step};
+use crate::op::{Condition, KvError, KvReply, VersionedDatum};
 
 impl Keyspace {
     fn value(&self, now: Millis, key: &str) -> Result<Option<VersionedDatum>, KvError> {
-        let found = self.live_of(now, key, KeyType::Value)?;
+        let found = self.find_typed(now, key, KeyType::Value)?;
         let Some(Body::Value { version, datum }) = found.map(|key| &key.body) else {
             return Ok(None);
         };
@@ -44,7 +45,8 @@ impl Keyspace {
         &mut self,
         step: &mut Step<'_>,
         key: &str,
-        (datum, ttl_ms): (Datum, Option<u64>),
+        datum: Datum,
+        ttl_ms: Option<u64>,
         condition: Condition,
     ) -> Outcome {
         let found = self.value(step.now, key)?.map(|it| it.version);
@@ -55,13 +57,13 @@ impl Keyspace {
         if condition.if_version.is_some_and(|wanted| wanted != version) {
             return Err(KvError::VersionConflict { found: version });
         }
-        let id = self.open(step, key, KeyType::Value, ttl_ms)?;
-        let expires_at = step.ends_at(ttl_ms);
+        let id = self.find_or_create(step, key, KeyType::Value, ttl_ms)?;
+        let expires_at = step.expiry_after(ttl_ms);
         let before = self.store.keys.get(id).map_or(NEVER, |key| key.expires_at);
         let version = self.next_version(found);
-        self.put(step, id, Change::Value { version, datum });
+        self.record_change(step, id, Change::Value { version, datum });
         if before != expires_at {
-            self.put(step, id, Change::Expires { expires_at });
+            self.record_change(step, id, Change::Expires { expires_at });
         }
         Ok(KvReply::Version(version))
     }
@@ -80,9 +82,9 @@ impl Keyspace {
         ttl_ms: Option<u64>,
     ) -> Outcome {
         let found = self.value(step.now, key)?;
-        let id = self.open(step, key, KeyType::Value, ttl_ms)?;
+        let id = self.find_or_create(step, key, KeyType::Value, ttl_ms)?;
         let version = self.next_version(found.as_ref().map(|it| it.version));
-        self.put(step, id, Change::Value { version, datum });
+        self.record_change(step, id, Change::Value { version, datum });
         let previous = found.map(|it| it.value);
         Ok(KvReply::Swapped { previous, version })
     }
@@ -126,8 +128,8 @@ impl Keyspace {
         value: i64,
         ttl_ms: Option<u64>,
     ) -> Outcome {
-        let id = self.open(step, key, KeyType::Counter, ttl_ms)?;
-        self.put(step, id, Change::Counter { value });
+        let id = self.find_or_create(step, key, KeyType::Counter, ttl_ms)?;
+        self.record_change(step, id, Change::Counter { value });
         Ok(KvReply::Integer(value))
     }
 
@@ -139,10 +141,10 @@ impl Keyspace {
         ttl_ms: u64,
         waited: bool,
     ) -> KvReply {
-        let expires_at = step.ends_at(Some(ttl_ms));
+        let expires_at = step.expiry_after(Some(ttl_ms));
         let id = self.create(step, key, KeyType::Lock, expires_at);
         let token = self.store.counters.token.saturating_add(1);
-        self.put(step, id, Change::Lock { token });
+        self.record_change(step, id, Change::Lock { token });
         KvReply::Locked {
             key: key.into(),
             token,
@@ -152,8 +154,8 @@ impl Keyspace {
     }
 
     /// The id of the lock, if it is held with `token`.
-    fn held(&self, now: Millis, key: &str, token: u64) -> Result<u64, KvError> {
-        let found = self.live_of(now, key, KeyType::Lock)?;
+    fn held_lock_id(&self, now: Millis, key: &str, token: u64) -> Result<u64, KvError> {
+        let found = self.find_typed(now, key, KeyType::Lock)?;
         let lock = found.ok_or(KvError::NotFound)?;
         let is_token = matches!(lock.body, Body::Lock { token: held } if held == token);
         is_token.then_some(lock.id).ok_or(KvError::StaleToken)
@@ -166,12 +168,12 @@ impl Keyspace {
         token: u64,
         ttl_ms: u64,
     ) -> Outcome {
-        self.held(step.now, key, token)?;
+        self.held_lock_id(step.now, key, token)?;
         self.set_expiry(step, key, ttl_ms)
     }
 
     pub(crate) fn lock_release(&mut self, step: &mut Step<'_>, key: &str, token: u64) -> Outcome {
-        let id = self.held(step.now, key, token)?;
+        let id = self.held_lock_id(step.now, key, token)?;
         self.remove(step, id);
         Ok(KvReply::Bool(true))
     }

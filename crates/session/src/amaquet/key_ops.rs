@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use tanda_engine::{
-    AddedPart, Caller, Condition, Datum, DatumForm, KeyScan, KeyType, KvOp, KvRead, KvWrite,
-    ListSide, Places, RankingPart, RankingSpan, RemovedPart,
+    AddedPart, Caller, Condition, Datum, DatumForm, IndexRange, KeyScan, KeyType, KvOp, KvRead,
+    KvWrite, ListSide, RankingPart, RankingSpan, RemovedPart,
 };
 use tanda_wire::amaquet::Payload;
 use tanda_wire::amaquet::command::{self, Command, Key, Member, Side, TtlMs};
@@ -162,7 +162,7 @@ fn list(command: &Command<'_>) -> Option<KvOp> {
         Side::Front => ListSide::Front,
         Side::Back => ListSide::Back,
     };
-    let places = |start, stop| Places { start, stop };
+    let places = |start, stop| IndexRange { start, stop };
     Some(match command {
         Command::ListPush(it) => {
             let (values, side) = (it.values.iter().map(datum).collect(), side(it.side));
@@ -234,7 +234,9 @@ fn ranking(command: &Command<'_>) -> Option<KvOp> {
 
 const fn ranking_span(span: command::RankingSpan) -> RankingSpan {
     match span {
-        command::RankingSpan::Places { start, stop } => RankingSpan::Places(Places { start, stop }),
+        command::RankingSpan::Places { start, stop } => {
+            RankingSpan::Ranks(IndexRange { start, stop })
+        }
         command::RankingSpan::Scores { min, max } => RankingSpan::Scores { min, max },
     }
 }

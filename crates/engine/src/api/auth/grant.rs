@@ -1,7 +1,6 @@
 //! Permissions of API keys.
 
-use super::glob;
-use super::glob::matches_glob;
+use tanda_base::glob::{is_everything, matches_glob};
 
 /// A class of operations on a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +48,6 @@ impl Grant {
     /// Whether the pattern matches every possible name.
     #[must_use]
     pub fn covers_everything(&self) -> bool {
-        glob::is_everything(&self.pattern)
+        is_everything(&self.pattern)
     }
 }

@@ -3,7 +3,6 @@
 pub(crate) mod api_key_request;
 pub(crate) mod api_key_table;
 pub(crate) mod caller;
-pub(crate) mod glob;
 pub(crate) mod grant;
 pub(crate) mod hash;
 pub(crate) mod user_request;

@@ -255,7 +255,7 @@ fn lists_and_sets() {
         ),
         (
             r#"{"command":"list.range","key":"a","start":0,"stop":-1}"#,
-            r#"Read { key: "a", read: Items(Places { start: 0, stop: -1 }) }"#,
+            r#"Read { key: "a", read: Items(IndexRange { start: 0, stop: -1 }) }"#,
             KvReply::Items(vec![json("1"), text("x")]),
             r#"{"values":[{"type":"json","data":1},{"type":"text","data":"x"}]}"#,
         ),
@@ -267,7 +267,7 @@ fn lists_and_sets() {
         ),
         (
             r#"{"command":"list.trim","key":"a","start":1,"stop":2}"#,
-            r#"Write { key: "a", write: Remove(ItemsBut(Places { start: 1, stop: 2 })) }"#,
+            r#"Write { key: "a", write: Remove(ItemsBut(IndexRange { start: 1, stop: 2 })) }"#,
             KvReply::Count(1),
             r#"{"length":1}"#,
         ),
@@ -334,7 +334,7 @@ fn rankings_and_locks() {
         ),
         (
             r#"{"command":"ranking.range","key":"a","start":0,"stop":-1}"#,
-            "Read { key: \"a\", read: Range(RankingPart { span: Places(Places \
+            "Read { key: \"a\", read: Range(RankingPart { span: Ranks(IndexRange \
                 { start: 0, stop: -1 }), reverse: false, limit: None }) }",
             KvReply::Ranked(vec![("m".into(), 1.0), ("n".into(), -2.5)]),
             r#"{"members":[{"member":"m","score":1.0},{"member":"n","score":-2.5}]}"#,

@@ -1,0 +1,24 @@
+//! Key-value requests, with scans filtered by the caller's permissions.
+
+use tanda_kv::KeyFilter;
+
+use crate::{Caller, Permission};
+
+/// A key-value request.
+pub type KvRequest = tanda_kv::KvRequest<Caller>;
+
+/// A key-value command.
+pub type KvOp = tanda_kv::KvOp<Caller>;
+
+/// A scan of the keys on which the caller has the consume permission.
+pub type KeyScan = tanda_kv::KeyScan<Caller>;
+
+impl KeyFilter for Caller {
+    fn allows(&self, name: &str) -> bool {
+        self.may(Permission::Consume, name)
+    }
+
+    fn pattern_bytes(&self) -> usize {
+        self.key().map_or(0, |key| key.pattern_bytes())
+    }
+}
