@@ -27,7 +27,7 @@ use std::collections::{BTreeSet, VecDeque};
 use self::admin::jobs::Job;
 use self::atomic::Atomic;
 use self::cleanup::DeletedQueues;
-use self::dead_letter::departures::DeadLettering;
+use self::dead_letter::pending::DeadLettering;
 use self::delivery::PassScratch;
 use self::delivery::consumers::Consumers;
 use self::delivery::returns::Return;

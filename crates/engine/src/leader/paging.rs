@@ -5,8 +5,8 @@
 
 use super::Cx;
 use super::queue::Queue;
-use super::queue::lines::WaitListCursor;
 use super::queue::picks::{LaneWalk, Taken};
+use super::queue::wait_lists::WaitListCursor;
 use crate::api::ids::QueueIndex;
 use crate::record::image::encode_page_loaded;
 use crate::state::messages::MessageChange;

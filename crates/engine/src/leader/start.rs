@@ -2,7 +2,7 @@
 
 use super::atomic::Atomic;
 use super::cleanup::DeletedQueues;
-use super::dead_letter::departures::DeadLettering;
+use super::dead_letter::pending::DeadLettering;
 use super::delivery::PassScratch;
 use super::delivery::consumers::Consumers;
 use super::publish::message_ids::MessageIds;

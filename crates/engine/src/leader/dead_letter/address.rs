@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::copies::{Copies, Hop};
 use super::death::Reason;
-use super::departures::WORK_STEPS;
+use super::pending::WORK_STEPS;
 use super::{DeadLetter, Death};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;

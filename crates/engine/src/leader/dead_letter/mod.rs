@@ -13,10 +13,10 @@ pub(crate) mod address;
 pub(crate) mod amqp;
 pub(crate) mod copies;
 pub(crate) mod death;
-pub(crate) mod departures;
 pub(crate) mod fire;
 #[cfg(test)]
 mod journeys;
+pub(crate) mod pending;
 pub(crate) mod report;
 #[cfg(test)]
 mod tests;

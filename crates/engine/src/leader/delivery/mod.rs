@@ -10,12 +10,12 @@ pub(crate) mod get;
 pub(crate) mod journal;
 pub(crate) mod moves;
 pub(crate) mod pop;
+pub(crate) mod records;
 pub(crate) mod returns;
 pub(crate) mod settle;
 pub(crate) mod subscribe;
 pub(crate) mod unacked;
 pub(crate) mod unsubscribe;
-pub(crate) mod write_leases;
 
 use bytes::Bytes;
 

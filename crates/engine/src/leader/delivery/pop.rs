@@ -9,7 +9,7 @@ use super::{add_item, new_batch};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::paging::READS_MAX;
-use crate::leader::queue::looks::PeekResult;
+use crate::leader::queue::peek::PeekResult;
 use crate::state::queue::entries::Slot;
 use crate::{
     ConnId, DeliveryBatch, Engine, Event, FrameLimit, GetError, Got, Held, LeaseMode, Millis,

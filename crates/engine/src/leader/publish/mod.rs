@@ -15,7 +15,7 @@ use self::store::{RECORD_BYTES, SharedBody};
 use super::Cx;
 use super::queue::Queue;
 use super::routing::LastRoute;
-use super::script::answers::{ReplyBuilder, UNDECIDED};
+use super::script::replies::{ReplyBuilder, UNDECIDED};
 use crate::api::ids::QueueIndex;
 use crate::record::stored::{StoredHead, StoredMessage};
 use crate::state::messages::MessageChange;

@@ -6,7 +6,7 @@ use super::store::SharedBody;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::routing::LastRoute;
-use crate::leader::script::answers::{ReplyBuilder, UNDECIDED};
+use crate::leader::script::replies::{ReplyBuilder, UNDECIDED};
 use crate::state::topology::watched::WatchMatch;
 use crate::{
     Content, Engine, Overflow, PublishBatch, PublishError, PublishItem, PublishResult,

@@ -11,7 +11,7 @@ use super::long_lane::{Fifo, PagedPart};
 use super::oldest::{Oldest, Subset};
 use super::returned::Returned;
 use super::rings::Ring;
-use super::widths::SizeClasses;
+use super::size_classes::SizeClasses;
 use crate::EngineConfig;
 use crate::state::queue::entries::{Entries, NIL};
 use crate::state::queue::keys::{FairnessKey, FairnessKeys};

@@ -4,28 +4,28 @@
 //! Every message is in exactly one [`Location`]. A message that becomes pending is *admitted*: its
 //! ordering group, its due time and its lane decide which place that is.
 
+pub(crate) mod counts;
+pub(crate) mod dead_lettering;
 pub(crate) mod delayed;
-pub(crate) mod departing;
 pub(crate) mod expiry;
-pub(crate) mod figures;
 pub(crate) mod groups;
 pub(crate) mod lane_checks;
 pub(crate) mod lanes;
 pub(crate) mod leases;
 pub(crate) mod limits;
-pub(crate) mod lines;
 pub(crate) mod long_lane;
-pub(crate) mod looks;
 pub(crate) mod oldest;
 pub(crate) mod paging;
 pub(crate) mod parking;
+pub(crate) mod peek;
 pub(crate) mod picks;
 pub(crate) mod returned;
 pub(crate) mod rings;
+pub(crate) mod size_classes;
 pub(crate) mod take;
 pub(crate) mod throttled;
 pub(crate) mod turns;
-pub(crate) mod widths;
+pub(crate) mod wait_lists;
 
 use core::ops::Deref;
 use std::collections::VecDeque;
@@ -43,7 +43,7 @@ use turns::Turns;
 
 use tanda_base::collections::IncrementalMap;
 
-use super::dead_letter::departures::{DeadLetterRules, PendingDeadLetters};
+use super::dead_letter::pending::{DeadLetterRules, PendingDeadLetters};
 use super::script::classify::next_try;
 use super::script::hooks::Hooks;
 use crate::state::queue::QueueState;

@@ -1,9 +1,9 @@
 //! Adds ready messages to lanes and picks the next one by priority, turn and position.
 
 use super::lanes::{Lane, Lanes};
-use super::lines::WaitListCursor;
 use super::long_lane::Fifo;
 use super::oldest::Subset;
+use super::wait_lists::WaitListCursor;
 use crate::FrameLimit;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Flags, NIL, Slot};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::answers::ReplyBuilder;
 use super::claims::attributes_of;
 use super::classify::Faulted;
 use super::hooks::Waiting;
+use super::replies::ReplyBuilder;
 use super::{JOB_BYTES, JOB_CALLS, Purpose, classify, no_result};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::answers::PendingItem;
+use super::replies::PendingItem;
 use crate::state::queue::entries::Slot;
 use crate::{FailureReason, MessageId, PublishItem, QueueScripts};
 

@@ -16,7 +16,6 @@
 //! [`Location::Deciding`]: crate::queue::entries::Place::Deciding
 //! [`Location::Parked`]: crate::queue::entries::Place::Parked
 
-pub(crate) mod answers;
 pub(crate) mod check;
 pub(crate) mod claims;
 pub(crate) mod classify;
@@ -25,14 +24,15 @@ pub(crate) mod failure;
 pub(crate) mod hooks;
 pub(crate) mod reclassify;
 pub(crate) mod redrive;
+pub(crate) mod replies;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use self::answers::DeferredReplies;
 use self::check::AfterCheck;
 use self::hooks::{Failing, Waiting};
 use self::redrive::{Candidate, FinishedJob};
+use self::replies::DeferredReplies;
 use super::Cx;
 use super::admin::jobs::Job;
 use super::queue::Queue;
