@@ -19,12 +19,19 @@ mod state;
 mod storage;
 mod throttle;
 
+pub use tanda_base::ReplayError;
+pub use tanda_kv::{
+    AddedPart, Condition, Datum, DatumForm, IndexRange, KeyType, KvError, KvRead, KvReply, KvWrite,
+    ListSide, RankingPart, RankingSpan, RemovedPart, TakenFrom, VersionedDatum,
+};
+
 pub use api::admin::{
     AdminReply, AdminRequest, CheckScriptsError, ClusterStatus, CreateQueueError, DeleteQueueError,
     PurgeQueueError, QueueDetails, QueueNotFound, Rebalancing, Reclassify, RedriveError, Redriven,
     RuntimeConfigError, UpdateQueueError,
 };
-pub use api::admin_call::{self, AdminCall};
+pub use api::admin_call;
+pub use api::admin_call::AdminCall;
 pub use api::auth::api_key_request::{
     AclOf, ApiKeyInfo, ApiKeyNotFound, Bootstrapped, CreateApiKeyError, NewApiKey, SetAclError,
 };
@@ -95,8 +102,3 @@ pub use storage::PageErrors;
 pub use storage::journal::{ContentRead, Journal};
 pub use storage::page::page_bytes;
 pub use storage::segments::SegmentUse;
-pub use tanda_base::ReplayError;
-pub use tanda_kv::{
-    AddedPart, Condition, Datum, DatumForm, IndexRange, KeyType, KvError, KvRead, KvReply, KvWrite,
-    ListSide, RankingPart, RankingSpan, RemovedPart, TakenFrom, VersionedDatum,
-};

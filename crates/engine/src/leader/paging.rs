@@ -127,7 +127,7 @@ impl Engine {
     }
 
     /// Makes pages of what is far behind in its lane, `most` at most. The record under construction is finished: before that its
-    /// messages have no place in the log.
+    /// messages have no location in the log.
     pub(crate) fn write_pages(&mut self, cx: &mut Cx<'_>, most: u32) {
         let mut left = most;
         while left > 0

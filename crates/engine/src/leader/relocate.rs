@@ -20,7 +20,7 @@ use crate::{Engine, Journal, Lsn, QueueId};
 pub struct Survivor {
     queue: QueueId,
     position: u64,
-    place: SurvivorLocation,
+    location: SurvivorLocation,
     /// The content's location.
     pub at: Lsn,
     /// The content's length.
@@ -132,7 +132,7 @@ impl Relocator<'_> {
                 out.push(Survivor {
                     queue: queue.identity().id,
                     position: entry.position,
-                    place: SurvivorLocation::Memory(slot),
+                    location: SurvivorLocation::Memory(slot),
                     at: entry.at,
                     len: entry.len,
                 });
@@ -186,7 +186,7 @@ impl Relocator<'_> {
         victims: &BTreeSet<u64>,
         out: &mut Vec<Survivor>,
     ) {
-        let place = SurvivorLocation::Page {
+        let location = SurvivorLocation::Page {
             lane,
             id: page.id,
             first: page.first,
@@ -201,7 +201,7 @@ impl Relocator<'_> {
                 out.push(Survivor {
                     queue,
                     position: message.position,
-                    place,
+                    location,
                     at: message.at,
                     len: message.len,
                 });
@@ -215,8 +215,8 @@ impl Relocator<'_> {
     pub fn relocate(&mut self, moved: &[Moved]) {
         let mut rest = moved;
         while let Some(first) = rest.first() {
-            let of = (first.survivor.queue, first.survivor.place);
-            let same = |it: &&Moved| (it.survivor.queue, it.survivor.place) == of;
+            let of = (first.survivor.queue, first.survivor.location);
+            let same = |it: &&Moved| (it.survivor.queue, it.survivor.location) == of;
             let (these, others) = rest.split_at(rest.iter().take_while(same).count());
             rest = others;
             let Some(index) = self.queues.index_of(of.0) else {

@@ -1,10 +1,9 @@
-//! Captures: the whole replicated state as of one position of the log, taken in slices while the
-//! engine goes on ([ADR 5](../../../docs/adr/0005-snapshots-pages-cold-segments.md)).
+//! Snapshots: the replicated state at one log position, taken in slices while it changes
+//! ([ADR 5](../../../../docs/adr/0005-snapshots-pages-cold-segments.md)).
 //!
-//! Messages are captured exactly as they were ([`super::queue::snapshot`]). What is set as a whole
-//! by its records (a queue's policies and positions, runtime configuration, API keys, users, what
-//! keys hold, virtual hosts, exchanges and bindings, the shard's switches, what a fairness key
-//! weighs, remembered keys) may be newer than the position: the records after it set it again.
+//! Messages are copied exactly as they were ([`super::queue::snapshot`]). Everything else, such as
+//! queue policies, users, bindings and deduplication keys, may be newer than that position. This
+//! is harmless, because its records set absolute values and are replayed afterwards.
 
 use core::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;

@@ -31,7 +31,7 @@ impl ThrottleReplay {
         }
     }
 
-    /// Replicated: applies a `Throttle` record.
+    /// Applies a `Throttle` record.
     pub(crate) fn apply(
         &mut self,
         at: Lsn,

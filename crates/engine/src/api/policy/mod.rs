@@ -1,5 +1,5 @@
-//! Policies of queues declared over AMQP and FireMQ: argument parsing, redeclaration equivalence
-//! and record encoding. The queue and engine modules enforce them.
+//! Policies of queues declared over AMQP and FireMQ: argument parsing, and equivalence on
+//! redeclaration. The leader enforces them.
 
 pub(crate) mod arguments;
 pub(crate) mod equivalence;

@@ -9,7 +9,7 @@ use super::waiting::{Waiter, Waiting};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
-use crate::leader::delivery::settle::Timed;
+use crate::leader::delivery::records::Timed;
 use crate::leader::publish::incoming::Incoming;
 use crate::record::Kind;
 use crate::state::messages::LeaseChange;

@@ -3,9 +3,10 @@
 //! A connection's unacknowledged fetched messages belong to a pseudo-consumer, one per queue, that
 //! exists while it holds any.
 
+use super::batch::{add_item, new_batch};
 use super::consumers::{ConsumerOptions, ConsumerState};
 use super::pop::Pop;
-use super::{Delivery, PassScratch, Picked, Recipient, add_item, new_batch};
+use super::{Delivery, PassScratch, Picked, Recipient};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::state::queue::entries::{Flags, Location};

@@ -4,10 +4,10 @@
 //! Within a queue the lanes pick the message and the consumers take turns. A turn's leases form one
 //! record, which its deliveries wait for.
 
+pub(crate) mod batch;
 pub(crate) mod consumers;
 pub(crate) mod expire;
 pub(crate) mod get;
-pub(crate) mod journal;
 pub(crate) mod moves;
 pub(crate) mod pop;
 pub(crate) mod records;
@@ -17,8 +17,7 @@ pub(crate) mod subscribe;
 pub(crate) mod unacked;
 pub(crate) mod unsubscribe;
 
-use bytes::Bytes;
-
+use self::batch::{add_item, new_batch};
 use self::settle::SettleScratch;
 use super::Cx;
 use super::paging::READS_MAX;
@@ -28,13 +27,9 @@ use super::queue::turns::Turn;
 use super::throttle::admit::{Admission, CONTENT_READS_MAX};
 use super::throttle::wanted::Scratch;
 use crate::api::ids::QueueIndex;
-use crate::record::{Kind, begin, put_positions};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::{
-    DeliveryBatch, DeliveryDurability, DeliveryItem, Engine, Event, FrameLimit, Got, LeaseMode,
-    Lsn, Millis, Ordering, QueueEvent, Span, SubId,
-};
+use crate::{DeliveryBatch, Engine, Event, FrameLimit, Got, LeaseMode, Millis, QueueEvent, SubId};
 
 /// Buffers reused across passes.
 #[derive(Debug, Default)]
@@ -305,93 +300,6 @@ impl Engine {
             self.arm_ack_timer(consumer, at);
         }
     }
-
-    /// Logs the turn's throttle charges and leases. Returns the log position its deliveries wait
-    /// for.
-    pub(crate) fn write_leases(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        pass: &mut PassScratch,
-    ) -> Lsn {
-        let charged = !pass.throttle.charged.is_empty();
-        if charged {
-            // Fast queues too: a crash must not allow deliveries beyond the limits.
-            let permits = core::mem::take(&mut pass.throttle.permits);
-            self.throttles.write_charges(
-                &mut cx.writer(&mut self.record),
-                &mut pass.throttle.charged,
-                permits,
-            );
-            self.state.queues.at_mut(index).last_lsn = cx.journal.end();
-        }
-        let queue = self.state.queues.at(index);
-        let fast = queue.config().durability == DeliveryDurability::Fast;
-        if !pass.gone.is_empty() {
-            if fast && queue.remembers_deliveries() {
-                self.journal_removed(cx, index, &pass.gone);
-            }
-            self.remove_all(cx, index, &pass.gone);
-            pass.gone.clear();
-        }
-        let queue = self.state.queues.at(index);
-        if !queue.remembers_deliveries() {
-            pass.positions.clear();
-            pass.untimed.clear();
-            pass.custom_leases.clear();
-        }
-        let before = queue.last_lsn;
-        self.write_leased(cx, index, pass);
-        let queue = self.state.queues.at_mut(index);
-        if !fast {
-            return queue.last_lsn;
-        }
-        // Nothing waits for a fast queue's lease records.
-        queue.last_lsn = before;
-        if queue.config().ordering == Ordering::None && !charged {
-            queue.stored_lsn
-        } else {
-            // A group's next message may be sent only once its predecessor's removal is durable.
-            queue.last_lsn
-        }
-    }
-
-    fn write_leased(&mut self, cx: &mut Cx<'_>, index: QueueIndex, pass: &mut PassScratch) {
-        let queue = self.state.queues.at(index);
-        let timed_end = cx.now.after_ms(queue.config().lease_ms);
-        let fast = queue.config().durability == DeliveryDurability::Fast;
-        let id = queue.identity().id;
-        pass.custom_leases.sort_unstable();
-        let mut custom_leases: Vec<(Millis, Vec<u64>)> = Vec::new();
-        for (end, position) in pass.custom_leases.drain(..) {
-            match custom_leases.last_mut().filter(|last| last.0 == end) {
-                Some((_, positions)) => positions.push(position),
-                None => custom_leases.push((end, vec![position])),
-            }
-        }
-        let custom_leases = custom_leases
-            .iter_mut()
-            .map(|(end, positions)| (positions, *end));
-        let others = [
-            (&mut pass.positions, timed_end),
-            (&mut pass.untimed, Millis::NEVER),
-        ];
-        for (positions, end) in others.into_iter().chain(custom_leases) {
-            if positions.is_empty() {
-                continue;
-            }
-            positions.sort_unstable();
-            begin(&mut self.record, Kind::Leased, id, cx.now);
-            self.record.extend_from_slice(&end.0.to_be_bytes());
-            put_positions(&mut self.record, positions);
-            positions.clear();
-            let end = self.append(cx);
-            if fast {
-                cx.journal.journal_deliveries(&self.record);
-            }
-            self.state.queues.at_mut(index).last_lsn = end;
-        }
-    }
 }
 
 impl Queue {
@@ -423,76 +331,4 @@ impl Queue {
             }
         }
     }
-}
-
-pub(crate) fn new_batch(
-    queue: &Queue,
-    consumer: u64,
-    leased_at: Millis,
-    lease_expires_at: Millis,
-) -> DeliveryBatch {
-    DeliveryBatch {
-        consumer,
-        queue_id: queue.identity().id,
-        queue: std::sync::Arc::clone(&queue.identity().name),
-        leased_at,
-        lease_expires_at,
-        counts_returns: queue
-            .config()
-            .amqp
-            .as_ref()
-            .is_some_and(|policy| policy.counts_returns()),
-        ..DeliveryBatch::default()
-    }
-}
-
-pub(crate) fn add_item(
-    queue: &Queue,
-    slot: Slot,
-    permit: u32,
-    batch: &mut DeliveryBatch,
-) -> DeliveryItem {
-    let entry = queue.entries.at(slot);
-    let key = queue.keys.at(entry.lane).name.as_bytes();
-    let start = u32::try_from(batch.keys.len()).unwrap_or(u32::MAX);
-    batch.keys.extend_from_slice(key);
-    let mut item = DeliveryItem {
-        id: entry.id,
-        at: entry.at,
-        len: entry.len,
-        form: entry.flags.form(),
-        has_attributes: entry.flags.has(Flags::ATTRIBUTES),
-        is_leased: entry.location == Location::Leased,
-        chunk: 0,
-        start: 0,
-        fairness_key: Span {
-            start,
-            len: u32::try_from(key.len()).unwrap_or(0),
-        },
-        weight: entry.weight,
-        attempts: entry.failures.saturating_add(1),
-        deliveries: entry.deliveries,
-        redrives: u32::from(entry.redrives),
-        permit,
-    };
-    if entry.flags.has(Flags::TRANSIENT) {
-        item.at = DeliveryItem::RESOLVED;
-        if let Some((buffer, start)) = queue.transient.buffer_of(entry) {
-            item.start = start;
-            item.chunk = chunk_of(buffer, &mut batch.chunks);
-        }
-    }
-    batch.items.push(item);
-    item
-}
-
-/// The index of a buffer in a batch's chunks. Consecutive messages usually share one.
-fn chunk_of(buffer: &Bytes, chunks: &mut Vec<Bytes>) -> u32 {
-    let is_last = chunks
-        .last()
-        .is_some_and(|last| (last.as_ptr(), last.len()) == (buffer.as_ptr(), buffer.len()));
-    if !is_last {
-        chunks.push(buffer.clone());
-    }
-    u32::try_from(chunks.len() - 1).unwrap_or(u32::MAX)
 }

@@ -3,9 +3,9 @@
 //! A one-shot request is scheduled like a subscription that ends after its first delivery, so
 //! waiting is fair in arrival order, also relative to subscriptions.
 
+use super::batch::{add_item, new_batch};
 use super::consumers::{ConsumerOptions, ConsumerState, Once};
 use super::settle::LEASE_MS_MAX;
-use super::{add_item, new_batch};
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::paging::READS_MAX;

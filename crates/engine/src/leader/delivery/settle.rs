@@ -1,13 +1,14 @@
 //! Handles settlements: ack, nack, reject, requeue and lease extension.
 
 use super::moves::{Move, Retry};
+use super::records::Timed;
 use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::dead_letter::death::Reason;
 use crate::leader::queue::leases::Lease;
 use crate::leader::script::hooks::Failing;
 use crate::leader::script::replies::{PendingItem, ReplyBuilder};
-use crate::record::{Kind, MoveReason, POSITIONS_MAX, begin, put_positions};
+use crate::record::{Kind, MoveReason, POSITIONS_MAX};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
 use crate::{
@@ -41,24 +42,8 @@ impl SettleScratch {
     }
 }
 
-/// Longest lease or extension that is asked for: about 317 years, and never [`Millis::NEVER`].
+/// The longest lease or extension: about 317 years, so that it never ends at `Millis::NEVER`.
 pub(crate) const LEASE_MS_MAX: u64 = 10_000_000_000_000;
-
-/// Positions with a time each.
-#[derive(Debug, Default)]
-pub(crate) struct Timed {
-    positions: Vec<u64>,
-    times: Vec<Millis>,
-}
-
-impl Timed {
-    pub(crate) fn push(&mut self, position: Option<u64>, time: Millis) {
-        if let Some(position) = position {
-            self.positions.push(position);
-            self.times.push(time);
-        }
-    }
-}
 
 /// The reply to a settle request, while it is built.
 struct SettleReplies {
@@ -321,75 +306,6 @@ impl Engine {
             self.move_all(cx, how, &scratch.dead);
             scratch.dead.clear();
         }
-    }
-
-    /// Writes a `Failed` or `Extended` record: positions and a time for each.
-    pub(crate) fn write_timed(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        kind: Kind,
-        timed: &mut Timed,
-    ) {
-        if timed.positions.is_empty() {
-            return;
-        }
-        let queue = self.state.queues.at(index).identity().id;
-        begin(&mut self.record, kind, queue, cx.now);
-        put_positions(&mut self.record, &timed.positions);
-        for time in &timed.times {
-            self.record.extend_from_slice(&time.0.to_be_bytes());
-        }
-        timed.positions.clear();
-        timed.times.clear();
-        self.state.queues.at_mut(index).last_lsn = self.append(cx);
-    }
-
-    /// Logs requeued leases. Skipped for fast queues.
-    pub(crate) fn write_requeued(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        positions: &mut Vec<u64>,
-    ) {
-        let queue = self.state.queues.at(index);
-        let committed = queue.config().durability == DeliveryDurability::Committed;
-        if committed && !positions.is_empty() {
-            begin(
-                &mut self.record,
-                Kind::Requeued,
-                queue.identity().id,
-                cx.now,
-            );
-            put_positions(&mut self.record, positions);
-            self.state.queues.at_mut(index).last_lsn = self.append(cx);
-        }
-        positions.clear();
-    }
-
-    /// Logs leases that ended without a delivery.
-    pub(crate) fn write_returned(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        positions: &mut Vec<u64>,
-    ) {
-        let queue = self.state.queues.at(index);
-        if !positions.is_empty() && queue.remembers_deliveries() {
-            begin(
-                &mut self.record,
-                Kind::Returned,
-                queue.identity().id,
-                cx.now,
-            );
-            put_positions(&mut self.record, positions);
-            let end = self.append(cx);
-            let queue = self.state.queues.at_mut(index);
-            if queue.config().durability == DeliveryDurability::Committed {
-                queue.last_lsn = end;
-            }
-        }
-        positions.clear();
     }
 
     /// Fails at most `budget` expired leases. Reclaim-grace leases end without counting a failure.

@@ -47,7 +47,7 @@ impl Queue {
         }
     }
 
-    /// Leader, after a restart: restores a logged dead letter to the retry list. Returns false for
+    /// After a restart: restores a logged dead letter to the retry list. Returns false for
     /// any other message.
     pub(crate) fn resume_waiting(&mut self, slot: Slot, due: Millis, now: Millis) -> bool {
         let Some(reason) = Reason::of_marker(due).filter(|_| self.keeps_dead_letters()) else {

@@ -157,7 +157,7 @@ impl Queue {
         self.expiry.next().is_some_and(|at| at <= now)
     }
 
-    /// Leader: takes a message that has expired by `now` from its lane or list.
+    /// Takes a message that has expired by `now` from its lane or list.
     pub(crate) fn take_expired(&mut self, now: Millis) -> Expired {
         let first = self.expiry.index.first_entry();
         if let Some(first) = first.filter(|it| it.key().0 <= now) {

@@ -2,7 +2,7 @@
 //! message goes next.
 //!
 //! Every message is in exactly one [`Location`]. A message that becomes pending is *admitted*: its
-//! ordering group, its due time and its lane decide which place that is.
+//! ordering group, its due time and its lane decide which location that is.
 
 pub(crate) mod counts;
 pub(crate) mod dead_lettering;
@@ -185,13 +185,13 @@ impl Deref for Queue {
 }
 
 impl Queue {
-    /// Leader: admits a new message, at the back of its ordering group if it has one.
+    /// Admits a new message, at the back of its ordering group if it has one.
     pub(crate) fn admit(&mut self, slot: Slot, due: Option<Millis>) {
         self.add_pending(slot);
         self.enter(slot, due);
     }
 
-    /// Leader: places a pending message, stopping it if an unclassified one precedes it.
+    /// Places a pending message, stopping it if an unclassified one precedes it.
     fn enter(&mut self, slot: Slot, due: Option<Millis>) {
         if self.is_stopped(self.entries.at(slot).position) {
             return self.stop(slot, due);
@@ -204,7 +204,7 @@ impl Queue {
         self.make_ready_or_delayed(slot, due);
     }
 
-    /// Leader: makes a message ready or delayed once its group allows it.
+    /// Makes a message ready or delayed once its group allows it.
     pub(super) fn make_ready_or_delayed(&mut self, slot: Slot, due: Option<Millis>) {
         if let Some(due) = due {
             self.postpone(slot, due);
@@ -219,14 +219,14 @@ impl Queue {
         }
     }
 
-    /// Leader: delays a pending message that is not in its lane.
+    /// Delays a pending message that is not in its lane.
     pub(crate) fn postpone(&mut self, slot: Slot, due: Millis) {
         self.state.entries.set_location(slot, Location::Delayed);
         self.delayed.insert(&self.state.entries, due, slot);
         self.list_delayed(slot, due);
     }
 
-    /// Leader, after a restart: restores a lease. If the message's group already has a head, the
+    /// After a restart: restores a lease. If the message's group already has a head, the
     /// lease is void and the message waits behind it.
     pub(crate) fn admit_leased(&mut self, slot: Slot, lease: Lease) {
         if !self.join_group(slot) {
@@ -239,7 +239,7 @@ impl Queue {
         self.leases.insert(self.entries.at(slot).id, lease);
     }
 
-    /// Leader, after a restart: all messages in position order.
+    /// After a restart: all messages in position order.
     pub(crate) fn slots_in_order(&self) -> Vec<Slot> {
         let entries = &self.state.entries;
         let live = entries.live_slots(0, entries.slots());
@@ -267,7 +267,7 @@ impl Queue {
             .set_rules(&self.state.entries, lane_hot, oldest.into_iter().flatten());
     }
 
-    /// Leader: requeues a leased message at its original position.
+    /// Requeues a leased message at its original position.
     pub(crate) fn requeue(&mut self, slot: Slot, due: Option<Millis>) {
         let entry = self.state.entries.at(slot);
         if entry.location == Location::Deciding {
@@ -279,7 +279,7 @@ impl Queue {
         self.make_ready_or_delayed(slot, due);
     }
 
-    /// Gives a message that came from another queue or from the log its place.
+    /// Gives a message that came from another queue or from the log its location.
     pub(crate) fn schedule(&mut self, slot: Slot, now: Millis) {
         let due = self.due(slot).filter(|due| *due > now);
         if self.needs_script(slot) {
@@ -322,7 +322,7 @@ impl Queue {
         self.lanes.release(lane, &self.state.keys);
     }
 
-    /// Takes a message out of its place, except out of its lane and group.
+    /// Takes a message out of its location, except out of its lane and group.
     fn vacate(&mut self, slot: Slot) {
         self.unlist_expiry(slot);
         let Entry {

@@ -8,13 +8,13 @@ use crate::Millis;
 const NODE_BYTES: usize = 16;
 
 impl Queue {
-    /// Leader: stalls a lane with an unreadable first page until `again`.
+    /// Stalls a lane with an unreadable first page until `again`.
     pub(crate) fn stall(&mut self, lane: u32, again: Millis) {
         self.lanes.stall(lane);
         self.stalled.push_back((again, lane));
     }
 
-    /// Leader: resumes stalled lanes whose retry is due.
+    /// Resumes stalled lanes whose retry is due.
     pub(crate) fn end_stalls(&mut self, now: Millis) {
         while let Some((_, lane)) = self.stalled.pop_front_if(|(at, _)| *at <= now) {
             self.lanes.end_stall(&self.state.entries, lane);

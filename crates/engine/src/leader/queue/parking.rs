@@ -278,7 +278,7 @@ impl Queue {
         self.config().ordering != Ordering::None && self.parking.is_before(position)
     }
 
-    /// Leader: parks a new message for classification, retaining its group and not-before time.
+    /// Parks a new message for classification, retaining its group and not-before time.
     /// `error` is the last attempt's error.
     pub(crate) fn park(&mut self, slot: Slot, due: Option<Millis>, next: NextTry, error: &str) {
         self.state.entries.set_location(slot, Location::Parked);
@@ -321,7 +321,7 @@ impl Queue {
         }
     }
 
-    /// Leader: admits at most `budget` messages that are no longer stopped.
+    /// Admits at most `budget` messages that are no longer stopped.
     pub(crate) fn release_stopped(&mut self, budget: usize) {
         for _ in 0..budget {
             let Some(position) = self.parking.first_passable() else {
@@ -344,7 +344,7 @@ impl Queue {
         slots.take(most).collect()
     }
 
-    /// Leader: holds a dead letter, already taken from its lane or the delayed set, until a redrive
+    /// Holds a dead letter, already taken from its lane or the delayed set, until a redrive
     /// ends.
     pub(crate) fn hold_for_redrive(&mut self, slot: Slot, due: Option<Millis>) {
         self.state
@@ -354,14 +354,14 @@ impl Queue {
         self.keep_due(slot, due);
     }
 
-    /// Leader: restores a message held by a redrive.
+    /// Restores a message held by a redrive.
     pub(crate) fn put_back(&mut self, slot: Slot) {
         self.held_for_redrive -= 1;
         let due = self.behind_due.remove(&slot);
         self.make_ready_or_delayed(slot, due);
     }
 
-    /// Leader: hands a failed delivery to `on_failure`. The logged lease remains in effect until
+    /// Hands a failed delivery to `on_failure`. The logged lease remains in effect until
     /// the decision.
     pub(crate) fn begin_deciding(&mut self, slot: Slot) {
         self.state.entries.set_location(slot, Location::Deciding);

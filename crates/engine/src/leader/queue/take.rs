@@ -25,7 +25,7 @@ impl Queue {
         }
     }
 
-    /// Leader: changes a lease's expiry time.
+    /// Changes a lease's expiry time.
     pub(crate) fn extend_lease(&mut self, id: MessageId, lease: Lease, expires_at: Millis) {
         let renewed = Lease {
             expires_at,
@@ -35,7 +35,7 @@ impl Queue {
         self.leases.insert(id, renewed);
     }
 
-    /// Leader: leases a message from [`Self::take_next`].
+    /// Leases a message from [`Self::take_next`].
     pub(crate) fn lease(&mut self, slot: Slot, consumer: u64, since: Millis, expires_at: Millis) {
         self.state.entries.set_location(slot, Location::Leased);
         self.leases.insert(
@@ -50,7 +50,7 @@ impl Queue {
         );
     }
 
-    /// Leader: takes the next message for delivery. The same step must lease or remove it.
+    /// Takes the next message for delivery. The same step must lease or remove it.
     pub(crate) fn take_next(&mut self, limit: FrameLimit) -> Taken {
         let taken = self.lanes.pick(&self.state, limit);
         if let Taken::Message(slot) = taken {
@@ -60,7 +60,7 @@ impl Queue {
         taken
     }
 
-    /// Leader: makes at most `budget` due messages ready. Returns the due time of the first with a
+    /// Makes at most `budget` due messages ready. Returns the due time of the first with a
     /// TTL of 0, which expires unless it is delivered in this step.
     pub(crate) fn release_due(&mut self, now: Millis, budget: usize) -> Option<Millis> {
         let mut instant = None;
@@ -77,12 +77,12 @@ impl Queue {
         instant
     }
 
-    /// Leader: removes a message from the delayed set; false if it is not delayed until `due`.
+    /// Removes a message from the delayed set; false if it is not delayed until `due`.
     pub(super) fn take_delayed(&mut self, due: Millis, slot: Slot) -> bool {
         self.delayed.remove(&self.state.entries, due, slot)
     }
 
-    /// Leader: takes the delayed message that is due first and has a position below `limit`.
+    /// Takes the delayed message that is due first and has a position below `limit`.
     pub(crate) fn take_first_delayed(&mut self, limit: u64) -> Option<(Millis, Slot)> {
         let below = |(_, slot): &(Millis, Slot)| self.entries.at(*slot).position < limit;
         let (due, slot) = self.delayed.after(None).find(below)?;
@@ -95,13 +95,13 @@ impl Queue {
         Some(self.entries.at(slot).position)
     }
 
-    /// Leader: takes the oldest delayed message.
+    /// Takes the oldest delayed message.
     pub(crate) fn take_oldest_delayed(&mut self) -> Option<Slot> {
         let (due, slot) = self.delayed.oldest()?;
         self.take_delayed(due, slot).then_some(slot)
     }
 
-    /// Leader: takes the next delayed message after `cursor` with a position below `limit`, within
+    /// Takes the next delayed message after `cursor` with a position below `limit`, within
     /// the visit budget.
     pub(crate) fn take_delayed_after(
         &mut self,

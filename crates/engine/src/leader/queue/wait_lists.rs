@@ -22,7 +22,7 @@ pub(crate) struct Woken {
 }
 
 impl Queue {
-    /// Leader: adds a message, already out of its lane, to a bucket's wait list. Returns true if
+    /// Adds a message, already out of its lane, to a bucket's wait list. Returns true if
     /// the queue must register with the bucket.
     pub(crate) fn add_to_wait_list(&mut self, hold: BucketRef, slot: Slot) -> bool {
         self.state.entries.set_location(slot, Location::Throttled);
@@ -46,7 +46,7 @@ impl Queue {
         self.throttled.list(hold, priority)
     }
 
-    /// Leader: blocks a lane on a bucket. Returns true if the queue must register with the bucket.
+    /// Blocks a lane on a bucket. Returns true if the queue must register with the bucket.
     pub(crate) fn block_lane(&mut self, hold: BucketRef, lane: u32) -> bool {
         self.lanes.block(lane);
         let priority = self.keys.priority(lane);
@@ -58,7 +58,7 @@ impl Queue {
         self.throttled.list(hold, priority)
     }
 
-    /// Leader: handles a bucket regaining capacity. Unblocks the waiting lanes and queue, and
+    /// Handles a bucket regaining capacity. Unblocks the waiting lanes and queue, and
     /// returns waiting messages to their lanes until `room` are woken.
     pub(crate) fn wake(&mut self, hold: BucketRef, priority: u8, room: u64) -> Woken {
         let Some(wait) = self.throttled.wait_mut(hold, priority) else {
@@ -161,7 +161,7 @@ impl Queue {
         }
     }
 
-    /// Leader: takes an expiring message from anywhere in its wait list.
+    /// Takes an expiring message from anywhere in its wait list.
     pub(super) fn take_from_wait_list(&mut self, hold: BucketRef, slot: Slot) -> bool {
         let entry = self.entries.at(slot);
         let (lane, position) = (entry.lane, entry.position);
@@ -180,7 +180,7 @@ impl Queue {
         found.is_some()
     }
 
-    /// Leader: takes any waiting message with a position below `limit`, visiting each wait list
+    /// Takes any waiting message with a position below `limit`, visiting each wait list
     /// once within the budget.
     pub(crate) fn take_from_wait_lists(
         &mut self,
@@ -207,7 +207,7 @@ impl Queue {
         None
     }
 
-    /// Leader: releases at most `budget` messages waiting for throttles that no longer apply.
+    /// Releases at most `budget` messages waiting for throttles that no longer apply.
     /// Buckets to deregister from are added to `out`. Returns true when done.
     pub(crate) fn drain_throttled(&mut self, budget: u64, out: &mut Vec<(u32, u8)>) -> bool {
         let mut left = budget;
@@ -270,7 +270,7 @@ impl Queue {
         wait.in_wait_lists + lanes.sum::<u64>()
     }
 
-    /// Leader: unblocks lanes that were waiting for bucket memory.
+    /// Unblocks lanes that were waiting for bucket memory.
     pub(crate) fn end_holds(&mut self, now: Millis) {
         while let Some((_, lane)) = self.throttled.held.pop_front_if(|(at, _)| *at <= now) {
             self.lanes.unblock(lane);

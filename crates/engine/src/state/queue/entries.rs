@@ -1,6 +1,6 @@
 //! One queue's messages in memory: 64 bytes each, in chunks that never move.
 //!
-//! Three fields of an entry (`next`, `group` and `place`) belong to the leader, which links
+//! Three fields of an entry (`next`, `group` and `location`) belong to the leader, which links
 //! messages into its lists through them. They share the entry so that a message costs one cache
 //! line; the replicated state only uses them to track free slots.
 

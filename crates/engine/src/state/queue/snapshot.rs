@@ -1,9 +1,8 @@
-//! What a capture takes of a queue: its messages as they were when the capture began.
+//! A queue's part of a snapshot: its messages as they were when the snapshot began.
 //!
-//! Every entry carries one bit, the generation in which it was last captured or came in. A capture
-//! begins by turning the engine's generation over: from then on each entry with the other bit is
-//! still to be captured. Whoever changes such an entry calls [`QueueState::preserve`] first; the walk
-//! takes the others. New messages carry the new bit: their own records follow in the log.
+//! Every entry has a generation bit. A snapshot begins by flipping the engine's generation, which
+//! marks all existing entries as not yet copied. A change copies such an entry first, and a walk
+//! copies the rest. New messages get the new bit, because their records follow in the log.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -102,7 +102,7 @@ impl Topology {
         all.find(|(_, known)| &***known == name).map(|(id, _)| *id)
     }
 
-    /// Replicated: adds a virtual host with its predeclared exchanges. An older one with the same
+    /// Adds a virtual host with its predeclared exchanges. An older one with the same
     /// name must have been deleted, so it is removed and its name returned.
     pub(crate) fn add_vhost(&mut self, id: VhostId, name: Arc<str>) -> Option<Arc<str>> {
         self.next_vhost = self.next_vhost.max(id.0.saturating_add(1));
@@ -146,7 +146,7 @@ impl Topology {
         self.add_vhost(id, name.into());
     }
 
-    /// Replicated: removes a virtual host with its exchanges and bindings, and returns its name.
+    /// Removes a virtual host with its exchanges and bindings, and returns its name.
     pub(crate) fn remove_vhost(&mut self, vhost: VhostId) -> Option<Arc<str>> {
         self.next_vhost = self.next_vhost.max(vhost.0.saturating_add(1));
         let name = self.vhosts.remove(&vhost)?;
@@ -173,7 +173,7 @@ impl Topology {
         self.at(*id)
     }
 
-    /// Replicated: adds an exchange. Of two with the same name, the newer wins.
+    /// Adds an exchange. Of two with the same name, the newer wins.
     pub(crate) fn add_exchange(&mut self, it: Declaration) {
         let id = it.id;
         if !id.is_predeclared() {
@@ -194,7 +194,7 @@ impl Topology {
         self.exchanges.insert(id, exchange);
     }
 
-    /// Replicated: removes an exchange and all bindings from and to it.
+    /// Removes an exchange and all bindings from and to it.
     fn remove_exchange(&mut self, id: ExchangeId) {
         if !id.is_predeclared() {
             self.next_exchange = self.next_exchange.max(id.0.saturating_add(1));
@@ -215,7 +215,7 @@ impl Topology {
         }
     }
 
-    /// Replicated: removes all bindings to a target.
+    /// Removes all bindings to a target.
     fn remove_bindings_to(&mut self, target: Target) {
         let Some(sources) = self.sources.get(&target) else {
             return;
@@ -229,7 +229,7 @@ impl Topology {
         }
     }
 
-    /// Replicated: removes a deleted queue's bindings.
+    /// Removes a deleted queue's bindings.
     pub(crate) fn remove_queue(&mut self, queue: QueueId) {
         self.remove_bindings_to(Target::Queue(queue));
     }
@@ -240,7 +240,7 @@ impl Topology {
         }
     }
 
-    /// Replicated: adds a binding, unless its arguments are invalid or an exchange is missing.
+    /// Adds a binding, unless its arguments are invalid or an exchange is missing.
     pub(crate) fn add_binding(&mut self, source: ExchangeId, binding: Binding, durable: bool) {
         if let Target::Exchange(to) = binding.target
             && !self.exchanges.contains_key(&to)

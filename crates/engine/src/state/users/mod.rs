@@ -38,7 +38,7 @@ impl Users {
         }
     }
 
-    /// Replicated: adds or updates a user. A user with the same name and another id is replaced,
+    /// Adds or updates a user. A user with the same name and another id is replaced,
     /// and its permissions are dropped.
     pub(crate) fn insert(&mut self, mut user: User) {
         let newest = user.id.0.max(user.password_version);
@@ -59,7 +59,7 @@ impl Users {
         self.is_changed = true;
     }
 
-    /// Replicated: removes a user and its permissions. The user may be unknown if the start of the
+    /// Removes a user and its permissions. The user may be unknown if the start of the
     /// log was truncated.
     pub(crate) fn remove(&mut self, name: &str) {
         if let Some(user) = self.table.remove(name) {
@@ -68,7 +68,7 @@ impl Users {
         }
     }
 
-    /// Replicated: modifies a user, if it exists.
+    /// Modifies a user, if it exists.
     pub(crate) fn change(&mut self, name: &str, change: impl FnOnce(&mut User)) {
         let Some(user) = self.table.find(name) else {
             return;
@@ -78,7 +78,7 @@ impl Users {
         self.replace(changed);
     }
 
-    /// Replicated: removes all permissions for a deleted virtual host.
+    /// Removes all permissions for a deleted virtual host.
     pub(crate) fn forget_vhost(&mut self, vhost: &str) {
         let names: Vec<Arc<str>> = self
             .table
