@@ -49,14 +49,14 @@ pub(crate) async fn backup(args: BackupArgs, before: TargetArgs) -> Result<(), F
             args.file.display()
         )));
     }
-    let door = target.http()?;
+    let api = target.http()?;
     let mut file = OpenOptions::new()
         .write(true)
         .create_new(true)
         .mode(0o600)
         .open(&partial)
         .map_err(|error| Failure::io(format!("create {}", partial.display()), error))?;
-    let written = write(&door, &mut file, &partial, &args.file).await;
+    let written = write(&api, &mut file, &partial, &args.file).await;
     if written.is_err() {
         // This command created the file, so it is safe to remove.
         drop(fs::remove_file(&partial));
@@ -75,7 +75,7 @@ pub(crate) async fn backup(args: BackupArgs, before: TargetArgs) -> Result<(), F
 
 /// Downloads, verifies and renames the backup. Returns its record and byte counts.
 async fn write(
-    door: &crate::http_client::HttpClient,
+    api: &crate::http_client::HttpClient,
     file: &mut File,
     partial: &Path,
     path: &Path,
@@ -85,7 +85,7 @@ async fn write(
         move |error| Failure::io(action, error)
     };
     let mut bytes = 0;
-    door.download("/api/tanda/backup", &mut |piece| {
+    api.download("/api/tanda/backup", &mut |piece| {
         bytes += piece.len() as u64;
         file.write_all(piece)
     })

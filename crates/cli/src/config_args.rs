@@ -8,7 +8,7 @@ use std::{
 };
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
-use tanda_server::config::{self, Kind, Loaded, Mistakes, OPTIONS, OptionSpec, Sources};
+use tanda_server::config::{self, ConfigErrors, Kind, Loaded, OPTIONS, OptionSpec, Sources};
 
 /// Read if it exists and no other file is specified.
 const DEFAULT_FILE: &str = "tanda.toml";
@@ -27,7 +27,7 @@ pub(crate) enum ConfigArgsError {
     File { path: PathBuf, source: io::Error },
     /// The configuration is invalid.
     #[error("{0}")]
-    Mistakes(Mistakes),
+    ConfigErrors(ConfigErrors),
 }
 
 impl ConfigArgs {
@@ -40,7 +40,7 @@ impl ConfigArgs {
                 .collect(),
             flags: self.flags.clone(),
         };
-        config::load(&sources).map_err(ConfigArgsError::Mistakes)
+        config::load(&sources).map_err(ConfigArgsError::ConfigErrors)
     }
 
     fn read_file(&self) -> Result<Option<(String, String)>, ConfigArgsError> {

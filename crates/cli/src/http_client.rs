@@ -128,8 +128,8 @@ impl HttpClient {
             .await
     }
 
-    pub(crate) async fn put(&self, path: &str, what: &impl Serialize) -> Result<Value, Failure> {
-        self.call(Method::PUT, path, Some(&json!(what))).await
+    pub(crate) async fn put(&self, path: &str, body: &impl Serialize) -> Result<Value, Failure> {
+        self.call(Method::PUT, path, Some(&json!(body))).await
     }
 
     pub(crate) async fn delete(&self, path: &str) -> Result<Value, Failure> {
@@ -152,11 +152,11 @@ impl HttpClient {
         take: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> Result<(), Failure> {
         let begun = timeout(DOWNLOAD_TIMEOUT, self.begin(Method::GET, path, None));
-        let (answer, connection) = begun
+        let (response, connection) = begun
             .await
             .unwrap_or(Err(TransportError::TimedOut(DOWNLOAD_TIMEOUT)))
             .map_err(|cause| self.unreachable(&cause))?;
-        let (head, mut body) = answer.into_parts();
+        let (head, mut body) = response.into_parts();
         if !head.status.is_success() {
             let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
             let body = body.map(|body| body.to_bytes()).unwrap_or_default();
@@ -215,9 +215,9 @@ impl HttpClient {
         path: &str,
         request_body: Option<&Value>,
     ) -> Result<(StatusCode, Bytes), TransportError> {
-        let (answer, connection) = self.begin(method, path, request_body).await?;
-        let status = answer.status();
-        let body = Limited::new(answer.into_body(), RESPONSE_BYTES_MAX);
+        let (response, connection) = self.begin(method, path, request_body).await?;
+        let status = response.status();
+        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
         let body = body
             .collect()
             .await
@@ -264,11 +264,11 @@ impl HttpClient {
         let request = request
             .body(Full::new(body))
             .map_err(TransportError::http)?;
-        let answer = sender
+        let response = sender
             .send_request(request)
             .await
             .map_err(TransportError::http)?;
-        Ok((answer, connection))
+        Ok((response, connection))
     }
 
     fn unreachable(&self, cause: &TransportError) -> Failure {

@@ -49,16 +49,16 @@ pub(crate) async fn run(args: TopArgs, before: TargetArgs) -> Result<(), Failure
     }
     let mut target = args.target.or(before);
     let vhost = target.take_vhost();
-    let door = target.http()?;
+    let api = target.http()?;
     let mut signals = StopSignals::listen()?;
     let mut last: Option<Sample> = None;
     let mut samples = 0;
     loop {
-        let answer = tokio::select! {
-            answer = read_queues(&door, vhost.as_deref()) => answer?,
+        let response = tokio::select! {
+            response = read_queues(&api, vhost.as_deref()) => response?,
             () = signals.arrived() => return Ok(()),
         };
-        let sample = Sample::new(&answer, Instant::now());
+        let sample = Sample::new(&response, Instant::now());
         let mut out = Output::new();
         if target.json {
             out.json(sample.as_json(last.as_ref()))?;
@@ -93,11 +93,11 @@ pub(crate) async fn run(args: TopArgs, before: TargetArgs) -> Result<(), Failure
 }
 
 /// Fetches a virtual host's queues and counts, in the format of `/api/tanda/queues`.
-async fn read_queues(door: &HttpClient, vhost: Option<&str>) -> Result<List, Failure> {
+async fn read_queues(api: &HttpClient, vhost: Option<&str>) -> Result<List, Failure> {
     if vhost.is_none() {
-        return decode(&door.read("/api/tanda/queues").await?);
+        return decode(&api.read("/api/tanda/queues").await?);
     }
-    let listed = door.read(&list_path("queues", vhost)).await?;
+    let listed = api.read(&list_path("queues", vhost)).await?;
     let mut queues = Vec::new();
     for queue in decode::<Vec<Queue>>(&listed)? {
         let name = queue.name;
@@ -114,7 +114,7 @@ async fn read_queues(door: &HttpClient, vhost: Option<&str>) -> Result<List, Fai
             continue;
         }
         // The list does not break down the remaining messages by state.
-        match door.read(&queue_path(vhost, &name)).await {
+        match api.read(&queue_path(vhost, &name)).await {
             Ok(details) => {
                 let Details { name, counts, .. } = decode(&details)?;
                 queues.push(Summary { name, counts });
@@ -187,9 +187,9 @@ const HEADINGS: [&str; 9] = [
 ];
 
 impl Sample {
-    fn new(answer: &List, at: Instant) -> Self {
+    fn new(response: &List, at: Instant) -> Self {
         let entry = |queue: &Summary| (queue.name.clone(), Counts::of(&queue.counts));
-        let queues = answer.queues.iter().map(entry);
+        let queues = response.queues.iter().map(entry);
         Self {
             at,
             queues: queues.collect(),

@@ -70,13 +70,13 @@ async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
 
 async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
-    let door = target.http()?;
+    let api = target.http()?;
     let name = args.name;
     args.confirm.ask(
         &format!("delete virtual host {name:?}"),
         &format!("Permanently delete virtual host {name:?} and everything in it?"),
     )?;
-    door.delete(&path(&name)).await?;
+    api.delete(&path(&name)).await?;
     let sentence = format!("deleted virtual host {name}");
     done(
         target.json,

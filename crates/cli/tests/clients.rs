@@ -26,8 +26,8 @@ impl Broker {
         let data_dir = std::env::temp_dir().join(folder);
         let mut command = Command::new(env!("CARGO_BIN_EXE_tanda"));
         command.arg("serve");
-        for door in ["fila", "amqp", "firemq", "amaquet", "http"] {
-            for option in [format!("--{door}"), format!("--{door}-tls")] {
+        for listener in ["fila", "amqp", "firemq", "amaquet", "http"] {
+            for option in [format!("--{listener}"), format!("--{listener}-tls")] {
                 command.args([&option, "127.0.0.1:0"]);
             }
         }
@@ -53,9 +53,9 @@ impl Broker {
             if line.starts_with("ready in ") {
                 break;
             }
-            let (door, addr) = line.split_once(" listening on ").expect(&line);
+            let (listener, addr) = line.split_once(" listening on ").expect(&line);
             let port = addr.trim().rsplit(':').next().unwrap();
-            ports.insert(door.to_owned(), port.to_owned());
+            ports.insert(listener.to_owned(), port.to_owned());
         }
         Self {
             child,
@@ -67,13 +67,13 @@ impl Broker {
 
     /// The address for a test script: a port for AMQP, a URL for FireMQ.
     fn target(&self, over: &str) -> String {
-        let port = |door: &str| &self.ports[door];
+        let port = |listener: &str| &self.ports[listener];
         match over {
             "fire" => format!("fire://127.0.0.1:{}", port("firemq")),
             "fires" => format!("fires://127.0.0.1:{}", port("firemq tls")),
             "ws" => format!("ws://127.0.0.1:{}/fire", port("http")),
             "wss" => format!("wss://127.0.0.1:{}/fire", port("http tls")),
-            door => port(door).clone(),
+            listener => port(listener).clone(),
         }
     }
 }

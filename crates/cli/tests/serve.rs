@@ -74,9 +74,9 @@ impl Broker {
     }
 
     /// The address of the next announced listener.
-    fn address(&mut self, door: &str) -> String {
+    fn address(&mut self, listener: &str) -> String {
         let line = self.line();
-        let address = line.strip_prefix(&format!("{door} listening on "));
+        let address = line.strip_prefix(&format!("{listener} listening on "));
         address.unwrap_or_else(|| panic!("{line:?}")).to_owned()
     }
 
@@ -142,7 +142,7 @@ fn announces_its_listeners_and_exits_cleanly_on_a_signal() {
     for signal in ["-TERM", "-INT"] {
         let dir = TempDir::new();
         let mut broker = Broker::start(&dir.0, &FREE_PORTS);
-        let listeners = LISTENERS.map(|door| broker.address(door));
+        let listeners = LISTENERS.map(|listener| broker.address(listener));
         let [fila, ..] = &listeners;
         broker.ready();
         assert!(!listeners.iter().any(|addr| addr.ends_with(":0")));
@@ -167,8 +167,8 @@ fn memory_used_by_the_first_start_is_released() {
     const HASH_KIB: u64 = 19 << 10;
     let dir = TempDir::new();
     let mut broker = Broker::start(&dir.0, &FREE_PORTS);
-    for door in LISTENERS {
-        drop(broker.address(door));
+    for listener in LISTENERS {
+        drop(broker.address(listener));
     }
     broker.ready();
     let rests = |_| {
@@ -186,8 +186,8 @@ fn a_log_that_cannot_be_written_does_not_end_the_broker() {
         .open("/dev/full")
         .unwrap();
     let mut broker = Broker::start_with_stderr(&dir.0, &FREE_PORTS, full.into());
-    for door in LISTENERS {
-        drop(broker.address(door));
+    for listener in LISTENERS {
+        drop(broker.address(listener));
     }
     broker.ready();
     assert_eq!(broker.signal("-TERM"), Some(0));
@@ -217,7 +217,7 @@ fn the_broker_serves_and_stops_while_nobody_reads_its_log() {
     let dir = TempDir::new();
     let (stderr, _unread) = stalled_output();
     let mut broker = Broker::start_with_stderr(&dir.0, &FREE_PORTS, stderr);
-    let [.., addr] = LISTENERS.map(|door| broker.address(door));
+    let [.., addr] = LISTENERS.map(|listener| broker.address(listener));
     // This request writes an audit line.
     assert!(http(&addr, "PUT /api/vhosts/dev").starts_with("HTTP/1.1 20"));
     assert_eq!(broker.signal("-TERM"), Some(0));
@@ -247,7 +247,7 @@ fn connections_over_the_open_file_limit_are_refused_but_http_works() {
     command.args(["-c", script, env!("CARGO_BIN_EXE_tanda")]);
     command.args(FREE_PORTS).current_dir(&dir.0);
     let mut broker = Broker::spawn(command, Stdio::piped());
-    let [fila, .., addr] = LISTENERS.map(|door| broker.address(door));
+    let [fila, .., addr] = LISTENERS.map(|listener| broker.address(listener));
     let handshake = |_| {
         let mut peer = TcpStream::connect(&fila).unwrap();
         let sent = peer.write_all(&[0, 0, 0, 13, 1, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 1]);
@@ -289,10 +289,10 @@ fn announces_tls_listeners_and_reloads_certificates_on_sighup() {
     ];
     let args = [&FREE_PORTS[..], &tls, &TLS_FILES].concat();
     let mut broker = Broker::start_with_stderr(&dir.0, &args, Stdio::piped());
-    for door in LISTENERS {
-        assert!(!broker.address(door).ends_with(":0"));
-        let door = format!("{door} tls");
-        assert!(!broker.address(&door).ends_with(":0"));
+    for listener in LISTENERS {
+        assert!(!broker.address(listener).ends_with(":0"));
+        let listener = format!("{listener} tls");
+        assert!(!broker.address(&listener).ends_with(":0"));
     }
     broker.ready();
     let mut log = BufReader::new(broker.child.stderr.take().unwrap()).lines();
@@ -318,8 +318,8 @@ fn announces_tls_listeners_and_reloads_certificates_on_sighup() {
 fn sighup_without_tls_is_harmless() {
     let dir = TempDir::new();
     let mut broker = Broker::start(&dir.0, &FREE_PORTS);
-    for door in LISTENERS {
-        drop(broker.address(door));
+    for listener in LISTENERS {
+        drop(broker.address(listener));
     }
     broker.ready();
     broker.send("-HUP");

@@ -89,9 +89,15 @@ impl Producer {
     /// Sets whether single messages can share a frame (on by default). If off, each is a separate
     /// request.
     #[must_use]
-    pub const fn gather(mut self, gather: bool) -> Self {
-        self.gathers = gather;
+    pub const fn batching(mut self, enabled: bool) -> Self {
+        self.gathers = enabled;
         self
+    }
+
+    /// An alias of [`Self::batching`].
+    #[must_use]
+    pub const fn gather(self, enabled: bool) -> Self {
+        self.batching(enabled)
     }
 
     /// Sends one message and waits until it is stored.

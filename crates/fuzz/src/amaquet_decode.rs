@@ -4,7 +4,7 @@
 //! The first byte selects the payload limit and the sender. The rest is the stream.
 
 use tanda_wire::amaquet::command::{ArgumentLimits, COMMANDS, Command};
-use tanda_wire::amaquet::envelope::{Answer, Failure, read, write_failure};
+use tanda_wire::amaquet::envelope::{Failure, Response, read, write_failure};
 use tanda_wire::amaquet::frame::{HEADER_BYTES, write_frame};
 use tanda_wire::amaquet::json::{DEPTH_MAX, Json, JsonKind, Writer};
 use tanda_wire::amaquet::{Frame, Header, Opcode, Payload, Sender, Split, split_frame};
@@ -78,11 +78,11 @@ fn take_payload(bytes: &[u8]) {
     match Command::parse(bytes, &ArgumentLimits::default()) {
         Ok(command) => {
             assert!(COMMANDS.contains(command.spec()));
-            command.tell_names(&mut |name| assert!(name.len() <= bytes.len()));
+            command.for_each_name(&mut |name| assert!(name.len() <= bytes.len()));
         }
         Err(error) => refusal_again(&Failure::new(error.code(), error.to_string())),
     }
-    if let Some(Answer::Result(result)) = read(bytes) {
+    if let Some(Response::Result(result)) = read(bytes) {
         assert!(result.text().len() < bytes.len());
     }
 }
@@ -131,7 +131,7 @@ fn refusal_again(failure: &Failure) {
     write_failure(&mut out, Header::response(Opcode::Command, 1), failure);
     let payload = out.get(HEADER_BYTES..).unwrap_or_default();
     match read(payload) {
-        Some(Answer::Failure { code, message, .. }) => {
+        Some(Response::Failure { code, message, .. }) => {
             assert_eq!(code, failure.code.name());
             assert!(failure.message.starts_with(&message) && !message.is_empty());
         }

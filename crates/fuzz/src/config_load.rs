@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use tanda_server::config::{Kind, Loaded, Mistake, OPTIONS, OptionSpec, Source, Sources, load};
+use tanda_server::config::{ConfigError, Kind, Loaded, OPTIONS, OptionSpec, Source, Sources, load};
 
 use crate::script::Script;
 
@@ -224,7 +224,7 @@ impl Given {
 }
 
 /// Checks that an error names its option or the line of the file.
-fn check_mistake(mistake: &Mistake) {
+fn check_mistake(mistake: &ConfigError) {
     let problem = &mistake.problem;
     let named = OPTIONS.iter().any(|spec| problem.contains(spec.key));
     let in_line = problem.strip_prefix("line ").is_some_and(|rest| {
@@ -352,12 +352,13 @@ mod tests {
 
     #[test]
     fn an_error_that_names_no_option_is_detected() {
-        let mistake = |source: Source, problem: &str| Mistake {
+        let mistake = |source: Source, problem: &str| ConfigError {
             source,
             problem: problem.to_owned(),
         };
-        let noticed =
-            |mistake: Mistake| std::panic::catch_unwind(move || check_mistake(&mistake)).is_err();
+        let noticed = |mistake: ConfigError| {
+            std::panic::catch_unwind(move || check_mistake(&mistake)).is_err()
+        };
         let flag = Source::Flag("queue-quantum".to_owned());
         assert!(!noticed(mistake(
             flag.clone(),

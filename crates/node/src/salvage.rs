@@ -116,14 +116,14 @@ fn read_all<D: Disk>(
     let page_bytes = page_bytes(config.page_messages);
     let mut pages = open_pages(from, survey.log_id(), page_bytes);
     let mut replica = Replica::new(config);
-    let mut rescue = Salvager {
+    let mut salvager = Salvager {
         replica: &mut replica,
         pages: pages.as_mut(),
         page_slot_bytes: PageFile::<D>::slot_bytes(page_bytes),
         salvaged: &mut salvaged,
     };
-    let kept_too = rescue.snapshot(from, survey);
-    rescue.log(survey, kept_too);
+    let kept_too = salvager.snapshot(from, survey);
+    salvager.log(survey, kept_too);
     salvaged.lost_queues = replica.name_lost_queues();
     let newest = replica.newest_time();
     let mut engine = Engine::start(replica, newest, &mut NullJournal::default())

@@ -55,8 +55,11 @@ pub use run::{RunError, run};
 pub use server::{Server, StartError};
 pub use tls::{TlsFileError, TlsFileProblem, check_tls_files};
 
+// Names from earlier releases.
+pub use salvage as rescue;
+
 /// The results of inspecting and salvaging a data directory; see [`Inspection`].
-pub mod rescue {
+pub mod salvage {
     pub use tanda_engine::record_kind;
     pub use tanda_node::Salvaged;
     pub use tanda_wal::inspect::{

@@ -45,8 +45,14 @@ pub struct Verdict {
 impl Verdict {
     /// Whether a broker would start and all data is readable.
     #[must_use]
-    pub fn is_sound(&self) -> bool {
+    pub fn is_intact(&self) -> bool {
         self.identity.is_none() && self.refusal.is_none() && self.found.is_whole()
+    }
+
+    /// An alias of [`Self::is_intact`].
+    #[must_use]
+    pub fn is_sound(&self) -> bool {
+        self.is_intact()
     }
 }
 

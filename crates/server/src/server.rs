@@ -251,7 +251,7 @@ impl Server {
             connection_limit: Arc::clone(&connections),
         });
         let shard = self.shard.clone();
-        let door = |connection_limit, listeners| http::ApiState {
+        let api_state = |connection_limit, listeners| http::ApiState {
             principals: shard.principals(),
             authenticator,
             shard,
@@ -266,14 +266,14 @@ impl Server {
             listeners,
             disk,
         };
-        self.open_http(&config, http, door, over_web);
+        self.open_http(&config, http, api_state, over_web);
     }
 
     fn open_http(
         &mut self,
         config: &Config,
         sockets: SocketPair,
-        door: impl FnOnce(Vec<Arc<ConnectionLimit>>, Vec<http::Listener>) -> http::ApiState,
+        api_state: impl FnOnce(Vec<Arc<ConnectionLimit>>, Vec<http::Listener>) -> http::ApiState,
         fire: Option<http::Fire>,
     ) {
         if sockets.iter().all(Option::is_none) {
@@ -283,11 +283,11 @@ impl Server {
         let count = sockets.iter().flatten().count();
         let share = |_| ConnectionLimit::new(settings::count(self.http_connections_max) / count);
         let connection_limit: Vec<_> = (0..count).map(share).collect();
-        let http = sockets.iter().flatten().map(|it| (it.door, it.addr));
+        let http = sockets.iter().flatten().map(|it| (it.name, it.addr));
         let all = self.addresses.iter().copied().chain(http);
-        let listeners = all.map(|(door, addr)| http::Listener { door, addr });
-        let door = door(connection_limit.clone(), listeners.collect());
-        let http = Arc::new(http::Server::new(door, fire));
+        let listeners = all.map(|(name, addr)| http::Listener { name, addr });
+        let state = api_state(connection_limit.clone(), listeners.collect());
+        let http = Arc::new(http::Server::new(state, fire));
         for (socket, connection_limit) in sockets.into_iter().flatten().zip(connection_limit) {
             let connection_limit =
                 NamedLimit::new(connection_limit, "the limit of HTTP connections");
@@ -305,8 +305,8 @@ impl Server {
         protocol: impl Fn(&Socket) -> P,
     ) {
         for socket in sockets.into_iter().flatten() {
-            let door = Arc::new(commons.door(protocol(&socket)));
-            self.listen(config, socket, connection_limit.clone(), door);
+            let service = Arc::new(commons.service(protocol(&socket)));
+            self.listen(config, socket, connection_limit.clone(), service);
         }
     }
 
@@ -318,17 +318,17 @@ impl Server {
         service: Arc<S>,
     ) {
         let tls = self.certificates.clone().filter(|_| socket.tls);
-        let door = listen::ListenerConfig {
-            name: socket.door,
+        let listener_config = listen::ListenerConfig {
+            name: socket.name,
             connection_limit: connection_limit.counter,
             limit_option: connection_limit.option,
             tls,
             handshake_timeout: config.limits_handshake_timeout,
         };
-        let listening = AcceptLoop::new(door, service, socket.listener);
+        let listening = AcceptLoop::new(listener_config, service, socket.listener);
         self.accept_loops
             .spawn(listening.run(self.stop.subscribe(), GRACE));
-        self.addresses.push((socket.door, socket.addr));
+        self.addresses.push((socket.name, socket.addr));
     }
 
     /// Whether any listener uses TLS.

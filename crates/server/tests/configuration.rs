@@ -1,6 +1,6 @@
 //! Configuration: precedence, error reports, and that the reference page is up to date.
 
-use tanda_server::config::{self, ConfiguredPassword, Mistakes, OPTIONS, Source, Sources};
+use tanda_server::config::{self, ConfigErrors, ConfiguredPassword, OPTIONS, Source, Sources};
 
 fn sources(file: &str, env: &[(&str, &str)], flags: &[(&str, &str)]) -> Sources {
     let owned = |pairs: &[(&str, &str)]| {
@@ -15,7 +15,7 @@ fn sources(file: &str, env: &[(&str, &str)], flags: &[(&str, &str)]) -> Sources 
 }
 
 fn mistakes(file: &str, env: &[(&str, &str)], flags: &[(&str, &str)]) -> Vec<String> {
-    let Mistakes(found) = config::load(&sources(file, env, flags)).unwrap_err();
+    let ConfigErrors(found) = config::load(&sources(file, env, flags)).unwrap_err();
     found.iter().map(ToString::to_string).collect()
 }
 
@@ -287,8 +287,10 @@ fn an_unauthenticated_public_address_must_be_allowed_explicitly() {
 
 #[test]
 fn contradictions_are_refused() {
-    let doors = ["fila", "amqp", "firemq", "amaquet", "http"];
-    let closed: String = doors.map(|door| format!("no_{door} = true\n")).concat();
+    let listeners = ["fila", "amqp", "firemq", "amaquet", "http"];
+    let closed: String = listeners
+        .map(|listener| format!("no_{listener} = true\n"))
+        .concat();
     assert_eq!(mistakes(&closed, &[], &[]).len(), 1);
     assert_eq!(
         mistakes("fila = \"127.0.0.1:9\"\nhttp = \"127.0.0.1:9\"\n", &[], &[]).len(),
@@ -354,7 +356,7 @@ fn options_of_tls_belong_together() {
         "no_amaquet_tls",
         "no_http_tls",
     ];
-    let closed = closed.map(|door| (door, "true"));
+    let closed = closed.map(|flag| (flag, "true"));
     let unused = mistakes(files, &[], &closed);
     assert!(unused[0].contains("no listener uses it"), "{unused:?}");
     let same = mistakes(files, &[], &[("fila_tls", "127.0.0.1:5555")]);

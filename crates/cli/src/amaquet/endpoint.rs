@@ -159,7 +159,7 @@ const fn tls_remedy(problem: TlsProblem) -> Option<&'static str> {
 }
 
 fn read_key(text: &str) -> Result<[u8; 32], Failure> {
-    let bytes = tanda_client::amaquet::server_key_of(text);
+    let bytes = tanda_client::amaquet::parse_server_key(text);
     bytes.ok_or_else(|| {
         Failure::Usage(format!(
             "--node-key {text:?} is not a public key: expected 32 bytes in base64"

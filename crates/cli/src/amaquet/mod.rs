@@ -34,19 +34,19 @@ pub(crate) struct AmaquetArgs {
     #[arg(value_name = "ARGUMENT", allow_negative_numbers = true)]
     arguments: Vec<String>,
     #[command(flatten)]
-    door: endpoint::EndpointArgs,
+    endpoint: endpoint::EndpointArgs,
 }
 
 pub(crate) async fn run(args: AmaquetArgs, before: TargetArgs) -> Result<(), Failure> {
     let Some(command) = args.command else {
-        let door = args.door.or(before)?;
+        let endpoint = args.endpoint.or(before)?;
         return if io::stdin().is_terminal() {
-            shell::run(door).await
+            shell::run(endpoint).await
         } else {
-            once::script(&door).await
+            once::script(&endpoint).await
         };
     };
     let mut words = vec![command];
     words.extend(args.arguments);
-    once::command(&args.door.or(before)?, &words).await
+    once::command(&args.endpoint.or(before)?, &words).await
 }

@@ -18,7 +18,7 @@ use crate::{failure::Failure, note::note, output::Output, signals::StopSignals};
 /// Maximum number of lines read ahead of the running command.
 const LINES_AHEAD: usize = 64;
 
-pub(super) async fn command(door: &Endpoint, words: &[String]) -> Result<(), Failure> {
+pub(super) async fn command(endpoint: &Endpoint, words: &[String]) -> Result<(), Failure> {
     let mut out = Output::new();
     if let Some(about) = asks_for_help(words) {
         let help = page::help(about).map_err(Failure::Usage)?;
@@ -29,7 +29,7 @@ pub(super) async fn command(door: &Endpoint, words: &[String]) -> Result<(), Fai
     let task = Task::of(words)?;
     let mut signals = StopSignals::listen()?;
     let client = tokio::select! {
-        client = door.connect(ReconnectPolicy::never()) => client?,
+        client = endpoint.connect(ReconnectPolicy::never()) => client?,
         () = signals.arrived() => return Ok(()),
     };
     let outcome = task.run(&client, &mut signals, &mut out).await;
@@ -46,10 +46,10 @@ fn asks_for_help(words: &[String]) -> Option<Option<&str>> {
 }
 
 /// Runs commands from standard input and stops at the first failure.
-pub(super) async fn script(door: &Endpoint) -> Result<(), Failure> {
+pub(super) async fn script(endpoint: &Endpoint) -> Result<(), Failure> {
     let mut signals = StopSignals::listen()?;
     let client = tokio::select! {
-        client = door.connect(ReconnectPolicy::never()) => client?,
+        client = endpoint.connect(ReconnectPolicy::never()) => client?,
         () = signals.arrived() => return Ok(()),
     };
     let mut lines = lines();

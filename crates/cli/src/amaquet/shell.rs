@@ -4,7 +4,8 @@ use std::io::{self, IsTerminal};
 use std::pin::pin;
 
 use tanda_client::amaquet::{
-    AmaquetClient, Event, JsonText, Link, LinkWatch, Subscription, SubscriptionError,
+    AmaquetClient, ConnectionState, ConnectionWatch, Event, JsonText, Subscription,
+    SubscriptionError,
 };
 use tanda_client::{ReconnectPolicy, amaquet::Command};
 use tanda_text::escape_controls;
@@ -36,7 +37,7 @@ struct Shell {
     addr: String,
     terminal: Terminal,
     signals: StopSignals,
-    link: LinkWatch,
+    link: ConnectionWatch,
     subscriptions: Vec<(Topic, AbortHandle)>,
     events: mpsc::Receiver<Update>,
     updates_tx: mpsc::Sender<Update>,
@@ -51,10 +52,10 @@ enum Next {
 /// An event that arrives while waiting for input or a result.
 enum Notification {
     Update(Update),
-    Link(Link),
+    ConnectionState(ConnectionState),
 }
 
-pub(super) async fn run(door: Endpoint) -> Result<(), Failure> {
+pub(super) async fn run(endpoint: Endpoint) -> Result<(), Failure> {
     if !io::stdout().is_terminal() {
         let text = "standard output is not a terminal: pass a command, or pipe commands to \
              standard input";
@@ -62,7 +63,7 @@ pub(super) async fn run(door: Endpoint) -> Result<(), Failure> {
     }
     let signals = StopSignals::listen()?;
     let policy = ReconnectPolicy::default().request_wait(RECONNECT_WAIT);
-    let client = door.connect(policy).await?;
+    let client = endpoint.connect(policy).await?;
     let history = history::file().unwrap_or_else(|error| {
         note(format_args!("history will not be saved: {error}"));
         None
@@ -71,7 +72,7 @@ pub(super) async fn run(door: Endpoint) -> Result<(), Failure> {
     let (updates_tx, events) = mpsc::channel(EVENTS_AHEAD);
     let mut shell = Shell {
         link: client.watch(),
-        addr: door.addr,
+        addr: endpoint.addr,
         client,
         terminal,
         signals,
@@ -90,8 +91,10 @@ impl Shell {
         let mut wants_out = false;
         loop {
             let prompt = match self.link.now() {
-                Link::Up => PROMPT,
-                Link::Lost { .. } | Link::Ended { .. } => PROMPT_WITHOUT_CONNECTION,
+                ConnectionState::Up => PROMPT,
+                ConnectionState::Lost { .. } | ConnectionState::Ended { .. } => {
+                    PROMPT_WITHOUT_CONNECTION
+                }
             };
             self.terminal.ask(prompt);
             let Some(typed) = self.wait_for_line().await? else {
@@ -132,7 +135,7 @@ impl Shell {
                 // Ctrl-C at the prompt is a key press, so a signal comes from another process.
                 () = self.signals.arrived() => return Ok(None),
                 Some(update) = self.events.recv() => Notification::Update(update),
-                Some(link) = self.link.changed() => Notification::Link(link),
+                Some(link) = self.link.changed() => Notification::ConnectionState(link),
             };
             self.on_notification(notification)?;
         }
@@ -141,12 +144,14 @@ impl Shell {
     fn on_notification(&mut self, notification: Notification) -> Result<(), Failure> {
         match notification {
             Notification::Update((topic, update)) => self.on_update(topic, update),
-            Notification::Link(Link::Up) => self.terminal.print("connected again"),
-            Notification::Link(Link::Lost { reason }) => {
+            Notification::ConnectionState(ConnectionState::Up) => {
+                self.terminal.print("connected again")
+            }
+            Notification::ConnectionState(ConnectionState::Lost { reason }) => {
                 let text = format!("connection lost: {reason}; reconnecting");
                 self.terminal.print(&text)
             }
-            Notification::Link(Link::Ended { reason }) => {
+            Notification::ConnectionState(ConnectionState::Ended { reason }) => {
                 let text = format!("cannot reconnect: {reason}; `exit` and start the shell again");
                 self.terminal.print(&text)
             }
@@ -295,8 +300,8 @@ impl Shell {
             None => "you are        anonymous: no API key was given".to_owned(),
         });
         lines.push(match self.link.now() {
-            Link::Up => "connection     up".to_owned(),
-            Link::Lost { reason } | Link::Ended { reason } => {
+            ConnectionState::Up => "connection     up".to_owned(),
+            ConnectionState::Lost { reason } | ConnectionState::Ended { reason } => {
                 format!("connection     lost: {reason}")
             }
         });

@@ -25,7 +25,7 @@ const IN_FLIGHT_MAX: usize = 1000;
 #[command(
     after_help = "Without MESSAGE arguments, each line of standard input is sent as one \
      message, without its line ending. Messages are persistent. An unroutable message is an \
-     error unless --maybe is given."
+     error unless --allow-unroutable is given."
 )]
 pub(crate) struct SendArgs {
     /// Exchange name; '' is the default exchange, which routes to the queue named by the routing
@@ -41,12 +41,12 @@ pub(crate) struct SendArgs {
     #[arg(long, value_name = "NAME=VALUE", value_parser = crate::send::parse_header)]
     header: Vec<(String, String)>,
     /// Do not fail if a message is unroutable
-    #[arg(long)]
-    maybe: bool,
+    #[arg(long, visible_alias = "maybe")]
+    allow_unroutable: bool,
     #[command(flatten)]
     lines: LineArgs,
     #[command(flatten)]
-    door: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 #[derive(Args, Debug)]
@@ -65,7 +65,7 @@ pub(crate) struct ListenArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
     #[command(flatten)]
-    door: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 pub(super) async fn send(args: SendArgs, before: TargetArgs) -> Result<(), Failure> {
@@ -75,10 +75,10 @@ pub(super) async fn send(args: SendArgs, before: TargetArgs) -> Result<(), Failu
     }
     let mut template = Message::to(args.exchange.as_str(), args.key.as_str());
     template = template.persistent().headers(headers);
-    if !args.maybe {
+    if !args.allow_unroutable {
         template = template.mandatory();
     }
-    let Connection { fire, json } = args.door.open(before).await?;
+    let Connection { fire, json } = args.connection.open(before).await?;
     // Read input only after the login, which may prompt for a password.
     let mut input = Input::of(args.messages, Vec::new(), args.lines);
     let mut sent = Sent::default();
@@ -148,7 +148,8 @@ impl Sent {
         }
         if self.unroutable > 0 {
             return Err(Failure::Refused(format!(
-                "no queue received {}: bind one with `tanda exchange bind`, or pass --maybe",
+                "no queue received {}: bind one with `tanda exchange bind`, or pass \
+                 --allow-unroutable",
                 counted(self.unroutable, "message")
             )));
         }
@@ -158,10 +159,10 @@ impl Sent {
 
 pub(super) async fn listen(args: ListenArgs, before: TargetArgs) -> Result<(), Failure> {
     // Prompt before installing the signal handlers, so that Ctrl-C aborts a password prompt.
-    let connector = args.door.connector(before)?;
+    let connector = args.connection.connector(before)?;
     let mut signals = StopSignals::listen()?;
     let Connection { fire, json } = tokio::select! {
-        door = connector.connect() => door?,
+        connection = connector.connect() => connection?,
         () = signals.arrived() => return Ok(()),
     };
     let outcome = tokio::select! {

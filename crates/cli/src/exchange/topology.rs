@@ -40,7 +40,7 @@ pub(crate) struct DeclareArgs {
     #[arg(long, value_name = "EXCHANGE")]
     alternate: Option<String>,
     #[command(flatten)]
-    door: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 #[derive(Args, Debug)]
@@ -51,7 +51,7 @@ pub(crate) struct DeleteArgs {
     #[arg(long)]
     if_unused: bool,
     #[command(flatten)]
-    door: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 #[derive(Args, Debug)]
@@ -70,11 +70,11 @@ pub(crate) struct BindArgs {
     #[arg(long, value_name = "NAME=VALUE", value_parser = crate::send::parse_header)]
     argument: Vec<(String, String)>,
     #[command(flatten)]
-    door: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 pub(super) async fn declare(args: DeclareArgs, before: TargetArgs) -> Result<(), Failure> {
-    let door = args.door.open(before).await?;
+    let connection = args.connection.open(before).await?;
     let kind = match args.kind {
         Kind::Direct => ExchangeKind::Direct,
         Kind::Fanout => ExchangeKind::Fanout,
@@ -95,41 +95,41 @@ pub(super) async fn declare(args: DeclareArgs, before: TargetArgs) -> Result<(),
         let arguments = Fields::new().set("alternate-exchange", alternate.as_str());
         exchange = exchange.arguments(arguments);
     }
-    let declared = door.fire.declare_exchange(exchange).await;
+    let declared = connection.fire.declare_exchange(exchange).await;
     declared.map_err(|error| refused(&format!("declare exchange {:?}", args.name), &error))?;
     let sentence = format!("declared exchange {}: {}", args.name, kind.name());
-    end(door, &json!({ "exchange": args.name }), &sentence).await
+    end(connection, &json!({ "exchange": args.name }), &sentence).await
 }
 
 pub(super) async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
-    let door = args.door.open(before).await?;
+    let connection = args.connection.open(before).await?;
     let name = args.name.as_str();
     let deleted = if args.if_unused {
-        door.fire.delete_unused_exchange(name).await
+        connection.fire.delete_unused_exchange(name).await
     } else {
-        door.fire.delete_exchange(name).await
+        connection.fire.delete_exchange(name).await
     };
     deleted.map_err(|error| refused(&format!("delete exchange {name:?}"), &error))?;
     let sentence = format!("deleted exchange {name}");
-    end(door, &json!({ "exchange": name }), &sentence).await
+    end(connection, &json!({ "exchange": name }), &sentence).await
 }
 
 pub(super) async fn bind(args: BindArgs, before: TargetArgs) -> Result<(), Failure> {
     let binding = args.binding();
     let (text, facts) = (args.text(), args.facts());
-    let door = args.door.open(before).await?;
-    let bound = door.fire.bind(binding).await;
+    let connection = args.connection.open(before).await?;
+    let bound = connection.fire.bind(binding).await;
     bound.map_err(|error| refused(&format!("bind {text}"), &error))?;
-    end(door, &facts, &format!("bound {text}")).await
+    end(connection, &facts, &format!("bound {text}")).await
 }
 
 pub(super) async fn unbind(args: BindArgs, before: TargetArgs) -> Result<(), Failure> {
     let binding = args.binding();
     let (text, facts) = (args.text(), args.facts());
-    let door = args.door.open(before).await?;
-    let unbound = door.fire.unbind(binding).await;
+    let connection = args.connection.open(before).await?;
+    let unbound = connection.fire.unbind(binding).await;
     unbound.map_err(|error| refused(&format!("unbind {text}"), &error))?;
-    end(door, &facts, &format!("unbound {text}")).await
+    end(connection, &facts, &format!("unbound {text}")).await
 }
 
 impl BindArgs {
@@ -169,8 +169,12 @@ impl BindArgs {
     }
 }
 
-async fn end(door: Connection, facts: &serde_json::Value, sentence: &str) -> Result<(), Failure> {
-    let Connection { fire, json } = door;
+async fn end(
+    connection: Connection,
+    facts: &serde_json::Value,
+    sentence: &str,
+) -> Result<(), Failure> {
+    let Connection { fire, json } = connection;
     fire.close().await;
     done(json, facts, sentence)
 }

@@ -76,8 +76,8 @@ pub(super) async fn run(args: CreateArgs, before: TargetArgs) -> Result<(), Fail
     let mut out = Output::new();
     let dead_letter_queue = format!("{name}.dlq");
     if target.json {
-        let answer = json!({"name": name, "id": id, "dead_letter_queue": dead_letter_queue});
-        out.document(&answer)?;
+        let response = json!({"name": name, "id": id, "dead_letter_queue": dead_letter_queue});
+        out.document(&response)?;
     } else {
         out.line(format_args!(
             "created queue {name}, with dead-letter queue {dead_letter_queue}"

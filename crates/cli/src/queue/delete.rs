@@ -58,8 +58,8 @@ async fn over_http(
     name: &str,
     confirm: ConfirmArgs,
 ) -> Result<(), Failure> {
-    let door = target.http()?;
-    let details: Details = decode(&door.read(&queue_path(vhost, name)).await?)?;
+    let api = target.http()?;
+    let details: Details = decode(&api.read(&queue_path(vhost, name)).await?)?;
     let vhost = vhost.map_or(details.vhost, str::to_owned);
     let messages = details.counts.depth + details.counts.in_flight;
     let messages = counted(messages, "message");
@@ -68,7 +68,7 @@ async fn over_http(
         &format!("Delete queue {name:?} of virtual host {vhost:?} with {messages}?"),
     )?;
     let path = format!("/api/queues/{}/{}", segment(&vhost), segment(name));
-    door.delete(&path).await?;
+    api.delete(&path).await?;
     print_deleted(target, name)
 }
 

@@ -33,11 +33,11 @@ pub(super) async fn run(args: ExplainArgs, before: TargetArgs) -> Result<(), Fai
     let query = args.message.map(|id| format!("?message={id}"));
     let queue = queue_path(vhost.as_deref(), &name);
     let path = format!("{queue}/explain{}", query.unwrap_or_default());
-    let answer = target.http()?.read(&path).await?;
-    let explained: Explanation = decode(&answer)?;
+    let response = target.http()?.read(&path).await?;
+    let explained: Explanation = decode(&response)?;
     let mut out = Output::new();
     if target.json {
-        out.document(&answer)?;
+        out.document(&response)?;
     } else {
         let throttles = match explained.counts.throttled {
             // Throttle statistics come from Fila, which has no user logins.

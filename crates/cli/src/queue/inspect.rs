@@ -40,15 +40,15 @@ pub(super) async fn run(args: InspectArgs, before: TargetArgs) -> Result<(), Fai
     let mut target = args.target.or(before);
     let vhost = target.take_vhost();
     let path = queue_path(vhost.as_deref(), &name);
-    let door = target.http()?;
-    let mut response = door.read(&path).await?;
+    let api = target.http()?;
+    let mut response = api.read(&path).await?;
     let details: Details = decode(&response)?;
     let (mut keys, throttles) = if vhost.is_none() && !target.is_user() {
         fila_stats(&target, &name).await?
     } else {
         let vhost = vhost.unwrap_or_else(|| details.vhost.clone());
         let path = queue_path(Some(&vhost), &name);
-        let stats: Stats = decode(&door.read(&format!("{path}/stats")).await?)?;
+        let stats: Stats = decode(&api.read(&format!("{path}/stats")).await?)?;
         (keys(&stats), summaries(&stats.throttles))
     };
     keys.sort_by(|a, b| b.pending.cmp(&a.pending).then_with(|| a.key.cmp(&b.key)));

@@ -65,8 +65,8 @@ async fn over_fila(target: &Target) -> Result<Vec<Row>, Failure> {
 
 /// Lists the queues over HTTP, because Fila has no user logins.
 async fn over_http(target: &Target) -> Result<Vec<Row>, Failure> {
-    let answer = target.http()?.read("/api/tanda/queues").await?;
-    let List { queues } = decode(&answer)?;
+    let response = target.http()?.read("/api/tanda/queues").await?;
+    let List { queues } = decode(&response)?;
     let summaries = queues.into_iter().map(|queue| Row {
         name: queue.name,
         depth: queue.counts.depth,

@@ -26,20 +26,20 @@ pub(super) async fn run(args: PurgeArgs, before: TargetArgs) -> Result<(), Failu
     let name = args.name;
     let mut target = args.target.or(before);
     let vhost = target.take_vhost();
-    let door = target.http()?;
+    let api = target.http()?;
     let path = queue_path(vhost.as_deref(), &name);
-    let details: Details = decode(&door.read(&path).await?)?;
+    let details: Details = decode(&api.read(&path).await?)?;
     let messages = counted(details.counts.depth, "message");
     args.confirm.ask(
         &format!("purge queue {name:?}"),
         &format!("Permanently remove {messages} from queue {name:?}?"),
     )?;
-    let answer = door.post_empty(&format!("{path}/purge")).await?;
+    let response = api.post_empty(&format!("{path}/purge")).await?;
     let mut out = Output::new();
     if target.json {
-        out.document(&answer)?;
+        out.document(&response)?;
     } else {
-        let Purged { purged } = decode(&answer)?;
+        let Purged { purged } = decode(&response)?;
         out.line(format_args!(
             "removed {} from {name}",
             counted(purged, "message")

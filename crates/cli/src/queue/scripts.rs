@@ -131,7 +131,7 @@ pub(super) async fn failed(
         on_failure,
     };
     let problem = match target.http() {
-        Ok(door) => door.ask("/api/tanda/scripts/check", &scripts).await.ok(),
+        Ok(api) => api.ask("/api/tanda/scripts/check", &scripts).await.ok(),
         Err(_) => None,
     };
     let problem = problem.and_then(|it| decode::<ScriptsChecked>(&it).ok()?.problem);

@@ -8,7 +8,7 @@ use std::{env, path::PathBuf, process::ExitCode};
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use tanda_server::{Inspection, RepairError, rescue::Fault};
+use tanda_server::{Inspection, RepairError, salvage::Fault};
 
 use crate::{credentials::UnusedKeyArgs, failure::Failure};
 

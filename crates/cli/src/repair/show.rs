@@ -6,7 +6,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use tanda_server::{
     ReadOnlyDisk,
-    rescue::{FileReport, Survey, record_kind},
+    salvage::{FileReport, Survey, record_kind},
 };
 
 use super::{DataDirArgs, failure, fault_json};

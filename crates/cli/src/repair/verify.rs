@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde_json::{Value, json};
-use tanda_server::{Verdict, rescue::Salvaged};
+use tanda_server::{Verdict, salvage::Salvaged};
 
 use super::{DataDirArgs, failure, fault_json};
 use crate::{
@@ -33,7 +33,7 @@ pub(super) fn run(args: &VerifyArgs, json: bool) -> Result<ExitCode, Failure> {
         print(&mut out, &verdict)?;
     }
     out.flush()?;
-    Ok(if verdict.is_sound() {
+    Ok(if verdict.is_intact() {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
@@ -43,7 +43,7 @@ pub(super) fn run(args: &VerifyArgs, json: bool) -> Result<ExitCode, Failure> {
 fn print(out: &mut Output, verdict: &Verdict) -> Result<(), Failure> {
     let found = &verdict.found;
     let mut line = |text: String| out.line(text);
-    if verdict.is_sound() {
+    if verdict.is_intact() {
         return line(format!(
             "sound: {} with {} bytes can be read",
             counted(found.messages, "message"),
@@ -90,7 +90,7 @@ pub(super) fn losses(found: &Salvaged) -> Vec<String> {
 fn document(verdict: &Verdict) -> Value {
     let found = &verdict.found;
     json!({
-        "sound": verdict.is_sound(),
+        "sound": verdict.is_intact(),
         "refusal": verdict.refusal,
         "identity": verdict.identity,
         "messages": found.messages,

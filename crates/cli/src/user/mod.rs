@@ -135,10 +135,10 @@ fn with_tags(tags: &[String]) -> PutUser {
 
 async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
-    let door = target.http()?;
+    let api = target.http()?;
     let (name, tags) = (args.name, split_tags(&args.tags));
     // Otherwise a typo could change another user's password.
-    if door.exists(&path(&name)).await? {
+    if api.exists(&path(&name)).await? {
         return Err(Failure::Refused(format!(
             "user {name:?} already exists; change it with `tanda user set-password` or `tanda \
              user set-tags`"
@@ -150,10 +150,10 @@ async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
     } else {
         user.password = Field::Valid(args.password.load()?);
     }
-    door.put(&path(&name), &user).await?;
+    api.put(&path(&name), &user).await?;
     // The user exists by now, so a failed health check does not fail the command.
-    if let Ok(answer) = door.read("/api/tanda/health").await
-        && let Ok(health) = decode(&answer)
+    if let Ok(response) = api.read("/api/tanda/health").await
+        && let Ok(health) = decode(&response)
     {
         health::note_warnings(&health);
     }
@@ -163,13 +163,13 @@ async fn add(args: AddArgs, before: TargetArgs) -> Result<(), Failure> {
 
 async fn delete(args: DeleteArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
-    let door = target.http()?;
+    let api = target.http()?;
     let name = args.name;
     args.confirm.ask(
         &format!("delete user {name:?}"),
         &format!("Delete user {name:?} and close their connections?"),
     )?;
-    door.delete(&path(&name)).await?;
+    api.delete(&path(&name)).await?;
     let sentence = format!("deleted user {name}");
     done(
         target.json,
@@ -197,14 +197,14 @@ async fn list(args: ListArgs, before: TargetArgs) -> Result<(), Failure> {
 
 async fn set_password(args: SetPasswordArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
-    let door = target.http()?;
+    let api = target.http()?;
     let name = args.name;
-    door.read(&path(&name)).await?;
+    api.read(&path(&name)).await?;
     let user = PutUser {
         password: Field::Valid(args.password.load()?),
         ..PutUser::default()
     };
-    door.put(&path(&name), &user).await?;
+    api.put(&path(&name), &user).await?;
     let sentence =
         format!("changed the password of user {name}; their connections must log in again");
     done(
@@ -216,10 +216,10 @@ async fn set_password(args: SetPasswordArgs, before: TargetArgs) -> Result<(), F
 
 async fn set_tags(args: SetTagsArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
-    let door = target.http()?;
+    let api = target.http()?;
     let (name, tags) = (args.name, split_tags(&args.tags));
-    door.read(&path(&name)).await?;
-    door.put(&path(&name), &with_tags(&tags)).await?;
+    api.read(&path(&name)).await?;
+    api.put(&path(&name), &with_tags(&tags)).await?;
     let shown = if tags.is_empty() {
         "no tags".to_owned()
     } else {
@@ -231,14 +231,14 @@ async fn set_tags(args: SetTagsArgs, before: TargetArgs) -> Result<(), Failure> 
 
 async fn authenticate(args: AuthenticateArgs, before: TargetArgs) -> Result<(), Failure> {
     let target = args.target.or(before);
-    let door = target.http()?;
+    let api = target.http()?;
     let name = args.name;
     let question = Authenticate {
         password: Field::Valid(args.password.load()?),
     };
     let path = format!("/api/tanda/users/{}/authenticate", segment(&name));
-    let answer: Authenticated = decode(&door.ask(&path, &question).await?)?;
-    if !answer.ok {
+    let response: Authenticated = decode(&api.ask(&path, &question).await?)?;
+    if !response.ok {
         return Err(Failure::Refused(format!(
             "no user {name:?} with this password"
         )));

@@ -11,7 +11,7 @@ fn amaquet(broker: &Broker, words: &[&str]) -> Command {
     let mut command = broker.command("amaquet");
     command
         .args(words)
-        .env("TANDA_AMAQUET", broker.door("amaquet"));
+        .env("TANDA_AMAQUET", broker.address("amaquet"));
     command
 }
 

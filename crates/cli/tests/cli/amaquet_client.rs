@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tanda_client::amaquet::{
-    AmaquetClient, Command, ErrorCode, Link, Payload, PushMessage, Pushed, QueueOptions,
+    AmaquetClient, Command, ConnectionState, ErrorCode, Payload, PushMessage, Pushed, QueueOptions,
     RequestError, SetCondition, Side,
 };
 use tanda_client::{Dial, ReconnectPolicy};
@@ -17,7 +17,7 @@ const SOON: Duration = Duration::from_secs(20);
 const MINUTE: Duration = Duration::from_secs(60);
 
 async fn connected(broker: &Broker) -> AmaquetClient {
-    AmaquetClient::connect(broker.door("amaquet"))
+    AmaquetClient::connect(broker.address("amaquet"))
         .await
         .unwrap()
 }
@@ -248,7 +248,7 @@ impl Dial for Moving {
 #[tokio::test]
 async fn confirmed_writes_and_subscriptions_survive_a_restart() {
     let mut broker = Broker::start();
-    let place = Arc::new(Mutex::new(broker.door("amaquet")));
+    let place = Arc::new(Mutex::new(broker.address("amaquet")));
     let policy = ReconnectPolicy::default().delays(Duration::from_millis(20), SOON);
     let client = AmaquetClient::builder()
         .reconnect(policy.request_wait(MINUTE))
@@ -271,9 +271,12 @@ async fn confirmed_writes_and_subscriptions_survive_a_restart() {
     let token = client.locks().acquire("lock", MINUTE).await.unwrap().token;
     let mut link = client.watch();
     broker.kill_and_restart();
-    assert!(matches!(link.changed().await, Some(Link::Lost { .. })));
-    *place.lock().unwrap() = broker.door("amaquet");
-    assert_eq!(link.changed().await, Some(Link::Up));
+    assert!(matches!(
+        link.changed().await,
+        Some(ConnectionState::Lost { .. })
+    ));
+    *place.lock().unwrap() = broker.address("amaquet");
+    assert_eq!(link.changed().await, Some(ConnectionState::Up));
     let hello = client.server().unwrap();
     assert_eq!(hello.public_key, node, "it is the same node");
     let kept = client.values().get("kept").await.unwrap().unwrap();

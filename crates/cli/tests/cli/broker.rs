@@ -125,8 +125,8 @@ impl Broker {
             child,
             data_dir,
         };
-        broker.addr = broker.door("fila");
-        broker.http = format!("http://{}", broker.door("http"));
+        broker.addr = broker.address("fila");
+        broker.http = format!("http://{}", broker.address("http"));
         broker
     }
 
@@ -171,7 +171,7 @@ impl Broker {
     }
 
     /// The address of a listener.
-    pub(crate) fn door(&self, name: &str) -> String {
+    pub(crate) fn address(&self, name: &str) -> String {
         let prefix = format!("{name} listening on ");
         let found = self
             .listeners
@@ -192,7 +192,7 @@ impl Broker {
         command
             .env("TANDA_ADDR", &self.addr)
             .env("TANDA_HTTP", &self.http)
-            .env("TANDA_FIREMQ", format!("fire://{}", self.door("firemq")));
+            .env("TANDA_FIREMQ", format!("fire://{}", self.address("firemq")));
         command
     }
 

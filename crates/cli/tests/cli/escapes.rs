@@ -13,7 +13,7 @@ const NAME: &str = "a\x1b[31m\u{9b}2J\x7f\rb\nFORGED";
 fn escaped(broker: &Broker, line: &str) -> CommandOutput {
     let mut command = broker.command("");
     command.args(line.split(' ').map(|word| word.replace("NAME", NAME)));
-    command.env("TANDA_AMAQUET", broker.door("amaquet"));
+    command.env("TANDA_AMAQUET", broker.address("amaquet"));
     let ran = run(command, b"");
     let printed = format!("{}{}", ran.out, ran.err);
     let has_control = printed.contains(|c: char| c.is_control() && c != '\n');
@@ -28,7 +28,7 @@ fn escaped(broker: &Broker, line: &str) -> CommandOutput {
 #[test]
 fn names_are_escaped_in_tables_sentences_and_errors() {
     let broker = Broker::start();
-    let mut peer = AmqpPeer::open(&broker.door("amqp"), "guest", "guest").unwrap();
+    let mut peer = AmqpPeer::open(&broker.address("amqp"), "guest", "guest").unwrap();
     // AMQP removes CR and LF from a name.
     let name = NAME.replace(['\r', '\n'], "");
     peer.declare(&name).unwrap();
@@ -71,7 +71,8 @@ fn payloads_are_escaped_for_people_and_exact_for_programs() {
     );
 
     let mut set = broker.command("amaquet value.set k");
-    set.arg(NAME).env("TANDA_AMAQUET", broker.door("amaquet"));
+    set.arg(NAME)
+        .env("TANDA_AMAQUET", broker.address("amaquet"));
     assert_eq!(run(set, b"").code, 0);
     let json = escaped(&broker, "amaquet value.get k").out;
     assert_eq!(

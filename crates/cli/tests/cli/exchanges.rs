@@ -74,12 +74,12 @@ fn invalid_exchange_commands_show_the_brokers_error() {
     assert_eq!(printed, "by-header\nby-default\ndirect\n");
 
     let mut wrong = broker.command("exchange declare x");
-    let door = broker.door("firemq");
-    wrong.env("TANDA_FIREMQ", format!("fire://guest:s3cret@{door}"));
+    let address = broker.address("firemq");
+    wrong.env("TANDA_FIREMQ", format!("fire://guest:s3cret@{address}"));
     let wrong = run(wrong, b"");
     assert_eq!(wrong.code, 1);
     assert!(
-        wrong.err.contains(&door) && !wrong.err.contains("s3cret"),
+        wrong.err.contains(&address) && !wrong.err.contains("s3cret"),
         "{wrong:?}"
     );
     let web = broker.run("exchange declare x --firemq http://127.0.0.1:1/fire");

@@ -143,7 +143,7 @@ fn an_empty_list_of_a_missing_object_is_not_found() {
 #[test]
 fn an_exclusive_queue_is_named_as_the_cause() {
     let broker = Broker::start();
-    let mut owner = AmqpPeer::open(&broker.door("amqp"), "guest", "guest").unwrap();
+    let mut owner = AmqpPeer::open(&broker.address("amqp"), "guest", "guest").unwrap();
     let declare = queue::Declare {
         queue: short("q"),
         exclusive: true,

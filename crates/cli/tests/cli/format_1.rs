@@ -45,11 +45,11 @@ impl Fixture {
         assert_eq!(broker.ok("config get region"), "eu\n");
         let api_keys = broker.json("key list");
         assert_eq!(api_keys.pointer("/0/name").unwrap(), "worker");
-        let amaquet = format!("amaquet --amaquet {}", broker.door("amaquet"));
+        let amaquet = format!("amaquet --amaquet {}", broker.address("amaquet"));
         let keys = broker.ok_with(&amaquet, "value.get greeting\ncounter.get visits\n");
         assert!(keys.contains("\"hello\"") && keys.contains(":7"), "{keys}");
         let (user, password) = ("anna", "a-long-password");
-        let mut anna = AmqpPeer::open_in(&broker.door("amqp"), user, password, "shop").unwrap();
+        let mut anna = AmqpPeer::open_in(&broker.address("amqp"), user, password, "shop").unwrap();
         assert_eq!(anna.declare("anna-1"), Ok(()));
         assert!(anna.declare("anna-é").is_err());
     }

@@ -164,7 +164,7 @@ async fn a_key_cannot_route_messages_to_queues_it_cannot_produce_to() {
     let guarded = Guarded::start();
     let (id, secret) = guarded.key("mine");
     guarded.ok(&format!("acl set {id} admin:my* produce:my* consume:my*"));
-    let url = format!("fire://any:{secret}@{}", guarded.broker.door("firemq"));
+    let url = format!("fire://any:{secret}@{}", guarded.broker.address("firemq"));
     let fire = FireClient::connect(url).await.unwrap();
     let default = |argument| Fields::new().set(argument, "");
     let dead = || default("x-dead-letter-exchange");

@@ -70,7 +70,7 @@ fn a_login_comes_from_a_file_the_environment_or_the_url() {
     let in_url = |scheme, listener| {
         format!(
             "{scheme}://anna:s3cret%3A%2F%40%25%C3%BC@{}",
-            broker.door(listener)
+            broker.address(listener)
         )
     };
     for line in ["vhost list", "exchange declare x"] {
@@ -176,7 +176,7 @@ fn the_addresses_that_the_server_listens_on_serve_the_cli() {
             "amaquet://",
         ),
     ] {
-        let address = broker.door(listener).replace("127.0.0.1", "0.0.0.0");
+        let address = broker.address(listener).replace("127.0.0.1", "0.0.0.0");
         for value in [format!("{scheme}{address}"), address] {
             for line in [line, "check-config --allow-unauthenticated"] {
                 let mut command = broker.command(line);
@@ -198,7 +198,7 @@ fn firemq_prefers_the_login_of_the_url_and_guest_to_an_api_key() {
     let open = Broker::start();
     assert_eq!(with_key(&open, "unknown"), 0);
     assert_eq!(open.run("exchange declare x --api-key unknown").code, 1);
-    let url = format!("fire://guest:guest@{}", open.door("firemq"));
+    let url = format!("fire://guest:guest@{}", open.address("firemq"));
     let ran = open.run(&format!(
         "exchange declare x --firemq {url} --api-key unknown"
     ));

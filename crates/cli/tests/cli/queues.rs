@@ -156,9 +156,9 @@ fn health_and_bench_answer() {
     let broker = Broker::start();
     assert!(broker.ok("health").starts_with("ok  version "));
     assert_eq!(broker.json("health")["status"], "ok");
-    let figures = broker.json("bench --messages 500 --batch 100");
-    assert_eq!(figures["messages"], 500);
-    assert!(figures["sent_per_second"].as_u64().unwrap() > 0);
+    let stats = broker.json("bench --messages 500 --batch 100");
+    assert_eq!(stats["messages"], 500);
+    assert!(stats["sent_per_second"].as_u64().unwrap() > 0);
     let text = broker.ok("bench --messages 100");
     assert!(text.contains("make bench"), "{text}");
     let left = broker.json("queue list");

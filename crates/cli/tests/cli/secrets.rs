@@ -46,13 +46,13 @@ impl Broker {
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let mut door = |name: &str| {
+        let mut address_of = |name: &str| {
             let line = lines.next().unwrap().unwrap();
             let addr = line.strip_prefix(&format!("{name} listening on "));
             addr.unwrap_or_else(|| panic!("{line}")).to_owned()
         };
         let listeners = ["fila", "amqp", "firemq", "amaquet", "http"];
-        let [addr, _, _, _, http] = listeners.map(&mut door);
+        let [addr, _, _, _, http] = listeners.map(&mut address_of);
         // Read all startup lines, or the broker would exit on a closed pipe.
         assert!(lines.next().unwrap().unwrap().starts_with("ready in "));
         Self {

@@ -34,7 +34,7 @@ fn every_input_gives_the_result_of_a_clean_one() {
             let mut command = broker.command(line);
             command
                 .env("TANDA_API_KEY_FILE", &key)
-                .env("TANDA_AMAQUET", broker.door("amaquet"));
+                .env("TANDA_AMAQUET", broker.address("amaquet"));
             let ran = run(command, &encode(input));
             assert_eq!(ran.code, 0, "{line}: {ran:?}");
             ran.out
@@ -87,7 +87,7 @@ fn suspicious_input_gets_a_warning() {
         ("amaquet", "# comment\rcounter.add n\r", "CR without LF"),
     ] {
         let mut command = broker.command(line);
-        command.env("TANDA_AMAQUET", broker.door("amaquet"));
+        command.env("TANDA_AMAQUET", broker.address("amaquet"));
         let ran = run(command, input.as_bytes());
         assert!(ran.code == 0 && ran.err.contains(said), "{line}: {ran:?}");
     }

@@ -81,9 +81,9 @@ fn run_in(folder: &Path, line: &str) -> CommandOutput {
 fn fila_and_http_commands_use_tls() {
     let files = Files::new();
     let broker = files.broker(&[]);
-    let fila = format!("--addr {}", broker.door("fila tls"));
-    let http = format!("--http https://{}", broker.door("http tls"));
-    let amaquet = format!("--amaquet {}", broker.door("amaquet tls"));
+    let fila = format!("--addr {}", broker.address("fila tls"));
+    let http = format!("--http https://{}", broker.address("http tls"));
+    let amaquet = format!("--amaquet {}", broker.address("amaquet tls"));
     for line in [
         format!("queue create q {fila} --ca ca.pem"),
         format!("--ca ca.pem queue inspect q {fila} {http}"),
@@ -97,7 +97,7 @@ fn fila_and_http_commands_use_tls() {
     let mut command = tanda();
     command
         .args(["send", "q", "x"])
-        .env("TANDA_ADDR", broker.door("fila tls"))
+        .env("TANDA_ADDR", broker.address("fila tls"))
         .env("TANDA_CA", files.0.join("ca.pem"));
     let ran = run(command, b"");
     assert_eq!(ran.code, 0, "{ran:?}");
@@ -107,10 +107,10 @@ fn fila_and_http_commands_use_tls() {
 fn firemq_uses_tls_and_verifies_the_broker() {
     let files = Files::new();
     let broker = files.broker(&[]);
-    for (scheme, door) in [("fires", "firemq tls"), ("wss", "http tls")] {
+    for (scheme, listener) in [("fires", "firemq tls"), ("wss", "http tls")] {
         let line = format!(
             "exchange declare x --firemq {scheme}://{}",
-            broker.door(door)
+            broker.address(listener)
         );
         let ran = files.run(&format!("{line} --ca ca.pem"));
         assert_eq!(ran.code, 0, "{line}: {ran:?}");
@@ -123,7 +123,7 @@ fn firemq_uses_tls_and_verifies_the_broker() {
 fn tls_errors_suggest_a_fix() {
     let files = Files::new();
     let broker = files.broker(&[]);
-    let tls = broker.door("fila tls");
+    let tls = broker.address("fila tls");
     let plain = &broker.addr;
     for (line, said) in [
         // A PEM file with a certificate other than the CA's.
@@ -143,14 +143,14 @@ fn tls_errors_suggest_a_fix() {
         (
             format!(
                 "amaquet server.ping --amaquet {} --ca client.pem",
-                broker.door("amaquet tls")
+                broker.address("amaquet tls")
             ),
             "--ca FILE",
         ),
         (
             format!(
                 "amaquet server.ping --amaquet {} --ca ca.pem",
-                broker.door("amaquet")
+                broker.address("amaquet")
             ),
             "does not speak TLS",
         ),
@@ -181,7 +181,10 @@ fn a_broker_that_wants_certificates_gets_one() {
     let files = Files::new();
     let ca = files.0.join("ca.pem").display().to_string();
     let broker = files.broker(&["--tls-client-ca", &ca]);
-    let fila = format!("queue list --ca ca.pem --addr {}", broker.door("fila tls"));
+    let fila = format!(
+        "queue list --ca ca.pem --addr {}",
+        broker.address("fila tls")
+    );
     let ran = files.run(&format!("{fila} --cert client.pem --key client.key"));
     assert_eq!(ran.code, 0, "{ran:?}");
     let ran = files.run(&fila);

@@ -8,7 +8,7 @@ use crate::cli::amqp_peer::AmqpPeer;
 use crate::cli::broker::{Broker, new_dir};
 
 fn open(broker: &Broker, user: &str, password: &str) -> Result<AmqpPeer, String> {
-    AmqpPeer::open(&broker.door("amqp"), user, password)
+    AmqpPeer::open(&broker.address("amqp"), user, password)
 }
 
 fn refusal(broker: &Broker, user: &str, password: &str) -> String {
@@ -210,7 +210,7 @@ fn configured_users_are_created_once() {
     let mut anna = open(&broker, "anna", "test12").unwrap();
     anna.declare("anna-1").unwrap();
     anna.declare("other").unwrap_err();
-    AmqpPeer::open_in(&broker.door("amqp"), "anna", "test12", "shop").unwrap();
+    AmqpPeer::open_in(&broker.address("amqp"), "anna", "test12", "shop").unwrap();
     broker.ok_with("user authenticate bert", "pw-of-bert");
 
     // Later changes are kept; deleted users are created again.

@@ -22,7 +22,7 @@ fn with_shop() -> Broker {
 }
 
 fn open(broker: &Broker, vhost: &str) -> AmqpPeer {
-    AmqpPeer::open_in(&broker.door("amqp"), "guest", "guest", vhost).unwrap()
+    AmqpPeer::open_in(&broker.address("amqp"), "guest", "guest", vhost).unwrap()
 }
 
 /// Runs a FireMQ command in `shop`.
@@ -30,7 +30,7 @@ fn in_shop(broker: &Broker, line: &str) -> String {
     let mut command = broker.command(line);
     command.env(
         "TANDA_FIREMQ",
-        format!("fire://{}/shop", broker.door("firemq")),
+        format!("fire://{}/shop", broker.address("firemq")),
     );
     let ran = run(command, b"");
     assert_eq!(ran.code, 0, "{line}: {ran:?}");
@@ -219,7 +219,7 @@ fn fire_in_shop(broker: &Broker) -> TcpStream {
     hello.push(1);
     hello.extend(header_len.to_be_bytes());
     hello.extend(header);
-    let mut fire = TcpStream::connect(broker.door("firemq")).unwrap();
+    let mut fire = TcpStream::connect(broker.address("firemq")).unwrap();
     fire.set_read_timeout(Some(Duration::from_secs(60)))
         .unwrap();
     fire.write_all(&hello).unwrap();
@@ -257,7 +257,7 @@ fn deleting_a_virtual_host_closes_its_connections() {
 
     // A recreated virtual host has no permissions, and keeps the connections that it then admits.
     broker.ok("vhost add shop");
-    let refused = AmqpPeer::open_in(&broker.door("amqp"), "guest", "guest", "shop");
+    let refused = AmqpPeer::open_in(&broker.address("amqp"), "guest", "guest", "shop");
     let refused = refused.err().unwrap();
     assert!(
         refused.contains("NOT_ALLOWED - access to vhost"),

@@ -42,11 +42,11 @@ async fn the_admin_program_runs() {
 #[tokio::test]
 async fn the_firemq_program_runs() {
     let broker = Broker::start();
-    run(fire::program(&broker.door("firemq"))).await;
+    run(fire::program(&broker.address("firemq"))).await;
 }
 
 #[tokio::test]
 async fn the_amaquet_program_runs() {
     let broker = Broker::start();
-    run(amaquet::program(&broker.door("amaquet"))).await;
+    run(amaquet::program(&broker.address("amaquet"))).await;
 }

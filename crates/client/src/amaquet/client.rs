@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::command::Command;
 use super::core::{ConnectionConfig, Hello, Login};
 use super::error::{ConnectError, RequestError};
-use super::link::LinkWatch;
+use super::link::ConnectionWatch;
 use super::reply::Reply;
 use super::shell::driver::Driver;
 use super::shell::handle::{Call, CallResult, Command as TaskCommand, Handle, RequestIds, Shared};
@@ -72,8 +72,8 @@ impl AmaquetClient {
 
     /// Returns a watcher for disconnects and reconnects.
     #[must_use]
-    pub fn watch(&self) -> LinkWatch {
-        LinkWatch::new(self.handle.shared().link())
+    pub fn watch(&self) -> ConnectionWatch {
+        ConnectionWatch::new(self.handle.shared().link())
     }
 
     /// Runs a command and waits for its result. Dropping the future cancels the command.

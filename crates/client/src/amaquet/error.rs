@@ -12,7 +12,7 @@ use crate::tls::{self, TlsError};
 
 /// An error from the server that rejects a request or ends a subscription or connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct Rejection {
     /// The error code, verbatim: a newer server may send unknown codes.
     pub code: String,
     /// A human-readable description.
@@ -21,7 +21,7 @@ pub struct Refusal {
     pub retry_after_ms: Option<u64>,
 }
 
-impl Refusal {
+impl Rejection {
     /// Returns the code, if this client knows it.
     #[must_use]
     pub fn known_code(&self) -> Option<ErrorCode> {
@@ -38,7 +38,7 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.code, self.message)?;
         match self.retry_after_ms {
@@ -54,7 +54,7 @@ impl fmt::Display for Refusal {
 pub enum RequestError {
     /// The server rejected the request.
     #[error("{0}")]
-    Refused(Refusal),
+    Refused(Rejection),
     /// The connection was lost before the response arrived.
     #[error(fmt = shared_error::connection_lost)]
     ConnectionLost {
@@ -86,7 +86,7 @@ pub enum RequestError {
 impl RequestError {
     /// Returns the server's rejection, if that is the cause.
     #[must_use]
-    pub const fn refusal(&self) -> Option<&Refusal> {
+    pub const fn refusal(&self) -> Option<&Rejection> {
         match self {
             Self::Refused(refusal) => Some(refusal),
             Self::ConnectionLost { .. } | Self::InvalidReply { .. } | Self::TooLarge { .. } => None,
@@ -96,7 +96,7 @@ impl RequestError {
     /// Returns the rejection's code, if this client knows it.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
-        self.refusal().and_then(Refusal::known_code)
+        self.refusal().and_then(Rejection::known_code)
     }
 
     /// Whether retrying the same request may succeed. Check
@@ -154,7 +154,7 @@ pub enum ConnectError {
     KeyWanted,
     /// The server rejected the greeting or the API key.
     #[error("handshake refused: {0}")]
-    Refused(Refusal),
+    Refused(Rejection),
     /// The peer is not an Amaquet server.
     #[error("the peer is not an Amaquet server: {reason}")]
     NotAmaquet {
@@ -197,7 +197,7 @@ shared_error::impl_shared!(RequestError, ConnectError::NotAmaquet);
 pub enum SubscriptionError {
     /// The server ended the subscription, or rejected it after a reconnect.
     #[error("subscription ended: {0}")]
-    Ended(Refusal),
+    Ended(Rejection),
     /// This client has subscribed to the same key and channel again.
     #[error(
         "this client subscribed to the same key and channel again, which replaced this \

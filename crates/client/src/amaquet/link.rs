@@ -6,7 +6,7 @@ use tokio::sync::watch;
 
 /// The state of a client's connection.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum Link {
+pub enum ConnectionState {
     /// Connected.
     #[default]
     Up,
@@ -24,14 +24,14 @@ pub enum Link {
 
 /// Watches the connection state for changes.
 #[derive(Debug)]
-pub struct LinkWatch {
-    link: watch::Receiver<Link>,
-    /// `Link::Ended` has been returned.
+pub struct ConnectionWatch {
+    link: watch::Receiver<ConnectionState>,
+    /// `ConnectionState::Ended` has been returned.
     is_over: bool,
 }
 
-impl LinkWatch {
-    pub(crate) const fn new(link: watch::Receiver<Link>) -> Self {
+impl ConnectionWatch {
+    pub(crate) const fn new(link: watch::Receiver<ConnectionState>) -> Self {
         Self {
             link,
             is_over: false,
@@ -40,19 +40,19 @@ impl LinkWatch {
 
     /// Returns the current state.
     #[must_use]
-    pub fn now(&self) -> Link {
+    pub fn now(&self) -> ConnectionState {
         self.link.borrow().clone()
     }
 
     /// Waits for a state change and returns the latest state, skipping intermediate ones. Returns
     /// `None` once the state is final.
-    pub async fn changed(&mut self) -> Option<Link> {
+    pub async fn changed(&mut self) -> Option<ConnectionState> {
         if self.is_over {
             return None;
         }
         self.link.changed().await.ok()?;
         let link = self.link.borrow_and_update().clone();
-        self.is_over = matches!(link, Link::Ended { .. });
+        self.is_over = matches!(link, ConnectionState::Ended { .. });
         Some(link)
     }
 }

@@ -78,10 +78,10 @@ mod subscription;
 
 pub use client::{AmaquetClient, AmaquetClientBuilder, Running};
 pub use command::{Argument, Command, CommandError};
-pub use core::{Hello, Login, server_key_of};
-pub use error::{ConnectError, Refusal, RequestError, SubscriptionError};
+pub use core::{Hello, Login, parse_server_key};
+pub use error::{ConnectError, Rejection, RequestError, SubscriptionError};
 pub use families::*;
-pub use link::{Link, LinkWatch};
+pub use link::{ConnectionState, ConnectionWatch};
 pub use payload::{JsonText, Payload};
 pub use reply::Reply;
 pub use subscription::{Event, Subscription};
@@ -90,3 +90,8 @@ pub use tanda_wire::amaquet::command::{
     ArgumentSpec, COMMANDS, Permission, ResultSpec, Spec, ValueType,
 };
 pub use tanda_wire::amaquet::json::{Json, JsonError, Number};
+
+// Names from earlier releases.
+pub use core::parse_server_key as server_key_of;
+pub use error::Rejection as Refusal;
+pub use link::{ConnectionState as Link, ConnectionWatch as LinkWatch};

@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::consume::Subscribe;
 use super::core::{Answer, ConnectionConfig};
 use super::delivery::Delivery;
-use super::error::{ConnectError, Refusal, RequestError};
+use super::error::{ConnectError, Rejection, RequestError};
 use super::message::{Message, Published};
 use super::shell::driver::Driver;
 use super::shell::handle::{Command, Handle, Shared};
@@ -208,7 +208,7 @@ impl FireClient {
     }
 
     /// Publishes a message without requesting a confirm. Waits only if too much data is in flight.
-    /// Rejections are reported by [`complaint`](Self::complaint).
+    /// Rejections are reported by [`complaint`](Self::take_async_error).
     ///
     /// # Errors
     /// Fails if the message is mandatory.
@@ -264,8 +264,14 @@ impl FireClient {
     /// Takes the most recent server error that is not tied to a request: from a publish without a
     /// confirm, a settlement, or a redeclaration after a reconnect.
     #[must_use]
-    pub fn complaint(&self) -> Option<Refusal> {
+    pub fn take_async_error(&self) -> Option<Rejection> {
         self.handle.shared().take_complaint()
+    }
+
+    /// An alias of [`Self::take_async_error`].
+    #[must_use]
+    pub fn complaint(&self) -> Option<Rejection> {
+        self.take_async_error()
     }
 
     /// Closes the client and all its clones: rejects new requests, waits up to 5 s for in-flight

@@ -14,14 +14,14 @@ use crate::tls::{self, TlsError};
 /// An error from the server that rejects a request or message, or ends a subscription or
 /// connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct Rejection {
     /// The reply code.
     pub code: ReplyCode,
     /// A human-readable description.
     pub message: String,
 }
 
-impl Refusal {
+impl Rejection {
     /// Creates a refusal with this code and text.
     pub fn new(code: ReplyCode, message: impl Into<String>) -> Self {
         Self {
@@ -54,7 +54,7 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.message.is_empty() {
             write!(f, "{}", self.code)
@@ -71,7 +71,7 @@ pub enum RequestError {
     /// The server rejected the request, which had no effect. A rejected message may still have
     /// reached some of its queues.
     #[error("{0}")]
-    Refused(Refusal),
+    Refused(Rejection),
     /// The connection was lost before the reply arrived.
     #[error(fmt = shared_error::connection_lost)]
     ConnectionLost {
@@ -198,7 +198,7 @@ pub enum ConnectError {
     },
     /// The server rejected the user, password or virtual host.
     #[error("handshake refused: {0}")]
-    Refused(Refusal),
+    Refused(Rejection),
     /// The peer is not a FireMQ server.
     #[error("the peer is not a FireMQ server: {reason}")]
     NotFireMq {
@@ -235,7 +235,7 @@ pub enum SubscriptionError {
     /// The server cancelled the subscription (for example, its queue was deleted) or rejected it
     /// after a reconnect.
     #[error("subscription ended: {0}")]
-    Cancelled(Refusal),
+    Cancelled(Rejection),
     /// The queue or one of its bindings could not be redeclared after a reconnect, so the
     /// subscription would miss messages.
     #[error("{what} could not be declared again: {refusal}")]
@@ -243,7 +243,7 @@ pub enum SubscriptionError {
         /// The queue or binding.
         what: Arc<str>,
         /// The server's error.
-        refusal: Refusal,
+        refusal: Rejection,
     },
     /// The connection ended and the client does not reconnect.
     #[error("subscription lost: {reason}")]

@@ -88,9 +88,12 @@ pub use client::{Confirm, FireClient, FireClientBuilder};
 pub use consume::Subscribe;
 pub use core::{Content, Returned};
 pub use delivery::Delivery;
-pub use error::{ConnectError, Refusal, RequestError, SubscriptionError};
+pub use error::{ConnectError, Rejection, RequestError, SubscriptionError};
 pub use fields::Fields;
 pub use message::{Message, Published};
 pub use subscription::Subscription;
 pub use tanda_wire::firemq::{Properties, RawMap, ReplyCode, UrlError, Value};
 pub use topology::{Binding, DeclaredQueue, Exchange, ExchangeKind, Queue};
+
+// Names from earlier releases.
+pub use error::Rejection as Refusal;

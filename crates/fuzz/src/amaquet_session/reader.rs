@@ -43,7 +43,7 @@ fn check_answer(payload: &[u8]) {
     let shown = payload.escape_ascii();
     let answer = envelope::read(payload);
     assert!(answer.is_some(), "not a response: {shown}");
-    if let Some(envelope::Answer::Failure { code, message, .. }) = answer {
+    if let Some(envelope::Response::Failure { code, message, .. }) = answer {
         assert!(ErrorCode::from_name(&code).is_some(), "{code}");
         assert!(!message.is_empty(), "{code} has no message");
     }

@@ -289,7 +289,7 @@ fn a_damaged_page_loses_only_its_own_messages() {
     world.pass(5_000, 100);
     let disk = world.disk.kill();
     assert!(disk.content("index.pages").is_some(), "nothing was paged");
-    let rescue = |disk: &MemDisk| {
+    let run_salvage = |disk: &MemDisk| {
         let to = MemDisk::new(5);
         let salvaged = salvage(
             &Arc::new(disk.clone()),
@@ -300,7 +300,7 @@ fn a_damaged_page_loses_only_its_own_messages() {
         .unwrap();
         (salvaged, drained(to))
     };
-    let (salvaged, found) = rescue(&disk);
+    let (salvaged, found) = run_salvage(&disk);
     assert!(
         salvaged.snapshot_at.is_some() && salvaged.is_whole(),
         "{salvaged:?}"
@@ -314,7 +314,7 @@ fn a_damaged_page_loses_only_its_own_messages() {
         content[slot * slot_bytes + 100] ^= 1;
         let damaged = copy_of(&disk, None);
         damaged.set_content("index.pages", &content);
-        let (salvaged, found) = rescue(&damaged);
+        let (salvaged, found) = run_salvage(&damaged);
         assert!(salvaged.lost_pages <= 16, "{}", salvaged.lost_pages);
         assert_eq!(found.len() as u64, sent.len() as u64 - salvaged.lost_pages);
         assert!(found.is_subset(&sent));
@@ -329,6 +329,6 @@ fn a_damaged_page_loses_only_its_own_messages() {
     }
     assert!(lost > 0, "no page was in use");
     // Without the pages and the snapshots that reference them, only the log's data is salvaged.
-    let (salvaged, found) = rescue(&copy_of(&disk, Some("index.pages")));
+    let (salvaged, found) = run_salvage(&copy_of(&disk, Some("index.pages")));
     assert_eq!(found.len() as u64, sent.len() as u64 - salvaged.lost_pages);
 }

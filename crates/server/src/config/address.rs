@@ -5,7 +5,7 @@ use tanda_text::{Endpoint, redact_url};
 
 use super::{
     Kind, OPTIONS, Source,
-    load::{Layers, Mistake},
+    load::{ConfigError, Layers},
 };
 
 /// Each URL scheme with the option whose listener it names, and its default port if it has one.
@@ -28,7 +28,7 @@ const SHARED: [&str; 5] = ["fila", "fila_tls", "http", "firemq", "amaquet"];
 pub(super) fn resolve_urls(
     layers: &mut Layers,
     file: &Layers,
-    mistakes: &mut Vec<Mistake>,
+    mistakes: &mut Vec<ConfigError>,
     warnings: &mut Vec<String>,
 ) {
     for spec in OPTIONS.iter().filter(|spec| spec.kind == Kind::Address) {
@@ -73,7 +73,11 @@ fn resolve_host_name(layers: &mut Layers, file: &Layers, key: &str) -> Option<St
     ))
 }
 
-fn resolve_url(layers: &mut Layers, key: &str, warnings: &mut Vec<String>) -> Result<(), Mistake> {
+fn resolve_url(
+    layers: &mut Layers,
+    key: &str,
+    warnings: &mut Vec<String>,
+) -> Result<(), ConfigError> {
     let value = layers.values.get(key).cloned();
     let Some((url, source)) = value.filter(|(text, _)| text.contains(['/', '@'])) else {
         return Ok(());
@@ -90,7 +94,7 @@ fn resolve_url(layers: &mut Layers, key: &str, warnings: &mut Vec<String>) -> Re
         }
         Err(problem) => Err(problem),
     };
-    outcome.map_err(|problem| Mistake {
+    outcome.map_err(|problem| ConfigError {
         source,
         problem: format!("{key} = {:?}: {problem}", redact_url(&url)),
     })

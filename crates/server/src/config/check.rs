@@ -25,7 +25,11 @@ impl Config {
     pub(super) fn contradictions(&self) -> Vec<String> {
         let mut problems = Vec::new();
         let listeners = self.listeners();
-        problems.extend(listeners.iter().filter_map(|door| self.exposed(*door)));
+        problems.extend(
+            listeners
+                .iter()
+                .filter_map(|listener| self.exposed(*listener)),
+        );
         problems.extend(same_address(&listeners));
         if listeners.is_empty() {
             problems.push(
@@ -103,26 +107,26 @@ impl Config {
 
     /// The enabled listeners.
     fn listeners(&self) -> Vec<ListenerAddress> {
-        let door = |name, tls, addr: Option<SocketAddr>| {
+        let listener = |name, tls, addr: Option<SocketAddr>| {
             addr.map(|addr| ListenerAddress { name, tls, addr })
         };
         let listeners = [
-            door("fila", false, (!self.no_fila).then_some(self.fila)),
-            door("fila_tls", true, self.fila_tls_address()),
-            door("amqp", false, (!self.no_amqp).then_some(self.amqp)),
-            door("amqp_tls", true, self.amqp_tls_address()),
-            door("firemq", false, (!self.no_firemq).then_some(self.firemq)),
-            door("firemq_tls", true, self.firemq_tls_address()),
-            door("amaquet", false, (!self.no_amaquet).then_some(self.amaquet)),
-            door("amaquet_tls", true, self.amaquet_tls_address()),
-            door("http", false, (!self.no_http).then_some(self.http)),
-            door("http_tls", true, self.http_tls_address()),
+            listener("fila", false, (!self.no_fila).then_some(self.fila)),
+            listener("fila_tls", true, self.fila_tls_address()),
+            listener("amqp", false, (!self.no_amqp).then_some(self.amqp)),
+            listener("amqp_tls", true, self.amqp_tls_address()),
+            listener("firemq", false, (!self.no_firemq).then_some(self.firemq)),
+            listener("firemq_tls", true, self.firemq_tls_address()),
+            listener("amaquet", false, (!self.no_amaquet).then_some(self.amaquet)),
+            listener("amaquet_tls", true, self.amaquet_tls_address()),
+            listener("http", false, (!self.no_http).then_some(self.http)),
+            listener("http_tls", true, self.http_tls_address()),
         ];
         listeners.into_iter().flatten().collect()
     }
 
-    fn exposed(&self, door: ListenerAddress) -> Option<String> {
-        let ListenerAddress { name, tls, addr } = door;
+    fn exposed(&self, listener: ListenerAddress) -> Option<String> {
+        let ListenerAddress { name, tls, addr } = listener;
         // Required client certificates count as authentication.
         let required = self.tls_client_auth == ClientAuth::Required;
         let certified = tls && required && self.tls_client_ca.is_some();
@@ -197,7 +201,7 @@ impl Config {
         if certificate && self.tls_key.is_none() {
             problems.push("tls.certificate is set but tls.key is not".to_owned());
         }
-        if certificate && !self.listeners().iter().any(|door| door.tls) {
+        if certificate && !self.listeners().iter().any(|listener| listener.tls) {
             problems.push(
                 "tls.certificate is set but no listener uses it: remove no_fila_tls, \
                  no_amqp_tls, no_firemq_tls, no_amaquet_tls or no_http_tls"
@@ -210,11 +214,11 @@ impl Config {
 
 fn same_address(listeners: &[ListenerAddress]) -> Vec<String> {
     let mut problems = Vec::new();
-    for (index, door) in listeners.iter().enumerate() {
+    for (index, listener) in listeners.iter().enumerate() {
         let others = listeners.iter().skip(index + 1);
-        let same = others.filter(|other| other.addr == door.addr && door.addr.port() != 0);
+        let same = others.filter(|other| other.addr == listener.addr && listener.addr.port() != 0);
         problems.extend(same.map(|other| {
-            let (name, other, addr) = (door.name, other.name, door.addr);
+            let (name, other, addr) = (listener.name, other.name, listener.addr);
             format!("{name} and {other} are both {addr}: give one of them another port")
         }));
     }

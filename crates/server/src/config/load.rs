@@ -36,14 +36,14 @@ impl fmt::Display for Source {
 
 /// A configuration error.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mistake {
+pub struct ConfigError {
     /// Where the invalid value was set.
     pub source: Source,
     /// What is wrong, with the value, and what is allowed.
     pub problem: String,
 }
 
-impl fmt::Display for Mistake {
+impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.source == Source::Default {
             return f.write_str(&self.problem);
@@ -54,9 +54,9 @@ impl fmt::Display for Mistake {
 
 /// All errors found in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mistakes(pub Vec<Mistake>);
+pub struct ConfigErrors(pub Vec<ConfigError>);
 
-impl fmt::Display for Mistakes {
+impl fmt::Display for ConfigErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plural = if self.0.len() == 1 { "" } else { "s" };
         write!(f, "{} error{plural} in the configuration", self.0.len())?;
@@ -67,7 +67,7 @@ impl fmt::Display for Mistakes {
     }
 }
 
-impl std::error::Error for Mistakes {}
+impl std::error::Error for ConfigErrors {}
 
 /// The inputs to [`load`], which reads nothing from the process itself.
 #[derive(Clone, Debug, Default)]
@@ -109,7 +109,7 @@ impl Layers {
         key: &str,
         default: &str,
         range: Option<(&str, &str)>,
-        mistakes: &mut Vec<Mistake>,
+        mistakes: &mut Vec<ConfigError>,
     ) -> Option<T> {
         let (text, source) = match self.values.get(key) {
             Some((text, source)) => (text.as_str(), source.clone()),
@@ -129,7 +129,7 @@ impl Layers {
         } else {
             format!("{key} = {text:?}: {problem}")
         };
-        mistakes.push(Mistake { source, problem });
+        mistakes.push(ConfigError { source, problem });
         None
     }
 }
@@ -145,7 +145,7 @@ fn out_of_range<T: Setting>(value: &T, range: Option<(&str, &str)>) -> Option<St
 ///
 /// # Errors
 /// Returns all errors at once.
-pub fn load(sources: &Sources) -> Result<Loaded, Mistakes> {
+pub fn load(sources: &Sources) -> Result<Loaded, ConfigErrors> {
     let mut layers = Layers::default();
     let mut mistakes = Vec::new();
     let mut warnings = Vec::new();
@@ -155,7 +155,7 @@ pub fn load(sources: &Sources) -> Result<Loaded, Mistakes> {
             && let Some(format) = foreign::identify(path, text)
         {
             let (source, problem) = (Source::File(path.clone()), format.to_owned());
-            mistakes.insert(0, Mistake { source, problem });
+            mistakes.insert(0, ConfigError { source, problem });
         }
     }
     let file = layers.clone();
@@ -168,10 +168,15 @@ pub fn load(sources: &Sources) -> Result<Loaded, Mistakes> {
     let mut config = Config::resolve(&layers, &mut mistakes);
     if let Some(config) = &mut config {
         follow_max_body(config, &mut layers);
-        mistakes.extend(config.contradictions().into_iter().map(|problem| Mistake {
-            source: Source::Default,
-            problem,
-        }));
+        mistakes.extend(
+            config
+                .contradictions()
+                .into_iter()
+                .map(|problem| ConfigError {
+                    source: Source::Default,
+                    problem,
+                }),
+        );
     }
     match config {
         Some(config) if mistakes.is_empty() => Ok(Loaded {
@@ -179,7 +184,7 @@ pub fn load(sources: &Sources) -> Result<Loaded, Mistakes> {
             origins: origins(&mut layers),
             warnings,
         }),
-        _ => Err(Mistakes(mistakes)),
+        _ => Err(ConfigErrors(mistakes)),
     }
 }
 
@@ -248,7 +253,7 @@ fn read_env(env: &[(String, String)], layers: &mut Layers, warnings: &mut Vec<St
     }
 }
 
-fn read_file(path: &str, text: &str, layers: &mut Layers, mistakes: &mut Vec<Mistake>) {
+fn read_file(path: &str, text: &str, layers: &mut Layers, mistakes: &mut Vec<ConfigError>) {
     let source = Source::File(path.to_owned());
     let mut table = match text.parse::<toml::Table>() {
         Ok(table) => table,
@@ -262,7 +267,7 @@ fn read_file(path: &str, text: &str, layers: &mut Layers, mistakes: &mut Vec<Mis
             if pasted.contains(['\u{a0}', '‘', '’', '“', '”', '„']) {
                 problem.push_str("; replace the line's typographic quotes or non-breaking spaces");
             }
-            mistakes.push(Mistake { source, problem });
+            mistakes.push(ConfigError { source, problem });
             return;
         }
     };
@@ -270,7 +275,7 @@ fn read_file(path: &str, text: &str, layers: &mut Layers, mistakes: &mut Vec<Mis
     if let Some(value) = table.remove("users") {
         layers.users = users::read(value, &mut problems);
     }
-    mistakes.extend(problems.into_iter().map(|problem| Mistake {
+    mistakes.extend(problems.into_iter().map(|problem| ConfigError {
         source: source.clone(),
         problem,
     }));
@@ -288,7 +293,7 @@ fn read_file(path: &str, text: &str, layers: &mut Layers, mistakes: &mut Vec<Mis
                 Err(problem) => Some(problem),
             },
         };
-        mistakes.extend(problem.map(|problem| Mistake {
+        mistakes.extend(problem.map(|problem| ConfigError {
             source: source.clone(),
             problem,
         }));

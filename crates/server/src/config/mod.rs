@@ -15,10 +15,13 @@ mod users;
 
 pub use crate::users::normalize_tag;
 pub use document::markdown;
-pub use load::{Loaded, Mistake, Mistakes, Source, Sources, load};
+pub use load::{ConfigError, ConfigErrors, Loaded, Source, Sources, load};
 pub use options::{Config, OPTIONS, OptionSpec};
 pub use setting::{
     Authenticate, BackoffShape, ByteSize, CertificateName, ClientAuth, ConfiguredSecret, Kind,
     LogLevel,
 };
 pub use users::{ConfiguredPassword, ConfiguredUser};
+
+// Names from earlier releases.
+pub use load::{ConfigError as Mistake, ConfigErrors as Mistakes};

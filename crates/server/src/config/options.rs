@@ -7,7 +7,7 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use super::{
     ConfiguredUser,
-    load::{Layers, Mistake},
+    load::{ConfigError, Layers},
     setting::{
         Authenticate, BackoffShape, ByteSize, CertificateName, ClientAuth, ConfiguredSecret, Kind,
         LogLevel, Setting,
@@ -72,7 +72,7 @@ macro_rules! options {
         impl Config {
             /// Reads every option from its highest-precedence layer. Returns `None` if any is
             /// invalid, with the errors in `mistakes`.
-            pub(super) fn resolve(layers: &Layers, mistakes: &mut Vec<Mistake>) -> Option<Self> {
+            pub(super) fn resolve(layers: &Layers, mistakes: &mut Vec<ConfigError>) -> Option<Self> {
                 $( let $field = layers.read::<$ty>(
                     $key,
                     $default,

@@ -31,7 +31,7 @@ use super::{
 
 type Answer<T> = Result<Json<T>, Problem>;
 
-pub(super) fn router(door: Arc<ApiState>) -> Router {
+pub(super) fn router(state: Arc<ApiState>) -> Router {
     Router::new()
         .route(OPEN_PATH, get(health))
         .route("/api/tanda/node", get(node))
@@ -48,28 +48,28 @@ pub(super) fn router(door: Arc<ApiState>) -> Router {
         .fallback(not_found)
         .method_not_allowed_fallback(method_not_allowed)
         .layer(middleware::from_fn_with_state(
-            Arc::clone(&door),
+            Arc::clone(&state),
             authenticate,
         ))
-        .layer(middleware::from_fn_with_state(Arc::clone(&door), guard))
-        .with_state(door)
+        .layer(middleware::from_fn_with_state(Arc::clone(&state), guard))
+        .with_state(state)
 }
 
-async fn health(State(door): State<Arc<ApiState>>) -> Answer<Health> {
-    let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
-    Ok(Json(json::health(&door, &snapshot)))
+async fn health(State(state): State<Arc<ApiState>>) -> Answer<Health> {
+    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    Ok(Json(json::health(&state, &snapshot)))
 }
 
-async fn node(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Metrics> {
+async fn node(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Metrics> {
     auth.require_monitoring("node")?;
-    let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
-    Ok(Json(json::node(&door, &snapshot)))
+    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    Ok(Json(json::node(&state, &snapshot)))
 }
 
 /// Loads scripts as a queue would, and reports why one is invalid, which the messaging protocols
 /// cannot.
 async fn check_scripts(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     _asking: AuthContext,
     axum::Json(scripts): axum::Json<Value>,
 ) -> Answer<ScriptsChecked> {
@@ -78,7 +78,7 @@ async fn check_scripts(
         on_enqueue: scripts.on_enqueue.valid().cloned(),
         on_failure: scripts.on_failure.valid().cloned(),
     };
-    let outcome = door.admin.ask(request).await?;
+    let outcome = state.admin.ask(request).await?;
     let problem = outcome.err().map(|error| match error {
         CheckScriptsError::Unsupported => "this broker does not support scripts".to_owned(),
         CheckScriptsError::Refused { problem } => problem,

@@ -32,18 +32,18 @@ pub(super) struct Peer(pub(super) Option<SocketAddr>);
 
 /// Adds an [`AuthContext`] to the request, or rejects it.
 pub(super) async fn authenticate(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     Extension(Peer(peer)): Extension<Peer>,
     mut request: Request,
     next: Next,
 ) -> Response {
     let path = request.uri().path();
     let unknown_host = request.extensions().get::<UnknownHost>();
-    let is_unrestricted = door.authentication == Authentication::Off && unknown_host.is_none();
+    let is_unrestricted = state.authentication == Authentication::Off && unknown_host.is_none();
     let unknown_host = unknown_host.filter(|_| !is_health_check(path)).cloned();
-    let is_open = door.authentication == Authentication::Off || path == OPEN_PATH;
+    let is_open = state.authentication == Authentication::Off || path == OPEN_PATH;
     let presented = presented(request.headers());
-    let anyone = || Principal::Caller(Caller::Anyone, door.authenticator.grants_vhost());
+    let anyone = || Principal::Caller(Caller::Anyone, state.authenticator.grants_vhost());
     let principal = match &presented {
         None if is_open && unknown_host.is_none() => Ok(anyone()),
         None => Err(AuthError::Rejected(CredentialError::Missing)),
@@ -51,18 +51,18 @@ pub(super) async fn authenticate(
             Err(AuthError::Rejected(CredentialError::Unknown))
         }
         Some(presented) if is_unrestricted => {
-            let found = find(&door, peer, presented).await;
+            let found = find(&state, peer, presented).await;
             found
                 .map(drop)
                 .or_else(AuthError::unless_correct)
                 .map(|()| anyone())
         }
-        Some(presented) => find(&door, peer, presented).await,
+        Some(presented) => find(&state, peer, presented).await,
     };
     match principal {
         Ok(principal) => {
             let auth = AuthContext {
-                door,
+                state,
                 peer,
                 principal,
             };
@@ -70,7 +70,7 @@ pub(super) async fn authenticate(
             next.run(request).await
         }
         Err(AuthError::Rejected(error) | AuthError::LoopbackOnly(error)) => {
-            audit_denial(&door, peer, &request, error);
+            audit_denial(&state, peer, &request, error);
             let mut response = match unknown_host {
                 Some(host) => host.problem().into_response(),
                 None => unauthorized(error, presented.as_ref()),
@@ -110,7 +110,7 @@ impl AuthError {
 
 /// The principal that the credentials belong to.
 async fn find(
-    door: &ApiState,
+    state: &ApiState,
     peer: Option<SocketAddr>,
     presented: &Presented,
 ) -> Result<Principal, AuthError> {
@@ -118,12 +118,12 @@ async fn find(
         return Err(AuthError::Rejected(CredentialError::Unknown));
     };
     let secret = secret.as_bytes();
-    let keys = Arc::clone(&door.principals.borrow().keys);
-    let error = match keys.authenticate(Some(secret), door.clock.now()).cloned() {
+    let keys = Arc::clone(&state.principals.borrow().keys);
+    let error = match keys.authenticate(Some(secret), state.clock.now()).cloned() {
         Ok(key) => {
             return Ok(Principal::Caller(
                 Caller::Key(key),
-                door.authenticator.grants_vhost(),
+                state.authenticator.grants_vhost(),
             ));
         }
         Err(error) => error,
@@ -138,7 +138,7 @@ async fn find(
             password: Password::new(secret.to_vec()),
         },
     };
-    let admitted = match door.authenticator.admit(&login, peer).await {
+    let admitted = match state.authenticator.admit(&login, peer).await {
         Ok(admitted) => admitted,
         Err(LoginError::Overloaded) => return Err(AuthError::Overloaded),
         Err(LoginError::Refused) => return Err(AuthError::Rejected(error)),
@@ -150,17 +150,17 @@ async fn find(
 }
 
 fn audit_denial(
-    door: &ApiState,
+    state: &ApiState,
     peer: Option<SocketAddr>,
     request: &Request,
     error: CredentialError,
 ) {
-    let keys = Arc::clone(&door.principals.borrow().keys);
+    let keys = Arc::clone(&state.principals.borrow().keys);
     let by = error.key().and_then(|key| keys.find(key));
     let action = format!("HTTP {}", request.method());
     let outcome = AuditOutcome::Denied(error);
     let event = AuditEvent::new(by, action, request.uri().path(), outcome);
-    door.audit.note(peer, &event);
+    state.audit.note(peer, &event);
 }
 
 fn unauthorized(error: CredentialError, presented: Option<&Presented>) -> Response {
@@ -189,7 +189,7 @@ fn unauthorized(error: CredentialError, presented: Option<&Presented>) -> Respon
 /// An authenticated request. Each handler checks the permissions it needs.
 #[derive(Clone, Debug)]
 pub(super) struct AuthContext {
-    door: Arc<ApiState>,
+    state: Arc<ApiState>,
     peer: Option<SocketAddr>,
     pub(super) principal: Principal,
 }
@@ -237,11 +237,11 @@ impl AuthContext {
     /// Whether the credentials still have full access. Checked repeatedly while a response is
     /// streamed.
     pub(super) fn is_still_superadmin(&self) -> bool {
-        let newest = self.door.principals.borrow();
+        let newest = self.state.principals.borrow();
         match &self.principal {
             Principal::Caller(Caller::Anyone, _) => true,
             Principal::Caller(Caller::Key(key), _) => {
-                let now = self.door.clock.now();
+                let now = self.state.clock.now();
                 let key = newest.keys.find(key.id);
                 key.is_some_and(|key| key.is_superadmin && !key.is_expired(now))
             }
@@ -264,7 +264,7 @@ impl AuthContext {
     fn note(&self, action: &str, object: &str, outcome: AuditOutcome) {
         let event = AuditEvent::new(self.principal.key(), action, object, outcome);
         let event = event.by_user(self.principal.user_name());
-        self.door.audit.note(self.peer, &event);
+        self.state.audit.note(self.peer, &event);
     }
 }
 

@@ -34,11 +34,11 @@ const AHEAD: usize = 4;
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) async fn backup(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
 ) -> Result<Response, Problem> {
     auth.require_superadmin("backup")?;
-    let answer = door.shard.backup().await.ok_or_else(Problem::stopped)?;
+    let answer = state.shard.backup().await.ok_or_else(Problem::stopped)?;
     let source = answer.map_err(|refused| {
         Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,

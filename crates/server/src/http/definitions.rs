@@ -35,15 +35,15 @@ pub(super) fn routes() -> Router<Arc<ApiState>> {
 }
 
 async fn export(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     vhost: Option<Path<String>>,
 ) -> Result<Json<Export>, Problem> {
     auth.require_superadmin("ExportDefinitions")?;
-    let vhost = find_vhost(&door, vhost).await?;
+    let vhost = find_vhost(&state, vhost).await?;
     let document = match &vhost {
-        Some(vhost) => definitions::export_vhost(&door.admin, vhost).await?,
-        None => definitions::export(&door.admin, &door.authenticator.newest()).await?,
+        Some(vhost) => definitions::export_vhost(&state.admin, vhost).await?,
+        None => definitions::export(&state.admin, &state.authenticator.newest()).await?,
     };
     auth.audit_success(
         "ExportDefinitions",
@@ -53,7 +53,7 @@ async fn export(
 }
 
 async fn import(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     vhost: Option<Path<String>>,
     request: Request,
@@ -64,14 +64,14 @@ async fn import(
         Ok(body) => body,
         Err(rejection) => return Ok(rejection.into_response()),
     };
-    let vhost = find_vhost(&door, vhost).await?.map(|it| it.name);
+    let vhost = find_vhost(&state, vhost).await?.map(|it| it.name);
     let object = vhost.clone().unwrap_or_default();
     // Parsing a large document and compiling its patterns would delay other connections.
     let read = tokio::task::spawn_blocking(move || definitions::read(&body, vhost.as_deref()));
     let read = read.await.map_err(|_cancelled| Problem::stopped())?;
     let broker = Broker {
-        admin: &door.admin,
-        authenticator: &door.authenticator,
+        admin: &state.admin,
+        authenticator: &state.authenticator,
     };
     let report = definitions::load(read.map_err(bad)?, broker).await?;
     auth.audit_success("ImportDefinitions", &object);
@@ -89,13 +89,13 @@ async fn import(
 
 /// The virtual host that the path names, if it names one.
 async fn find_vhost(
-    door: &ApiState,
+    state: &ApiState,
     name: Option<Path<String>>,
 ) -> Result<Option<VhostInfo>, Problem> {
     let Some(Path(name)) = name else {
         return Ok(None);
     };
-    let mut all = listing::vhosts(&door.admin).await?.into_iter();
+    let mut all = listing::vhosts(&state.admin).await?.into_iter();
     let found = all.find(|it| it.name == name);
     found.map(Some).ok_or_else(|| no_vhost(&name))
 }

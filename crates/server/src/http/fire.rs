@@ -126,8 +126,9 @@ impl Fire {
             config: Arc::clone(&self.config),
             vhost,
         };
-        let door = Arc::new(self.commons.door(protocol));
-        door.serve_stream(Stream::Web(Box::new(web)), slot, stop)
+        let service = Arc::new(self.commons.service(protocol));
+        service
+            .serve_stream(Stream::Web(Box::new(web)), slot, stop)
             .await;
         drop(permit);
     }

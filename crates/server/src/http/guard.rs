@@ -35,13 +35,13 @@ impl UnknownHost {
 
 /// Refuses cross-site writes, and marks a request with an [`UnknownHost`].
 pub(super) async fn guard(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
     let host = host_of(request.headers())?;
     check_origin(request.method(), request.headers()).map_or(Ok(()), Err)?;
-    if !is_ours(host, &door.config.http_hosts) {
+    if !is_ours(host, &state.config.http_hosts) {
         let unknown = UnknownHost(host.to_owned());
         request.extensions_mut().insert(unknown);
     }

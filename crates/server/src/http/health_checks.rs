@@ -53,9 +53,9 @@ fn failed(reason: &str, details: CheckDetails) -> Response {
 }
 
 /// With a single node, local and cluster-wide alarms are the same.
-async fn alarms(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
+async fn alarms(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
     auth.require_monitoring("health check")?;
-    let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     let mut resources = snapshot.alarms.names();
     if snapshot.failed.is_some() {
         resources.push("log");
@@ -73,7 +73,7 @@ async fn alarms(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Checked
 }
 
 async fn port_listener(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(port): Path<String>,
 ) -> Checked {
@@ -81,7 +81,7 @@ async fn port_listener(
     let Ok(port) = port.parse::<u16>() else {
         return Err(bad_query(format!("{port:?} is not a port number")));
     };
-    let ports: Vec<u16> = door.listeners.iter().map(|it| it.addr.port()).collect();
+    let ports: Vec<u16> = state.listeners.iter().map(|it| it.addr.port()).collect();
     if ports.contains(&port) {
         return Ok(ok(None, Some(CheckDetails::Port { port })));
     }
@@ -93,7 +93,7 @@ async fn port_listener(
 }
 
 async fn protocol_listener(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(protocol): Path<String>,
 ) -> Checked {
@@ -103,7 +103,7 @@ async fn protocol_listener(
         "amqps" | "amqp091s" => "amqp/ssl".to_owned(),
         other => other.to_owned(),
     };
-    let protocols: Vec<String> = door.listeners.iter().map(|it| it.protocol()).collect();
+    let protocols: Vec<String> = state.listeners.iter().map(|it| it.protocol()).collect();
     if protocols.contains(&wanted) {
         return Ok(ok(None, Some(CheckDetails::Protocol { protocol })));
     }
@@ -115,10 +115,10 @@ async fn protocol_listener(
 }
 
 /// One shard serves all virtual hosts, so they are up if it responds.
-async fn virtual_hosts(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
+async fn virtual_hosts(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Checked {
     auth.require_monitoring("health check")?;
-    let vhosts = listing::vhosts(&door.admin).await?;
-    let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    let vhosts = listing::vhosts(&state.admin).await?;
+    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     if snapshot.failed.is_none() {
         return Ok(ok(None, None));
     }

@@ -17,7 +17,7 @@ use tanda_node::NodeStats;
 use super::{ApiState, message_state::place};
 use crate::{alarms::Alarms, process, shard::ShardStatus, users::open_listeners_warning};
 
-pub(super) fn health(door: &ApiState, snapshot: &ShardStatus) -> Health {
+pub(super) fn health(state: &ApiState, snapshot: &ShardStatus) -> Health {
     let status = if snapshot.failed.is_some() {
         Status::Failed
     } else if snapshot.node.storage_full {
@@ -29,9 +29,9 @@ pub(super) fn health(door: &ApiState, snapshot: &ShardStatus) -> Health {
     } else {
         Status::Ok
     };
-    let users = door.authenticator.newest().users;
-    let listeners = door.listeners.iter().map(|it| it.door);
-    let warning = open_listeners_warning(&door.config, door.authentication, &users, listeners);
+    let users = state.authenticator.newest().users;
+    let listeners = state.listeners.iter().map(|it| it.name);
+    let warning = open_listeners_warning(&state.config, state.authentication, &users, listeners);
     Health {
         status,
         warnings: warning.into_iter().collect(),
@@ -47,23 +47,23 @@ pub(super) fn health(door: &ApiState, snapshot: &ShardStatus) -> Health {
             .as_ref()
             .or(snapshot.node.storage_problem.as_ref())
             .cloned(),
-        uptime_ms: door.clock.uptime_ms(),
+        uptime_ms: state.clock.uptime_ms(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
     }
 }
 
-pub(super) fn node(door: &ApiState, snapshot: &ShardStatus) -> node::Metrics {
+pub(super) fn node(state: &ApiState, snapshot: &ShardStatus) -> node::Metrics {
     let node = &snapshot.node;
     let log = &node.log;
     node::Metrics {
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        uptime_ms: door.clock.uptime_ms(),
+        uptime_ms: state.clock.uptime_ms(),
         resident_bytes: process::resident_bytes(),
         connections: node::Connections {
-            fila: door.fila.now(),
-            fila_max: door.fila.max(),
-            http: door.connections.iter().map(|it| it.now()).sum(),
-            http_max: door.connections.iter().map(|it| it.max()).sum(),
+            fila: state.fila.now(),
+            fila_max: state.fila.max(),
+            http: state.connections.iter().map(|it| it.now()).sum(),
+            http_max: state.connections.iter().map(|it| it.max()).sum(),
         },
         log: node::Log {
             segments: log.segments,
@@ -118,7 +118,7 @@ pub(super) fn node(door: &ApiState, snapshot: &ShardStatus) -> node::Metrics {
         storage_full: node.storage_full,
         storage_low: snapshot.alarms.disk_low,
         failed: snapshot.failed.clone(),
-        limits: limits(door),
+        limits: limits(state),
     }
 }
 
@@ -138,8 +138,8 @@ fn snapshot_of(node: &NodeStats) -> node::Snapshots {
     }
 }
 
-fn limits(door: &ApiState) -> node::Limits {
-    let config = &door.config;
+fn limits(state: &ApiState) -> node::Limits {
+    let config = &state.config;
     node::Limits {
         connections_max: config.limits_connections_max,
         max_frame_bytes: config.limits_max_frame.0,

@@ -73,16 +73,16 @@ pub(crate) struct ApiState {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Listener {
     /// The broker's name for it: `amqp`, `amqp tls`.
-    pub(crate) door: &'static str,
+    pub(crate) name: &'static str,
     pub(crate) addr: SocketAddr,
 }
 
 impl Listener {
     /// The protocol name in RabbitMQ's management API.
     fn protocol(self) -> String {
-        match self.door {
+        match self.name {
             "http tls" => "https".to_owned(),
-            door => door.replace(" tls", "/ssl"),
+            name => name.replace(" tls", "/ssl"),
         }
     }
 }

@@ -39,10 +39,10 @@ struct Totals {
     messages: QueueTotals,
 }
 
-async fn totals(door: &ApiState, auth: &AuthContext) -> Result<Totals, Problem> {
+async fn totals(state: &ApiState, auth: &AuthContext) -> Result<Totals, Problem> {
     let mut totals = Totals::default();
-    for vhost in listing::vhosts(&door.admin).await? {
-        for queue in listing::queues(&door.admin, vhost.id).await? {
+    for vhost in listing::vhosts(&state.admin).await? {
+        for queue in listing::queues(&state.admin, vhost.id).await? {
             if !auth.principal.has_any_permission(&vhost.name, &queue.name) {
                 continue;
             }
@@ -54,7 +54,7 @@ async fn totals(door: &ApiState, auth: &AuthContext) -> Result<Totals, Problem> 
             totals.messages.messages_ready += counts.ready;
             totals.messages.messages_unacknowledged += counts.in_flight;
         }
-        let exchanges = listing::exchanges(&door.admin, vhost.id).await?;
+        let exchanges = listing::exchanges(&state.admin, vhost.id).await?;
         let permitted = exchanges
             .iter()
             .filter(|it| auth.principal.has_any_permission(&vhost.name, &it.name));
@@ -63,17 +63,17 @@ async fn totals(door: &ApiState, auth: &AuthContext) -> Result<Totals, Problem> 
     Ok(totals)
 }
 
-async fn overview(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Overview> {
-    let totals = totals(&door, &auth).await?;
+async fn overview(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Overview> {
+    let totals = totals(&state, &auth).await?;
     let sees_all = auth.principal.can_monitor();
-    let listeners = || door.listeners.iter().map(listener).collect();
+    let listeners = || state.listeners.iter().map(listener).collect();
     Ok(Json(Overview {
         product_name: "Tanda".to_owned(),
         product_version: env!("CARGO_PKG_VERSION").to_owned(),
         cluster_name: NODE.to_owned(),
         node: NODE.to_owned(),
         object_totals: ObjectTotals {
-            connections: sees_all.then(|| door.fila.now()),
+            connections: sees_all.then(|| state.fila.now()),
             ..totals.objects
         },
         queue_totals: totals.messages,
@@ -90,13 +90,13 @@ fn listener(it: &Listener) -> node::Listener {
     }
 }
 
-async fn nodes(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Vec<Node>> {
+async fn nodes(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Vec<Node>> {
     auth.require_monitoring("ListNodes")?;
-    Ok(Json(vec![node_stats(&door).await?]))
+    Ok(Json(vec![node_stats(&state).await?]))
 }
 
 async fn node(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<Node> {
@@ -109,12 +109,12 @@ async fn node(
             "GET /api/nodes lists the only node",
         ));
     }
-    Ok(Json(node_stats(&door).await?))
+    Ok(Json(node_stats(&state).await?))
 }
 
-async fn node_stats(door: &ApiState) -> Result<Node, Problem> {
-    let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
-    let disk = Arc::clone(&door.disk);
+async fn node_stats(state: &ApiState) -> Result<Node, Problem> {
+    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    let disk = Arc::clone(&state.disk);
     // A network file system may block.
     let free = spawn_blocking(move || disk.free_bytes()).await;
     let alarms = snapshot.alarms;
@@ -122,14 +122,14 @@ async fn node_stats(door: &ApiState) -> Result<Node, Problem> {
         name: NODE.to_owned(),
         kind: "disc".to_owned(),
         running: snapshot.failed.is_none(),
-        uptime: door.clock.uptime_ms(),
+        uptime: state.clock.uptime_ms(),
         os_pid: std::process::id().to_string(),
         mem_used: snapshot.node.memory_bytes,
         mem_limit: snapshot.node.memory_limit_bytes,
         mem_alarm: alarms.memory,
         resident_bytes: process::resident_bytes(),
         disk_free: free.ok().flatten(),
-        disk_free_limit: door.config.disk_alarm.0,
+        disk_free_limit: state.config.disk_alarm.0,
         disk_free_alarm: alarms.disk_low || alarms.disk_full,
         partitions: Vec::new(),
     })
@@ -138,16 +138,16 @@ async fn node_stats(door: &ApiState) -> Result<Node, Problem> {
 /// Checks that the virtual host exists and that the broker responds, which includes waiting for the
 /// disk.
 async fn aliveness(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(vhost): Path<String>,
 ) -> Answer<Check> {
     auth.require_monitoring("aliveness-test")?;
-    let vhosts = listing::vhosts(&door.admin).await?;
+    let vhosts = listing::vhosts(&state.admin).await?;
     if !vhosts.iter().any(|it| it.name == vhost) {
         return Err(no_vhost(&vhost));
     }
-    let snapshot = door.shard.snapshot().await.ok_or_else(Problem::stopped)?;
+    let snapshot = state.shard.snapshot().await.ok_or_else(Problem::stopped)?;
     if snapshot.failed.is_some() {
         return Err(Problem::storage_failed());
     }

@@ -57,40 +57,40 @@ pub(super) fn routes() -> Router<Arc<ApiState>> {
 }
 
 async fn permissions(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
 ) -> Answer<Vec<Permission>> {
-    let users = users(&door, &auth)?;
+    let users = users(&state, &auth)?;
     let all = users.iter().flat_map(|user| permissions_json(user));
     Ok(Json(all.collect()))
 }
 
 async fn permissions_of_user(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<Vec<Permission>> {
-    let user = find(&door, &auth, &name)?;
+    let user = find(&state, &auth, &name)?;
     Ok(Json(permissions_json(&user).collect()))
 }
 
 async fn permissions_of_vhost(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(vhost): Path<String>,
 ) -> Answer<Vec<Permission>> {
-    let users = users(&door, &auth)?;
+    let users = users(&state, &auth)?;
     let all = users.iter().flat_map(|user| permissions_json(user));
     let here = all.filter(|it| it.vhost == vhost);
     Ok(Json(here.collect()))
 }
 
 async fn permission(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
 ) -> Answer<Permission> {
-    let user = find(&door, &auth, &name)?;
+    let user = find(&state, &auth, &name)?;
     let found = permissions_json(&user).find(|it| it.vhost == vhost);
     let none = || {
         Problem::new(
@@ -104,7 +104,7 @@ async fn permission(
 }
 
 async fn set_permission(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
     body: Bytes,
@@ -120,7 +120,7 @@ async fn set_permission(
         user: user.clone(),
         vhost: vhost.clone(),
     };
-    change(&door, admin_call::SetPermissions { new }, &user, &vhost).await?;
+    change(&state, admin_call::SetPermissions { new }, &user, &vhost).await?;
     auth.audit_success("SetPermissions", &format!("{user} in {vhost}"));
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -132,7 +132,7 @@ fn pattern(field: &Field<String>, key: &str, of: PatternOf) -> Result<Arc<str>, 
 }
 
 async fn clear_permission(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
 ) -> Done {
@@ -141,43 +141,43 @@ async fn clear_permission(
         user: user.clone(),
         vhost: vhost.clone(),
     };
-    change(&door, request, &user, &vhost).await?;
+    change(&state, request, &user, &vhost).await?;
     auth.audit_success("ClearPermissions", &format!("{user} in {vhost}"));
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 async fn topics(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
 ) -> Answer<Vec<TopicPermission>> {
-    let users = users(&door, &auth)?;
+    let users = users(&state, &auth)?;
     Ok(Json(
         users.iter().flat_map(|user| topics_json(user)).collect(),
     ))
 }
 
 async fn topics_of_user(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<Vec<TopicPermission>> {
-    let user = find(&door, &auth, &name)?;
+    let user = find(&state, &auth, &name)?;
     Ok(Json(topics_json(&user).collect()))
 }
 
 async fn topics_of_both(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
 ) -> Answer<Vec<TopicPermission>> {
-    let user = find(&door, &auth, &name)?;
+    let user = find(&state, &auth, &name)?;
     Ok(Json(
         topics_json(&user).filter(|it| it.vhost == vhost).collect(),
     ))
 }
 
 async fn set_topic(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
     body: Bytes,
@@ -194,7 +194,7 @@ async fn set_topic(
         vhost: vhost.clone(),
     };
     change(
-        &door,
+        &state,
         admin_call::SetTopicPermissions { new },
         &user,
         &vhost,
@@ -205,23 +205,23 @@ async fn set_topic(
 }
 
 async fn clear_topics(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
 ) -> Done {
-    clear(&door, &auth, user, vhost, None).await
+    clear(&state, &auth, user, vhost, None).await
 }
 
 async fn clear_topic(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, user, exchange)): Path<(String, String, String)>,
 ) -> Done {
-    clear(&door, &auth, user, vhost, Some(exchange)).await
+    clear(&state, &auth, user, vhost, Some(exchange)).await
 }
 
 async fn clear(
-    door: &ApiState,
+    state: &ApiState,
     auth: &AuthContext,
     user: String,
     vhost: String,
@@ -233,18 +233,18 @@ async fn clear(
         vhost: vhost.clone(),
         exchange,
     };
-    change(door, request, &user, &vhost).await?;
+    change(state, request, &user, &vhost).await?;
     auth.audit_success("ClearTopicPermissions", &format!("{user} in {vhost}"));
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 async fn change(
-    door: &ApiState,
+    state: &ApiState,
     request: impl AdminCall<Reply = Result<(), PermissionError>>,
     user: &str,
     vhost: &str,
 ) -> Result<(), Problem> {
-    let result = door.admin.ask(request).await?;
+    let result = state.admin.ask(request).await?;
     result.map_err(|error| match error {
         PermissionError::UserNotFound => no_user(user),
         PermissionError::VhostNotFound => no_vhost(vhost),

@@ -52,7 +52,7 @@ pub(super) fn routes() -> Router<Arc<ApiState>> {
 
 /// A queue that the caller may access.
 struct QueueRef<'a> {
-    door: &'a ApiState,
+    state: &'a ApiState,
     vhost: VhostId,
     name: &'a str,
     /// The queue's name in the audit log.
@@ -63,17 +63,17 @@ impl<'a> QueueRef<'a> {
     /// Requires the admin permission. It is checked first, so that other callers cannot learn what
     /// exists.
     async fn find(
-        door: &'a ApiState,
+        state: &'a ApiState,
         auth: &AuthContext,
         vhost: &str,
         name: &'a str,
         action: &str,
     ) -> Result<Self, Problem> {
         auth.require_on_queue(Permission::Admin, vhost, name, action)?;
-        Self::open(door, vhost, name).await
+        Self::open(state, vhost, name).await
     }
 
-    async fn open(door: &'a ApiState, vhost: &str, name: &'a str) -> Result<Self, Problem> {
+    async fn open(state: &'a ApiState, vhost: &str, name: &'a str) -> Result<Self, Problem> {
         let audit_name = match vhost {
             "/" => name.to_owned(),
             vhost => format!("{vhost}/{name}"),
@@ -81,10 +81,10 @@ impl<'a> QueueRef<'a> {
         let request = admin_call::OpenVhost {
             name: vhost.to_owned(),
         };
-        let found = door.admin.ask(request).await?;
+        let found = state.admin.ask(request).await?;
         let vhost = found.ok().ok_or_else(|| no_vhost(vhost))?;
         Ok(Self {
-            door,
+            state,
             vhost,
             name,
             audit_name,
@@ -96,7 +96,7 @@ impl<'a> QueueRef<'a> {
             vhost: self.vhost,
             name: self.name.to_owned(),
         };
-        let outcome = self.door.admin.ask(request).await?;
+        let outcome = self.state.admin.ask(request).await?;
         outcome.map_err(|QueueNotFound| self.not_found())
     }
 
@@ -105,98 +105,98 @@ impl<'a> QueueRef<'a> {
     }
 }
 
-async fn list(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Answer<List> {
-    let vhost = door.fila_vhost;
-    let mut queues = door.admin.ask(admin_call::ListQueues { vhost }).await?;
+async fn list(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<List> {
+    let vhost = state.fila_vhost;
+    let mut queues = state.admin.ask(admin_call::ListQueues { vhost }).await?;
     queues.retain(|queue| {
         auth.principal
-            .has_any_permission(&door.config.fila_vhost, &queue.name)
+            .has_any_permission(&state.config.fila_vhost, &queue.name)
     });
     Ok(Json(json::queues(&queues)))
 }
 
 async fn inspect_root(
-    door: State<Arc<ApiState>>,
+    state: State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<Details> {
-    let vhost = door.config.fila_vhost.clone();
-    inspect(door, auth, Path((vhost, name))).await
+    let vhost = state.config.fila_vhost.clone();
+    inspect(state, auth, Path((vhost, name))).await
 }
 
 async fn explain_root(
-    door: State<Arc<ApiState>>,
+    state: State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
     query: RawQuery,
 ) -> Answer<Explanation> {
-    let vhost = door.config.fila_vhost.clone();
-    explain(door, auth, Path((vhost, name)), query).await
+    let vhost = state.config.fila_vhost.clone();
+    explain(state, auth, Path((vhost, name)), query).await
 }
 
 async fn purge_root(
-    door: State<Arc<ApiState>>,
+    state: State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<Purged> {
-    let vhost = door.config.fila_vhost.clone();
-    purge(door, auth, Path((vhost, name))).await
+    let vhost = state.config.fila_vhost.clone();
+    purge(state, auth, Path((vhost, name))).await
 }
 
 async fn inspect(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, name)): Path<Names>,
 ) -> Answer<Details> {
-    let queue = QueueRef::find(&door, &auth, &vhost, &name, "inspect").await?;
+    let queue = QueueRef::find(&state, &auth, &vhost, &name, "inspect").await?;
     let details = queue.details().await?;
-    let alarms = *door.shard.alarms().borrow();
+    let alarms = *state.shard.alarms().borrow();
     Ok(Json(json::details(&vhost, &details, alarms)))
 }
 
 async fn stats(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, name)): Path<Names>,
 ) -> Answer<Stats> {
-    let queue = QueueRef::find(&door, &auth, &vhost, &name, "stats").await?;
+    let queue = QueueRef::find(&state, &auth, &vhost, &name, "stats").await?;
     let request = admin_call::QueueStats {
         vhost: queue.vhost,
         name: name.clone(),
     };
-    let outcome = door.admin.ask(request).await?;
+    let outcome = state.admin.ask(request).await?;
     let stats = outcome.map_err(|QueueNotFound| queue.not_found())?;
     Ok(Json(json::stats(&stats)))
 }
 
 async fn explain(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, name)): Path<Names>,
     RawQuery(query): RawQuery,
 ) -> Answer<Explanation> {
-    let queue = QueueRef::find(&door, &auth, &vhost, &name, "explain").await?;
+    let queue = QueueRef::find(&state, &auth, &vhost, &name, "explain").await?;
     let request = admin_call::Explain {
         vhost: queue.vhost,
         name: name.clone(),
         message: message_of(query.as_deref())?,
     };
-    let outcome = door.admin.ask(request).await?;
+    let outcome = state.admin.ask(request).await?;
     let explanation = outcome.map_err(|QueueNotFound| queue.not_found())?;
     Ok(Json(json::explanation(&explanation)))
 }
 
 async fn purge(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, name)): Path<Names>,
 ) -> Answer<Purged> {
-    let queue = QueueRef::find(&door, &auth, &vhost, &name, "purge").await?;
+    let queue = QueueRef::find(&state, &auth, &vhost, &name, "purge").await?;
     let request = admin_call::PurgeQueue {
         vhost: queue.vhost,
         name: name.clone(),
     };
-    let outcome = door.admin.ask(request).await?;
+    let outcome = state.admin.ask(request).await?;
     let count = outcome.map_err(|error| match error {
         PurgeQueueError::NotFound => queue.not_found(),
         PurgeQueueError::Exclusive => Problem::new(
@@ -212,25 +212,25 @@ async fn purge(
 
 /// One queue, with the same fields as in the list.
 async fn one(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, name)): Path<Names>,
 ) -> Answer<Queue> {
     if !auth.principal.has_any_permission(&vhost, &name) {
         return Err(Problem::queue_not_found(&name));
     }
-    let queue = QueueRef::open(&door, &vhost, &name).await?;
+    let queue = QueueRef::open(&state, &vhost, &name).await?;
     let info = queue.details().await?.info();
     Ok(Json(listing::queue_json(&vhost, &info)))
 }
 
 async fn remove(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path((vhost, name)): Path<Names>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
-    let queue = QueueRef::find(&door, &auth, &vhost, &name, "DeleteQueue").await?;
+    let queue = QueueRef::find(&state, &auth, &vhost, &name, "DeleteQueue").await?;
     let query = Query::read(query.as_deref())?;
     let details = queue.details().await?;
     if details.parent.is_some() {
@@ -244,7 +244,7 @@ async fn remove(
         if_unused: query.is("if-unused")?,
         if_empty: query.is("if-empty")?,
     };
-    let outcome = door.admin.ask(request).await?;
+    let outcome = state.admin.ask(request).await?;
     outcome.map_err(|error| refused(error, || queue.not_found()))?;
     auth.audit_success("DeleteQueue", &queue.audit_name);
     Ok(StatusCode::NO_CONTENT.into_response())

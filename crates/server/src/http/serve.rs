@@ -56,8 +56,8 @@ struct Client {
 }
 
 impl Server {
-    pub(crate) fn new(door: ApiState, fire: Option<Fire>) -> Self {
-        let router = TowerToHyperService::new(api::router(Arc::new(door)));
+    pub(crate) fn new(state: ApiState, fire: Option<Fire>) -> Self {
+        let router = TowerToHyperService::new(api::router(Arc::new(state)));
         Self { router, fire }
     }
 

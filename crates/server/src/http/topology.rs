@@ -34,15 +34,15 @@ pub(super) fn routes() -> Router<Arc<ApiState>> {
 }
 
 async fn queues(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     vhost: VhostPath,
     query: RawQuery,
 ) -> Answer<Listing<Queue>> {
     let pages = Pages::read(query.0.as_deref())?;
     let mut visible = Vec::new();
-    for VhostInfo { id, name } in vhosts(&door, vhost).await? {
-        let all = listing::queues(&door.admin, id).await?;
+    for VhostInfo { id, name } in vhosts(&state, vhost).await? {
+        let all = listing::queues(&state.admin, id).await?;
         let permitted = all
             .iter()
             .filter(|it| auth.principal.has_any_permission(&name, &it.name));
@@ -52,15 +52,15 @@ async fn queues(
 }
 
 async fn exchanges(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     vhost: VhostPath,
     query: RawQuery,
 ) -> Answer<Listing<Exchange>> {
     let pages = Pages::read(query.0.as_deref())?;
     let mut visible = Vec::new();
-    for VhostInfo { id, name } in vhosts(&door, vhost).await? {
-        let all = listing::exchanges(&door.admin, id).await?;
+    for VhostInfo { id, name } in vhosts(&state, vhost).await? {
+        let all = listing::exchanges(&state.admin, id).await?;
         let permitted = all.iter().filter(|it| {
             auth.principal
                 .has_any_permission(&name, permission_name(&it.name))
@@ -75,13 +75,13 @@ async fn exchanges(
 }
 
 async fn bindings(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     vhost: VhostPath,
 ) -> Answer<Vec<Binding>> {
     let mut visible = Vec::new();
-    for VhostInfo { id, name } in vhosts(&door, vhost).await? {
-        let all = listing::bindings(&door.admin, id).await?;
+    for VhostInfo { id, name } in vhosts(&state, vhost).await? {
+        let all = listing::bindings(&state.admin, id).await?;
         let permitted = all.iter().filter(|it| may_see(&auth.principal, &name, it));
         visible.extend(permitted.map(|it| listing::binding_json(Some(&name), it)));
     }
@@ -89,8 +89,8 @@ async fn bindings(
 }
 
 /// The virtual host that the path names, or all of them.
-async fn vhosts(door: &ApiState, path: VhostPath) -> Result<Vec<VhostInfo>, Problem> {
-    let all = listing::vhosts(&door.admin).await?;
+async fn vhosts(state: &ApiState, path: VhostPath) -> Result<Vec<VhostInfo>, Problem> {
+    let all = listing::vhosts(&state.admin).await?;
     let Some(Path(name)) = path else {
         return Ok(all);
     };

@@ -44,15 +44,15 @@ async fn whoami(auth: AuthContext) -> Answer<Whoami> {
 }
 
 /// All users, if the caller may list them.
-pub(super) fn users(door: &ApiState, auth: &AuthContext) -> Result<Vec<Arc<User>>, Problem> {
+pub(super) fn users(state: &ApiState, auth: &AuthContext) -> Result<Vec<Arc<User>>, Problem> {
     auth.require_superadmin("ListUsers")?;
-    let newest = Arc::clone(&door.principals.borrow().users);
+    let newest = Arc::clone(&state.principals.borrow().users);
     Ok(newest.iter().cloned().collect())
 }
 
-pub(super) fn find(door: &ApiState, auth: &AuthContext, name: &str) -> Result<Arc<User>, Problem> {
+pub(super) fn find(state: &ApiState, auth: &AuthContext, name: &str) -> Result<Arc<User>, Problem> {
     auth.require_superadmin("GetUser")?;
-    let newest = Arc::clone(&door.principals.borrow().users);
+    let newest = Arc::clone(&state.principals.borrow().users);
     let user = newest.find(name).cloned();
     user.ok_or_else(|| no_user(name))
 }
@@ -65,29 +65,29 @@ fn user_json(user: &User) -> user::User {
     }
 }
 
-async fn list(State(door): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Vec<user::User>> {
-    let users = users(&door, &auth)?;
+async fn list(State(state): State<Arc<ApiState>>, auth: AuthContext) -> Answer<Vec<user::User>> {
+    let users = users(&state, &auth)?;
     Ok(Json(users.iter().map(|user| user_json(user)).collect()))
 }
 
 async fn one(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Answer<user::User> {
-    Ok(Json(user_json(&*find(&door, &auth, &name)?)))
+    Ok(Json(user_json(&*find(&state, &auth, &name)?)))
 }
 
 async fn put(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
     body: Bytes,
 ) -> Done {
     auth.require_superadmin("PutUser")?;
     let body = object(&body)?;
-    let password = password_of(&door, &body).await?;
-    let exists = door.principals.borrow().users.find(&name).is_some();
+    let password = password_of(&state, &body).await?;
+    let exists = state.principals.borrow().users.find(&name).is_some();
     if !exists && password == PasswordChange::Keep {
         return Err(bad(
             "a new user needs a \"password\" or a \"password_hash\"; an empty hash disables \
@@ -103,7 +103,7 @@ async fn put(
         password,
         tags,
     };
-    let result = door.admin.ask(admin_call::PutUser { new }).await?;
+    let result = state.admin.ask(admin_call::PutUser { new }).await?;
     let is_new = result.map_err(put_refused)?;
     auth.audit_success("PutUser", &name);
     let status = if is_new {
@@ -114,14 +114,14 @@ async fn put(
     Ok(status.into_response())
 }
 
-async fn password_of(door: &ApiState, body: &PutUser) -> Result<PasswordChange, Problem> {
+async fn password_of(state: &ApiState, body: &PutUser) -> Result<PasswordChange, Problem> {
     if !body.password.is_absent() {
         let password = text(&body.password, "password")?;
         let max = password::PASSWORD_BYTES_MAX;
         if password.is_empty() || password.len() > max {
             return Err(bad(format!("a password must be 1 to {max} bytes")));
         }
-        let hash = door.authenticator.hash(password.as_bytes().to_vec()).await;
+        let hash = state.authenticator.hash(password.as_bytes().to_vec()).await;
         return hash.map(PasswordChange::Set).ok_or_else(Problem::busy);
     }
     if body.password_hash.is_absent() {
@@ -152,13 +152,13 @@ fn tags_of(body: &PutUser) -> Result<Option<Vec<String>>, Problem> {
 }
 
 async fn remove(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Done {
     auth.require_superadmin("DeleteUser")?;
     let request = admin_call::DeleteUser { name: name.clone() };
-    let result = door.admin.ask(request).await?;
+    let result = state.admin.ask(request).await?;
     result.map_err(|UserNotFound| no_user(&name))?;
     auth.audit_success("DeleteUser", &name);
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -166,7 +166,7 @@ async fn remove(
 
 /// Checks a user's password.
 async fn check(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
     body: Bytes,
@@ -182,7 +182,7 @@ async fn check(
     };
     // Use a loopback address, since only the password is being checked.
     let here = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
-    let ok = match door.authenticator.admit(&login, Some(here)).await {
+    let ok = match state.authenticator.admit(&login, Some(here)).await {
         Ok(admitted) => admitted.user().is_some_and(|user| *user.name == *name),
         Err(LoginError::Overloaded) => return Err(Problem::busy()),
         Err(LoginError::Refused | LoginError::LoopbackOnly) => false,

@@ -26,41 +26,41 @@ pub(super) fn routes() -> Router<Arc<ApiState>> {
         .route("/api/vhosts/{name}", get(one).put(put).delete(remove))
 }
 
-async fn names(door: &ApiState) -> Result<Vec<String>, Problem> {
-    let vhosts = door.admin.ask(admin_call::ListVhosts {}).await?;
+async fn names(state: &ApiState) -> Result<Vec<String>, Problem> {
+    let vhosts = state.admin.ask(admin_call::ListVhosts {}).await?;
     Ok(vhosts.into_iter().map(|vhost| vhost.name).collect())
 }
 
 async fn list(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
 ) -> Result<Json<Vec<Vhost>>, Problem> {
     auth.require_monitoring("ListVhosts")?;
-    let names = names(&door).await?;
+    let names = names(&state).await?;
     Ok(Json(names.into_iter().map(|name| Vhost { name }).collect()))
 }
 
 async fn one(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Result<Json<Vhost>, Problem> {
     auth.require_monitoring("GetVhost")?;
-    if names(&door).await?.contains(&name) {
+    if names(&state).await?.contains(&name) {
         return Ok(Json(Vhost { name }));
     }
     Err(no_vhost(&name))
 }
 
 async fn put(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Result<Response, Problem> {
     auth.require_superadmin("CreateVhost")?;
-    let exists = names(&door).await?.contains(&name);
+    let exists = names(&state).await?.contains(&name);
     let request = admin_call::CreateVhost { name: name.clone() };
-    let result = door.admin.ask(request).await?;
+    let result = state.admin.ask(request).await?;
     result.map_err(|error| refused(error, || no_vhost(&name)))?;
     auth.audit_success("CreateVhost", &name);
     let status = if exists {
@@ -72,22 +72,22 @@ async fn put(
 }
 
 async fn remove(
-    State(door): State<Arc<ApiState>>,
+    State(state): State<Arc<ApiState>>,
     auth: AuthContext,
     Path(name): Path<String>,
 ) -> Result<Response, Problem> {
     auth.require_superadmin("DeleteVhost")?;
-    if !names(&door).await?.contains(&name) {
+    if !names(&state).await?.contains(&name) {
         return Err(no_vhost(&name));
     }
     // The engine has its own error for `/`.
-    if name == door.config.fila_vhost && door.fila_vhost != VhostId::DEFAULT {
+    if name == state.config.fila_vhost && state.fila_vhost != VhostId::DEFAULT {
         let text =
             format!("Fila serves virtual host {name:?}: start with another fila.vhost first");
         return Err(bad(text));
     }
     let request = admin_call::DeleteVhost { name: name.clone() };
-    let result = door.admin.ask(request).await?;
+    let result = state.admin.ask(request).await?;
     result.map_err(|error| refused(error, || no_vhost(&name)))?;
     auth.audit_success("DeleteVhost", &name);
     Ok(StatusCode::NO_CONTENT.into_response())

@@ -54,7 +54,7 @@ pub(crate) trait Service: fmt::Debug + Send + Sync + 'static {
 /// The accept loop of one listener.
 #[derive(Debug)]
 pub(crate) struct AcceptLoop<S> {
-    door: ListenerConfig,
+    config: ListenerConfig,
     service: Arc<S>,
     listener: TcpListener,
     idle_clock: IdleClock,
@@ -86,9 +86,9 @@ struct OpenConnection {
 }
 
 impl<S: Service> AcceptLoop<S> {
-    pub(crate) fn new(door: ListenerConfig, service: Arc<S>, listener: TcpListener) -> Self {
+    pub(crate) fn new(config: ListenerConfig, service: Arc<S>, listener: TcpListener) -> Self {
         Self {
-            door,
+            config,
             service,
             listener,
             idle_clock: IdleClock::default(),
@@ -103,17 +103,17 @@ impl<S: Service> AcceptLoop<S> {
     pub(crate) async fn run(mut self, mut stop: watch::Receiver<bool>, grace: Duration) {
         loop {
             tokio::select! {
-                accepted = self.listener.accept(), if self.evicted.is_none() => match accepted {
-                    Ok((stream, peer)) => self.on_accepted(stream, peer, &stop),
-                    Err(error) => {
-                        let door = self.door.name;
-                        tracing::warn!(%error, door, "cannot accept a connection");
-                        tokio::time::sleep(ACCEPT_PAUSE).await;
-                    }
-                },
-                Some(ended) = self.tasks.join_next_with_id() => self.on_ended(ended),
-                () = is_set(&mut stop) => break,
-            }
+                            accepted = self.listener.accept(), if self.evicted.is_none() => match accepted {
+                                Ok((stream, peer)) => self.on_accepted(stream, peer, &stop),
+                                Err(error) => {
+            let name = self.config.name;
+                                    tracing::warn!(%error, door = name, "cannot accept a connection");
+                                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                                }
+                            },
+                            Some(ended) = self.tasks.join_next_with_id() => self.on_ended(ended),
+                            () = is_set(&mut stop) => break,
+                        }
         }
         let Self {
             listener,
@@ -138,12 +138,12 @@ impl<S: Service> AcceptLoop<S> {
             return;
         }
         let Some(permit) = self
-            .door
+            .config
             .connection_limit
             .try_acquire()
             .or_else(|| self.evict())
         else {
-            self.refuse(peer, self.door.limit_option);
+            self.refuse(peer, self.config.limit_option);
             return;
         };
         // Responses are written whole, so Nagle's algorithm would only delay them.
@@ -155,7 +155,7 @@ impl<S: Service> AcceptLoop<S> {
         let service = Arc::clone(&self.service);
         let stop = stop.clone();
         let tracked = Arc::clone(&slot);
-        let handshake = self.door.handshake(peer);
+        let handshake = self.config.handshake(peer);
         let task = self.tasks.spawn(async move {
             if let Some(socket) = handshake.receive(stream).await {
                 service.serve(socket, slot, stop).await;
@@ -192,7 +192,7 @@ impl<S: Service> AcceptLoop<S> {
             name,
             connection_limit,
             ..
-        } = &self.door;
+        } = &self.config;
         tracing::warn!(
             %peer,
             refused,
@@ -222,7 +222,7 @@ fn log_panic(error: Option<JoinError>) {
 impl ListenerConfig {
     fn handshake(&self, peer: SocketAddr) -> Handshake {
         Handshake {
-            door: self.name,
+            listener: self.name,
             peer,
             tls: self
                 .tls
@@ -235,7 +235,7 @@ impl ListenerConfig {
 
 /// The TLS handshake, if any, that precedes the protocol.
 struct Handshake {
-    door: &'static str,
+    listener: &'static str,
     peer: SocketAddr,
     tls: Option<TlsAcceptor>,
     timeout: Duration,
@@ -252,8 +252,8 @@ impl Handshake {
         match shaken.unwrap_or_else(late) {
             Ok(stream) => Some(Socket::tls(stream)),
             Err(error) => {
-                let Self { door, peer, .. } = self;
-                tracing::debug!(%peer, %error, door, "a TLS handshake failed");
+                let Self { listener, peer, .. } = self;
+                tracing::debug!(%peer, %error, door = listener, "a TLS handshake failed");
                 None
             }
         }

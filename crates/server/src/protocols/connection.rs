@@ -49,7 +49,7 @@ const LINGER: Duration = Duration::from_secs(1);
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) struct Connection<P: Protocol> {
-    door: Arc<ProtocolService<P>>,
+    service: Arc<ProtocolService<P>>,
     registration: Registration,
     stream: Stream,
     slot: Arc<ConnectionSlot>,
@@ -102,30 +102,33 @@ enum End {
 
 impl<P: Protocol> Connection<P> {
     pub(super) fn new(
-        door: Arc<ProtocolService<P>>,
+        service: Arc<ProtocolService<P>>,
         stream: Stream,
         slot: Arc<ConnectionSlot>,
         mut stop: watch::Receiver<bool>,
     ) -> Self {
-        let conn = door.shard.new_conn();
+        let conn = service.shard.new_conn();
         let mailbox = Arc::<Mailbox>::default();
         // Subscribe before reading any state that may change.
-        let listener = door.shard.broadcaster().listen(conn, Arc::clone(&mailbox));
+        let listener = service
+            .shard
+            .broadcaster()
+            .listen(conn, Arc::clone(&mailbox));
         stop.mark_changed();
-        let now = door.clock.now();
-        let mut session = door.protocol.session(conn, now, &stream);
-        let mut principals = door.shard.principals();
+        let now = service.clock.now();
+        let mut session = service.protocol.session(conn, now, &stream);
+        let mut principals = service.shard.principals();
         session.on_keys(now, &principals.borrow_and_update().keys);
-        let mut deleted_vhosts = door.shard.deleted_vhosts();
+        let mut deleted_vhosts = service.shard.deleted_vhosts();
         let gone = Arc::clone(&deleted_vhosts.borrow_and_update());
-        let mut alarms = door.shard.alarms().subscribe();
+        let mut alarms = service.shard.alarms().subscribe();
         if let Some(reason) = alarms.borrow_and_update().reason() {
             session.on_alarm(now, Some(&reason));
         }
-        let registration = Registration::new(&door.shard, conn);
-        let share = Share::new(Arc::clone(&door.memory));
+        let registration = Registration::new(&service.shard, conn);
+        let share = Share::new(Arc::clone(&service.memory));
         Self {
-            door,
+            service,
             registration,
             stream,
             slot,
@@ -156,7 +159,7 @@ impl<P: Protocol> Connection<P> {
 
     pub(super) async fn run(mut self) {
         let mut timer = Box::pin(sleep_until(Instant::now()));
-        self.check_broadcasts(self.door.clock.now());
+        self.check_broadcasts(self.service.clock.now());
         let end = self.serve(timer.as_mut()).await;
         self.session.close();
         self.send_requests();
@@ -191,7 +194,7 @@ impl<P: Protocol> Connection<P> {
 
     async fn on_woken(&mut self, woken: Woken) -> io::Result<()> {
         self.woke_at = Instant::now();
-        let now = self.door.clock.at(self.woke_at.into_std());
+        let now = self.service.clock.at(self.woke_at.into_std());
         if woken.mail {
             self.on_mail(now);
         }
@@ -326,21 +329,21 @@ impl<P: Protocol> Connection<P> {
         loop {
             // Pending output may no longer be permitted.
             if self.principals.has_changed().unwrap_or(false) {
-                self.on_principals(self.door.clock.now());
+                self.on_principals(self.service.clock.now());
             }
             for event in self.session.take_audit() {
-                self.door.audit.note(self.stream.peer_addr(), &event);
+                self.service.audit.note(self.stream.peer_addr(), &event);
             }
             if let Some(login) = self.session.take_login() {
                 let peer = self.stream.trusted_addr();
-                let authenticator = Arc::clone(&self.door.authenticator);
+                let authenticator = Arc::clone(&self.service.authenticator);
                 self.login.begin(authenticator, login, peer);
             }
             let sent = self.send_requests();
             let wrote = self.write()?;
             let decodes = self.undecoded && self.session.wants_input();
             if decodes {
-                self.decode(self.door.clock.now());
+                self.decode(self.service.clock.now());
             }
             if !sent && !wrote && !decodes {
                 return Ok(());
@@ -358,7 +361,7 @@ impl<P: Protocol> Connection<P> {
         if self.requests.is_empty() {
             return false;
         }
-        self.door.shard.try_send_gathered(&mut self.requests);
+        self.service.shard.try_send_gathered(&mut self.requests);
         for request in self.requests.drain(..) {
             self.session.on_refused(request);
         }
@@ -423,7 +426,7 @@ impl<P: Protocol> Connection<P> {
         if !self.is_written() {
             return Err(io::ErrorKind::OutOfMemory.into());
         }
-        self.session.on_overload(self.door.clock.now());
+        self.session.on_overload(self.service.clock.now());
         self.input.bytes().clear();
         self.input.release_if_empty();
         self.settle()
@@ -433,20 +436,20 @@ impl<P: Protocol> Connection<P> {
         let begun = !self.input.is_empty() || self.stream.unfinished_bytes() > 0;
         let reads = self.session.wants_read() && !self.ended;
         let in_a_frame = begun && reads && self.probe_at.is_none();
-        in_a_frame.then(|| self.read_at + self.door.frame_timeout)
+        in_a_frame.then(|| self.read_at + self.service.frame_timeout)
     }
 
     /// Once a peer's unread responses reach their limit, the broker stops reading from it too, so a
     /// missing pong cannot detect that it is gone.
     fn write_deadline(&self) -> Option<Instant> {
-        Some(self.blocked_at? + self.door.frame_timeout)
+        Some(self.blocked_at? + self.service.frame_timeout)
     }
 
     /// Resets the timer only if it must fire earlier. Deadlines mostly move later, and one spurious
     /// wakeup is cheaper than a reset on every read.
     fn arm(&mut self, timer: Pin<&mut Sleep>) {
         let session = earlier(self.session.next_deadline(), self.credentials_expiry());
-        let session = session.map(|at| Instant::from_std(self.door.clock.instant_of(at)));
+        let session = session.map(|at| Instant::from_std(self.service.clock.instant_of(at)));
         let next = earlier(
             earlier(session, self.probe_at),
             earlier(self.frame_deadline(), self.write_deadline()),

@@ -45,7 +45,7 @@ impl SharedContext {
     }
 
     /// Creates the service for `protocol`.
-    pub(crate) fn door<P>(&self, protocol: P) -> ProtocolService<P> {
+    pub(crate) fn service<P>(&self, protocol: P) -> ProtocolService<P> {
         ProtocolService {
             protocol,
             commons: self.clone(),

@@ -25,7 +25,7 @@ pub(super) struct Sockets {
 
 /// A bound listening socket.
 pub(super) struct Socket {
-    pub(super) door: &'static str,
+    pub(super) name: &'static str,
     pub(super) tls: bool,
     pub(super) listener: TcpListener,
     pub(super) addr: SocketAddr,
@@ -75,15 +75,19 @@ fn bind(
 }
 
 impl Socket {
-    fn bind(door: &'static str, addr: Option<SocketAddr>) -> Result<Option<Self>, StartError> {
+    fn bind(name: &'static str, addr: Option<SocketAddr>) -> Result<Option<Self>, StartError> {
         let Some(addr) = addr else {
             return Ok(None);
         };
-        let failed = |source| StartError::Bind { door, addr, source };
+        let failed = |source| StartError::Bind {
+            door: name,
+            addr,
+            source,
+        };
         let listener = listen(addr).map_err(failed)?;
         Ok(Some(Self {
-            door,
-            tls: door.ends_with(" tls"),
+            name,
+            tls: name.ends_with(" tls"),
             addr: listener.local_addr().map_err(failed)?,
             listener,
         }))

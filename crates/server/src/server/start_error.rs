@@ -59,12 +59,12 @@ pub enum StartError {
 }
 
 fn fmt_bind(
-    door: &str,
+    listener: &str,
     addr: &SocketAddr,
     source: &io::Error,
     f: &mut fmt::Formatter<'_>,
 ) -> fmt::Result {
-    let option = door.replace(' ', "-");
+    let option = listener.replace(' ', "-");
     write!(f, "cannot listen on {addr} (option --{option}): {source}")?;
     if source.kind() == io::ErrorKind::AddrInUse {
         write!(

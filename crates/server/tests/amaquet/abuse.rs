@@ -40,15 +40,15 @@ fn partial_frames_and_idle_connections_do_not_block_new_clients() {
 fn many_clients_connect_at_once_while_the_listener_is_busy() {
     let dir = TempDir::new();
     let server = TestServer::start(dir.path(), &[]);
-    for door in ["fila", "amqp", "firemq", "amaquet", "http"] {
-        let addr = server.address(door);
+    for listener in ["fila", "amqp", "firemq", "amaquet", "http"] {
+        let addr = server.address(listener);
         server.while_busy(|| {
             let connect = |_| TcpStream::connect_timeout(&addr, Duration::from_secs(10));
             let connected: Result<Vec<_>, _> = (0..CONNECTIONS).map(connect).collect();
             assert_eq!(
                 connected.map(|all| all.len()).ok(),
                 Some(CONNECTIONS),
-                "{door}"
+                "{listener}"
             );
         });
     }

@@ -14,14 +14,14 @@ fn tls_carries_the_protocol() {
     let authority = Authority::new("ours");
     let files = authority.issue().write(dir.path());
     let mut options: Vec<(&str, &str)> = files.iter().map(|(k, v)| (*k, v.as_str())).collect();
-    let doors = [
+    let listeners = [
         "fila_tls",
         "amqp_tls",
         "firemq_tls",
         "amaquet_tls",
         "http_tls",
     ];
-    options.extend(doors.map(|door| (door, "127.0.0.1:0")));
+    options.extend(listeners.map(|listener| (listener, "127.0.0.1:0")));
     let server = TestServer::start(&dir.path().join("data"), &options);
     let addr = server.address("amaquet tls");
     let mut peer = Peer::over(authority.client().stream(addr));

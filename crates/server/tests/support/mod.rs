@@ -129,12 +129,12 @@ impl TestServer {
         &self.server
     }
 
-    pub fn address(&self, door: &str) -> SocketAddr {
+    pub fn address(&self, listener: &str) -> SocketAddr {
         let found = self
             .server
             .addresses()
             .iter()
-            .find(|(name, _)| *name == door);
+            .find(|(name, _)| *name == listener);
         found.unwrap().1
     }
 

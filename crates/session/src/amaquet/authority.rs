@@ -163,7 +163,7 @@ impl Link {
                 refused = Some("*".to_owned());
             }
         } else {
-            command.tell_names(&mut |name| {
+            command.for_each_name(&mut |name| {
                 if refused.is_none() && !caller.may(permission, name) {
                     refused = Some(name.to_owned());
                 }

@@ -281,7 +281,7 @@ type Render = fn(Form, &[u8]) -> Vec<String>;
 
 #[test]
 fn every_pair_of_protocols_converts_as_documented() {
-    let doors: [(&str, Render); 4] = [
+    let renderers: [(&str, Render); 4] = [
         ("Fila", at_fila),
         ("AMQP", at_amqp),
         ("FireMQ", at_fire),
@@ -294,9 +294,9 @@ fn every_pair_of_protocols_converts_as_documented() {
         ("FireMQ, persistent", Form::Fire, by_fire(true)),
         ("FireMQ, transient", Form::Fire, by_fire(false)),
     ] {
-        for (to, door) in doors {
+        for (to, renderer) in renderers {
             actual.push_str(&format!("== {from} to {to}\n"));
-            for line in door(form, &content) {
+            for line in renderer(form, &content) {
                 actual.push_str(&line);
                 actual.push('\n');
             }

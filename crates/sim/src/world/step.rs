@@ -43,7 +43,7 @@ impl Step {
             Self::Mail => "mail",
             Self::Timers => "timers",
             Self::Clock => "clock",
-            Self::Http => "door",
+            Self::Http => "http",
             Self::Backup => "back up",
             Self::Script => "script",
             Self::Keys => "keys",

@@ -35,9 +35,12 @@ impl Failure {
     }
 }
 
+// The name from earlier releases.
+pub use Response as Answer;
+
 /// A parsed response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer<'a> {
+pub enum Response<'a> {
     /// The request succeeded with this result.
     Result(Json<'a>),
     /// The request failed.
@@ -100,7 +103,7 @@ fn bounded(message: &str) -> &str {
 
 /// Parses a response; `None` if it is malformed.
 #[must_use]
-pub fn read(payload: &[u8]) -> Option<Answer<'_>> {
+pub fn read(payload: &[u8]) -> Option<Response<'_>> {
     let (mut ok, mut result, mut error) = (None, None, None);
     for (key, value) in Json::parse(payload).ok()?.as_object()? {
         match &*key {
@@ -111,7 +114,7 @@ pub fn read(payload: &[u8]) -> Option<Answer<'_>> {
         }
     }
     if ok? {
-        return result.map(Answer::Result);
+        return result.map(Response::Result);
     }
     let (mut code, mut message, mut retry_after_ms) = (None, None, None);
     for (key, value) in error?.as_object()? {
@@ -122,7 +125,7 @@ pub fn read(payload: &[u8]) -> Option<Answer<'_>> {
             _ => {}
         }
     }
-    Some(Answer::Failure {
+    Some(Response::Failure {
         code: code?.into_owned(),
         message: message.unwrap_or_default().into_owned(),
         retry_after_ms,

@@ -1,7 +1,7 @@
 //! Truncated, corrupted and random frames.
 
 use proptest::prelude::*;
-use tanda_wire::amaquet::envelope::{Answer, Failure, read, write_failure, write_result};
+use tanda_wire::amaquet::envelope::{Failure, Response, read, write_failure, write_result};
 use tanda_wire::amaquet::frame::{HEADER_BYTES, PAYLOAD_BYTES_DEFAULT, write_frame};
 use tanda_wire::amaquet::{
     ErrorCode, FrameFault, Header, Kind, Opcode, Sender, Split, split_frame,
@@ -136,7 +136,7 @@ fn envelopes_have_the_expected_json() {
     };
     write_failure(&mut out, header, &failure);
     let answer = read(&out[HEADER_BYTES..]).unwrap();
-    let expected = Answer::Failure {
+    let expected = Response::Failure {
         code: "OVERLOADED".to_owned(),
         message: "\u{e9}".repeat(512),
         retry_after_ms: Some(5),

@@ -279,7 +279,7 @@ fn parsed(request: &str) -> Command<'_> {
 
 fn names(command: &Command<'_>) -> Vec<String> {
     let mut names = Vec::new();
-    command.tell_names(&mut |name| names.push(name.to_owned()));
+    command.for_each_name(&mut |name| names.push(name.to_owned()));
     names
 }
 

@@ -16,17 +16,17 @@ mod waiting;
 /// Describes a queue or one of its messages. `throttles` holds the queue's throttles that the
 /// caller may read.
 pub(super) fn of(
-    answer: &Explanation,
+    response: &Explanation,
     throttles: &[ThrottleStats],
     message: Option<MessageId>,
     now_ms: u64,
 ) -> Vec<String> {
     let view = View {
-        answer,
+        response,
         throttles,
         now_ms,
     };
-    match (message, &answer.message) {
+    match (message, &response.message) {
         (Some(id), Some(state)) => {
             let mut sentences = view.message(&format!("Message {id}"), state);
             if matches!(state, Location::Ready(_)) {
@@ -39,14 +39,14 @@ pub(super) fn of(
 }
 
 struct View<'a> {
-    answer: &'a Explanation,
+    response: &'a Explanation,
     throttles: &'a [ThrottleStats],
     now_ms: u64,
 }
 
 impl View<'_> {
     fn name(&self) -> String {
-        printable(self.answer.name.as_bytes())
+        printable(self.response.name.as_bytes())
     }
 
     fn ahead(&self, time_ms: u64) -> String {
@@ -54,8 +54,8 @@ impl View<'_> {
     }
 
     fn queue(&self) -> Vec<String> {
-        let depth = self.answer.counts.depth;
-        let in_flight = self.answer.counts.in_flight;
+        let depth = self.response.counts.depth;
+        let in_flight = self.response.counts.in_flight;
         if depth == 0 && in_flight == 0 {
             let empty = format!(
                 "Queue {} is empty: there is nothing to deliver.",
@@ -64,7 +64,7 @@ impl View<'_> {
             return [vec![empty], self.dead_letters()].concat();
         }
         let mut sentences = vec![self.summary(depth)];
-        if self.answer.counts.ready > 0 {
+        if self.response.counts.ready > 0 {
             sentences.extend(self.delivery());
         }
         sentences.extend(self.waiting());
@@ -78,16 +78,16 @@ impl View<'_> {
     /// Describes dead letters that are waiting for their target queues or were dropped.
     fn dead_letters(&self) -> Vec<String> {
         let mut sentences = Vec::new();
-        let waiting = self.answer.counts.dead_letters_waiting;
+        let waiting = self.response.counts.dead_letters_waiting;
         if waiting > 0 {
-            let hint = self.answer.dead_letter_problem.as_ref();
+            let hint = self.response.dead_letter_problem.as_ref();
             let hint = hint.map_or("they are retried", |problem| &problem.hint);
             let letters = counted(waiting, "dead letter");
             sentences.push(format!(
                 "The queue holds {letters} that it cannot send: {hint}."
             ));
         }
-        let dropped = self.answer.counts.dead_letters_dropped;
+        let dropped = self.response.counts.dead_letters_dropped;
         if dropped > 0 {
             sentences.push(format!(
                 "The queue has dropped {} since the broker started; see the broker's log for \
@@ -101,8 +101,8 @@ impl View<'_> {
     fn summary(&self, depth: u64) -> String {
         let is_one = depth == 1;
         let verb = if is_one { "waits" } else { "wait" };
-        let ready = self.answer.counts.ready;
-        let keys = self.answer.counts.active_fairness_keys;
+        let ready = self.response.counts.ready;
+        let keys = self.response.counts.active_fairness_keys;
         let of = if keys > 1 {
             format!(" of {} fairness keys", grouped(keys))
         } else {
@@ -126,7 +126,7 @@ impl View<'_> {
     /// The message count for each waiting state, omitting empty ones.
     fn kinds(&self, ready: u64) -> String {
         let mut kinds = vec![format!("{} ready", grouped(ready))];
-        let counts = &self.answer.counts;
+        let counts = &self.response.counts;
         let others = [
             (counts.delayed, "delayed"),
             (counts.throttled, "throttled"),
@@ -145,10 +145,10 @@ impl View<'_> {
 
     /// Explains whether ready messages are being delivered, and if not, why.
     fn delivery(&self) -> Vec<String> {
-        let consumers = u64::from(self.answer.counts.active_consumers);
-        let ready = u64::from(self.answer.consumers_ready);
-        let without_credit = u64::from(self.answer.consumers_without_credit);
-        let full = u64::from(self.answer.consumers_with_full_buffer);
+        let consumers = u64::from(self.response.counts.active_consumers);
+        let ready = u64::from(self.response.consumers_ready);
+        let without_credit = u64::from(self.response.consumers_without_credit);
+        let full = u64::from(self.response.consumers_with_full_buffer);
         if consumers == 0 {
             return vec![format!(
                 "Nothing is delivered because no consumer is connected: start one, for example \

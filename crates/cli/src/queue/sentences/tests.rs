@@ -11,19 +11,19 @@ use super::*;
 use crate::http_client::decode;
 
 fn of(
-    answer: &Value,
+    response: &Value,
     throttles: &[ThrottleStats],
     id: Option<MessageId>,
     now_ms: u64,
 ) -> Vec<String> {
-    super::of(&decode(answer).unwrap(), throttles, id, now_ms)
+    super::of(&decode(response).unwrap(), throttles, id, now_ms)
 }
 
 fn queue(counts: Value, more: Value) -> Vec<String> {
-    let mut answer = json!({"name": "q", "counts": counts});
-    let fields = answer.as_object_mut().unwrap();
+    let mut response = json!({"name": "q", "counts": counts});
+    let fields = response.as_object_mut().unwrap();
     fields.extend(more.as_object().unwrap().clone());
-    of(&answer, &[], None, 1_000)
+    of(&response, &[], None, 1_000)
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn delays_and_groups_are_told_apart() {
 #[test]
 fn a_blocked_message_describes_the_head_of_its_group() {
     let id: MessageId = "0190163d-8694-739b-aea5-966c26f8ad91".parse().unwrap();
-    let answer = json!({
+    let response = json!({
         "name": "q",
         "message": {
             "place": "behind",
@@ -99,7 +99,7 @@ fn a_blocked_message_describes_the_head_of_its_group() {
         },
     });
     assert_eq!(
-        of(&answer, &[], Some(id), 1_000),
+        of(&response, &[], Some(id), 1_000),
         [
             "Message 0190163d-8694-739b-aea5-966c26f8ad91 waits behind message \
              0190163d-8694-739b-aea5-000000000001 of its ordering group: it is delivered after \
@@ -143,9 +143,9 @@ fn a_throttle_is_named_with_its_buckets() {
         ],
     };
     let counts = json!({"depth": 4, "ready": 0, "throttled": 4});
-    let answer = json!({"name": "q", "counts": counts});
+    let response = json!({"name": "q", "counts": counts});
     assert_eq!(
-        of(&answer, &[stats.clone()], None, 1_000),
+        of(&response, &[stats.clone()], None, 1_000),
         [
             "4 messages wait in queue q: 0 ready, 4 throttled.",
             "4 messages wait for throttle crm, at most 5 in 1m for each header:customer: acme \
@@ -156,12 +156,12 @@ fn a_throttle_is_named_with_its_buckets() {
     );
     stats.summary.key = PropertyKey::default();
     stats.buckets = vec![bucket(BucketId::Values(Vec::new()), 4, 0)];
-    let sentences = of(&answer, &[stats], None, 1_000);
+    let sentences = of(&response, &[stats], None, 1_000);
     assert!(
         sentences[1].ends_with("crm, at most 5 in 1m: capacity is available now."),
         "{sentences:?}"
     );
-    let unknown = of(&answer, &[], None, 1_000);
+    let unknown = of(&response, &[], None, 1_000);
     assert!(unknown[1].contains("tanda queue inspect q"), "{unknown:?}");
 }
 

@@ -33,7 +33,7 @@ impl View<'_> {
             "{} {verb} leased to consumers",
             counted(in_flight, "message")
         );
-        match self.answer.next_lease_end_at_ms {
+        match self.response.next_lease_end_at_ms {
             Some(end) => format!(
                 "{held}; the next lease ends {}, unless its message is settled or the lease is \
                  extended.",
@@ -44,7 +44,7 @@ impl View<'_> {
     }
 
     fn delays(&self) -> Vec<String> {
-        let due = self.answer.next_due_at_ms.map(|due| {
+        let due = self.response.next_due_at_ms.map(|due| {
             format!(
                 "The next delayed message is due {}: it was sent with a delay, or failed and \
                  waits for its retry.",
@@ -55,7 +55,7 @@ impl View<'_> {
     }
 
     fn throttles(&self) -> Vec<String> {
-        let throttled = self.answer.counts.throttled;
+        let throttled = self.response.counts.throttled;
         if throttled == 0 {
             return Vec::new();
         }
@@ -139,12 +139,12 @@ impl View<'_> {
     }
 
     fn order(&self) -> Vec<String> {
-        let behind = self.answer.counts.behind;
+        let behind = self.response.counts.behind;
         if behind == 0 {
             return Vec::new();
         }
         let verb = if behind == 1 { "waits" } else { "wait" };
-        let groups = self.answer.groups_held;
+        let groups = self.response.groups_held;
         let (have, their) = if groups == 1 {
             ("has", "its")
         } else {
@@ -161,11 +161,11 @@ impl View<'_> {
     }
 
     fn oversized(&self) -> Option<String> {
-        let count = self.answer.oversized_messages;
+        let count = self.response.oversized_messages;
         if count == 0 {
             return None;
         }
-        let id = self.answer.first_oversized_message.as_ref();
+        let id = self.response.first_oversized_message.as_ref();
         let first = id.map_or_else(String::new, |id| {
             format!(" The first of them that is ready is {id}.")
         });
@@ -182,19 +182,19 @@ impl View<'_> {
     }
 
     fn parking(&self) -> Vec<String> {
-        let parked = self.answer.counts.unclassified;
+        let parked = self.response.counts.unclassified;
         if parked == 0 {
             return Vec::new();
         }
         let verb = if parked == 1 { "is" } else { "are" };
         let oldest = self
-            .answer
+            .response
             .counts
             .oldest_unclassified_at_ms
             .map_or_else(String::new, |at| {
                 format!("; the oldest was sent at {}", crate::timestamps::utc(at))
             });
-        let error = self.answer.last_script_error.as_ref();
+        let error = self.response.last_script_error.as_ref();
         let error = error.map_or_else(String::new, |error| {
             format!(
                 " The last error was: {}.",
@@ -208,7 +208,7 @@ impl View<'_> {
             counted(parked, "message"),
             self.name(),
         )];
-        let stopped = self.answer.counts.stopped;
+        let stopped = self.response.counts.stopped;
         if stopped > 0 {
             let verb = if stopped == 1 { "waits" } else { "wait" };
             sentences.push(format!(

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 
 use bytes::{Buf, Bytes, BytesMut};
-use tanda_wire::amaquet::envelope::{self, Answer};
+use tanda_wire::amaquet::envelope::{self, Response};
 use tanda_wire::amaquet::frame::{
     Header, PAYLOAD_BYTES_HARD_MAX, PayloadTooLarge, Sender, Split, split_frame, write_frame,
 };
@@ -11,7 +11,7 @@ use tanda_wire::amaquet::{Kind, Opcode};
 
 use super::event::{Event, ProtocolError};
 use super::greeting::{self, GreetingProblem, Hello, Login, NONCE_BYTES};
-use crate::amaquet::error::{ConnectError, Refusal};
+use crate::amaquet::error::{ConnectError, Rejection};
 use crate::outbox::Outbox;
 
 /// The request id of HELLO.
@@ -212,12 +212,12 @@ impl<C> Connection<C> {
     fn on_response(&mut self, header: &Header, payload: &Bytes) -> Result<(), ProtocolError> {
         let request_id = header.request_id;
         let answer = match envelope::read(payload) {
-            Some(Answer::Result(json)) => Ok(payload.slice_ref(json.text().as_bytes())),
-            Some(Answer::Failure {
+            Some(Response::Result(json)) => Ok(payload.slice_ref(json.text().as_bytes())),
+            Some(Response::Failure {
                 code,
                 message,
                 retry_after_ms,
-            }) => Err(Refusal {
+            }) => Err(Rejection {
                 code,
                 message,
                 retry_after_ms,
@@ -235,7 +235,7 @@ impl<C> Connection<C> {
     fn on_answer(
         &mut self,
         header: &Header,
-        answer: Result<Bytes, Refusal>,
+        answer: Result<Bytes, Rejection>,
     ) -> Result<(), ProtocolError> {
         let request_id = header.request_id;
         if let Some((_, context)) = self.waiting.remove(&request_id) {
@@ -259,7 +259,7 @@ impl<C> Connection<C> {
         }
     }
 
-    fn on_hello(&mut self, answer: Result<Bytes, Refusal>) {
+    fn on_hello(&mut self, answer: Result<Bytes, Rejection>) {
         let State::Greeting { nonce, config } = std::mem::replace(&mut self.state, State::Refused)
         else {
             return;
@@ -294,7 +294,7 @@ impl<C> Connection<C> {
         }
     }
 
-    fn on_login(&mut self, answer: Result<Bytes, Refusal>) {
+    fn on_login(&mut self, answer: Result<Bytes, Rejection>) {
         let State::Login(hello) = std::mem::replace(&mut self.state, State::Refused) else {
             return;
         };

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tanda_wire::amaquet::{FrameError, Kind, Opcode};
 
-use crate::amaquet::error::Refusal;
+use crate::amaquet::error::Rejection;
 
 /// An event received from the server.
 #[derive(Debug)]
@@ -11,7 +11,7 @@ pub(crate) enum Event<C> {
     /// The response to a request: a JSON result or a rejection.
     Answered {
         context: C,
-        answer: Result<Bytes, Refusal>,
+        answer: Result<Bytes, Rejection>,
     },
     /// An event of a subscription.
     Published {
@@ -23,7 +23,7 @@ pub(crate) enum Event<C> {
     Ended {
         /// The id of the subscribe request.
         subscription: u64,
-        refusal: Refusal,
+        refusal: Rejection,
     },
 }
 
@@ -45,5 +45,5 @@ pub(crate) enum ProtocolError {
     },
     /// A connection-level error from the server.
     #[error("{0}")]
-    Refused(Refusal),
+    Refused(Rejection),
 }

@@ -65,7 +65,7 @@ impl fmt::Display for GreetingProblem {
 }
 
 impl Hello {
-    /// Returns the public key in base64, the format [`server_key_of`] parses.
+    /// Returns the public key in base64, the format [`parse_server_key`] parses.
     #[must_use]
     pub fn public_key_text(&self) -> String {
         encoded(&self.public_key)
@@ -74,7 +74,7 @@ impl Hello {
 
 /// Parses a base64 public key; `None` if it is invalid.
 #[must_use]
-pub fn server_key_of(text: &str) -> Option<[u8; 32]> {
+pub fn parse_server_key(text: &str) -> Option<[u8; 32]> {
     base64::decode(text).ok()?.try_into().ok()
 }
 

@@ -9,4 +9,4 @@ mod greeting;
 
 pub(crate) use connection::{Connection, ConnectionConfig, FIRST_REQUEST_ID, NewConnection};
 pub(crate) use event::{Event, ProtocolError};
-pub use greeting::{Hello, Login, server_key_of};
+pub use greeting::{Hello, Login, parse_server_key};

@@ -11,8 +11,8 @@ use tokio::sync::oneshot;
 use super::handle::{Call, Command, RequestIds, Shared};
 use super::subscriptions::{Subscriptions, Topic};
 use crate::amaquet::core::{Connection, Event};
-use crate::amaquet::error::{Refusal, RequestError, SubscriptionError};
-use crate::amaquet::link::Link;
+use crate::amaquet::error::{Rejection, RequestError, SubscriptionError};
+use crate::amaquet::link::ConnectionState;
 use crate::amaquet::reply::Reply;
 use crate::shell::endpoint::Drive;
 use crate::shell::job::Loss;
@@ -194,7 +194,7 @@ impl Drive for Driver {
     /// Requeues retryable calls for the next connection and fails the rest.
     fn on_lost(&mut self, loss: &Loss) -> Loss {
         let reason = Arc::clone(&loss.reason);
-        self.shared.part(Link::Lost { reason });
+        self.shared.part(ConnectionState::Lost { reason });
         self.subscriptions.detach();
         let unanswered = self.connection.take().map(Connection::into_unanswered);
         let mut again = VecDeque::new();
@@ -226,7 +226,7 @@ impl Drive for Driver {
 
     fn give_up(&mut self, loss: &Loss) {
         let reason = Arc::clone(&loss.reason);
-        self.shared.part(Link::Ended { reason });
+        self.shared.part(ConnectionState::Ended { reason });
         self.refuse(loss);
         self.subscriptions.end_all(&loss.reason);
     }
@@ -259,7 +259,7 @@ impl Driver {
         let is_it = |job: &Job| matches!(job, Job::Call(call) if call.request_id == request_id);
         if let Some(at) = self.ready.iter().position(is_it) {
             if let Some(Job::Call(call)) = self.ready.remove(at) {
-                let refusal = Refusal {
+                let refusal = Rejection {
                     code: tanda_wire::amaquet::ErrorCode::Cancelled.name().to_owned(),
                     message: "cancelled before it was sent".to_owned(),
                     retry_after_ms: None,
@@ -324,7 +324,7 @@ impl Driver {
         }
     }
 
-    fn on_ended(&mut self, request_id: u64, refusal: Refusal) {
+    fn on_ended(&mut self, request_id: u64, refusal: Rejection) {
         if let Some(slot) = self.subscriptions.of_request(request_id) {
             let error = SubscriptionError::Ended(refusal);
             self.subscriptions.end(slot, error);

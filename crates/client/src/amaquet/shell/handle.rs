@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use super::subscriptions::NewSubscription;
 use crate::amaquet::core::{Hello, Login};
 use crate::amaquet::error::RequestError;
-use crate::amaquet::link::Link;
+use crate::amaquet::link::ConnectionState;
 use crate::amaquet::reply::Reply;
 use crate::shell::budget::Budget;
 
@@ -52,7 +52,7 @@ pub(crate) struct Permits {
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     greeting: Mutex<Option<(Hello, Option<Login>)>>,
-    link: watch::Sender<Link>,
+    link: watch::Sender<ConnectionState>,
 }
 
 impl Shared {
@@ -60,10 +60,10 @@ impl Shared {
     pub(crate) fn greet(&self, hello: Hello, login: Option<Login>) {
         // A panic cannot leave the value inconsistent.
         *self.greeting.lock().unwrap_or_else(PoisonError::into_inner) = Some((hello, login));
-        self.link.send_replace(Link::Up);
+        self.link.send_replace(ConnectionState::Up);
     }
 
-    pub(crate) fn part(&self, link: Link) {
+    pub(crate) fn part(&self, link: ConnectionState) {
         self.link.send_replace(link);
     }
 
@@ -72,7 +72,7 @@ impl Shared {
         greeting.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub(crate) fn link(&self) -> watch::Receiver<Link> {
+    pub(crate) fn link(&self) -> watch::Receiver<ConnectionState> {
         self.link.subscribe()
     }
 }

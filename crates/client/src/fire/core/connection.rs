@@ -17,7 +17,7 @@ use super::event::{Event, ProtocolError};
 use super::heartbeat::{Due, Heartbeat};
 use super::outstanding::Outstanding;
 use super::request::{PublishWriter, RequestWriter};
-use crate::fire::error::Refusal;
+use crate::fire::error::Rejection;
 use crate::fire::fields::Fields;
 use crate::outbox::Outbox;
 
@@ -30,7 +30,7 @@ enum Phase {
     /// `close` was sent: replies still arrive, but no requests are sent.
     Closing,
     /// The peer's `close` was received and ours is queued. Further input is ignored.
-    Closed(Refusal),
+    Closed(Rejection),
 }
 
 /// The contexts still pending when a connection ends, in submission order.

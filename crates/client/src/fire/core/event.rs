@@ -4,7 +4,7 @@ use tanda_wire::firemq::frame::FrameError;
 use tanda_wire::firemq::{Op, SyntaxError};
 
 use super::received::{Received, Returned};
-use crate::fire::error::Refusal;
+use crate::fire::error::Rejection;
 
 /// The contents of the server's `welcome`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub enum Event<C> {
     /// The handshake succeeded; requests can be sent.
     Ready(Ready),
     /// The handshake was rejected; the server closes the connection.
-    Refused(Refusal),
+    Refused(Rejection),
     /// A request was answered.
     Answered {
         /// The request's context.
@@ -61,7 +61,7 @@ pub enum Event<C> {
         /// The request's context.
         context: C,
         /// The reason.
-        refusal: Refusal,
+        refusal: Rejection,
     },
     /// The server confirmed a message.
     Confirmed {
@@ -75,7 +75,7 @@ pub enum Event<C> {
         /// The context of the publish.
         context: C,
         /// The reason.
-        refusal: Refusal,
+        refusal: Rejection,
     },
     /// A mandatory message published without a confirm was returned.
     Returned(Box<Returned>),
@@ -91,7 +91,7 @@ pub enum Event<C> {
         /// The subscription.
         sub: u64,
         /// The reason.
-        refusal: Refusal,
+        refusal: Rejection,
     },
     /// The server paused or resumed publishers.
     Flow {
@@ -99,9 +99,9 @@ pub enum Event<C> {
         pause: bool,
     },
     /// An error not tied to a request.
-    Complaint(Refusal),
+    Complaint(Rejection),
     /// The server is closing; pending requests will get no reply.
-    Closing(Refusal),
+    Closing(Rejection),
 }
 
 /// A fatal connection error. The caller must close the socket.
@@ -139,10 +139,10 @@ pub enum ProtocolError {
     },
     /// The server ends the connection with this error.
     #[error("the server ended the connection: {0}")]
-    Fatal(Refusal),
+    Fatal(Rejection),
     /// The server closed the connection gracefully.
     #[error("the server closed the connection: {0}")]
-    Closed(Refusal),
+    Closed(Rejection),
     /// Nothing was received for two heartbeats.
     #[error("the server was silent for two heartbeats")]
     Silent,

@@ -14,7 +14,7 @@ use super::restore::Restore;
 use super::subscriptions::{CancelAction, Subscriptions};
 use crate::fire::core::declared::{DECLARED_MAX, Declared};
 use crate::fire::core::{Connection, Request, Unanswered};
-use crate::fire::error::{Refusal, RequestError, SubscriptionError};
+use crate::fire::error::{Rejection, RequestError, SubscriptionError};
 use crate::shell::endpoint::Drive;
 use crate::shell::job::Loss;
 
@@ -42,7 +42,7 @@ pub(crate) struct Driver {
     /// While set, new requests fail immediately.
     refusing: Option<Loss>,
     /// The most recent error not tied to a request.
-    complaint: Option<Refusal>,
+    complaint: Option<Rejection>,
     is_closing: bool,
     /// Dropped on exit to wake callers of `close`.
     closers: Vec<oneshot::Sender<()>>,
@@ -239,7 +239,7 @@ impl Driver {
             let message = &job.message;
             if let Err(error) = connection.post(&message.to_wire(declared), &message.body) {
                 self.shared
-                    .complain(Refusal::new(ReplyCode::FrameError, error.to_string()));
+                    .complain(Rejection::new(ReplyCode::FrameError, error.to_string()));
             }
             return;
         }

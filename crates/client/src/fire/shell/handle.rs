@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use super::job::{Call, CallJob, CallResult, Job, Permits, Settling};
-use crate::fire::error::{Refusal, RequestError};
+use crate::fire::error::{Rejection, RequestError};
 use crate::shell::budget::Budget;
 
 /// A command from a handle to the task.
@@ -35,7 +35,7 @@ pub(crate) struct Shared {
     tags: Mutex<Tags>,
     /// Current names of renamed queues, by original name.
     names: Mutex<HashMap<String, String>>,
-    complaint: Mutex<Option<Refusal>>,
+    complaint: Mutex<Option<Rejection>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -85,11 +85,11 @@ impl Shared {
         names.get(name).map_or(name, String::as_str).to_owned()
     }
 
-    pub(crate) fn complain(&self, refusal: Refusal) {
+    pub(crate) fn complain(&self, refusal: Rejection) {
         *lock(&self.complaint) = Some(refusal);
     }
 
-    pub(crate) fn take_complaint(&self) -> Option<Refusal> {
+    pub(crate) fn take_complaint(&self) -> Option<Rejection> {
         lock(&self.complaint).take()
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::subscriptions::Subscriptions;
 use crate::fire::core::declared::Declared;
-use crate::fire::error::{Refusal, SubscriptionError};
+use crate::fire::error::{Rejection, SubscriptionError};
 use crate::fire::topology::Binding;
 use crate::policy::exponential_ms;
 
@@ -128,7 +128,7 @@ impl Restore {
         now_ms: u64,
         step: Step,
         tries: u32,
-        refusal: &Refusal,
+        refusal: &Rejection,
     ) -> Option<Step> {
         if !refusal.retryable() || tries >= TRIES_MAX {
             return Some(step);
@@ -141,7 +141,7 @@ impl Restore {
     }
 
     /// Records that a queue would miss messages.
-    pub(super) fn on_broken(&mut self, queue: &str, what: String, refusal: Refusal) {
+    pub(super) fn on_broken(&mut self, queue: &str, what: String, refusal: Rejection) {
         let error = SubscriptionError::NotRestored {
             what: Arc::from(what),
             refusal,

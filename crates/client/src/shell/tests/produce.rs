@@ -73,7 +73,7 @@ async fn messages_that_wait_together_share_a_frame() {
 #[tokio::test]
 async fn a_producer_that_does_not_gather_sends_each_alone() {
     let (client, mut peer, _network) = connect().await;
-    let producer = client.producer().gather(false);
+    let producer = client.producer().batching(false);
     let mut confirms = Vec::new();
     for number in 0..3 {
         confirms.push(

@@ -46,7 +46,7 @@ impl<P: Protocol> Connection<P> {
         let Some(admitted) = &self.admitted else {
             return;
         };
-        match admitted.renew(&self.door.authenticator, &newest) {
+        match admitted.renew(&self.service.authenticator, &newest) {
             Renewal::Same => {}
             Renewal::Changed(admitted) => {
                 let identity = Arc::clone(&admitted.identity);

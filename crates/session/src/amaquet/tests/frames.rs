@@ -264,11 +264,14 @@ fn unauthenticated_peers_get_a_quarter_of_the_reservation() {
         payload_bytes: config.limits.max_payload,
         ..Header::request(Opcode::Auth, 1)
     };
-    let mut strangers: Vec<_> = (0..5).map(|_| Peer::with(config.clone())).collect();
-    for stranger in &mut strangers {
-        stranger.send(&header.encode());
+    let mut unauthenticated: Vec<_> = (0..5).map(|_| Peer::with(config.clone())).collect();
+    for peer in &mut unauthenticated {
+        peer.send(&header.encode());
     }
-    let closing: Vec<_> = strangers.iter().map(|it| it.session.is_closing()).collect();
+    let closing: Vec<_> = unauthenticated
+        .iter()
+        .map(|it| it.session.is_closing())
+        .collect();
     assert_eq!(closing, [false, false, false, false, true]);
     assert_eq!(config.shared.payload_bytes(), 64 << 20);
 }

@@ -93,8 +93,8 @@ impl Connection {
         } else {
             envelope::read(frame.payload).map(|answer| {
                 let answer = match answer {
-                    envelope::Answer::Result(json) => Ok(text(json)),
-                    envelope::Answer::Failure { code, .. } => Err(code),
+                    envelope::Response::Result(json) => Ok(text(json)),
+                    envelope::Response::Failure { code, .. } => Err(code),
                 };
                 Received::Answer(frame.header.request_id, answer)
             })

@@ -50,21 +50,21 @@ fn described(argument: &ArgumentSpec) -> String {
 }
 
 const HEAD: &str = "\
-<!-- Made from the table of commands in crates/wire/src/amaquet/command; to change it, change \
-that and run `TANDA_WRITE_DOCS=1 cargo test -p tanda-wire amaquet::docs`. -->
+<!-- Generated from the command table in crates/wire/src/amaquet/command; to change it, edit \
+the table and run `TANDA_WRITE_DOCS=1 cargo test -p tanda-wire amaquet::docs`. -->
 
 # Commands of the Amaquet protocol
 
-How a client uses them is on [the page of the door](amaquet.md).
+See [the Amaquet guide](amaquet.md) for how to use them.
 
-A request of the opcode COMMAND is `{\"command\":\"<family>.<verb>\", ...arguments}`; its answer \
+A request of the opcode COMMAND is `{\"command\":\"<family>.<verb>\", ...arguments}`; its response \
 is `{\"ok\":true,\"result\":{}}` or \
 `{\"ok\":false,\"error\":{\"code\",\"message\"}}`. Arguments in italics may be left out, or be \
 `null`. Arguments that are not known are ignored; one that is missing, of another type or beyond \
 what is allowed is BAD_REQUEST, and the message names it.
 
 Permissions: `r` = consume, `w` = produce, `a` = admin, on the names in the arguments that are \
-listed with it; `-` = none. The command `server.commands` tells all of this page as JSON; there \
+listed with it; `-` = none. The command `server.commands` returns this page as JSON; there \
 an array of objects, and an array with `null` in it, has the type `object`.
 ";
 
@@ -73,8 +73,8 @@ const TAIL: &str = "
 
 A payload is `{\"type\":\"json\",\"data\":any}`, `{\"type\":\"text\",\"data\":\"...\"}` or \
 `{\"type\":\"bytes\",\"data\":\"<base64>\"}`. Any other JSON in its place means itself, of type \
-json. Payloads are given back in the first form; what is of type json is the text that came, \
-space and digits included. Integers have 64 bits: one that does not fit is BAD_REQUEST, also \
+json. Payloads are returned in the explicit form, and json data is \
+preserved verbatim. Integers have 64 bits: one that does not fit is BAD_REQUEST, also \
 within a payload, and never rounded. A request may be 120 arrays and objects deep.
 ";
 

@@ -59,7 +59,7 @@ use error::shortened;
 use fields::ARGUMENTS_MAX;
 use table::Arguments;
 
-use super::json::NotedObject;
+use super::json::IndexedObject;
 
 /// All commands, in the order of the specification.
 macro_rules! all {
@@ -79,7 +79,7 @@ macro_rules! all {
         impl<'a> Command<'a> {
             fn read(
                 name: &str,
-                object: &NotedObject<'a>,
+                object: &IndexedObject<'a>,
                 limits: &ArgumentLimits,
             ) -> Result<Self, RequestError> {
                 $(
@@ -100,10 +100,15 @@ macro_rules! all {
             }
 
             /// Calls the closure with each name that the caller needs the permission on.
-            pub fn tell_names(&self, visit: &mut dyn FnMut(&str)) {
+            pub fn for_each_name(&self, visit: &mut dyn FnMut(&str)) {
                 match self {
-                    $(Self::$Name(arguments) => arguments.tell_names(visit),)*
+                    $(Self::$Name(arguments) => arguments.for_each_name(visit),)*
                 }
+            }
+
+            /// An alias of [`Self::for_each_name`].
+            pub fn tell_names(&self, visit: &mut dyn FnMut(&str)) {
+                self.for_each_name(visit);
             }
         }
     };
@@ -205,7 +210,7 @@ impl<'a> Command<'a> {
     }
 }
 
-fn object(payload: &[u8]) -> Result<NotedObject<'_>, RequestError> {
-    let object = NotedObject::parse(payload).map_err(RequestError::Json)?;
+fn object(payload: &[u8]) -> Result<IndexedObject<'_>, RequestError> {
+    let object = IndexedObject::parse(payload).map_err(RequestError::Json)?;
     object.map_err(|found| RequestError::NotAnObject { found })
 }

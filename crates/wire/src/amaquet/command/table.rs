@@ -3,16 +3,16 @@
 use super::argument::ArgumentLimits;
 use super::error::RequestError;
 use super::spec::Spec;
-use crate::amaquet::json::NotedObject;
+use crate::amaquet::json::IndexedObject;
 
 /// A command's arguments.
 pub(super) trait Arguments<'a>: Sized {
     const SPEC: Spec;
 
-    fn read(object: &NotedObject<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError>;
+    fn read(object: &IndexedObject<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError>;
 
     /// Visits each name that the caller needs the permission on.
-    fn tell_names(&self, visit: &mut dyn FnMut(&str));
+    fn for_each_name(&self, visit: &mut dyn FnMut(&str));
 }
 
 /// The type of an argument's field.
@@ -104,7 +104,7 @@ macro_rules! commands {
                 };
 
             fn read(
-                object: &$crate::amaquet::json::NotedObject<'a>,
+                object: &$crate::amaquet::json::IndexedObject<'a>,
                 limits: &$crate::amaquet::command::argument::ArgumentLimits,
             ) -> Result<Self, $crate::amaquet::command::error::RequestError> {
                 let specs = <Self as $crate::amaquet::command::table::Arguments<'a>>::SPEC;
@@ -118,7 +118,7 @@ macro_rules! commands {
                 })
             }
 
-            fn tell_names(&self, _visit: &mut dyn FnMut(&str)) {
+            fn for_each_name(&self, _visit: &mut dyn FnMut(&str)) {
                 $($crate::amaquet::command::argument::Names::for_each_name(&self.$on, _visit);)*
             }
         }

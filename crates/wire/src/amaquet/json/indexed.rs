@@ -11,16 +11,16 @@ const INDEXED_MAX: usize = 12;
 /// An object with its first fields indexed. Later fields are rescanned on demand, so a huge object
 /// costs no memory.
 #[derive(Debug, Clone)]
-pub struct NotedObject<'a> {
+pub struct IndexedObject<'a> {
     json: Json<'a>,
     fields: [(&'a str, Json<'a>); INDEXED_MAX],
     /// The number of valid entries in `fields`.
-    noted: usize,
+    indexed: usize,
     /// Whether the object has unindexed fields.
     has_more: bool,
 }
 
-impl<'a> NotedObject<'a> {
+impl<'a> IndexedObject<'a> {
     /// Parses an object, or returns the type of the value if it is not one.
     ///
     /// # Errors
@@ -30,18 +30,18 @@ impl<'a> NotedObject<'a> {
         let mut object = Self {
             json: Json::known(""),
             fields: [("", Json::known("")); INDEXED_MAX],
-            noted: 0,
+            indexed: 0,
             has_more: false,
         };
         let span = scan::whole(bytes, INCOMING_DEPTH_MAX, |(key, value): FieldRanges| {
             let (key, value) = (all.get(key), all.get(value));
-            match object.fields.get_mut(object.noted) {
+            match object.fields.get_mut(object.indexed) {
                 Some(field) => {
                     *field = (
                         key.unwrap_or_default(),
                         Json::known(value.unwrap_or_default()),
                     );
-                    object.noted += 1;
+                    object.indexed += 1;
                 }
                 None => object.has_more = true,
             }
@@ -57,10 +57,10 @@ impl<'a> NotedObject<'a> {
 
     /// The fields, in source order.
     pub fn fields(&self) -> impl Iterator<Item = (Cow<'a, str>, Json<'a>)> {
-        let noted = self.fields.iter().take(self.noted);
-        let noted = noted.map(|(key, value)| (text::unquote(key), *value));
+        let indexed = self.fields.iter().take(self.indexed);
+        let indexed = indexed.map(|(key, value)| (text::unquote(key), *value));
         let more = self.json.as_object().filter(|_| self.has_more);
-        noted.chain(more.into_iter().flatten().skip(self.noted))
+        indexed.chain(more.into_iter().flatten().skip(self.indexed))
     }
 }
 
@@ -83,7 +83,7 @@ mod tests {
             &format!("{{{exactly}}}"),
             &format!("{{{}}}", many.join(", ")),
         ] {
-            let object = NotedObject::parse(text.as_bytes()).unwrap().unwrap();
+            let object = IndexedObject::parse(text.as_bytes()).unwrap().unwrap();
             let walked: Vec<_> = Json::parse(text.as_bytes())
                 .unwrap()
                 .as_object()
@@ -100,10 +100,10 @@ mod tests {
             ("\"{}\"", JsonKind::String),
             ("7", JsonKind::Number),
         ] {
-            let found = NotedObject::parse(text.as_bytes()).unwrap();
+            let found = IndexedObject::parse(text.as_bytes()).unwrap();
             assert_eq!(found.err(), Some(kind));
         }
-        assert!(NotedObject::parse(b"{\"a\":1,}").is_err());
-        assert!(NotedObject::parse(b"{\"a\":\xff}").is_err());
+        assert!(IndexedObject::parse(b"{\"a\":1,}").is_err());
+        assert!(IndexedObject::parse(b"{\"a\":\xff}").is_err());
     }
 }

@@ -12,10 +12,13 @@ mod write;
 
 use core::fmt;
 
-pub use indexed::NotedObject;
+pub use indexed::IndexedObject;
 pub use number::Number;
 pub use read::{Array, Object};
 pub use write::Writer;
+
+// Names from earlier releases.
+pub use indexed::IndexedObject as NotedObject;
 
 /// The maximum nesting depth of arrays and objects.
 pub const DEPTH_MAX: usize = 128;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::amaquet::subscription::Subscription;
-use crate::amaquet::{Link, SubscriptionError};
+use crate::amaquet::{ConnectionState, SubscriptionError};
 
 const MADE: &str = r#"{"key":"bus","channel":"a.*"}"#;
 
@@ -112,18 +112,24 @@ async fn subscriptions_are_restored_after_a_reconnect() {
     let (mut events, _) = subscribed(&client, &mut peer, 4).await;
     let mut link = client.watch();
     drop(peer);
-    assert!(matches!(link.changed().await, Some(Link::Lost { .. })));
+    assert!(matches!(
+        link.changed().await,
+        Some(ConnectionState::Lost { .. })
+    ));
     let mut next = Peer::new(network.accept());
     next.greet().await;
     let again = next.expect(Opcode::Subscribe).await;
     next.answer(&again, MADE).await;
-    assert_eq!(link.changed().await, Some(Link::Up));
+    assert_eq!(link.changed().await, Some(ConnectionState::Up));
     next.tell(again.id, "a.1", 0).await;
     next.tell(again.id, "a.2", 0).await;
     assert!(events.next().await.unwrap().unwrap().after_reconnect);
     assert!(!events.next().await.unwrap().unwrap().after_reconnect);
     client.close().await;
     assert_eq!(events.next().await, None);
-    assert!(matches!(link.changed().await, Some(Link::Ended { .. })));
+    assert!(matches!(
+        link.changed().await,
+        Some(ConnectionState::Ended { .. })
+    ));
     assert_eq!(link.changed().await, None);
 }

@@ -11,7 +11,7 @@ use tanda_wire::firemq::{Direction, PROTOCOL_VERSION};
 use super::{Connection, Phase};
 use crate::fire::core::event::{Answer, Event, ProtocolError, Ready};
 use crate::fire::core::received::{Arriving, ArrivingAs, Received, Returned};
-use crate::fire::error::Refusal;
+use crate::fire::error::Rejection;
 
 impl<C> Connection<C> {
     /// Handles a frame. A frame with a message is completed by [`Self::on_message`] once its bytes
@@ -54,7 +54,7 @@ impl<C> Connection<C> {
             ToClient::GetOk(it) => return Ok(Some(Arriving::got(&it, frame.header))),
             ToClient::Cancelled(it) => self.events.push_back(Event::Cancelled {
                 sub: it.sub,
-                refusal: Refusal::new(it.code, it.msg),
+                refusal: Rejection::new(it.code, it.msg),
             }),
         }
         Ok(None)
@@ -111,8 +111,8 @@ impl<C> Connection<C> {
     fn on_handshake(&mut self, header: &ToClient<'_>) -> Result<(), ProtocolError> {
         let refusal = match header {
             ToClient::Welcome(welcome) => return self.on_welcome(welcome),
-            ToClient::Error(error) => Refusal::new(error.code, error.msg),
-            ToClient::Close(close) => Refusal::new(close.code, close.msg),
+            ToClient::Error(error) => Rejection::new(error.code, error.msg),
+            ToClient::Close(close) => Rejection::new(close.code, close.msg),
             ToClient::Ping(_)
             | ToClient::Pong(_)
             | ToClient::Ok(_)
@@ -148,7 +148,7 @@ impl<C> Connection<C> {
     }
 
     fn on_close(&mut self, close: &Close<'_>) {
-        let refusal = Refusal::new(close.code, close.msg);
+        let refusal = Rejection::new(close.code, close.msg);
         if self.phase == Phase::Open {
             self.write_close();
         }
@@ -177,7 +177,7 @@ impl<C> Connection<C> {
     }
 
     fn on_error(&mut self, error: &ErrorReply<'_>) -> Result<(), ProtocolError> {
-        let refusal = Refusal::new(error.code, error.msg);
+        let refusal = Rejection::new(error.code, error.msg);
         let failed = self.requests.remove(&error.rid);
         if error.fatal {
             if let Some(context) = failed {
@@ -204,7 +204,7 @@ impl<C> Connection<C> {
         }
         if confirm.nack {
             if let Some(context) = self.publishes.reject(seq) {
-                let refusal = Refusal::new(confirm.code, confirm.msg);
+                let refusal = Rejection::new(confirm.code, confirm.msg);
                 self.events.push_back(Event::Rejected { context, refusal });
             }
             return Ok(());

@@ -175,7 +175,7 @@ fn a_rejected_login_reports_the_reason() {
         fatal: true,
     };
     feed(&mut connection, &frame(&error)).unwrap();
-    let refusal = Refusal::new(ReplyCode::AccessRefused, "wrong user or password");
+    let refusal = Rejection::new(ReplyCode::AccessRefused, "wrong user or password");
     assert_eq!(events(&mut connection), [Event::Refused(refusal)]);
     assert!(!connection.is_open());
 }
@@ -302,7 +302,7 @@ fn requests_are_numbered_and_answered_by_their_number() {
             },
             Event::Failed {
                 context: "exchange",
-                refusal: Refusal::new(ReplyCode::PreconditionFailed, "other type"),
+                refusal: Rejection::new(ReplyCode::PreconditionFailed, "other type"),
             },
             Event::Answered {
                 context: "none",
@@ -342,7 +342,7 @@ fn publishes_are_counted_and_confirmed_in_any_order() {
         frame(&Confirm::upto(4)),
     ];
     feed(&mut connection, &confirms.concat()).unwrap();
-    let refusal = Refusal::new(ReplyCode::ResourceError, "full");
+    let refusal = Rejection::new(ReplyCode::ResourceError, "full");
     assert_eq!(
         events(&mut connection),
         [
@@ -466,7 +466,7 @@ fn deliveries_and_their_settlement() {
             },
             Event::Cancelled {
                 sub: 3,
-                refusal: Refusal::new(ReplyCode::NotFound, "deleted"),
+                refusal: Rejection::new(ReplyCode::NotFound, "deleted"),
             },
         ]
     );
@@ -606,7 +606,7 @@ fn a_server_close_is_answered_and_ends_the_connection() {
     // Frames after `close` are ignored.
     let input = [frame(&close), frame(&Confirm::upto(1))];
     feed(&mut connection, &input.concat()).unwrap();
-    let refusal = Refusal::new(ReplyCode::ConnectionForced, "the server shuts down");
+    let refusal = Rejection::new(ReplyCode::ConnectionForced, "the server shuts down");
     assert_eq!(events(&mut connection), [Event::Closing(refusal.clone())]);
     let answer = Close {
         code: ReplyCode::Success,
@@ -630,7 +630,7 @@ fn a_fatal_error_fails_its_request_and_the_connection() {
         msg: "broken",
         fatal: true,
     };
-    let refusal = Refusal::new(ReplyCode::FrameError, "broken");
+    let refusal = Rejection::new(ReplyCode::FrameError, "broken");
     assert_eq!(
         feed(&mut connection, &frame(&error)),
         Err(ProtocolError::Fatal(refusal.clone()))
@@ -655,7 +655,7 @@ fn an_error_for_an_unknown_request_is_a_complaint() {
         fatal: false,
     };
     feed(&mut connection, &frame(&error)).unwrap();
-    let refusal = Refusal::new(ReplyCode::PreconditionFailed, "unknown delivery tag 7");
+    let refusal = Rejection::new(ReplyCode::PreconditionFailed, "unknown delivery tag 7");
     assert_eq!(events(&mut connection), [Event::Complaint(refusal)]);
 }
 

@@ -4,7 +4,7 @@ use tanda_wire::firemq::consume::Nack;
 
 use super::Driver;
 use crate::fire::core::{Answer, Event, Received};
-use crate::fire::error::{Refusal, RequestError, SubscriptionError};
+use crate::fire::error::{Rejection, RequestError, SubscriptionError};
 use crate::fire::message::Published;
 use crate::fire::shell::job::{Call, CallJob, Context, Replied};
 use crate::fire::shell::subscriptions::Delivered;
@@ -52,7 +52,7 @@ impl Driver {
         }
     }
 
-    fn on_failed(&mut self, now_ms: u64, context: Context, refusal: Refusal) {
+    fn on_failed(&mut self, now_ms: u64, context: Context, refusal: Rejection) {
         match context {
             Context::Call(job) => {
                 // The caller may have dropped its future.

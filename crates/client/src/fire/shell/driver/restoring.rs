@@ -5,7 +5,7 @@ use tanda_wire::firemq::consume::Subscribe;
 
 use super::{Driver, OUTPUT_BYTES_HIGH};
 use crate::fire::core::{Answer, Request};
-use crate::fire::error::{Refusal, SubscriptionError};
+use crate::fire::error::{Rejection, SubscriptionError};
 use crate::fire::shell::job::Context;
 use crate::fire::shell::restore::{Next, Step};
 use crate::fire::topology::Destination;
@@ -76,7 +76,7 @@ impl Driver {
             Some(Ok(())) => restore.on_requested(),
             // The request fit the previous connection, so this server has a lower frame limit.
             Some(Err((step, error))) => {
-                let refusal = Refusal::new(ReplyCode::FrameError, error.to_string());
+                let refusal = Rejection::new(ReplyCode::FrameError, error.to_string());
                 self.on_not_restored(&step, refusal);
             }
         }
@@ -112,7 +112,7 @@ impl Driver {
         now_ms: u64,
         step: Step,
         tries: u32,
-        refusal: Refusal,
+        refusal: Rejection,
     ) {
         let Some(restore) = &mut self.restore else {
             return;
@@ -125,7 +125,7 @@ impl Driver {
 
     /// Forgets a step that failed permanently, and fails the subscriptions that would miss
     /// messages.
-    fn on_not_restored(&mut self, step: &Step, refusal: Refusal) {
+    fn on_not_restored(&mut self, step: &Step, refusal: Rejection) {
         self.shared.complain(refusal.clone());
         let Some(restore) = &mut self.restore else {
             return;

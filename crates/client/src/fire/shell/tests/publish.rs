@@ -121,9 +121,9 @@ async fn a_post_requests_no_confirm_and_its_rejection_is_a_complaint() {
     assert_eq!(peer.published().await.0, 1);
     peer.confirm(1).await;
     assert_eq!(confirm.await, Ok(Published::Taken));
-    let complaint = client.complaint().unwrap();
+    let complaint = client.take_async_error().unwrap();
     assert_eq!(complaint.code, ReplyCode::NotFound);
-    assert_eq!(client.complaint(), None);
+    assert_eq!(client.take_async_error(), None);
     assert_eq!(
         client.post(message("x").mandatory()).await,
         Err(RequestError::MandatoryUnconfirmed)
@@ -189,7 +189,7 @@ async fn a_message_over_the_server_limit_is_not_sent() {
         peer.published().await,
         (1, "k".to_owned(), "small".to_owned())
     );
-    assert!(client.complaint().is_some());
+    assert!(client.take_async_error().is_some());
 }
 
 #[tokio::test(start_paused = true)]

@@ -235,7 +235,7 @@ async fn a_subscription_that_would_miss_messages_ends() {
     }
     let _confirm = client.submit(message("the rest goes on")).await.unwrap();
     peer.published().await;
-    assert!(client.complaint().is_some());
+    assert!(client.take_async_error().is_some());
 }
 
 #[tokio::test(start_paused = true)]
