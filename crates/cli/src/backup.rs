@@ -5,6 +5,7 @@ use std::{
     io::{BufReader, Write},
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use clap::Args;
@@ -14,6 +15,9 @@ use crate::{
     credentials::UnusedKeyArgs, failure::Failure, output::Output, table::grouped,
     target::TargetArgs,
 };
+
+/// Applies to the start of the download and to each chunk.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(150);
 
 #[derive(Args, Debug)]
 #[command(
@@ -49,7 +53,8 @@ pub(crate) async fn backup(args: BackupArgs, before: TargetArgs) -> Result<(), F
             args.file.display()
         )));
     }
-    let api = target.http()?;
+    let mut api = target.http()?;
+    api.timeout = DOWNLOAD_TIMEOUT;
     let mut file = OpenOptions::new()
         .write(true)
         .create_new(true)

@@ -36,8 +36,6 @@ use crate::{
 
 /// Covers connecting and the response. The server's own timeout is 10 s.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// Applies to the start of a download and to each chunk.
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(150);
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Debug)]
@@ -145,16 +143,17 @@ impl HttpClient {
         }
     }
 
-    /// Streams the response body to `take`, chunk by chunk.
+    /// Streams the response body to `take`, chunk by chunk. The timeout applies to the response
+    /// head and to each chunk.
     pub(crate) async fn download(
         &self,
         path: &str,
         take: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> Result<(), Failure> {
-        let begun = timeout(DOWNLOAD_TIMEOUT, self.begin(Method::GET, path, None));
+        let begun = timeout(self.timeout, self.begin(Method::GET, path, None));
         let (response, connection) = begun
             .await
-            .unwrap_or(Err(TransportError::TimedOut(DOWNLOAD_TIMEOUT)))
+            .unwrap_or(Err(TransportError::TimedOut(self.timeout)))
             .map_err(|cause| self.unreachable(&cause))?;
         let (head, mut body) = response.into_parts();
         if !head.status.is_success() {
@@ -164,8 +163,15 @@ impl HttpClient {
             return Err(refusal(head.status, &value));
         }
         loop {
-            let next = timeout(DOWNLOAD_TIMEOUT, body.frame()).await;
-            let next = next.unwrap_or(None);
+            let next = timeout(self.timeout, body.frame()).await;
+            let next = next.map_err(|_| {
+                Failure::Refused(format!(
+                    "the download from {} timed out: no data for {} s; check the broker's log \
+                     and try again",
+                    self.address.authority,
+                    self.timeout.as_secs()
+                ))
+            })?;
             match next {
                 Some(Ok(frame)) => {
                     if let Some(piece) = frame.data_ref() {
@@ -376,6 +382,11 @@ pub(crate) fn segment(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpListener,
+    };
+
     use super::*;
 
     #[test]
@@ -407,6 +418,26 @@ mod tests {
             let error = HttpAddress::parse(url).unwrap_err();
             assert!(error.contains(&format!("{url:?}")), "{error}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_stalled_download_times_out() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (address, _) = HttpAddress::parse(&listener.local_addr().unwrap().to_string()).unwrap();
+        let mut client = HttpClient::new(address, None, None);
+        client.timeout = Duration::from_secs(1);
+        // Returns the stream, so that the connection stays open.
+        let server = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            stream.read_u8().await.unwrap();
+            let start = b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\npart";
+            stream.write_all(start).await.unwrap();
+            stream
+        };
+        let mut discard = |_: &[u8]| Ok(());
+        let (result, _stream) = tokio::join!(client.download("/", &mut discard), server);
+        let error = result.unwrap_err().to_string();
+        assert!(error.contains("timed out: no data for 1 s"), "{error}");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The integration tests of the engine. They are one binary, so that they link once and run together.
+//! The engine's integration tests. They are one binary, so that they link once and run together.
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,

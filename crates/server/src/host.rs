@@ -154,5 +154,7 @@ mod tests {
             let config = fitted(&[("memory.limit", "32MiB"), ("memory.log_cache", set)]);
             assert_eq!(config.unwrap().memory_log_cache.0, kept * MIB);
         }
+        let page = crate::config::markdown();
+        assert!(page.contains("half of `memory.limit` is lowered to an eighth"));
     }
 }

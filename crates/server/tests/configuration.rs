@@ -286,6 +286,19 @@ fn an_unauthenticated_public_address_must_be_allowed_explicitly() {
 }
 
 #[test]
+fn the_error_for_no_listeners_also_names_the_tls_options() {
+    let listeners = ["fila", "amqp", "firemq", "amaquet", "http"];
+    let plain = listeners.map(|it| format!("no_{it} = true\n")).concat();
+    let found = mistakes(&plain, &[], &[]);
+    assert!(found[0].contains("set tls.certificate"), "{found:?}");
+    let tls = listeners.map(|it| format!("no_{it}_tls = true\n")).concat();
+    let all = format!("{plain}{tls}[tls]\ncertificate = \"c.pem\"\nkey = \"k.pem\"\n");
+    let found = mistakes(&all, &[], &[]);
+    assert!(found[0].contains("no listener would be"), "{found:?}");
+    assert!(found[0].contains("no_http_tls"), "{found:?}");
+}
+
+#[test]
 fn contradictions_are_refused() {
     let listeners = ["fila", "amqp", "firemq", "amaquet", "http"];
     let closed: String = listeners

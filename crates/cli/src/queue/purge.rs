@@ -29,11 +29,8 @@ pub(super) async fn run(args: PurgeArgs, before: TargetArgs) -> Result<(), Failu
     let api = target.http()?;
     let path = queue_path(vhost.as_deref(), &name);
     let details: Details = decode(&api.read(&path).await?)?;
-    let messages = counted(details.counts.depth, "message");
-    args.confirm.ask(
-        &format!("purge queue {name:?}"),
-        &format!("Permanently remove {messages} from queue {name:?}?"),
-    )?;
+    args.confirm
+        .ask(&format!("purge queue {name:?}"), &prompt(&name, &details))?;
     let response = api.post_empty(&format!("{path}/purge")).await?;
     let mut out = Output::new();
     if target.json {
@@ -46,4 +43,32 @@ pub(super) async fn run(args: PurgeArgs, before: TargetArgs) -> Result<(), Failu
         ))?;
     }
     out.flush()
+}
+
+fn prompt(name: &str, details: &Details) -> String {
+    // A response without a depth also decodes to 0, so 0 does not mean that nothing is removed.
+    let messages = match details.counts.depth {
+        0 => "all waiting messages".to_owned(),
+        depth => counted(depth, "message"),
+    };
+    format!("Permanently remove {messages} from queue {name:?}?")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_prompt_gives_a_count_only_if_the_broker_reported_one() {
+        for (counts, messages) in [
+            (json!({"depth": 3}), "3 messages"),
+            (json!({}), "all waiting messages"),
+        ] {
+            let details = decode(&json!({ "counts": counts })).unwrap();
+            let expected = format!("Permanently remove {messages} from queue \"q\"?");
+            assert_eq!(prompt("q", &details), expected);
+        }
+    }
 }

@@ -32,11 +32,16 @@ impl Config {
         );
         problems.extend(same_address(&listeners));
         if listeners.is_empty() {
-            problems.push(
-                "no_fila, no_amqp, no_firemq, no_amaquet and no_http are all set: no listener \
-                 would be enabled"
-                    .to_owned(),
-            );
+            let remedy = if self.tls_certificate.is_some() {
+                "no_fila_tls, no_amqp_tls, no_firemq_tls, no_amaquet_tls and no_http_tls are set \
+                 too; unset one of them"
+            } else {
+                "unset one of them, or set tls.certificate and tls.key to enable TLS listeners"
+            };
+            problems.push(format!(
+                "no listener would be enabled: no_fila, no_amqp, no_firemq, no_amaquet and \
+                 no_http are all set; {remedy}"
+            ));
         }
         problems.extend(self.incomplete_tls());
         problems.extend(self.contradicting_keys());

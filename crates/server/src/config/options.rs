@@ -316,7 +316,7 @@ options! {
 
     /// Size of the in-memory cache of the newest part of the log, which serves deliveries without
     /// disk reads. The default is capped at an eighth of `memory.limit`. A value above half of
-    /// `memory.limit` is lowered to half, with a warning.
+    /// `memory.limit` is lowered to an eighth, with a warning.
     memory_log_cache: ByteSize = "memory.log_cache", "64MiB", "1MiB" ..= "64GiB";
     /// Memory limit for queued messages and the log cache. Above it, new messages are rejected
     /// while settlements continue. 0B: 60% of the memory of the machine or the process's control

@@ -241,6 +241,8 @@ impl<'a> Argument<'a> for Payload<'a> {
 pub(super) trait Item<'a>: Argument<'a> {
     /// The type of the array.
     const ARRAY: ValueType;
+    /// A description of the allowed arrays.
+    const ARRAY_LIMITS: &'static str = "at most 100000 items";
 }
 
 impl<'a> Item<'a> for Payload<'a> {
@@ -253,19 +255,17 @@ impl<'a> Item<'a> for Cow<'a, str> {
 
 impl<'a> Item<'a> for Key<'a> {
     const ARRAY: ValueType = ValueType::Strings;
+    const ARRAY_LIMITS: &'static str = "at most 100000 items of 1 to 1024 bytes";
 }
 
 impl<'a> Item<'a> for Member<'a> {
     const ARRAY: ValueType = ValueType::Strings;
+    const ARRAY_LIMITS: &'static str = "at most 100000 items of at most 65535 bytes";
 }
 
 impl<'a, T: Item<'a>> Argument<'a> for Vec<T> {
     const TYPE: ValueType = T::ARRAY;
-    const LIMITS: &'static str = match T::LIMITS.len() {
-        0 => "at most 100000 items",
-        15 => "at most 100000 items of 1 to 1024 bytes",
-        _ => "at most 100000 items of at most 65535 bytes",
-    };
+    const LIMITS: &'static str = T::ARRAY_LIMITS;
 
     fn read(value: Json<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError> {
         let items = value.as_array().ok_or_else(|| mistyped::<Self>(value))?;
@@ -378,5 +378,25 @@ impl<T: Names> Names for Vec<T> {
         for name in self {
             name.for_each_name(visit);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limits_of_an_array_include_those_of_its_items() {
+        fn check<T: Item<'static>>() {
+            let mut expected = format!("at most {ITEMS_MAX} items");
+            if !T::LIMITS.is_empty() {
+                expected = format!("{expected} of {}", T::LIMITS);
+            }
+            assert_eq!(Vec::<T>::LIMITS, expected);
+        }
+        check::<Payload<'_>>();
+        check::<Cow<'_, str>>();
+        check::<Key<'_>>();
+        check::<Member<'_>>();
     }
 }
