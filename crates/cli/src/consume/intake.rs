@@ -50,12 +50,12 @@ impl Intake {
             return Ok(self.stop());
         }
         let wait = self.wait.filter(|_| !self.is_working);
-        let idle_deadline = wait.map(|wait| self.idle_since + wait);
+        let deadline = wait.map(|wait| self.idle_since + wait);
         let batch = tokio::select! {
             biased;
             () = self.signals.arrived() => return Ok(self.stop()),
             batch = self.subscription.next_batch(max) => batch,
-            () = sleep_until(idle_deadline.unwrap_or_else(Instant::now)), if idle_deadline.is_some() => {
+            () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
                 return Ok(self.stop());
             }
         };

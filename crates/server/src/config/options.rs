@@ -71,13 +71,13 @@ macro_rules! options {
 
         impl Config {
             /// Reads every option from its highest-precedence layer. Returns `None` if any is
-            /// invalid, with the errors in `mistakes`.
-            pub(super) fn resolve(layers: &Layers, mistakes: &mut Vec<ConfigError>) -> Option<Self> {
+            /// invalid, with the errors in `errors`.
+            pub(super) fn resolve(layers: &Layers, errors: &mut Vec<ConfigError>) -> Option<Self> {
                 $( let $field = layers.read::<$ty>(
                     $key,
                     $default,
                     range!($($min, $max)?),
-                    mistakes,
+                    errors,
                 ); )+
                 let users = layers.users.clone();
                 Some(Self { $( $field: $field?, )+ users, set_keys: layers.keys() })

@@ -103,17 +103,17 @@ impl<S: Service> AcceptLoop<S> {
     pub(crate) async fn run(mut self, mut stop: watch::Receiver<bool>, grace: Duration) {
         loop {
             tokio::select! {
-                            accepted = self.listener.accept(), if self.evicted.is_none() => match accepted {
-                                Ok((stream, peer)) => self.on_accepted(stream, peer, &stop),
-                                Err(error) => {
-            let name = self.config.name;
-                                    tracing::warn!(%error, door = name, "cannot accept a connection");
-                                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                                }
-                            },
-                            Some(ended) = self.tasks.join_next_with_id() => self.on_ended(ended),
-                            () = is_set(&mut stop) => break,
-                        }
+                accepted = self.listener.accept(), if self.evicted.is_none() => match accepted {
+                    Ok((stream, peer)) => self.on_accepted(stream, peer, &stop),
+                    Err(error) => {
+                        let name = self.config.name;
+                        tracing::warn!(%error, door = name, "cannot accept a connection");
+                        tokio::time::sleep(ACCEPT_PAUSE).await;
+                    }
+                },
+                Some(ended) = self.tasks.join_next_with_id() => self.on_ended(ended),
+                () = is_set(&mut stop) => break,
+            }
         }
         let Self {
             listener,
@@ -215,7 +215,7 @@ impl<S: Service> AcceptLoop<S> {
 
 fn log_panic(error: Option<JoinError>) {
     if let Some(error) = error.filter(JoinError::is_panic) {
-        tracing::error!(%error, "bug: a connection task panicked; other connections are unaffected");
+        tracing::error!(%error, "bug: a connection task panicked; other connections continue");
     }
 }
 

@@ -198,7 +198,7 @@ impl Authenticator {
             to: PasswordHash::new(to),
         };
         if self.rehash.try_send(request).is_err() {
-            tracing::debug!(user = %user.name, "cannot upgrade a password hash; keeping the old one");
+            tracing::debug!(user = %user.name, "cannot upgrade a password hash; keeping it");
         }
     }
 

@@ -34,7 +34,8 @@ impl View<'_> {
             Location::Leased(fields) => self.leased(subject, fields),
             Location::Parked(fields) => self.parked(subject, fields),
             Location::Deciding { attempts } => format!(
-                "{subject} failed {}, and the queue's on_failure script is deciding how to handle it.",
+                "{subject} failed {}, and the queue's on_failure script is deciding how to handle \
+                 it.",
                 counted(u64::from(*attempts), "time")
             ),
             Location::Redriving => format!(
