@@ -28,8 +28,8 @@ pub(crate) struct NodeKey {
 pub enum NodeKeyProblem {
     /// The file is damaged in this way.
     #[error(
-        "{0}, so the key of this node cannot be read; bring the file back, or remove it \
-         if clients may see another node from now on"
+        "{0}, so the node key cannot be read; restore the file, or remove it to give the node a \
+         new identity"
     )]
     Damaged(&'static str),
     /// The OS provides no random bytes.

@@ -56,7 +56,7 @@ fn failures_have_their_exit_codes() {
         (vec!["value.get", "none"], 3, "value.get: NOT_FOUND"),
         (vec!["value.get", "n"], 1, "key.kind tells"),
         (vec!["value.gte", "n"], 2, "did you mean value.get?"),
-        (vec!["value.get"], 2, "is missing key"),
+        (vec!["value.get"], 2, "misses key"),
         (vec!["list.pop", "l", "wait_ms=1d"], 2, "BAD_REQUEST"),
         (vec!["list.pop", "l", "wait_ms=1ms"], 1, "TIMEOUT"),
         (vec!["status"], 2, "on a terminal"),

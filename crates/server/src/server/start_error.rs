@@ -34,10 +34,10 @@ pub enum StartError {
     #[error("{0}")]
     Tls(#[source] TlsFileError),
     /// The configured users cannot be created.
-    #[error("cannot make [[users]]: {0}")]
+    #[error("cannot create [[users]]: {0}")]
     Users(String),
     /// Fila's virtual host cannot be created.
-    #[error("cannot make fila.vhost: {0}")]
+    #[error("cannot create fila.vhost: {0}")]
     FilaVhost(String),
     /// The definitions file cannot be loaded.
     #[error("cannot load {path} (load_definitions): {problem}")]
