@@ -164,7 +164,7 @@ impl HttpClient {
         }
         loop {
             let next = timeout(self.timeout, body.frame()).await;
-            let next = next.map_err(|_| {
+            let next = next.map_err(|_elapsed| {
                 Failure::Refused(format!(
                     "the download from {} timed out: no data for {} s; check the broker's log \
                      and try again",
