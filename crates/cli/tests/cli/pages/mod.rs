@@ -5,78 +5,47 @@ mod run;
 mod samples;
 mod text;
 
-use std::{fs, path::PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    thread,
+};
 
 use page::Page;
 
-/// The recipes, each with a test below.
-const RECIPES: [&str; 6] = [
-    "per-account-order",
-    "poison-messages",
-    "rate-limited-api",
-    "redrive",
-    "tenant-fairness",
-    "weighted-tiers",
-];
-
-fn read(path: &str) -> String {
-    let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
-    fs::read_to_string(root.join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+/// The path and text of every page.
+fn pages() -> Vec<(PathBuf, String)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut paths = vec![root.join("README.md"), root.join("docs")];
+    let mut pages = Vec::new();
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(
+                fs::read_dir(path)
+                    .unwrap()
+                    .map(|entry| entry.unwrap().path()),
+            );
+        } else if path.extension().is_some_and(|it| it == "md") {
+            let text = fs::read_to_string(&path).unwrap();
+            pages.push((path, text));
+        }
+    }
+    pages
 }
 
-fn recipe(name: &str) {
-    assert!(RECIPES.contains(&name));
-    let path = format!("docs/recipes/{name}.md");
-    run::run(&Page::parse(&path, &read(&path)));
-}
-
+/// Pages run one at a time, because some depend on retry delays and throttle windows.
 #[test]
-fn every_recipe_is_run() {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../docs/recipes");
-    let mut names: Vec<String> = fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-        .filter(|name| name != "README.md")
-        .collect();
-    names.sort();
-    let known: Vec<String> = RECIPES.iter().map(|name| format!("{name}.md")).collect();
-    assert_eq!(names, known);
-}
-
-#[test]
-fn quick_start() {
-    let readme = read("README.md");
-    let (_, rest) = readme.split_once("<!-- quick start: begin -->").unwrap();
-    let (part, _) = rest.split_once("<!-- quick start: end -->").unwrap();
-    run::run(&Page::parse("README.md", part));
-}
-
-#[test]
-fn tenant_fairness() {
-    recipe("tenant-fairness");
-}
-
-#[test]
-fn weighted_tiers() {
-    recipe("weighted-tiers");
-}
-
-#[test]
-fn rate_limited_api() {
-    recipe("rate-limited-api");
-}
-
-#[test]
-fn per_account_order() {
-    recipe("per-account-order");
-}
-
-#[test]
-fn poison_messages() {
-    recipe("poison-messages");
-}
-
-#[test]
-fn redrive() {
-    recipe("redrive");
+fn every_console_block_prints_what_its_page_shows() {
+    let mut pages = pages();
+    pages.retain(|(_, text)| text.contains("\n```console"));
+    assert!(pages.len() >= 7, "only {} pages were found", pages.len());
+    let mut failed = Vec::new();
+    for (path, text) in pages {
+        let page = Page::parse(path.to_str().unwrap(), &text);
+        // A thread contains the panic, so that one run reports every failing page.
+        if thread::spawn(move || run::run(&page)).join().is_err() {
+            failed.push(path);
+        }
+    }
+    assert!(failed.is_empty(), "these pages failed: {failed:?}");
 }

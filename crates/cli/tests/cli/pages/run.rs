@@ -84,6 +84,7 @@ impl Shell {
             .arg("-c")
             .arg(line)
             .env("PATH", format!("{}:{path}", bin.display()))
+            .env("TANDA_AMAQUET", self.broker.door("amaquet"))
             .current_dir(&self.folder)
             .stdin(Stdio::null())
             .stdout(file.try_clone().unwrap())

@@ -8,27 +8,8 @@ use std::{
 
 use tanda_server::config::OPTIONS;
 
+use super::pages;
 use crate::cli::broker::{Broker, new_dir, run, tanda};
-
-/// The path and text of every page.
-fn pages() -> Vec<(PathBuf, String)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let mut paths = vec![root.join("README.md"), root.join("docs")];
-    let mut pages = Vec::new();
-    while let Some(path) = paths.pop() {
-        if path.is_dir() {
-            paths.extend(
-                fs::read_dir(path)
-                    .unwrap()
-                    .map(|entry| entry.unwrap().path()),
-            );
-        } else if path.extension().is_some_and(|it| it == "md") {
-            let text = fs::read_to_string(&path).unwrap();
-            pages.push((path, text));
-        }
-    }
-    pages
-}
 
 /// A folder with the files that samples name.
 fn folder() -> PathBuf {
