@@ -2,7 +2,7 @@
 //! violated.
 //!
 //! `fuzz/` runs the targets under libFuzzer. This crate's tests replay the stored inputs and small
-//! mutations of them without it (`docs/fuzzing.md`).
+//! mutations of them without it (`docs/internals/fuzzing.md`).
 //!
 //! ```text
 //!  fuzz/corpus, fuzz/regressions, seeds::all ──► tests/replay.rs ──► targets

@@ -1,6 +1,6 @@
 //! Fault injection: the kinds of fault and their rates.
 //!
-//! Only faults that the broker guarantees to survive belong here. `docs/simulator.md` lists them
+//! Only faults that the broker guarantees to survive belong here. `docs/internals/simulator.md` lists them
 //! with their sources.
 
 use std::io::ErrorKind;
