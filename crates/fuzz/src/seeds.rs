@@ -61,7 +61,7 @@ fn seed(target: &'static str, name: &str, input: Vec<u8>) -> Seed {
 
 /// The frames of the test vectors.
 fn vectors() -> Vec<Vec<u8>> {
-    let text = include_str!("../../../test-vectors/fila/frames.json");
+    let text = include_str!("../test-vectors/fila/frames.json");
     let hex = text.split("\"frame\": \"").skip(1);
     hex.filter_map(|rest| rest.split('"').next())
         .map(unhex)

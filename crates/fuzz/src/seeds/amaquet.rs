@@ -11,7 +11,7 @@ const TARGET: &str = "amaquet_decode";
 const LIMITS: u8 = 2;
 
 pub(super) fn all() -> Vec<Seed> {
-    let text = include_str!("../../../../test-vectors/amaquet/frames.json");
+    let text = include_str!("../../test-vectors/amaquet/frames.json");
     let hex = text.split("\"frame\": \"").skip(1);
     let frames = hex.filter_map(|rest| rest.split('"').next()).map(unhex);
     let mut seeds = Vec::new();

@@ -7,7 +7,7 @@ use tanda_wire::amqp::{Properties, PropertyValues, ShortStr, Table, basic};
 use super::{Seed, seed, unhex};
 
 const TARGET: &str = "amqp_decode";
-const FILE: &str = include_str!("../../../../test-vectors/amqp/frames.json");
+const FILE: &str = include_str!("../../test-vectors/amqp/frames.json");
 
 pub(super) fn all() -> Vec<Seed> {
     let mut seeds = Vec::new();

@@ -6,7 +6,7 @@ use super::{Seed, seed, unhex};
 const LIMITS: u8 = 0b1010;
 
 pub(super) fn all() -> Vec<Seed> {
-    let text = include_str!("../../../../test-vectors/firemq/frames.json");
+    let text = include_str!("../../test-vectors/firemq/frames.json");
     let hex = text.split("\"frame\": \"").skip(1);
     let frames = hex.filter_map(|rest| rest.split('"').next()).map(unhex);
     let mut seeds = Vec::new();

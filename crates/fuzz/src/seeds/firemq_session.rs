@@ -62,7 +62,7 @@ pub(super) fn all() -> Vec<Seed> {
     leaves.extend([step(Step::Known), 15]);
     leaves.extend(answer);
     leaves.extend(read);
-    let vectors = include_str!("../../../../test-vectors/firemq/frames.json");
+    let vectors = include_str!("../../test-vectors/firemq/frames.json");
     let mut stream = vec![OPEN];
     for hex in vectors.split("\"frame\": \"").skip(1) {
         let frame = super::unhex(hex.split('"').next().unwrap_or_default());

@@ -10,7 +10,7 @@ use tanda_wire::amaquet::{Frame, FrameError, Kind, Opcode, Sender, Split, split_
 use crate::unhex;
 
 fn file() -> Value {
-    let text = include_str!("../../../../test-vectors/amaquet/frames.json");
+    let text = include_str!("../../test-vectors/amaquet/frames.json");
     serde_json::from_str(text).unwrap()
 }
 

@@ -15,7 +15,7 @@ use crate::amqp::methods::{arguments_json, method_from_json};
 use crate::{hex, unhex};
 
 pub(crate) fn file() -> J {
-    serde_json::from_str(include_str!("../../../../test-vectors/amqp/frames.json")).unwrap()
+    serde_json::from_str(include_str!("../../test-vectors/amqp/frames.json")).unwrap()
 }
 
 pub(crate) fn section(name: &str) -> Vec<J> {

@@ -26,7 +26,7 @@ impl Vector {
 }
 
 pub(crate) fn file() -> Value {
-    serde_json::from_str(include_str!("../../../../test-vectors/fila/frames.json")).unwrap()
+    serde_json::from_str(include_str!("../../test-vectors/fila/frames.json")).unwrap()
 }
 
 pub(crate) fn opcode_named(name: &str) -> Opcode {

@@ -22,7 +22,7 @@ pub(crate) struct Vector {
 }
 
 pub(crate) fn file() -> Json {
-    serde_json::from_str(include_str!("../../../../test-vectors/firemq/frames.json")).unwrap()
+    serde_json::from_str(include_str!("../../test-vectors/firemq/frames.json")).unwrap()
 }
 
 fn op_named(name: &str) -> Op {
