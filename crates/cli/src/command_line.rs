@@ -25,7 +25,7 @@ pub(crate) fn parse<T: Parser>() -> Result<T, ExitCode> {
         ))
         .report());
     }
-    let matches = adapt(T::command()).try_get_matches();
+    let matches = definition::<T>().try_get_matches();
     let parsed = matches.and_then(|matches| T::from_arg_matches(&matches));
     parsed.map_err(|mut error| {
         if !error.use_stderr() {
@@ -37,6 +37,11 @@ pub(crate) fn parse<T: Parser>() -> Result<T, ExitCode> {
         drop(io::stderr().write_all(escape_lines(&error.to_string()).as_bytes()));
         ExitCode::from(2)
     })
+}
+
+/// The commands and flags as they are parsed.
+pub(crate) fn definition<T: Parser>() -> Command {
+    adapt(T::command())
 }
 
 /// Makes enumerations ignore case, and gives the login flags their short names where possible.

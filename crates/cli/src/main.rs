@@ -6,6 +6,7 @@ mod backup;
 mod bench;
 mod check_config;
 mod command_line;
+mod completions;
 mod config;
 mod config_args;
 mod confirm;
@@ -21,6 +22,7 @@ mod http_client;
 mod key;
 mod key_parts;
 mod login;
+mod man_pages;
 mod note;
 mod output;
 mod password;
@@ -40,7 +42,7 @@ mod top;
 mod user;
 mod vhost;
 
-use std::process::ExitCode;
+use std::{path::PathBuf, process::ExitCode};
 
 use clap::{Parser, Subcommand};
 
@@ -131,6 +133,11 @@ enum Command {
     Bench(bench::BenchArgs),
     /// Check the broker's health.
     Health(health::HealthArgs),
+    /// Print a shell completion script.
+    Completions(completions::CompletionsArgs),
+    /// Write the man pages to a directory.
+    #[command(hide = true)]
+    ManPages { directory: PathBuf },
 }
 
 fn main() -> ExitCode {
@@ -170,6 +177,8 @@ fn main() -> ExitCode {
         Command::Top(args) => block_on(top::run(args, cli.target)),
         Command::Bench(args) => block_on(bench::run(args, cli.target)),
         Command::Health(args) => block_on(health::run(args, cli.target)),
+        Command::Completions(args) => completions::run(&args),
+        Command::ManPages { directory } => man_pages::run(&directory),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -5,6 +5,7 @@ mod amaquet_client;
 mod amqp_peer;
 mod backup;
 pub(crate) mod broker;
+mod completions;
 mod consume;
 mod escapes;
 mod exchanges;

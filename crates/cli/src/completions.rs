@@ -1,0 +1,28 @@
+//! `tanda completions`.
+
+use clap::Args;
+use clap_complete::Shell;
+
+use crate::{Cli, command_line, failure::Failure, output::Output};
+
+const AFTER_HELP: &str = "\
+Examples:
+  source <(tanda completions bash)
+  tanda completions fish > ~/.config/fish/completions/tanda.fish";
+
+#[derive(Args, Debug)]
+#[command(after_help = AFTER_HELP)]
+pub(crate) struct CompletionsArgs {
+    /// The shell that reads the script.
+    shell: Shell,
+}
+
+pub(crate) fn run(args: &CompletionsArgs) -> Result<(), Failure> {
+    // The generator panics if a write fails, as it does on a closed pipe.
+    let mut script = Vec::new();
+    let mut command = command_line::definition::<Cli>();
+    clap_complete::generate(args.shell, &mut command, "tanda", &mut script);
+    let mut out = Output::new();
+    out.payload(script.trim_ascii_end())?;
+    out.flush()
+}
