@@ -126,8 +126,8 @@ impl Engine {
         cx.journal.free_page(page_slot);
     }
 
-    /// Makes pages of what is far behind in its lane, `most` at most. The record under construction is finished: before that its
-    /// messages have no location in the log.
+    /// Writes at most `most` pages of long lanes. The caller must have finished the open `Stored`
+    /// record, because a page holds log addresses.
     pub(crate) fn write_pages(&mut self, cx: &mut Cx<'_>, most: u32) {
         let mut left = most;
         while left > 0

@@ -335,7 +335,7 @@ pub(crate) fn decode_page(reader: &mut Reader<'_>) -> Result<PageRef, ReplayErro
         segments.push((segment, needed));
     }
     let whole = messages == u64::from(count) && content == bytes;
-    if !whole || count == 0 || first > last {
+    if !whole || count == 0 || first > last || last == u64::MAX {
         return Err(reader.problem(&format!("page {id} is inconsistent")));
     }
     Ok(PageRef {

@@ -171,3 +171,6 @@ pub(crate) struct RecordWriter<'a> {
     /// A reusable buffer for the record being written.
     pub(crate) record: &'a mut Vec<u8>,
 }
+
+/// A `Failed` record with a due time up to this one marks a dead letter that waits for its exchange.
+pub(crate) const DEAD_LETTER_MARKER_MAX: Millis = Millis(4);

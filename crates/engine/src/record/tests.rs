@@ -332,6 +332,12 @@ fn pages_and_dedup_keys_round_trip_and_truncated_ones_are_errors() {
     };
     encode_pages(&mut out, QueueId(3), lane, &[&lying, &page(9)]);
     assert!(read(&out).is_err(), "its segments hold more than it");
+    let endless = PageRef {
+        last: u64::MAX,
+        ..page(8)
+    };
+    encode_pages(&mut out, QueueId(3), lane, &[&endless, &page(9)]);
+    assert!(read(&out).is_err(), "no position can follow it");
 
     encode_page_loaded(&mut out, QueueId(3), Millis(9), 8);
     let mut reader = Reader::new(&out);

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::record::Kind;
 use crate::record::atomic::HEADER;
 use crate::record::image::{Image, ImageContent, KeyImage};
 use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
+use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
 use crate::{DeliveryDurability, Lsn, Millis, QueueConfig, ReplayError};
 
 /// Describes a snapshot whose pages have been [expanded](crate::expand_state). Two nodes that
@@ -75,9 +75,6 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
 /// The first byte of the `Vhost` record that holds the next ids.
 const VHOST_COUNTERS: u8 = 3;
 
-/// Due times up to this one mark dead letters that wait.
-const MARKER_MAX: Millis = Millis(4);
-
 fn logged_part<'a>(image: Image<'a>, config: &QueueConfig, now: Millis) -> Image<'a> {
     let logs_deliveries =
         config.durability == DeliveryDurability::Committed || config.amqp.is_some();
@@ -88,7 +85,9 @@ fn logged_part<'a>(image: Image<'a>, config: &QueueConfig, now: Millis) -> Image
         },
         key_weight: 0,
         deliveries: if logs_deliveries { image.deliveries } else { 0 },
-        due: image.due.filter(|due| *due > now || *due <= MARKER_MAX),
+        due: image
+            .due
+            .filter(|due| *due > now || *due <= DEAD_LETTER_MARKER_MAX),
         lease: image.lease.filter(|end| *end != Millis::NEVER),
         ..image
     }

@@ -12,12 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::messages::{Address, IndexedQueue, MessageReplay};
 use crate::api::ids::QueueIndex;
-use crate::record::Kind;
 use crate::record::atomic::records_in;
 use crate::record::catalog::CatalogRecord;
 use crate::record::queue::Identity;
 use crate::record::reader::{Header, Reader};
+use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
 use crate::state::messages::{LeaseChange, MessageChange};
+use crate::state::queue::entries::Slot;
 use crate::state::queue::location::ReleaseCursor;
 use crate::state::snapshot::SnapshotProgress;
 use crate::state::topology::record::deleted_vhost;
@@ -138,7 +139,7 @@ impl Replica {
         )
     }
 
-    /// Applies a record of the [delivery journal](crate::Journal::note_deliveries), after the
+    /// Applies a record of the [delivery journal](crate::Journal::journal_deliveries), after the
     /// whole log. Messages that are gone, or known to have been delivered, stay as they are.
     ///
     /// # Errors
@@ -157,7 +158,15 @@ impl Replica {
         for position in positions {
             let queue = self.state.queues.at(index);
             let slot = queue.slot_at(position);
-            if let Some(slot) = slot.filter(|slot| queue.state.entries.at(*slot).deliveries == 0) {
+            let is_dead = |slot| {
+                queue
+                    .state
+                    .due(slot)
+                    .is_some_and(|due| due <= DEAD_LETTER_MARKER_MAX)
+            };
+            let is_new =
+                |slot: &Slot| queue.state.entries.at(*slot).deliveries == 0 && !is_dead(*slot);
+            if let Some(slot) = slot.filter(is_new) {
                 let change = MessageChange::Lease(slot, LeaseChange::Leased(Millis::NEVER));
                 self.messages().apply(index, change);
                 self.journaled.entry(index).or_default().push(position);

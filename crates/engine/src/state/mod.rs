@@ -61,7 +61,8 @@ impl<Q: QueueRole> State<Q> {
         }
     }
 
-    /// Applies a change. Returns the slot of the message that it adds to a queue, or [`NIL`].
+    /// Applies a change. Returns the slot of a message that it adds, the lane of a page that it
+    /// adds, or [`NIL`].
     // Callers name the variant, so inlining removes the dispatch from the per-message paths.
     #[inline(always)]
     pub(crate) fn apply(&mut self, change: Change<'_>, segments: &mut SegmentRefs) -> Slot {

@@ -2,7 +2,7 @@
 
 use tanda_engine::{
     AdminReply, AdminRequest, DeadLetterFate, DeadLetterProblem, DeclareQueue, PublishError,
-    PublishResult, Settlement, VhostId,
+    PublishResult, Replica, Settlement, VhostId, record_kind,
 };
 use tanda_wire::amqp::Value;
 
@@ -304,4 +304,22 @@ fn a_declaration_is_refused_when_the_queue_guarantees_less() {
     };
     let text = "inequivalent arg 'x-dead-letter-strategy'";
     assert!(error.text.starts_with(text), "{error:?}");
+}
+
+#[test]
+fn the_delivery_journal_does_not_revive_a_waiting_dead_letter() {
+    let mut w = World::new();
+    w.queue("q", &[QUORUM, AT_LEAST_ONCE, TO_DLX, NO_TTL]);
+    send_all(&mut w, "q", "a");
+    w.advance(5_000);
+    let mut replica = Replica::new(w.h.config.clone());
+    for (at, record) in &w.h.journal.records {
+        replica.replay(*at, record).unwrap();
+    }
+    // A `Leased` record for position 1, with the header of the `Failed` record that marks it.
+    let (_, failed) = w.h.journal.records.last().unwrap();
+    assert_eq!(record_kind(failed), "Failed");
+    let leased = [&[4], &failed[1..26], &[0xff; 8], &[0, 0, 0, 1, 2, 1]].concat();
+    replica.replay_delivery_journal(&leased).unwrap();
+    w.h.assert_replicated_by(&mut replica);
 }

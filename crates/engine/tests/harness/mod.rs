@@ -546,12 +546,15 @@ impl Harness {
     /// Panics unless a replica of the journal holds the same state as the engine.
     pub(crate) fn assert_replicated(&mut self) {
         let (from, snapshot) = self.snapshot.clone().unwrap_or_default();
-        let mut replica = self.replica(from, &snapshot);
+        self.assert_replicated_by(&mut self.replica(from, &snapshot));
+    }
+
+    pub(crate) fn assert_replicated_by(&mut self, replica: &mut Replica) {
         let mut journal = MemJournal {
             pages_unreadable: false,
             ..self.journal.clone()
         };
-        replica::assert_same_state(&mut self.engine, &mut replica, &mut journal, self.now);
+        replica::assert_same_state(&mut self.engine, replica, &mut journal, self.now);
     }
 
     /// Restarts from a snapshot and replays the journal from its position.

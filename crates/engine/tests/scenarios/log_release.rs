@@ -4,7 +4,7 @@ use tanda_engine::{
     AdminReply, AdminRequest, Backoff, EngineConfig, Lsn, QueueSpec, Rebalancing, VhostId,
 };
 
-use crate::harness::{Harness, Msg};
+use crate::harness::{CONN, Harness, Msg};
 use crate::scenarios::broker::{Broker, job, jobs, queue};
 
 const SHIFT: u32 = 12;
@@ -241,4 +241,24 @@ fn configuration_values_count_as_memory_until_removed() {
         b.h.engine.memory_bytes()
     };
     assert_eq!(memory_with(60_000) - memory_with(0), 60_000);
+}
+
+#[test]
+fn drained_fairness_keys_stop_counting_as_memory_while_a_message_stays() {
+    let memory_after = |keys: usize| {
+        let mut h = Harness::new();
+        h.create_plain("q");
+        h.publish(&[Msg::to("q").key("stays").delay(1_000_000)]);
+        let messages = (0..1_000).map(|n| Msg::to("q").key(&(n % keys).to_string()));
+        let ids = h.publish_ids(&messages.collect::<Vec<_>>());
+        h.subscribe(CONN, "q", None);
+        h.run();
+        h.ack("q", &ids);
+        h.engine.memory_bytes()
+    };
+    let (many, one) = (memory_after(1_000), memory_after(1));
+    assert!(
+        many < one + 16_000,
+        "{many} bytes after many keys, {one} after one"
+    );
 }

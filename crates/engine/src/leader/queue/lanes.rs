@@ -153,8 +153,8 @@ impl Lanes {
     }
 
     /// Approximate memory of all lanes, excluding their messages.
-    pub(crate) const fn memory_bytes(&self) -> usize {
-        self.lanes.len() * size_of::<Lane>()
+    pub(crate) fn memory_bytes(keys: &FairnessKeys) -> usize {
+        keys.len() * size_of::<Lane>()
     }
 
     pub(crate) fn lane(&self, lane: u32) -> Option<&Lane> {
@@ -189,7 +189,7 @@ impl Lanes {
 
     #[expect(
         clippy::indexing_slicing,
-        reason = "lane numbers come from hold and stay valid"
+        reason = "a lane is open while it has messages"
     )]
     pub(crate) fn at(&self, lane: u32) -> &Lane {
         &self.lanes[lane as usize]
@@ -197,7 +197,7 @@ impl Lanes {
 
     #[expect(
         clippy::indexing_slicing,
-        reason = "lane numbers come from hold and stay valid"
+        reason = "a lane is open while it has messages"
     )]
     pub(super) fn at_mut(&mut self, lane: u32) -> &mut Lane {
         &mut self.lanes[lane as usize]

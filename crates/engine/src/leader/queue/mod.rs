@@ -229,6 +229,8 @@ impl Queue {
     /// After a restart: restores a lease. If the message's group already has a head, the
     /// lease is void and the message waits behind it.
     pub(crate) fn admit_leased(&mut self, slot: Slot, lease: Lease) {
+        let lane = self.entries.at(slot).lane;
+        self.lanes.open(lane, self.state.keys.at(lane));
         if !self.join_group(slot) {
             self.add_pending(slot);
             self.state.entries.set_location(slot, Location::Behind);

@@ -1,6 +1,7 @@
 //! Pages that cannot be read, and the memory of a queue.
 
 use super::Queue;
+use super::lanes::Lanes;
 use super::leases::Lease;
 use crate::Millis;
 
@@ -25,7 +26,7 @@ impl Queue {
     pub(crate) fn memory_bytes(&self) -> usize {
         size_of::<Self>()
             + self.state.memory_bytes()
-            + self.lanes.memory_bytes()
+            + Lanes::memory_bytes(&self.keys)
             + self.delayed.memory_bytes()
             + self.leases.len() * (size_of::<Lease>() + 4 * NODE_BYTES)
             + self.groups.memory_bytes()

@@ -26,7 +26,7 @@ pub(super) struct Candidate {
     slot: Slot,
     id: MessageId,
     /// A script must classify it first.
-    lease_for_script: bool,
+    needs_script: bool,
 }
 
 /// Dead letters held until a script has run.
@@ -100,7 +100,7 @@ impl Engine {
             queue.hold_for_redrive(slot, due);
             let entry = queue.entries.at(slot);
             let unclassified = entry.flags.has(Flags::UNCLASSIFIED);
-            let lease_for_script = match work.reclassify {
+            let needs_script = match work.reclassify {
                 Reclassify::All => has_script,
                 Reclassify::Unclassified => has_script && unclassified,
                 Reclassify::None => false,
@@ -110,14 +110,14 @@ impl Engine {
                 work.held_for_redrive.push_back(slot);
                 continue;
             }
-            if lease_for_script {
+            if needs_script {
                 calls += 1;
                 bytes += entry.len as usize;
             }
             candidates.push(Candidate {
                 slot,
                 id: entry.id,
-                lease_for_script,
+                needs_script,
             });
         }
         if calls > 0 {
@@ -169,7 +169,7 @@ impl Engine {
             return;
         };
         let queue = self.state.queues.at(from);
-        let asked = candidates.iter().filter(|it| it.lease_for_script);
+        let asked = candidates.iter().filter(|it| it.needs_script);
         let calls = asked.map(|it| queue.call_of(it.slot)).collect();
         let purpose = Purpose::Redrive(Box::new(job), candidates);
         self.send_job_of(to, ScriptTask::Enqueue(calls), purpose);
@@ -229,7 +229,7 @@ impl Engine {
         let mut record = ClassifiedRecord::default();
         let mut moved = Vec::with_capacity(candidates.len());
         for it in candidates {
-            let should_move = if it.lease_for_script {
+            let should_move = if it.needs_script {
                 let result = results.next().unwrap_or_else(|| Err(no_result()));
                 let (result, content) = with_content(result, calls.next());
                 let outcome = Rerun {
