@@ -24,6 +24,7 @@ pub(crate) mod watch;
 
 use std::collections::{BTreeSet, VecDeque};
 
+use self::admin::catalog::TakenVersions;
 use self::admin::jobs::Job;
 use self::atomic::Atomic;
 use self::cleanup::DeletedQueues;
@@ -70,6 +71,7 @@ pub struct Engine {
     snapshot: Option<SnapshotProgress>,
     space: Space,
     ids: MessageIds,
+    taken: TakenVersions,
     /// The log position after the newest record that changed a queue, an exchange or a binding.
     catalog_lsn: Lsn,
     /// Approximate memory of all queues, deleted ones included.

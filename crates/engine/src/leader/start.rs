@@ -1,5 +1,6 @@
 //! Ends recovery by deriving the leader state from the replicated state.
 
+use super::admin::catalog::TakenVersions;
 use super::atomic::Atomic;
 use super::cleanup::DeletedQueues;
 use super::dead_letter::pending::DeadLettering;
@@ -51,6 +52,7 @@ impl Engine {
                 shortage: "storage or memory is full",
             },
             ids,
+            taken: TakenVersions::default(),
             catalog_lsn: end,
             queue_bytes: 0,
             names_generated: 0,

@@ -1,5 +1,6 @@
 //! Records that change the catalog: everything but messages, key-value data and throttles.
 
+use super::api_keys::ApiKeyRecord;
 use super::queue::QueueRecord;
 use super::reader::{Header, Reader};
 use super::{Kind, begin, put_len, put_long, put_short};
@@ -19,12 +20,16 @@ pub(crate) enum CatalogRecord {
         exchanges: Vec<ExchangeId>,
     },
     /// A runtime configuration entry was set.
-    Config { key: String, value: String },
+    Config {
+        key: String,
+        value: String,
+    },
     Shard {
         next_queue_id: u32,
         rebalancing: Rebalancing,
         pause_ends_at: Millis,
     },
+    ApiKey(ApiKeyRecord),
 }
 
 impl CatalogRecord {
@@ -32,6 +37,7 @@ impl CatalogRecord {
     pub(crate) fn encode(&self, out: &mut Vec<u8>, now: Millis) {
         match self {
             Self::Queue(record) => record.encode(out, now),
+            Self::ApiKey(record) => record.encode(out, now),
             Self::QueueDeleted {
                 id,
                 dead_letters,
@@ -106,6 +112,8 @@ impl CatalogRecord {
                 },
                 pause_ends_at: reader.millis()?,
             },
+            Kind::ApiKey => Self::ApiKey(ApiKeyRecord::decode_key(reader)?),
+            Kind::Acl => Self::ApiKey(ApiKeyRecord::decode_acl(reader)?),
             kind => return Err(reader.problem(&format!("{kind:?} is not a catalog record"))),
         })
     }
@@ -129,4 +137,10 @@ pub(crate) fn read_exchanges(reader: &mut Reader<'_>) -> Result<Vec<ExchangeId>,
         return Err(reader.problem(&format!("{count} exchanges in one record")));
     }
     (0..count).map(|_| reader.u64().map(ExchangeId)).collect()
+}
+
+impl From<ApiKeyRecord> for CatalogRecord {
+    fn from(record: ApiKeyRecord) -> Self {
+        Self::ApiKey(record)
+    }
 }

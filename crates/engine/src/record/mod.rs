@@ -3,6 +3,7 @@
 //! Every record has a 26-byte header; the rest depends on its kind. All integers are big-endian.
 //! Writers append to a reused buffer; readers borrow and never panic.
 
+pub(crate) mod api_keys;
 pub(crate) mod atomic;
 pub(crate) mod catalog;
 pub(crate) mod classified;

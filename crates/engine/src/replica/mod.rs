@@ -186,14 +186,17 @@ impl Replica {
         self.newest_time = self.newest_time.max(header.time);
         let state = &mut self.state;
         match header.kind {
-            Kind::Queue | Kind::QueueDeleted | Kind::Config | Kind::Shard => {
+            Kind::Queue
+            | Kind::QueueDeleted
+            | Kind::Config
+            | Kind::Shard
+            | Kind::ApiKey
+            | Kind::Acl => {
                 let record = CatalogRecord::decode(header, reader)?;
                 self.check(&record, reader)?;
                 self.apply_catalog(record);
                 Ok(())
             }
-            Kind::ApiKey => state.api_keys.apply_api_key(reader),
-            Kind::Acl => state.api_keys.apply_acl(reader),
             Kind::Vhost => {
                 if let Some(gone) = deleted_vhost(*reader) {
                     state.keyspaces.apply_vhost_deleted(gone);

@@ -9,8 +9,7 @@ use core::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use super::State;
-use super::api_keys::ApiKeys;
-use super::api_keys::record::{encode_acl, encode_api_key};
+
 use super::queue::snapshot::QueueStage;
 use super::queues::{QueueRole, Queues};
 use super::settings::Settings;
@@ -90,12 +89,13 @@ impl SnapshotProgress {
                 }
                 Stage::Config(after) => self.config(&state.settings, after, &mut left, out),
                 Stage::ApiKeyCounters => {
-                    let mut record = Vec::new();
-                    state.api_keys.encode_counters(&mut record, now);
-                    out.push(record);
+                    encoder(now, out)(state.api_keys.counters());
                     Stage::ApiKeys(ApiKeyId(0))
                 }
-                Stage::ApiKeys(after) => self.api_key(&state.api_keys, after, out),
+                Stage::ApiKeys(after) => {
+                    let next = state.api_keys.snapshot(after, encoder(now, out));
+                    next.map_or(Stage::Topology(Cursor::Vhosts), Stage::ApiKeys)
+                }
                 Stage::Topology(cursor) => {
                     // One more, so that every step makes progress.
                     let mut budget = left.saturating_add(1);
@@ -152,21 +152,6 @@ impl SnapshotProgress {
         })
     }
 
-    fn api_key(&self, api_keys: &ApiKeys, after: ApiKeyId, out: &mut Vec<Vec<u8>>) -> Stage {
-        let Some(key) = api_keys.after(after) else {
-            return Stage::Topology(Cursor::Vhosts);
-        };
-        let mut record = Vec::new();
-        encode_api_key(&mut record, self.now, key);
-        out.push(record);
-        if !key.grants.is_empty() {
-            let mut record = Vec::new();
-            encode_acl(&mut record, self.now, key.id, &key.grants);
-            out.push(record);
-        }
-        Stage::ApiKeys(key.id)
-    }
-
     fn queue<Q: QueueRole>(
         &self,
         queues: &mut Queues<Q>,
@@ -191,4 +176,9 @@ impl SnapshotProgress {
         }
         Stage::Queue(index, Some(stage))
     }
+}
+
+/// A function that encodes records and appends them to `out`.
+fn encoder<R: Into<CatalogRecord>>(now: Millis, out: &mut Vec<Vec<u8>>) -> impl FnMut(R) {
+    move |record| out.push(record.into().to_bytes(now))
 }

@@ -8,7 +8,7 @@ use crate::{ApiKey, ApiKeyId, Permission};
 /// The principal of a request.
 #[derive(Clone, Debug)]
 pub enum Caller {
-    /// Anybody: authentication is off.
+    /// Any client, because authentication is disabled.
     Anyone,
     /// A client authenticated with an API key.
     Key(Arc<ApiKey>),

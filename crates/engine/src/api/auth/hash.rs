@@ -3,6 +3,7 @@
 use core::fmt;
 
 use sha2::{Digest, Sha256};
+use subtle::ConstantTimeEq;
 
 /// SHA-256 of an API key's secret. Secrets have 256 random bits, so a slow hash is unnecessary.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -26,11 +27,7 @@ impl ApiKeyHash {
     /// Constant-time comparison.
     #[must_use]
     pub(crate) fn is_same(&self, other: &Self) -> bool {
-        let pairs = self.0.iter().zip(&other.0);
-        let differs = pairs.fold(0, |differs, (a, b)| {
-            core::hint::black_box(differs | (a ^ b))
-        });
-        differs == 0
+        self.0.ct_eq(&other.0).into()
     }
 }
 

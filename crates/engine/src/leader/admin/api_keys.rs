@@ -1,188 +1,147 @@
 //! Handles requests that create, revoke and authorize API keys.
 
-use crate::state::api_keys::record::encode_api_key;
 use std::sync::Arc;
 
-use crate::leader::Cx;
-use crate::state::api_keys::record::{encode_acl, encode_revoked};
+use super::catalog::Decision;
+use crate::leader::Space;
+use crate::record::api_keys::ApiKeyRecord;
+use crate::state::api_keys::ApiKeys;
 use crate::{
-    AclOf, ApiKey, ApiKeyHash, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, ApiKeyTable, Bootstrapped,
-    CreateApiKeyError, Engine, Grant, NewApiKey, SetAclError,
+    AclOf, ApiKey, ApiKeyHash, ApiKeyId, ApiKeyInfo, ApiKeyNotFound, Bootstrapped,
+    CreateApiKeyError, Grant, Limits, Millis, NewApiKey, SetAclError,
 };
 
 const NAME_BYTES_MAX: usize = 255;
 
 const BOOTSTRAP_NAME: &str = "bootstrap";
 
-impl Engine {
-    /// Returns the API key table if it changed since the last call. Use it only once the journal is
-    /// durable up to its current end.
-    #[must_use]
-    pub fn take_api_keys(&mut self) -> Option<Arc<ApiKeyTable>> {
-        core::mem::take(&mut self.state.api_keys.is_changed)
-            .then(|| Arc::new(self.state.api_keys.table.clone()))
-    }
+pub(super) struct ApiKeyAdmin<'a> {
+    pub(super) keys: &'a ApiKeys,
+    pub(super) limits: &'a Limits,
+    pub(super) space: Space,
+}
 
-    pub(crate) fn create_api_key(
-        &mut self,
-        cx: &mut Cx<'_>,
+impl ApiKeyAdmin<'_> {
+    pub(super) fn create(
+        &self,
+        now: Millis,
         new: &NewApiKey,
-    ) -> Result<ApiKeyInfo, CreateApiKeyError> {
+    ) -> Result<Decision<ApiKeyInfo>, CreateApiKeyError> {
         check_name(&new.name)?;
-        self.check_api_key_capacity()?;
-        self.check_secret(&new.hash)?;
-        Ok(self.add_api_key(cx, new, Origin::Requested))
-    }
-
-    pub(crate) fn list_api_keys(&self) -> Vec<ApiKeyInfo> {
-        let api_keys = self.state.api_keys.table.iter();
-        api_keys.map(|key| ApiKeyInfo::from(&**key)).collect()
-    }
-
-    fn check_api_key_capacity(&self) -> Result<(), CreateApiKeyError> {
-        if self.space.is_full {
-            return Err(CreateApiKeyError::Storage);
-        }
-        let max = self.config.limits.api_keys_max;
-        if self.state.api_keys.table.len() >= max as usize {
-            return Err(CreateApiKeyError::TooMany { max });
-        }
-        Ok(())
-    }
-
-    fn check_secret(&self, hash: &ApiKeyHash) -> Result<(), CreateApiKeyError> {
-        if self.state.api_keys.table.has_hash(hash) {
-            return Err(CreateApiKeyError::SecretInUse);
-        }
-        Ok(())
-    }
-
-    fn add_api_key(&mut self, cx: &mut Cx<'_>, new: &NewApiKey, origin: Origin) -> ApiKeyInfo {
-        let key = ApiKey {
-            id: ApiKeyId(self.state.api_keys.next_id),
-            name: new.name.as_str().into(),
-            created_at: cx.now,
-            // The record encodes "never" as 0.
-            expires_at: new.expires_at.map(|at| at.max(crate::Millis(1))),
-            is_superadmin: new.is_superadmin,
-            is_bootstrap: origin == Origin::Configured,
-            grants: [].into(),
-            hash: new.hash,
-        };
-        encode_api_key(&mut self.record, cx.now, &key);
-        cx.journal.append(&self.record);
+        self.check_capacity()?;
+        let key = self.new_key(now, new)?;
         let info = ApiKeyInfo::from(&key);
-        self.state.api_keys.insert(key);
-        info
+        Ok(Decision::new([ApiKeyRecord::Created(key.into())], info))
     }
 
     /// Creates the bootstrap key if its secret is new, replacing the previous one. A revoked
     /// bootstrap key stays revoked.
-    pub(crate) fn bootstrap(
-        &mut self,
-        cx: &mut Cx<'_>,
+    pub(super) fn bootstrap(
+        &self,
+        now: Millis,
         hash: ApiKeyHash,
-    ) -> Result<Bootstrapped, CreateApiKeyError> {
-        let was_before = self
-            .state
-            .api_keys
-            .table
-            .bootstrap
-            .is_some_and(|last| last.is_same(&hash));
-        if was_before {
-            let is_revoked = !self.state.api_keys.table.has_hash(&hash);
-            return Ok(Bootstrapped::Known { is_revoked });
+    ) -> Result<Decision<Bootstrapped>, CreateApiKeyError> {
+        let table = self.keys.table();
+        if table.bootstrap.is_some_and(|last| last.is_same(&hash)) {
+            let is_revoked = !table.has_hash(&hash);
+            return Ok(Decision::unchanged(Bootstrapped::Known { is_revoked }));
         }
-        let earlier = self
-            .state
-            .api_keys
-            .table
-            .iter()
-            .find(|key| key.is_bootstrap);
-        let earlier = earlier.map(|key| key.id);
-        if earlier.is_none() {
-            self.check_api_key_capacity()?;
+        let replaced = table.iter().find(|key| key.is_bootstrap).map(|key| key.id);
+        if replaced.is_none() {
+            self.check_capacity()?;
         }
-        self.check_secret(&hash)?;
         let new = NewApiKey {
             name: BOOTSTRAP_NAME.to_owned(),
             expires_at: None,
             is_superadmin: true,
             hash,
         };
-        let key = self.add_api_key(cx, &new, Origin::Configured);
-        if let Some(id) = earlier {
-            self.remove_api_key(cx, id);
-        }
-        Ok(Bootstrapped::Made {
-            key,
-            replaced: earlier,
-        })
+        let mut key = self.new_key(now, &new)?;
+        key.is_bootstrap = true;
+        let reply = Bootstrapped::Made {
+            key: ApiKeyInfo::from(&key),
+            replaced,
+        };
+        let mut records = vec![ApiKeyRecord::Created(key.into())];
+        records.extend(replaced.map(ApiKeyRecord::Revoked));
+        Ok(Decision::new(records, reply))
     }
 
-    pub(crate) fn revoke_api_key(
-        &mut self,
-        cx: &mut Cx<'_>,
-        id: &str,
-    ) -> Result<ApiKeyInfo, ApiKeyNotFound> {
-        let key = self.api_key_by_id(id).ok_or(ApiKeyNotFound)?;
-        let info = ApiKeyInfo::from(&**key);
-        self.remove_api_key(cx, info.id);
-        Ok(info)
+    pub(super) fn revoke(&self, id: &str) -> Result<Decision<ApiKeyInfo>, ApiKeyNotFound> {
+        let key = self.find(id).ok_or(ApiKeyNotFound)?;
+        Ok(Decision::new([ApiKeyRecord::Revoked(key.id)], key.into()))
     }
 
-    fn remove_api_key(&mut self, cx: &mut Cx<'_>, id: ApiKeyId) {
-        encode_revoked(&mut self.record, cx.now, id);
-        cx.journal.append(&self.record);
-        self.state.api_keys.remove(id);
-    }
-
-    pub(crate) fn set_acl(
-        &mut self,
-        cx: &mut Cx<'_>,
+    pub(super) fn set_acl(
+        &self,
         id: &str,
         grants: Vec<Grant>,
-    ) -> Result<ApiKeyInfo, SetAclError> {
-        let key = self.api_key_by_id(id).ok_or(SetAclError::NotFound)?;
-        let (info, had) = (ApiKeyInfo::from(&**key), key.pattern_bytes());
-        let limits = &self.config.limits;
-        let max = limits.permissions_max;
+    ) -> Result<Decision<ApiKeyInfo>, SetAclError> {
+        let key = self.find(id).ok_or(SetAclError::NotFound)?;
+        let max = self.limits.permissions_max;
         if grants.len() > max {
             return Err(SetAclError::TooMany { max });
         }
-        let max = limits.pattern_bytes_max;
+        let max = self.limits.pattern_bytes_max;
         let lengths = grants.iter().map(|grant| grant.pattern.len());
         if let Some(len) = lengths.clone().find(|len| *len == 0 || *len > max) {
             return Err(SetAclError::BadPattern { len, max });
         }
-        let max = limits.pattern_total_bytes_max;
-        if self.state.api_keys.pattern_bytes - had + lengths.sum::<usize>() > max {
+        let max = self.limits.pattern_total_bytes_max;
+        if self.keys.pattern_bytes() - key.pattern_bytes() + lengths.sum::<usize>() > max {
             return Err(SetAclError::TooManyBytes { max });
         }
-        encode_acl(&mut self.record, cx.now, info.id, &grants);
-        cx.journal.append(&self.record);
-        self.state.api_keys.set_grants(info.id, grants);
-        Ok(info)
+        let record = ApiKeyRecord::Acl(key.id, grants.into());
+        Ok(Decision::new([record], key.into()))
     }
 
-    pub(crate) fn acl(&self, id: &str) -> Result<AclOf, ApiKeyNotFound> {
-        let key = self.api_key_by_id(id).ok_or(ApiKeyNotFound)?;
+    pub(super) fn acl(&self, id: &str) -> Result<AclOf, ApiKeyNotFound> {
+        let key = self.find(id).ok_or(ApiKeyNotFound)?;
         Ok(AclOf {
-            key: ApiKeyInfo::from(&**key),
+            key: key.into(),
             grants: Arc::clone(&key.grants),
         })
     }
 
-    fn api_key_by_id(&self, id: &str) -> Option<&Arc<ApiKey>> {
-        self.state.api_keys.table.find(ApiKeyId::parse(id)?)
+    pub(super) fn list(&self) -> Vec<ApiKeyInfo> {
+        let keys = self.keys.table().iter();
+        keys.map(|key| ApiKeyInfo::from(&**key)).collect()
     }
-}
 
-/// How an API key was created.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Origin {
-    Requested,
-    Configured,
+    fn find(&self, id: &str) -> Option<&ApiKey> {
+        self.keys
+            .table()
+            .find(ApiKeyId::parse(id)?)
+            .map(|key| &**key)
+    }
+
+    fn check_capacity(&self) -> Result<(), CreateApiKeyError> {
+        if self.space.is_full {
+            return Err(CreateApiKeyError::Storage);
+        }
+        let max = self.limits.api_keys_max;
+        if self.keys.table().len() >= max as usize {
+            return Err(CreateApiKeyError::TooMany { max });
+        }
+        Ok(())
+    }
+
+    fn new_key(&self, now: Millis, new: &NewApiKey) -> Result<ApiKey, CreateApiKeyError> {
+        if self.keys.table().has_hash(&new.hash) {
+            return Err(CreateApiKeyError::SecretInUse);
+        }
+        Ok(ApiKey {
+            id: self.keys.next_id(),
+            name: new.name.as_str().into(),
+            created_at: now,
+            // The record encodes "never" as 0.
+            expires_at: new.expires_at.map(|at| at.max(Millis(1))),
+            is_superadmin: new.is_superadmin,
+            is_bootstrap: false,
+            grants: [].into(),
+            hash: new.hash,
+        })
+    }
 }
 
 fn check_name(name: &str) -> Result<(), CreateApiKeyError> {

@@ -2,6 +2,7 @@
 
 pub(crate) mod api_keys;
 pub(crate) mod bindings;
+pub(crate) mod catalog;
 pub(crate) mod cluster;
 pub(crate) mod declare;
 pub(crate) mod exchanges;
@@ -101,18 +102,20 @@ impl Engine {
                 AdminReply::RebalancingSet
             }
             AdminRequest::ClusterStatus => AdminReply::ClusterStatus(self.cluster_status(cx.now)),
-            AdminRequest::CreateApiKey(new) => {
-                AdminReply::ApiKeyCreated(self.create_api_key(cx, &new))
-            }
-            AdminRequest::Bootstrap { hash } => AdminReply::Bootstrapped(self.bootstrap(cx, hash)),
+            AdminRequest::CreateApiKey(new) => AdminReply::ApiKeyCreated(
+                self.try_execute(cx, self.api_key_admin().create(cx.now, &new)),
+            ),
+            AdminRequest::Bootstrap { hash } => AdminReply::Bootstrapped(
+                self.try_execute(cx, self.api_key_admin().bootstrap(cx.now, hash)),
+            ),
             AdminRequest::RevokeApiKey { id } => {
-                AdminReply::ApiKeyRevoked(self.revoke_api_key(cx, &id))
+                AdminReply::ApiKeyRevoked(self.try_execute(cx, self.api_key_admin().revoke(&id)))
             }
-            AdminRequest::ListApiKeys => AdminReply::ApiKeys(self.list_api_keys()),
+            AdminRequest::ListApiKeys => AdminReply::ApiKeys(self.api_key_admin().list()),
             AdminRequest::SetAcl { id, grants } => {
-                AdminReply::AclSet(self.set_acl(cx, &id, grants))
+                AdminReply::AclSet(self.try_execute(cx, self.api_key_admin().set_acl(&id, grants)))
             }
-            AdminRequest::GetAcl { id } => AdminReply::Acl(self.acl(&id)),
+            AdminRequest::GetAcl { id } => AdminReply::Acl(self.api_key_admin().acl(&id)),
             AdminRequest::User(request) => AdminReply::User(self.on_user(cx, request)),
             AdminRequest::OpenVhost { name } => AdminReply::Vhost(self.open_vhost(&name)),
             AdminRequest::CreateVhost { name } => {

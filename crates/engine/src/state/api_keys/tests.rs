@@ -1,8 +1,7 @@
-use super::record::{encode_acl, encode_api_key, encode_revoked};
 use super::*;
-use crate::record::Kind;
+use crate::record::catalog::CatalogRecord;
 use crate::record::reader::{Header, Reader};
-use crate::{ApiKeyHash, Caller, CredentialError, Millis, Permission, ReplayError};
+use crate::{ApiKeyHash, Caller, CredentialError, Grant, Millis, Permission, ReplayError};
 
 fn key(id: u64, secret: &str) -> ApiKey {
     ApiKey {
@@ -31,11 +30,11 @@ fn api_keys() -> ApiKeys {
 fn apply(api_keys: &mut ApiKeys, record: &[u8]) -> Result<(), ReplayError> {
     let mut reader = Reader::new(record);
     let header = Header::decode(&mut reader)?;
-    if header.kind == Kind::ApiKey {
-        return api_keys.apply_api_key(&mut reader);
-    }
-    assert_eq!(header.kind, Kind::Acl);
-    api_keys.apply_acl(&mut reader)
+    let CatalogRecord::ApiKey(record) = CatalogRecord::decode(header, &mut reader)? else {
+        panic!("{header:?} is not an API key record");
+    };
+    api_keys.apply(record);
+    Ok(())
 }
 
 /// The bytes after the 26-byte record header.
@@ -48,7 +47,7 @@ fn records_are_these_bytes() {
     let mut record = Vec::new();
     let mut made = key(7, "abc");
     made.is_superadmin = true;
-    encode_api_key(&mut record, Millis(9), &made);
+    ApiKeyRecord::Created(made.clone().into()).encode(&mut record, Millis(9));
     assert_eq!(record[..2], [20, 1]);
     let mut expected = vec![1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 7];
     expected.extend(b"billing");
@@ -58,16 +57,16 @@ fn records_are_these_bytes() {
     expected.extend(made.hash.bytes());
     assert_eq!(body(&record), expected);
 
-    encode_revoked(&mut record, Millis(9), ApiKeyId(258));
+    ApiKeyRecord::Revoked(ApiKeyId(258)).encode(&mut record, Millis(9));
     assert_eq!(record[..2], [20, 1]);
     assert_eq!(body(&record), [2, 0, 0, 0, 0, 0, 0, 1, 2]);
 
     let mut api_keys = api_keys();
-    api_keys.encode_counters(&mut record, Millis(9));
+    api_keys.counters().encode(&mut record, Millis(9));
     assert_eq!(body(&record), [3, 0, 0, 0, 0, 0, 0, 0, 1, 0]);
     made.is_bootstrap = true;
-    api_keys.insert(made.clone());
-    api_keys.encode_counters(&mut record, Millis(9));
+    api_keys.apply(ApiKeyRecord::Created(made.clone().into()));
+    api_keys.counters().encode(&mut record, Millis(9));
     let mut expected = vec![3, 0, 0, 0, 0, 0, 0, 0, 8, 1];
     expected.extend(made.hash.bytes());
     assert_eq!(body(&record), expected);
@@ -76,7 +75,7 @@ fn records_are_these_bytes() {
         grant(Permission::Produce, "a"),
         grant(Permission::Admin, "*"),
     ];
-    encode_acl(&mut record, Millis(9), ApiKeyId(7), &grants);
+    ApiKeyRecord::Acl(ApiKeyId(7), grants.to_vec().into()).encode(&mut record, Millis(9));
     assert_eq!(record[..2], [21, 1]);
     let expected = [
         0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 2, 1, 0, 1, b'a', 3, 0, 1, b'*',
@@ -89,16 +88,16 @@ fn records_round_trip_and_truncated_ones_are_errors() {
     let mut made = key(7, "abc");
     made.is_bootstrap = true;
     made.expires_at = None;
-    let grants = vec![
+    let grants = [
         grant(Permission::Consume, "orders.*"),
         grant(Permission::Admin, "*"),
     ];
     let mut records = vec![Vec::new(); 3];
-    encode_api_key(&mut records[0], Millis(9), &made);
-    encode_acl(&mut records[1], Millis(9), made.id, &grants);
+    ApiKeyRecord::Created(made.clone().into()).encode(&mut records[0], Millis(9));
+    ApiKeyRecord::Acl(made.id, grants.to_vec().into()).encode(&mut records[1], Millis(9));
     let mut before = api_keys();
-    before.insert(made.clone());
-    before.encode_counters(&mut records[2], Millis(9));
+    before.apply(ApiKeyRecord::Created(made.clone().into()));
+    before.counters().encode(&mut records[2], Millis(9));
 
     let mut read = api_keys();
     for record in &records {
@@ -114,7 +113,7 @@ fn records_round_trip_and_truncated_ones_are_errors() {
     assert_eq!(read.next_id, 8);
 
     let mut revoked = Vec::new();
-    encode_revoked(&mut revoked, Millis(9), made.id);
+    ApiKeyRecord::Revoked(made.id).encode(&mut revoked, Millis(9));
     apply(&mut read, &revoked).unwrap();
     read.assert_invariants();
     assert!(read.table.is_empty());
@@ -124,7 +123,7 @@ fn records_round_trip_and_truncated_ones_are_errors() {
 #[test]
 fn malformed_api_key_records_are_rejected() {
     let mut record = Vec::new();
-    encode_api_key(&mut record, Millis(9), &key(1, "a"));
+    ApiKeyRecord::Created(key(1, "a").into()).encode(&mut record, Millis(9));
     let flags = record.len() - 33;
     record[flags] = 4;
     assert!(apply(&mut api_keys(), &record).is_err(), "an unknown flag");
@@ -133,16 +132,12 @@ fn malformed_api_key_records_are_rejected() {
         apply(&mut api_keys(), &record).is_err(),
         "an unknown change"
     );
-    encode_acl(&mut record, Millis(9), ApiKeyId(1), &[]);
+    ApiKeyRecord::Acl(ApiKeyId(1), [].into()).encode(&mut record, Millis(9));
     let count = record.len() - 4;
     record[count..].copy_from_slice(&u32::MAX.to_be_bytes());
     assert!(apply(&mut api_keys(), &record).is_err(), "a lying count");
-    encode_acl(
-        &mut record,
-        Millis(9),
-        ApiKeyId(1),
-        &[grant(Permission::Produce, "a")],
-    );
+    ApiKeyRecord::Acl(ApiKeyId(1), [grant(Permission::Produce, "a")].into())
+        .encode(&mut record, Millis(9));
     record[26 + 12] = 4;
     assert!(
         apply(&mut api_keys(), &record).is_err(),
@@ -153,10 +148,10 @@ fn malformed_api_key_records_are_rejected() {
 #[test]
 fn a_secret_finds_its_key_until_it_expires() {
     let mut api_keys = api_keys();
-    api_keys.insert(key(1, "one"));
+    api_keys.apply(ApiKeyRecord::Created(key(1, "one").into()));
     let mut other = key(2, "two");
     other.expires_at = None;
-    api_keys.insert(other);
+    api_keys.apply(ApiKeyRecord::Created(other.into()));
     let table = &api_keys.table;
     let ask = |secret: Option<&str>, now| {
         let found = table.authenticate(secret.map(str::as_bytes), Millis(now));
