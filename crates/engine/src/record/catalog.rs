@@ -3,6 +3,7 @@
 use super::api_keys::ApiKeyRecord;
 use super::queue::QueueRecord;
 use super::reader::{Header, Reader};
+use super::users::UserRecord;
 use super::{Kind, begin, put_len, put_long, put_short};
 use crate::api::ids::ExchangeId;
 use crate::{Millis, QueueId, Rebalancing, ReplayError};
@@ -30,6 +31,7 @@ pub(crate) enum CatalogRecord {
         pause_ends_at: Millis,
     },
     ApiKey(ApiKeyRecord),
+    User(UserRecord),
 }
 
 impl CatalogRecord {
@@ -38,6 +40,7 @@ impl CatalogRecord {
         match self {
             Self::Queue(record) => record.encode(out, now),
             Self::ApiKey(record) => record.encode(out, now),
+            Self::User(record) => record.encode(out, now),
             Self::QueueDeleted {
                 id,
                 dead_letters,
@@ -114,6 +117,8 @@ impl CatalogRecord {
             },
             Kind::ApiKey => Self::ApiKey(ApiKeyRecord::decode_key(reader)?),
             Kind::Acl => Self::ApiKey(ApiKeyRecord::decode_acl(reader)?),
+            Kind::User => Self::User(UserRecord::decode_user(reader)?),
+            Kind::Permission => Self::User(UserRecord::decode_permission(reader)?),
             kind => return Err(reader.problem(&format!("{kind:?} is not a catalog record"))),
         })
     }
@@ -142,5 +147,11 @@ pub(crate) fn read_exchanges(reader: &mut Reader<'_>) -> Result<Vec<ExchangeId>,
 impl From<ApiKeyRecord> for CatalogRecord {
     fn from(record: ApiKeyRecord) -> Self {
         Self::ApiKey(record)
+    }
+}
+
+impl From<UserRecord> for CatalogRecord {
+    fn from(record: UserRecord) -> Self {
+        Self::User(record)
     }
 }

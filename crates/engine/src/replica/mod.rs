@@ -191,7 +191,9 @@ impl Replica {
             | Kind::Config
             | Kind::Shard
             | Kind::ApiKey
-            | Kind::Acl => {
+            | Kind::Acl
+            | Kind::User
+            | Kind::Permission => {
                 let record = CatalogRecord::decode(header, reader)?;
                 self.check(&record, reader)?;
                 self.apply_catalog(record);
@@ -206,8 +208,6 @@ impl Replica {
                 }
                 Ok(())
             }
-            Kind::User => state.users.apply_user(reader),
-            Kind::Permission => state.users.apply_permission(reader),
             Kind::Exchange => state.topology.apply_exchange(reader),
             Kind::Binding => state.topology.apply_binding(reader),
             Kind::Keys => state.keyspaces.apply(reader),

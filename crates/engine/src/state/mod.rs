@@ -90,6 +90,7 @@ impl<Q: QueueRole> State<Q> {
                 self.topology.remove_exchanges(&exchanges);
             }
             CatalogRecord::ApiKey(record) => self.api_keys.apply(record),
+            CatalogRecord::User(record) => self.users.apply(record),
             CatalogRecord::Config { key, value } => self.settings.set(key, value),
             CatalogRecord::Shard {
                 next_queue_id,

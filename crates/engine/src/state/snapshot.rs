@@ -103,10 +103,12 @@ impl SnapshotProgress {
                     left = left.min(budget);
                     next.map_or(Stage::Users(None), Stage::Topology)
                 }
-                Stage::Users(after) => match state.users.snapshot(now, after.as_deref(), out) {
-                    None => Stage::Keyspaces(tanda_kv::SnapshotCursor::default()),
-                    next => Stage::Users(next),
-                },
+                Stage::Users(after) => {
+                    match state.users.snapshot(after.as_deref(), encoder(now, out)) {
+                        None => Stage::Keyspaces(tanda_kv::SnapshotCursor::default()),
+                        next => Stage::Users(next),
+                    }
+                }
                 Stage::Keyspaces(cursor) => {
                     let next = state.keyspaces.snapshot(now, cursor, &mut left, out);
                     next.map_or(Stage::Buckets(0), Stage::Keyspaces)

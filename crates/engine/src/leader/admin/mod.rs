@@ -116,7 +116,9 @@ impl Engine {
                 AdminReply::AclSet(self.try_execute(cx, self.api_key_admin().set_acl(&id, grants)))
             }
             AdminRequest::GetAcl { id } => AdminReply::Acl(self.api_key_admin().acl(&id)),
-            AdminRequest::User(request) => AdminReply::User(self.on_user(cx, request)),
+            AdminRequest::User(request) => {
+                AdminReply::User(self.execute(cx, self.user_admin().decide(request)))
+            }
             AdminRequest::OpenVhost { name } => AdminReply::Vhost(self.open_vhost(&name)),
             AdminRequest::CreateVhost { name } => {
                 AdminReply::VhostChanged(self.create_vhost(cx, &name))

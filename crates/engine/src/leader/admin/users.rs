@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::leader::Cx;
-use crate::state::topology::DEFAULT_VHOST;
-use crate::state::users::record::{
-    encode_permissions, encode_topic_permissions, encode_user, encode_user_deleted,
-};
+use super::catalog::Decision;
+use crate::leader::Space;
+use crate::record::users::UserRecord;
+use crate::state::topology::{DEFAULT_VHOST, Topology};
+use crate::state::users::Users;
 use crate::{
-    Engine, NewTopicPermissions, NewUser, NewVhostPermissions, PasswordChange, PasswordHash,
-    PermissionError, PutUserError, User, UserId, UserNotFound, UserReply, UserRequest, UserTable,
+    Limits, NewTopicPermissions, NewUser, NewVhostPermissions, PasswordChange, PasswordHash,
+    PermissionError, PutUserError, User, UserId, UserNotFound, UserReply, UserRequest,
     VhostPermissions,
 };
 
@@ -20,53 +20,55 @@ const NAME_BYTES_MAX: usize = 255;
 const TAGS_MAX: usize = 16;
 const HASH_BYTES_MAX: usize = 1024;
 
-impl Engine {
-    /// Returns the user table if it changed since the last call. Use it only once the journal is
-    /// durable up to its current end.
-    #[must_use]
-    pub fn take_users(&mut self) -> Option<Arc<UserTable>> {
-        core::mem::take(&mut self.state.users.is_changed)
-            .then(|| Arc::new(self.state.users.table.clone()))
-    }
+pub(super) struct UserAdmin<'a> {
+    pub(super) users: &'a Users,
+    pub(super) topology: &'a Topology,
+    pub(super) limits: &'a Limits,
+    pub(super) space: Space,
+}
 
-    pub(crate) fn on_user(&mut self, cx: &mut Cx<'_>, request: UserRequest) -> UserReply {
+impl UserAdmin<'_> {
+    pub(super) fn decide(&self, request: UserRequest) -> Decision<UserReply> {
+        let changed = UserReply::PermissionsChanged;
         match request {
-            UserRequest::Put(new) => UserReply::Put(self.put_user(cx, *new)),
-            UserRequest::Seed(new) => UserReply::Seeded(self.seed_user(cx, *new)),
+            UserRequest::Put(new) => Decision::flatten(self.put(*new), UserReply::Put),
+            UserRequest::Seed(new) => Decision::flatten(self.seed(*new), UserReply::Seeded),
             UserRequest::Rehash { user, from, to } => {
-                UserReply::Rehashed(self.rehash_password(cx, &user, (&from, to)))
+                let record = self.rehash(&user, &from, to);
+                let reply = UserReply::Rehashed(record.is_some());
+                Decision::new(record, reply)
             }
-            UserRequest::Delete { name } => UserReply::Deleted(self.delete_user(cx, &name)),
+            UserRequest::Delete { name } => {
+                Decision::flatten(self.delete(&name), UserReply::Deleted)
+            }
             UserRequest::SetPermissions(new) => {
-                UserReply::PermissionsChanged(self.set_permissions(cx, *new))
+                Decision::flatten(self.set_permissions(*new), changed)
             }
             UserRequest::ClearPermissions { user, vhost } => {
-                UserReply::PermissionsChanged(self.clear_permissions(cx, (&user, &vhost)))
+                Decision::flatten(self.clear_permissions(&user, &vhost), changed)
             }
             UserRequest::SetTopicPermissions(new) => {
-                UserReply::PermissionsChanged(self.set_topic_permissions(cx, &new))
+                Decision::flatten(self.set_topic_permissions(*new), changed)
             }
             UserRequest::ClearTopicPermissions {
                 user,
                 vhost,
                 exchange,
             } => {
-                let scope = (user.as_str(), vhost.as_str());
-                let cleared = self.clear_topic_permissions(cx, scope, exchange.as_deref());
-                UserReply::PermissionsChanged(cleared)
+                let cleared = self.clear_topic_permissions(&user, &vhost, exchange.as_deref());
+                Decision::flatten(cleared, changed)
             }
         }
     }
 
-    /// Creates or updates a user; returns true if it is new.
-    fn put_user(&mut self, cx: &mut Cx<'_>, new: NewUser) -> Result<bool, PutUserError> {
+    /// Creates or updates a user. The reply is true if the user is new.
+    fn put(&self, new: NewUser) -> Result<Decision<bool>, PutUserError> {
         check(&new)?;
-        let before = self.state.users.table.find(&new.name).map(Arc::clone);
+        let before = self.users.table().find(&new.name);
         if before.is_none() {
             self.check_user_capacity()?;
         }
-        let is_new = before.is_none();
-        let next = self.state.users.next_id;
+        let next = self.users.next_id();
         let mut user = before.map_or_else(
             || User {
                 id: UserId(next),
@@ -77,219 +79,176 @@ impl Engine {
                 permissions: BTreeMap::new(),
                 topics: BTreeMap::new(),
             },
-            |user| User::clone(&user),
+            |user| User::clone(user),
         );
         match new.password {
             PasswordChange::Keep => {}
-            PasswordChange::Remove => {
-                user.password = None;
-                user.password_version = next;
-            }
+            PasswordChange::Remove => (user.password, user.password_version) = (None, next),
             PasswordChange::Set(hash) => {
-                user.password = Some(hash);
-                user.password_version = next;
+                (user.password, user.password_version) = (Some(hash), next)
             }
         }
         if let Some(tags) = new.tags {
             user.tags = tags.into_iter().map(String::into_boxed_str).collect();
         }
-        self.write_user(cx, user);
-        Ok(is_new)
-    }
-
-    fn write_user(&mut self, cx: &mut Cx<'_>, user: User) {
-        encode_user(&mut self.record, cx.now, &user);
-        cx.journal.append(&self.record);
-        self.state.users.insert(user);
+        let record = UserRecord::Put(user.into());
+        Ok(Decision::new([record], before.is_none()))
     }
 
     fn check_user_capacity(&self) -> Result<(), PutUserError> {
         if self.space.is_full {
             return Err(PutUserError::Storage);
         }
-        let max = self.config.limits.users_max;
-        if self.state.users.table.len() >= max as usize {
+        let max = self.limits.users_max;
+        if self.users.table().len() >= max as usize {
             return Err(PutUserError::TooMany { max });
         }
         Ok(())
     }
 
     /// Creates the initial user with full permissions on the default virtual host, only once even
-    /// if it is later deleted. Returns false if that was done before or the name is taken.
-    fn seed_user(&mut self, cx: &mut Cx<'_>, new: NewUser) -> Result<bool, PutUserError> {
-        if self.state.users.table.is_seeded {
-            return Ok(false);
+    /// if it is later deleted. The reply is false if that was done before or the name is taken.
+    fn seed(&self, new: NewUser) -> Result<Decision<bool>, PutUserError> {
+        let mut decision = Decision::unchanged(false);
+        if self.users.table().is_seeded() {
+            return Ok(decision);
         }
-        let is_there = self.state.users.table.find(&new.name).is_some();
-        if !is_there {
-            let name = new.name.clone();
-            self.put_user(cx, new)?;
-            let all: Arc<str> = ".*".into();
-            let permissions = VhostPermissions {
-                configure: Arc::clone(&all),
-                write: Arc::clone(&all),
-                read: all,
+        let mut next_id = self.users.next_id();
+        if self.users.table().find(&new.name).is_none() {
+            let all = || ".*".into();
+            let permissions = UserRecord::Permissions {
+                user: new.name.as_str().into(),
+                vhost: DEFAULT_VHOST.into(),
+                permissions: Some(VhostPermissions {
+                    configure: all(),
+                    write: all(),
+                    read: all(),
+                }),
             };
-            self.write_permissions(cx, (&name, DEFAULT_VHOST), permissions);
+            decision = self.put(new)?;
+            decision.records.push(permissions.into());
+            next_id += 1;
         }
-        self.state.users.encode_seeded(&mut self.record, cx.now);
-        cx.journal.append(&self.record);
-        Ok(!is_there)
+        let seeded = UserRecord::Counters {
+            next_id,
+            is_seeded: true,
+        };
+        decision.records.push(seeded.into());
+        Ok(decision)
     }
 
     /// Replaces a password's hash if it still equals `from`.
-    fn rehash_password(
-        &mut self,
-        cx: &mut Cx<'_>,
-        name: &str,
-        (from, to): (&PasswordHash, PasswordHash),
-    ) -> bool {
+    fn rehash(&self, name: &str, from: &PasswordHash, to: PasswordHash) -> Option<UserRecord> {
         let fits = (1..=HASH_BYTES_MAX).contains(&to.reveal().len());
-        let user = self.state.users.table.find(name).filter(|_| fits);
-        let Some(user) = user.filter(|user| user.password.as_ref() == Some(from)) else {
-            return false;
-        };
-        let mut user = User::clone(user);
-        user.password = Some(to);
-        self.write_user(cx, user);
-        true
+        let mut user = User::clone(self.users.table().find(name).filter(|_| fits)?);
+        let before = user.password.replace(to)?;
+        (before == *from).then(|| UserRecord::Put(user.into()))
     }
 
-    fn delete_user(&mut self, cx: &mut Cx<'_>, name: &str) -> Result<(), UserNotFound> {
-        self.state.users.table.find(name).ok_or(UserNotFound)?;
-        encode_user_deleted(&mut self.record, cx.now, name);
-        cx.journal.append(&self.record);
-        self.state.users.remove(name);
-        Ok(())
+    fn delete(&self, name: &str) -> Result<Decision, UserNotFound> {
+        self.users.table().find(name).ok_or(UserNotFound)?;
+        Ok(Decision::new([UserRecord::Deleted(name.into())], ()))
     }
 
-    fn set_permissions(
-        &mut self,
-        cx: &mut Cx<'_>,
-        new: NewVhostPermissions,
-    ) -> Result<(), PermissionError> {
+    fn set_permissions(&self, new: NewVhostPermissions) -> Result<Decision, PermissionError> {
         let it = &new.permissions;
-        let user = self.check_permission(
-            (&new.user, &new.vhost),
-            &[&it.configure, &it.write, &it.read],
-        )?;
-        let had = user.permissions.get(new.vhost.as_str());
-        let had = had.map_or(0, |it| {
+        let user =
+            self.check_permission(&new.user, &new.vhost, &[&it.configure, &it.write, &it.read])?;
+        let bytes = |it: &VhostPermissions| {
             new.vhost.len() + it.configure.len() + it.write.len() + it.read.len()
-        });
-        let more = new.vhost.len() + it.configure.len() + it.write.len() + it.read.len();
-        self.check_permission_capacity(had, more)?;
-        self.write_permissions(cx, (&new.user, &new.vhost), new.permissions);
-        Ok(())
-    }
-
-    fn write_permissions(
-        &mut self,
-        cx: &mut Cx<'_>,
-        (user, vhost): (&str, &str),
-        permissions: VhostPermissions,
-    ) {
-        encode_permissions(&mut self.record, cx.now, (user, vhost), Some(&permissions));
-        cx.journal.append(&self.record);
-        self.state.users.change(user, |user| {
-            user.permissions.insert(vhost.into(), permissions);
-        });
+        };
+        let old_bytes = user.permissions.get(new.vhost.as_str()).map_or(0, bytes);
+        self.check_permission_capacity(old_bytes, bytes(it))?;
+        let record = UserRecord::Permissions {
+            user: new.user.into(),
+            vhost: new.vhost.into(),
+            permissions: Some(new.permissions),
+        };
+        Ok(Decision::new([record], ()))
     }
 
     /// Idempotent.
-    fn clear_permissions(
-        &mut self,
-        cx: &mut Cx<'_>,
-        (name, vhost): (&str, &str),
-    ) -> Result<(), PermissionError> {
+    fn clear_permissions(&self, name: &str, vhost: &str) -> Result<Decision, PermissionError> {
         let user = self.check_user_and_vhost(name, vhost)?;
-        if user.permissions.contains_key(vhost) {
-            encode_permissions(&mut self.record, cx.now, (name, vhost), None);
-            cx.journal.append(&self.record);
-            self.state.users.change(name, |user| {
-                user.permissions.remove(vhost);
+        let record = user
+            .permissions
+            .get(vhost)
+            .map(|_| UserRecord::Permissions {
+                user: name.into(),
+                vhost: vhost.into(),
+                permissions: None,
             });
-        }
-        Ok(())
+        Ok(Decision::new(record, ()))
     }
 
-    fn set_topic_permissions(
-        &mut self,
-        cx: &mut Cx<'_>,
-        new: &NewTopicPermissions,
-    ) -> Result<(), PermissionError> {
+    fn set_topic_permissions(&self, new: NewTopicPermissions) -> Result<Decision, PermissionError> {
         let it = &new.permissions;
-        let user = self.check_permission((&new.user, &new.vhost), &[&it.write, &it.read])?;
+        let user = self.check_permission(&new.user, &new.vhost, &[&it.write, &it.read])?;
         let len = new.exchange.len();
         if len > NAME_BYTES_MAX {
             let problem = format!(
-                "an exchange name may have at most {NAME_BYTES_MAX} bytes, but this \
-                     one has {len}"
+                "an exchange name may have at most {NAME_BYTES_MAX} bytes, but this one has {len}"
             );
             return Err(PermissionError::Invalid { problem });
         }
-        let scope = (Arc::from(new.vhost.as_str()), Arc::from(&*new.exchange));
         let names = new.vhost.len() + len;
-        let had = user.topics.get(&scope);
-        let max = self.config.limits.topic_permissions_max;
-        if had.is_none() && user.topics.len() >= max {
+        let scope = (Arc::from(new.vhost), Arc::from(new.exchange));
+        let old = user.topics.get(&scope);
+        let max = self.limits.topic_permissions_max;
+        if old.is_none() && user.topics.len() >= max {
             let problem = format!("a user may have topic permissions for at most {max} exchanges");
             return Err(PermissionError::TooMany { problem });
         }
-        let had = had.map_or(0, |it| names + it.write.len() + it.read.len());
-        self.check_permission_capacity(had, names + it.write.len() + it.read.len())?;
-        let texts = (&*new.user, &*new.vhost, &*new.exchange);
-        encode_topic_permissions(&mut self.record, cx.now, texts, Some(it));
-        cx.journal.append(&self.record);
-        self.state.users.change(&new.user, |user| {
-            user.topics.insert(scope, it.clone());
-        });
-        Ok(())
+        let old_bytes = old.map_or(0, |it| names + it.write.len() + it.read.len());
+        self.check_permission_capacity(old_bytes, names + it.write.len() + it.read.len())?;
+        let record = UserRecord::TopicPermissions {
+            user: new.user.into(),
+            vhost: scope.0,
+            exchange: scope.1,
+            permissions: Some(new.permissions),
+        };
+        Ok(Decision::new([record], ()))
     }
 
     /// Clears the permissions for one exchange or all exchanges of the virtual host. Idempotent.
     fn clear_topic_permissions(
-        &mut self,
-        cx: &mut Cx<'_>,
-        (name, vhost): (&str, &str),
+        &self,
+        name: &str,
+        vhost: &str,
         exchange: Option<&str>,
-    ) -> Result<(), PermissionError> {
-        let user = self.check_user_and_vhost(name, vhost)?;
-        let is_match = |of: &str, it: &str| of == vhost && exchange.is_none_or(|name| name == it);
-        let scopes = user.topics.keys();
-        let scopes: Vec<_> = scopes
-            .filter(|(of, it)| is_match(of, it))
-            .cloned()
-            .collect();
-        for scope in scopes {
-            encode_topic_permissions(&mut self.record, cx.now, (name, vhost, &scope.1), None);
-            cx.journal.append(&self.record);
-            self.state.users.change(name, |user| {
-                user.topics.remove(&scope);
+    ) -> Result<Decision, PermissionError> {
+        let scopes = self.check_user_and_vhost(name, vhost)?.topics.keys();
+        let records = scopes
+            .filter(|scope| *scope.0 == *vhost && exchange.is_none_or(|name| *name == *scope.1))
+            .map(|(vhost, exchange)| UserRecord::TopicPermissions {
+                user: name.into(),
+                vhost: Arc::clone(vhost),
+                exchange: Arc::clone(exchange),
+                permissions: None,
             });
-        }
-        Ok(())
+        Ok(Decision::new(records, ()))
     }
 
     /// Checks that the user and the virtual host exist.
     fn check_user_and_vhost(&self, user: &str, vhost: &str) -> Result<&Arc<User>, PermissionError> {
-        let user = self.state.users.table.find(user);
+        let user = self.users.table().find(user);
         let user = user.ok_or(PermissionError::UserNotFound)?;
-        let found = self.state.topology.find_vhost(vhost);
+        let found = self.topology.find_vhost(vhost);
         found.ok_or(PermissionError::VhostNotFound)?;
         Ok(user)
     }
 
     fn check_permission(
         &self,
-        (user, vhost): (&str, &str),
+        user: &str,
+        vhost: &str,
         patterns: &[&str],
     ) -> Result<&Arc<User>, PermissionError> {
         let user = self.check_user_and_vhost(user, vhost)?;
         if self.space.is_full {
             return Err(PermissionError::Storage);
         }
-        let max = self.config.limits.regex_bytes_max;
+        let max = self.limits.regex_bytes_max;
         let long = patterns.iter().find(|it| it.len() > max);
         if let Some(long) = long {
             let len = long.len();
@@ -301,9 +260,13 @@ impl Engine {
         Ok(user)
     }
 
-    fn check_permission_capacity(&self, had: usize, more: usize) -> Result<(), PermissionError> {
-        let max = self.config.limits.regex_total_bytes_max;
-        if self.state.users.text_bytes - had + more > max {
+    fn check_permission_capacity(
+        &self,
+        old_bytes: usize,
+        new_bytes: usize,
+    ) -> Result<(), PermissionError> {
+        let max = self.limits.regex_total_bytes_max;
+        if self.users.text_bytes() - old_bytes + new_bytes > max {
             let problem = format!("the permissions of all users may total at most {max} bytes");
             return Err(PermissionError::TooMany { problem });
         }

@@ -1,46 +1,125 @@
 //! Users, their credentials and their per-virtual-host permissions.
 //!
-//! Maintains the catalog, its records and limits, and an immutable [`UserTable`] that the server
-//! uses to authorize clients locally. Password hashes and regular expressions are opaque strings
-//! here.
-//!
-//! ```text
-//!  AdminRequest ──► on_users ──► records (User, Permission) ──► Journal
-//!                       │
-//!                       └──► UserTable ──► (once durable) listeners
-//! ```
-
-pub(crate) mod record;
+//! The server authorizes clients with an immutable copy of the [`UserTable`]. Password hashes and
+//! regular expressions are opaque strings here.
 
 use std::sync::Arc;
 
+use crate::record::users::UserRecord;
 use crate::{User, UserTable};
 
 /// The catalog of users.
 #[derive(Debug)]
 pub(crate) struct Users {
-    pub(crate) table: UserTable,
+    table: UserTable,
     /// The next user id or password version; never reused.
-    pub(crate) next_id: u64,
-    /// The table has changed since it was last taken.
-    pub(crate) is_changed: bool,
+    next_id: u64,
+    /// Starts at 1 and grows with each change.
+    version: u64,
     /// Total size of all permission strings.
-    pub(crate) text_bytes: usize,
+    text_bytes: usize,
 }
 
 impl Users {
-    pub(crate) fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self {
             table: UserTable::default(),
             next_id: 1,
-            is_changed: true,
+            version: 1,
             text_bytes: 0,
         }
     }
 
+    pub(crate) const fn table(&self) -> &UserTable {
+        &self.table
+    }
+
+    pub(crate) const fn next_id(&self) -> u64 {
+        self.next_id
+    }
+
+    pub(crate) const fn version(&self) -> u64 {
+        self.version
+    }
+
+    pub(crate) const fn text_bytes(&self) -> usize {
+        self.text_bytes
+    }
+
+    /// Ignores unknown users: a snapshot can be newer than the records that follow it.
+    pub(super) fn apply(&mut self, record: UserRecord) {
+        self.version += 1;
+        match record {
+            UserRecord::Put(user) => self.insert(Arc::unwrap_or_clone(user)),
+            UserRecord::Deleted(name) => {
+                if let Some(user) = self.table.remove(&name) {
+                    self.text_bytes -= user.text_bytes();
+                }
+            }
+            UserRecord::Counters { next_id, is_seeded } => {
+                self.next_id = self.next_id.max(next_id);
+                self.table.is_seeded |= is_seeded;
+            }
+            UserRecord::Permissions {
+                user,
+                vhost,
+                permissions,
+            } => self.change(&user, |user| {
+                match permissions {
+                    Some(permissions) => user.permissions.insert(vhost, permissions),
+                    None => user.permissions.remove(&vhost),
+                };
+            }),
+            UserRecord::TopicPermissions {
+                user,
+                vhost,
+                exchange,
+                permissions,
+            } => self.change(&user, |user| {
+                match permissions {
+                    Some(permissions) => user.topics.insert((vhost, exchange), permissions),
+                    None => user.topics.remove(&(vhost, exchange)),
+                };
+            }),
+        }
+    }
+
+    /// Emits the records of the user that follows `after`, preceded by the counters on the first
+    /// call. Returns its name, or `None` when done.
+    pub(super) fn snapshot(
+        &self,
+        after: Option<&str>,
+        mut emit: impl FnMut(UserRecord),
+    ) -> Option<Arc<str>> {
+        if after.is_none() {
+            emit(UserRecord::Counters {
+                next_id: self.next_id,
+                is_seeded: self.table.is_seeded,
+            });
+        }
+        let user = self.table.after(after)?;
+        emit(UserRecord::Put(Arc::clone(user)));
+        for (vhost, permissions) in &user.permissions {
+            emit(UserRecord::Permissions {
+                user: Arc::clone(&user.name),
+                vhost: Arc::clone(vhost),
+                permissions: Some(permissions.clone()),
+            });
+        }
+        for ((vhost, exchange), permissions) in &user.topics {
+            emit(UserRecord::TopicPermissions {
+                user: Arc::clone(&user.name),
+                vhost: Arc::clone(vhost),
+                exchange: Arc::clone(exchange),
+                permissions: Some(permissions.clone()),
+            });
+        }
+        Some(Arc::clone(&user.name))
+    }
+
     /// Adds or updates a user. A user with the same name and another id is replaced,
     /// and its permissions are dropped.
-    pub(crate) fn insert(&mut self, mut user: User) {
+    fn insert(&mut self, mut user: User) {
         let newest = user.id.0.max(user.password_version);
         self.next_id = self.next_id.max(newest.saturating_add(1));
         let before = self.table.find(&user.name);
@@ -56,20 +135,10 @@ impl Users {
         if let Some(before) = self.table.insert(Arc::new(user)) {
             self.text_bytes -= before.text_bytes();
         }
-        self.is_changed = true;
-    }
-
-    /// Removes a user and its permissions. The user may be unknown if the start of the
-    /// log was truncated.
-    pub(crate) fn remove(&mut self, name: &str) {
-        if let Some(user) = self.table.remove(name) {
-            self.text_bytes -= user.text_bytes();
-            self.is_changed = true;
-        }
     }
 
     /// Modifies a user, if it exists.
-    pub(crate) fn change(&mut self, name: &str, change: impl FnOnce(&mut User)) {
+    fn change(&mut self, name: &str, change: impl FnOnce(&mut User)) {
         let Some(user) = self.table.find(name) else {
             return;
         };
@@ -87,6 +156,7 @@ impl Users {
             .map(|user| Arc::clone(&user.name))
             .collect();
         for name in names {
+            self.version += 1;
             self.change(&name, |user| {
                 user.permissions.remove(vhost);
                 user.topics.retain(|(of, _), _| &**of != vhost);

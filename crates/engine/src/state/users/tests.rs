@@ -1,8 +1,5 @@
-use super::record::{
-    encode_permissions, encode_topic_permissions, encode_user, encode_user_deleted,
-};
 use super::*;
-use crate::record::Kind;
+use crate::record::catalog::CatalogRecord;
 use crate::record::reader::{Header, Reader};
 use crate::{Millis, PasswordHash, ReplayError, TopicPermissions, UserId, VhostPermissions};
 
@@ -29,11 +26,28 @@ fn all() -> VhostPermissions {
 fn apply(users: &mut Users, record: &[u8]) -> Result<(), ReplayError> {
     let mut reader = Reader::new(record);
     let header = Header::decode(&mut reader)?;
-    if header.kind == Kind::User {
-        return users.apply_user(&mut reader);
+    let CatalogRecord::User(record) = CatalogRecord::decode(header, &mut reader)? else {
+        panic!("{header:?} is not a user record");
+    };
+    users.apply(record);
+    Ok(())
+}
+
+fn vhost_record(permissions: Option<VhostPermissions>) -> UserRecord {
+    UserRecord::Permissions {
+        user: "anna".into(),
+        vhost: "/".into(),
+        permissions,
     }
-    assert_eq!(header.kind, Kind::Permission);
-    users.apply_permission(&mut reader)
+}
+
+fn topic_record(permissions: Option<TopicPermissions>) -> UserRecord {
+    UserRecord::TopicPermissions {
+        user: "anna".into(),
+        vhost: "/".into(),
+        exchange: "x".into(),
+        permissions,
+    }
 }
 
 /// The bytes after the 26-byte record header.
@@ -44,32 +58,35 @@ fn body(record: &[u8]) -> &[u8] {
 #[test]
 fn records_are_these_bytes() {
     let mut record = Vec::new();
-    encode_user(&mut record, Millis(9), &user(7, "anna"));
+    UserRecord::Put(user(7, "anna").into()).encode(&mut record, Millis(9));
     assert_eq!(record[..2], [25, 1]);
     let mut expected = vec![1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 7];
     expected.extend(b"\0\x04anna\0\x02$x\x01\0\x0amonitoring");
     assert_eq!(body(&record), expected);
 
-    encode_user_deleted(&mut record, Millis(9), "anna");
+    UserRecord::Deleted("anna".into()).encode(&mut record, Millis(9));
     assert_eq!(body(&record), b"\x02\0\x04anna");
 
-    let mut users = Users::new();
-    users.encode_seeded(&mut record, Millis(9));
+    let seeded = UserRecord::Counters {
+        next_id: Users::new().next_id(),
+        is_seeded: true,
+    };
+    seeded.encode(&mut record, Millis(9));
     assert_eq!(body(&record), [3, 0, 0, 0, 0, 0, 0, 0, 1, 1]);
 
-    encode_permissions(&mut record, Millis(9), ("anna", "/"), Some(&all()));
+    vhost_record(Some(all())).encode(&mut record, Millis(9));
     assert_eq!(record[..2], [26, 1]);
     assert_eq!(body(&record), b"\x01\0\x04anna\0\x01/\0\0\0\x01w\0\x02.*");
-    encode_permissions(&mut record, Millis(9), ("anna", "/"), None);
+    vhost_record(None).encode(&mut record, Millis(9));
     assert_eq!(body(&record), b"\x02\0\x04anna\0\x01/");
 
     let topic = TopicPermissions {
         write: "a".into(),
         read: "b".into(),
     };
-    encode_topic_permissions(&mut record, Millis(9), ("anna", "/", "x"), Some(&topic));
+    topic_record(Some(topic)).encode(&mut record, Millis(9));
     assert_eq!(body(&record), b"\x03\0\x04anna\0\x01/\0\x01x\0\x01a\0\x01b");
-    encode_topic_permissions(&mut record, Millis(9), ("anna", "/", "x"), None);
+    topic_record(None).encode(&mut record, Millis(9));
     assert_eq!(body(&record), b"\x04\0\x04anna\0\x01/\0\x01x");
 }
 
@@ -80,17 +97,14 @@ fn a_user_of_another_id_has_no_permissions_of_its_namesake() {
     let mut steps: Vec<Vec<u8>> = Vec::new();
     for step in 0..3 {
         match step {
-            0 => encode_user(&mut record, Millis(9), &user(1, "anna")),
-            1 => encode_permissions(&mut record, Millis(9), ("anna", "/"), Some(&all())),
+            0 => UserRecord::Put(user(1, "anna").into()).encode(&mut record, Millis(9)),
+            1 => vhost_record(Some(all())).encode(&mut record, Millis(9)),
             // The same user with another password.
-            _ => encode_user(
-                &mut record,
-                Millis(9),
-                &User {
-                    password_version: 5,
-                    ..user(1, "anna")
-                },
-            ),
+            _ => UserRecord::Put(Arc::new(User {
+                password_version: 5,
+                ..user(1, "anna")
+            }))
+            .encode(&mut record, Millis(9)),
         }
         steps.push(record.clone());
     }
@@ -101,7 +115,7 @@ fn a_user_of_another_id_has_no_permissions_of_its_namesake() {
     let found = users.table.find("anna").unwrap();
     assert_eq!((found.password_version, found.permissions.len()), (5, 1));
     assert_eq!(users.next_id, 6);
-    encode_user(&mut record, Millis(9), &user(9, "anna"));
+    UserRecord::Put(user(9, "anna").into()).encode(&mut record, Millis(9));
     apply(&mut users, &record).unwrap();
     users.assert_invariants();
     assert_eq!(users.table.find("anna").unwrap().permissions.len(), 0);
@@ -111,9 +125,9 @@ fn a_user_of_another_id_has_no_permissions_of_its_namesake() {
 fn records_of_unknown_users_are_ignored() {
     let mut users = Users::new();
     let mut record = Vec::new();
-    encode_user_deleted(&mut record, Millis(9), "anna");
+    UserRecord::Deleted("anna".into()).encode(&mut record, Millis(9));
     apply(&mut users, &record).unwrap();
-    encode_permissions(&mut record, Millis(9), ("anna", "/"), Some(&all()));
+    vhost_record(Some(all())).encode(&mut record, Millis(9));
     apply(&mut users, &record).unwrap();
     users.assert_invariants();
     assert!(users.table.is_empty());
@@ -129,7 +143,9 @@ fn damaged_records_are_refused_and_never_panic() {
         let topic = TopicPermissions::default();
         user.topics.insert(("/".into(), "x".into()), topic);
     });
-    users.snapshot(Millis(9), None, &mut records);
+    users.snapshot(None, |record| {
+        records.push(CatalogRecord::User(record).to_bytes(Millis(9)))
+    });
     assert_eq!(records.len(), 4);
     for record in &records {
         for len in 0..record.len() {
