@@ -150,11 +150,10 @@ impl Keyspaces {
         }
     }
 
-    /// Drops the keyspace of a virtual host whose deletion is logged up to `after`, and fails its
-    /// waits.
+    /// Fails the waits of a virtual host that is about to be deleted. The replies wait for `after`.
     #[must_use]
-    pub fn delete_vhost(&mut self, vhost: VhostId, after: Lsn) -> Vec<Reply> {
-        let Some(mut space) = self.spaces.remove(&vhost) else {
+    pub fn fail_waits(&mut self, vhost: VhostId, after: Lsn) -> Vec<Reply> {
+        let Some(space) = self.spaces.get_mut(&vhost) else {
             return Vec::new();
         };
         let waits = core::iter::from_fn(|| space.waits.take_timed_out(Millis::NEVER));
@@ -180,7 +179,7 @@ impl Keyspaces {
         Ok(())
     }
 
-    /// Replays the deletion of a virtual host.
+    /// Drops a deleted virtual host's keyspace.
     pub fn apply_vhost_deleted(&mut self, vhost: VhostId) {
         self.spaces.remove(&vhost);
     }

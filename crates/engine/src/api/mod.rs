@@ -2,7 +2,9 @@
 
 pub(crate) mod admin;
 pub mod admin_call;
+pub(crate) mod args;
 pub(crate) mod auth;
+pub(crate) mod binding;
 pub(crate) mod config;
 pub(crate) mod content;
 pub(crate) mod counts;

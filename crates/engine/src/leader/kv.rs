@@ -44,9 +44,9 @@ impl Engine {
         }
     }
 
-    /// Drops a deleted virtual host's keyspace and fails its waits.
-    pub(crate) fn drop_keyspace(&mut self, cx: &mut Cx<'_>, vhost: VhostId) {
-        let replies = self.state.keyspaces.delete_vhost(vhost, cx.journal.end());
+    /// Fails the waits of a virtual host that is about to be deleted.
+    pub(crate) fn fail_kv_waits(&mut self, cx: &mut Cx<'_>, vhost: VhostId) {
+        let replies = self.state.keyspaces.fail_waits(vhost, cx.journal.end());
         emit_replies(cx, replies);
     }
 

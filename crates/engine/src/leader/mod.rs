@@ -45,7 +45,7 @@ use crate::record::catalog::CatalogRecord;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::Slot;
 use crate::state::snapshot::SnapshotProgress;
-use crate::state::topology::Topology;
+
 use crate::state::{Change, State};
 use crate::storage::Storage;
 use crate::throttle::registry::Throttles;
@@ -194,8 +194,8 @@ impl Engine {
             },
             Request::Watch(sub, request) => match request {
                 WatchRequest::Start(spec) => self.on_watch(cx, sub, &spec),
-                WatchRequest::Stop => self.on_unwatch(sub),
-                WatchRequest::Drained(events) => self.on_watch_drained(sub, events),
+                WatchRequest::Stop => self.watches.unwatch(&mut self.consumers, sub),
+                WatchRequest::Drained(events) => self.watches.on_drained(sub, events),
             },
             Request::Admin { reply, request } => self.on_admin(cx, reply, request),
             Request::ScriptDone { job, outcome } => self.on_script_done(cx, *job, outcome),
@@ -204,7 +204,8 @@ impl Engine {
         if !self.dead_lettering.is_costly {
             self.run_dead_letters(cx);
         }
-        self.end_watches(cx);
+        self.watches
+            .end_orphaned(cx, &mut self.consumers, self.catalog_lsn);
         self.deliver_instant(cx);
         self.run_scripts(cx);
         self.write_pages(cx, WRITES_MAX);
@@ -224,7 +225,8 @@ impl Engine {
         self.run_returns(cx);
         self.run_jobs(cx);
         self.run_dead_letters(cx);
-        self.end_watches(cx);
+        self.watches
+            .end_orphaned(cx, &mut self.consumers, self.catalog_lsn);
         self.deliver_instant(cx);
         self.run_scripts(cx);
         self.deliver(cx);
@@ -328,6 +330,7 @@ impl Engine {
     }
 
     fn apply_catalog(&mut self, record: CatalogRecord) {
+        self.on_catalog_change(&record);
         self.state
             .apply(Change::Catalog(record), &mut self.storage.segments);
     }
@@ -383,11 +386,7 @@ impl Engine {
     /// If an invariant is violated.
     pub fn assert_invariants(&self) {
         self.state.assert_invariants();
-        let in_exchanges = self.state.topology.watches_len();
-        self.watches
-            .assert_invariants(in_exchanges, |exchange, pattern, id| {
-                self.state.topology.knows_watch(exchange, pattern, id)
-            });
+        self.watches.assert_invariants(&self.state.topology);
         let mut needed = self
             .deleted_queues
             .queues()

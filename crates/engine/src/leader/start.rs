@@ -40,7 +40,7 @@ impl Engine {
             storage: replica.storage,
             agenda: Agenda::default(),
             consumers: Consumers::new(&replica.config.hasher()),
-            watches: Watches::default(),
+            watches: Watches::new(replica.config.hasher()),
             throttles: replica.throttles.finish(now, end),
             scripts: Scripts::default(),
             dead_lettering: DeadLettering::default(),

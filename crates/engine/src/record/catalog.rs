@@ -3,8 +3,9 @@
 use super::api_keys::ApiKeyRecord;
 use super::queue::QueueRecord;
 use super::reader::{Header, Reader};
+use super::topology::{TopologyRecord, put_exchanges, read_exchanges};
 use super::users::UserRecord;
-use super::{Kind, begin, put_len, put_long, put_short};
+use super::{Kind, begin, put_long, put_short};
 use crate::api::ids::ExchangeId;
 use crate::{Millis, QueueId, Rebalancing, ReplayError};
 
@@ -32,6 +33,7 @@ pub(crate) enum CatalogRecord {
     },
     ApiKey(ApiKeyRecord),
     User(UserRecord),
+    Topology(TopologyRecord),
 }
 
 impl CatalogRecord {
@@ -41,6 +43,7 @@ impl CatalogRecord {
             Self::Queue(record) => record.encode(out, now),
             Self::ApiKey(record) => record.encode(out, now),
             Self::User(record) => record.encode(out, now),
+            Self::Topology(record) => record.encode(out, now),
             Self::QueueDeleted {
                 id,
                 dead_letters,
@@ -119,29 +122,12 @@ impl CatalogRecord {
             Kind::Acl => Self::ApiKey(ApiKeyRecord::decode_acl(reader)?),
             Kind::User => Self::User(UserRecord::decode_user(reader)?),
             Kind::Permission => Self::User(UserRecord::decode_permission(reader)?),
+            Kind::Vhost => Self::Topology(TopologyRecord::decode_vhost(reader)?),
+            Kind::Exchange => Self::Topology(TopologyRecord::decode_exchange(reader)?),
+            Kind::Binding => Self::Topology(TopologyRecord::decode_binding(reader)?),
             kind => return Err(reader.problem(&format!("{kind:?} is not a catalog record"))),
         })
     }
-}
-
-/// Maximum deleted exchanges accepted in one record.
-const DELETED_MAX: usize = 1 << 20;
-
-/// Appends the exchanges removed by a cascading delete.
-pub(crate) fn put_exchanges(out: &mut Vec<u8>, gone: &[ExchangeId]) {
-    put_len(out, gone.len());
-    for id in gone {
-        out.extend_from_slice(&id.0.to_be_bytes());
-    }
-}
-
-/// Reads the exchanges removed by a cascading delete.
-pub(crate) fn read_exchanges(reader: &mut Reader<'_>) -> Result<Vec<ExchangeId>, ReplayError> {
-    let count = reader.u32()? as usize;
-    if count > DELETED_MAX {
-        return Err(reader.problem(&format!("{count} exchanges in one record")));
-    }
-    (0..count).map(|_| reader.u64().map(ExchangeId)).collect()
 }
 
 impl From<ApiKeyRecord> for CatalogRecord {
@@ -153,5 +139,11 @@ impl From<ApiKeyRecord> for CatalogRecord {
 impl From<UserRecord> for CatalogRecord {
     fn from(record: UserRecord) -> Self {
         Self::User(record)
+    }
+}
+
+impl From<TopologyRecord> for CatalogRecord {
+    fn from(record: TopologyRecord) -> Self {
+        Self::Topology(record)
     }
 }

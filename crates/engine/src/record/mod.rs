@@ -12,6 +12,7 @@ pub(crate) mod policy;
 pub(crate) mod queue;
 pub(crate) mod reader;
 pub(crate) mod stored;
+pub(crate) mod topology;
 pub(crate) mod users;
 
 use tanda_base::encode::begin_record;

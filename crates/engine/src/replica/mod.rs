@@ -21,7 +21,7 @@ use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::Slot;
 use crate::state::queue::location::ReleaseCursor;
 use crate::state::snapshot::SnapshotProgress;
-use crate::state::topology::record::deleted_vhost;
+
 use crate::state::{Change, State};
 use crate::storage::Storage;
 use crate::throttle::replay::ThrottleReplay;
@@ -184,7 +184,7 @@ impl Replica {
         let reader = &mut Reader::new(record);
         let header = Header::decode(reader)?;
         self.newest_time = self.newest_time.max(header.time);
-        let state = &mut self.state;
+
         match header.kind {
             Kind::Queue
             | Kind::QueueDeleted
@@ -193,24 +193,16 @@ impl Replica {
             | Kind::ApiKey
             | Kind::Acl
             | Kind::User
-            | Kind::Permission => {
+            | Kind::Permission
+            | Kind::Vhost
+            | Kind::Exchange
+            | Kind::Binding => {
                 let record = CatalogRecord::decode(header, reader)?;
                 self.check(&record, reader)?;
                 self.apply_catalog(record);
                 Ok(())
             }
-            Kind::Vhost => {
-                if let Some(gone) = deleted_vhost(*reader) {
-                    state.keyspaces.apply_vhost_deleted(gone);
-                }
-                if let Some(gone) = state.topology.apply_vhost(reader)? {
-                    state.users.forget_vhost(&gone);
-                }
-                Ok(())
-            }
-            Kind::Exchange => state.topology.apply_exchange(reader),
-            Kind::Binding => state.topology.apply_binding(reader),
-            Kind::Keys => state.keyspaces.apply(reader),
+            Kind::Keys => self.state.keyspaces.apply(reader),
             Kind::Throttle => self.throttles.apply(at.record, header, reader),
             Kind::Stored => self.messages().stored(at, header.queue, reader),
             Kind::Leased => {
@@ -230,15 +222,7 @@ impl Replica {
             Kind::Returned => self
                 .messages()
                 .leases(header.queue, reader, |_| Ok(LeaseChange::Returned)),
-            Kind::Removed => {
-                let orphans = self.messages().removed(header, reader)?;
-                self.orphaned_keys.extend(
-                    orphans
-                        .into_iter()
-                        .map(|id| (header.queue, id, header.time)),
-                );
-                Ok(())
-            }
+            Kind::Removed => self.replay_removed(header, reader),
             Kind::Moved => self.messages().moved(header.queue, reader),
             Kind::Classified => self.messages().classified(at, header.queue, reader),
             Kind::Image => self.messages().images(at, header.queue, reader),
@@ -268,6 +252,20 @@ impl Replica {
                 )
             }),
         }
+    }
+
+    fn replay_removed(
+        &mut self,
+        header: Header,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        let orphans = self.messages().removed(header, reader)?;
+        self.orphaned_keys.extend(
+            orphans
+                .into_iter()
+                .map(|id| (header.queue, id, header.time)),
+        );
+        Ok(())
     }
 
     /// Rejects a record that contradicts the state.

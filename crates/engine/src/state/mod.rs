@@ -27,6 +27,7 @@ use self::topology::Topology;
 use self::users::Users;
 use crate::api::ids::QueueIndex;
 use crate::record::catalog::CatalogRecord;
+use crate::record::topology::TopologyRecord;
 use crate::storage::segments::SegmentRefs;
 use crate::{EngineConfig, Lsn, ReplayError};
 
@@ -91,6 +92,14 @@ impl<Q: QueueRole> State<Q> {
             }
             CatalogRecord::ApiKey(record) => self.api_keys.apply(record),
             CatalogRecord::User(record) => self.users.apply(record),
+            CatalogRecord::Topology(record) => {
+                if let TopologyRecord::VhostDeleted(vhost) = record {
+                    self.keyspaces.apply_vhost_deleted(vhost);
+                }
+                if let Some(deleted_vhost) = self.topology.apply(record) {
+                    self.users.forget_vhost(&deleted_vhost);
+                }
+            }
             CatalogRecord::Config { key, value } => self.settings.set(key, value),
             CatalogRecord::Shard {
                 next_queue_id,

@@ -13,7 +13,7 @@ use super::State;
 use super::queue::snapshot::QueueStage;
 use super::queues::{QueueRole, Queues};
 use super::settings::Settings;
-use super::topology::record::Cursor;
+use super::topology::snapshot::Cursor;
 use crate::api::ids::QueueIndex;
 use crate::record::catalog::CatalogRecord;
 use crate::throttle::registry::Throttles;
@@ -99,7 +99,7 @@ impl SnapshotProgress {
                 Stage::Topology(cursor) => {
                     // One more, so that every step makes progress.
                     let mut budget = left.saturating_add(1);
-                    let next = state.topology.snapshot(now, cursor, &mut budget, out);
+                    let next = cursor.advance(&state.topology, &mut budget, encoder(now, out));
                     left = left.min(budget);
                     next.map_or(Stage::Users(None), Stage::Topology)
                 }

@@ -1,28 +1,41 @@
-//! Creates and removes bindings.
+//! Creates, lists and removes bindings.
 
-use super::exchanges::refuse_default;
-use crate::leader::Cx;
-use crate::state::topology::args;
-use crate::state::topology::exchange::{Binding, NAME_BYTES_MAX, Target};
+use super::catalog::Decision;
+use super::declare::locked_error;
+use super::exchanges::{check_vhost, exchange_text, no_exchange, refuse_default};
+use crate::api::args;
+use crate::api::binding::{Binding, Target};
+use crate::leader::Space;
+use crate::leader::queue::Queue;
+use crate::record::topology::TopologyRecord;
+use crate::state::queues::Queues;
+use crate::state::topology::Topology;
+use crate::state::topology::exchange::NAME_BYTES_MAX;
 use crate::state::topology::headers::Rule;
-use crate::state::topology::record::{encode_binding, encode_unbind};
 use crate::state::topology::topic::check_pattern;
 use crate::{
-    BindingSpec, ConnId, Destination, Engine, ExchangeKind, TopologyCode, TopologyError, VhostId,
+    BindingInfo, BindingSpec, ConnId, Destination, ExchangeKind, Limits, TopologyCode,
+    TopologyError, VhostId,
 };
 
-impl Engine {
-    pub(crate) fn bind(
-        &mut self,
-        cx: &mut Cx<'_>,
-        conn: ConnId,
-        spec: &BindingSpec,
-    ) -> Result<(), TopologyError> {
+pub(super) struct BindingAdmin<'a> {
+    pub(super) topology: &'a Topology,
+    pub(super) queues: &'a Queues<Queue>,
+    pub(super) limits: &'a Limits,
+    pub(super) space: Space,
+}
+
+impl BindingAdmin<'_> {
+    pub(super) fn bind(&self, conn: ConnId, spec: &BindingSpec) -> Result<Decision, TopologyError> {
         refuse_defaults(spec)?;
-        let Some(source) = self.state.topology.find(spec.vhost, &spec.source) else {
-            return Err(self.no_exchange(spec.vhost, &spec.source));
+        let Some(source) = self.topology.find(spec.vhost, &spec.source) else {
+            return Err(no_exchange(self.topology, spec.vhost, &spec.source));
         };
-        let (id, kind, durable) = (source.it.id, source.it.kind, source.it.durable);
+        let (id, kind, durable) = (
+            source.declaration.id,
+            source.declaration.kind,
+            source.declaration.durable,
+        );
         let target = self.destination(spec);
         let target = target.ok_or_else(|| self.no_destination(spec))?;
         let table = args::table(&spec.args)?;
@@ -31,7 +44,7 @@ impl Engine {
         let rule = rule.transpose()?;
         self.check_access(conn, target)?;
         if source.equivalents(&binding).next().is_some() {
-            return Ok(());
+            return Ok(Decision::unchanged(()));
         }
         let durable = durable && self.outlives_restart(target);
         self.check_binding(spec)?;
@@ -40,12 +53,12 @@ impl Engine {
         } else if kind == ExchangeKind::Topic {
             check_pattern(&spec.key)?;
         }
-        if durable {
-            encode_binding(&mut self.record, cx.now, (id, &binding));
-            self.append_topology(cx);
-        }
-        self.state.topology.add_binding(id, binding, durable);
-        Ok(())
+        let record = TopologyRecord::Bound {
+            source: id,
+            binding,
+            durable,
+        };
+        Ok(Decision::new([record], ()))
     }
 
     /// Checks the limits for a new binding.
@@ -59,9 +72,9 @@ impl Engine {
         if self.space.is_full {
             return refused(TopologyCode::Storage, self.space.shortage.to_owned());
         }
-        let max = self.config.limits.bindings_max;
-        if self.state.topology.bindings >= max as usize {
-            let of = self.exchange_text(spec.vhost, &spec.source);
+        let max = self.limits.bindings_max;
+        if self.topology.binding_count() >= max as usize {
+            let of = exchange_text(self.topology, spec.vhost, &spec.source);
             let text = format!(
                 "cannot bind to {of}: binding limit of {max} \
                  (limits.bindings_max) is reached"
@@ -71,46 +84,77 @@ impl Engine {
         Ok(())
     }
 
-    pub(crate) fn unbind(
-        &mut self,
-        cx: &mut Cx<'_>,
+    pub(super) fn unbind(
+        &self,
         conn: ConnId,
         spec: &BindingSpec,
-    ) -> Result<(), TopologyError> {
+    ) -> Result<Decision, TopologyError> {
         refuse_defaults(spec)?;
         let table = args::table(&spec.args)?;
-        let Some(source) = self.state.topology.find(spec.vhost, &spec.source) else {
-            return Ok(());
+        let Some(source) = self.topology.find(spec.vhost, &spec.source) else {
+            return Ok(Decision::unchanged(()));
         };
-        let id = source.it.id;
+        let id = source.declaration.id;
         let Some(target) = self.destination(spec) else {
-            return Ok(());
+            return Ok(Decision::unchanged(()));
         };
         self.check_access(conn, target)?;
-        let asked = Binding::new(target, spec.key.as_str().into(), args::canonical(table));
-        let stored = source.equivalents(&asked);
-        let stored: Vec<_> = stored.map(|(it, durable)| (it.clone(), durable)).collect();
-        for (binding, durable) in stored {
-            let gone = self.state.topology.cascade([(id, 1)].into(), Vec::new());
-            if durable || self.state.topology.is_written(&gone) {
-                encode_unbind(&mut self.record, cx.now, (id, &binding), &gone);
-                self.append_topology(cx);
+        let requested = Binding::new(target, spec.key.as_str().into(), args::canonical(table));
+        let records = source
+            .equivalents(&requested)
+            .zip(1..)
+            .map(|((binding, _), removed)| TopologyRecord::Unbound {
+                source: id,
+                binding: binding.clone(),
+                exchanges: self.topology.cascade([(id, removed)].into(), Vec::new()),
+            });
+        Ok(Decision::new(records, ()))
+    }
+
+    pub(super) fn list(&self, vhost: VhostId) -> Result<Vec<BindingInfo>, TopologyError> {
+        check_vhost(self.topology, vhost)?;
+        let mut all = Vec::new();
+        for exchange in self.topology.exchanges_in(vhost) {
+            for (binding, _) in exchange.bindings() {
+                let Some(destination) = self.name_of(binding.target) else {
+                    continue;
+                };
+                all.push(BindingInfo {
+                    source: exchange.declaration.name.to_string(),
+                    destination,
+                    key: binding.key.to_string(),
+                    args: bytes::Bytes::copy_from_slice(&binding.args),
+                });
             }
-            self.state.topology.remove_binding(id, &binding);
-            self.state.topology.remove_exchanges(&gone);
         }
-        Ok(())
+        all.sort_by(|a, b| {
+            let order = (&a.source, &a.destination, &a.key);
+            order.cmp(&(&b.source, &b.destination, &b.key))
+        });
+        Ok(all)
+    }
+
+    fn name_of(&self, target: Target) -> Option<Destination> {
+        Some(match target {
+            Target::Queue(id) => {
+                let queue = self.queues.at(self.queues.index_of(id)?);
+                Destination::Queue(queue.identity().name.to_string())
+            }
+            Target::Exchange(id) => {
+                Destination::Exchange(self.topology.at(id)?.declaration.name.to_string())
+            }
+        })
     }
 
     fn destination(&self, spec: &BindingSpec) -> Option<Target> {
         match &spec.destination {
             Destination::Queue(name) => {
-                let index = self.state.queues.find_in(spec.vhost, name)?;
-                Some(Target::Queue(self.state.queues.at(index).identity().id))
+                let index = self.queues.find_in(spec.vhost, name)?;
+                Some(Target::Queue(self.queues.at(index).identity().id))
             }
             Destination::Exchange(name) => {
-                let exchange = self.state.topology.find(spec.vhost, name)?;
-                Some(Target::Exchange(exchange.it.id))
+                let exchange = self.topology.find(spec.vhost, name)?;
+                Some(Target::Exchange(exchange.declaration.id))
             }
         }
     }
@@ -121,13 +165,13 @@ impl Engine {
                 let text = format!("no {}", self.queue_text(spec.vhost, name));
                 TopologyError::new(TopologyCode::NotFound, text)
             }
-            Destination::Exchange(name) => self.no_exchange(spec.vhost, name),
+            Destination::Exchange(name) => no_exchange(self.topology, spec.vhost, name),
         }
     }
 
     /// Formats a queue's name for error messages.
-    pub(crate) fn queue_text(&self, vhost: VhostId, name: &str) -> String {
-        let vhost = self.state.topology.vhost_name(vhost);
+    fn queue_text(&self, vhost: VhostId, name: &str) -> String {
+        let vhost = self.topology.vhost_name(vhost);
         format!("queue '{name}' in vhost '{}'", vhost.map_or("", |it| it))
     }
 
@@ -136,13 +180,16 @@ impl Engine {
         let Target::Queue(id) = target else {
             return Ok(());
         };
-        let Some(index) = self.state.queues.index_of(id) else {
+        let Some(index) = self.queues.index_of(id) else {
             return Ok(());
         };
-        self.check_owner(index, conn)?;
-        let queue = self.state.queues.at(index);
+        let queue = self.queues.at(index);
+        let describe = || self.queue_text(queue.identity().vhost, &queue.identity().name);
+        if queue.owner.is_some_and(|owner| owner != conn) {
+            return Err(locked_error(&describe()));
+        }
         if queue.is_dead_letter() {
-            let of = self.queue_text(queue.identity().vhost, &queue.identity().name);
+            let of = describe();
             let text = format!("{of} takes the dead letters of one queue only");
             return Err(TopologyError::new(TopologyCode::AccessRefused, text));
         }
@@ -152,10 +199,13 @@ impl Engine {
     fn outlives_restart(&self, target: Target) -> bool {
         match target {
             Target::Queue(id) => {
-                let index = self.state.queues.index_of(id);
-                index.is_some_and(|index| !self.state.queues.at(index).is_transient())
+                let index = self.queues.index_of(id);
+                index.is_some_and(|index| !self.queues.at(index).is_transient())
             }
-            Target::Exchange(id) => self.state.topology.at(id).is_some_and(|it| it.it.durable),
+            Target::Exchange(id) => self
+                .topology
+                .at(id)
+                .is_some_and(|it| it.declaration.durable),
         }
     }
 }

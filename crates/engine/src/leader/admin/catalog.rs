@@ -5,10 +5,21 @@
 use std::sync::Arc;
 
 use super::api_keys::ApiKeyAdmin;
+use super::bindings::BindingAdmin;
+use super::cluster::ClusterAdmin;
+use super::exchanges::ExchangeAdmin;
+use super::runtime_config::ConfigAdmin;
 use super::users::UserAdmin;
+use super::vhosts::VhostAdmin;
+use crate::api::ids::ExchangeId;
 use crate::leader::Cx;
 use crate::record::catalog::CatalogRecord;
-use crate::{ApiKeyTable, Engine, UserTable};
+use crate::record::topology::TopologyRecord;
+use crate::state::topology::Topology;
+use crate::{
+    ApiKeyTable, Engine, Event, PublishError, SubId, TopologyCode, TopologyError, UserTable,
+    VhostId, WatchEvent, WatchSpec,
+};
 
 /// The records that an accepted request commits, in order, and its reply.
 #[must_use]
@@ -74,7 +85,14 @@ impl Engine {
     /// Commits a decision's records and returns its reply.
     pub(super) fn execute<T>(&mut self, cx: &mut Cx<'_>, decision: Decision<T>) -> T {
         for record in decision.records {
-            self.commit(cx, record);
+            let CatalogRecord::Topology(change) = &record else {
+                self.commit(cx, record);
+                continue;
+            };
+            if is_durable(change, &self.state.topology) {
+                self.catalog_lsn = self.log(cx, &record);
+            }
+            self.apply_catalog(record);
         }
         decision.reply
     }
@@ -85,6 +103,108 @@ impl Engine {
         decision: Result<Decision<T>, E>,
     ) -> Result<T, E> {
         Ok(self.execute(cx, decision?))
+    }
+
+    /// Deletes a virtual host with its queues.
+    pub(super) fn delete_vhost(
+        &mut self,
+        cx: &mut Cx<'_>,
+        name: &str,
+    ) -> Result<VhostId, TopologyError> {
+        let id = self.vhost_admin().open(name)?;
+        if id == VhostId::DEFAULT {
+            let text = format!("the vhost {name} is always there");
+            return Err(TopologyError::new(TopologyCode::NotAllowed, text));
+        }
+        let queues = self.state.queues.iter();
+        let queues =
+            queues.filter(|(_, queue)| queue.identity().vhost == id && !queue.is_dead_letter());
+        for index in queues.map(|(index, _)| index).collect::<Vec<_>>() {
+            self.delete_queue(cx, index);
+        }
+        let record = TopologyRecord::VhostDeleted(id).into();
+        self.catalog_lsn = self.log(cx, &record);
+        // Applying the record drops the keyspace, which holds the waits.
+        self.fail_kv_waits(cx, id);
+        self.apply_catalog(record);
+        Ok(id)
+    }
+
+    /// Starts a watch, replacing any with the same id.
+    pub(crate) fn on_watch(&mut self, cx: &mut Cx<'_>, sub: SubId, spec: &WatchSpec) {
+        self.watches.unwatch(&mut self.consumers, sub);
+        let (conn, bindings) = (
+            self.consumers.conn(sub.conn),
+            self.state.topology.binding_count(),
+        );
+        let result = self
+            .watches
+            .check(spec, conn, bindings, &self.config.limits)
+            .and_then(|()| self.open_topic(cx, spec.vhost, &spec.exchange))
+            .map(|exchange| self.watches.add(&mut self.consumers, sub, exchange, spec));
+        let event = Event::Watch(sub.token, WatchEvent::Started(result));
+        cx.emit(sub.conn, self.catalog_lsn, event);
+    }
+
+    fn open_topic(
+        &mut self,
+        cx: &mut Cx<'_>,
+        vhost: VhostId,
+        name: &str,
+    ) -> Result<ExchangeId, TopologyError> {
+        self.try_execute(cx, self.exchange_admin().open_topic(vhost, name))
+    }
+
+    /// Ensures that a published message's topic exchange exists.
+    ///
+    /// # Errors
+    /// If the exchange has another type or cannot be created.
+    pub(crate) fn open_published_topic(
+        &mut self,
+        cx: &mut Cx<'_>,
+        vhost: VhostId,
+        name: &str,
+    ) -> Result<(), PublishError> {
+        let opened = self.open_topic(cx, vhost, name);
+        opened.map(|_| ()).map_err(|error| match error.code {
+            TopologyCode::WrongType => PublishError::ExchangeNotTopic,
+            TopologyCode::AccessRefused => PublishError::Forbidden,
+            TopologyCode::Storage => PublishError::Storage,
+            TopologyCode::NotFound => PublishError::ExchangeNotFound,
+            TopologyCode::ResourceLocked
+            | TopologyCode::PreconditionFailed
+            | TopologyCode::NotAllowed
+            | TopologyCode::NotImplemented
+            | TopologyCode::ResourceError
+            | TopologyCode::Internal
+            | TopologyCode::CommandInvalid => PublishError::TooManyExchanges,
+        })
+    }
+
+    /// Updates the leader state that depends on the topology. Call before applying the record.
+    pub(in crate::leader) fn on_catalog_change(&mut self, record: &CatalogRecord) {
+        match record {
+            CatalogRecord::Queue(queue) if self.state.queues.index_of(queue.id).is_none() => {}
+            CatalogRecord::QueueDeleted { exchanges, .. }
+            | CatalogRecord::Topology(
+                TopologyRecord::ExchangesDeleted(exchanges)
+                | TopologyRecord::Unbound { exchanges, .. },
+            ) => {
+                self.watches.on_exchanges_deleted(exchanges.iter().copied());
+            }
+            CatalogRecord::Topology(TopologyRecord::VhostDeleted(vhost)) => {
+                let exchanges = self.state.topology.exchanges_in(*vhost);
+                self.watches
+                    .on_exchanges_deleted(exchanges.map(|it| it.declaration.id));
+            }
+            CatalogRecord::Topology(_) => {}
+            CatalogRecord::Queue(_)
+            | CatalogRecord::Config { .. }
+            | CatalogRecord::Shard { .. }
+            | CatalogRecord::ApiKey(_)
+            | CatalogRecord::User(_) => return,
+        }
+        self.dead_lettering.topology_version += 1;
     }
 
     pub(super) const fn api_key_admin(&self) -> ApiKeyAdmin<'_> {
@@ -101,6 +221,71 @@ impl Engine {
             topology: &self.state.topology,
             limits: &self.config.limits,
             space: self.space,
+        }
+    }
+
+    pub(super) const fn vhost_admin(&self) -> VhostAdmin<'_> {
+        VhostAdmin {
+            topology: &self.state.topology,
+            limits: &self.config.limits,
+            space: self.space,
+        }
+    }
+
+    pub(super) const fn exchange_admin(&self) -> ExchangeAdmin<'_> {
+        ExchangeAdmin {
+            topology: &self.state.topology,
+            watches: &self.watches,
+            limits: &self.config.limits,
+            space: self.space,
+        }
+    }
+
+    pub(super) const fn binding_admin(&self) -> BindingAdmin<'_> {
+        BindingAdmin {
+            topology: &self.state.topology,
+            queues: &self.state.queues,
+            limits: &self.config.limits,
+            space: self.space,
+        }
+    }
+
+    pub(super) const fn config_admin(&self) -> ConfigAdmin<'_> {
+        ConfigAdmin {
+            settings: &self.state.settings,
+            limits: &self.config.limits,
+            space: self.space,
+        }
+    }
+
+    pub(super) const fn cluster_admin(&self) -> ClusterAdmin<'_> {
+        ClusterAdmin {
+            settings: &self.state.settings,
+            queues: &self.state.queues,
+        }
+    }
+}
+
+/// Whether a change must survive a restart. `topology` is the state before the change.
+fn is_durable(change: &TopologyRecord, topology: &Topology) -> bool {
+    let any_durable = |ids: &[ExchangeId]| {
+        let mut exchanges = ids.iter().filter_map(|id| topology.at(*id));
+        exchanges.any(|exchange| exchange.declaration.durable)
+    };
+    match change {
+        TopologyRecord::VhostCreated(..)
+        | TopologyRecord::VhostDeleted(_)
+        | TopologyRecord::Counters { .. } => true,
+        TopologyRecord::ExchangeDeclared(declaration) => declaration.durable,
+        TopologyRecord::ExchangesDeleted(exchanges) => any_durable(exchanges),
+        TopologyRecord::Bound { durable, .. } => *durable,
+        TopologyRecord::Unbound {
+            source,
+            binding,
+            exchanges,
+        } => {
+            let source = topology.at(*source);
+            source.is_some_and(|source| source.is_durable(binding)) || any_durable(exchanges)
         }
     }
 }

@@ -1,28 +1,34 @@
 //! Cluster status and rebalancing settings of a single node.
 
-use crate::leader::Cx;
+use super::catalog::Decision;
+use crate::leader::queue::Queue;
 use crate::record::catalog::CatalogRecord;
-use crate::{ClusterStatus, Engine, Millis, Rebalancing};
+use crate::state::queues::Queues;
+use crate::state::settings::Settings;
+use crate::{ClusterStatus, Millis, Rebalancing};
 
-impl Engine {
-    pub(crate) fn set_rebalancing(&mut self, cx: &mut Cx<'_>, rebalancing: Rebalancing) {
+pub(super) struct ClusterAdmin<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) queues: &'a Queues<Queue>,
+}
+
+impl ClusterAdmin<'_> {
+    pub(super) fn set_rebalancing(&self, now: Millis, rebalancing: Rebalancing) -> Decision {
         let pause_ends_at = match rebalancing {
-            Rebalancing::Paused { pause_ms } => cx.now.after_ms(pause_ms),
+            Rebalancing::Paused { pause_ms } => now.after_ms(pause_ms),
             Rebalancing::Enabled | Rebalancing::Disabled => Millis(0),
         };
-        let next_queue_id = self.state.queues.next_id().0;
-        self.commit(
-            cx,
-            CatalogRecord::Shard {
-                next_queue_id,
-                rebalancing,
-                pause_ends_at,
-            },
-        );
+        let next_queue_id = self.queues.next_id().0;
+        let record = CatalogRecord::Shard {
+            next_queue_id,
+            rebalancing,
+            pause_ends_at,
+        };
+        Decision::new([record], ())
     }
 
-    pub(crate) fn cluster_status(&self, now: Millis) -> ClusterStatus {
-        let (mode, ends_at) = self.state.settings.rebalancing();
+    pub(super) fn status(&self, now: Millis) -> ClusterStatus {
+        let (mode, ends_at) = self.settings.rebalancing();
         let over = ends_at <= now;
         let (rebalancing, pause_ends_at) = match mode {
             Rebalancing::Paused { .. } if over => (Rebalancing::Enabled, Millis(0)),
@@ -33,7 +39,7 @@ impl Engine {
         ClusterStatus {
             rebalancing,
             pause_ends_at,
-            queue_leaderships: self.state.queues.sources(),
+            queue_leaderships: self.queues.sources(),
         }
     }
 }

@@ -1,14 +1,18 @@
-//! Declares and deletes exchanges.
+//! Declares, lists and deletes exchanges.
 
 use bytes::Bytes;
 
+use super::catalog::Decision;
+use crate::api::args;
 use crate::api::ids::ExchangeId;
-use crate::leader::Cx;
-use crate::state::topology::exchange::{Declaration, NAME_BYTES_MAX};
-use crate::state::topology::record::{encode_exchange, encode_exchanges_deleted};
-use crate::state::topology::{ALTERNATE, args};
+use crate::leader::Space;
+use crate::leader::watch::Watches;
+use crate::leader::watch::index::WatchIndex;
+use crate::record::topology::{Declaration, TopologyRecord};
+use crate::state::topology::exchange::{Exchange, NAME_BYTES_MAX};
+use crate::state::topology::{ALTERNATE, Topology};
 use crate::{
-    Engine, ExchangeKind, ExchangeSpec, PublishError, TopologyCode, TopologyError, VhostId,
+    ExchangeInfo, ExchangeKind, ExchangeSpec, Limits, TopologyCode, TopologyError, VhostId,
 };
 
 /// The reserved name prefix.
@@ -19,25 +23,28 @@ const RESERVED: &str = "amq.";
 const DELAYED: &str = "x-delayed-message";
 const DELAYED_TYPE: &str = "x-delayed-type";
 
-impl Engine {
-    pub(crate) fn declare_exchange(
-        &mut self,
-        cx: &mut Cx<'_>,
-        spec: &ExchangeSpec,
-    ) -> Result<(), TopologyError> {
+pub(super) struct ExchangeAdmin<'a> {
+    pub(super) topology: &'a Topology,
+    pub(super) watches: &'a Watches,
+    pub(super) limits: &'a Limits,
+    pub(super) space: Space,
+}
+
+impl ExchangeAdmin<'_> {
+    pub(super) fn declare(&self, spec: &ExchangeSpec) -> Result<Decision, TopologyError> {
         let name = spec.name.as_str();
         if spec.passive {
             refuse_default(name)?;
-            let found = self.state.topology.find(spec.vhost, name);
-            let not_found = || self.no_exchange(spec.vhost, name);
-            return found.map(|_| ()).ok_or_else(not_found);
+            let found = self.topology.find(spec.vhost, name);
+            let not_found = || no_exchange(self.topology, spec.vhost, name);
+            return found.map(|_| Decision::unchanged(())).ok_or_else(not_found);
         }
         let kind = kind_of(spec)?;
         refuse_default(name)?;
-        let of = self.exchange_text(spec.vhost, name);
+        let of = exchange_text(self.topology, spec.vhost, name);
         let args = args::table(&spec.args)?;
-        if let Some(found) = self.state.topology.find(spec.vhost, name) {
-            return check_equivalent(&found.it, (spec, kind), &of);
+        if let Some(found) = self.topology.find(spec.vhost, name) {
+            return check_equivalent(&found.declaration, spec, kind, &of).map(Decision::unchanged);
         }
         self.check_exchange(spec, &of)?;
         if let Ok(Some(alternate)) = args.find(ALTERNATE.as_bytes())
@@ -47,8 +54,8 @@ impl Engine {
             let text = format!("invalid type '{found}' for arg '{ALTERNATE}' in {of}");
             return Err(TopologyError::new(TopologyCode::PreconditionFailed, text));
         }
-        let it = Declaration {
-            id: ExchangeId(self.state.topology.next_exchange),
+        let declaration = Declaration {
+            id: self.topology.next_exchange(),
             vhost: spec.vhost,
             name: name.into(),
             kind,
@@ -58,12 +65,8 @@ impl Engine {
             // Copy, to avoid pinning the receive buffer.
             args: Bytes::copy_from_slice(&spec.args),
         };
-        if it.durable {
-            encode_exchange(&mut self.record, cx.now, &it);
-            self.append_topology(cx);
-        }
-        self.state.topology.add_exchange(it);
-        Ok(())
+        let record = TopologyRecord::ExchangeDeclared(declaration);
+        Ok(Decision::new([record], ()))
     }
 
     /// Checks the name and limits for a new exchange.
@@ -78,15 +81,12 @@ impl Engine {
             let text = format!("an exchange name has at most {NAME_BYTES_MAX} bytes, not {len}");
             return refused(TopologyCode::PreconditionFailed, text);
         }
-        if self.state.topology.vhost_name(spec.vhost).is_none() {
-            let text = "the virtual host no longer exists".to_owned();
-            return refused(TopologyCode::NotFound, text);
-        }
+        check_vhost(self.topology, spec.vhost)?;
         if self.space.is_full {
             return refused(TopologyCode::Storage, self.space.shortage.to_owned());
         }
-        let max = self.config.limits.exchanges_max;
-        if self.state.topology.ids.len() >= max as usize {
+        let max = self.limits.exchanges_max;
+        if self.topology.exchange_count() >= max as usize {
             let text = format!(
                 "cannot declare {of}: exchange limit of {max} \
                  (limits.exchanges_max) is reached"
@@ -96,44 +96,116 @@ impl Engine {
         Ok(())
     }
 
-    pub(crate) fn delete_exchange(
-        &mut self,
-        cx: &mut Cx<'_>,
-        (vhost, name): (VhostId, &str),
+    pub(super) fn delete(
+        &self,
+        vhost: VhostId,
+        name: &str,
         if_unused: bool,
-    ) -> Result<(), TopologyError> {
+    ) -> Result<Decision, TopologyError> {
         refuse_default(name)?;
-        let of = self.exchange_text(vhost, name);
+        let of = exchange_text(self.topology, vhost, name);
         if name.starts_with(RESERVED) {
             let text = format!("deletion of system {of} not allowed");
             return Err(TopologyError::new(TopologyCode::AccessRefused, text));
         }
-        let Some(found) = self.state.topology.find(vhost, name) else {
-            return Ok(());
+        let Some(found) = self.topology.find(vhost, name) else {
+            return Ok(Decision::unchanged(()));
         };
-        if if_unused && (found.len() > 0 || found.watched.is_some()) {
+        let id = found.declaration.id;
+        if if_unused && (found.len() > 0 || self.watches.of(id).is_some()) {
             let text = format!("{of} in use");
             return Err(TopologyError::new(TopologyCode::PreconditionFailed, text));
         }
-        let id = found.it.id;
-        let gone = self.state.topology.cascade([].into(), vec![id]);
-        if self.state.topology.is_written(&gone) {
-            encode_exchanges_deleted(&mut self.record, cx.now, &gone);
-            self.append_topology(cx);
+        let deleted = self.topology.cascade([].into(), vec![id]);
+        let record = TopologyRecord::ExchangesDeleted(deleted);
+        Ok(Decision::new([record], ()))
+    }
+
+    /// Finds a topic exchange, or creates a durable one.
+    pub(super) fn open_topic(
+        &self,
+        vhost: VhostId,
+        name: &str,
+    ) -> Result<Decision<ExchangeId>, TopologyError> {
+        match self
+            .topology
+            .find(vhost, name)
+            .map(|found| &found.declaration)
+        {
+            Some(found) if found.kind == ExchangeKind::Topic => {
+                return Ok(Decision::unchanged(found.id));
+            }
+            None if !name.is_empty() => {}
+            _ => return Err(not_topic(self.topology, vhost, name)),
         }
-        self.state.topology.remove_exchanges(&gone);
-        Ok(())
+        let spec = ExchangeSpec {
+            vhost,
+            name: name.to_owned(),
+            kind: ExchangeKind::Topic.name().to_owned(),
+            durable: true,
+            ..ExchangeSpec::default()
+        };
+        let records = self.declare(&spec)?.records;
+        Ok(Decision::new(records, self.topology.next_exchange()))
     }
 
-    /// Formats an exchange's name for error messages.
-    pub(crate) fn exchange_text(&self, vhost: VhostId, name: &str) -> String {
-        let vhost = self.state.topology.vhost_name(vhost);
-        format!("exchange '{name}' in vhost '{}'", vhost.map_or("", |it| it))
+    pub(super) fn list(&self, vhost: VhostId) -> Result<Vec<ExchangeInfo>, TopologyError> {
+        check_vhost(self.topology, vhost)?;
+        let exchanges = self.topology.exchanges_in(vhost);
+        let mut all: Vec<_> = exchanges.map(|it| self.info(it)).collect();
+        all.push(ExchangeInfo {
+            name: String::new(),
+            kind: ExchangeKind::Direct,
+            durable: true,
+            auto_delete: false,
+            internal: false,
+            args: Bytes::new(),
+            bindings: 0,
+            watches: 0,
+        });
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(all)
     }
 
-    pub(crate) fn no_exchange(&self, vhost: VhostId, name: &str) -> TopologyError {
-        let text = format!("no {}", self.exchange_text(vhost, name));
-        TopologyError::new(TopologyCode::NotFound, text)
+    fn info(&self, exchange: &Exchange) -> ExchangeInfo {
+        let it = &exchange.declaration;
+        ExchangeInfo {
+            name: it.name.to_string(),
+            kind: it.kind,
+            durable: it.durable,
+            auto_delete: it.auto_delete,
+            internal: it.internal,
+            args: it.args.clone(),
+            bindings: exchange.len() as u64,
+            watches: self.watches.of(it.id).map_or(0, WatchIndex::len) as u64,
+        }
+    }
+
+    /// The patterns of an exchange's watches.
+    pub(super) fn list_channels(
+        &self,
+        vhost: VhostId,
+        name: &str,
+        bytes_max: usize,
+    ) -> Result<Vec<String>, TopologyError> {
+        let exchange = self.topology.find(vhost, name);
+        let exchange = exchange.ok_or_else(|| no_exchange(self.topology, vhost, name))?;
+        if exchange.declaration.kind != ExchangeKind::Topic {
+            return Err(not_topic(self.topology, vhost, name));
+        }
+        let patterns = self.watches.of(exchange.declaration.id);
+        let patterns = patterns.into_iter().flat_map(WatchIndex::patterns);
+        let mut left = bytes_max;
+        let mut all = Vec::new();
+        for pattern in patterns {
+            let Some(less) = left.checked_sub(pattern.len()) else {
+                let text = format!("the list of channels exceeds {bytes_max} bytes");
+                return Err(TopologyError::new(TopologyCode::ResourceError, text));
+            };
+            left = less;
+            all.push(pattern.to_owned());
+        }
+        Ok(all)
     }
 }
 
@@ -160,7 +232,7 @@ fn kind_of(spec: &ExchangeSpec) -> Result<ExchangeKind, TopologyError> {
 }
 
 /// Rejects any operation on the default exchange.
-pub(crate) fn refuse_default(name: &str) -> Result<(), TopologyError> {
+pub(super) fn refuse_default(name: &str) -> Result<(), TopologyError> {
     if name.is_empty() {
         let text = "operation not permitted on the default exchange".to_owned();
         return Err(TopologyError::new(TopologyCode::AccessRefused, text));
@@ -171,7 +243,8 @@ pub(crate) fn refuse_default(name: &str) -> Result<(), TopologyError> {
 /// Checks that a redeclaration is equivalent to the existing exchange.
 fn check_equivalent(
     it: &Declaration,
-    (spec, kind): (&ExchangeSpec, ExchangeKind),
+    spec: &ExchangeSpec,
+    kind: ExchangeKind,
     of: &str,
 ) -> Result<(), TopologyError> {
     let kinds = (it.kind.name(), kind.name());
@@ -187,70 +260,37 @@ fn check_equivalent(
     ];
     for (key, (current, received)) in fields {
         if current != received {
-            let shown = (format!("'{current}'"), format!("'{received}'"));
-            return Err(args::inequivalent(key, of, (&shown.0, &shown.1)));
+            let (current, received) = (format!("'{current}'"), format!("'{received}'"));
+            return Err(args::inequivalent(key, of, &current, &received));
         }
     }
-    let tables = (args::table(&it.args)?, args::table(&spec.args)?);
-    args::check_same(tables, ALTERNATE, of)
+    let (current, received) = (args::table(&it.args)?, args::table(&spec.args)?);
+    args::check_same(current, received, ALTERNATE, of)
 }
 
-impl Engine {
-    /// Finds a topic exchange, or creates a durable one.
-    pub(crate) fn open_topic(
-        &mut self,
-        cx: &mut Cx<'_>,
-        (vhost, name): (VhostId, &str),
-    ) -> Result<ExchangeId, TopologyError> {
-        match self.state.topology.find(vhost, name) {
-            Some(found) if found.it.kind == ExchangeKind::Topic => return Ok(found.it.id),
-            Some(_) => return Err(self.not_topic(vhost, name)),
-            None if name.is_empty() => return Err(self.not_topic(vhost, name)),
-            None => {}
-        }
-        let spec = ExchangeSpec {
-            vhost,
-            name: name.to_owned(),
-            kind: ExchangeKind::Topic.name().to_owned(),
-            durable: true,
-            ..ExchangeSpec::default()
-        };
-        self.declare_exchange(cx, &spec)?;
-        let made = self.state.topology.find(vhost, name);
-        made.map(|it| it.it.id)
-            .ok_or_else(|| self.no_exchange(vhost, name))
-    }
+/// Formats an exchange's name for error messages.
+pub(super) fn exchange_text(topology: &Topology, vhost: VhostId, name: &str) -> String {
+    let vhost = topology.vhost_name(vhost);
+    format!("exchange '{name}' in vhost '{}'", vhost.map_or("", |it| it))
+}
 
-    pub(crate) fn not_topic(&self, vhost: VhostId, name: &str) -> TopologyError {
-        let text = format!(
-            "{} is not a topic exchange",
-            self.exchange_text(vhost, name)
-        );
-        TopologyError::new(TopologyCode::WrongType, text)
-    }
+pub(super) fn no_exchange(topology: &Topology, vhost: VhostId, name: &str) -> TopologyError {
+    let text = format!("no {}", exchange_text(topology, vhost, name));
+    TopologyError::new(TopologyCode::NotFound, text)
+}
 
-    /// Ensures that a published message's topic exchange exists.
-    ///
-    /// # Errors
-    /// If the exchange has another type or cannot be created.
-    pub(crate) fn open_published_topic(
-        &mut self,
-        cx: &mut Cx<'_>,
-        (vhost, name): (VhostId, &str),
-    ) -> Result<(), PublishError> {
-        let opened = self.open_topic(cx, (vhost, name));
-        opened.map(|_| ()).map_err(|error| match error.code {
-            TopologyCode::WrongType => PublishError::ExchangeNotTopic,
-            TopologyCode::AccessRefused => PublishError::Forbidden,
-            TopologyCode::Storage => PublishError::Storage,
-            TopologyCode::NotFound => PublishError::ExchangeNotFound,
-            TopologyCode::ResourceLocked
-            | TopologyCode::PreconditionFailed
-            | TopologyCode::NotAllowed
-            | TopologyCode::NotImplemented
-            | TopologyCode::ResourceError
-            | TopologyCode::Internal
-            | TopologyCode::CommandInvalid => PublishError::TooManyExchanges,
-        })
+fn not_topic(topology: &Topology, vhost: VhostId, name: &str) -> TopologyError {
+    let text = format!(
+        "{} is not a topic exchange",
+        exchange_text(topology, vhost, name)
+    );
+    TopologyError::new(TopologyCode::WrongType, text)
+}
+
+pub(super) fn check_vhost(topology: &Topology, vhost: VhostId) -> Result<(), TopologyError> {
+    if topology.vhost_name(vhost).is_none() {
+        let text = "the virtual host no longer exists".to_owned();
+        return Err(TopologyError::new(TopologyCode::NotFound, text));
     }
+    Ok(())
 }

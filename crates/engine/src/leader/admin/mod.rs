@@ -10,7 +10,7 @@ pub(crate) mod find;
 pub(crate) mod inspect;
 pub(crate) mod jobs;
 pub(crate) mod runtime_config;
-pub(crate) mod topology_lists;
+
 pub(crate) mod users;
 pub(crate) mod validate;
 pub(crate) mod vhosts;
@@ -37,13 +37,6 @@ const SCRIPT_BYTES_WHEN_FULL: usize = 16 * 1024;
 impl Engine {
     #[expect(clippy::too_many_lines, reason = "one arm for each request")]
     pub(crate) fn on_admin(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: AdminRequest) {
-        self.dead_lettering.topology_version += u64::from(matches!(
-            request,
-            AdminRequest::DeclareExchange(_)
-                | AdminRequest::DeleteExchange { .. }
-                | AdminRequest::Bind(_)
-                | AdminRequest::Unbind(_)
-        ));
         let reply = match request {
             AdminRequest::CreateQueue(spec) => return self.on_create_queue(cx, to, spec),
             AdminRequest::UpdateQueue {
@@ -91,17 +84,24 @@ impl Engine {
             }
             AdminRequest::ListQueues(vhost) => return self.list(cx, to, vhost),
             AdminRequest::SetConfig { key, value } => {
-                AdminReply::ConfigSet(self.set_config(cx, key, value))
+                AdminReply::ConfigSet(self.try_execute(cx, self.config_admin().set(key, value)))
             }
             AdminRequest::GetConfig { key } => {
                 AdminReply::Config(self.state.settings.runtime().get(&key).cloned())
             }
-            AdminRequest::ListConfig { prefix } => AdminReply::ConfigList(self.list_config(prefix)),
+            AdminRequest::ListConfig { prefix } => {
+                AdminReply::ConfigList(self.config_admin().list(prefix))
+            }
             AdminRequest::SetRebalancing(rebalancing) => {
-                self.set_rebalancing(cx, rebalancing);
+                self.execute(
+                    cx,
+                    self.cluster_admin().set_rebalancing(cx.now, rebalancing),
+                );
                 AdminReply::RebalancingSet
             }
-            AdminRequest::ClusterStatus => AdminReply::ClusterStatus(self.cluster_status(cx.now)),
+            AdminRequest::ClusterStatus => {
+                AdminReply::ClusterStatus(self.cluster_admin().status(cx.now))
+            }
             AdminRequest::CreateApiKey(new) => AdminReply::ApiKeyCreated(
                 self.try_execute(cx, self.api_key_admin().create(cx.now, &new)),
             ),
@@ -119,31 +119,37 @@ impl Engine {
             AdminRequest::User(request) => {
                 AdminReply::User(self.execute(cx, self.user_admin().decide(request)))
             }
-            AdminRequest::OpenVhost { name } => AdminReply::Vhost(self.open_vhost(&name)),
+            AdminRequest::OpenVhost { name } => AdminReply::Vhost(self.vhost_admin().open(&name)),
             AdminRequest::CreateVhost { name } => {
-                AdminReply::VhostChanged(self.create_vhost(cx, &name))
+                AdminReply::VhostChanged(self.try_execute(cx, self.vhost_admin().create(&name)))
             }
             AdminRequest::DeleteVhost { name } => {
                 AdminReply::VhostDeleted(self.delete_vhost(cx, &name))
             }
-            AdminRequest::ListVhosts => AdminReply::Vhosts(self.list_vhosts()),
-            AdminRequest::DeclareExchange(spec) => {
-                AdminReply::ExchangeDeclared(self.declare_exchange(cx, &spec))
-            }
+            AdminRequest::ListVhosts => AdminReply::Vhosts(self.vhost_admin().list()),
+            AdminRequest::DeclareExchange(spec) => AdminReply::ExchangeDeclared(
+                self.try_execute(cx, self.exchange_admin().declare(&spec)),
+            ),
             AdminRequest::DeleteExchange {
                 vhost,
                 name,
                 if_unused,
             } => {
-                let name = (vhost, name.as_str());
-                AdminReply::ExchangeDeleted(self.delete_exchange(cx, name, if_unused))
+                let decision = self.exchange_admin().delete(vhost, &name, if_unused);
+                AdminReply::ExchangeDeleted(self.try_execute(cx, decision))
             }
-            AdminRequest::Bind(spec) => AdminReply::Bound(self.bind(cx, to.conn, &spec)),
-            AdminRequest::Unbind(spec) => AdminReply::Unbound(self.unbind(cx, to.conn, &spec)),
+            AdminRequest::Bind(spec) => {
+                AdminReply::Bound(self.try_execute(cx, self.binding_admin().bind(to.conn, &spec)))
+            }
+            AdminRequest::Unbind(spec) => AdminReply::Unbound(
+                self.try_execute(cx, self.binding_admin().unbind(to.conn, &spec)),
+            ),
             AdminRequest::ListExchanges { vhost } => {
-                AdminReply::Exchanges(self.list_exchanges(vhost))
+                AdminReply::Exchanges(self.exchange_admin().list(vhost))
             }
-            AdminRequest::ListBindings { vhost } => AdminReply::Bindings(self.list_bindings(vhost)),
+            AdminRequest::ListBindings { vhost } => {
+                AdminReply::Bindings(self.binding_admin().list(vhost))
+            }
             AdminRequest::CountVhost { vhost } => AdminReply::VhostCounts(VhostCounts {
                 keys: self.state.keyspaces.count(vhost) as u64,
                 queues: self.state.queues.count_in(vhost) as u64,
@@ -153,7 +159,9 @@ impl Engine {
                 exchange,
                 answer_bytes_max,
             } => {
-                let found = self.list_channels((vhost, &exchange), answer_bytes_max);
+                let found = self
+                    .exchange_admin()
+                    .list_channels(vhost, &exchange, answer_bytes_max);
                 AdminReply::Channels(found)
             }
             AdminRequest::ListQueuesOf { vhost } => return self.list_queues_of(cx, to, vhost),
@@ -241,7 +249,7 @@ impl Engine {
     /// Creates or updates a queue, with its dead-letter queue if it has one.
     pub(crate) fn put_queue(&mut self, cx: &mut Cx<'_>, record: QueueRecord) -> QueueIndex {
         let id = record.id;
-        self.dead_lettering.topology_version += u64::from(self.state.queues.index_of(id).is_none());
+
         let end = self.commit(cx, CatalogRecord::Queue(Box::new(record)));
         let index = self.state.queues.index_or_placeholder(id);
         // No reply waits for the record of a queue that does not survive a restart.

@@ -1,17 +1,20 @@
-//! The table of runtime configuration.
+//! Sets and lists runtime configuration.
 
-use crate::leader::Cx;
+use super::catalog::Decision;
+use crate::leader::Space;
 use crate::record::catalog::CatalogRecord;
-use crate::{Engine, RuntimeConfigError};
+use crate::state::settings::Settings;
+use crate::{Limits, RuntimeConfigError};
 
-impl Engine {
-    pub(crate) fn set_config(
-        &mut self,
-        cx: &mut Cx<'_>,
-        key: String,
-        value: String,
-    ) -> Result<(), RuntimeConfigError> {
-        let limits = &self.config.limits;
+pub(super) struct ConfigAdmin<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) limits: &'a Limits,
+    pub(super) space: Space,
+}
+
+impl ConfigAdmin<'_> {
+    pub(super) fn set(&self, key: String, value: String) -> Result<Decision, RuntimeConfigError> {
+        let limits = self.limits;
         let (len, max) = (key.len(), limits.config_key_bytes_max);
         if key.is_empty() || len > max {
             return Err(RuntimeConfigError::BadKey { len, max });
@@ -20,17 +23,14 @@ impl Engine {
             return Err(RuntimeConfigError::Storage);
         }
         let max = limits.config_entries_max;
-        if self.state.settings.runtime().len() >= max
-            && !self.state.settings.runtime().contains_key(&key)
-        {
+        if self.settings.runtime().len() >= max && !self.settings.runtime().contains_key(&key) {
             return Err(RuntimeConfigError::TooMany { max });
         }
-        self.commit(cx, CatalogRecord::Config { key, value });
-        Ok(())
+        Ok(Decision::new([CatalogRecord::Config { key, value }], ()))
     }
 
-    pub(crate) fn list_config(&self, prefix: String) -> Vec<(String, String)> {
-        let from = self.state.settings.runtime().range(prefix.clone()..);
+    pub(super) fn list(&self, prefix: String) -> Vec<(String, String)> {
+        let from = self.settings.runtime().range(prefix.clone()..);
         from.take_while(|(key, _)| key.starts_with(&prefix))
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect()

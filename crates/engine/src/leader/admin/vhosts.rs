@@ -1,18 +1,26 @@
-//! Creates and deletes virtual hosts.
+//! Opens, lists and creates virtual hosts.
 
-use crate::leader::Cx;
+use super::catalog::Decision;
+use crate::leader::Space;
+use crate::record::topology::TopologyRecord;
+use crate::state::topology::Topology;
 use crate::state::topology::exchange::NAME_BYTES_MAX;
-use crate::state::topology::record::{encode_vhost, encode_vhost_deleted};
-use crate::{Engine, Lsn, TopologyCode, TopologyError, VhostId, VhostInfo};
+use crate::{Limits, TopologyCode, TopologyError, VhostId, VhostInfo};
 
-impl Engine {
-    pub(crate) fn open_vhost(&self, name: &str) -> Result<VhostId, TopologyError> {
-        let found = self.state.topology.find_vhost(name);
+pub(super) struct VhostAdmin<'a> {
+    pub(super) topology: &'a Topology,
+    pub(super) limits: &'a Limits,
+    pub(super) space: Space,
+}
+
+impl VhostAdmin<'_> {
+    pub(super) fn open(&self, name: &str) -> Result<VhostId, TopologyError> {
+        let found = self.topology.find_vhost(name);
         found.ok_or_else(|| not_found(name))
     }
 
-    pub(crate) fn list_vhosts(&self) -> Vec<VhostInfo> {
-        let all = self.state.topology.vhosts.iter();
+    pub(super) fn list(&self) -> Vec<VhostInfo> {
+        let all = self.topology.vhosts().iter();
         let mut all: Vec<_> = all
             .map(|(id, name)| VhostInfo {
                 id: *id,
@@ -23,13 +31,9 @@ impl Engine {
         all
     }
 
-    pub(crate) fn create_vhost(
-        &mut self,
-        cx: &mut Cx<'_>,
-        name: &str,
-    ) -> Result<(), TopologyError> {
-        if self.state.topology.find_vhost(name).is_some() {
-            return Ok(());
+    pub(super) fn create(&self, name: &str) -> Result<Decision, TopologyError> {
+        if self.topology.find_vhost(name).is_some() {
+            return Ok(Decision::unchanged(()));
         }
         let refused = |code, text| Err(TopologyError::new(code, text));
         let len = name.len();
@@ -40,51 +44,16 @@ impl Engine {
         if self.space.is_full {
             return refused(TopologyCode::Storage, self.space.shortage.to_owned());
         }
-        let max = self.config.limits.vhosts_max;
-        if self.state.topology.vhosts.len() >= max as usize {
+        let max = self.limits.vhosts_max;
+        if self.topology.vhosts().len() >= max as usize {
             let text = format!(
                 "cannot create vhost '{name}': vhost limit of {max} \
                  (limits.vhosts_max) is reached"
             );
             return refused(TopologyCode::ResourceError, text);
         }
-        let id = VhostId(self.state.topology.next_vhost);
-        encode_vhost(&mut self.record, cx.now, id, name);
-        self.append_topology(cx);
-        self.state.topology.add_vhost(id, name.into());
-        Ok(())
-    }
-
-    pub(crate) fn delete_vhost(
-        &mut self,
-        cx: &mut Cx<'_>,
-        name: &str,
-    ) -> Result<VhostId, TopologyError> {
-        let id = self.open_vhost(name)?;
-        if id == VhostId::DEFAULT {
-            let text = format!("the vhost {name} is always there");
-            return Err(TopologyError::new(TopologyCode::NotAllowed, text));
-        }
-        let queues = self.state.queues.iter();
-        let queues =
-            queues.filter(|(_, queue)| queue.identity().vhost == id && !queue.is_dead_letter());
-        let queues: Vec<_> = queues.map(|(index, _)| index).collect();
-        for index in queues {
-            self.delete_queue(cx, index);
-        }
-        encode_vhost_deleted(&mut self.record, cx.now, id);
-        self.append_topology(cx);
-        self.state.topology.remove_vhost(id);
-        self.state.users.forget_vhost(name);
-        self.drop_keyspace(cx, id);
-        Ok(id)
-    }
-
-    /// Appends the current record and makes topology replies wait for it.
-    pub(crate) fn append_topology(&mut self, cx: &mut Cx<'_>) -> Lsn {
-        let end = self.append(cx);
-        self.catalog_lsn = end;
-        end
+        let record = TopologyRecord::VhostCreated(self.topology.next_vhost(), name.into());
+        Ok(Decision::new([record], ()))
     }
 }
 

@@ -12,6 +12,7 @@ use crate::leader::atomic::AtomicBudget;
 use crate::leader::publish::incoming::Incoming;
 use crate::leader::publish::targets::Target;
 use crate::leader::queue::Queue;
+use crate::leader::routing::Router;
 use crate::state::queues::Queues;
 use crate::{Content, DeadLetterProblem, Engine, MessageId, PublishError};
 
@@ -119,7 +120,8 @@ impl Engine {
             let seen = core::mem::take(&mut self.routes.watches);
             let content = Content::new(letter.form, &letter.content);
             let keys: Vec<_> = letter.keys.iter().map(String::as_str).collect();
-            self.notify_watches(cx, content, &keys, &seen);
+            self.watches
+                .notify(cx, &mut self.consumers, content, &keys, &seen);
             self.routes.watches = seen;
         }
         Ok(Addressed {
@@ -157,11 +159,12 @@ impl Engine {
         let content = Content::new(letter.form, &letter.content);
         let mut found = Vec::new();
         // An exchange that does not exist routes to no queue.
-        let routed = self.state.topology.route(
-            &self.state.queues,
-            (queue.identity().vhost, death.exchange),
-            (&keys, content),
-            &mut self.routes,
+        let vhost = queue.identity().vhost;
+        let routed = Router::new(&self.state, &self.watches, &mut self.routes).route(
+            vhost,
+            death.exchange,
+            &keys,
+            content,
             &mut found,
         );
         (letter, routed.ok().map(|()| found))

@@ -7,7 +7,7 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::routing::LastRoute;
 use crate::leader::script::replies::{ReplyBuilder, UNDECIDED};
-use crate::state::topology::watched::WatchMatch;
+use crate::leader::watch::index::WatchMatch;
 use crate::{
     Content, Engine, Overflow, PublishBatch, PublishError, PublishItem, PublishResult,
     PublishTarget,
@@ -25,9 +25,9 @@ impl Engine {
         let is_topic = item.target == PublishTarget::Topic;
         if is_topic {
             let content = Content::new(item.form, item.content.of(&batch.data));
-            self.open_published_topic(cx, (batch.vhost, content.exchange()))?;
+            self.open_published_topic(cx, batch.vhost, content.exchange())?;
         }
-        self.find_route(batch, item, route);
+        self.router().find_route(batch, item, route);
         self.routes.charge_copies(route.copies());
         for index in route.queues()? {
             let queue = self.state.queues.at(*index);
@@ -83,7 +83,8 @@ impl Engine {
         let mut keys = vec![content.routing_key()];
         let extra = batch.extra_keys_of(item);
         keys.extend(extra.iter().map(|span| span.text(&batch.data)));
-        self.notify_watches(cx, content, &keys, seen)
+        self.watches
+            .notify(cx, &mut self.consumers, content, &keys, seen)
     }
 
     /// Stores a message in checked targets, skipping those for which it is a duplicate.

@@ -14,9 +14,9 @@ use crate::api::ids::QueueIndex;
 use crate::leader::Cx;
 use crate::leader::atomic::AtomicBudget;
 use crate::leader::routing::LastRoute;
+use crate::leader::watch::index::WatchMatch;
 use crate::record::POSITIONS_MAX;
 use crate::state::topology::budget::COPY_STEPS;
-use crate::state::topology::watched::WatchMatch;
 use crate::{
     Engine, Event, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem,
     PublishResult, PublishTarget, QueueEvent, ReplyTo, SettleBatch, SettleError, SettleItem,
@@ -154,7 +154,7 @@ impl Engine {
         let mut indexes = match item.target {
             PublishTarget::Refused(error) => return Err(error),
             PublishTarget::Route | PublishTarget::Topic => {
-                self.find_route(batch, item, route);
+                self.router().find_route(batch, item, route);
                 let queues = route.queues()?.to_vec();
                 if queues
                     .iter()

@@ -5,15 +5,18 @@ pub(crate) mod plan;
 use std::collections::BTreeSet;
 
 use self::plan::Plan;
-use super::Topology;
 use super::queue::Queue;
+use super::watch::Watches;
+use crate::api::binding::Target;
 use crate::api::ids::{ExchangeId, QueueIndex};
+use crate::leader::watch::index::{WatchId, WatchMatch};
+use crate::state::State;
 use crate::state::queues::Queues;
+use crate::state::topology::Topology;
 use crate::state::topology::budget::{Budget, COPY_STEPS, Exhausted, MESSAGE_STEPS_MAX};
-use crate::state::topology::exchange::{Exchange, IndexScratch, Message, Target};
+use crate::state::topology::exchange::{Exchange, IndexScratch, Message};
 use crate::state::topology::headers::MessageHeaders;
-use crate::state::topology::watched::{WatchId, WatchMatch};
-use crate::{Content, Engine, PublishBatch, PublishError, PublishItem, VhostId};
+use crate::{Content, Engine, PublishBatch, PublishError, PublishItem, PublishTarget, VhostId};
 
 /// Steps charged for entering an exchange.
 const EXCHANGE_STEPS: usize = 4;
@@ -57,61 +60,19 @@ struct Visited {
 struct Walk<'a> {
     topology: &'a Topology,
     queues: &'a Queues<Queue>,
+    watches: &'a Watches,
     vhost: VhostId,
     message: Message<'a>,
     budget: Budget,
     scratch: &'a mut RouteScratch,
 }
 
-impl Topology {
-    /// Replaces `out` with the distinct queues that an exchange routes a message to; a missing
-    /// exchange routes to none. The search and the copies count towards [`Engine::routing_steps`].
-    ///
-    /// # Errors
-    /// `RouteTooCostly` if the search exceeds the per-message limit.
-    pub(crate) fn route(
-        &self,
-        queues: &Queues<Queue>,
-        (vhost, exchange): (VhostId, &str),
-        (keys, content): (&[&str], Content<'_>),
-        scratch: &mut RouteScratch,
-        out: &mut Vec<QueueIndex>,
-    ) -> Result<(), PublishError> {
-        let first = self.find(vhost, exchange);
-        if first.is_none() && !exchange.is_empty() {
-            out.clear();
-            scratch.watches.clear();
-            return Ok(());
-        }
-        let headers = &MessageHeaders::new(content);
-        let mut walk = Walk {
-            topology: self,
-            queues,
-            vhost,
-            message: Message { keys, headers },
-            budget: Budget::new(MESSAGE_STEPS_MAX),
-            scratch,
-        };
-        walk.run(first, out)?;
-        scratch.charge_copies(out.len() + scratch.watches.len());
-        Ok(())
-    }
-
-    /// The exchange that a client publishes to; `None` is the default exchange.
-    fn publishable(
-        &self,
-        vhost: VhostId,
-        exchange: &str,
-    ) -> Result<Option<&Exchange>, PublishError> {
-        if exchange.is_empty() {
-            return Ok(None);
-        }
-        match self.find(vhost, exchange) {
-            None => Err(PublishError::ExchangeNotFound),
-            Some(it) if it.it.internal => Err(PublishError::ExchangeInternal),
-            found => Ok(found),
-        }
-    }
+/// Finds the queues and watches of messages.
+pub(crate) struct Router<'a> {
+    topology: &'a Topology,
+    queues: &'a Queues<Queue>,
+    watches: &'a Watches,
+    scratch: &'a mut RouteScratch,
 }
 
 impl Engine {
@@ -122,21 +83,83 @@ impl Engine {
         self.routes.steps
     }
 
+    /// How many of `items`, from the first, can be routed and copied to their queues within
+    /// `steps_max` steps. Takes no more steps than that itself, so the answer can be 0.
+    ///
+    /// If the next call is [`Engine::handle`] with these items of `batch`, it reuses the routes.
+    #[must_use]
+    pub fn items_within(
+        &mut self,
+        batch: &PublishBatch,
+        items: &[PublishItem],
+        steps_max: usize,
+    ) -> usize {
+        self.router().items_within(batch, items, steps_max)
+    }
+
+    #[inline]
+    pub(crate) const fn router(&mut self) -> Router<'_> {
+        Router::new(&self.state, &self.watches, &mut self.routes)
+    }
+}
+
+impl<'a> Router<'a> {
+    pub(crate) const fn new(
+        state: &'a State<Queue>,
+        watches: &'a Watches,
+        scratch: &'a mut RouteScratch,
+    ) -> Self {
+        Self {
+            topology: &state.topology,
+            queues: &state.queues,
+            watches,
+            scratch,
+        }
+    }
+
+    /// Replaces `out` with the distinct queues that an exchange routes a message to; a missing
+    /// exchange routes to none. The search and the copies count towards [`Engine::routing_steps`].
+    ///
+    /// # Errors
+    /// `RouteTooCostly` if the search exceeds the per-message limit.
+    pub(crate) fn route(
+        &mut self,
+        vhost: VhostId,
+        exchange: &str,
+        keys: &[&str],
+        content: Content<'_>,
+        out: &mut Vec<QueueIndex>,
+    ) -> Result<(), PublishError> {
+        let first = self.topology.find(vhost, exchange);
+        if first.is_none() && !exchange.is_empty() {
+            out.clear();
+            self.scratch.watches.clear();
+            return Ok(());
+        }
+        let headers = &MessageHeaders::new(content);
+        self.walk(vhost, Message { keys, headers }, MESSAGE_STEPS_MAX)
+            .run(first, out)?;
+        self.scratch
+            .charge_copies(out.len() + self.scratch.watches.len());
+        Ok(())
+    }
+
     /// Routes an item with [`crate::PublishTarget::Route`] into `last`, which must be fresh for
     /// each batch and reused within it.
+    #[inline]
     pub(crate) fn find_route(
         &mut self,
         batch: &PublishBatch,
         item: &PublishItem,
         last: &mut LastRoute,
     ) {
-        if !last.holds_for(batch, item) && !self.routes.plan.recall(batch, item, last) {
+        if !last.holds_for(batch, item) && !self.scratch.plan.recall(batch, item, last) {
             self.search_route(batch, item, MESSAGE_STEPS_MAX, last);
         }
     }
 
     /// Searches the bindings for an item's route, and returns the steps that this took.
-    pub(crate) fn search_route(
+    fn search_route(
         &mut self,
         batch: &PublishBatch,
         item: &PublishItem,
@@ -146,7 +169,7 @@ impl Engine {
         last.clear();
         let content = Content::new(item.form, item.content.of(&batch.data));
         let (exchange, key) = content.address();
-        let first = match self.state.topology.publishable(batch.vhost, exchange) {
+        let first = match publishable(self.topology, batch.vhost, exchange) {
             Ok(first) => first,
             Err(error) => {
                 last.error = Some(error);
@@ -164,14 +187,7 @@ impl Engine {
             all.as_slice()
         };
         let headers = &MessageHeaders::new(content);
-        let mut walk = Walk {
-            topology: &self.state.topology,
-            queues: &self.state.queues,
-            vhost: batch.vhost,
-            message: Message { keys, headers },
-            budget: Budget::new(steps_max),
-            scratch: &mut self.routes,
-        };
+        let mut walk = self.walk(batch.vhost, Message { keys, headers }, steps_max);
         last.error = walk.run(first, &mut last.queues).err();
         last.watches.extend_from_slice(&walk.scratch.watches);
         if !headers.were_read() && extra.is_empty() {
@@ -182,6 +198,80 @@ impl Engine {
         }
         walk.budget.spent()
     }
+
+    fn items_within(
+        &mut self,
+        batch: &PublishBatch,
+        items: &[PublishItem],
+        steps_max: usize,
+    ) -> usize {
+        self.scratch.plan.restart(batch);
+        let (mut last, mut left) = (LastRoute::default(), steps_max);
+        for (done, item) in items.iter().enumerate() {
+            if !is_routed_by_bindings(batch, item) {
+                last.address = None;
+                continue;
+            }
+            let mut steps = 0;
+            if !last.holds_for(batch, item) {
+                steps = self.search_route(batch, item, left.min(MESSAGE_STEPS_MAX), &mut last);
+                match last.queues() {
+                    Ok(_) => self.scratch.plan.push(item, &last),
+                    Err(PublishError::RouteTooCostly) => return done,
+                    // Publishing to a topic creates its exchange, so this is not final.
+                    Err(_) => {}
+                }
+            }
+            match left.checked_sub(steps + COPY_STEPS * last.copies()) {
+                Some(less) => left = less,
+                None => return done,
+            }
+        }
+        items.len()
+    }
+
+    #[inline]
+    const fn walk<'w>(
+        &'w mut self,
+        vhost: VhostId,
+        message: Message<'w>,
+        steps_max: usize,
+    ) -> Walk<'w> {
+        Walk {
+            topology: self.topology,
+            queues: self.queues,
+            watches: self.watches,
+            vhost,
+            message,
+            budget: Budget::new(steps_max),
+            scratch: self.scratch,
+        }
+    }
+}
+
+/// The exchange that a client publishes to; `None` is the default exchange.
+fn publishable<'a>(
+    topology: &'a Topology,
+    vhost: VhostId,
+    exchange: &str,
+) -> Result<Option<&'a Exchange>, PublishError> {
+    if exchange.is_empty() {
+        return Ok(None);
+    }
+    match topology.find(vhost, exchange) {
+        None => Err(PublishError::ExchangeNotFound),
+        Some(it) if it.declaration.internal => Err(PublishError::ExchangeInternal),
+        found => Ok(found),
+    }
+}
+
+/// False for an item that names its queue, or has one key for the default exchange: its cost is
+/// constant.
+fn is_routed_by_bindings(batch: &PublishBatch, item: &PublishItem) -> bool {
+    // A content begins with the length of its exchange's name.
+    let names_exchange = || batch.data.get(item.content.start as usize) != Some(&0);
+    matches!(item.target, PublishTarget::Route | PublishTarget::Topic)
+        && (item.extra_keys.len > 0 || names_exchange())
 }
 
 impl RouteScratch {
@@ -238,7 +328,7 @@ impl Walk<'_> {
         };
         self.scratch.steps += self.budget.spent() as u64;
         if walked.is_err() {
-            // What an abandoned search gathered can be large.
+            // The partial results can be large, so free them.
             (*out, self.scratch.watches) = (Vec::new(), Vec::new());
             (self.scratch.targets, self.scratch.found) = (Vec::new(), Vec::new());
             return Err(PublishError::RouteTooCostly);
@@ -251,7 +341,7 @@ impl Walk<'_> {
     }
 
     fn visit_all(&mut self, first: &Exchange, out: &mut Vec<QueueIndex>) -> Result<(), Exhausted> {
-        self.scratch.visited.restart(first.it.id);
+        self.scratch.visited.restart(first.declaration.id);
         self.visit(first, out)?;
         let mut at = 1;
         while let Some(id) = self.scratch.visited.order.get(at) {
@@ -273,7 +363,7 @@ impl Walk<'_> {
             budget,
             &mut scratch.targets,
         )?;
-        // Each is looked up, and sorted with the others.
+        // Each target costs one lookup and its share of the sort.
         budget.spend(2 * scratch.targets.len())?;
         for target in &scratch.targets {
             match target {
@@ -282,9 +372,15 @@ impl Walk<'_> {
             }
         }
         let watches_before = scratch.watches.len();
-        if let Some(watched) = &exchange.watched {
-            let buffers = (&mut scratch.index.topic, &mut scratch.found);
-            watched.find(self.message.keys, buffers, budget, &mut scratch.watches)?;
+        if let Some(index) = self.watches.of(exchange.declaration.id) {
+            let (topic, found) = (&mut scratch.index.topic, &mut scratch.found);
+            index.find(
+                self.message.keys,
+                topic,
+                found,
+                budget,
+                &mut scratch.watches,
+            )?;
         }
         let is_unrouted = scratch.targets.is_empty() && scratch.watches.len() == watches_before;
         match exchange.alternate.as_deref().filter(|_| is_unrouted) {
@@ -293,7 +389,7 @@ impl Walk<'_> {
             Some(name) => {
                 budget.spend_on(name.as_bytes())?;
                 if let Some(alternate) = self.topology.find(self.vhost, name) {
-                    scratch.visited.add(alternate.it.id);
+                    scratch.visited.add(alternate.declaration.id);
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! Pre-routes a batch to find how much of it fits a budget.
+//! The routes that [`Engine::items_within`](crate::Engine::items_within) found for a batch.
 //!
 //! The routes are cached for the following request, so that no message is routed twice.
 
@@ -6,9 +6,9 @@ use core::ops::Range;
 
 use super::LastRoute;
 use crate::api::ids::QueueIndex;
-use crate::state::topology::budget::{COPY_STEPS, MESSAGE_STEPS_MAX};
-use crate::state::topology::watched::WatchMatch;
-use crate::{Engine, PublishBatch, PublishError, PublishItem, PublishTarget, Span, VhostId};
+
+use crate::leader::watch::index::WatchMatch;
+use crate::{PublishBatch, PublishItem, Span, VhostId};
 
 /// A plan keeps buffers of up to this many entries for the next one.
 const KEPT_MAX: usize = 1 << 14;
@@ -39,46 +39,13 @@ struct Route {
     watches: Range<usize>,
 }
 
-impl Engine {
-    /// How many of `items`, from the first, can be routed and copied to their queues within
-    /// `steps_max` steps. Takes no more steps than that itself, so the answer can be 0.
-    ///
-    /// If the next call is [`Engine::handle`] with these items of `batch`, it reuses the routes.
-    #[must_use]
-    pub fn items_within(
-        &mut self,
-        batch: &PublishBatch,
-        items: &[PublishItem],
-        steps_max: usize,
-    ) -> usize {
-        self.routes.plan.clear();
-        self.routes.plan.batch = BatchId::of(batch);
-        let (mut last, mut left) = (LastRoute::default(), steps_max);
-        for (done, item) in items.iter().enumerate() {
-            if !is_routed_by_bindings(batch, item) {
-                last.address = None;
-                continue;
-            }
-            let mut steps = 0;
-            if !last.holds_for(batch, item) {
-                steps = self.search_route(batch, item, left.min(MESSAGE_STEPS_MAX), &mut last);
-                match last.queues() {
-                    Ok(_) => self.routes.plan.push(item, &last),
-                    Err(PublishError::RouteTooCostly) => return done,
-                    // Publishing to a topic creates its exchange, so this is not final.
-                    Err(_) => {}
-                }
-            }
-            match left.checked_sub(steps + COPY_STEPS * last.copies()) {
-                Some(less) => left = less,
-                None => return done,
-            }
-        }
-        items.len()
-    }
-}
-
 impl Plan {
+    /// Starts the plan of a batch.
+    pub(super) fn restart(&mut self, batch: &PublishBatch) {
+        self.clear();
+        self.batch = BatchId::of(batch);
+    }
+
     /// Clears the routes. Call whenever the topology or the set of queues may have changed.
     #[inline]
     pub(crate) fn clear(&mut self) {
@@ -118,7 +85,7 @@ impl Plan {
         true
     }
 
-    fn push(&mut self, item: &PublishItem, found: &LastRoute) {
+    pub(super) fn push(&mut self, item: &PublishItem, found: &LastRoute) {
         let (queues, watches) = (self.queues.len(), self.watches.len());
         self.queues.extend_from_slice(&found.queues);
         self.watches.extend_from_slice(&found.watches);
@@ -139,13 +106,4 @@ impl BatchId {
             data_address: batch.data.as_ptr().addr(),
         }
     }
-}
-
-/// False for an item that names its queue, or has one key for the default exchange: its cost is
-/// constant.
-fn is_routed_by_bindings(batch: &PublishBatch, item: &PublishItem) -> bool {
-    // A content begins with the length of its exchange's name.
-    let names_exchange = || batch.data.get(item.content.start as usize) != Some(&0);
-    matches!(item.target, PublishTarget::Route | PublishTarget::Topic)
-        && (item.extra_keys.len > 0 || names_exchange())
 }

@@ -39,7 +39,7 @@ impl Engine {
             match item.target {
                 PublishTarget::Refused(_) => {}
                 PublishTarget::Route | PublishTarget::Topic => {
-                    self.find_route(batch, item, &mut route);
+                    self.router().find_route(batch, item, &mut route);
                     for index in route.queues().unwrap_or_default() {
                         count(*index, bytes);
                     }

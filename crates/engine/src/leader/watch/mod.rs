@@ -1,17 +1,26 @@
 //! Watches: best-effort subscriptions to topic exchanges.
 //!
 //! A watch is notified in the step that routes a message; nothing is queued, logged or awaited for
-//! it. This module tracks in-flight and dropped events; each topic exchange matches its own
-//! watches.
+//! it. Watches are leader state and end with their connection or their exchange.
 
-pub(crate) mod notify;
-pub(crate) mod requests;
+pub(crate) mod index;
 
 use std::collections::BTreeMap;
 
+use ahash::RandomState;
+use bytes::Bytes;
+
+use self::index::{WatchId, WatchIndex, WatchMatch};
+use super::Cx;
+use super::delivery::consumers::{Conn, Consumers};
 use crate::api::ids::ExchangeId;
-use crate::state::topology::watched::WatchId;
-use crate::{ConnId, SubId};
+use crate::state::topology::Topology;
+use crate::state::topology::exchange::NAME_BYTES_MAX;
+use crate::state::topology::topic::check_pattern;
+use crate::{
+    ConnId, Content, Event, Limits, Lsn, SubId, TopologyCode, TopologyError, WatchEvent, WatchSpec,
+    WatchedMessage,
+};
 
 #[derive(Debug)]
 struct Watch {
@@ -34,70 +43,218 @@ impl Watch {
 }
 
 /// All watches.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Watches {
+    hasher: RandomState,
     slots: Vec<Option<Watch>>,
     free: Vec<WatchId>,
     by_sub: BTreeMap<SubId, WatchId>,
+    /// Holds only exchanges that have a watch.
+    by_exchange: BTreeMap<ExchangeId, WatchIndex>,
+    /// Watches of exchanges that were deleted in this step.
+    orphaned: Vec<WatchId>,
     /// Approximate memory usage.
     bytes: usize,
 }
 
 impl Watches {
-    fn insert(&mut self, watch: Watch) -> WatchId {
+    pub(crate) const fn new(hasher: RandomState) -> Self {
+        Self {
+            hasher,
+            slots: Vec::new(),
+            free: Vec::new(),
+            by_sub: BTreeMap::new(),
+            by_exchange: BTreeMap::new(),
+            orphaned: Vec::new(),
+            bytes: 0,
+        }
+    }
+
+    /// The watches of an exchange, if it has any.
+    #[inline]
+    pub(crate) fn of(&self, exchange: ExchangeId) -> Option<&WatchIndex> {
+        self.by_exchange.get(&exchange)
+    }
+
+    /// Checks a new watch. Watches share a limit with the `bindings` that exist.
+    pub(crate) fn check(
+        &self,
+        spec: &WatchSpec,
+        conn: Option<&Conn>,
+        bindings: usize,
+        limits: &Limits,
+    ) -> Result<(), TopologyError> {
+        let refused = |code, text| Err(TopologyError::new(code, text));
+        let len = spec.pattern.len();
+        if len > NAME_BYTES_MAX {
+            let text = format!("a pattern has at most {NAME_BYTES_MAX} bytes, not {len}");
+            return refused(TopologyCode::PreconditionFailed, text);
+        }
+        check_pattern(&spec.pattern)?;
+        let Some(conn) = conn else {
+            let text = "the connection is closed".to_owned();
+            return refused(TopologyCode::NotFound, text);
+        };
+        let max = conn.limits.subscriptions_max;
+        if conn.watches >= max {
+            let text = format!("a connection may watch at most {max} patterns");
+            return refused(TopologyCode::ResourceError, text);
+        }
+        let max = limits.bindings_max;
+        if bindings + self.by_sub.len() >= max as usize {
+            let text = format!("binding limit of {max} (limits.bindings_max) is reached");
+            return refused(TopologyCode::ResourceError, text);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn add(
+        &mut self,
+        consumers: &mut Consumers,
+        sub: SubId,
+        exchange: ExchangeId,
+        spec: &WatchSpec,
+    ) {
+        let watch = Watch {
+            sub,
+            exchange,
+            pattern: spec.pattern.as_str().into(),
+            buffer: spec.buffer.max(1),
+            in_flight: 0,
+            dropped: 0,
+        };
         self.bytes += watch.memory_bytes();
         let id = self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
             WatchId(u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX))
         });
-        self.by_sub.insert(watch.sub, id);
+        self.by_sub.insert(sub, id);
         if let Some(slot) = self.slots.get_mut(id.0 as usize) {
             *slot = Some(watch);
         }
-        id
+        let index = self.by_exchange.entry(exchange);
+        let index = index.or_insert_with(|| WatchIndex::new(&self.hasher));
+        index.add(&spec.pattern, id);
+        if let Some(conn) = consumers.conn_mut(sub.conn) {
+            conn.watches += 1;
+        }
     }
 
-    fn remove(&mut self, id: WatchId) -> Option<Watch> {
+    pub(crate) fn unwatch(&mut self, consumers: &mut Consumers, sub: SubId) {
+        if let Some(id) = self.by_sub.get(&sub) {
+            self.remove(consumers, *id);
+        }
+    }
+
+    pub(crate) fn on_drained(&mut self, sub: SubId, events: u32) {
+        let id = self.by_sub.get(&sub).copied();
+        if let Some(watch) = id.and_then(|id| self.at_mut(id)) {
+            watch.in_flight = watch.in_flight.saturating_sub(events);
+        }
+    }
+
+    pub(crate) fn on_disconnect(&mut self, consumers: &mut Consumers, conn: ConnId) {
+        let sub = |token| SubId { conn, token };
+        while let Some((_, id)) = self.by_sub.range(sub(0)..=sub(u32::MAX)).next() {
+            self.remove(consumers, *id);
+        }
+    }
+
+    /// Stops matching the exchanges' watches. [`Self::end_orphaned`] tells their clients.
+    pub(crate) fn on_exchanges_deleted(&mut self, exchanges: impl Iterator<Item = ExchangeId>) {
+        let indexes = exchanges.filter_map(|id| self.by_exchange.remove(&id));
+        self.orphaned.extend(indexes.flat_map(|index| index.ids));
+    }
+
+    /// Ends the watches of deleted exchanges. The events wait until `after` is durable.
+    pub(crate) fn end_orphaned(&mut self, cx: &mut Cx<'_>, consumers: &mut Consumers, after: Lsn) {
+        if self.orphaned.is_empty() {
+            return;
+        }
+        for id in core::mem::take(&mut self.orphaned) {
+            if let Some(SubId { conn, token }) = self.remove(consumers, id) {
+                cx.emit(conn, after, Event::Watch(token, WatchEvent::Ended));
+            }
+        }
+    }
+
+    /// Sends a message to watches, dropping it for those that are full. Returns how many received
+    /// it.
+    pub(crate) fn notify(
+        &mut self,
+        cx: &mut Cx<'_>,
+        consumers: &mut Consumers,
+        content: Content<'_>,
+        keys: &[&str],
+        matches: &[WatchMatch],
+    ) -> u32 {
+        // Share one copy, which also avoids pinning the receive buffer.
+        let mut shared: Option<Bytes> = None;
+        let mut taken = 0;
+        for WatchMatch { watch: id, key } in matches {
+            let Some(watch) = self.at_mut(*id) else {
+                continue;
+            };
+            let conn = consumers.conn_mut(watch.sub.conn);
+            let conn = conn.filter(|conn| conn.has_room());
+            let Some(conn) = conn.filter(|_| watch.in_flight < watch.buffer) else {
+                watch.dropped = watch.dropped.saturating_add(1);
+                continue;
+            };
+            let bytes =
+                shared.get_or_insert_with(|| Bytes::copy_from_slice(content.without_attributes()));
+            let channel = keys.get(*key as usize).copied().unwrap_or_default();
+            let message = WatchedMessage {
+                content: bytes.clone(),
+                form: content.form(),
+                channel: channel.into(),
+                published_at: cx.now,
+                dropped: core::mem::take(&mut watch.dropped),
+            };
+            conn.outbound_bytes = conn.outbound_bytes.saturating_add(message.budget_bytes());
+            watch.in_flight += 1;
+            taken += 1;
+            let event = Event::Watch(watch.sub.token, WatchEvent::Message(Box::new(message)));
+            cx.emit(watch.sub.conn, Lsn::ZERO, event);
+        }
+        taken
+    }
+
+    fn remove(&mut self, consumers: &mut Consumers, id: WatchId) -> Option<SubId> {
         let watch = self.slots.get_mut(id.0 as usize)?.take()?;
         self.by_sub.remove(&watch.sub);
         self.bytes = self.bytes.saturating_sub(watch.memory_bytes());
         self.free.push(id);
-        if self.by_sub.is_empty() {
-            // Free the tables when empty.
-            *self = Self::default();
+        if let Some(index) = self.by_exchange.get_mut(&watch.exchange) {
+            index.remove(&watch.pattern, id);
+            if index.ids.is_empty() {
+                self.by_exchange.remove(&watch.exchange);
+            }
         }
-        Some(watch)
+        if let Some(conn) = consumers.conn_mut(watch.sub.conn) {
+            conn.watches -= 1;
+        }
+        if self.by_sub.is_empty() {
+            // Free the tables.
+            *self = Self::new(self.hasher.clone());
+        }
+        Some(watch.sub)
     }
 
     fn at_mut(&mut self, id: WatchId) -> Option<&mut Watch> {
         self.slots.get_mut(id.0 as usize)?.as_mut()
     }
 
-    fn find(&self, sub: SubId) -> Option<WatchId> {
-        self.by_sub.get(&sub).copied()
-    }
-
-    fn of_conn(&self, conn: ConnId) -> impl Iterator<Item = WatchId> {
-        let sub = |token| SubId { conn, token };
-        let all = self.by_sub.range(sub(0)..=sub(u32::MAX));
-        all.map(|(_, id)| *id)
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.by_sub.len()
-    }
-
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Panics if the state is inconsistent. `is_known` reports whether an exchange has a watch;
-    /// `in_exchanges` is their total count.
-    pub(crate) fn assert_invariants(
-        &self,
-        in_exchanges: usize,
-        is_known: impl Fn(ExchangeId, &str, WatchId) -> bool,
-    ) {
+    pub(crate) fn assert_invariants(&self, topology: &Topology) {
+        for (id, index) in &self.by_exchange {
+            assert!(topology.at(*id).is_some(), "watched {id:?} does not exist");
+            index.assert_invariants();
+        }
+        let in_exchanges: usize = self.by_exchange.values().map(WatchIndex::len).sum();
         let live = self.slots.iter().flatten();
         assert_eq!(live.clone().count(), self.by_sub.len(), "watches");
         assert_eq!(self.by_sub.len(), in_exchanges, "watches of exchanges");
@@ -114,8 +271,9 @@ impl Watches {
                 "{sub:?} is over its buffer"
             );
             assert!(
-                is_known(watch.exchange, &watch.pattern, *id),
-                "the exchange does not know {sub:?}"
+                self.of(watch.exchange)
+                    .is_some_and(|index| index.contains(&watch.pattern, *id)),
+                "{sub:?} is not in its exchange's index"
             );
         }
     }

@@ -4,92 +4,30 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ahash::RandomState;
-use bytes::Bytes;
+
 use hashbrown::HashMap;
 use tanda_wire::amqp::Table;
 
-use super::args;
 use super::budget::{Budget, Exhausted};
 use super::header_index::{HeaderIndex, HeaderScratch};
 use super::headers::{MessageHeaders, Rule};
 use super::topic::{TopicScratch, TopicTree};
-use super::watched::Watched;
-use crate::api::ids::ExchangeId;
-use crate::{ExchangeKind, QueueId, TopologyError, VhostId};
+use crate::api::binding::{Binding, Target};
+use crate::record::topology::Declaration;
+
+use crate::{ExchangeKind, TopologyError};
 
 /// AMQP's limit for exchange names, virtual host names and binding keys.
 pub(crate) const NAME_BYTES_MAX: usize = 255;
 
-/// A binding's destination.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Target {
-    Queue(QueueId),
-    Exchange(ExchangeId),
-}
-
-/// A binding of one exchange.
-///
-/// Bindings that differ only in the encoding of their arguments are equivalent. An existing log can
-/// hold several of those, and its records tell them apart by `args`, so that field counts for
-/// equality too. A client never creates a second one, and unbinds all of them at once.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Binding {
-    pub(crate) target: Target,
-    pub(crate) key: Box<str>,
-    /// [`args::normal`] of `args`. Declared first so that equivalent bindings sort adjacently.
-    normal_args: Box<[u8]>,
-    /// In the order of [`args::canonical`].
-    pub(crate) args: Box<[u8]>,
-}
-
-impl Binding {
-    pub(crate) fn new(target: Target, key: Box<str>, args: Box<[u8]>) -> Self {
-        Self {
-            target,
-            key,
-            normal_args: args::normal(Table::new(&args).unwrap_or_default()),
-            args,
-        }
-    }
-
-    /// The lower bound of all bindings to `target`.
-    pub(crate) fn first_to(target: Target) -> Self {
-        Self::new(target, "".into(), [].into())
-    }
-
-    /// Approximate memory usage, including the per-word or per-argument index entries.
-    pub(crate) fn memory_bytes(&self) -> usize {
-        let words = self.key.split('.').count();
-        let arguments = Table::new(&self.args).unwrap_or_default().iter().count();
-        let copies = 2 * (self.key.len() + self.normal_args.len()) + self.args.len();
-        96 + 160 * (words + arguments) + copies
-    }
-}
-
-/// An exchange's declared properties.
-#[derive(Clone, Debug)]
-pub(crate) struct Declaration {
-    pub(crate) id: ExchangeId,
-    pub(crate) vhost: VhostId,
-    pub(crate) name: Arc<str>,
-    pub(crate) kind: ExchangeKind,
-    pub(crate) durable: bool,
-    pub(crate) auto_delete: bool,
-    pub(crate) internal: bool,
-    /// As received.
-    pub(crate) args: Bytes,
-}
-
 #[derive(Debug)]
 pub(crate) struct Exchange {
-    pub(crate) it: Declaration,
+    pub(crate) declaration: Declaration,
     /// The alternate exchange, for unroutable messages.
     pub(crate) alternate: Option<Arc<str>>,
     /// All bindings, each with whether it is durable.
     bindings: BTreeMap<Binding, bool>,
     routing_index: RoutingIndex,
-    /// `None` if there are no watches.
-    pub(crate) watched: Option<Box<Watched>>,
 }
 
 /// The routing index. Except in a headers exchange, bindings that differ only in their arguments
@@ -116,23 +54,22 @@ pub(crate) struct Message<'a> {
 }
 
 impl Exchange {
-    pub(crate) fn new(it: Declaration, hasher: &RandomState) -> Self {
-        let routing_index = match it.kind {
+    pub(super) fn new(declaration: Declaration, hasher: &RandomState) -> Self {
+        let routing_index = match declaration.kind {
             ExchangeKind::Direct => RoutingIndex::Key(HashMap::with_hasher(hasher.clone())),
             ExchangeKind::Fanout => RoutingIndex::Everything(Vec::new()),
             ExchangeKind::Topic => RoutingIndex::Pattern(Box::new(TopicTree::new(hasher))),
             ExchangeKind::Headers => RoutingIndex::Headers(Box::new(HeaderIndex::new(hasher))),
         };
-        let args = Table::new(&it.args).unwrap_or_default();
+        let args = Table::new(&declaration.args).unwrap_or_default();
         let alternate = args.find(super::ALTERNATE.as_bytes()).ok().flatten();
         let alternate = alternate.as_ref().and_then(|name| name.as_long_string());
         let alternate = alternate.and_then(|name| core::str::from_utf8(name).ok());
         Self {
             alternate: alternate.map(Into::into),
-            it,
+            declaration,
             bindings: BTreeMap::new(),
             routing_index,
-            watched: None,
         }
     }
 
@@ -159,18 +96,16 @@ impl Exchange {
 
     /// The bindings equivalent to `to`, each with whether it is durable.
     pub(crate) fn equivalents(&self, to: &Binding) -> impl Iterator<Item = (&Binding, bool)> {
-        let first = Binding {
-            args: [].into(),
-            ..to.clone()
-        };
-        let from = self.bindings.range(first..);
-        let equivalent = from.take_while(|(it, _)| {
-            (it.target, &it.key, &it.normal_args) == (to.target, &to.key, &to.normal_args)
-        });
+        let from = self.bindings.range(to.first_equivalent()..);
+        let equivalent = from.take_while(|(binding, _)| binding.is_equivalent(to));
         equivalent.map(|(binding, durable)| (binding, *durable))
     }
 
-    pub(crate) fn bindings_to(&self, target: Target) -> Vec<Binding> {
+    pub(crate) fn is_durable(&self, binding: &Binding) -> bool {
+        self.bindings.get(binding) == Some(&true)
+    }
+
+    pub(super) fn bindings_to(&self, target: Target) -> Vec<Binding> {
         let from = self.bindings.range(Binding::first_to(target)..);
         let to = from.take_while(|(binding, _)| binding.target == target);
         to.map(|(binding, _)| binding.clone()).collect()
@@ -180,11 +115,11 @@ impl Exchange {
     ///
     /// # Errors
     /// If the arguments are invalid for this exchange type.
-    pub(crate) fn bind(&mut self, binding: Binding, durable: bool) -> Result<bool, TopologyError> {
+    pub(super) fn bind(&mut self, binding: Binding, durable: bool) -> Result<bool, TopologyError> {
         if self.bindings.contains_key(&binding) {
             return Ok(false);
         }
-        let is_first = self.count_same_index_entry(&binding) == 0;
+        let is_first = !self.has_index_entry(&binding);
         let target = binding.target;
         match &mut self.routing_index {
             RoutingIndex::Key(keys) if is_first => {
@@ -200,11 +135,11 @@ impl Exchange {
     }
 
     /// Returns true if the binding existed.
-    pub(crate) fn unbind(&mut self, binding: &Binding) -> bool {
+    pub(super) fn unbind(&mut self, binding: &Binding) -> bool {
         if self.bindings.remove(binding).is_none() {
             return false;
         }
-        let was_last = self.count_same_index_entry(binding) == 0;
+        let was_last = !self.has_index_entry(binding);
         let target = binding.target;
         match &mut self.routing_index {
             RoutingIndex::Key(keys) if was_last => {
@@ -227,18 +162,17 @@ impl Exchange {
         true
     }
 
-    /// 1 if an existing binding has the same index entry as this one, otherwise 0.
-    fn count_same_index_entry(&self, binding: &Binding) -> usize {
+    /// Whether an existing binding has the same index entry as this one.
+    fn has_index_entry(&self, binding: &Binding) -> bool {
         let mut from = Binding::first_to(binding.target);
         let by_key = !matches!(self.routing_index, RoutingIndex::Everything(_));
         if by_key {
             from.key.clone_from(&binding.key);
         }
         let next = self.bindings.range(from..).next();
-        let is_like = next.is_some_and(|(next, _)| {
+        next.is_some_and(|(next, _)| {
             next.target == binding.target && (!by_key || next.key == binding.key)
-        });
-        usize::from(is_like)
+        })
     }
 
     /// Appends the matching targets, possibly with duplicates.
@@ -277,10 +211,8 @@ impl Exchange {
 
     /// Panics if the bindings and their index disagree.
     pub(crate) fn assert_invariants(&self) {
-        let name = &self.it.name;
-        if let Some(watched) = &self.watched {
-            watched.assert_invariants();
-        }
+        let name = &self.declaration.name;
+
         let targets = |by_key: bool| {
             let mut all: Vec<_> = self
                 .bindings

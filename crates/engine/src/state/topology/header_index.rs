@@ -8,11 +8,11 @@ use ahash::RandomState;
 use hashbrown::HashMap;
 use tanda_wire::amqp::{Table, Value};
 
-use super::args;
 use super::budget::{Budget, Exhausted};
-use super::exchange::Target;
 use super::headers::{MessageHeaders, Mode, Rule};
 use super::multiset::Multiset;
+use crate::api::args;
+use crate::api::binding::Target;
 
 /// The routing index of a headers exchange.
 #[derive(Debug)]

@@ -6,8 +6,8 @@ use std::borrow::Cow;
 use tanda_wire::amqp::{Properties, ShortStr, Table, TableWriter, Value};
 use tanda_wire::mapping::write_amqp_table;
 
-use super::args;
 use super::budget::{Budget, Exhausted};
+use crate::api::args;
 use crate::{Content, Form, TopologyCode, TopologyError};
 
 /// Headers larger than this in AMQP encoding match nothing.

@@ -1,37 +1,28 @@
 //! Virtual hosts, exchanges, bindings and routing.
 //!
-//! Maintains the catalog, its records and its limits. Sessions check permissions beforehand.
-//!
-//! ```text
-//!  AdminRequest ──► on_vhost, on_exchange, on_bind ──► records 22 to 24 ──► Journal
-//!                                │
-//!  PublishTarget::Route ──► router ──► queues
-//! ```
-//!
 //! Routing runs in the engine, where messages are stored, rather than in sessions ([ADR
 //! 7](../../../../docs/adr/0007-routing-in-the-engine.md)).
 
-pub(crate) mod args;
 pub(crate) mod budget;
 pub(crate) mod exchange;
 pub(crate) mod header_index;
 pub(crate) mod headers;
 pub(crate) mod multiset;
-pub(crate) mod record;
+pub(crate) mod snapshot;
 pub(crate) mod topic;
-pub(crate) mod watched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ahash::RandomState;
-use exchange::{Binding, Declaration, Exchange};
+
 use hashbrown::HashMap;
 
-use self::exchange::Target;
-use self::watched::WatchId;
+use self::exchange::Exchange;
 use super::queues::{Name, Named};
+use crate::api::binding::{Binding, Target};
 use crate::api::ids::ExchangeId;
+use crate::record::topology::{Declaration, TopologyRecord};
 use crate::{ExchangeKind, QueueId, VhostId};
 
 pub(crate) const ALTERNATE: &str = "alternate-exchange";
@@ -53,28 +44,26 @@ const PREDECLARED: [(&str, ExchangeKind); 6] = [
 #[derive(Debug)]
 pub(crate) struct Topology {
     hasher: RandomState,
-    pub(crate) vhosts: BTreeMap<VhostId, Arc<str>>,
+    vhosts: BTreeMap<VhostId, Arc<str>>,
     /// Ids are never reused.
-    pub(crate) next_vhost: u32,
+    next_vhost: u32,
     exchanges: HashMap<ExchangeId, Exchange, RandomState>,
     /// Exchange ids, in order.
-    pub(crate) ids: BTreeSet<ExchangeId>,
+    ids: BTreeSet<ExchangeId>,
     /// Excludes default exchanges.
     by_name: HashMap<Name, ExchangeId, RandomState>,
     /// Ids are never reused.
-    pub(crate) next_exchange: u64,
+    next_exchange: u64,
     /// Per target, the number of bindings from each exchange.
     sources: HashMap<Target, BTreeMap<ExchangeId, usize>, RandomState>,
     /// Total number of bindings.
-    pub(crate) bindings: usize,
+    bindings: usize,
     /// Approximate memory usage.
     bytes: usize,
-    /// Watches of exchanges deleted in this step.
-    pub(crate) unwatched: Vec<WatchId>,
 }
 
 impl Topology {
-    pub(crate) fn new(hasher: &RandomState) -> Self {
+    pub(super) fn new(hasher: &RandomState) -> Self {
         let mut topology = Self {
             hasher: hasher.clone(),
             vhosts: BTreeMap::new(),
@@ -86,10 +75,67 @@ impl Topology {
             sources: HashMap::with_hasher(hasher.clone()),
             bindings: 0,
             bytes: 0,
-            unwatched: Vec::new(),
         };
         topology.add_vhost(VhostId::DEFAULT, DEFAULT_VHOST.into());
         topology
+    }
+
+    /// Applies a record. Returns the name of the virtual host that it removes, if any.
+    pub(super) fn apply(&mut self, record: TopologyRecord) -> Option<Arc<str>> {
+        match record {
+            TopologyRecord::VhostCreated(id, name) => return self.add_vhost(id, name),
+            TopologyRecord::VhostDeleted(id) => return self.remove_vhost(id),
+            TopologyRecord::Counters {
+                next_vhost,
+                next_exchange,
+            } => {
+                self.next_vhost = self.next_vhost.max(next_vhost);
+                self.next_exchange = self.next_exchange.max(next_exchange);
+            }
+            TopologyRecord::ExchangeDeclared(declaration) => self.add_exchange(declaration),
+            TopologyRecord::ExchangesDeleted(exchanges) => self.remove_exchanges(&exchanges),
+            // `forget_lost` checks the target queues at the end of recovery.
+            TopologyRecord::Bound {
+                source,
+                binding,
+                durable,
+            } => self.add_binding(source, binding, durable),
+            TopologyRecord::Unbound {
+                source,
+                binding,
+                exchanges,
+            } => {
+                self.remove_binding(source, &binding);
+                self.remove_exchanges(&exchanges);
+            }
+        }
+        None
+    }
+
+    pub(crate) const fn vhosts(&self) -> &BTreeMap<VhostId, Arc<str>> {
+        &self.vhosts
+    }
+
+    pub(crate) const fn next_vhost(&self) -> VhostId {
+        VhostId(self.next_vhost)
+    }
+
+    pub(crate) const fn next_exchange(&self) -> ExchangeId {
+        ExchangeId(self.next_exchange)
+    }
+
+    pub(crate) fn exchange_count(&self) -> usize {
+        self.ids.len()
+    }
+
+    pub(crate) const fn binding_count(&self) -> usize {
+        self.bindings
+    }
+
+    /// The exchanges of a virtual host, by id, without the default exchange.
+    pub(crate) fn exchanges_in(&self, vhost: VhostId) -> impl Iterator<Item = &Exchange> {
+        let all = self.ids.iter().filter_map(|id| self.at(*id));
+        all.filter(move |exchange| exchange.declaration.vhost == vhost)
     }
 
     pub(crate) fn vhost_name(&self, vhost: VhostId) -> Option<&Arc<str>> {
@@ -104,7 +150,7 @@ impl Topology {
 
     /// Adds a virtual host with its predeclared exchanges. An older one with the same
     /// name must have been deleted, so it is removed and its name returned.
-    pub(crate) fn add_vhost(&mut self, id: VhostId, name: Arc<str>) -> Option<Arc<str>> {
+    fn add_vhost(&mut self, id: VhostId, name: Arc<str>) -> Option<Arc<str>> {
         self.next_vhost = self.next_vhost.max(id.0.saturating_add(1));
         if self.vhosts.contains_key(&id) {
             return None;
@@ -135,7 +181,7 @@ impl Topology {
     }
 
     /// At the end of recovery, names a virtual host whose record was lost.
-    pub(crate) fn name_lost_vhost(&mut self, id: VhostId) {
+    pub(super) fn name_lost_vhost(&mut self, id: VhostId) {
         if self.vhosts.contains_key(&id) {
             return;
         }
@@ -147,20 +193,13 @@ impl Topology {
     }
 
     /// Removes a virtual host with its exchanges and bindings, and returns its name.
-    pub(crate) fn remove_vhost(&mut self, vhost: VhostId) -> Option<Arc<str>> {
+    fn remove_vhost(&mut self, vhost: VhostId) -> Option<Arc<str>> {
         self.next_vhost = self.next_vhost.max(vhost.0.saturating_add(1));
         let name = self.vhosts.remove(&vhost)?;
         self.bytes = self.bytes.saturating_sub(256 + name.len());
-        for id in self.exchanges_of(vhost) {
-            self.remove_exchange(id);
-        }
+        let exchanges = self.exchanges_in(vhost).map(|it| it.declaration.id);
+        self.remove_exchanges(&exchanges.collect::<Vec<_>>());
         Some(name)
-    }
-
-    fn exchanges_of(&self, vhost: VhostId) -> Vec<ExchangeId> {
-        let all = self.ids.iter().copied();
-        all.filter(|id| self.at(*id).is_some_and(|it| it.it.vhost == vhost))
-            .collect()
     }
 
     pub(crate) fn at(&self, id: ExchangeId) -> Option<&Exchange> {
@@ -174,7 +213,7 @@ impl Topology {
     }
 
     /// Adds an exchange. Of two with the same name, the newer wins.
-    pub(crate) fn add_exchange(&mut self, it: Declaration) {
+    fn add_exchange(&mut self, it: Declaration) {
         let id = it.id;
         if !id.is_predeclared() {
             self.next_exchange = self.next_exchange.max(id.0.saturating_add(1));
@@ -182,7 +221,10 @@ impl Topology {
         if self.exchanges.contains_key(&id) || !self.vhosts.contains_key(&it.vhost) {
             return;
         }
-        match self.find(it.vhost, &it.name).map(|other| other.it.id) {
+        match self
+            .find(it.vhost, &it.name)
+            .map(|other| other.declaration.id)
+        {
             Some(other) if other > id => return,
             Some(other) => self.remove_exchange(other),
             None => {}
@@ -200,13 +242,13 @@ impl Topology {
             self.next_exchange = self.next_exchange.max(id.0.saturating_add(1));
         }
         self.remove_bindings_to(Target::Exchange(id));
-        let Some(mut gone) = self.exchanges.remove(&id) else {
+        let Some(gone) = self.exchanges.remove(&id) else {
             return;
         };
-        self.note_unwatched(gone.watched.take());
+
         self.ids.remove(&id);
-        self.bytes = self.bytes.saturating_sub(memory_of(&gone.it));
-        let name = name_of(&gone.it);
+        self.bytes = self.bytes.saturating_sub(memory_of(&gone.declaration));
+        let name = name_of(&gone.declaration);
         if self.by_name.get(&name) == Some(&id) {
             self.by_name.remove(&name);
         }
@@ -230,18 +272,18 @@ impl Topology {
     }
 
     /// Removes a deleted queue's bindings.
-    pub(crate) fn remove_queue(&mut self, queue: QueueId) {
+    pub(super) fn remove_queue(&mut self, queue: QueueId) {
         self.remove_bindings_to(Target::Queue(queue));
     }
 
-    pub(crate) fn remove_exchanges(&mut self, gone: &[ExchangeId]) {
+    pub(super) fn remove_exchanges(&mut self, gone: &[ExchangeId]) {
         for id in gone {
             self.remove_exchange(*id);
         }
     }
 
     /// Adds a binding, unless its arguments are invalid or an exchange is missing.
-    pub(crate) fn add_binding(&mut self, source: ExchangeId, binding: Binding, durable: bool) {
+    fn add_binding(&mut self, source: ExchangeId, binding: Binding, durable: bool) {
         if let Target::Exchange(to) = binding.target
             && !self.exchanges.contains_key(&to)
         {
@@ -263,7 +305,7 @@ impl Topology {
         }
     }
 
-    pub(crate) fn remove_binding(&mut self, source: ExchangeId, binding: &Binding) {
+    fn remove_binding(&mut self, source: ExchangeId, binding: &Binding) {
         let exchange = self.exchanges.get_mut(&source);
         if exchange.is_some_and(|exchange| exchange.unbind(binding)) {
             self.uncount(source, binding);
@@ -287,15 +329,30 @@ impl Topology {
         }
     }
 
+    /// At the end of recovery, removes bindings to missing queues.
+    pub(super) fn forget_lost(&mut self, exists: impl Fn(QueueId, VhostId) -> bool) {
+        let mut targets: Vec<_> = self.sources.keys().copied().collect();
+        targets.sort_unstable();
+        for target in targets {
+            let Target::Queue(queue) = target else {
+                continue;
+            };
+            let mut sources = self.sources.get(&target).into_iter().flatten();
+            let source = sources.find_map(|(id, _)| self.at(*id));
+            if !source.is_some_and(|source| exists(queue, source.declaration.vhost)) {
+                self.remove_bindings_to(target);
+            }
+        }
+    }
+
     /// Computes the auto-delete exchanges that lose their last binding, transitively. `lost` counts
     /// the removed bindings per source; the exchanges in `gone` are deleted regardless and returned
     /// first.
     pub(crate) fn cascade(
         &self,
-        lost: BTreeMap<ExchangeId, usize>,
+        mut lost: BTreeMap<ExchangeId, usize>,
         gone: Vec<ExchangeId>,
     ) -> Vec<ExchangeId> {
-        let mut lost = lost;
         let mut known: BTreeSet<_> = gone.iter().copied().collect();
         let mut all = gone;
         let mut at = 0;
@@ -308,7 +365,7 @@ impl Topology {
                     continue;
                 };
                 let left = exchange.len() - lost.get(&id).copied().unwrap_or(0);
-                if exchange.it.auto_delete && left == 0 {
+                if exchange.declaration.auto_delete && left == 0 {
                     known.insert(id);
                     all.push(id);
                 }
@@ -337,12 +394,6 @@ impl Topology {
         }
     }
 
-    /// Whether any of these exchanges is durable.
-    pub(crate) fn is_written(&self, exchanges: &[ExchangeId]) -> bool {
-        let mut all = exchanges.iter();
-        all.any(|id| self.at(*id).is_some_and(|it| it.it.durable))
-    }
-
     /// Approximate memory usage.
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.bytes
@@ -360,11 +411,10 @@ impl Topology {
         let (mut bindings, mut bytes) = (0, 0);
         for id in &self.ids {
             let Some(exchange) = self.at(*id) else {
-                assert!(self.exchanges.contains_key(id), "{id:?} does not exist");
-                continue;
+                unreachable!("{id:?} does not exist")
             };
             exchange.assert_invariants();
-            let it = &exchange.it;
+            let it = &exchange.declaration;
             assert!(self.vhosts.contains_key(&it.vhost), "vhost of {}", it.name);
             assert_eq!(
                 self.by_name.get(&name_of(it)),
@@ -386,7 +436,7 @@ impl Topology {
                         assert!(is_live(queue, it.vhost), "{} leads to {queue}", it.name);
                     }
                     Target::Exchange(to) => {
-                        let to = self.at(to).map(|to| to.it.vhost);
+                        let to = self.at(to).map(|to| to.declaration.vhost);
                         assert_eq!(to, Some(it.vhost), "{} leads to an exchange", it.name);
                     }
                 }

@@ -148,7 +148,7 @@ impl Users {
     }
 
     /// Removes all permissions for a deleted virtual host.
-    pub(crate) fn forget_vhost(&mut self, vhost: &str) {
+    pub(super) fn forget_vhost(&mut self, vhost: &str) {
         let names: Vec<Arc<str>> = self
             .table
             .iter()

@@ -99,13 +99,7 @@ impl Engine {
     }
 
     fn locked(&self, index: QueueIndex) -> TopologyError {
-        let text = format!(
-            "cannot obtain exclusive access to locked {}. It could be originally declared on \
-             another connection or the exclusive property value does not match that of the \
-             original declaration.",
-            self.text_of(index)
-        );
-        TopologyError::new(TopologyCode::ResourceLocked, text)
+        locked_error(&self.text_of(index))
     }
 
     /// Formats "queue 'q' in vhost '/'" for error messages.
@@ -259,4 +253,14 @@ fn base64(number: u128) -> String {
         char::from(ALPHABET.get(index).copied().unwrap_or(b'A'))
     };
     (0..22).map(digit).collect()
+}
+
+/// The error for a queue that is exclusive to another connection. `queue` is already formatted.
+pub(super) fn locked_error(queue: &str) -> TopologyError {
+    let text = format!(
+        "cannot obtain exclusive access to locked {queue}. It could be originally declared on \
+         another connection or the exclusive property value does not match that of the \
+         original declaration."
+    );
+    TopologyError::new(TopologyCode::ResourceLocked, text)
 }

@@ -98,7 +98,6 @@ impl Engine {
             self.disown(index);
         }
         self.apply_catalog(record);
-        self.dead_lettering.topology_version += 1;
         for (index, queue) in self.state.queues.take_deleted() {
             if let Some(armed) = queue.armed {
                 self.agenda.timers.remove(&(armed, index));

@@ -119,7 +119,8 @@ fn described(value: Option<&Value<'_>>) -> String {
 
 /// Fails if an argument differs from the existing declaration, which `of` names.
 pub(crate) fn check_same(
-    (current, received): (Table<'_>, Table<'_>),
+    current: Table<'_>,
+    received: Table<'_>,
     key: &str,
     of: &str,
 ) -> Result<(), TopologyError> {
@@ -134,15 +135,11 @@ pub(crate) fn check_same(
         ),
         (was, is) => (described(was.as_ref()), described(is.as_ref())),
     };
-    Err(inequivalent(key, of, (&was, &is)))
+    Err(inequivalent(key, of, &was, &is))
 }
 
 /// The error for an inequivalent redeclaration. Both values are already formatted.
-pub(crate) fn inequivalent(
-    key: &str,
-    of: &str,
-    (current, received): (&str, &str),
-) -> TopologyError {
+pub(crate) fn inequivalent(key: &str, of: &str, current: &str, received: &str) -> TopologyError {
     let text =
         format!("inequivalent arg '{key}' for {of}: received {received} but current is {current}");
     TopologyError::new(TopologyCode::PreconditionFailed, text)

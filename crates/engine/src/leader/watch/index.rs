@@ -4,22 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ahash::RandomState;
 
-use super::Topology;
-use super::budget::{Budget, Exhausted};
-use super::topic::{TopicScratch, TopicTree};
-use crate::api::ids::ExchangeId;
+use crate::state::topology::budget::{Budget, Exhausted};
+use crate::state::topology::topic::{TopicScratch, TopicTree};
 
-/// Watches have their own tree, so that they do not affect binding lookups.
+/// The watches of one exchange.
 #[derive(Debug)]
-pub(crate) struct Watched {
+pub(crate) struct WatchIndex {
     tree: TopicTree<WatchId>,
     /// The number of watches per pattern.
     patterns: BTreeMap<Box<str>, u32>,
-    ids: BTreeSet<WatchId>,
+    pub(super) ids: BTreeSet<WatchId>,
 }
 
-impl Watched {
-    fn new(hasher: &RandomState) -> Self {
+impl WatchIndex {
+    pub(super) fn new(hasher: &RandomState) -> Self {
         Self {
             tree: TopicTree::new(hasher),
             patterns: BTreeMap::new(),
@@ -27,14 +25,14 @@ impl Watched {
         }
     }
 
-    fn add(&mut self, pattern: &str, id: WatchId) {
+    pub(super) fn add(&mut self, pattern: &str, id: WatchId) {
         if self.ids.insert(id) {
             self.tree.insert(pattern.as_bytes(), id);
             *self.patterns.entry(pattern.into()).or_default() += 1;
         }
     }
 
-    fn remove(&mut self, pattern: &str, id: WatchId) {
+    pub(super) fn remove(&mut self, pattern: &str, id: WatchId) {
         if !self.ids.remove(&id) {
             return;
         }
@@ -51,7 +49,8 @@ impl Watched {
     pub(crate) fn find(
         &self,
         keys: &[&str],
-        (topic, found): (&mut TopicScratch, &mut Vec<WatchId>),
+        topic: &mut TopicScratch,
+        found: &mut Vec<WatchId>,
         budget: &mut Budget,
         out: &mut Vec<WatchMatch>,
     ) -> Result<(), Exhausted> {
@@ -63,12 +62,12 @@ impl Watched {
             out.extend(found.iter().map(|watch| WatchMatch { watch: *watch, key }));
         }
         if keys.len() > 1
-            && let Some(mine) = out.get_mut(start..)
+            && let Some(matches) = out.get_mut(start..)
         {
-            mine.sort_unstable();
-            let mut mine = out.split_off(start);
-            mine.dedup_by_key(|seen| seen.watch);
-            out.append(&mut mine);
+            matches.sort_unstable();
+            let mut matches = out.split_off(start);
+            matches.dedup_by_key(|seen| seen.watch);
+            out.append(&mut matches);
         }
         Ok(())
     }
@@ -82,7 +81,7 @@ impl Watched {
         self.ids.len()
     }
 
-    fn knows(&self, pattern: &str, id: WatchId) -> bool {
+    pub(super) fn contains(&self, pattern: &str, id: WatchId) -> bool {
         self.ids.contains(&id) && self.patterns.contains_key(pattern)
     }
 
@@ -94,52 +93,7 @@ impl Watched {
     }
 }
 
-impl Topology {
-    pub(crate) fn add_watch(&mut self, exchange: ExchangeId, pattern: &str, id: WatchId) {
-        let hasher = &self.hasher;
-        if let Some(exchange) = self.exchanges.get_mut(&exchange) {
-            let watched = &mut exchange.watched;
-            let watched = watched.get_or_insert_with(|| Box::new(Watched::new(hasher)));
-            watched.add(pattern, id);
-        }
-    }
-
-    pub(crate) fn remove_watch(&mut self, exchange: ExchangeId, pattern: &str, id: WatchId) {
-        let Some(exchange) = self.exchanges.get_mut(&exchange) else {
-            return;
-        };
-        if let Some(watched) = &mut exchange.watched {
-            watched.remove(pattern, id);
-            if watched.ids.is_empty() {
-                exchange.watched = None;
-            }
-        }
-    }
-
-    /// Queues a deleted exchange's watches for notification.
-    pub(crate) fn note_unwatched(&mut self, gone: Option<Box<Watched>>) {
-        self.unwatched
-            .extend(gone.into_iter().flat_map(|it| it.ids));
-    }
-
-    pub(crate) const fn bindings_len(&self) -> usize {
-        self.bindings
-    }
-
-    /// Counts the watches of all exchanges.
-    pub(crate) fn watches_len(&self) -> usize {
-        let all = self.ids.iter().filter_map(|id| self.at(*id));
-        all.map(|it| it.watched.as_ref().map_or(0, |it| it.len()))
-            .sum()
-    }
-
-    pub(crate) fn knows_watch(&self, exchange: ExchangeId, pattern: &str, id: WatchId) -> bool {
-        let watched = self.at(exchange).and_then(|it| it.watched.as_ref());
-        watched.is_some_and(|it| it.knows(pattern, id))
-    }
-}
-
-/// An index into [`Watches`].
+/// An index into [`super::Watches`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct WatchId(pub(crate) u32);
 

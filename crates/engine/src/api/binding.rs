@@ -1,0 +1,66 @@
+//! A binding, as the state and the records hold it.
+
+use tanda_wire::amqp::Table;
+
+use super::args;
+use super::ids::ExchangeId;
+use crate::QueueId;
+
+/// A binding's destination.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Target {
+    Queue(QueueId),
+    Exchange(ExchangeId),
+}
+
+/// A binding of one exchange.
+///
+/// Bindings that differ only in the encoding of their arguments are equivalent. An existing log can
+/// hold several of those, and its records tell them apart by `args`, so that field counts for
+/// equality too. A client never creates a second one, and unbinds all of them at once.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Binding {
+    pub(crate) target: Target,
+    pub(crate) key: Box<str>,
+    /// [`args::normal`] of `args`. Declared first so that equivalent bindings sort adjacently.
+    normal_args: Box<[u8]>,
+    /// In the order of [`args::canonical`].
+    pub(crate) args: Box<[u8]>,
+}
+
+impl Binding {
+    pub(crate) fn new(target: Target, key: Box<str>, args: Box<[u8]>) -> Self {
+        Self {
+            target,
+            key,
+            normal_args: args::normal(Table::new(&args).unwrap_or_default()),
+            args,
+        }
+    }
+
+    /// The lower bound of all bindings to `target`.
+    pub(crate) fn first_to(target: Target) -> Self {
+        Self::new(target, "".into(), [].into())
+    }
+
+    /// The lower bound of the bindings that are equivalent to this one.
+    pub(crate) fn first_equivalent(&self) -> Self {
+        Self {
+            args: [].into(),
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
+        (self.target, &self.key, &self.normal_args)
+            == (other.target, &other.key, &other.normal_args)
+    }
+
+    /// Approximate memory usage, including the per-word or per-argument index entries.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let words = self.key.split('.').count();
+        let arguments = Table::new(&self.args).unwrap_or_default().iter().count();
+        let copies = 2 * (self.key.len() + self.normal_args.len()) + self.args.len();
+        96 + 160 * (words + arguments) + copies
+    }
+}
