@@ -49,6 +49,9 @@ pub use api::auth::user_table::{
 pub use api::config::{Defaults, EngineConfig, Limits};
 pub use api::content::{Content, ContentError, Form, Headers};
 pub use api::counts::QueueCounts;
+pub use api::dead_letter::{
+    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports,
+};
 pub use api::explanation::{MessageStatus, QueueExplanation};
 pub use api::ids::{
     ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, SubId, VhostId,
@@ -88,9 +91,6 @@ pub use api::topology::{
 pub use api::watch::{WatchSpec, WatchedMessage};
 pub use leader::Engine;
 pub use leader::cleanup::Garbage;
-pub use leader::dead_letter::report::{
-    DeadLetterFate, DeadLetterProblem, DeadLetterReport, DeadLetterReports,
-};
 pub use leader::publish::key_hash::idempotency_hash;
 pub use leader::relocate::{Moved, Relocator, Survivor, SurvivorCursor};
 pub use record::{may_hold_contents, named_snapshot, snapshot_record};

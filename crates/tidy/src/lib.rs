@@ -13,6 +13,7 @@
 
 pub mod conformance;
 pub mod docs;
+pub mod folders;
 pub mod layers;
 pub mod manifest;
 pub mod modules;

@@ -7,7 +7,7 @@ use tanda_tidy::conformance::{self, Conformance};
 use tanda_tidy::ratchet::{RATCHET_PATH, Ratchet};
 use tanda_tidy::tree::{self, SourceFile};
 use tanda_tidy::workspace::{self, Package};
-use tanda_tidy::{Finding, docs, layers, manifest, modules, sizes, words};
+use tanda_tidy::{Finding, docs, folders, layers, manifest, modules, sizes, words};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -47,6 +47,11 @@ fn assert_none(findings: &[Finding]) {
 #[test]
 fn crates_follow_the_order_of_the_layers() {
     assert_none(&layers::order(&packages()));
+}
+
+#[test]
+fn folders_of_the_engine_import_only_downwards() {
+    assert_none(&folders::order(&files()));
 }
 
 #[test]

@@ -118,7 +118,7 @@ impl DeadLetterReports {
         self.unlisted
     }
 
-    pub(super) fn add(&mut self, queue: QueueId, report: DeadLetterReport) {
+    pub(crate) fn add(&mut self, queue: QueueId, report: DeadLetterReport) {
         let key = (queue, report.problem, report.fate);
         if let Some(known) = self.by_queue.get_mut(&key) {
             known.count += report.count;

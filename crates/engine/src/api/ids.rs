@@ -116,6 +116,9 @@ impl Span {
     }
 }
 
+/// The index that means "none", for slots, lanes, groups and throttles.
+pub(crate) const NIL: u32 = u32::MAX;
+
 /// A queue's index; reused after the queue is deleted.
 pub(crate) type QueueIndex = u32;
 

@@ -8,6 +8,7 @@ pub(crate) mod binding;
 pub(crate) mod config;
 pub(crate) mod content;
 pub(crate) mod counts;
+pub(crate) mod dead_letter;
 pub(crate) mod explanation;
 pub(crate) mod ids;
 pub(crate) mod kv;

@@ -8,8 +8,8 @@ use tanda_base::collections::{Chunks, IncrementalTable};
 use super::history::{History, NextAvailable};
 use super::rules::Rules;
 use crate::Millis;
+use crate::api::ids::NIL;
 use crate::api::ids::QueueIndex;
-use crate::state::queue::entries::NIL;
 
 /// Identifies a bucket: a throttle and the values of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

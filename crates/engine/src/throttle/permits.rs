@@ -7,8 +7,8 @@
 use std::collections::VecDeque;
 
 use super::registry::Throttles;
+use crate::api::ids::NIL;
 use crate::api::ids::QueueIndex;
-use crate::state::queue::entries::NIL;
 use crate::{Lsn, Millis};
 
 /// Maximum delay before a release is logged.

@@ -12,8 +12,8 @@ use super::buckets::Buckets;
 use super::history::NextAvailable;
 use super::permits::Permits;
 use super::rules::Rules;
+use crate::api::ids::NIL;
 use crate::api::ids::QueueIndex;
-use crate::state::queue::entries::NIL;
 use crate::{KeyKind, KeyPart, Millis, SubscribeError, ThrottleSpec};
 
 /// The granularity of a throttle's key.

@@ -17,7 +17,6 @@ pub(crate) mod fire;
 #[cfg(test)]
 mod journeys;
 pub(crate) mod pending;
-pub(crate) mod report;
 #[cfg(test)]
 mod tests;
 pub(crate) mod waiting;

@@ -4,14 +4,12 @@
 //! messages into its lists through them. They share the entry so that a message costs one cache
 //! line; the replicated state only uses them to track free slots.
 
+pub(crate) use crate::api::ids::NIL;
 use crate::storage::page::PagedMessage;
 use crate::{Form, Lsn, MessageId};
 
 /// Index of a message in its queue's [`Entries`].
 pub(crate) type Slot = u32;
-
-/// No slot, lane or group.
-pub(crate) const NIL: u32 = u32::MAX;
 
 /// Where a message is in its queue; always exactly one of these.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
