@@ -7,6 +7,8 @@
 )]
 
 use crate::harness::{CONN, Harness, Msg, batch, delivered_ids};
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnRequest, DeliveryBatch, EngineConfig, Event, LeaseMode,
     MaxLength, MessageId, Output, Overflow, QueueChanges, QueueCounts, QueueEvent, QueueRequest,
@@ -14,15 +16,11 @@ use tanda_engine::{
     VhostId,
 };
 
-struct Random(u64);
+struct Random(SplitMix64);
 
 impl Random {
     fn below(&mut self, n: u64) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        usize::try_from((z ^ (z >> 31)) % n).unwrap()
+        usize::try_from(self.0.next_u64() % n).unwrap()
     }
 }
 
@@ -69,7 +67,7 @@ struct Twins {
 
 impl Twins {
     fn new(seed: u64) -> Self {
-        let mut random = Random(seed);
+        let mut random = Random(SplitMix64::seed_from_u64(seed));
         let config = EngineConfig {
             segment_shift: 12,
             has_script_host: true,

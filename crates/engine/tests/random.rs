@@ -4,21 +4,19 @@
 use std::collections::BTreeMap;
 
 use crate::harness::{Harness, Msg, delivered_ids, deliveries};
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, ConnId, ConnRequest, DeliveryDurability, EngineConfig,
     Event, KeyKind, KeyPart, LeaseMode, MessageId, MissingOrderingKey, Ordering, Output,
     PublishResult, QueueChanges, QueueSpec, Request, Settlement, Span, SubId, SubRequest, VhostId,
 };
 
-struct Random(u64);
+struct Random(SplitMix64);
 
 impl Random {
     fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        self.0.next_u64()
     }
 
     fn below(&mut self, n: u64) -> u64 {
@@ -105,7 +103,7 @@ impl World {
         }
         Self {
             h,
-            random: Random(seed),
+            random: Random(SplitMix64::seed_from_u64(seed)),
             subs: Vec::new(),
             held: Vec::new(),
             next_conn: 10,

@@ -9,6 +9,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::harness::{CONN, Harness, Msg, batch, settle_batch};
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use tanda_engine::{
     AdminReply, AdminRequest, ConnId, ConnRequest, Event, KeyKind, KeyPart, MessageId, Millis,
     Ordering, Output, PublishResult, QueueChanges, QueueEvent, QueueRequest, QueueSpec, Reclassify,
@@ -16,15 +18,11 @@ use tanda_engine::{
     VhostId,
 };
 
-struct Random(u64);
+struct Random(SplitMix64);
 
 impl Random {
     fn below(&mut self, n: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % n
+        self.0.next_u64() % n
     }
 
     fn chance(&mut self, percent: u64) -> bool {
@@ -105,7 +103,7 @@ impl World {
         h.has_host = false;
         Self {
             h,
-            random: Random(seed),
+            random: Random(SplitMix64::seed_from_u64(seed)),
             jobs: Vec::new(),
             accepted: BTreeMap::new(),
             asked: BTreeMap::new(),

@@ -5,6 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::harness::{CONN, Harness, Msg, batch, deliveries, settle_batch};
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use tanda_engine::{
     AdminReply, AdminRequest, Backoff, ConnId, ConnRequest, DeliveryBatch, DeliveryDurability,
     EngineConfig, Event, KeyKind, KeyPart, LeaseMode, Lsn, MaxLength, MessageId, MessageStatus,
@@ -14,15 +16,11 @@ use tanda_engine::{
     ThrottleSpec, VhostId,
 };
 
-struct Random(u64);
+struct Random(SplitMix64);
 
 impl Random {
     fn below(&mut self, n: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % n
+        self.0.next_u64() % n
     }
 
     fn pick<T: Copy>(&mut self, of: &[T]) -> T {
@@ -155,7 +153,7 @@ struct World {
 
 impl World {
     fn new(seed: u64) -> Self {
-        let mut random = Random(seed);
+        let mut random = Random(SplitMix64::seed_from_u64(seed));
         // Fast queues deliver paged messages immediately after a restart, so the two are not
         // combined.
         let fast = seed.is_multiple_of(3);

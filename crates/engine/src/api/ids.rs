@@ -3,6 +3,8 @@
 use core::fmt;
 
 pub use tanda_base::{ConnId, Lsn, Millis, ReplyTo, VhostId};
+use uuid::Uuid;
+use uuid::fmt::Hyphenated;
 
 /// A message id: a UUIDv7 as a big-endian number, stable across redrives. The first 48 bits are
 /// `enqueued_at`.
@@ -34,37 +36,14 @@ impl MessageId {
     /// Parses the 36-character text form, case-insensitively.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let bytes = text.as_bytes();
-        if bytes.len() != 36 {
-            return None;
-        }
-        let mut value: u128 = 0;
-        for (index, byte) in bytes.iter().enumerate() {
-            if matches!(index, 8 | 13 | 18 | 23) {
-                if *byte != b'-' {
-                    return None;
-                }
-                continue;
-            }
-            let digit = char::from(*byte).to_digit(16)?;
-            value = (value << 4) | u128::from(digit);
-        }
-        Some(Self(value))
+        let uuid = text.parse::<Hyphenated>().ok()?.into_uuid();
+        Some(Self(uuid.as_u128()))
     }
 }
 
 impl fmt::Display for MessageId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let v = self.0;
-        write!(
-            f,
-            "{:08x}-{:04x}-{:04x}-{:04x}-{:012x}",
-            v >> 96,
-            (v >> 80) & 0xffff,
-            (v >> 64) & 0xffff,
-            (v >> 48) & 0xffff,
-            v & 0xffff_ffff_ffff
-        )
+        write!(f, "{}", Uuid::from_u128(self.0).hyphenated())
     }
 }
 
@@ -138,5 +117,30 @@ impl ExchangeId {
 
     pub(crate) const fn is_predeclared(self) -> bool {
         self.0 >= PREDECLARED
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_id_has_only_the_hyphenated_form() {
+        let id = MessageId(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef);
+        let text = "01234567-89ab-cdef-0123-456789abcdef";
+        assert_eq!(id.to_string(), text);
+        assert_eq!(MessageId::parse(text), Some(id));
+        assert_eq!(MessageId::parse(&text.to_uppercase()), Some(id));
+        for other in [
+            String::new(),
+            text.replace('-', ""),
+            text.replace('f', "g"),
+            text.replace("ef", "\u{e9}"),
+            text.replace("7-8", "-78"),
+            format!("{{{text}}}"),
+            format!("urn:uuid:{text}"),
+        ] {
+            assert_eq!(MessageId::parse(&other), None, "{other}");
+        }
     }
 }

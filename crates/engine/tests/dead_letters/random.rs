@@ -2,21 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use tanda_engine::{Lsn, PublishResult, Settlement};
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::at_least_once::AT_LEAST_ONCE;
 use crate::dead_letters::world::{Msg, REJECT, REQUEUE, World, dead_to};
 
-struct Random(u64);
+struct Random(SplitMix64);
 
 impl Random {
     fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % bound
+        self.0.next_u64() % bound
     }
 }
 
@@ -130,7 +128,7 @@ fn check(w: &mut World, known: &Known, cut: Lsn) -> usize {
 fn nothing_confirmed_is_lost_and_nothing_is_doubled() {
     let mut dead = 0;
     for seed in 0..120 {
-        let mut random = Random(seed);
+        let mut random = Random(SplitMix64::seed_from_u64(seed));
         let mut w = world(seed % 2 == 1);
         let mut known = Known::default();
         let begun = w.h.journal.records.len();

@@ -1,20 +1,18 @@
 //! Random histories.
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use tanda_engine::Settlement;
 
 use crate::dead_letters::world::{REJECT, REQUEUE};
 use crate::declared::history::{Draft, History, QUEUES};
 use crate::declared::model::{Consumer, Declared};
 
-struct Random(u64);
+struct Random(SplitMix64);
 
 impl Random {
     fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % bound
+        self.0.next_u64() % bound
     }
 
     fn one_in(&mut self, bound: u64) -> bool {
@@ -166,7 +164,7 @@ impl Drop for Trace {
 fn declared_queues_match_a_naive_model() {
     let mut all = (0, 0, 0, 0);
     for seed in 0..300 {
-        let mut random = Random(seed);
+        let mut random = Random(SplitMix64::seed_from_u64(seed));
         let declared = [random.declared(), random.declared()];
         let mut trace = Trace {
             seed,

@@ -1,6 +1,8 @@
 //! Random histories: every reply matches the model, also after a restart from the log or from a
 //! snapshot taken in slices between commands.
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use tanda_engine::{
     AddedPart, Condition, IndexRange, KeyType, KvOp, KvRead, KvWrite, ListSide, Lsn, Millis,
     RankingPart, RankingSpan, RemovedPart, ReplyTo,
@@ -9,15 +11,11 @@ use tanda_engine::{
 use super::model::{Model, show};
 use super::world::{START, World, datum};
 
-struct Random(u64);
+struct Random(SplitMix64);
 
 impl Random {
     fn below(&mut self, n: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % n
+        self.0.next_u64() % n
     }
 
     fn chance(&mut self, percent: u64) -> bool {
@@ -312,7 +310,7 @@ fn random_histories_match_the_model() {
         let mut run = Run {
             world: World::new(),
             model: Model::at(START),
-            random: Random(seed.into()),
+            random: Random(SplitMix64::seed_from_u64(seed.into())),
             capture: None,
             asked: Vec::new(),
             captured: 0,

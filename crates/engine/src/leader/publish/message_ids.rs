@@ -1,5 +1,8 @@
 //! Message ids: UUIDv7, increasing.
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+
 use crate::{MessageId, Millis};
 
 /// Generates increasing ids: within a millisecond the random part is incremented.
@@ -8,7 +11,8 @@ pub(crate) struct MessageIds {
     last: Millis,
     /// `rand_b` of the newest id.
     tail: u64,
-    random: SplitMix,
+    /// Ids must be unique, not secret, so a seeded generator suffices.
+    random: SplitMix64,
 }
 
 /// Bits of `rand_b`, and the bits of its random start value; the rest is headroom for increments.
@@ -16,16 +20,16 @@ const TAIL_BITS: u32 = 62;
 const TAIL_START_BITS: u32 = 61;
 
 impl MessageIds {
-    pub(crate) const fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self {
             last: Millis(0),
             tail: 0,
-            random: SplitMix(seed),
+            random: SplitMix64::seed_from_u64(seed),
         }
     }
 
     /// Ensures that future ids are later than `newest`.
-    pub(crate) const fn start_after(&mut self, newest: Millis) {
+    pub(crate) fn start_after(&mut self, newest: Millis) {
         if newest.0 >= self.last.0 {
             self.last = Millis(newest.0.saturating_add(1));
             self.restart();
@@ -37,12 +41,12 @@ impl MessageIds {
         self.last
     }
 
-    const fn restart(&mut self) {
-        self.tail = self.random.next() >> (64 - TAIL_START_BITS);
+    fn restart(&mut self) {
+        self.tail = self.random.next_u64() >> (64 - TAIL_START_BITS);
     }
 
     /// The next id. Its time is `now`, or the last id's when that is later.
-    pub(crate) const fn next(&mut self, now: Millis) -> MessageId {
+    pub(crate) fn next(&mut self, now: Millis) -> MessageId {
         if now.0 > self.last.0 {
             self.last = now;
             self.restart();
@@ -53,20 +57,6 @@ impl MessageIds {
         let version = 7_u128 << 76;
         let variant = 2_u128 << TAIL_BITS;
         MessageId(time | version | variant | self.tail as u128)
-    }
-}
-
-/// A small deterministic generator (SplitMix64): ids need to be unique, not secret.
-#[derive(Debug)]
-struct SplitMix(u64);
-
-impl SplitMix {
-    const fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
     }
 }
 

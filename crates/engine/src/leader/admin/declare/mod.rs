@@ -8,6 +8,8 @@ pub(crate) mod remove;
 
 use std::sync::Arc;
 
+use data_encoding::BASE64URL_NOPAD;
+
 use crate::api::ids::QueueIndex;
 use crate::api::policy::arguments::{Declared, QueueText, queue_text};
 use crate::api::policy::equivalence::check_same;
@@ -196,7 +198,7 @@ impl Engine {
                     .hash_one((self.names_generated, now, which))
             };
             let number = (u128::from(half(0)) << 64) | u128::from(half(1));
-            let name = format!("amq.gen-{}", base64(number));
+            let name = format!("amq.gen-{}", BASE64URL_NOPAD.encode(&number.to_be_bytes()));
             if self.state.queues.find_in(vhost, &name).is_none() {
                 return name;
             }
@@ -243,16 +245,6 @@ fn check_name(name: &str) -> Result<(), TopologyError> {
         return Ok(());
     };
     Err(TopologyError::new(code, problem))
-}
-
-/// Encodes the number as 22 URL-safe base64 characters.
-fn base64(number: u128) -> String {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    let digit = |at: u32| {
-        let index = usize::try_from((number >> (6 * at)) & 63).unwrap_or(0);
-        char::from(ALPHABET.get(index).copied().unwrap_or(b'A'))
-    };
-    (0..22).map(digit).collect()
 }
 
 /// The error for a queue that is exclusive to another connection. `queue` is already formatted.
