@@ -148,7 +148,7 @@ impl Ranking {
     /// Removes one node, for incremental cleanup. Returns false if none remains.
     pub(crate) fn shrink(&mut self) -> bool {
         self.nodes.pop();
-        self.nodes.len() > 0
+        !self.nodes.is_empty()
     }
 
     fn insert(&mut self, tree: u32, new: u32) -> u32 {

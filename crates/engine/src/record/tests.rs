@@ -284,7 +284,7 @@ fn images_round_trip_and_truncated_ones_are_errors() {
 }
 
 #[test]
-fn pages_and_dedup_keys_round_trip_and_truncated_ones_are_errors() {
+fn pages_round_trip_and_truncated_ones_are_errors() {
     let needed = |messages| SegmentUse {
         messages,
         bytes: messages * 100,
@@ -343,7 +343,11 @@ fn pages_and_dedup_keys_round_trip_and_truncated_ones_are_errors() {
     let mut reader = Reader::new(&out);
     assert_eq!(Header::decode(&mut reader).unwrap().kind, Kind::PageLoaded);
     assert_eq!(reader.u64().unwrap(), 8);
+}
 
+#[test]
+fn dedup_keys_round_trip_and_truncated_ones_are_errors() {
+    let mut out = Vec::new();
     let keys = [None, Some(Millis(5))].map(|left| KeyImage {
         key: 1 << 100,
         id: MessageId(6),

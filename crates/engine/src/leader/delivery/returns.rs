@@ -75,7 +75,7 @@ impl Engine {
         };
         let most = self.config.slice();
         self.return_some(cx, index, it.consumer, &mut it.held, most);
-        if it.held.len() > 0 {
+        if !it.held.is_empty() {
             self.agenda.returns.push_front(it);
         } else {
             self.state.queues.at_mut(index).returning -= 1;

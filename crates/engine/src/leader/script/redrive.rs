@@ -352,7 +352,7 @@ impl Engine {
             self.state.queues.at_mut(from).put_back(slot);
         }
         self.touch(from);
-        if work.held_for_redrive.len() > 0 {
+        if !work.held_for_redrive.is_empty() {
             return SliceResult::More;
         }
         SliceResult::done(AdminReply::Redriven(Ok(work.done)))
