@@ -117,3 +117,9 @@ pub use subscription::Subscription;
 pub use tanda_wire::fila::{EncodeError, ErrorCode, Headers};
 pub use throttle::{AtMost, InvalidThrottle, Throttle, ThrottleProblem, WhenThrottleKeyMissing};
 pub use tls::{Tls, TlsBuilder, TlsError, TlsProblem};
+
+/// Compiles the Rust samples of the manual.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/fila.md")]
+#[doc = include_str!("../../../docs/firemq.md")]
+mod manual {}
