@@ -210,37 +210,29 @@ impl Server {
             audit: Arc::clone(&audit),
         };
         let connections = ConnectionLimit::new(settings::count(config.limits_connections_max));
-        let connection_limit = NamedLimit::new(Arc::clone(&connections), "limits.connections_max");
+        let limit = NamedLimit::new(Arc::clone(&connections), "limits.connections_max");
         let [fila, amqp, firemq, amaquet, http] = sockets.by_protocol();
         let session = |addr| settings::session(&config, addr, authentication, fila_vhost);
-        self.listen_all(&config, fila, &connection_limit, &commons, |socket| {
-            protocols::Fila {
-                config: Arc::new(session(socket.addr.to_string())),
-            }
+        self.listen_all(&config, fila, &limit, &commons, |socket| protocols::Fila {
+            config: Arc::new(session(socket.addr.to_string())),
         });
         let certificate_users = users::CertificateUsers::new(&config, self.shard.principals());
         let session = Arc::new(settings::amqp(&config));
-        self.listen_all(&config, amqp, &connection_limit, &commons, |_| {
-            protocols::Amqp {
-                config: Arc::clone(&session),
-                certificate_users: certificate_users.clone(),
-            }
+        self.listen_all(&config, amqp, &limit, &commons, |_| protocols::Amqp {
+            config: Arc::clone(&session),
+            certificate_users: certificate_users.clone(),
         });
         let fire = Arc::new(settings::fire(&config));
-        self.listen_all(&config, firemq, &connection_limit, &commons, |_| {
-            protocols::Fire {
-                config: Arc::clone(&fire),
-                certificate_users: certificate_users.clone(),
-            }
+        self.listen_all(&config, firemq, &limit, &commons, |_| protocols::Fire {
+            config: Arc::clone(&fire),
+            certificate_users: certificate_users.clone(),
         });
         let facts = Arc::new(protocols::Facts::new(clock, &connections));
         let session = settings::amaquet(&config, authentication, node_key, facts);
         let session = Arc::new(session);
         let patient = commons.with_frame_timeout(settings::amaquet_frame_timeout(&config));
-        self.listen_all(&config, amaquet, &connection_limit, &patient, |_| {
-            protocols::Amaquet {
-                config: Arc::clone(&session),
-            }
+        self.listen_all(&config, amaquet, &limit, &patient, |_| protocols::Amaquet {
+            config: Arc::clone(&session),
         });
         let over_web = (!config.no_firemq_ws).then(|| http::Fire {
             limits: settings::web_messages(&config),
