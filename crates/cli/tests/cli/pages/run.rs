@@ -84,7 +84,7 @@ impl Shell {
             .arg("-c")
             .arg(line)
             .env("PATH", format!("{}:{path}", bin.display()))
-            .env("TANDA_AMAQUET", self.broker.door("amaquet"))
+            .env("TANDA_AMAQUET", self.broker.address("amaquet"))
             .current_dir(&self.folder)
             .stdin(Stdio::null())
             .stdout(file.try_clone().unwrap())
